@@ -50,7 +50,7 @@ const projects = [
   {
     name: 'processes-exceptions',
     include: files(
-      'client/{ws/{direct-read,frame-writer,read-small-frames},connection/sockets}',
+      'client/{ws/{frame-writer,read-small-frames},connection/sockets}',
       'net/{certificate-renewal,frame-sockets}',
       'peers/{dialer,mesh,peer-sockets,slow-links}',
       'storage/{kill,shortage-retry,volume-space}',

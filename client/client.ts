@@ -7,7 +7,7 @@ import { type CallOptions, onAbort, signalOf } from './base/abort.ts'
 import { throwWithCaller } from './base/caller-stack.ts'
 import type { Clock } from './base/clock.ts'
 import { callers, closedFor, handlerDone, type Task, type Tasks } from './base/handler-context.ts'
-import { isOptions, positive, refuseUnknown, type Settings } from './base/options.ts'
+import { isOptions, positive, rejectUnknown, type Settings } from './base/options.ts'
 import type { Status } from './base/status.ts'
 import { within } from './base/timeouts.ts'
 import type { OpenSocket } from './connection/socket.ts'
@@ -241,7 +241,7 @@ export class Client implements AsyncDisposable {
     if (typeof options === 'function')
       throw new MeshError('Validation', 'subscribe takes the handler before the options')
     const settings = readSubscribeOptions(partsOf(pattern), second ?? options ?? {})
-    return new IterableSubscription(settings, this.#session.claimHost())
+    return new IterableSubscription(settings, this.#session.context())
   }
 
   /**
@@ -327,7 +327,7 @@ export class Client implements AsyncDisposable {
     // If this method is used as an event listener, its argument is the event and not an options object.
     const { timeoutMs } = isOptions(options) ? (options as DrainOptions) : {}
     try {
-      if (isOptions(options)) refuseUnknown('drain', options, ['timeoutMs'])
+      if (isOptions(options)) rejectUnknown('drain', options, ['timeoutMs'])
       this.#draining ??= this.#drain(positive('timeoutMs', timeoutMs, DRAIN_TIMEOUT_MS))
     } catch (error) {
       return Promise.reject(error)
@@ -350,7 +350,7 @@ export class Client implements AsyncDisposable {
     const { timeoutMs } = isOptions(options) ? (options as ClientCloseOptions) : {}
     const own = callers().filter(({ tasks, isLooped }) => tasks.client === this.#session && !isLooped)
     try {
-      if (isOptions(options)) refuseUnknown('close', options, ['timeoutMs'])
+      if (isOptions(options)) rejectUnknown('close', options, ['timeoutMs'])
       const closeMs = positive('timeoutMs', timeoutMs, CLOSE_MS)
       this.#closing ??= this.#close(closeMs, own)
       return own.length === 0 ? this.#closing : within(this.#clock, closeMs, this.#outcomes())
@@ -377,7 +377,7 @@ export class Client implements AsyncDisposable {
   ): Promise<Subscription> {
     this.#session.checkOpen()
     const settings = readSubscribeOptions(partsOf(pattern), options)
-    return HandlerSubscription.start(settings, handler, this.#session.claimHost())
+    return HandlerSubscription.start(settings, handler, this.#session.context())
   }
 
   async #drain(timeoutMs: number): Promise<DrainReport> {

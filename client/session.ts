@@ -38,7 +38,7 @@ import type { Consumer } from './consume/consumer.ts'
 import type { QueueInfo } from './consume/consumer-setup.ts'
 import { OwnBindings } from './consume/own-bindings.ts'
 import { Receives } from './consume/receive.ts'
-import { Settles } from './consume/settle-sender.ts'
+import { SettleSender } from './consume/settle-sender.ts'
 import { Watchdog } from './consume/watchdog.ts'
 import { Publisher } from './publish/publisher.ts'
 import type { SessionContext } from './publish/session-context.ts'
@@ -50,7 +50,7 @@ import type { BaseSubscription, SubscriptionContext } from './subscribe/subscrip
 export class Session implements ConnectionCallbacks {
   readonly feed: StatusFeed
   readonly publisher: Publisher
-  readonly settles: Settles
+  readonly settles: SettleSender
   readonly requests: Requester
   readonly machineVersion: FeatureGate
   readonly responders: Responders
@@ -113,7 +113,7 @@ export class Session implements ConnectionCallbacks {
     this.publisher = new Publisher(context, settings)
     this.requests = new Requester(context, settings.requestTimeoutMs)
     this.responders = new Responders(context)
-    this.settles = new Settles(context, {
+    this.settles = new SettleSender(context, {
       seen: () => this.publisher.sequencer.reportSeen(),
       stale: (consumer, first, count) => this.#consumers.get(consumer)?.stale(first, count),
     })
@@ -122,11 +122,11 @@ export class Session implements ConnectionCallbacks {
       settles: this.settles,
       ownBindings: this.ownBindings,
       subscriptions: this.subscriptions,
-      enroll: (consumer) => {
+      register: (consumer) => {
         if (this.#isHelloPending) consumer.helloSent()
         this.#consumers.set(consumer.incarnation!, consumer)
       },
-      dismiss: (consumer) => {
+      unregister: (consumer) => {
         if (consumer.incarnation !== undefined) this.#consumers.delete(consumer.incarnation)
       },
       queueInfo: (name) => this.requests.query('queue', { name }) as Promise<QueueInfo>,
@@ -168,7 +168,7 @@ export class Session implements ConnectionCallbacks {
   }
 
   /** The session's services for consumers and subscriptions. */
-  claimHost(): SubscriptionContext {
+  context(): SubscriptionContext {
     return this.#context
   }
 

@@ -21,21 +21,21 @@ import { formatHostPort, type HostPort } from './config/address.ts'
 import { type BaseNodeOptions, type NodeConfig, parseNodeOptions } from './config/config.ts'
 import { logStart } from './config/startup-warnings.ts'
 import { GROUP, NodeCore } from './core/core.ts'
-import { WriteWatch } from './disk/stall-detector.ts'
+import { StallDetector } from './disk/stall-detector.ts'
 import { LABEL_CHARS, labelAlphabet, labelledClusterId } from './gateway/cluster-label.ts'
 import type { RecoveredState } from './group/group.ts'
-import { ClientDoor } from './listeners/client-listener.ts'
+import { ClientListener } from './listeners/client-listener.ts'
 import { HttpListener } from './listeners/http-listener.ts'
 import { HttpPort } from './listeners/http-port.ts'
 import { HttpPublisher } from './listeners/http-publisher.ts'
-import { localSockets } from './listeners/in-process-socket.ts'
+import { inProcessSockets } from './listeners/in-process-socket.ts'
 import type { Listener } from './listeners/listener.ts'
 import { OriginGuard } from './listeners/origin-guard.ts'
-import { PeerDoor } from './listeners/peer-listener.ts'
+import { PeerListener } from './listeners/peer-listener.ts'
 import type { Logger } from './logging/logger.ts'
 import { RepeatedLines } from './logging/repeated-lines.ts'
-import { ClusterWatch } from './members/diagnostics.ts'
-import { Descriptors, descriptorLimit, openDescriptors } from './net/file-descriptors.ts'
+import { Diagnostics } from './members/diagnostics.ts'
+import { descriptorLimit, FileDescriptors, openDescriptors } from './net/file-descriptors.ts'
 import { Certificates } from './net/tls/certificates.ts'
 import { selfOf } from './peers/handshake.ts'
 import { Mesh } from './peers/mesh.ts'
@@ -45,8 +45,8 @@ import { dialPeer } from './peers/peer-sockets.ts'
 import { Nonces } from './requests/nonces.ts'
 import type { Files } from './storage/files/files.ts'
 import { nodeFiles } from './storage/files/node-files.ts'
-import { patientFiles } from './storage/files/retrying-files.ts'
-import { Patience } from './storage/files/shortage-retry.ts'
+import { retryingFiles } from './storage/files/retrying-files.ts'
+import { ShortageRetry } from './storage/files/shortage-retry.ts'
 import { type NodeStorage, openStorage } from './storage/open-storage.ts'
 import { LevelStore } from './storage/store/level-store.ts'
 
@@ -63,8 +63,6 @@ export interface NodeExtras<List extends AdapterList> {
   readonly files?: Files
   /** Default: those of node/adapters/list.ts. */
   readonly adapters?: List
-  /** Additional listeners. */
-  readonly doors?: (node: Node) => readonly Listener[]
 }
 
 /** The parts that `start` creates before the constructor runs. */
@@ -72,7 +70,7 @@ interface NodeParts {
   readonly config: NodeConfig
   readonly storage: NodeStorage
   readonly metrics: NodeMetrics
-  readonly shortageRetry: Patience
+  readonly shortageRetry: ShortageRetry
   /** The process's limit of open files. */
   readonly limit: number | undefined
   readonly recovered: RecoveredState | undefined
@@ -80,7 +78,6 @@ interface NodeParts {
   /** Undefined: the node has no TLS. */
   readonly certificates: Certificates | undefined
   readonly adapters: AdapterList
-  readonly doors: (node: Node) => readonly Listener[]
 }
 
 export class Node {
@@ -96,7 +93,7 @@ export class Node {
   /** Authenticates in-process clients. */
   readonly #ownToken = nanoid()
   readonly #clocks = new PeerClocks(Date.now, systemClock.now)
-  readonly #diagnostics: ClusterWatch
+  readonly #diagnostics: Diagnostics
   readonly #mesh: Mesh
   readonly #core: NodeCore
   readonly #port: HttpPort
@@ -105,10 +102,10 @@ export class Node {
   readonly #httpPublisher = new HttpPublisher((signal) => {
     return this.connect({ name: 'http', logger: false, signal })
   })
-  readonly #descriptors: Descriptors
+  readonly #descriptors: FileDescriptors
   readonly #certificates: Certificates | undefined
-  readonly #shortageRetry: Patience
-  readonly #stallDetector: WriteWatch
+  readonly #shortageRetry: ShortageRetry
+  readonly #stallDetector: StallDetector
   #stopped: Promise<void> | undefined
 
   /**
@@ -127,7 +124,7 @@ export class Node {
     const descriptors = { limit, count: openDescriptors }
     const metrics = new NodeMetrics({ descriptors, queueSeriesMax: config.queueSeriesMax })
     const shortageRetry = makeShortageRetry(config.logger)
-    const files = patientFiles(extras.files ?? nodeFiles, shortageRetry)
+    const files = retryingFiles(extras.files ?? nodeFiles, shortageRetry)
     let node: Node | undefined
     const onFailure = (error: Error): void => {
       if (node !== undefined) node.#core.fail(error)
@@ -136,11 +133,11 @@ export class Node {
       files,
       dataDir: config.dataDir,
       nodeId: config.id,
-      openStore: (directory) => LevelStore.open({ files, directory, onFailure, patience: shortageRetry }),
+      openStore: (directory) => LevelStore.open({ files, directory, onFailure, shortageRetry: shortageRetry }),
       group: GROUP,
       alone: Object.keys(config.cluster).length === 1,
       segmentBytes: config.segmentBytes,
-      mintIncarnation: nanoid,
+      generateIncarnation: nanoid,
       wallNow: Date.now,
       clock: systemClock,
       onSync: (durationMs) => metrics.observeSync(durationMs / 1000),
@@ -149,9 +146,8 @@ export class Node {
     logDamage(config.logger, storage)
     try {
       const recovered = await readCheckpoint(storage.checkpoints)
-      const doors = extras.doors ?? (() => [])
       const parts = { config, storage, metrics, shortageRetry, limit, recovered, repeatedLines, certificates, adapters }
-      node = new Node({ ...parts, doors })
+      node = new Node(parts)
       await node.#listen()
     } catch (error) {
       await (node?.stop() ?? storage.close())
@@ -168,7 +164,7 @@ export class Node {
   }
 
   private constructor(parts: NodeParts) {
-    const { config, storage, metrics, shortageRetry, limit, recovered, repeatedLines, certificates, doors } = parts
+    const { config, storage, metrics, shortageRetry, limit, recovered, repeatedLines, certificates } = parts
     this.#repeatedLines = repeatedLines
     this.#certificates = certificates
     this.config = config
@@ -193,10 +189,10 @@ export class Node {
       adapters: () => this.#adapterStatus(),
       certificate: certificates,
       random: Math.random,
-      mintClusterId: () => labelledClusterId(generateLabel(), nanoid()),
-      mintNonce: () => nonces.next(),
+      generateClusterId: () => labelledClusterId(generateLabel(), nanoid()),
+      generateNonce: () => nonces.next(),
       ownToken: this.#ownToken,
-      isWriteStalled: () => this.#stallDetector.isStill,
+      isWriteStalled: () => this.#stallDetector.isStalled,
       memoryBytes: () => process.memoryUsage.rss(),
       durations: metrics,
       onFailed: (failure) => {
@@ -206,7 +202,7 @@ export class Node {
     })
     this.#stallDetector = this.#makeStallDetector()
     this.#descriptors = this.#makeDescriptors(limit)
-    this.#diagnostics = new ClusterWatch({
+    this.#diagnostics = new Diagnostics({
       clock: backgroundClock,
       config,
       group: this.#core.group,
@@ -230,20 +226,19 @@ export class Node {
         cluster: this.#clusterControl(),
         publisher: this.#messagePublisher(),
       }),
-      new ClientDoor(config, this.#core.gateway, () => this.#descriptors.hasRoom()),
-      new PeerDoor(this.#mesh, { clocks: this.#clocks, tls: this.#certificates }),
+      new ClientListener(config, this.#core.gateway, () => this.#descriptors.hasCapacity()),
+      new PeerListener(this.#mesh, { clocks: this.#clocks, tls: this.#certificates }),
       ...this.#adapterServers.values(),
-      ...doors(this),
     ]
   }
 
-  #makeStallDetector(): WriteWatch {
+  #makeStallDetector(): StallDetector {
     const { logger } = this.config
-    return new WriteWatch({
+    return new StallDetector({
       clock: systemClock,
       logger,
       pending: () => this.#storage.wal.pendingWrite,
-      onStill: () => {
+      onStall: () => {
         // The other members commit without this node's disk, but only until the unwritten entries fill this node's
         // memory.
         if (this.#core.group.driver.transferLeadership()) logger.warn('this node hands its leadership over')
@@ -251,9 +246,9 @@ export class Node {
     })
   }
 
-  #makeDescriptors(limit: number | undefined): Descriptors {
+  #makeDescriptors(limit: number | undefined): FileDescriptors {
     const { connectionsMax, logger } = this.config
-    return new Descriptors({
+    return new FileDescriptors({
       clock: systemClock,
       logger,
       connectionsMax,
@@ -281,21 +276,21 @@ export class Node {
       bufferBytesMax: peerBufferBytesMax,
       handshakeTimeoutMs,
       pingIntervalMs: PEER_PING_MS,
-      onVoteRequest: (request) => this.#diagnostics.heard(request),
+      onVoteRequest: (request) => this.#diagnostics.onVoteRequest(request),
     })
   }
 
   #makeAdapterServers(adapters: AdapterList): ReadonlyMap<string, TcpServer> {
-    const { access, admission, gateway, space } = this.#core
+    const { access, readiness, gateway, space } = this.#core
     return createAdapterServers(adapters, {
       config: this.config,
       certificates: this.#certificates,
       access,
       connect: (options, remote) => {
-        return connectWith(localSockets(gateway, systemClock.defer, remote), { servers: this.url, ...options })
+        return connectWith(inProcessSockets(gateway, systemClock.defer, remote), { servers: this.url, ...options })
       },
-      ready: () => admission.ready(),
-      hasCapacity: () => gateway.connections < this.config.connectionsMax && this.#descriptors.hasRoom(),
+      ready: () => readiness.ready(),
+      hasCapacity: () => gateway.connections < this.config.connectionsMax && this.#descriptors.hasCapacity(),
       isDiskFull: () => space.isShort,
     })
   }
@@ -343,7 +338,7 @@ export class Node {
    * stops first.
    */
   ready(): Promise<void> {
-    return this.#core.admission.ready()
+    return this.#core.readiness.ready()
   }
 
   /** The URL for clients on this machine. */
@@ -354,7 +349,7 @@ export class Node {
   /** Connects an in-process SDK client. By default it has all permissions. */
   connect(options: Omit<ConnectOptions, 'servers'> = {}): Promise<Client> {
     const byDefault = options.user === undefined ? { token: this.#ownToken } : {}
-    return connectWith(localSockets(this.#core.gateway), { servers: this.url, ...byDefault, ...options })
+    return connectWith(inProcessSockets(this.#core.gateway), { servers: this.url, ...byDefault, ...options })
   }
 
   /** Drains the clients, leaves the mesh and closes the log. Idempotent. */
@@ -378,7 +373,7 @@ export class Node {
     this.#stallDetector.stop()
     await this.#core.stop()
     await this.#httpPublisher.close()
-    this.#port.hangUp()
+    this.#port.destroySockets()
     await closed
     this.#metrics.stop()
     await this.#storage.close()
@@ -391,9 +386,9 @@ async function openCertificates({ cluster, id, logger, tls }: NodeConfig): Promi
   return tls && Certificates.open(tls, { clock: backgroundClock, wallNow: Date.now, logger, ...member })
 }
 
-function makeShortageRetry(logger: Logger): Patience {
+function makeShortageRetry(logger: Logger): ShortageRetry {
   const message = 'the system is out of file descriptors or memory: file operations are retried'
-  return new Patience({
+  return new ShortageRetry({
     clock: systemClock,
     onShortage: atMostEvery(systemClock, LOG_INTERVAL_MS, (error: unknown) => logger.error(message, { error })),
   })

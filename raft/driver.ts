@@ -15,7 +15,7 @@ import type { LoadRequest, PersistToken, Ready } from './base/ready.ts'
 import type { Entry, LogIndex, NodeId } from './base/types.ts'
 import { PendingReads, ReadUnavailable } from './pending-reads.ts'
 import { type Proposed, Raft } from './raft.ts'
-import type { ChangeRefusal, MembershipChange } from './roles/membership-change.ts'
+import type { ChangeRejection, MembershipChange } from './roles/membership-change.ts'
 import type { RaftStatus } from './status.ts'
 import { Ticker } from './ticker.ts'
 
@@ -126,12 +126,12 @@ export class RaftDriver {
   }
 
   /** See Raft.canPropose. */
-  takes(bytes: number): boolean {
+  canPropose(bytes: number): boolean {
     return !this.#isStopped && this.#core.canPropose(bytes)
   }
 
   /** See Raft.changeMembership. */
-  changeMembership(change: MembershipChange): Proposed | ChangeRefusal {
+  changeMembership(change: MembershipChange): Proposed | ChangeRejection {
     return this.#run(() => this.#core.changeMembership(change)) ?? 'notLeader'
   }
 
@@ -141,7 +141,7 @@ export class RaftDriver {
   }
 
   /** See Raft.reportDataLoss. */
-  forget(reason: string): void {
+  reportDataLoss(reason: string): void {
     this.#run(() => this.#core.reportDataLoss(reason))
   }
 
@@ -151,7 +151,7 @@ export class RaftDriver {
   }
 
   /** See Raft.expediteCommit. To be called from within apply(). */
-  awaited(id: NodeId): void {
+  expediteCommit(id: NodeId): void {
     this.#isAwaited = true
     this.#core.expediteCommit(id)
   }
@@ -311,7 +311,7 @@ export class RaftDriver {
     if (ready.leadership !== undefined) this.#machine.onRoleChange(ready.leadership)
     if (ready.install !== undefined) this.#machine.onInstall(ready.install)
     if (ready.trusted > 0) this.#machine.onTrusted(ready.trusted)
-    if (ready.dataLoss !== undefined) this.#machine.onForgotten(ready.dataLoss)
+    if (ready.dataLoss !== undefined) this.#machine.onDataLoss(ready.dataLoss)
   }
 
   // ---- storage

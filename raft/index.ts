@@ -45,5 +45,5 @@ export {
 export { RaftDriver, type RaftDriverOptions } from './driver.ts'
 export { ReadUnavailable } from './pending-reads.ts'
 export { type Proposed, Raft } from './raft.ts'
-export type { ChangeRefusal, MembershipChange } from './roles/membership-change.ts'
+export type { ChangeRejection, MembershipChange } from './roles/membership-change.ts'
 export type { PeerStatus, RaftStatus } from './status.ts'

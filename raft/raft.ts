@@ -17,7 +17,7 @@ import * as follower from './roles/follower.ts'
 import * as install from './roles/install.ts'
 import * as leader from './roles/leader.ts'
 import {
-  type ChangeRefusal,
+  type ChangeRejection,
   changeMembership,
   type MembershipChange,
   notifyRemoved,
@@ -181,7 +181,7 @@ export class Raft {
    * Begins a membership change, see raft/roles/membership-change.ts. The change is complete when the newest membership
    * is committed and not joint.
    */
-  changeMembership(change: MembershipChange): Proposed | ChangeRefusal {
+  changeMembership(change: MembershipChange): Proposed | ChangeRejection {
     const index = changeMembership(this.#state, change)
     return typeof index === 'string' ? index : { term: this.#state.term, index }
   }

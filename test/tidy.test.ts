@@ -2,8 +2,8 @@ import { existsSync, readdirSync } from 'node:fs'
 import path from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { storedBoots, storedConsumers, storedQueues, storedSessions } from '../node/machine/checkpoint/columns.ts'
-import { CutFormat } from '../node/machine/entry/entry.ts'
-import { ParcelKind } from '../node/peers/envelope.ts'
+import { CompactFormat } from '../node/machine/entry/entry.ts'
+import { EnvelopeKind } from '../node/peers/envelope.ts'
 import { errorKinds } from '../wire/errors.ts'
 import { FrameKind } from '../wire/frame.ts'
 import { limits } from '../wire/limits.ts'
@@ -15,9 +15,9 @@ import {
   checkDeadExports,
   checkDeadFiles,
   checkDefaultExports,
-  checkDice,
   checkHeaders,
-  checkPromises,
+  checkPropertySeed,
+  checkTodoNotes,
   checkTrapNumbers,
 } from './tidy/shape.ts'
 import { isProduct, readSources, readText } from './tidy/sources.ts'
@@ -107,7 +107,7 @@ describe('every source file', () => {
   })
 
   it('has no to-do notes', () => {
-    expect(checkPromises(sources)).toEqual([])
+    expect(checkTodoNotes(sources)).toEqual([])
   })
 
   it('exports by name', () => {
@@ -115,7 +115,7 @@ describe('every source file', () => {
   })
 
   it('runs its property tests with the fixed seed', () => {
-    expect(checkDice(sources)).toEqual([])
+    expect(checkPropertySeed(sources)).toEqual([])
   })
 
   it('is used: product files by an entry point of the package, all others by a test or a main program', () => {
@@ -160,7 +160,7 @@ describe('the documents', () => {
       'client protocol': versionIn('wire/frame.ts', 'PROTOCOL_VERSION'),
       'log frames': versionIn('wire/frame.ts', 'LOG_FRAME_VERSION'),
       'log entries': versionIn('node/machine/entry/entry.ts', 'ENTRY_VERSION'),
-      'cut entries': String(CutFormat.numbered),
+      'cut entries': String(CompactFormat.numbered),
       'membership entries': versionIn('raft/base/membership.ts', 'FORMAT_VERSION'),
       machine: versionIn('wire/machine-version.ts', 'MACHINE_VERSION'),
       checkpoints: versionIn('node/machine/checkpoint/format.ts', 'CHECKPOINT_VERSION'),
@@ -202,7 +202,7 @@ describe('the documents', () => {
   it('list every kind of frame and of peer envelope with its number', () => {
     const frames = Object.entries(FrameKind).map(([name, value]) => [name, [String(value)]] as const)
     expect(checkTable(protocol, 'Frame', Object.fromEntries(frames))).toEqual([])
-    const parcels = Object.entries(ParcelKind).map(([name, value]) => [name, [String(value)]] as const)
+    const parcels = Object.entries(EnvelopeKind).map(([name, value]) => [name, [String(value)]] as const)
     expect(checkTable(protocol, 'Parcel', Object.fromEntries(parcels))).toEqual([])
   })
 

@@ -2,7 +2,7 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
-import type { BackupPart, BackupPlace, HistoryRow, Query, UserInfo } from '../../wire/frames/session.ts'
+import type { BackupCursor, BackupPart, HistoryRow, Query, UserInfo } from '../../wire/frames/session.ts'
 import { checkPattern } from '../../wire/model/name-checks.ts'
 import {
   type ChangeableSettings,
@@ -11,7 +11,7 @@ import {
   type SettingChanges,
 } from '../../wire/model/queue-settings.ts'
 import { type CallOptions, signalOf } from '../base/abort.ts'
-import { refuseUnknown, type Settings } from '../base/options.ts'
+import { rejectUnknown, type Settings } from '../base/options.ts'
 import { partsOf, type Topic } from '../message/topic.ts'
 import { type QueueStats, STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
 import { checkSetting } from '../queue/settings-diff.ts'
@@ -68,7 +68,7 @@ export class Admin {
    * response; use `queuePage` then.
    */
   async queues(options?: StatsOptions): Promise<QueueStats[]> {
-    refuseUnknown('queues', options, STATS_OPTIONS)
+    rejectUnknown('queues', options, STATS_OPTIONS)
     const consistent = options?.consistent ?? false
     return (await this.#session.requests.query('queues', { consistent }, { signal: options?.signal })) as QueueStats[]
   }
@@ -122,7 +122,7 @@ export class Admin {
    */
   async setQueues(queues: string, settings: SettingChanges, options?: CallOptions): Promise<void> {
     const names = changeableSettings()
-    refuseUnknown('setQueues', settings, names, 'second')
+    rejectUnknown('setQueues', settings, names, 'second')
     const given = Object.entries(settings ?? {}).filter(([, value]) => value !== undefined)
     if (given.length === 0) throw new MeshError('Validation', `setQueues needs a setting: ${names.join(', ')}`)
     for (const [name, value] of given) checkSetting(name, value)
@@ -183,7 +183,7 @@ export class Admin {
   async *backup(options?: CallOptions): AsyncGenerator<Uint8Array, void> {
     const signal = signalOf(options)
     await this.#untilInForce(BACKUP_VERSION, "'backup'", signal)
-    let place: BackupPlace | undefined
+    let place: BackupCursor | undefined
     do {
       const query = { consistent: place === undefined, ...(place && { place }) }
       const part = await this.#backupPart(query, signal)

@@ -17,7 +17,7 @@ import {
   TOKEN_DIGEST,
   type UserRights,
 } from '../../wire/model/rights.ts'
-import { refuseUnknown } from '../base/options.ts'
+import { rejectUnknown } from '../base/options.ts'
 import { checkSetting } from '../queue/settings-diff.ts'
 import type { Session } from '../session.ts'
 import { checkPermissions } from './users.ts'
@@ -163,7 +163,7 @@ function fieldsOf(what: string, value: unknown, known?: readonly string[]): Read
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {
     throw new MeshError('Validation', `${what} must be an object`)
   }
-  if (known !== undefined) refuseUnknown(what, value, known)
+  if (known !== undefined) rejectUnknown(what, value, known)
   return value as Readonly<Record<string, unknown>>
 }
 

@@ -6,7 +6,7 @@ import { headersText } from '../../wire/message/header-text.ts'
 import { exchangeDestination } from '../../wire/model/destination.ts'
 import type { ExchangeSource } from '../../wire/model/exchange.ts'
 import { checkDestination, checkTopic } from '../../wire/model/name-checks.ts'
-import { refuseUnknown } from '../base/options.ts'
+import { rejectUnknown } from '../base/options.ts'
 
 /** An AMQP exchange with its settings and its outgoing bindings. */
 export interface Exchange extends ExchangeRow {}
@@ -43,7 +43,7 @@ export interface TopicRoute {
 
 /** Builds the query for `route`. Throws MeshError Validation. */
 export function readRoute(topic: string, options: RouteOptions = {}): Omit<Query, 'id' | 'what'> {
-  refuseUnknown('route', options, ['exchange', 'headers', 'signal'], 'second')
+  rejectUnknown('route', options, ['exchange', 'headers', 'signal'], 'second')
   const { exchange, headers } = options
   if (exchange === undefined) {
     if (headers !== undefined) throw new MeshError('Validation', 'headers decide only with the option exchange')

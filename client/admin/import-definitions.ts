@@ -7,7 +7,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { DryRunResult, Query } from '../../wire/frames/session.ts'
-import { standingExchanges } from '../../wire/model/exchange.ts'
+import { builtInExchanges } from '../../wire/model/exchange.ts'
 import { type QueueSettingName, queueSettings } from '../../wire/model/queue-settings.ts'
 import { encode } from '../../wire/values/msgpack.ts'
 import { defined, type Settings } from '../base/options.ts'
@@ -116,7 +116,7 @@ function setupParts({ queues = [], exchanges = [], settings: overrides = [] }: D
   const add = (noun: string, name: string, command: ControlCommand) =>
     parts.push({ about: `the ${noun} '${name}'`, command })
   for (const { boundTo, kind, ...rest } of exchanges) {
-    if (Object.hasOwn(standingExchanges, rest.exchange)) continue
+    if (Object.hasOwn(builtInExchanges, rest.exchange)) continue
     add('exchange', rest.exchange, { type: 'declareExchange', ...rest, kind: kind! })
   }
   for (const { queue, durable, settings } of deadLetterQueuesFirst(queues)) {

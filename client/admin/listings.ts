@@ -2,7 +2,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { ConnectionRow, HistoryRow, Query, QueueActivity } from '../../wire/frames/session.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
-import { refuseUnknown, wholeNumber } from '../base/options.ts'
+import { rejectUnknown, wholeNumber } from '../base/options.ts'
 import type { QueueFigures } from '../queue/queue.ts'
 
 /** The most rows that a node sends at once. */
@@ -115,7 +115,7 @@ function readPageOptions<Order extends string>(
   options: PageOptions & { readonly sort?: Order },
   orders: readonly Order[],
 ): PageQuery {
-  refuseUnknown(call, options, ['search', 'sort', 'descending', 'offset', 'limit', 'signal'])
+  rejectUnknown(call, options, ['search', 'sort', 'descending', 'offset', 'limit', 'signal'])
   const { search, sort = orders[0]!, descending = false, offset = 0, limit = 50 } = options
   if (search !== undefined && typeof search !== 'string') throw new MeshError('Validation', 'search must be a string')
   if (!orders.includes(sort)) throw new MeshError('Validation', `sort must be one of ${orders.join(', ')}`)

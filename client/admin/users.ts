@@ -14,7 +14,7 @@ import {
   type UserRights,
 } from '../../wire/model/rights.ts'
 import { type CallOptions, signalOf } from '../base/abort.ts'
-import { defined, refuseUnknown, type Settings } from '../base/options.ts'
+import { defined, rejectUnknown, type Settings } from '../base/options.ts'
 import type { Session } from '../session.ts'
 
 /** The machine version that introduced users. */
@@ -47,9 +47,9 @@ type Limits = Pick<UserChanges, 'rights' | 'denied' | 'quotas'>
 
 /** Throws MeshError Validation if a right, a denied pattern or a quota is not valid. */
 export function checkPermissions({ rights, denied, quotas }: Limits): void {
-  refuseUnknown('rights', rights, RIGHTS)
-  refuseUnknown('denied', denied, Object.keys(patternRights))
-  refuseUnknown('quotas', quotas, QUOTAS)
+  rejectUnknown('rights', rights, RIGHTS)
+  rejectUnknown('denied', denied, Object.keys(patternRights))
+  rejectUnknown('quotas', quotas, QUOTAS)
   const parts = [
     [rights, rightProblem],
     [denied, deniedProblem],
@@ -88,7 +88,7 @@ export async function setUser(
   options?: CallOptions,
 ): Promise<void> {
   checkName('user', user)
-  refuseUnknown('setUser', changes, ['password', 'tokens', 'rights', 'denied', 'quotas'], 'second')
+  rejectUnknown('setUser', changes, ['password', 'tokens', 'rights', 'denied', 'quotas'], 'second')
   const { password, tokens, rights, denied, quotas } = changes ?? {}
   checkPermissions(changes ?? {})
   for (const name of Object.keys(tokens ?? {})) checkName('token', name)

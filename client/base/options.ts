@@ -141,9 +141,9 @@ export function readOptions(
 ): Settings {
   const options: Partial<ConnectOptions> =
     typeof given === 'string' || isList(given) ? { servers: given } : (given ?? {})
-  refuseUnknown('connect', options, CONNECT_OPTIONS)
+  rejectUnknown('connect', options, CONNECT_OPTIONS)
   const { reconnect = {} } = options
-  if (typeof reconnect !== 'boolean') refuseUnknown('reconnect', reconnect, ['initialMs', 'maxMs'])
+  if (typeof reconnect !== 'boolean') rejectUnknown('reconnect', reconnect, ['initialMs', 'maxMs'])
   return {
     servers: serversOf(options.servers ?? byDefault),
     serverOrder: serverOrderOf(options.serverOrder),
@@ -193,7 +193,7 @@ function textOf(option: string, value: string | undefined | null, charsMax = Num
 
 function tlsOf(tls: ClientTlsOptions | undefined): ClientTlsOptions | undefined {
   if (!tls) return undefined
-  refuseUnknown('tls', tls, CLIENT_TLS_OPTIONS)
+  rejectUnknown('tls', tls, CLIENT_TLS_OPTIONS)
   checkClientTls(tls)
   return { ...tls, rejectUnauthorized: flag('tls.rejectUnauthorized', tls.rejectUnauthorized, true) }
 }
@@ -238,7 +238,7 @@ function serverOrderOf(value: string | undefined): Settings['serverOrder'] {
  *
  * `position` names the argument in the error. Without it the options are the only argument.
  */
-export function refuseUnknown(
+export function rejectUnknown(
   call: string,
   options: unknown,
   known: readonly string[],

@@ -2,8 +2,8 @@
  * Serializes the error of a handler, for the requester or for the record of a failed message. An application may throw
  * anything, even a value that throws when it is read. The functions here never throw.
  */
-import { readThrownFacts, type ThrownFacts } from '../../wire/frames/session.ts'
-import { boundedText } from '../../wire/values/truncate.ts'
+import { type ErrorDetails, readErrorDetails } from '../../wire/frames/session.ts'
+import { truncate } from '../../wire/values/truncate.ts'
 
 /**
  * The longest error text that is sent, characters. Nodes truncate texts at 4,096 characters, which leaves space for a
@@ -13,7 +13,7 @@ const TEXT_CHARS_MAX = 4_000
 
 export interface Thrown {
   readonly text: string
-  readonly info: ThrownFacts
+  readonly info: ErrorDetails
 }
 
 export function readThrown(thrown: unknown): Thrown {
@@ -21,13 +21,13 @@ export function readThrown(thrown: unknown): Thrown {
   const code = attempt(() => property(thrown, 'code'))
   const isSpecific = name !== 'Error' && name !== ''
   return {
-    text: boundedText(textOf(thrown), TEXT_CHARS_MAX),
-    info: readThrownFacts({ name: isSpecific ? name : undefined, code }),
+    text: truncate(textOf(thrown), TEXT_CHARS_MAX),
+    info: readErrorDetails({ name: isSpecific ? name : undefined, code }),
   }
 }
 
 /** Rebuilds the error for the requester, which gets it as `cause`. */
-export function thrownError(text: string, { name, code }: ThrownFacts = {}): Error {
+export function thrownError(text: string, { name, code }: ErrorDetails = {}): Error {
   const error = new Error(text)
   if (name !== undefined) error.name = name
   return code === undefined ? error : Object.assign(error, { code })

@@ -20,7 +20,7 @@ export function within(clock: Clock, ms: number, promise: Promise<unknown>): Pro
 const CALLER_STEPS = 10
 
 /** Resolves after the caller that awaits the current operation has resumed. */
-export async function callerGoneOn(clock: Clock): Promise<void> {
+export async function afterCallerResumes(clock: Clock): Promise<void> {
   for (let i = 0; i < CALLER_STEPS; i++) await undefined
   await new Promise<void>((resolve) => clock.defer(resolve))
 }

@@ -15,7 +15,7 @@ import type { SessionContext } from '../publish/session-context.ts'
 import type { Consumer } from './consumer.ts'
 import type { OwnBindings } from './own-bindings.ts'
 import { SessionResource } from './session-resource.ts'
-import type { Settles } from './settle-sender.ts'
+import type { SettleSender } from './settle-sender.ts'
 
 export interface SetupSettings {
   readonly pattern: string
@@ -26,12 +26,12 @@ export interface SetupSettings {
 }
 
 /** The session's services for components that create consumers. */
-export interface ClaimHost extends SessionContext {
-  readonly settles: Settles
+export interface ConsumerContext extends SessionContext {
+  readonly settles: SettleSender
   readonly ownBindings: OwnBindings
   /** Routes the deliveries of the consumer's current incarnation to it. */
-  enroll(consumer: Consumer): void
-  dismiss(consumer: Consumer): void
+  register(consumer: Consumer): void
+  unregister(consumer: Consumer): void
   queueInfo(queue: string): Promise<QueueInfo>
 }
 
@@ -49,7 +49,7 @@ const ATTEMPTS_MAX = 5
 
 export class ConsumerSetup {
   readonly #settings: SetupSettings
-  readonly #context: ClaimHost
+  readonly #context: ConsumerContext
   readonly #consumer: Consumer
   readonly #resource: SessionResource
   #queue: string
@@ -63,7 +63,12 @@ export class ConsumerSetup {
   #signal: AbortSignal | undefined
 
   /** `onFailure` is called if the setup fails after a lost session. */
-  constructor(settings: SetupSettings, consumer: Consumer, context: ClaimHost, onFailure: (error: MeshError) => void) {
+  constructor(
+    settings: SetupSettings,
+    consumer: Consumer,
+    context: ConsumerContext,
+    onFailure: (error: MeshError) => void,
+  ) {
     this.#settings = settings
     this.#consumer = consumer
     this.#context = context
@@ -175,7 +180,7 @@ export class ConsumerSetup {
         return
       }
       this.#consumer.begin(consumer, this.#queue, visibilityTimeoutMs, reportsStarts === 1)
-      this.#context.enroll(this.#consumer)
+      this.#context.register(this.#consumer)
     })
   }
 
@@ -201,7 +206,7 @@ export class ConsumerSetup {
   /** Ends the consumer locally. Returns the commands that clean up in the cluster. */
   #endConsumer(error: MeshError): ControlCommand[] {
     const { incarnation, touched } = this.#consumer
-    this.#context.dismiss(this.#consumer)
+    this.#context.unregister(this.#consumer)
     this.#consumer.end(error)
     const commands: ControlCommand[] = []
     if (incarnation !== undefined) commands.push({ type: 'cancel', consumer: incarnation, touched })

@@ -13,7 +13,7 @@
  */
 
 import { Deque } from '../../wire/collections/deque.ts'
-import { NumberTable } from '../../wire/collections/sequence-map.ts'
+import { SequenceMap } from '../../wire/collections/sequence-map.ts'
 import { MeshError } from '../../wire/errors.ts'
 import type { IncomingDelivery } from '../../wire/frames/deliver.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
@@ -21,16 +21,16 @@ import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import type { Clock } from '../base/clock.ts'
 import { Delivery, type DeliveryHolder, type DeliveryOwner, type LeaseSettings } from '../message/message.ts'
 import type { RetrySettings } from '../message/retry.ts'
-import { type Ending, givenBack } from '../message/settlement.ts'
+import { requeued, type Settlement } from '../message/settlement.ts'
 import { type LeaseHolder, LeaseRenewal } from './lease-renewal.ts'
-import type { Settle, Settles } from './settle-sender.ts'
+import type { Settle, SettleSender } from './settle-sender.ts'
 
 export interface ConsumerSettings extends LeaseSettings {
   readonly prefetch: number
 }
 
 /** Implemented by the owner of a consumer: a subscription, a receive, or an adapter's consumer. */
-export interface ConsumerUser {
+export interface ConsumerCallbacks {
   /** Buffers a delivery that has arrived. Without this method the consumer uses its own buffer. */
   buffer?(delivery: Delivery): void
   /** Called when `take` may return a message. */
@@ -47,18 +47,18 @@ export interface ConsumerUser {
   attached?(): void
 }
 
-const returned: Ending = { outcome: SettleOutcome.returned, ms: 0 }
+const returned: Settlement = { outcome: SettleOutcome.returned, ms: 0 }
 
 export class Consumer implements DeliveryHolder, LeaseHolder {
   readonly settings: ConsumerSettings
-  readonly #settles: Settles
+  readonly #settles: SettleSender
   readonly #clock: Clock
   readonly #leases: LeaseRenewal
-  readonly #callbacks: ConsumerUser
+  readonly #callbacks: ConsumerCallbacks
   /** The number that the cluster gave this consumer; undefined while the consumer does not exist there. */
   #incarnation: number | undefined
   #queue = ''
-  readonly #open = new NumberTable<Delivery>()
+  readonly #open = new SequenceMap<Delivery>()
   readonly #buffer = new Deque<Delivery>()
   #dispatched = 0
   #lastDelivery = 0
@@ -76,7 +76,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   #isRenewing = false
   #idle: (() => void)[] = []
 
-  constructor(settings: ConsumerSettings, settles: Settles, clock: Clock, callbacks: ConsumerUser) {
+  constructor(settings: ConsumerSettings, settles: SettleSender, clock: Clock, callbacks: ConsumerCallbacks) {
     this.settings = settings
     this.#settles = settles
     this.#clock = clock
@@ -221,7 +221,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
       if (delivery.dispatchedMs !== undefined) continue
       delivery.markSettled()
       this.#release(delivery)
-      this.#settles.add(this.#settleOf(delivery, this.#reportsStarts ? returned : givenBack))
+      this.#settles.add(this.#settleOf(delivery, this.#reportsStarts ? returned : requeued))
     }
   }
 
@@ -229,7 +229,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#callbacks.cancelled(error)
   }
 
-  settle(delivery: Delivery, settlement: Ending): Promise<void> {
+  settle(delivery: Delivery, settlement: Settlement): Promise<void> {
     const settle = this.#settleOf(delivery, settlement)
     this.#release(delivery)
     const settled = this.#settles.settle(settle)
@@ -239,7 +239,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   }
 
   /** Settles a message without a promise, for callers that do not wait for the confirmation. */
-  settleQuietly(delivery: Delivery, settlement: Ending): void {
+  settleQuietly(delivery: Delivery, settlement: Settlement): void {
     delivery.markSettled()
     this.#release(delivery)
     this.#settles.add(this.#settleOf(delivery, settlement))
@@ -381,7 +381,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
       if (delivery.owner !== owner) continue
       const requeue = () => {
         if (!delivery.isOpen) return
-        this.#settles.add(this.#settleOf(delivery, givenBack))
+        this.#settles.add(this.#settleOf(delivery, requeued))
         this.#lose(delivery, error)
       }
       const isEnlisted = delivery.afterTransaction(() => {
@@ -410,7 +410,7 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#callbacks.ready()
   }
 
-  #settleOf({ number }: Delivery, { outcome, ms, error }: Ending): Settle {
+  #settleOf({ number }: Delivery, { outcome, ms, error }: Settlement): Settle {
     return { consumer: this.#incarnation!, delivery: number, outcome, ms, error }
   }
 

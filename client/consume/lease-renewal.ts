@@ -17,7 +17,7 @@ import { limits } from '../../wire/limits.ts'
 import type { Clock } from '../base/clock.ts'
 import { Deadlines } from '../base/deadlines.ts'
 import type { Delivery, LeaseSettings } from '../message/message.ts'
-import type { Settles } from './settle-sender.ts'
+import type { SettleSender } from './settle-sender.ts'
 
 /** The number of renewals within one visibility timeout. */
 const TICKS_PER_TIMEOUT = 3
@@ -53,7 +53,7 @@ export interface LeaseHolder {
 
 export class LeaseRenewal {
   readonly #settings: LeaseSettings
-  readonly #settles: Settles
+  readonly #settles: SettleSender
   readonly #clock: Clock
   readonly #holder: LeaseHolder
   readonly #expiries: Deadlines
@@ -64,7 +64,7 @@ export class LeaseRenewal {
   /** The oldest buffered delivery as of the last tick, and since when it has been the oldest. */
   #oldestBuffered: { readonly delivery: Delivery; readonly sinceMs: number } | undefined
 
-  constructor(settings: LeaseSettings, settles: Settles, clock: Clock, holder: LeaseHolder) {
+  constructor(settings: LeaseSettings, settles: SettleSender, clock: Clock, holder: LeaseHolder) {
     this.#settings = settings
     this.#settles = settles
     this.#clock = clock

@@ -9,16 +9,16 @@ import { MeshError } from '../../wire/errors.ts'
 import { defaults, limits } from '../../wire/limits.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
 import { aborted, onAbort } from '../base/abort.ts'
-import { delay, EXTEND_MAX_MS, integer, positive, refuseUnknown } from '../base/options.ts'
+import { delay, EXTEND_MAX_MS, integer, positive, rejectUnknown } from '../base/options.ts'
 import { within } from '../base/timeouts.ts'
 import { validated } from '../message/lazy-content.ts'
 import type { Delivery, Message } from '../message/message.ts'
 import { defaultRetry } from '../message/retry.ts'
 import type { StandardSchema } from '../message/schema.ts'
-import { givenBack } from '../message/settlement.ts'
+import { requeued } from '../message/settlement.ts'
 import type { OnResult } from '../publish/pending-items.ts'
-import { Consumer, type ConsumerSettings, type ConsumerUser } from './consumer.ts'
-import type { ClaimHost } from './consumer-setup.ts'
+import { Consumer, type ConsumerCallbacks, type ConsumerSettings } from './consumer.ts'
+import type { ConsumerContext } from './consumer-setup.ts'
 
 /** Options of `queue.receive`. An unknown option or an invalid value fails with `Validation`. */
 export interface ReceiveOptions {
@@ -47,11 +47,11 @@ const CANCEL_TIMEOUT_MS = 2_000
 
 /** All receives of a client that are pending or have unsettled messages. */
 export class Receives {
-  readonly #context: ClaimHost
+  readonly #context: ConsumerContext
   readonly #all = new Set<Receive>()
   #closed: MeshError | undefined
 
-  constructor(context: ClaimHost) {
+  constructor(context: ConsumerContext) {
     this.#context = context
   }
 
@@ -108,11 +108,11 @@ const RECEIVE_OPTIONS: readonly (keyof ReceiveOptions)[] = [
 
 /** Throws MeshError Validation. */
 function readSettings(queue: string, schema: StandardSchema | undefined, given: ReceiveOptions | undefined): Settings {
-  refuseUnknown('receive', given, RECEIVE_OPTIONS)
+  rejectUnknown('receive', given, RECEIVE_OPTIONS)
   const options = given ?? {}
   checkQueueName(queue)
   const { autoExtend, waitMs = 0 } = options
-  if (typeof autoExtend !== 'boolean') refuseUnknown('autoExtend', autoExtend, ['maxMs'])
+  if (typeof autoExtend !== 'boolean') rejectUnknown('autoExtend', autoExtend, ['maxMs'])
   const visibilityTimeoutMs = positive('visibilityTimeoutMs', options.visibilityTimeoutMs, defaults.visibilityTimeoutMs)
   return {
     schema,
@@ -126,12 +126,12 @@ function readSettings(queue: string, schema: StandardSchema | undefined, given: 
   }
 }
 
-class Receive implements ConsumerUser {
+class Receive implements ConsumerCallbacks {
   /** The result of the call. */
   readonly messages: Promise<Message[]>
   readonly #queue: string
   readonly #settings: Settings
-  readonly #context: ClaimHost
+  readonly #context: ConsumerContext
   readonly #consumer: Consumer
   readonly #onEnd: () => void
   readonly #waitUntilMs: number
@@ -146,7 +146,7 @@ class Receive implements ConsumerUser {
   #resolve!: (messages: Message[] | Promise<Message[]>) => void
   #reject!: (error: MeshError) => void
 
-  constructor(queue: string, settings: Settings, context: ClaimHost, onEnd: () => void) {
+  constructor(queue: string, settings: Settings, context: ConsumerContext, onEnd: () => void) {
     this.#queue = queue
     this.#settings = settings
     this.#context = context
@@ -253,7 +253,7 @@ class Receive implements ConsumerUser {
       return
     }
     this.#consumer.begin(incarnation, this.#queue, visibilityTimeoutMs)
-    this.#context.enroll(this.#consumer)
+    this.#context.register(this.#consumer)
   }
 
   get #isComplete(): boolean {
@@ -268,7 +268,7 @@ class Receive implements ConsumerUser {
 
   /** Requeues messages that arrive after the call has returned. */
   #requeueLate(): void {
-    for (const delivery of this.#takeAll()) this.#consumer.settleQuietly(delivery, givenBack)
+    for (const delivery of this.#takeAll()) this.#consumer.settleQuietly(delivery, requeued)
   }
 
   /** Starts over, because all messages of the consumer were lost before they could be returned. */
@@ -334,7 +334,7 @@ class Receive implements ConsumerUser {
   }
 
   #endConsumer(error: MeshError): void {
-    this.#context.dismiss(this.#consumer)
+    this.#context.unregister(this.#consumer)
     this.#consumer.end(error)
   }
 }

@@ -8,16 +8,16 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { SettledNotice } from '../../wire/frames/session.ts'
 import { encodeSettleFrame, type SettleItem, SettleOutcome, staysOpen } from '../../wire/frames/settle.ts'
-import { inFrames } from '../../wire/frames/split.ts'
+import { splitIntoFrames } from '../../wire/frames/split.ts'
 import { limits } from '../../wire/limits.ts'
 import { Deadlines } from '../base/deadlines.ts'
 import { GROUP } from '../connection/session-identity.ts'
 import type { Message } from '../message/message.ts'
-import type { Ending } from '../message/settlement.ts'
+import type { Settlement } from '../message/settlement.ts'
 import type { SessionContext } from '../publish/session-context.ts'
 
 /** The settlement or lease extension of one delivery. */
-export interface Settle extends Ending {
+export interface Settle extends Settlement {
   readonly consumer: number
   readonly delivery: number
 }
@@ -59,7 +59,7 @@ interface SentFrame {
   readonly items: readonly SettleItem[]
 }
 
-export class Settles {
+export class SettleSender {
   readonly #context: SessionContext
   readonly #callbacks: SettleCallbacks
   readonly #deadlines: Deadlines
@@ -149,7 +149,7 @@ export class Settles {
     this.#items = []
     this.#nextBatch = new Batch()
     for (let i = 0; i < items.length; i += limits.frameSettlesMax) {
-      for (const part of inFrames(items.slice(i, i + limits.frameSettlesMax), itemBytes)) {
+      for (const part of splitIntoFrames(items.slice(i, i + limits.frameSettlesMax), itemBytes)) {
         const frame = { tag: ++this.#lastTag, batch, items: part }
         batch.framesOpen++
         this.#frames.set(frame.tag, frame)

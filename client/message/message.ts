@@ -2,7 +2,7 @@
 
 import type { Deque } from '../../wire/collections/deque.ts'
 import { MeshError } from '../../wire/errors.ts'
-import type { Death, DeathReason, IncomingDelivery } from '../../wire/frames/deliver.ts'
+import type { DeadLetterNotice, DeathReason, IncomingDelivery } from '../../wire/frames/deliver.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import { defaults } from '../../wire/limits.ts'
 import type { Headers } from '../../wire/message/message.ts'
@@ -13,11 +13,11 @@ import { LazyContent } from './lazy-content.ts'
 import type { RetrySettings } from './retry.ts'
 import {
   accepted,
-  type Ending,
   type NackOptions,
   nackSettlement,
   type RejectOptions,
   rejectSettlement,
+  type Settlement,
 } from './settlement.ts'
 
 /**
@@ -157,12 +157,12 @@ export interface DeliveryHolder {
   take(waiting: Deque<Delivery>): Delivery | undefined
   /** Whether the consumer has stopped dispatching. Its buffered messages are then about to be requeued. */
   readonly isStopped: boolean
-  settleQuietly(delivery: Delivery, settlement: Ending): void
+  settleQuietly(delivery: Delivery, settlement: Settlement): void
   /** Marks a delivery with an expired lease as lost. Sends nothing: the cluster times the delivery out by itself. */
   discard(delivery: Delivery): void
   /** The prefix of message ids. */
   readonly idPrefix: string
-  settle(delivery: Delivery, settlement: Ending): Promise<void>
+  settle(delivery: Delivery, settlement: Settlement): Promise<void>
   extend(delivery: Delivery, ms: number): Promise<void>
   /** Whether this consumer uses this settle sender, and so belongs to the same client. */
   isOf(settles: object): boolean
@@ -229,7 +229,7 @@ export class Delivery extends LazyContent implements Message {
   }
 
   /** Releases the bytes of a message that an adapter has forwarded. It can still be settled. */
-  passedOn(): void {
+  releaseBytes(): void {
     this.row = { ...this.row, message: nothing }
     this.forgetBytes()
   }
@@ -322,7 +322,7 @@ export class Delivery extends LazyContent implements Message {
   }
 
   /** Settles the message with any outcome of the protocol. */
-  end(settlement: Ending): Promise<void> {
+  end(settlement: Settlement): Promise<void> {
     return this.#settle('settle', () => settlement, undefined)
   }
 
@@ -379,7 +379,7 @@ export class Delivery extends LazyContent implements Message {
   }
 
   /** `readSettlement` throws if the application passed an invalid option. The message then stays open. */
-  #settle(what: string, readSettlement: () => Ending, signal: AbortSignal | undefined): Promise<void> {
+  #settle(what: string, readSettlement: () => Settlement, signal: AbortSignal | undefined): Promise<void> {
     const settle = () => {
       const settlement = readSettlement()
       this.#state = 'settled'
@@ -407,7 +407,7 @@ export class Delivery extends LazyContent implements Message {
 }
 
 /** Converts dead-letter records from their wire form, with times in milliseconds, to the public form with dates. */
-export function deadLettersOf(deaths: readonly Death[] = []): DeadLetter[] {
+export function deadLettersOf(deaths: readonly DeadLetterNotice[] = []): DeadLetter[] {
   return deaths.map(({ queue, reason, attempts, count, wallMs, error }) => {
     return { queue, reason, attempts, count, timestamp: new Date(wallMs), ...(error !== undefined && { error }) }
   })

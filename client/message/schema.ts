@@ -4,7 +4,7 @@
  */
 import { errorText } from '../../wire/error-text.ts'
 import { MeshError } from '../../wire/errors.ts'
-import { placeOf } from '../../wire/values/value-writer.ts'
+import { formatPath } from '../../wire/values/value-writer.ts'
 import { aborted, onAbort } from '../base/abort.ts'
 import type { Clock } from '../base/clock.ts'
 import { isThenable } from '../base/timeouts.ts'
@@ -111,7 +111,7 @@ export function awaitValidation(
 function validationError(subject: string, issues: readonly SchemaIssue[]): MeshError {
   const texts = issues.slice(0, ISSUES_SHOWN).map(({ message, path = [] }) => {
     const keys = path.map((step) => (typeof step === 'object' ? step.key : step))
-    return `${placeOf('body', keys.map(stepOf))}: ${message}`
+    return `${formatPath('body', keys.map(stepOf))}: ${message}`
   })
   if (issues.length > ISSUES_SHOWN) texts.push(`and ${issues.length - ISSUES_SHOWN} more`)
   return new MeshError('Validation', `${subject} does not fit its schema: ${texts.join('; ')}`)

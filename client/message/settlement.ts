@@ -5,8 +5,8 @@
  */
 import { MeshError } from '../../wire/errors.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
-import { boundedText } from '../../wire/values/truncate.ts'
-import { delay, isOptions, refuseUnknown } from '../base/options.ts'
+import { truncate } from '../../wire/values/truncate.ts'
+import { delay, isOptions, rejectUnknown } from '../base/options.ts'
 import { textOf } from '../base/serialize-error.ts'
 import { backoffMs, type RetrySettings } from './retry.ts'
 
@@ -38,7 +38,7 @@ export class RetryAfterError extends Error {
   }
 }
 
-export interface Ending {
+export interface Settlement {
   readonly outcome: SettleOutcome
   /** The delay before the redelivery, milliseconds. */
   readonly ms: number
@@ -73,9 +73,9 @@ export interface RejectOptions {
 
 const NACK_OPTIONS: readonly (keyof NackOptions)[] = ['delayMs', 'failed', 'error', 'signal']
 
-export const accepted: Ending = { outcome: SettleOutcome.accepted, ms: 0 }
+export const accepted: Settlement = { outcome: SettleOutcome.accepted, ms: 0 }
 /** Requeues the message at once without counting a failure. */
-export const givenBack: Ending = { outcome: SettleOutcome.postponed, ms: 0 }
+export const requeued: Settlement = { outcome: SettleOutcome.postponed, ms: 0 }
 
 /** Errors that do not count as a failure of the handler that throws them. */
 const exempt = new WeakSet<object>()
@@ -86,7 +86,7 @@ export function exemptFromFailure(error: MeshError): void {
 }
 
 /** The settlement for a handler that threw this value. */
-export function thrownSettlement(thrown: unknown, attempt: number, retry: RetrySettings): Ending {
+export function thrownSettlement(thrown: unknown, attempt: number, retry: RetrySettings): Settlement {
   if (thrown instanceof PermanentError) return { outcome: SettleOutcome.rejected, ms: 0, error: truncatedError(thrown) }
   if (thrown instanceof RetryAfterError) return { outcome: SettleOutcome.postponed, ms: thrown.ms }
   if (thrown instanceof MeshError && exempt.has(thrown)) {
@@ -96,8 +96,8 @@ export function thrownSettlement(thrown: unknown, attempt: number, retry: RetryS
 }
 
 /** Throws MeshError Validation. */
-export function nackSettlement(options: NackOptions | undefined, attempt: number, retry: RetrySettings): Ending {
-  refuseUnknown('nack', options, NACK_OPTIONS)
+export function nackSettlement(options: NackOptions | undefined, attempt: number, retry: RetrySettings): Settlement {
+  rejectUnknown('nack', options, NACK_OPTIONS)
   const { delayMs, failed, error } = options ?? {}
   const ms = delayMs === undefined ? backoffMs(attempt, retry) : delay('delayMs', delayMs)
   if (failed === false) return { outcome: SettleOutcome.postponed, ms }
@@ -108,7 +108,7 @@ export function nackSettlement(options: NackOptions | undefined, attempt: number
 }
 
 /** Ignores an argument that is not an options object, as in `stored.then(message.reject.bind(message))`. */
-export function rejectSettlement(options: unknown): Ending {
+export function rejectSettlement(options: unknown): Settlement {
   const error = isOptions(options) ? options.error : undefined
   return withError({ outcome: SettleOutcome.rejected, ms: 0 }, error === undefined ? undefined : truncatedError(error))
 }
@@ -117,16 +117,16 @@ export function rejectSettlement(options: unknown): Ending {
  * Requeues the message with the queue's backoff. The client's backoff applies instead if the queue has no rule, or if
  * the subscription has its own `retry`.
  */
-function failure(attempt: number, retry: RetrySettings, error: string | undefined): Ending {
+function failure(attempt: number, retry: RetrySettings, error: string | undefined): Settlement {
   const outcome = retry.isOwnRetry ? SettleOutcome.released : SettleOutcome.failed
   return withError({ outcome, ms: backoffMs(attempt, retry) }, error)
 }
 
-function withError(settlement: Ending, error: string | undefined): Ending {
+function withError(settlement: Settlement, error: string | undefined): Settlement {
   return error === undefined ? settlement : { ...settlement, error }
 }
 
 /** The text of a thrown value, truncated for storage. */
 export function truncatedError(thrown: unknown): string {
-  return boundedText(textOf(thrown), ERROR_CHARS_MAX)
+  return truncate(textOf(thrown), ERROR_CHARS_MAX)
 }

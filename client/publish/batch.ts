@@ -1,6 +1,6 @@
 /** Publishes many messages with one call. A batch waits while the client's buffer is full. */
 import { MeshError } from '../../wire/errors.ts'
-import { positive, refuseUnknown } from '../base/options.ts'
+import { positive, rejectUnknown } from '../base/options.ts'
 import { type BodyFor, partsOf, type Topic } from '../message/topic.ts'
 import type { PubAck } from './pending-items.ts'
 import { MESSAGE_OPTIONS, type MessageOptions } from './publish-options.ts'
@@ -44,7 +44,7 @@ export async function publishBatch(
   options: PublishBatchOptions | undefined,
   defaultTimeoutMs: number,
 ): Promise<BatchResult[]> {
-  refuseUnknown('publishBatch', options, BATCH_OPTIONS, 'second')
+  rejectUnknown('publishBatch', options, BATCH_OPTIONS, 'second')
   const timeoutMs = positive('timeoutMs', options?.timeoutMs, defaultTimeoutMs)
   const signal = options?.signal
   if (!Array.isArray(messages)) throw new MeshError('Validation', 'publishBatch takes a list of messages')
@@ -65,7 +65,7 @@ async function publishOne(
   signal: AbortSignal | undefined,
 ): Promise<BatchResult> {
   try {
-    refuseUnknown('a message of publishBatch', message, MESSAGE_FIELDS)
+    rejectUnknown('a message of publishBatch', message, MESSAGE_FIELDS)
     const { topic, body, ...properties } = message
     const { name, schema } = partsOf(topic)
     const given = { ...properties, timeoutMs, ...(signal === undefined ? {} : { signal }) }

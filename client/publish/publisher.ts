@@ -7,13 +7,13 @@ import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import { limits } from '../../wire/limits.ts'
 import { destinedQueue, queueDestination } from '../../wire/model/destination.ts'
-import { checkDestination, checkQueueName, checkTopic, hasHalfCharacter } from '../../wire/model/name-checks.ts'
+import { checkDestination, checkQueueName, checkTopic, hasLoneSurrogate } from '../../wire/model/name-checks.ts'
 import { aborted, onAbort } from '../base/abort.ts'
 import { throwWithCaller } from '../base/caller-stack.ts'
 import type { Clock } from '../base/clock.ts'
 import { Deadlines } from '../base/deadlines.ts'
 import { callersTrace } from '../base/handler-context.ts'
-import { isOptions, positive, refuseUnknown, type Settings } from '../base/options.ts'
+import { isOptions, positive, rejectUnknown, type Settings } from '../base/options.ts'
 import { within } from '../base/timeouts.ts'
 import type { FeatureGate } from '../connection/feature-gate.ts'
 import type { SessionIdentity } from '../connection/session-identity.ts'
@@ -105,7 +105,7 @@ export class Publisher {
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
     const isSend = call === 'send'
     try {
-      refuseUnknown(call, options, PUBLISH_OPTIONS, isSend ? 'second' : 'third')
+      rejectUnknown(call, options, PUBLISH_OPTIONS, isSend ? 'second' : 'third')
       if (isSend) checkQueueName(name)
       else this.#topics.check(name)
       const validation =
@@ -435,7 +435,7 @@ export class Publisher {
 function commandProblem(command: ControlCommand): MeshError | undefined {
   for (const [field, value] of leavesOf(command)) {
     const isPlain = value === null || ['undefined', 'boolean', 'number', 'string'].includes(typeof value)
-    if (isPlain && !(typeof value === 'string' && hasHalfCharacter(value))) continue
+    if (isPlain && !(typeof value === 'string' && hasLoneSurrogate(value))) continue
     const problem = isPlain ? 'half of a character in it' : `a value of a wrong type (${typeof value})`
     return new MeshError('Validation', `${command.type}: '${field}' has ${problem}`)
   }

@@ -181,7 +181,7 @@ export class Sequencer {
     this.#withdrawn++
     // A flush skips withdrawn items. During a long outage there is no flush, and they must not pile up.
     if (this.#withdrawn >= WITHDRAWN_MAX || this.#withdrawn >= this.#unsent.size) {
-      this.#unsent.keep((each) => !each.isOver)
+      this.#unsent.retain((each) => !each.isOver)
       this.#withdrawn = 0
     }
     this.#resolveBarriers()

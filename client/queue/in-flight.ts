@@ -1,6 +1,6 @@
 /** Lists the messages in flight, for operators who look for a stuck worker. */
 import type { HeldMessage as Row } from '../../wire/frames/session.ts'
-import { integer, refuseUnknown } from '../base/options.ts'
+import { integer, rejectUnknown } from '../base/options.ts'
 
 /** The most messages that a node returns for one query. */
 const MESSAGES_MAX = 1_000
@@ -36,7 +36,7 @@ export interface HeldMessage {
 
 /** Throws MeshError Validation. */
 export function readInFlightOptions(options: InFlightOptions = {}) {
-  refuseUnknown('inFlight', options, ['max', 'signal'])
+  rejectUnknown('inFlight', options, ['max', 'signal'])
   return { max: integer('max', options.max, MESSAGES_BY_DEFAULT, MESSAGES_MAX), signal: options.signal }
 }
 

@@ -4,7 +4,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { type DeathReason, deathReasons, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import { defaults } from '../../wire/limits.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
-import { integer, refuseUnknown } from '../base/options.ts'
+import { integer, rejectUnknown } from '../base/options.ts'
 import { LazyContent } from '../message/lazy-content.ts'
 import { type DeadLetter, deadLettersOf, type Message } from '../message/message.ts'
 
@@ -75,7 +75,7 @@ export class Stored extends LazyContent implements StoredMessage {
 
 /** Throws MeshError Validation. */
 export function readPeekOptions(options: PeekOptions = {}) {
-  refuseUnknown('peek', options, ['max', 'origin', 'reason', 'signal'])
+  rejectUnknown('peek', options, ['max', 'origin', 'reason', 'signal'])
   const { max, signal } = options
   return { max: integer('max', max, 1, PEEK_MESSAGES_MAX), ...readFilter(options), signal }
 }

@@ -18,7 +18,7 @@ import {
 } from '../../wire/model/queue-settings.ts'
 import { aborted, type CallOptions, signalOf } from '../base/abort.ts'
 import { throwWithCaller } from '../base/caller-stack.ts'
-import { integer, refuseUnknown, type Settings } from '../base/options.ts'
+import { integer, rejectUnknown, type Settings } from '../base/options.ts'
 import type { ReceiveOptions } from '../consume/receive.ts'
 import { validated } from '../message/lazy-content.ts'
 import type { Body, Message } from '../message/message.ts'
@@ -169,7 +169,7 @@ export class Queue<T = Body, Given = T> {
     this.#session.checkOpen()
     if (typeof options === 'function') throw new MeshError('Validation', 'consume takes the handler before the options')
     const settings = readConsumeOptions(this.name, this.#schema, first ?? {})
-    return new IterableSubscription(settings, this.#session.claimHost()) as MessageIterator<Body>
+    return new IterableSubscription(settings, this.#session.context()) as MessageIterator<Body>
   }
 
   /**
@@ -219,7 +219,7 @@ export class Queue<T = Body, Given = T> {
    * with `NotFound` if there is no such queue.
    */
   async pause(options?: PauseOptions): Promise<void> {
-    refuseUnknown('pause', options, ['forMs', 'signal'])
+    rejectUnknown('pause', options, ['forMs', 'signal'])
     const { forMs, signal } = options ?? {}
     const time = forMs === undefined ? {} : { forMs: integer('forMs', forMs, 1, limits.ageMsMax) }
     await this.#operate("'pause' of queues", { type: 'pauseQueue', queue: this.name, ...time }, signal)
@@ -248,7 +248,7 @@ export class Queue<T = Body, Given = T> {
    * settings and counters. Rejects with `NotFound` if there is no such queue.
    */
   async stats(options?: StatsOptions): Promise<QueueStats> {
-    refuseUnknown('stats', options, STATS_OPTIONS)
+    rejectUnknown('stats', options, STATS_OPTIONS)
     checkQueueName(this.name)
     const consistent = options?.consistent ?? false
     const { requests } = this.#session
@@ -319,11 +319,11 @@ export class Queue<T = Body, Given = T> {
   async #consume(handler: Handler, options: ConsumeOptions): Promise<Subscription> {
     this.#session.checkOpen()
     const settings = readConsumeOptions(this.name, this.#schema, options)
-    return HandlerSubscription.start(settings, handler, this.#session.claimHost())
+    return HandlerSubscription.start(settings, handler, this.#session.context())
   }
 
   async #declare(options: QueueChanges, signal: AbortSignal | undefined): Promise<void> {
-    refuseUnknown('declare', options, Object.keys(queueSettings))
+    rejectUnknown('declare', options, Object.keys(queueSettings))
     const given = Object.entries(options).filter(([, value]) => value !== undefined)
     const settings: QueueChanges = Object.fromEntries(given)
     const version = Math.max(0, ...given.map(([name]) => queueSettings[name as QueueSettingName].machineVersion))

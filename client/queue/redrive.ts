@@ -8,7 +8,7 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
 import { aborted, onAbort } from '../base/abort.ts'
 import type { Clock } from '../base/clock.ts'
-import { integer, refuseUnknown } from '../base/options.ts'
+import { integer, rejectUnknown } from '../base/options.ts'
 import type { OnResult } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
 import { type DeadLetterFilter, readFilter } from './peek.ts'
@@ -70,7 +70,7 @@ export async function redrive(
   session: Session,
   timeoutMs: number,
 ): Promise<number> {
-  refuseUnknown('redrive', options, REDRIVE_OPTIONS)
+  rejectUnknown('redrive', options, REDRIVE_OPTIONS)
   checkQueueName(queue)
   const { to } = options
   if (to !== undefined) checkQueueName(to)
@@ -79,7 +79,7 @@ export async function redrive(
 }
 
 export async function move(queue: string, options: MoveOptions, session: Session, timeoutMs: number): Promise<number> {
-  refuseUnknown('move', options, MOVE_OPTIONS)
+  rejectUnknown('move', options, MOVE_OPTIONS)
   checkQueueName(queue)
   const { to, max } = options ?? {}
   if (to === undefined) throw new MeshError('Validation', 'move needs the option `to`, the name of a queue')

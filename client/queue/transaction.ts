@@ -9,7 +9,7 @@ import { queueDestination } from '../../wire/model/destination.ts'
 import { checkQueueName, checkTopic } from '../../wire/model/name-checks.ts'
 import { bindOnAccess } from '../base/bound-methods.ts'
 import { callersTrace } from '../base/handler-context.ts'
-import { refuseUnknown, type Settings } from '../base/options.ts'
+import { rejectUnknown, type Settings } from '../base/options.ts'
 import { isThenable } from '../base/timeouts.ts'
 import { encodeChecked } from '../message/encode.ts'
 import { type Body, Delivery, type Message } from '../message/message.ts'
@@ -46,7 +46,7 @@ export function transact(
 ): Promise<TransactionResult> {
   const collected = new Collector(session, settings)
   try {
-    refuseUnknown('transaction', options, TRANSACTION_OPTIONS, 'second')
+    rejectUnknown('transaction', options, TRANSACTION_OPTIONS, 'second')
     if (typeof collect !== 'function') throw new MeshError('Validation', 'transaction takes a function')
     const returned: unknown = collect(collected)
     if (isThenable(returned)) {
@@ -125,7 +125,7 @@ class Collector implements Transaction {
     subject: string,
   ): void {
     this.#checkOpen()
-    refuseUnknown('a message of a transaction', options, MESSAGE_OPTIONS, 'third')
+    rejectUnknown('a message of a transaction', options, MESSAGE_OPTIONS, 'third')
     const validation = schema && validateOutgoing(schema, body, subject)
     if (validation !== undefined) this.#validations.push(validation)
     const from = callersTrace()

@@ -1,8 +1,8 @@
 /**
  * The SDK's interface for protocol adapters, which pass encoded messages. Adapters import only this file of the folder.
  */
-export { accepted, type Ending, givenBack } from '../message/settlement.ts'
+export { accepted, requeued, type Settlement } from '../message/settlement.ts'
 export type { Packed } from '../publish/pending-items.ts'
-export { Direct } from './raw-client.ts'
+export { RawClient } from './raw-client.ts'
 export type { RawConsumer } from './raw-consumer.ts'
 export type { RawDelivery } from './raw-delivery.ts'

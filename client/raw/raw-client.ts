@@ -23,17 +23,17 @@ const QUERY_RETRY_MS = 100
 /** The machine version that introduced TTLs above one year. */
 const LONG_TTL_VERSION = 5
 
-export class Direct {
+export class RawClient {
   readonly #session: Session
-  readonly #host: ReturnType<Session['claimHost']>
+  readonly #host: ReturnType<Session['context']>
 
   private constructor(session: Session) {
     this.#session = session
-    this.#host = session.claimHost()
+    this.#host = session.context()
   }
 
-  static of(client: Client): Direct {
-    return new Direct(Client.sessionOf(client))
+  static of(client: Client): RawClient {
+    return new RawClient(Client.sessionOf(client))
   }
 
   /**

@@ -5,13 +5,13 @@
 import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import type { Clock } from '../base/clock.ts'
-import { callerGoneOn } from '../base/timeouts.ts'
-import { Consumer, type ConsumerSettings, type ConsumerUser } from '../consume/consumer.ts'
-import type { ClaimHost } from '../consume/consumer-setup.ts'
-import type { Settles } from '../consume/settle-sender.ts'
+import { afterCallerResumes } from '../base/timeouts.ts'
+import { Consumer, type ConsumerCallbacks, type ConsumerSettings } from '../consume/consumer.ts'
+import type { ConsumerContext } from '../consume/consumer-setup.ts'
+import type { SettleSender } from '../consume/settle-sender.ts'
 import type { Delivery } from '../message/message.ts'
 import { defaultRetry } from '../message/retry.ts'
-import { givenBack } from '../message/settlement.ts'
+import { requeued } from '../message/settlement.ts'
 import type { OnResult } from '../publish/pending-items.ts'
 import { RawDelivery } from './raw-delivery.ts'
 
@@ -42,8 +42,8 @@ export interface RawConsumerCallbacks {
 }
 
 /** What a raw consumer needs from its session. */
-export interface RawConsumerContext extends ClaimHost {
-  readonly settles: Settles
+export interface RawConsumerContext extends ConsumerContext {
+  readonly settles: SettleSender
   readonly clock: Clock
 }
 
@@ -53,7 +53,7 @@ export interface RawConsumerContext extends ClaimHost {
  */
 const VISIBILITY_TIMEOUT_MS = limits.delayMsMax
 
-export class RawConsumer implements ConsumerUser {
+export class RawConsumer implements ConsumerCallbacks {
   readonly queue: string
   readonly #options: Omit<RawConsumeOptions, 'prefetch'>
   readonly #host: RawConsumerContext
@@ -92,11 +92,11 @@ export class RawConsumer implements ConsumerUser {
       // The caller has timed out, so this consumer's messages would have no receiver.
       if (isLate) return void this.#command({ type: 'cancel', consumer, touched: [] })
       this.#consumer.begin(consumer, queue, undefined)
-      this.#host.enroll(this.#consumer)
+      this.#host.register(this.#consumer)
     }
     const command = { type: 'consume', queue, prefetch, ...this.#options, ...this.#consumer.timeout } as const
     await this.#host.command(command, this.#host.commandTimeoutMs, onResult)
-    void callerGoneOn(this.#host.clock).then(() => {
+    void afterCallerResumes(this.#host.clock).then(() => {
       if (this.#state !== 'beginning') return
       this.#state = 'open'
       this.ready()
@@ -132,7 +132,7 @@ export class RawConsumer implements ConsumerUser {
     this.#isDispatching = true
     try {
       for (let next = this.#take(); next !== undefined; next = this.#take()) {
-        if (this.#state === 'cancelled') this.#consumer.settleQuietly(next, givenBack)
+        if (this.#state === 'cancelled') this.#consumer.settleQuietly(next, requeued)
         else this.#callbacks.deliver(new RawDelivery(next))
       }
     } finally {
@@ -162,12 +162,12 @@ export class RawConsumer implements ConsumerUser {
 
   #unregister(error: MeshError): void {
     this.#state = 'over'
-    this.#host.dismiss(this.#consumer)
+    this.#host.unregister(this.#consumer)
     this.#consumer.end(error)
   }
 
   /** Never rejects: if the command fails, the end of the session has the same effect. */
-  async #command(command: Parameters<ClaimHost['command']>[0], onResult?: OnResult): Promise<void> {
+  async #command(command: Parameters<ConsumerContext['command']>[0], onResult?: OnResult): Promise<void> {
     await this.#host.command(command, this.#host.commandTimeoutMs, onResult).catch(() => {})
   }
 }

@@ -1,8 +1,8 @@
 /** A delivery for an adapter. The message stays encoded, and is in flight until the adapter settles it. */
-import type { Death, IncomingDelivery } from '../../wire/frames/deliver.ts'
+import type { DeadLetterNotice, IncomingDelivery } from '../../wire/frames/deliver.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import type { Delivery } from '../message/message.ts'
-import type { Ending } from '../message/settlement.ts'
+import type { Settlement } from '../message/settlement.ts'
 
 export class RawDelivery {
   readonly #delivery: Delivery
@@ -36,7 +36,7 @@ export class RawDelivery {
   }
 
   /** The dead-letter records, newest first. */
-  get deaths(): readonly Death[] {
+  get deaths(): readonly DeadLetterNotice[] {
     return this.row.deaths ?? []
   }
 
@@ -47,7 +47,7 @@ export class RawDelivery {
 
   /** Frees the message's bytes after the adapter has forwarded them, however long the remote client takes to settle. */
   passedOn(): void {
-    this.#delivery.passedOn()
+    this.#delivery.releaseBytes()
   }
 
   /** False once the message is settled, or is back in its queue. */
@@ -58,12 +58,12 @@ export class RawDelivery {
   /**
    * Resolves when the cluster has applied the settlement. Rejects with LeaseLost if the message was already requeued.
    */
-  settle(settlement: Ending): Promise<void> {
+  settle(settlement: Settlement): Promise<void> {
     return this.#delivery.end(settlement)
   }
 
   /** Settles the message without waiting for the result, which is cheaper. Does nothing if the delivery is not open. */
-  end(settlement: Ending): void {
+  end(settlement: Settlement): void {
     if (this.isOpen) this.#delivery.holder.settleQuietly(this.#delivery, settlement)
   }
 

@@ -1,6 +1,6 @@
 /** Replies with headers or a content type. */
 import type { Headers } from '../../wire/message/message.ts'
-import { refuseUnknown } from '../base/options.ts'
+import { rejectUnknown } from '../base/options.ts'
 
 /** Options of `reply`. */
 export interface ReplyOptions {
@@ -32,6 +32,6 @@ export class Reply {
  * 'EUR' } })`. Without options the handler can return the body alone. Throws `Validation` for an unknown option.
  */
 export function reply(body?: unknown, options?: ReplyOptions): Reply {
-  refuseUnknown('reply', options, ['headers', 'contentType'], 'second')
+  rejectUnknown('reply', options, ['headers', 'contentType'], 'second')
   return new Reply(body, options || {})
 }

@@ -3,7 +3,7 @@
  * turn are batched.
  */
 
-import { NumberTable } from '../../wire/collections/sequence-map.ts'
+import { SequenceMap } from '../../wire/collections/sequence-map.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import { encodeRowFrame } from '../../wire/frames/rows.ts'
@@ -14,7 +14,7 @@ import {
   type RepliedItem,
   type RequestItem,
 } from '../../wire/frames/session.ts'
-import { inFrames, rowBytes } from '../../wire/frames/split.ts'
+import { rowBytes, splitIntoFrames } from '../../wire/frames/split.ts'
 import { limits } from '../../wire/limits.ts'
 import { checkTopic } from '../../wire/model/name-checks.ts'
 import { aborted, onAbort } from '../base/abort.ts'
@@ -22,7 +22,7 @@ import { rejectWithCaller } from '../base/caller-stack.ts'
 import { Deadlines } from '../base/deadlines.ts'
 import { meshErrorOf } from '../base/errors.ts'
 import { callersTrace } from '../base/handler-context.ts'
-import { positive, refuseUnknown } from '../base/options.ts'
+import { positive, rejectUnknown } from '../base/options.ts'
 import { thrownError } from '../base/serialize-error.ts'
 import { encodeRequestOrReply } from '../message/encode.ts'
 import { type Message, RequestReplyMessage } from '../message/message.ts'
@@ -85,7 +85,7 @@ export class Requester {
   readonly #context: SessionContext
   readonly #deadlines: Deadlines
   readonly #topics = new TopicCheckCache(checkTopic)
-  readonly #waiting = new NumberTable<Waiting>()
+  readonly #waiting = new SequenceMap<Waiting>()
   /** Queries are read-only, so they are resent on each new attachment. */
   readonly #queries = new Map<number, Query>()
   #unsentRequests: RequestItem[] = []
@@ -130,7 +130,7 @@ export class Requester {
     let message: Uint8Array
     let validation: Promise<ValidationResult> | undefined
     try {
-      refuseUnknown('request', options, REQUEST_OPTIONS, 'third')
+      rejectUnknown('request', options, REQUEST_OPTIONS, 'third')
       this.#topics.check(topic)
       if (schema !== undefined) validation = validateOutgoing(schema, body, `the request to '${topic}'`)
       message = encodeRequestOrReply(body, options, callersTrace())
@@ -196,7 +196,7 @@ export class Requester {
     if (this.#unsentRequests.length === 0) return
     const requests = this.#unsentRequests
     this.#unsentRequests = []
-    for (const rows of inFrames(requests, requestBytes)) {
+    for (const rows of splitIntoFrames(requests, requestBytes)) {
       const waiting = rows.filter(([number]) => this.#markSent(number))
       if (waiting.length > 0) send(encodeRowFrame(FrameKind.request, this.#withWithdrawn(waiting)))
     }

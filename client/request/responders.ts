@@ -3,13 +3,13 @@
  * turn are batched.
  */
 
-import { Rounds } from '../../wire/collections/shuffled-round-robin.ts'
+import { ShuffledRoundRobin } from '../../wire/collections/shuffled-round-robin.ts'
 import { errorText } from '../../wire/error-text.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import { encodeRowFrame } from '../../wire/frames/rows.ts'
 import type { ReplyItem, RequestedItem } from '../../wire/frames/session.ts'
-import { inFrames, rowBytes } from '../../wire/frames/split.ts'
+import { rowBytes, splitIntoFrames } from '../../wire/frames/split.ts'
 import { checkPattern } from '../../wire/model/name-checks.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
 import { onAbort } from '../base/abort.ts'
@@ -56,7 +56,7 @@ export class Responders {
   /** The same requests as tasks, for callers that wait until all are finished. */
   readonly tasks: Tasks
   /** The responders of each topic. Topics without a responder are not remembered. */
-  readonly #byTopic = new Map<string, Rounds<Responder>>()
+  readonly #byTopic = new Map<string, ShuffledRoundRobin<Responder>>()
   #onDrained: (() => void)[] = []
 
   constructor(context: SessionContext) {
@@ -130,7 +130,7 @@ export class Responders {
     if (this.#replies.length === 0) return
     const replies = this.#replies
     this.#replies = []
-    for (const rows of inFrames(replies, replyBytes)) send(encodeRowFrame(FrameKind.reply, rows))
+    for (const rows of splitIntoFrames(replies, replyBytes)) send(encodeRowFrame(FrameKind.reply, rows))
   }
 
   sessionLost(): void {
@@ -198,7 +198,7 @@ export class Responders {
     if (rounds === undefined) {
       const matching = this.#responders.filter(({ pattern }) => topicMatches(pattern, topic))
       if (matching.length === 0) return undefined
-      rounds = new Rounds(matching)
+      rounds = new ShuffledRoundRobin(matching)
       if (this.#byTopic.size >= TOPICS_MAX) this.#byTopic.clear()
       this.#byTopic.set(topic, rounds)
     }

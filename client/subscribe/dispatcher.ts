@@ -8,7 +8,7 @@
  */
 import { MeshError } from '../../wire/errors.ts'
 import type { Consumer } from '../consume/consumer.ts'
-import type { ClaimHost } from '../consume/consumer-setup.ts'
+import type { ConsumerContext } from '../consume/consumer-setup.ts'
 import type { Delivery } from '../message/message.ts'
 import { type PatternBuffer, PatternBuffers, type Subscriber } from './pattern-buffers.ts'
 import { StarvationGuard } from './starvation-guard.ts'
@@ -34,7 +34,7 @@ export class Dispatcher {
   #needsPass = false
 
   /** Without a name the queue is private to this session, and its only subscription takes every message. */
-  constructor(name: string | undefined, context: ClaimHost) {
+  constructor(name: string | undefined, context: ConsumerContext) {
     this.#buffers = new PatternBuffers(name !== undefined, (topic) => this.#undeliverable.adopt(topic))
     this.#undeliverable = new Undeliverable(
       name ?? '',

@@ -1,9 +1,9 @@
 /** A subscription that calls a handler for each message, up to `concurrency` at a time. */
 import type { MeshError } from '../../wire/errors.ts'
 import { runFor, type Task } from '../base/handler-context.ts'
-import { callerGoneOn, isThenable } from '../base/timeouts.ts'
+import { afterCallerResumes, isThenable } from '../base/timeouts.ts'
 import type { Delivery } from '../message/message.ts'
-import { accepted, type Ending, RetryAfterError, thrownSettlement } from '../message/settlement.ts'
+import { accepted, RetryAfterError, type Settlement, thrownSettlement } from '../message/settlement.ts'
 import { traceOf } from '../tracing/trace-context.ts'
 import type { SubscribeSettings } from './subscribe-options.ts'
 import { BaseSubscription, type Handler, type SubscriptionContext } from './subscription.ts'
@@ -31,7 +31,7 @@ export class HandlerSubscription extends BaseSubscription {
       subscription.abandon(error as MeshError)
       throw error
     }
-    void callerGoneOn(context.clock).then(() => {
+    void afterCallerResumes(context.clock).then(() => {
       subscription.#isStarted = true
       subscription.dispatch()
     })
@@ -79,7 +79,7 @@ export class HandlerSubscription extends BaseSubscription {
     }
   }
 
-  #settlementOf({ attempt }: Delivery, thrown: unknown): Ending {
+  #settlementOf({ attempt }: Delivery, thrown: unknown): Settlement {
     return thrownSettlement(thrown, attempt, this.settings)
   }
 
@@ -87,7 +87,7 @@ export class HandlerSubscription extends BaseSubscription {
    * Settles the message unless the handler has settled it. If it is part of a transaction, waits for that outcome
    * first.
    */
-  #finish(delivery: Delivery, task: Task, settlementOf: (rejection: MeshError | undefined) => Ending): void {
+  #finish(delivery: Delivery, task: Task, settlementOf: (rejection: MeshError | undefined) => Settlement): void {
     const finish = (rejection: MeshError | undefined) => {
       if (delivery.isOpen) delivery.holder.settleQuietly(delivery, settlementOf(rejection))
       this.tasks.end(task)

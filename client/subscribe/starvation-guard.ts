@@ -4,7 +4,7 @@
  * those messages. As long as every subscription makes progress, messages keep the order of the queue.
  */
 
-import type { ClaimHost } from '../consume/consumer-setup.ts'
+import type { ConsumerContext } from '../consume/consumer-setup.ts'
 import type { PatternBuffer, PatternBuffers, Subscriber } from './pattern-buffers.ts'
 import type { Undeliverable } from './undeliverable.ts'
 
@@ -13,13 +13,13 @@ const CHECK_MS = 3_000
 
 export class StarvationGuard {
   readonly #queue: string
-  readonly #context: ClaimHost
+  readonly #context: ConsumerContext
   readonly #buffers: PatternBuffers
   readonly #undeliverable: Undeliverable
   #subscribers: readonly Subscriber[] = []
   #cancelTimer: (() => void) | undefined
 
-  constructor(queue: string, context: ClaimHost, buffers: PatternBuffers, undeliverable: Undeliverable) {
+  constructor(queue: string, context: ConsumerContext, buffers: PatternBuffers, undeliverable: Undeliverable) {
     this.#queue = queue
     this.#context = context
     this.#buffers = buffers

@@ -1,7 +1,7 @@
 /** The options of `subscribe` and `queue.consume`, and their validation. */
 import { defaults, limits } from '../../wire/limits.ts'
 import { checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
-import { delay, EXTEND_MAX_MS, integer, positive, refuseUnknown } from '../base/options.ts'
+import { delay, EXTEND_MAX_MS, integer, positive, rejectUnknown } from '../base/options.ts'
 import type { StandardSchema } from '../message/schema.ts'
 import type { Topic } from '../message/topic.ts'
 
@@ -86,7 +86,7 @@ export interface SubscribeSettings {
 
 /** Throws MeshError Validation. */
 export function readSubscribeOptions({ name, schema }: Topic, options: SubscribeOptions): SubscribeSettings {
-  refuseUnknown('subscribe', options, SUBSCRIBE_OPTIONS)
+  rejectUnknown('subscribe', options, SUBSCRIBE_OPTIONS)
   checkPattern(name)
   if (options.queue !== undefined) checkQueueName(options.queue)
   return settingsOf(name, schema, true, options.queue, options)
@@ -98,7 +98,7 @@ export function readConsumeOptions(
   schema: StandardSchema | undefined,
   options: ConsumeOptions,
 ): SubscribeSettings {
-  refuseUnknown('consume', options, CONSUME_OPTIONS)
+  rejectUnknown('consume', options, CONSUME_OPTIONS)
   checkQueueName(queue)
   return settingsOf('#', schema, false, queue, options)
 }
@@ -111,8 +111,8 @@ function settingsOf(
   options: ConsumeOptions,
 ): SubscribeSettings {
   const { autoExtend, retry = {} } = options
-  refuseUnknown('retry', retry, ['initialMs', 'maxMs'])
-  if (typeof autoExtend !== 'boolean') refuseUnknown('autoExtend', autoExtend, ['maxMs'])
+  rejectUnknown('retry', retry, ['initialMs', 'maxMs'])
+  if (typeof autoExtend !== 'boolean') rejectUnknown('autoExtend', autoExtend, ['maxMs'])
   const handled = integer('concurrency', options.concurrency, defaults.prefetch, limits.prefetchMax)
   // A private queue has no other consumers, so buffering its messages is never unfair.
   const fair = queue === undefined ? Math.max(handled, defaults.prefetch) : handled

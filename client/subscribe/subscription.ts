@@ -8,9 +8,9 @@ import { onAbort } from '../base/abort.ts'
 import { closedFor, Tasks } from '../base/handler-context.ts'
 import { within } from '../base/timeouts.ts'
 import { Consumer } from '../consume/consumer.ts'
-import { type ClaimHost, ConsumerSetup } from '../consume/consumer-setup.ts'
+import { type ConsumerContext, ConsumerSetup } from '../consume/consumer-setup.ts'
 import type { Delivery, Message } from '../message/message.ts'
-import { givenBack } from '../message/settlement.ts'
+import { requeued } from '../message/settlement.ts'
 import type { Dispatcher } from './dispatcher.ts'
 import type { Subscriber } from './pattern-buffers.ts'
 import type { SubscribeSettings } from './subscribe-options.ts'
@@ -66,7 +66,7 @@ export interface MessageIterator<T = unknown> extends Subscription, AsyncIterabl
 }
 
 /** The session's services for subscriptions. */
-export interface SubscriptionContext extends ClaimHost {
+export interface SubscriptionContext extends ConsumerContext {
   /** All live subscriptions of the client. */
   readonly subscriptions: Set<BaseSubscription>
   /** Returns the dispatcher of a queue. Without a name it returns a new one, for a private queue. */
@@ -256,7 +256,7 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
     const { problem } = delivery
     if (problem !== undefined) this.queue.requeueInvalid(delivery, problem)
     else if (this.#closing === undefined) this.deliver(delivery)
-    else delivery.holder.settleQuietly(delivery, givenBack)
+    else delivery.holder.settleQuietly(delivery, requeued)
   }
 
   async #finish(timeoutMs: number): Promise<number> {

@@ -6,7 +6,7 @@
 import type { MeshError } from '../../wire/errors.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
-import type { ClaimHost } from '../consume/consumer-setup.ts'
+import type { ConsumerContext } from '../consume/consumer-setup.ts'
 import type { Delivery } from '../message/message.ts'
 import { truncatedError } from '../message/settlement.ts'
 import type { PatternBuffer } from './pattern-buffers.ts'
@@ -37,7 +37,7 @@ const WARNED_MAX = 1_000
 
 export class Undeliverable {
   readonly #queue: string
-  readonly #context: ClaimHost
+  readonly #context: ConsumerContext
   readonly #dispatch: () => void
   readonly #countOwn: () => number
   /** True if other clients have consumers of the queue, as of the last poll. */
@@ -49,7 +49,7 @@ export class Undeliverable {
   #cancelTimer: (() => void) | undefined
 
   /** `countOwn` returns the number of this client's consumers of the queue. */
-  constructor(queue: string, context: ClaimHost, dispatch: () => void, countOwn: () => number) {
+  constructor(queue: string, context: ConsumerContext, dispatch: () => void, countOwn: () => number) {
     this.#queue = queue
     this.#context = context
     this.#dispatch = dispatch

@@ -5,7 +5,7 @@
 import { randomFillSync } from 'node:crypto'
 import type { Duplex } from 'node:stream'
 import type { WebSocket } from 'ws'
-import { atTurnEnd } from './flush-queue.ts'
+import { queueFlush } from './flush-queue.ts'
 import { KEY_BYTES, LENGTH_OF_2_BYTES, MASKED, SMALL_BYTES_MAX, WHOLE_BINARY } from './frame-header.ts'
 
 /** Node takes a buffer up to this size from its pool. The socket's `bufferedAmount` does not include batched bytes. */
@@ -37,7 +37,7 @@ export class FrameWriter {
     if (!this.#isOpen()) return
     if (!this.#isScheduled) {
       this.#isScheduled = true
-      atTurnEnd(this.#scheduledFlush)
+      queueFlush(this.#scheduledFlush)
     }
     const { length } = frame
     if (length > SMALL_BYTES_MAX) {

@@ -3,7 +3,7 @@
  * valid runs would prove nothing.
  *
  * Each bug names the run that finds it. Some bugs are not found reliably by a run of a minute. For these the list names
- * the break of the simulator that finds them. jepsen-lite/README.md shows which bug belongs where.
+ * the simulator's mutation that finds them. jepsen-lite/README.md shows which bug belongs where.
  */
 
 export interface Edit {
@@ -42,7 +42,7 @@ export interface PlantedBug {
 }
 
 /**
- * A bug that is left to the simulators: its name, and that of the same break in test/sim/mutations.ts or
+ * A bug that is left to the simulators: its name, and that of the same mutation in test/sim/mutations.ts or
  * test/system/mutations.ts.
  */
 export interface SimulatedBug {
@@ -165,8 +165,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     edits: [
       {
         file: 'node/machine/delivery/end-delivery.js',
-        find: 'queue.backlog.giveBack(run, untilMs, isUndone);',
-        replace: 'for (let i = 0; i < 2; i++)\n        queue.backlog.giveBack(run, untilMs, isUndone);',
+        find: 'queue.backlog.requeue(run, untilMs, isUndone);',
+        replace: 'for (let i = 0; i < 2; i++)\n        queue.backlog.requeue(run, untilMs, isUndone);',
       },
     ],
     finder: { workload: 'consumers', nemesis: 'none', seconds: 12, seed: 1 },
@@ -207,9 +207,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     edits: [
       {
         file: 'node/requests/requests.js',
-        find: 'const session = this.#options.gateway.session(asker);\n        if (session?.socket.open) {',
+        find: 'const session = this.#options.gateway.session(requester);\n        if (session?.socket.open) {',
         replace:
-          'const own = this.#options.gateway.session(asker);\n' +
+          'const own = this.#options.gateway.session(requester);\n' +
           '        const session = request % 5 === 0 && this.last?.socket.open ? this.last : own;\n' +
           '        this.last = own;\n' +
           '        if (session?.socket.open) {',
@@ -225,9 +225,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     edits: [
       {
         file: 'node/requests/requests.js',
-        find: 'new Choice(machine, this.#farewell)',
+        find: 'new ResponderPicker(machine, this.#handover)',
         replace:
-          'new Choice({ listeners: (topic) => machine.listeners(topic).filter(({ to }) => to.node === node) }, this.#farewell)',
+          'new ResponderPicker({ listeners: (topic) => machine.listeners(topic).filter(({ to }) => to.node === node) }, this.#handover)',
       },
     ],
     finder: { workload: 'request-reply', nemesis: 'none', seconds: 8, seed: 1 },
@@ -240,8 +240,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     edits: [
       {
         file: 'node/machine/delivery/dead-letters.js',
-        find: 'joinQueue(step, to, {',
-        replace: 'if (step.index % 8 !== 0)\n        joinQueue(step, to, {',
+        find: 'enqueue(context, to, {',
+        replace: 'if (context.index % 8 !== 0)\n        enqueue(context, to, {',
       },
     ],
     finder: { workload: 'dead-letters', nemesis: 'none', seconds: 8, seed: 1 },
@@ -268,8 +268,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     edits: [
       {
         file: 'node/machine/apply/transaction.js',
-        find: 'put(step, queues, frame, i, 1, attributes);',
-        replace: 'if (step.index % 7 !== 0)\n                put(step, queues, frame, i, 1, attributes);',
+        find: 'store(context, queues, frame, i, 1, attributes);',
+        replace: 'if (context.index % 7 !== 0)\n                store(context, queues, frame, i, 1, attributes);',
       },
     ],
     finder: { workload: 'journey', nemesis: 'none', seconds: 8, seed: 1 },
@@ -282,8 +282,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     edits: [
       {
         file: 'node/machine/apply/publish.js',
-        find: 'const { queues } = way;',
-        replace: 'const queues = way.queues.filter((_, i) => i !== 1 || step.index % 7 !== 0);',
+        find: 'const { queues } = routed;',
+        replace: 'const queues = routed.queues.filter((_, i) => i !== 1 || context.index % 7 !== 0);',
       },
     ],
     finder: { workload: 'fanout', nemesis: 'none', seconds: 8, seed: 1 },

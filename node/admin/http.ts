@@ -17,7 +17,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { MeshError } from '../../wire/errors.ts'
 import type { Right } from '../../wire/model/rights.ts'
 import { Access, type User } from '../auth/access.ts'
-import { tellAudit } from '../logging/audit.ts'
+import { logAudit } from '../logging/audit.ts'
 import type { Logger } from '../logging/logger.ts'
 import { send, sendError, sendJson, sendMeshError } from './answers.ts'
 import { callerOf, rejectionFor, setChallenge } from './caller.ts'
@@ -95,7 +95,7 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
           check: () => requireRight('admin'),
           report: (action, subject, result) => {
             const from = request.socket.remoteAddress
-            if (logger !== undefined) tellAudit(logger, { by: user.name || user.kind, from, action, subject, result })
+            if (logger !== undefined) logAudit(logger, { by: user.name || user.kind, from, action, subject, result })
           },
         })
       }

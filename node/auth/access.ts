@@ -11,7 +11,7 @@ import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { isAllowed, loginNameProblem, missingRight, type Permissions, type Right } from '../../wire/model/rights.ts'
 import { systemClock } from '../base/clock.ts'
-import { type AuditEntry, FailedLoginLog, tellAudit } from '../logging/audit.ts'
+import { type AuditEntry, FailedLoginLog, logAudit } from '../logging/audit.ts'
 import type { Logger } from '../logging/logger.ts'
 import { LoginThrottle } from './login-throttle.ts'
 import { digest, digestToken, hashPassword, isPassword, unmatchableHash } from './passwords.ts'
@@ -112,21 +112,21 @@ export class Access {
    * password checks are queued. `address` is the caller's.
    */
   async authenticate(credentials: Credentials, address = ''): Promise<User> {
-    const known = this.recognise(credentials)
+    const known = this.authenticateSync(credentials)
     if (known !== undefined) return known
     const { user: name = '', password } = credentials
-    if (password === undefined) throw this.refusal(credentials, address)
+    if (password === undefined) throw this.rejectLogin(credentials, address)
     // An unknown user takes as long as a known one, so that timing does not reveal which users exist.
     const stored = this.#users.user(name)?.password || unmatchableHash
     const check = () => this.#isPassword(name, password, stored)
     const isRight = await this.#logins.attempt(name, address, check, digestToken(`${stored}\n${password}`))
     // The user may have changed meanwhile.
-    if (!isRight || this.#users.user(name)?.password !== stored) throw this.refusal(credentials, address)
+    if (!isRight || this.#users.user(name)?.password !== stored) throw this.rejectLogin(credentials, address)
     return { name, kind: 'user', proof: stored }
   }
 
   /** Authenticates synchronously. Undefined for invalid credentials, and for a password that has to be hashed. */
-  recognise({ token, user, password, ticket }: Credentials): User | undefined {
+  authenticateSync({ token, user, password, ticket }: Credentials): User | undefined {
     if (token !== undefined && this.#ownToken !== undefined && timingSafeEqual(this.#ownToken, digest(token))) {
       return tokenHolder
     }
@@ -145,7 +145,7 @@ export class Access {
   }
 
   /** Counts and logs a failed login. Returns the error for the caller, which reveals nothing about users. */
-  refusal({ token, user, password }: Credentials, address?: string): MeshError {
+  rejectLogin({ token, user, password }: Credentials, address?: string): MeshError {
     this.#failed++
     if (user !== undefined || password !== undefined) {
       const isName = user !== undefined && loginNameProblem('user', user) === undefined
@@ -184,7 +184,7 @@ export class Access {
   /** Writes an audit log line about a request of the user to this node. */
   audit(user: User, entry: Omit<AuditEntry, 'by'>): void {
     const { logger } = this.#options
-    if (logger !== undefined) tellAudit(logger, { by: user.name || user.kind, ...entry })
+    if (logger !== undefined) logAudit(logger, { by: user.name || user.kind, ...entry })
   }
 
   /** Hashes a new password, for the Raft log. */

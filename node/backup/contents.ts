@@ -5,7 +5,7 @@
 import { createHash, type Hash } from 'node:crypto'
 import { decodeMembership, type LogIndex, type Membership } from '../../raft/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
-import { CheckpointFormatError, CheckpointReader, EntrySet, Machine } from '../machine/index.ts'
+import { CheckpointFormatError, CheckpointReader, IndexSet, Machine } from '../machine/index.ts'
 import { type BackupInfo, decodeEntryBody, RecordType } from './format.ts'
 import { BackupFileError, type BackupStream, readBackup } from './read-backup.ts'
 
@@ -34,7 +34,7 @@ export async function readContents(stream: BackupStream, group: number): Promise
   const { name } = stream
   const reader = new CheckpointReader()
   const hash = createHash('sha256')
-  const entries = new EntrySet()
+  const entries = new IndexSet()
   let described: Pick<BackupContents, 'info' | 'membership'> | undefined
   let isKnown = false
   for await (const { type, body, checksum } of readBackup(stream)) {

@@ -154,7 +154,7 @@ async function fill(backup: OpenBackup, { clusterId, machine, mark, member }: Be
     dataDir,
     isRestore: true,
     nodeId: member.id,
-    mintIncarnation: () => member.incarnation,
+    generateIncarnation: () => member.incarnation,
     openStore,
     group,
     alone: false,

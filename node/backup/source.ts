@@ -7,7 +7,7 @@
  */
 import type { Clock, LogIndex } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import type { BackupPart, BackupPlace, Definitions } from '../../wire/frames/session.ts'
+import type { BackupCursor, BackupPart, Definitions } from '../../wire/frames/session.ts'
 import type { Access, User } from '../auth/access.ts'
 import type { DurableCheckpoint } from '../checkpointing/checkpointer.ts'
 import { entryCutter } from '../checkpointing/entry-cutter.ts'
@@ -77,7 +77,7 @@ export class BackupSource {
   }
 
   /** Returns the next part of the file. Without `place`: the first one. Rejects with MeshError. */
-  async part(user: User, place: BackupPlace = { index: this.#options.appliedIndex() }): Promise<BackupPart> {
+  async part(user: User, place: BackupCursor = { index: this.#options.appliedIndex() }): Promise<BackupPart> {
     this.#options.access.require(user, 'admin')
     if (place.record === undefined) return this.#begin(place.index)
     const pin = this.#pins.get(place.index)
@@ -138,7 +138,7 @@ export class BackupSource {
     })
   }
 
-  async #chunks({ info }: Pin, place: BackupPlace & { record: number; chunk: number }): Promise<BackupPart> {
+  async #chunks({ info }: Pin, place: BackupCursor & { record: number; chunk: number }): Promise<BackupPart> {
     const part = new Part(place.record)
     let chunk = place.chunk
     for (; chunk < info.chunks && part.hasCapacity; chunk++) {
@@ -153,7 +153,7 @@ export class BackupSource {
 
   async #entries(
     { info, references }: Pin,
-    { index, record, entry }: BackupPlace & { record: number; entry: number },
+    { index, record, entry }: BackupCursor & { record: number; entry: number },
   ): Promise<BackupPart> {
     const part = new Part(record)
     const cutter = entryCutter([references])

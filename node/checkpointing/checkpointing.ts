@@ -8,7 +8,7 @@
 import type { InstallOffer, LogIndex, RaftDriver, SnapshotMark } from '../../raft/index.ts'
 import type { EntrySource } from '../group/body-reader.ts'
 import type { CheckpointKeeper } from '../group/ports.ts'
-import { CheckpointReader, EntrySet, type Machine, type RestoredState } from '../machine/index.ts'
+import { CheckpointReader, IndexSet, type Machine, type RestoredState } from '../machine/index.ts'
 import type { FetchRequest, FetchResponse } from '../peers/fetch-codec.ts'
 import type { FetchInbox } from '../peers/ports.ts'
 import type { LiveEntries } from '../storage/group/held-entries.ts'
@@ -96,7 +96,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
     })
     this.#checkpointer = new Checkpointer({
       ...options,
-      references: options.references ?? new EntrySet(),
+      references: options.references ?? new IndexSet(),
       pins: { pinned: () => this.#pinned(), logFloor: () => this.#source.logFloor() },
       onMade: () => this.#repair.forget((index) => this.#isObsolete(index)),
     })
@@ -186,7 +186,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   }
 
   /** Called while the disk is nearly full. */
-  makeRoom(): void {
+  reclaimSpace(): void {
     this.#checkpointer.reclaimSpace()
   }
 

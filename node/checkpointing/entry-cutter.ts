@@ -4,7 +4,7 @@
  */
 
 import type { LogIndex } from '../../raft/index.ts'
-import { cutEntry, normalizeRuns, References, type Run } from '../machine/index.ts'
+import { compactEntry, LiveMessages, normalizeRuns, type Run } from '../machine/index.ts'
 import type { EntryCutter, LiveEntries } from '../storage/group/held-entries.ts'
 
 /**
@@ -12,9 +12,9 @@ import type { EntryCutter, LiveEntries } from '../storage/group/held-entries.ts'
  * of its own after a start or an install, and with machine version 3.
  */
 export function entryCutter(live: readonly LiveEntries[]): EntryCutter | undefined {
-  const all: References[] = []
+  const all: LiveMessages[] = []
   for (const set of new Set(live)) {
-    if (!(set instanceof References && set.isOfMessages)) return undefined
+    if (!(set instanceof LiveMessages && set.tracksMessages)) return undefined
     all.push(set)
   }
   const messages = (index: LogIndex): readonly Run[] => {
@@ -30,7 +30,7 @@ export function entryCutter(live: readonly LiveEntries[]): EntryCutter | undefin
     cut(entry) {
       const runs = messages(entry.index)
       if (runs.length === 0) return entry
-      const data = cutEntry(entry.data, runs)
+      const data = compactEntry(entry.data, runs)
       return data === entry.data ? entry : { ...entry, data }
     },
   }

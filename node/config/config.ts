@@ -186,8 +186,6 @@ export interface BaseNodeOptions {
   readonly diskReserveBytes?: number
 }
 
-export type NodeOptions = BaseNodeOptions
-
 export type TlsConfig = TlsOptions & Required<Pick<TlsOptions, 'plain'>>
 
 /** The validated option of an adapter. It also has the adapter's own fields. */

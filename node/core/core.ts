@@ -18,11 +18,11 @@ import { Checkpointing } from '../checkpointing/checkpointing.ts'
 import { FreeSpace } from '../disk/free-space.ts'
 import { Gateway, type GatewayNode } from '../gateway/gateway.ts'
 import { Traffic } from '../gateway/traffic.ts'
-import { Bodies } from '../group/body-reader.ts'
+import { BodyReader } from '../group/body-reader.ts'
 import { Group } from '../group/group.ts'
 import type { GroupNode } from '../group/ports.ts'
 import { MachineUpgrade } from '../members/machine-upgrade.ts'
-import { MembershipKeeper } from '../members/member-replacer.ts'
+import { MemberReplacer } from '../members/member-replacer.ts'
 import { MembershipOperations } from '../members/membership-operations.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { MeshNode } from '../peers/ports.ts'
@@ -40,15 +40,15 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
   readonly mesh: Mesh
   readonly space: FreeSpace
   readonly group: Group
-  readonly doubting: DataLossGuard
+  readonly dataLossGuard: DataLossGuard
   readonly checkpointing: Checkpointing
   readonly backups: BackupSource
   readonly machineUpgrade: MachineUpgrade
   readonly operations: MembershipOperations
-  readonly keeper: MembershipKeeper
+  readonly replacer: MemberReplacer
   readonly gateway: Gateway
   readonly requests: Requests
-  readonly admission: Readiness
+  readonly readiness: Readiness
   readonly report: StatusReporter
   readonly #options: NodeCoreOptions
   /** The group may increase the boot id until the cluster has registered this start. */
@@ -73,15 +73,20 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
     this.mesh = options.mesh
     this.space = this.#makeSpace()
     this.group = this.#makeGroup()
-    this.doubting = new DataLossGuard({ storage, logger: config.logger, group: this.group, onFatal: this.#onFatal })
+    this.dataLossGuard = new DataLossGuard({
+      storage,
+      logger: config.logger,
+      group: this.group,
+      onFatal: this.#onFatal,
+    })
     this.checkpointing = this.#makeCheckpointing()
     this.backups = this.#makeBackups()
     this.machineUpgrade = this.#makeMachineUpgrade()
     this.operations = this.#makeOperations()
-    this.keeper = this.#makeReplacer()
+    this.replacer = this.#makeReplacer()
     this.gateway = this.#makeGateway()
     this.requests = this.#makeRequests()
-    this.admission = new Readiness({ config, clock: options.clock, group: this.group, gateway: this.gateway })
+    this.readiness = new Readiness({ config, clock: options.clock, group: this.group, gateway: this.gateway })
     this.report = this.#makeReport()
   }
 
@@ -98,18 +103,18 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       freeBytes: () => storage.freeBytes(),
       writtenBytes: () => storage.writtenBytes(),
       checkpointBytes: () => storage.checkpoints.current?.bytes,
-      onFull: () => this.checkpointing.makeRoom(),
+      onFull: () => this.checkpointing.reclaimSpace(),
     })
   }
 
   #makeGroup(): Group {
-    const { clock, config, mesh, mintClusterId, random, recovered, storage, wallNow } = this.#options
+    const { clock, config, mesh, generateClusterId, random, recovered, storage, wallNow } = this.#options
     const options = {
       group: GROUP,
       config,
       boot: this.#boot,
-      outbid: async (bootId: number) => {
-        this.#boot.bootId = await storage.outbid(bootId)
+      raiseBootId: async (bootId: number) => {
+        this.#boot.bootId = await storage.raiseBootId(bootId)
       },
       identity: storage.identity,
       log: storage.wal.group(GROUP),
@@ -118,7 +123,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       clock,
       wallNow,
       random,
-      mintClusterId,
+      generateClusterId,
       mesh,
       space: this.space,
       onFatal: this.#onFatal,
@@ -201,9 +206,9 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
     })
   }
 
-  #makeReplacer(): MembershipKeeper {
+  #makeReplacer(): MemberReplacer {
     const { clock, config, mesh } = this.#options
-    return new MembershipKeeper({
+    return new MemberReplacer({
       clock,
       logger: config.logger,
       own: config.id,
@@ -217,19 +222,19 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
 
   #makeGateway(): Gateway {
     const { clock, config, durations, wallNow } = this.#options
-    const bodies = new Bodies(this.checkpointing.entries, this.#onFatal)
+    const bodies = new BodyReader(this.checkpointing.entries, this.#onFatal)
     const traffic = new Traffic(durations)
     const { access, group } = this
     return new Gateway({ access, config, clock, wallNow, boot: this.#boot, group, bodies, traffic }, this)
   }
 
   #makeRequests(): Requests {
-    const { clock, config, mesh, mintNonce } = this.#options
+    const { clock, config, mesh, generateNonce } = this.#options
     return new Requests({
       node: config.id,
       clock,
       graceMs: config.detachGraceMs,
-      mintNonce,
+      generateNonce,
       group: this.group,
       gateway: this.gateway,
       mesh,
@@ -249,7 +254,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       checkpointing: this.checkpointing,
       machineUpgrade: this.machineUpgrade,
       wal: storage.wal,
-      hasServed: () => this.admission.hasServed,
+      hasServed: () => this.readiness.hasServed,
       isWriteStalled: () => isWriteStalled?.() ?? false,
       memoryBytes,
       failure: () => this.#failure,
@@ -265,10 +270,10 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
     this.space.start()
     this.group.start()
     this.checkpointing.start()
-    this.keeper.start()
+    this.replacer.start()
     this.machineUpgrade.start()
     this.mesh.start(this)
-    this.admission.onRole(this.group.role)
+    this.readiness.onRole(this.group.role)
   }
 
   /** Reports a fatal error: a disk failure, a corrupt log, or a violated invariant. */
@@ -279,7 +284,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
     // Errors are expected while the node stops, for example from reading a closed log.
     if (this.#stopped !== undefined) return
     this.#failure = failure
-    this.admission.close(failure)
+    this.readiness.close(failure)
     this.#options.onFailed(failure)
   }
 
@@ -293,11 +298,11 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
 
   async #stop(): Promise<void> {
     const hasFailed = this.#failure !== undefined
-    this.admission.close(new MeshError('Closed', 'the node is stopped'))
-    this.keeper.stop()
+    this.readiness.close(new MeshError('Closed', 'the node is stopped'))
+    this.replacer.stop()
     this.machineUpgrade.stop()
     if (!hasFailed && this.group.ready) await this.#drain()
-    this.admission.end()
+    this.readiness.end()
     this.space.stop()
     this.gateway.shut('Connection', 'the node stops')
     // The other members must not wait for the clients of a leader that has failed.

@@ -18,7 +18,7 @@ export interface DataLossGuardOptions {
   readonly storage: Pick<NodeStorage, 'bootId' | 'formerBootId' | 'clearDoubt' | 'raiseDoubt'>
   readonly logger: Logger
   readonly group: {
-    readonly driver: Pick<RaftDriver, 'beginDoubt' | 'forget'>
+    readonly driver: Pick<RaftDriver, 'beginDoubt' | 'reportDataLoss'>
     readonly machine: Pick<Machine, 'bootsOf'>
   }
   readonly onFatal: (error: unknown) => void
@@ -65,7 +65,7 @@ export class DataLossGuard implements DoubtKeeper, BootWitness {
     if (!isForgotten || this.#isProved) return
     this.#isProved = true
     const [known, last] = [bootId, formerBootId].map((boot) => new Date(boot).toISOString())
-    group.driver.forget(
+    group.driver.reportDataLoss(
       `${from} knows of a start of this node at ${known}, but the last one that the directory remembers was at ${last}`,
     )
   }

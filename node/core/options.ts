@@ -25,9 +25,9 @@ export interface NodeCoreOptions {
   readonly certificate?: CertificateReport | undefined
   /** In [0, 1). */
   readonly random: () => number
-  readonly mintClusterId: () => string
+  readonly generateClusterId: () => string
   /** Generates an unpredictable safe integer. */
-  readonly mintNonce: () => number
+  readonly generateNonce: () => number
   /** A secret token for in-process clients. */
   readonly ownToken?: string
   /** How long all members must support a newer machine version before the leader activates it. Default: one hour. */

@@ -20,7 +20,7 @@ import type { FreeSpace } from '../disk/free-space.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import type { StatusReport } from '../gateway/queries/queries.ts'
 import type { Group } from '../group/group.ts'
-import type { Boot, Machine, QueueGlance } from '../machine/index.ts'
+import type { Boot, Machine, QueueSummary } from '../machine/index.ts'
 import { lostMajority } from '../members/lost-voters.ts'
 import type { MachineUpgrade } from '../members/machine-upgrade.ts'
 import { unaddressed } from '../members/member-replacer.ts'
@@ -89,7 +89,7 @@ export class StatusReporter implements AdminSource, StatusReport {
   #whyNotReady(): string | undefined {
     const { checkpointing, group, isWriteStalled } = this.#options
     if (isWriteStalled())
-      return 'a write of the log does not come back: the disk is stalled, or the thread pool is exhausted'
+      return 'a log write is stalled: the disk hangs, or the thread pool is exhausted'
     if (checkpointing.status.installing !== undefined) return "the leader's checkpoint is being installed"
     if (group.ready) return undefined
     if (group.membership !== undefined && group.member === 'none') {
@@ -263,6 +263,6 @@ function trafficMetrics({ congested, connections, sessions, traffic }: Gateway):
   return { received, confirmed, refused, deadLettered, clients }
 }
 
-function stateMetrics(machine: Machine, { listings }: Gateway): StateMetrics<QueueGlance> {
-  return { queues: machine.glances(), agesOf: (queues) => listings.agesOf(queues), totals: machine.totals }
+function stateMetrics(machine: Machine, { listings }: Gateway): StateMetrics<QueueSummary> {
+  return { queues: machine.queueSummaries(), agesOf: (queues) => listings.agesOf(queues), totals: machine.totals }
 }

@@ -22,10 +22,10 @@ export interface StallDetectorOptions {
   /** Number of the write in progress; undefined when there is none. */
   readonly pending: () => number | undefined
   /** Called when a stall is detected, and after every further POLLS_MAX polls while it lasts. */
-  readonly onStill: () => void
+  readonly onStall: () => void
 }
 
-export class WriteWatch {
+export class StallDetector {
   readonly #options: StallDetectorOptions
   #seen: number | undefined
   #polls = 0
@@ -35,7 +35,7 @@ export class WriteWatch {
     this.#options = options
   }
 
-  get isStill(): boolean {
+  get isStalled(): boolean {
     return this.#polls >= POLLS_MAX
   }
 
@@ -48,16 +48,16 @@ export class WriteWatch {
   }
 
   #poll(): void {
-    const { logger, onStill, pending } = this.#options
-    const wasStalled = this.isStill
+    const { logger, onStall, pending } = this.#options
+    const wasStalled = this.isStalled
     const write = pending()
     this.#polls = write !== undefined && write === this.#seen ? this.#polls + 1 : 0
     this.#seen = write
-    if (wasStalled && !this.isStill) logger.warn('log writes have resumed')
-    if (!wasStalled && this.isStill) {
+    if (wasStalled && !this.isStalled) logger.warn('log writes have resumed')
+    if (!wasStalled && this.isStalled) {
       const causes = 'the disk hangs, or other work occupies all threads of this process (UV_THREADPOOL_SIZE)'
       logger.error(`a log write is stalled: ${causes}`, { seconds: (POLLS_MAX * POLL_MS) / 1_000 })
     }
-    if (this.isStill && this.#polls % POLLS_MAX === 0) onStill()
+    if (this.isStalled && this.#polls % POLLS_MAX === 0) onStall()
   }
 }

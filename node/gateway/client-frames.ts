@@ -8,16 +8,16 @@ import { MeshError } from '../../wire/errors.ts'
 import type { DeathReason } from '../../wire/frames/deliver.ts'
 import { decodeRowFrame, isRows } from '../../wire/frames/rows.ts'
 import {
-  type BackupPlace,
+  type BackupCursor,
   decodeSessionFrame,
   type Leave,
+  type MessageSearch,
   type Query,
   type ReplyItem,
   type RequestItem,
-  readThrownFacts,
-  type SoughtMessage,
+  readErrorDetails,
 } from '../../wire/frames/session.ts'
-import { boundedText } from '../../wire/values/truncate.ts'
+import { truncate } from '../../wire/values/truncate.ts'
 
 /** Longest name of a query, characters. All names that exist are shorter. */
 const WHAT_CHARS_MAX = 64
@@ -65,7 +65,7 @@ export function readQuery(frame: Uint8Array): Query {
   }
 }
 
-function readPlace(value: unknown): BackupPlace {
+function readPlace(value: unknown): BackupCursor {
   const { index, record, chunk, entry } = (value ?? {}) as Readonly<Record<string, unknown>>
   if (!isCount(index)) throw new MeshError('Protocol', "the query's place has no valid index")
   return {
@@ -76,7 +76,7 @@ function readPlace(value: unknown): BackupPlace {
   }
 }
 
-function readSought(value: unknown): SoughtMessage {
+function readSought(value: unknown): MessageSearch {
   const { session, sequence, from, to } = (value ?? {}) as Readonly<Record<string, unknown>>
   if (!isCount(session) || !isCount(sequence)) throw new MeshError('Protocol', "the query's message has no valid id")
   return { session, sequence, ...(isCount(from) && { from }), ...(isCount(to) && { to }) }
@@ -112,10 +112,10 @@ export function readReplies(frame: Uint8Array): ReplyItem[] {
     if (message instanceof Uint8Array) return [token, message]
     const isError = message === null && (error === undefined || error === null || typeof error === 'string')
     if (!isError) throw new MeshError('Protocol', 'a reply must have a message or the text of an error')
-    const text = boundedText(error ?? '', ERROR_CHARS_MAX)
+    const text = truncate(error ?? '', ERROR_CHARS_MAX)
     if (about === undefined) return [token, null, text]
     const isUnseen = (about as { unseen?: unknown } | null)?.unseen === true
-    return [token, null, text, { ...readThrownFacts(about), ...(isUnseen ? { unseen: true } : {}) }]
+    return [token, null, text, { ...readErrorDetails(about), ...(isUnseen ? { unseen: true } : {}) }]
   })
 }
 

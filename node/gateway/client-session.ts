@@ -4,7 +4,7 @@
  * makes all decisions about queues.
  */
 
-import { atTurnEnd } from '../../client/ws/flush-queue.ts'
+import { queueFlush } from '../../client/ws/flush-queue.ts'
 import { type Clock, isInvariantError } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { FrameKind, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, viewOf } from '../../wire/frame.ts'
@@ -21,12 +21,12 @@ import {
   type RequestItem,
   type Resumed,
 } from '../../wire/frames/session.ts'
-import { inFrames, rowBytes } from '../../wire/frames/split.ts'
+import { rowBytes, splitIntoFrames } from '../../wire/frames/split.ts'
 import { limits } from '../../wire/limits.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { Right } from '../../wire/model/rights.ts'
 import type { Access, User } from '../auth/access.ts'
-import type { Bodies } from '../group/body-reader.ts'
+import type { BodyReader } from '../group/body-reader.ts'
 import type { Router } from '../group/router.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { Attachment, Effect } from '../machine/index.ts'
@@ -63,7 +63,7 @@ export interface SessionOptions {
   /** Deliveries pause while more bytes than this are buffered for the client. */
   readonly bufferBytesMax: number
   readonly router: Router
-  readonly bodies: Bodies
+  readonly bodies: BodyReader
   readonly bindings: Bindings
   readonly requests: RequestHandler
   readonly queries: QueryHandler
@@ -274,7 +274,7 @@ export class ClientSession {
   #schedule(): void {
     if (this.#scheduled) return
     this.#scheduled = true
-    atTurnEnd(() => {
+    queueFlush(() => {
       this.#scheduled = false
       try {
         this.#flush()
@@ -295,8 +295,8 @@ export class ClientSession {
     this.#replied = []
     if (confirmUpTo > 0) this.send(encodeConfirmFrame(this.#options.group, confirmUpTo))
     if (requested.length > 0 && !this.socket.open) this.#options.requests.unseen(requested)
-    for (const rows of inFrames(requested, requestedBytes)) this.send(encodeRowFrame(FrameKind.requested, rows))
-    for (const rows of inFrames(replied, repliedBytes)) this.send(encodeRowFrame(FrameKind.replied, rows))
+    for (const rows of splitIntoFrames(requested, requestedBytes)) this.send(encodeRowFrame(FrameKind.requested, rows))
+    for (const rows of splitIntoFrames(replied, repliedBytes)) this.send(encodeRowFrame(FrameKind.replied, rows))
   }
 }
 

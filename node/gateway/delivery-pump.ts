@@ -9,11 +9,15 @@
  *
  * The backlog here is bounded, since the machine limits a consumer's in-flight deliveries to its prefetch.
  */
-import { encodeDeliverFrame, type OutgoingDelivery, type Death as ToldDeath } from '../../wire/frames/deliver.ts'
+import {
+  encodeDeliverFrame,
+  type OutgoingDelivery,
+  type DeadLetterNotice as ToldDeath,
+} from '../../wire/frames/deliver.ts'
 import { limits } from '../../wire/limits.ts'
-import { type Bodies, MessageReader } from '../group/body-reader.ts'
+import { type BodyReader, MessageReader } from '../group/body-reader.ts'
 import type { Logger } from '../logging/logger.ts'
-import type { Death, Effect } from '../machine/index.ts'
+import type { DeadLetterRecord, Effect } from '../machine/index.ts'
 import type { FrameSocket } from '../net/frame-socket.ts'
 import { deadLetterInfo, withDeaths } from './dead-letter-info.ts'
 import { type Bindings, withDispatchTopic } from './dispatch-topic.ts'
@@ -25,7 +29,7 @@ const REST_BYTES_MAX = 1024 * 1024
 
 export interface PumpOptions {
   readonly group: number
-  readonly bodies: Bodies
+  readonly bodies: BodyReader
   readonly bindings: Bindings
   readonly logger: Logger
   /** Nothing is sent while more bytes than this are buffered for the client. */
@@ -43,19 +47,23 @@ interface Outbox {
   readonly errors: Map<string, string | undefined>
 }
 
-function keyOf({ index, position }: NonNullable<Death['error']>): string {
+function keyOf({ index, position }: NonNullable<DeadLetterRecord['error']>): string {
   return `${index} ${position}`
 }
 
 /** The dead-letter records with their error messages, as clients receive them. */
-function deadLetterInfos({ errors }: Outbox, deaths: readonly Death[], published: OutgoingDelivery): ToldDeath[] {
+function deadLetterInfos(
+  { errors }: Outbox,
+  deaths: readonly DeadLetterRecord[],
+  published: OutgoingDelivery,
+): ToldDeath[] {
   return deaths.map((death) => deadLetterInfo(death, death.error && errors.get(keyOf(death.error)), published))
 }
 
 export class DeliveryPump {
   readonly #socket: FrameSocket
   readonly #options: PumpOptions
-  readonly #bodies: Bodies
+  readonly #bodies: BodyReader
   readonly #reader = new MessageReader()
   readonly #outboxes = new Map<number, Outbox>()
   /** Outboxes that are not waiting for a body, in round-robin order. */
@@ -179,7 +187,7 @@ export class DeliveryPump {
   }
 
   /** Reads the errors of these dead-letter records. Returns the first entry that has to be fetched for that. */
-  #missingError({ errors }: Outbox, deaths: readonly Death[]): number | undefined {
+  #missingError({ errors }: Outbox, deaths: readonly DeadLetterRecord[]): number | undefined {
     for (const { error } of deaths) {
       if (error === undefined || this.#lostErrors.has(error.index) || errors.has(keyOf(error))) continue
       const entry = this.#bodies.get(error.index)

@@ -13,10 +13,10 @@ import { encodeSessionFrame, FIRST_CLIENT_FRAME_BYTES_MAX } from '../../wire/fra
 import type { Access, User } from '../auth/access.ts'
 import { every, nextTick } from '../base/clock.ts'
 import type { NodeConfig } from '../config/config.ts'
-import type { Bodies } from '../group/body-reader.ts'
+import type { BodyReader } from '../group/body-reader.ts'
 import type { Group } from '../group/group.ts'
 import type { ClientEffects } from '../group/ports.ts'
-import { tellAudit } from '../logging/audit.ts'
+import { logAudit } from '../logging/audit.ts'
 import { type Attachment, type Boot, type Effect, encodeNodeCommand, type NodeCommand } from '../machine/index.ts'
 import type { FrameSocket } from '../net/frame-socket.ts'
 import { ClientSession, type RequestHandler } from './client-session.ts'
@@ -33,7 +33,7 @@ export interface GatewayOptions {
   readonly boot: Boot
   readonly wallNow: () => number
   readonly group: Pick<Group, 'barrier' | 'id' | 'machine' | 'membership' | 'registered' | 'router'>
-  readonly bodies: Bodies
+  readonly bodies: BodyReader
   readonly traffic: Traffic
 }
 
@@ -148,9 +148,9 @@ export class Gateway implements ClientEffects {
       }
       const admit = (user: User) => this.#admit({ socket, user, hello: read(), bytes: frame.length })
       // Most logins are synchronous, so that slow password checks do not change their order.
-      const user = access.recognise(credentials)
+      const user = access.authenticateSync(credentials)
       if (user !== undefined) return admit(user)
-      if (credentials.password === undefined) throw access.refusal(credentials, socket.address)
+      if (credentials.password === undefined) throw access.rejectLogin(credentials, socket.address)
       access
         .authenticate(credentials, socket.address)
         .then((user) => socket.open && admit(user))
@@ -311,7 +311,7 @@ export class Gateway implements ClientEffects {
   #audit({ to, user, action, subject, detail, code }: Extract<Effect, { type: 'audited' }>): void {
     const session = this.#sessions.get(to.session)
     const by = user || (session?.user.kind ?? 'tokenHolder')
-    tellAudit(this.#options.config.logger, {
+    logAudit(this.#options.config.logger, {
       by,
       from: session?.socket.address,
       action,
@@ -394,7 +394,7 @@ export class Gateway implements ClientEffects {
     // The user may have changed since the hello.
     if (!this.#options.access.isCurrent(user)) return this.#checkLogins()
     // The first `attached` effect was lost when the machine's state was replaced. Deliveries since then had no socket.
-    if (this.#isUnclaimed(effect.to)) for (const owed of machine.owed(session)) client.perform(owed)
+    if (this.#isUnclaimed(effect.to)) for (const owed of machine.unackedEffects(session)) client.perform(owed)
     if (this.#draining !== undefined) client.goodbye(Math.max(0, this.#draining.untilMs - this.#options.clock.now()))
   }
 

@@ -7,7 +7,7 @@ import type { Entry } from '../../raft/index.ts'
 import { logHeader, viewOf } from '../../wire/frame.ts'
 import type { OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import { settleError } from '../../wire/frames/settle.ts'
-import { toldDestination } from '../../wire/model/destination.ts'
+import { deliveredDestination } from '../../wire/model/destination.ts'
 import { entryWallMs, positionFrame, positionMessage, StoredFrame } from '../machine/index.ts'
 import { READ_BYTES_MAX, ReadAhead } from './read-ahead.ts'
 
@@ -30,7 +30,7 @@ export interface EntrySource {
   recover(index: number, done: (isHeld: boolean) => void): void
 }
 
-export class Bodies {
+export class BodyReader {
   readonly #source: EntrySource
   readonly #onFailure: (error: unknown) => void
   readonly #readAhead = new ReadAhead()
@@ -176,7 +176,7 @@ export class MessageReader {
     const row = frame?.rowOf(i)
     if (row === undefined) return undefined
     const { at, messages } = frame!
-    const { topic, exchange } = toldDestination(messages.topic(messages.topicNumber(row)))
+    const { topic, exchange } = deliveredDestination(messages.topic(messages.topicNumber(row)))
     return {
       session: logHeader.session(view, at),
       sequence: logHeader.sequence(view, at) + i,

@@ -37,7 +37,7 @@ export interface GroupOptions {
   readonly config: NodeConfig
   readonly boot: Boot
   /** Raises this node's boot id above `bootId`. Resolves when `boot` has the new id. */
-  readonly outbid: (bootId: number) => Promise<void>
+  readonly raiseBootId: (bootId: number) => Promise<void>
   readonly identity: Identity
   readonly log: LogStorage
   /** The state that was recovered from a checkpoint at startup. */
@@ -51,7 +51,7 @@ export interface GroupOptions {
   readonly wallNow: () => number
   /** In [0, 1). */
   readonly random: () => number
-  readonly mintClusterId: () => string
+  readonly generateClusterId: () => string
   readonly mesh: Mesh
   readonly space: FreeSpace
   readonly onFatal: (error: unknown) => void
@@ -143,7 +143,8 @@ export class Group implements StateMachine {
   }
 
   #makeDriver(): RaftDriver {
-    const { boot, clock, config, doubt, identity, log, mesh, mintClusterId, onFatal, random, recovered } = this.#options
+    const { boot, clock, config, doubt, identity, log, mesh, generateClusterId, onFatal, random, recovered } =
+      this.#options
     const memberIds = Object.keys(config.cluster)
     return new RaftDriver({
       id: boot.node,
@@ -151,14 +152,14 @@ export class Group implements StateMachine {
       memberIds,
       storage: log,
       doubt,
-      founded: identity.founded,
+      bootstrapped: identity.founded,
       ...(recovered && { checkpoint: recovered.mark }),
       transport: mesh,
       clock,
       random,
-      mintClusterId,
+      generateClusterId,
       // All members take part in the founding election, so this node has links to them.
-      foundingMachineVersion: () => this.#node.machineUpgrade.foundingVersion(memberIds),
+      bootstrapMachineVersion: () => this.#node.machineUpgrade.foundingVersion(memberIds),
       tickMs: config.tickMs,
       tuning: {
         heartbeatTicks: Math.round(config.heartbeatMs / config.tickMs),
@@ -284,14 +285,14 @@ export class Group implements StateMachine {
       const { node } = effect.to
       if (node === last) continue
       last = node
-      if (node !== boot.node) this.driver.awaited(node)
+      if (node !== boot.node) this.driver.expediteCommit(node)
     }
     if (effects.length === 0) this.#notifyAll()
   }
 
   #notifyAll(): void {
     const { voters = [], votersOutgoing = [], learners = [] } = this.#membership ?? {}
-    for (const { id } of [...voters, ...votersOutgoing, ...learners]) this.driver.awaited(id)
+    for (const { id } of [...voters, ...votersOutgoing, ...learners]) this.driver.expediteCommit(id)
   }
 
   #watchTimers(): void {
@@ -311,7 +312,7 @@ export class Group implements StateMachine {
       this.#failureDetector.start()
     } else if (!change.established) this.#failureDetector.stop()
     this.#node.checkpointing.leaderChanged(change.leader)
-    this.#node.admission.onRole(change)
+    this.#node.readiness.onRole(change)
   }
 
   onInstall(offer: InstallOffer): void {
@@ -319,11 +320,11 @@ export class Group implements StateMachine {
   }
 
   onTrusted(doubt: number): void {
-    this.#node.doubting.onTrusted(doubt)
+    this.#node.dataLossGuard.onTrusted(doubt)
   }
 
-  onForgotten(why: string): void {
-    this.#node.doubting.onForgotten(why)
+  onDataLoss(why: string): void {
+    this.#node.dataLossGuard.onForgotten(why)
   }
 
   // ---- effects of applied entries
@@ -346,7 +347,7 @@ export class Group implements StateMachine {
   }
 
   #bootRefused({ node, bootId }: Boot): void {
-    const { boot, onFatal, outbid } = this.#options
+    const { boot, onFatal, raiseBootId } = this.#options
     if (node !== boot.node || bootId !== boot.bootId) return
     const newest = [...this.machine.bootsOf()].find((each) => each.node === node)
     if (!this.#registered && newest !== undefined) {
@@ -354,7 +355,7 @@ export class Group implements StateMachine {
       // twice, since this node resends its command.
       if (this.#isRaisingBootId) return
       this.#isRaisingBootId = true
-      outbid(newest.bootId).then(() => {
+      raiseBootId(newest.bootId).then(() => {
         this.#isRaisingBootId = false
         this.#submitStarted()
       }, onFatal)
@@ -394,7 +395,7 @@ export class Group implements StateMachine {
     // Persist the cluster id, and that this data directory has been a member.
     identity.setClusterId(clusterId).then(() => mesh.clusterKnown(), onFatal)
     if (this.#member !== 'none') identity.markJoined().catch(onFatal)
-    this.#node.admission.onMembership(this.#member)
+    this.#node.readiness.onMembership(this.#member)
   }
 
   /**
@@ -426,7 +427,7 @@ export class Group implements StateMachine {
       if (node !== boot.node || bootId !== boot.bootId) continue
       this.#registered = true
       this.router.done('started')
-      this.#node.admission.onRegistered()
+      this.#node.readiness.onRegistered()
     }
   }
 }

@@ -9,8 +9,8 @@ export interface GroupNode {
   readonly gateway: ClientEffects
   readonly requests: SessionWatcher
   readonly checkpointing: CheckpointKeeper
-  readonly admission: GroupObserver
-  readonly doubting: DoubtKeeper
+  readonly readiness: GroupObserver
+  readonly dataLossGuard: DoubtKeeper
   readonly machineUpgrade: VersionRegister
 }
 

@@ -21,7 +21,7 @@ export interface ProposerOptions {
   /** The wall clock of the cluster, which may go back. */
   readonly wallNow: () => number
   readonly group: number
-  readonly driver: Pick<RaftDriver, 'propose' | 'takes'>
+  readonly driver: Pick<RaftDriver, 'propose' | 'canPropose'>
   /** While space is short, publishes go into the log as rejected, without their bodies. */
   readonly space: Pick<FreeSpace, 'isShortFor'>
   /** Called when timestamps go back by this many milliseconds. */
@@ -147,7 +147,7 @@ export class Proposer implements FrameInbox {
    */
   #propose(frames: readonly Uint8Array[], bytes: number): boolean {
     // Frames are not copied into an entry that the log would refuse.
-    if (!this.#options.driver.takes(bytes)) return false
+    if (!this.#options.driver.canPropose(bytes)) return false
     const clockMs = this.#options.wallNow()
     this.#followClock(clockMs)
     const timeMs = this.#timeMs(this.#timeBase!)

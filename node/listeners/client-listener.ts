@@ -14,7 +14,7 @@ import { OriginGuard } from './origin-guard.ts'
 /** A slightly oversized frame gets an error with a code. A frame above this size closes the socket at once. */
 const CLIENT_FRAME_BYTES_MAX = limits.frameBytesMax + 64 * 1024
 
-export class ClientDoor implements Listener {
+export class ClientListener implements Listener {
   readonly #config: NodeConfig
   readonly #gateway: Pick<Gateway, 'adopt' | 'connections'>
   readonly #origins: OriginGuard

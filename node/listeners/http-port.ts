@@ -120,7 +120,7 @@ export class HttpPort {
   }
 
   /** Ends all sockets that are still open. */
-  hangUp(): void {
+  destroySockets(): void {
     for (const socket of this.#sockets) socket.destroy()
   }
 

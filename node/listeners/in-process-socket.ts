@@ -23,13 +23,13 @@ export interface RemoteClient {
 }
 
 /** Returns a socket factory for the SDK that connects to the gateway in this process and ignores the URL. */
-export function localSockets(
+export function inProcessSockets(
   gateway: Pick<Gateway, 'adopt'>,
   defer: Defer = systemClock.defer,
   remote?: RemoteClient,
 ): OpenSocket {
   return (_, handlers) => {
-    const [own, nodes] = LocalSocket.pair(defer)
+    const [own, nodes] = InProcessSocket.pair(defer)
     if (remote !== undefined) nodes.serve(remote)
     own.receive = (frame) => handlers.onFrame(frame)
     own.onClose(() => handlers.onClose('the node closed the socket'))
@@ -46,13 +46,13 @@ export function localSockets(
   }
 }
 
-export class LocalSocket implements FrameSocket {
+export class InProcessSocket implements FrameSocket {
   readonly isLocal = true
   receive: (frame: Uint8Array) => void = () => {}
   fail: (error: unknown) => void = () => this.terminate()
   #remote: RemoteClient | undefined
   /** Set by `pair` before it returns the two ends. */
-  #peer: LocalSocket = this
+  #peer: InProcessSocket = this
   #open = true
   #paused = false
   #inbox: Uint8Array[] = []
@@ -63,9 +63,9 @@ export class LocalSocket implements FrameSocket {
   readonly #onDrain: (() => void)[] = []
 
   /** Two ends of one socket. */
-  static pair(defer: Defer = systemClock.defer): [LocalSocket, LocalSocket] {
-    const one = new LocalSocket(defer)
-    const other = new LocalSocket(defer)
+  static pair(defer: Defer = systemClock.defer): [InProcessSocket, InProcessSocket] {
+    const one = new InProcessSocket(defer)
+    const other = new InProcessSocket(defer)
     one.#peer = other
     other.#peer = one
     return [one, other]

@@ -6,20 +6,20 @@ import { WebSocketServer } from 'ws'
 import { refuseUpgrade } from '../net/frame-socket.ts'
 import { PEER_MESSAGE_BYTES_MAX } from '../peers/link.ts'
 import type { Mesh } from '../peers/mesh.ts'
-import { PeerFrameSocket, type PeerSurroundings } from '../peers/peer-sockets.ts'
+import { PeerFrameSocket, type PeerSocketOptions } from '../peers/peer-sockets.ts'
 import type { HttpPort } from './http-port.ts'
 import type { Listener } from './listener.ts'
 
-export class PeerDoor implements Listener {
+export class PeerListener implements Listener {
   readonly #mesh: Pick<Mesh, 'accept'>
-  readonly #options: PeerSurroundings
+  readonly #options: PeerSocketOptions
   readonly #server = new WebSocketServer({
     noServer: true,
     perMessageDeflate: false,
     maxPayload: PEER_MESSAGE_BYTES_MAX,
   })
 
-  constructor(mesh: Pick<Mesh, 'accept'>, options: PeerSurroundings = {}) {
+  constructor(mesh: Pick<Mesh, 'accept'>, options: PeerSocketOptions = {}) {
     this.#mesh = mesh
     this.#options = options
   }

@@ -23,7 +23,7 @@ let last = 0
  * Tools find audit lines by the message `audit`. The number keeps equal lines from being merged as repetitions.
  * The level is `warn`, since nodes log nothing below it by default.
  */
-export function tellAudit(logger: Logger, entry: AuditEntry): void {
+export function logAudit(logger: Logger, entry: AuditEntry): void {
   logger.warn('audit', { ...entry, from: entry.from ?? 'this process', number: ++last })
 }
 
@@ -53,6 +53,6 @@ export class FailedLoginLog {
     }
     const omitted = this.#omitted > 0 && { omitted: this.#omitted }
     this.#omitted = 0
-    tellAudit(this.#logger, { by, from, action: 'login', subject, result: 'Unauthorized', ...omitted })
+    logAudit(this.#logger, { by, from, action: 'login', subject, result: 'Unauthorized', ...omitted })
   }
 }

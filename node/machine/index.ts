@@ -1,7 +1,7 @@
 /** The public interface of the state machine. Other folders import only this file. */
 export { refusePublishFrame } from '../../wire/frames/refused-publish.ts'
-export type { Death } from './backlog/message-metadata.ts'
-export { EntrySet } from './base/index-set.ts'
+export type { DeadLetterRecord } from './backlog/message-metadata.ts'
+export { IndexSet } from './base/index-set.ts'
 export { normalizeRuns, type Run } from './base/ranges.ts'
 export { rulesOf } from './base/rules.ts'
 export type { MachineCheckpoint } from './checkpoint/checkpoint.ts'
@@ -9,25 +9,25 @@ export { CheckpointFormatError } from './checkpoint/format.ts'
 export { CheckpointReader, type RestoredState } from './checkpoint/reader.ts'
 export { DEAD_LETTERS } from './delivery/dead-letters.ts'
 export type { DryRun } from './dry-run.ts'
-export { cutEntry } from './entry/compact-entry.ts'
+export { compactEntry } from './entry/compact-entry.ts'
 export {
   encodeEntry,
+  entryIndexOf,
   entryTimeMs,
   entryWallMs,
   messagePosition,
-  mintedAt,
   positionFrame,
   positionMessage,
 } from './entry/entry.ts'
 export { StoredFrame } from './entry/entry-reader.ts'
-export { References } from './entry/live-messages.ts'
+export { LiveMessages } from './entry/live-messages.ts'
 export type { Boot, NodeCommand } from './entry/node-command.ts'
 export { encodeNodeCommand } from './entry/node-command.ts'
 export { type Listener, Machine, type QueueStats, type SessionSummary } from './machine.ts'
 export type { Destinations, ExchangeMessage } from './queries/explain-route.ts'
 export type { MessageCopy } from './queries/find.ts'
-export type { Holding } from './queries/in-flight.ts'
+export type { InFlightMessage } from './queries/in-flight.ts'
 export type { DeadLetterFilter, PeekedMessages } from './queries/peek.ts'
-export type { QueueGlance } from './queries/queue-summary.ts'
+export type { QueueSummary } from './queries/queue-summary.ts'
 export type { QueueFigures } from './queries/stats.ts'
 export type { Attachment, Effect } from './state/effect.ts'

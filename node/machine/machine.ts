@@ -38,9 +38,9 @@ import { definitionsOf } from './queries/definitions.ts'
 import { exchangeRows, exchangeState } from './queries/exchanges.ts'
 import { type Destinations, destinationsOf, type ExchangeMessage } from './queries/explain-route.ts'
 import { findCopies, type MessageCopy } from './queries/find.ts'
-import { type Holding, holdingsOf } from './queries/in-flight.ts'
+import { holdingsOf, type InFlightMessage } from './queries/in-flight.ts'
 import { type DeadLetterFilter, type PeekedMessages, peek } from './queries/peek.ts'
-import { QueueGlance } from './queries/queue-summary.ts'
+import { QueueSummary } from './queries/queue-summary.ts'
 import {
   figuresOf,
   type QueueFigures,
@@ -264,7 +264,7 @@ export class Machine {
   }
 
   /** Returns the messages of the queue that consumers have held for longest, at most `most`. */
-  inFlight(name: string, most: number): Holding[] | undefined {
+  inFlight(name: string, most: number): InFlightMessage[] | undefined {
     const queue = this.#state.queues.get(name)
     return queue === undefined ? undefined : holdingsOf(this.#state, queue, most)
   }
@@ -296,13 +296,13 @@ export class Machine {
   }
 
   /** All queues, in the order in which they were made. Queues may come and go while they are listed. */
-  *glances(): IterableIterator<QueueGlance> {
-    for (const queue of this.#state.queues.values()) yield new QueueGlance(queue)
+  *queueSummaries(): IterableIterator<QueueSummary> {
+    for (const queue of this.#state.queues.values()) yield new QueueSummary(queue)
   }
 
-  glance(name: string): QueueGlance | undefined {
+  queueSummary(name: string): QueueSummary | undefined {
     const queue = this.#state.queues.get(name)
-    return queue === undefined ? undefined : new QueueGlance(queue)
+    return queue === undefined ? undefined : new QueueSummary(queue)
   }
 
   get queueCount(): number {
@@ -434,7 +434,7 @@ export class Machine {
    * The session's unacked deliveries as deliver effects; none if it is not attached. Consume them before the next entry
    * is applied.
    */
-  owed(session: number): Iterable<Effect> {
+  unackedEffects(session: number): Iterable<Effect> {
     const known = this.#state.sessions.get(session)
     return known === undefined ? [] : owedEffects(known)
   }

@@ -27,7 +27,7 @@ export interface DiagnosticsOptions {
   readonly clockAheadMs: () => number | undefined
 }
 
-export class ClusterWatch {
+export class Diagnostics {
   readonly #options: DiagnosticsOptions
   #leaderlessSinceMs: number | undefined
   #end: (() => void) | undefined
@@ -48,7 +48,7 @@ export class ClusterWatch {
   }
 
   /** Vote requests of a new cluster carry the sender's member list. Warns if that list differs from this node's. */
-  heard(request: VoteRequest): void {
+  onVoteRequest(request: VoteRequest): void {
     if (request.bootstrap === undefined) return
     const { cluster, logger } = this.#options.config
     const own = Object.keys(cluster).sort()

@@ -5,7 +5,7 @@
  *
  * The change itself is an entry of the log, like any change of the members (raft/roles/membership-change.ts).
  */
-import type { ChangeRefusal, Clock, Membership, MembershipChange, RaftStatus } from '../../raft/index.ts'
+import type { ChangeRejection, Clock, Membership, MembershipChange, RaftStatus } from '../../raft/index.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { every } from '../base/clock.ts'
 import type { VersionRegister } from '../group/ports.ts'
@@ -41,7 +41,7 @@ export interface MachineUpgradeOptions {
   readonly membership: () => Membership | undefined
   readonly driver: {
     status(): Pick<RaftStatus, 'role' | 'established'>
-    changeMembership(change: MembershipChange): { readonly index: number } | ChangeRefusal
+    changeMembership(change: MembershipChange): { readonly index: number } | ChangeRejection
   }
   /** The identities at the other ends of the links to that node. */
   readonly identities: (id: string) => readonly PeerIdentity[]

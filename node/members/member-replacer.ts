@@ -16,7 +16,7 @@
  * node it also logs the members that have no configured address.
  */
 import type {
-  ChangeRefusal,
+  ChangeRejection,
   Clock,
   LogIndex,
   Member,
@@ -49,7 +49,7 @@ export interface MemberReplacerOptions {
   readonly configured: readonly string[]
   readonly driver: {
     status(): Pick<RaftStatus, 'role' | 'established' | 'membership'>
-    changeMembership(change: MembershipChange): { readonly index: number } | ChangeRefusal
+    changeMembership(change: MembershipChange): { readonly index: number } | ChangeRejection
   }
   /** The newest membership that is applied here, and the index of its entry. */
   readonly applied: { readonly membership: Membership | undefined; readonly membershipIndex: LogIndex }
@@ -82,7 +82,7 @@ function membersOf(membership: Membership | undefined): readonly Member[] {
   return [...voters, ...votersOutgoing, ...learners]
 }
 
-export class MembershipKeeper implements MemberRegister {
+export class MemberReplacer implements MemberRegister {
   readonly #options: MemberReplacerOptions
   /** How often in a row each unlisted incarnation was seen, by id. */
   readonly #seen = new Map<string, { readonly incarnation: string; polls: number }>()

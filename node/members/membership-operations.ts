@@ -7,7 +7,7 @@
  *
  * A node to which the leader has no link is not added: such a member would block nothing, but would be useless.
  */
-import type { ChangeRefusal, Clock, Membership, MembershipChange, RaftStatus } from '../../raft/index.ts'
+import type { ChangeRejection, Clock, Membership, MembershipChange, RaftStatus } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { PeerIdentity } from '../peers/handshake.ts'
@@ -45,7 +45,7 @@ export interface MembershipOperationsOptions {
   readonly configured: readonly string[]
   readonly driver: {
     status(): Pick<RaftStatus, 'role' | 'term' | 'leader' | 'peers'>
-    changeMembership(change: MembershipChange): { readonly index: number } | ChangeRefusal
+    changeMembership(change: MembershipChange): { readonly index: number } | ChangeRejection
     transferLeadership(to?: string): boolean
   }
   /** The newest membership that is applied here. */
@@ -148,7 +148,7 @@ export class MembershipOperations {
     }
   }
 
-  #waited(rejection: ChangeRefusal, id: string): string {
+  #waited(rejection: ChangeRejection, id: string): string {
     if (rejection === 'changePending') return 'another membership change is in progress'
     const peer = this.#options.driver.status().peers.find((each) => each.id === id && each.role === 'learner')
     return `'${id}' has not caught up with the log yet: it lacks ${peer?.lagEntries ?? 'all'} entries`
@@ -222,7 +222,7 @@ function isDone(change: MembershipChange, applied: Membership | undefined): bool
 
 const notApplied = { outcome: 'not-applied' } as const
 
-function rejection(why: ChangeRefusal, change: MembershipChange['type'], id: string): MeshError {
+function rejection(why: ChangeRejection, change: MembershipChange['type'], id: string): MeshError {
   switch (why) {
     case 'unknownMember':
       return new MeshError('NotFound', `'${id}' is not a member`)

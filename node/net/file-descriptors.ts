@@ -81,7 +81,7 @@ export interface FileDescriptorsOptions {
   readonly onCounted: (socketsMax: number) => void
 }
 
-export class Descriptors {
+export class FileDescriptors {
   readonly #options: FileDescriptorsOptions
   readonly #reserve: number
   /** Open descriptors that do not belong to accepted sockets. */
@@ -119,7 +119,7 @@ export class Descriptors {
   }
 
   /** Whether there is capacity for one more client, whose socket is already open. */
-  hasRoom(): boolean {
+  hasCapacity(): boolean {
     const { clock, limit, sockets } = this.#options
     if (limit === undefined) return true
     if (clock.now() - this.#countedMs >= COUNT_MS) void this.#count()

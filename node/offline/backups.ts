@@ -66,7 +66,7 @@ async function openCopy({ dataDir, files }: PrivateCopy, original: string): Prom
     files,
     dataDir,
     nodeId: identity.nodeId,
-    mintIncarnation() {
+    generateIncarnation() {
       throw new InvariantError('a directory with a log has an incarnation')
     },
     openStore,

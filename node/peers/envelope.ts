@@ -10,7 +10,7 @@ export const PEER_VERSION = 3
 const ENVELOPE_HEADER_BYTES = 12
 
 /** Never renumber: nodes of different versions talk to each other during a rolling upgrade. */
-export const ParcelKind = {
+export const EnvelopeKind = {
   voteRequest: 1,
   voteResponse: 2,
   appendRequest: 3,

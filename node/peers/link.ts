@@ -1,7 +1,7 @@
 /**
  * One authenticated socket to a peer. The writes of one event-loop turn are batched into as few messages as possible.
  */
-import { atTurnEnd } from '../../client/ws/flush-queue.ts'
+import { queueFlush } from '../../client/ws/flush-queue.ts'
 import { limits } from '../../wire/limits.ts'
 import { EnvelopeWriter } from './envelope.ts'
 import type { PeerIdentity } from './handshake.ts'
@@ -48,7 +48,7 @@ export class Link {
       this.#scheduled = true
       // This runs after the synchronous work of this event-loop turn (a driver's flush, an apply), and before the next
       // event.
-      atTurnEnd(() => {
+      queueFlush(() => {
         this.#scheduled = false
         this.#flush()
       })

@@ -13,7 +13,7 @@
 import type { Member, Message, Transport } from '../../raft/index.ts'
 import { Dialer } from './dialer.ts'
 import { type Candidate, hasPrecedence, isSameProcess, needsAddressCheck } from './duplicate-id.ts'
-import { ParcelKind, readEnvelopes } from './envelope.ts'
+import { EnvelopeKind, readEnvelopes } from './envelope.ts'
 import {
   decodeFetchRequest,
   decodeFetchResponse,
@@ -99,7 +99,7 @@ export class Mesh implements Transport {
   #isStopped = false
 
   constructor(given: MeshOptions) {
-    const options = { ...given, knownBootOf: (node: string) => this.#node.doubting.knownBootOf(node) }
+    const options = { ...given, knownBootOf: (node: string) => this.#node.dataLossGuard.knownBootOf(node) }
     this.#options = options
     this.#listener = new Listener(options, (link) => this.#onLink(link, 'accepted'))
     for (const [id, url] of options.peers) {
@@ -196,20 +196,20 @@ export class Mesh implements Transport {
 
   /** Sends a log frame to the leader, or drops it if no link is available. The router resends on the next `onRoute`. */
   forward(to: string, frame: Uint8Array): void {
-    this.#sendBulk(to, ParcelKind.forward, frame)
+    this.#sendBulk(to, EnvelopeKind.forward, frame)
   }
 
   /** Returns false when no link to the node is available. The same holds for replies and notes. */
   sendRequests(to: string, requests: readonly PeerRequest[]): boolean {
-    return this.#sendBulk(to, ParcelKind.requests, encodeRequests(requests))
+    return this.#sendBulk(to, EnvelopeKind.requests, encodeRequests(requests))
   }
 
   sendReplies(to: string, replies: readonly PeerReply[]): boolean {
-    return this.#sendBulk(to, ParcelKind.replies, encodeReplies(replies))
+    return this.#sendBulk(to, EnvelopeKind.replies, encodeReplies(replies))
   }
 
   sendNotes(to: string, notes: readonly PeerNote[]): boolean {
-    return this.#sendBulk(to, ParcelKind.notes, encodeNotes(notes))
+    return this.#sendBulk(to, EnvelopeKind.notes, encodeNotes(notes))
   }
 
   /** Whether a note could overtake requests or replies of the last `withinMs`, because they were sent on the other link. */
@@ -220,12 +220,12 @@ export class Mesh implements Transport {
 
   /** Returns false when there is no link to the node, or its send buffer is full. The same holds for responses. */
   sendFetchRequest(to: string, request: FetchRequest): boolean {
-    return this.#sendBulk(to, ParcelKind.fetchRequest, encodeFetchRequest(request))
+    return this.#sendBulk(to, EnvelopeKind.fetchRequest, encodeFetchRequest(request))
   }
 
   sendFetchResponse(to: string, response: FetchResponse): boolean {
     const bytesMax = Math.min(FETCH_BUFFER_BYTES_MAX, this.#options.bufferBytesMax)
-    return this.#sendBulk(to, ParcelKind.fetchResponse, encodeFetchResponse(response), bytesMax)
+    return this.#sendBulk(to, EnvelopeKind.fetchResponse, encodeFetchResponse(response), bytesMax)
   }
 
   /** Sends the notice only to the incarnation `to`, or drops it if no link is available. */
@@ -236,7 +236,7 @@ export class Mesh implements Transport {
 
   #writeReplaced(link: Link, notice: Replacement): void {
     const { id: group, incarnation: groupIncarnation } = this.#options.group
-    const head = { kind: ParcelKind.replaced, flags: 0, group, groupIncarnation }
+    const head = { kind: EnvelopeKind.replaced, flags: 0, group, groupIncarnation }
     link.write((writer) => writer.add(head, encodeReplacement(notice)))
   }
 
@@ -246,7 +246,7 @@ export class Mesh implements Transport {
     if (link === undefined) return false
     const { id, incarnation } = this.#options.group
     const parts = payload instanceof Uint8Array ? [payload] : payload
-    if (link === peer!.dialed && (kind === ParcelKind.requests || kind === ParcelKind.replies)) {
+    if (link === peer!.dialed && (kind === EnvelopeKind.requests || kind === EnvelopeKind.replies)) {
       peer!.fallbackUsedMs = this.#options.clock.now()
     }
     link.write((writer) => writer.add({ kind, flags: 0, group: id, groupIncarnation: incarnation }, ...parts))
@@ -294,7 +294,7 @@ export class Mesh implements Transport {
   #candidate(peer: Peer, { peer: identity }: Link, direction: Direction): Candidate {
     const isAtAddress =
       direction === 'dialed' || (peer.dialed !== undefined && isSameProcess(peer.dialed.peer, identity))
-    return { identity, listing: this.#node.keeper.listing(identity), isAtAddress }
+    return { identity, listing: this.#node.replacer.listing(identity), isAtAddress }
   }
 
   /**
@@ -336,7 +336,7 @@ export class Mesh implements Transport {
       const fields = { peer: node, directory: incarnation, place, why }
       this.#options.logger.warn('refused a second process with the name of a member', fields)
     }
-    const notice = this.#node.keeper.replacementNotice(link.peer)
+    const notice = this.#node.replacer.replacementNotice(link.peer)
     if (notice !== undefined) this.#writeReplaced(link, notice)
     if (direction === 'dialed') link.onClose(() => peer.dialer.redial())
     link.refuse(why)
@@ -354,7 +354,7 @@ export class Mesh implements Transport {
       if (this.connected(peer.id)) this.#notifyRoute(peer.id)
       else this.#node.requests.onLost(peer.id)
     })
-    if (link.peer.knownBoot !== undefined) this.#node.doubting.onKnownBoot(peer.id, link.peer.knownBoot)
+    if (link.peer.knownBoot !== undefined) this.#node.dataLossGuard.onKnownBoot(peer.id, link.peer.knownBoot)
     link.onMessage((message) => this.#receive(message, link.peer))
     this.#options.logger.debug('peer link open', { peer: peer.id, way: direction })
     peer.down = false
@@ -398,23 +398,23 @@ export class Mesh implements Transport {
     readEnvelopes(message, (envelope) => {
       if (envelope.group !== group.id || envelope.groupIncarnation !== group.incarnation) return
       switch (envelope.kind) {
-        case ParcelKind.forward:
+        case EnvelopeKind.forward:
           return node.group.proposer.gather(envelope.payload)
-        case ParcelKind.requests:
+        case EnvelopeKind.requests:
           return node.requests.onRequests(peer.node, decodeRequests(envelope.payload))
-        case ParcelKind.replies:
+        case EnvelopeKind.replies:
           return node.requests.onReplies(decodeReplies(envelope.payload))
-        case ParcelKind.notes: {
+        case EnvelopeKind.notes: {
           const notes = decodeNotes(envelope.payload)
           if (notes.some(({ type }) => type === 'parting')) this.#peers.get(peer.node)!.stopping = peer
           node.space.onNotes(peer.node, notes)
           return node.requests.onNotes(peer.node, notes)
         }
-        case ParcelKind.replaced:
-          return node.keeper.onReplaced(decodeReplacement(envelope.payload))
-        case ParcelKind.fetchRequest:
+        case EnvelopeKind.replaced:
+          return node.replacer.onReplaced(decodeReplacement(envelope.payload))
+        case EnvelopeKind.fetchRequest:
           return node.checkpointing.onFetchRequest(peer.node, decodeFetchRequest(envelope.payload))
-        case ParcelKind.fetchResponse:
+        case EnvelopeKind.fetchResponse:
           return node.checkpointing.onFetchResponse(peer.node, decodeFetchResponse(envelope.payload))
         default: {
           const raftMessage = readRaftMessage(envelope, ends)

@@ -36,7 +36,7 @@ export interface PeerTls {
 }
 
 /** Optional dependencies of a peer socket. */
-export interface PeerSurroundings {
+export interface PeerSocketOptions {
   /** Compares the clock of this machine with those of the peers. */
   readonly clocks?: PeerClocks | undefined
   /** Absent: the URL of a member decides whether it is dialed with TLS, and no member needs a certificate. */
@@ -44,7 +44,12 @@ export interface PeerSurroundings {
 }
 
 /** Dials the node at `url`. Gives up after `timeoutMs` without a response. */
-export function dialPeer(url: string, timeoutMs: number, handlers: DialHandlers, options: PeerSurroundings = {}): void {
+export function dialPeer(
+  url: string,
+  timeoutMs: number,
+  handlers: DialHandlers,
+  options: PeerSocketOptions = {},
+): void {
   if (options.tls?.plain !== 'allow') return dial(url, timeoutMs, handlers, options)
   // While the cluster migrates to TLS, a member may or may not use it, regardless of its URL.
   dial(withScheme('wss', url), timeoutMs, handlers, options, () =>
@@ -57,7 +62,7 @@ function dial(
   url: string,
   timeoutMs: number,
   handlers: DialHandlers,
-  { clocks, tls }: PeerSurroundings,
+  { clocks, tls }: PeerSocketOptions,
   onPlain?: () => void,
 ): void {
   const dialing = new WebSocket(new URL('/peer', url), {
@@ -100,7 +105,7 @@ export class PeerFrameSocket extends WebFrameSocket implements PeerSocket {
   readonly #clocks: PeerClocks | undefined
   readonly checkCertificate: PeerSocket['checkCertificate']
 
-  constructor(socket: WebSocket, net: NetSocket, isAccepted: boolean, { clocks, tls }: PeerSurroundings) {
+  constructor(socket: WebSocket, net: NetSocket, isAccepted: boolean, { clocks, tls }: PeerSocketOptions) {
     super(socket, net, isAccepted)
     this.#socket = socket
     this.#clocks = clocks

@@ -20,8 +20,8 @@ export interface MeshNode {
   readonly requests: RequestInbox
   readonly checkpointing: FetchInbox
   readonly space: SpaceInbox
-  readonly keeper: MemberRegister
-  readonly doubting: BootWitness
+  readonly replacer: MemberRegister
+  readonly dataLossGuard: BootWitness
 }
 
 /** `Proposer`. */

@@ -19,7 +19,7 @@ import {
 } from '../../raft/index.ts'
 import { viewOf } from '../../wire/frame.ts'
 import { decode, encode } from '../../wire/values/msgpack.ts'
-import { type Envelope, type EnvelopeWriter, ParcelKind } from './envelope.ts'
+import { type Envelope, EnvelopeKind, type EnvelopeWriter } from './envelope.ts'
 
 const KNOWS_RECEIVER = 1
 const APPEND_HEADER_BYTES = 36
@@ -39,7 +39,7 @@ export interface LinkEnds {
 
 export function writeRaftMessage(writer: EnvelopeWriter, group: GroupId, message: Message): void {
   const head = {
-    kind: ParcelKind[message.type],
+    kind: EnvelopeKind[message.type],
     flags: message.toIncarnation === '' ? 0 : KNOWS_RECEIVER,
     group: group.id,
     groupIncarnation: group.incarnation,
@@ -117,7 +117,7 @@ export function readRaftMessage(envelope: Envelope, ends: LinkEnds): Message | u
   const addressing = { from, fromIncarnation, to, toIncarnation }
   // Every publish causes the first two kinds. They are built field by field, since a spread is several times slower.
   switch (envelope.kind) {
-    case ParcelKind.appendRequest:
+    case EnvelopeKind.appendRequest:
       return {
         type: 'appendRequest',
         from,
@@ -130,7 +130,7 @@ export function readRaftMessage(envelope: Envelope, ends: LinkEnds): Message | u
         commit: index(3),
         entries: readEntries(payload, view, index(1)),
       }
-    case ParcelKind.appendResponse:
+    case EnvelopeKind.appendResponse:
       return {
         type: 'appendResponse',
         from,
@@ -144,13 +144,13 @@ export function readRaftMessage(envelope: Envelope, ends: LinkEnds): Message | u
         doubt: index(4),
         success: view.getUint8(APPEND_RESPONSE_BYTES - 1) === 1,
       }
-    case ParcelKind.heartbeat:
+    case EnvelopeKind.heartbeat:
       return { type: 'heartbeat', ...addressing, term: index(0), commit: index(1), round: index(2), trusted: index(3) }
-    case ParcelKind.heartbeatResponse:
+    case EnvelopeKind.heartbeatResponse:
       return { type: 'heartbeatResponse', ...addressing, term: index(0), round: index(1), doubt: index(2) }
-    case ParcelKind.voteRequest:
+    case EnvelopeKind.voteRequest:
       return readVoteRequest(payload, addressing)
-    case ParcelKind.voteResponse: {
+    case EnvelopeKind.voteResponse: {
       const [term, pre, granted, doubt, asked] = decode(payload) as unknown[]
       return {
         type: 'voteResponse',
@@ -162,18 +162,18 @@ export function readRaftMessage(envelope: Envelope, ends: LinkEnds): Message | u
         asked: integer(asked),
       }
     }
-    case ParcelKind.readRequest: {
+    case EnvelopeKind.readRequest: {
       const [term, requestId] = decode(payload) as unknown[]
       return { type: 'readRequest', ...addressing, term: integer(term), requestId: integer(requestId) }
     }
-    case ParcelKind.readResponse: {
+    case EnvelopeKind.readResponse: {
       const [term, requestId, at] = decode(payload) as unknown[]
       const answer = { term: integer(term), requestId: integer(requestId), index: at === -1 ? -1 : integer(at) }
       return { type: 'readResponse', ...addressing, ...answer }
     }
-    case ParcelKind.installRequest:
+    case EnvelopeKind.installRequest:
       return readInstallRequest(payload, addressing)
-    case ParcelKind.timeoutNow: {
+    case EnvelopeKind.timeoutNow: {
       const [term] = decode(payload) as unknown[]
       return { type: 'timeoutNow', ...addressing, term: integer(term) }
     }

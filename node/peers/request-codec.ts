@@ -4,7 +4,7 @@
  */
 import { type ErrorCode, isErrorCode } from '../../wire/errors.ts'
 import { encodeRows, isRows } from '../../wire/frames/rows.ts'
-import { readThrownFacts, type ThrownFacts } from '../../wire/frames/session.ts'
+import { type ErrorDetails, readErrorDetails } from '../../wire/frames/session.ts'
 import { readValue } from '../../wire/values/value-reader.ts'
 
 /** A request on its way to a responder's node. */
@@ -32,7 +32,7 @@ export interface PeerReply {
   readonly code?: ErrorCode
   readonly error?: string
   /** Only with the code `Remote`. */
-  readonly thrown?: ThrownFacts
+  readonly thrown?: ErrorDetails
   /** No responder has received the request, so another one may be tried. */
   readonly unseen?: boolean
   /** The node that waited for the reply has checked it, and forwards it because the requester has moved. */
@@ -123,7 +123,7 @@ export function decodeReplies(payload: Uint8Array): PeerReply[] {
     unseen: unseen === true,
     checked: checked === true,
     epoch: count(epoch) === 0 ? undefined : count(epoch),
-    thrown: thrown === undefined ? undefined : readThrownFacts(thrown),
+    thrown: thrown === undefined ? undefined : readErrorDetails(thrown),
   }))
 }
 

@@ -4,8 +4,8 @@
  * Requests and replies that a link does not accept go to `UnsentHandler` at once, without a retry.
  */
 
-import { atTurnEnd } from '../../client/ws/flush-queue.ts'
-import { inFrames, rowBytes } from '../../wire/frames/split.ts'
+import { queueFlush } from '../../client/ws/flush-queue.ts'
+import { rowBytes, splitIntoFrames } from '../../wire/frames/split.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { PeerReply, PeerRequest } from '../peers/request-codec.ts'
 import type { ShutdownHandover } from './shutdown-handover.ts'
@@ -53,7 +53,7 @@ export class Outgoing {
     const requests = this.#requests
     this.#requests = new Map()
     for (const [node, all] of requests) {
-      for (const rows of inFrames(all, requestBytes)) {
+      for (const rows of splitIntoFrames(all, requestBytes)) {
         if (!mesh.sendRequests(node, rows)) for (const row of rows) unsent.unsentRequest(row)
       }
     }
@@ -65,7 +65,7 @@ export class Outgoing {
     this.#replies = new Map()
     for (const [node, all] of replies) {
       const takesReplies = handover.stageOf(node) < 2
-      for (const rows of inFrames(all, replyBytes)) {
+      for (const rows of splitIntoFrames(all, replyBytes)) {
         if (!takesReplies || !mesh.sendReplies(node, rows)) for (const row of rows) unsent.unsentReply(node, row)
       }
     }
@@ -77,7 +77,7 @@ export class Outgoing {
     else items.push(item)
     if (this.#scheduled) return
     this.#scheduled = true
-    atTurnEnd(() => this.flush())
+    queueFlush(() => this.flush())
   }
 }
 

@@ -18,7 +18,7 @@
 import type { Clock } from '../../raft/index.ts'
 import type { ErrorCode } from '../../wire/errors.ts'
 import type { ReplyItem, RequestedItem, RequestItem } from '../../wire/frames/session.ts'
-import { inFrames } from '../../wire/frames/split.ts'
+import { splitIntoFrames } from '../../wire/frames/split.ts'
 import { limits } from '../../wire/limits.ts'
 import { topicProblem } from '../../wire/model/names.ts'
 import { missingRight } from '../../wire/model/rights.ts'
@@ -27,7 +27,7 @@ import type { ClientSession, RequestHandler } from '../gateway/client-session.ts
 import type { Gateway } from '../gateway/gateway.ts'
 import type { Group } from '../group/group.ts'
 import type { SessionWatcher } from '../group/ports.ts'
-import { type Attachment, type Effect, mintedAt } from '../machine/index.ts'
+import { type Attachment, type Effect, entryIndexOf } from '../machine/index.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { RequestInbox } from '../peers/ports.ts'
 import type { PeerNote, PeerReply, PeerRequest } from '../peers/request-codec.ts'
@@ -65,7 +65,7 @@ export interface RequestsOptions {
   /** The time in which a session without a socket may come back and go on, milliseconds. */
   readonly graceMs: number
   /** Generates an unguessable safe integer. */
-  readonly mintNonce: () => number
+  readonly generateNonce: () => number
   readonly group: Pick<Group, 'barrier' | 'machine' | 'ready'>
   readonly gateway: Pick<Gateway, 'session'>
   readonly mesh: Pick<Mesh, 'connected' | 'mayOvertake' | 'sendNotes' | 'sendReplies' | 'sendRequests'>
@@ -294,7 +294,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   /** Whether the session has ended. False for a session that this replica has not applied yet. */
   #isOver(session: number): boolean {
     const { machine } = this.#options.group
-    return machine.session(session) === undefined && mintedAt(session) <= machine.appliedIndex
+    return machine.session(session) === undefined && entryIndexOf(session) <= machine.appliedIndex
   }
 
   #problem(session: ClientSession, [, topic, timeoutMs, message]: RequestItem): [ErrorCode, string] | undefined {
@@ -312,10 +312,10 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
 
   /** Picks a responder and sends the request. Returns false when no responder is available. */
   #tryResponder(requester: number, request: number, waiting: Waiting, nowMs = this.#options.clock.now()): boolean {
-    const { mintNonce, node } = this.#options
+    const { generateNonce, node } = this.#options
     const { message, topic } = waiting
     if (message === undefined) return false
-    const nonce = mintNonce()
+    const nonce = generateNonce()
     const to = this.#picker.pick(waiting, nonce, nowMs)
     if (to === undefined) return false
     waiting.sentTo(to, nonce)
@@ -458,7 +458,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
         node,
       })
     }
-    for (const rows of inFrames(notes, requestBytes)) {
+    for (const rows of splitIntoFrames(notes, requestBytes)) {
       if (!this.#options.mesh.sendNotes(to.node, rows)) return this.#missingLinks.add(to.node)
       for (const { request } of rows) this.#waiting.delete(to.session, request)
     }

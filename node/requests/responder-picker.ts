@@ -5,13 +5,13 @@
  * any responder changes, or when it has cached too many topics. The rotation then restarts at a random responder, which
  * is also fair.
  */
-import { Rounds } from '../../wire/collections/shuffled-round-robin.ts'
+import { ShuffledRoundRobin } from '../../wire/collections/shuffled-round-robin.ts'
 import type { Attachment, Listener, Machine } from '../machine/index.ts'
 import type { ShutdownHandover } from './shutdown-handover.ts'
 import type { Waiting } from './waiting-requests.ts'
 
 interface Rotation {
-  readonly rounds: Rounds<Listener>
+  readonly rounds: ShuffledRoundRobin<Listener>
   readonly sessions: ReadonlySet<number>
 }
 
@@ -49,7 +49,10 @@ export class ResponderPicker {
   #rotationOf(listeners: readonly Listener[]): Rotation {
     let rotation = this.#rotations.get(listeners)
     if (rotation === undefined) {
-      rotation = { rounds: new Rounds(listeners), sessions: new Set(listeners.map(({ session }) => session)) }
+      rotation = {
+        rounds: new ShuffledRoundRobin(listeners),
+        sessions: new Set(listeners.map(({ session }) => session)),
+      }
       this.#rotations.set(listeners, rotation)
     }
     return rotation

@@ -7,7 +7,7 @@
 import type { Clock } from '../../raft/index.ts'
 import type { ReplyItem, RequestedItem } from '../../wire/frames/session.ts'
 import type { Gateway } from '../gateway/gateway.ts'
-import { type Machine, mintedAt } from '../machine/index.ts'
+import { entryIndexOf, type Machine } from '../machine/index.ts'
 import type { PeerReply, PeerRequest } from '../peers/request-codec.ts'
 import type { Outgoing } from './outgoing.ts'
 import type { ParkedReplies } from './parked-replies.ts'
@@ -61,7 +61,7 @@ export class Responders {
     const refuse = () =>
       requests.reply(origin, { requester, request: request.request, nonce, message: null, unseen: true })
     const at = machine.session(responder)?.attachment
-    if (machine.appliedIndex < mintedAt(epoch)) {
+    if (machine.appliedIndex < entryIndexOf(epoch)) {
       const expiresMs = clock.now() + BEHIND_MS
       const arrive = () => this.deliver(origin, request)
       parked.hold(responder, { bytes: message.length, expiresMs, arrive, expire: refuse })

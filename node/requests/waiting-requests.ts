@@ -2,7 +2,7 @@
  * Requests of this node's clients that wait for replies. Their number and their memory are bounded, for each session
  * and for the node.
  */
-import { NumberTable } from '../../wire/collections/sequence-map.ts'
+import { SequenceMap } from '../../wire/collections/sequence-map.ts'
 import type { Attachment } from '../machine/index.ts'
 
 /** Most requests of one session that may wait. */
@@ -82,7 +82,7 @@ export class Waiting {
 const nowhere: Attachment = { node: '', session: 0, epoch: 0, bootId: 0 }
 
 interface Requester {
-  readonly requests: NumberTable<Waiting>
+  readonly requests: SequenceMap<Waiting>
   bytes: number
 }
 
@@ -157,7 +157,7 @@ export class WaitingRequests {
   #charge(requester: number, bytes: number): Requester {
     let charged = this.#requesters.get(requester)
     if (charged === undefined) {
-      charged = { requests: new NumberTable(), bytes: 0 }
+      charged = { requests: new SequenceMap(), bytes: 0 }
       this.#requesters.set(requester, charged)
     }
     charged.bytes += bytes

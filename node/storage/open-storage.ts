@@ -19,7 +19,7 @@ import { ensureDirectory } from './files/directories.ts'
 import type { Files } from './files/files.ts'
 import { readLogIdentity, segmentNames } from './start/log-identity.ts'
 import { quarantine } from './start/quarantine.ts'
-import { findMisfit } from './start/reconcile.ts'
+import { findMismatch } from './start/reconcile.ts'
 import type { RecoveryReport } from './start/recovery-report.ts'
 import { isSoleVoter, newestMembership } from './start/sole-voter.ts'
 import { readBoot, writeBoot } from './store/boot-counter.ts'
@@ -31,7 +31,7 @@ import type { Store } from './store/store.ts'
 import { VerifiedStore } from './store/verified-store.ts'
 import { Wal, type WalOptions } from './wal.ts'
 
-export interface StorageOptions extends Pick<IdentityOptions, 'nodeId' | 'mintIncarnation' | 'wallNow'> {
+export interface StorageOptions extends Pick<IdentityOptions, 'nodeId' | 'generateIncarnation' | 'wallNow'> {
   readonly files: Files
   /** The node's data directory; created if it is missing. */
   readonly dataDir: string
@@ -63,7 +63,7 @@ export interface NodeStorage {
    * Called when the cluster has recorded this higher boot id for the node. Resolves with a new boot id above it, once
    * that is durable. Rejects with StorageFailedError.
    */
-  outbid(bootId: number): Promise<number>
+  raiseBootId(bootId: number): Promise<number>
   /** Damage that this start found in the log. */
   readonly report: RecoveryReport
   /** The current doubt, until it is cleared. */
@@ -238,7 +238,7 @@ class Opening {
       get doubt() {
         return doubts.mark
       },
-      outbid: (bootId) => this.#raiseBootId(bootId),
+      raiseBootId: (bootId) => this.#raiseBootId(bootId),
       raiseDoubt: (reason) => this.#raiseLater(reason),
       clearDoubt: (number) => doubts.clear(number),
       freeBytes: () => files.freeBytes(dataDir),
@@ -253,13 +253,13 @@ class Opening {
   }
 
   async #openIdentity(): Promise<Identity> {
-    const { files, dataDir, nodeId, mintIncarnation, wallNow } = this.#options
+    const { files, dataDir, nodeId, generateIncarnation, wallNow } = this.#options
     await ensureDirectory(files, this.#logDirectory)
     const lastBoot = await readBoot(files, dataDir)
     const identity = await Identity.open({
       store: this.#store,
       nodeId,
-      mintIncarnation,
+      generateIncarnation,
       wallNow: () => Math.max(wallNow(), lastBoot + 1),
       logExists: (await segmentNames(files, this.#logDirectory)).length > 0,
       readLogIdentity: () => readLogIdentity(files, this.#logDirectory),
@@ -294,7 +294,7 @@ class Opening {
   async #reconcile(wal: Wal): Promise<void> {
     const log = wal.group(this.#options.group)
     const recovered = log.recovered()
-    const mismatch = findMisfit(recovered, this.#checkpoints.current)
+    const mismatch = findMismatch(recovered, this.#checkpoints.current)
     if (mismatch === undefined) return
     const { base, forgets, what } = mismatch
     if (forgets) {

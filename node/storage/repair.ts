@@ -22,7 +22,7 @@ import {
 } from './open-storage.ts'
 import { readLogIdentity, segmentNames } from './start/log-identity.ts'
 import { quarantine } from './start/quarantine.ts'
-import { findMisfit } from './start/reconcile.ts'
+import { findMismatch } from './start/reconcile.ts'
 import type { RecoveryReport } from './start/recovery-report.ts'
 import { isSoleVoter, newestMembership } from './start/sole-voter.ts'
 import { Checkpoints } from './store/checkpoints.ts'
@@ -133,7 +133,7 @@ async function inspect(options: RepairOptions, store: Store): Promise<Diagnosis>
     wallNow,
     logExists,
     readLogIdentity: readIdentity,
-    mintIncarnation,
+    generateIncarnation,
   })
   return assess(options, store, identity)
 }
@@ -163,7 +163,7 @@ async function assess(options: RepairOptions, store: Store, identity: Identity):
 }
 
 /** Every identity that is found here has an incarnation; without one the directory is not examined any further. */
-function mintIncarnation(): never {
+function generateIncarnation(): never {
   throw new InvariantError('a repair generates no incarnation')
 }
 
@@ -193,7 +193,7 @@ async function inspectLog(
     })
     const recovered = wal.group(options.group).recovered()
     await wal.close()
-    const mismatch = findMisfit(recovered, checkpoints.current)
+    const mismatch = findMismatch(recovered, checkpoints.current)
     const membership = newestMembership(recovered.memberships.at(-1), checkpointed)
     const findings = mismatch ? [mismatch.what] : []
     return { findings, forgets: mismatch?.forgets === true, membership, soleVoter: isSoleVoter(self, membership) }
@@ -217,7 +217,7 @@ function describe(
 }
 
 async function accept(options: RepairOptions, nodeId: string, { membership, soleVoter }: LogFindings): Promise<void> {
-  const storage = await openStorage({ ...options, nodeId, alone: false, acceptLoss: true, mintIncarnation })
+  const storage = await openStorage({ ...options, nodeId, alone: false, acceptLoss: true, generateIncarnation })
   const { lastIndex } = storage.wal.group(options.group).recovered()
   const isEmpty = lastIndex === 0 && storage.checkpoints.current === undefined
   // A sole voter without any data starts as a new node. One of several voters keeps its identity, because the others

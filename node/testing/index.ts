@@ -1,6 +1,6 @@
 /** The entry point for the unit tests of applications: `import { TestMesh } from 'meshmq/testing'`. */
 
-import { positive, refuseUnknown } from '../../client/base/options.ts'
+import { positive, rejectUnknown } from '../../client/base/options.ts'
 import type { Client, ConnectOptions } from '../../client/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { nextTick } from '../base/clock.ts'
@@ -132,7 +132,7 @@ export class TestMesh implements AsyncDisposable {
    */
   async settled(options: SettledOptions = {}): Promise<void> {
     this.#checkOpen()
-    refuseUnknown('settled', options, ['timeoutMs'])
+    rejectUnknown('settled', options, ['timeoutMs'])
     const timeoutMs = positive('timeoutMs', options.timeoutMs, SETTLED_MS)
     await this.#handlers.done(() => this.#clock.flush(), timeoutMs)
   }

@@ -7,7 +7,7 @@ import { readCheckpoint } from '../checkpointing/read-checkpoint.ts'
 import { type NodeConfig, parseNodeOptions } from '../config/config.ts'
 import { GROUP, NodeCore } from '../core/core.ts'
 import { labelledClusterId } from '../gateway/cluster-label.ts'
-import { localSockets } from '../listeners/in-process-socket.ts'
+import { inProcessSockets } from '../listeners/in-process-socket.ts'
 import { selfOf } from '../peers/handshake.ts'
 import { Mesh } from '../peers/mesh.ts'
 import { Nonces } from '../requests/nonces.ts'
@@ -52,20 +52,20 @@ export class MemoryNode {
       group: GROUP,
       alone: true,
       segmentBytes: config.segmentBytes,
-      mintIncarnation: () => ID,
+      generateIncarnation: () => ID,
       wallNow: () => clock.wallMs(),
       clock,
     })
     const core = await makeCore(config, storage, clock)
     core.start()
-    await core.admission.ready()
+    await core.readiness.ready()
     // These poll the other members and the disk each second. Without them `advance` takes half the time.
-    for (const watch of [core.keeper, core.machineUpgrade, core.space]) watch.stop()
+    for (const watch of [core.replacer, core.machineUpgrade, core.space]) watch.stop()
     return new MemoryNode(core, clock)
   }
 
   connect(options: Omit<ConnectOptions, 'servers'>): Promise<Client> {
-    const sockets = localSockets(this.#core.gateway, this.#clock.defer)
+    const sockets = inProcessSockets(this.#core.gateway, this.#clock.defer)
     return connectWith(sockets, { ...options, servers: URL }, this.#clock)
   }
 }
@@ -94,8 +94,8 @@ async function makeCore(config: NodeConfig, storage: NodeStorage, clock: TestClo
     clock,
     wallNow: () => clock.wallMs(),
     random: clock.random,
-    mintClusterId: () => labelledClusterId(ID, ID),
-    mintNonce: () => nonces.next(),
+    generateClusterId: () => labelledClusterId(ID, ID),
+    generateNonce: () => nonces.next(),
     // The test runner reports the unhandled rejection.
     onFailed: (failure) => void Promise.reject(failure),
   })

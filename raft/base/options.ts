@@ -49,15 +49,15 @@ export interface RaftOptions {
    * True if the data directory has belonged to a cluster. An empty log then means that the log was lost, and this node
    * must not bootstrap a new cluster.
    */
-  readonly founded?: boolean
+  readonly bootstrapped?: boolean
   /** Returns a random number, uniform in [0, 1). */
   readonly random: () => number
   /** Called once per cluster, by the leader that wins the first election. */
-  readonly mintClusterId: () => string
+  readonly generateClusterId: () => string
   /**
    * Returns the machine version of a new cluster. Called together with `generateClusterId`. Without this function, or
    * if it returns undefined, the cluster begins with the first version.
    */
-  readonly foundingMachineVersion?: () => number | undefined
+  readonly bootstrapMachineVersion?: () => number | undefined
   readonly tuning?: Partial<RaftTuning>
 }

@@ -111,5 +111,5 @@ export interface StateMachine {
    * There is proof that this node has lost synced state. The host must record a new doubt durably, and then call
    * RaftDriver.beginDoubt().
    */
-  onForgotten(why: string): void
+  onDataLoss(why: string): void
 }

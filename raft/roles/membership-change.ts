@@ -44,7 +44,7 @@ export type MembershipChange =
  * - notNewer: this machine version, or a newer one, is in effect already.
  * - quorumAtRisk: too few of the remaining voters are up and replicating, so nothing could be committed any more.
  */
-export type ChangeRefusal =
+export type ChangeRejection =
   | 'notLeader'
   | 'changePending'
   | 'notCaughtUp'
@@ -69,7 +69,7 @@ const REMOVED_PEERS_MAX = 16
  * Begins a change and returns the index of its first entry. The change is permanent once that entry is committed. If
  * the change is joint, the leader then leaves the joint membership.
  */
-export function changeMembership(state: RaftState, change: MembershipChange): LogIndex | ChangeRefusal {
+export function changeMembership(state: RaftState, change: MembershipChange): LogIndex | ChangeRejection {
   if (state.role !== 'leader') return 'notLeader'
   if (state.transfer !== undefined) return 'changePending'
   const current = membershipOf(state)
@@ -80,7 +80,7 @@ export function changeMembership(state: RaftState, change: MembershipChange): Lo
   return appendMembership(state, next)
 }
 
-function nextMembership(state: RaftState, current: Membership, change: MembershipChange): Membership | ChangeRefusal {
+function nextMembership(state: RaftState, current: Membership, change: MembershipChange): Membership | ChangeRejection {
   switch (change.type) {
     case 'addLearner':
       return withLearner(current, change.member)
@@ -95,12 +95,12 @@ function nextMembership(state: RaftState, current: Membership, change: Membershi
   }
 }
 
-function withLearner(current: Membership, member: Member): Membership | ChangeRefusal {
+function withLearner(current: Membership, member: Member): Membership | ChangeRejection {
   if (isAmong(allMembers(current), member)) return 'alreadyMember'
   return { ...current, learners: [...current.learners.filter(({ id }) => id !== member.id), member] }
 }
 
-function withPromoted(state: RaftState, current: Membership, id: NodeId): Membership | ChangeRefusal {
+function withPromoted(state: RaftState, current: Membership, id: NodeId): Membership | ChangeRejection {
   const learner = current.learners.find((member) => member.id === id)
   if (learner === undefined) return current.voters.some((voter) => voter.id === id) ? 'alreadyMember' : 'unknownMember'
   if (!isCaughtUp(state, learner)) return 'notCaughtUp'
@@ -135,7 +135,7 @@ export function isReplicating(state: RaftState, { counts, mode, activeTick }: Pr
   return counts && mode === 'replicate' && state.ticks - activeTick <= state.tuning.electionTicks
 }
 
-function without(current: Membership, id: NodeId): Membership | ChangeRefusal {
+function without(current: Membership, id: NodeId): Membership | ChangeRejection {
   const others = (members: readonly Member[]) => members.filter((member) => member.id !== id)
   const [voters, learners] = [others(current.voters), others(current.learners)]
   if (voters.length === 0) return 'lastVoter'

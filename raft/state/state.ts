@@ -109,9 +109,9 @@ export class RaftState {
     this.self = { id: options.id, incarnation: options.incarnation }
     this.memberIds = [...options.memberIds].sort()
     this.tuning = { ...RAFT_DEFAULTS, ...options.tuning }
-    this.generateClusterId = options.mintClusterId
-    this.bootstrapMachineVersion = options.foundingMachineVersion
-    this.bootstrapped = options.founded === true
+    this.generateClusterId = options.generateClusterId
+    this.bootstrapMachineVersion = options.bootstrapMachineVersion
+    this.bootstrapped = options.bootstrapped === true
     this.timer = new ElectionTimer(this.tuning.electionTicks, options.random)
     // A node in doubt may hold old versions of entries that were replaced later. The stored commit index may mean the
     // new versions, so it is not used.

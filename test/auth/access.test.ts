@@ -6,7 +6,7 @@ import type { Right, UserRights } from '../../wire/model/rights.ts'
 const rights: readonly Right[] = ['publish', 'subscribe', 'respond', 'queues', 'observe', 'manage', 'admin']
 
 function rightsOf(access: Access, token?: string): Right[] {
-  return rights.filter((right) => access.may(access.recognise({ token }), right))
+  return rights.filter((right) => access.may(access.authenticateSync({ token }), right))
 }
 
 /** Hashes take long, so each is made once. */
@@ -87,11 +87,11 @@ describe('a user', () => {
     const ann = await one!.authenticate({ user: 'ann', password: 'secret' })
     expect(ann).toMatchObject({ name: 'ann', kind: 'user' })
     const shown = { user: 'ann', password: 'secret', ticket: one!.ticketFor(ann) }
-    expect(other!.recognise(shown)).toEqual(ann)
-    expect(stranger.recognise(shown)).toBeUndefined()
-    expect(other!.recognise({ ...shown, user: 'bob' })).toBeUndefined()
+    expect(other!.authenticateSync(shown)).toEqual(ann)
+    expect(stranger.authenticateSync(shown)).toBeUndefined()
+    expect(other!.authenticateSync({ ...shown, user: 'bob' })).toBeUndefined()
     await users.set('ann', {}, 'new')
-    expect(other!.recognise(shown)).toBeUndefined()
+    expect(other!.authenticateSync(shown)).toBeUndefined()
     expect(one!.isCurrent(ann)).toBe(false)
   })
 

@@ -10,7 +10,7 @@ const { accepted } = SettleOutcome
 
 /** Delivers a message to the consumer that was made last. */
 function deliver({ node }: Scene, number = 1): void {
-  node.socket.deliver(node.minted, number, [number])
+  node.socket.deliver(node.lastId, number, [number])
 }
 
 /** Yields to the event loop, like a handler that does some work before it closes something. */
@@ -74,7 +74,7 @@ describe('a handler', () => {
       })
       await clock.settle()
       subscriptions.push(await subscribing)
-      consumers.push(scene.node.minted)
+      consumers.push(scene.node.lastId)
     }
     for (const consumer of consumers) scene.node.socket.deliver(consumer, 1, ['x'])
     for (let i = 0; i < 5; i++) await clock.settle()

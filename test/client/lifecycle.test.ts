@@ -20,11 +20,11 @@ describe('draining', () => {
     const subscribing = client.subscribe('orders.*', handler, { queue: 'q', concurrency: 1 })
     await clock.settle()
     const subscription = await subscribing
-    node.socket.deliver(node.minted, 1, ['a', 'b'])
+    node.socket.deliver(node.lastId, 1, ['a', 'b'])
     const published = client.publish('a', 1)
     await clock.settle()
     const draining = watched(client.drain())
-    node.socket.deliver(node.minted, 3, ['c'])
+    node.socket.deliver(node.lastId, 3, ['c'])
     await clock.settle()
     finish()
     await clock.settle()
@@ -33,7 +33,7 @@ describe('draining', () => {
     node.socket.say(FrameKind.settled, { tag: 1, stale: [] })
     await clock.settle()
     // The other two messages never reached a handler, so they do not count as attempts.
-    expect(node.controls.at(-1)!.command).toEqual({ type: 'cancel', consumer: node.minted, touched: [] })
+    expect(node.controls.at(-1)!.command).toEqual({ type: 'cancel', consumer: node.lastId, touched: [] })
     expect(draining.isSettled).toBe(false)
     node.socket.confirm(5)
     await clock.settle()
@@ -58,7 +58,7 @@ describe('draining', () => {
     )
     await clock.settle()
     await subscribing
-    node.socket.deliver(node.minted, 1, ['a'])
+    node.socket.deliver(node.lastId, 1, ['a'])
     await clock.settle()
     const draining = watched(client.drain())
     await clock.settle()
@@ -78,8 +78,8 @@ describe('draining', () => {
     const starting = [client.subscribe('orders.*', never, { queue: 'q' }), client.respond('b', never)]
     await clock.settle()
     await Promise.all(starting)
-    node.socket.deliver(node.minted - 1, 1, ['a', 'b'])
-    node.socket.deliver(node.minted, 1, ['a', 'b'])
+    node.socket.deliver(node.lastId - 1, 1, ['a', 'b'])
+    node.socket.deliver(node.lastId, 1, ['a', 'b'])
     node.socket.say(FrameKind.requested, [['t', 'b', encodeMessage(1, undefined)]])
     await clock.settle()
     const draining = watched(client.drain({ timeoutMs: 400 }))
@@ -98,7 +98,7 @@ describe('draining', () => {
     })
     await clock.settle()
     await subscribing
-    node.socket.deliver(node.minted, 1, ['a'])
+    node.socket.deliver(node.lastId, 1, ['a'])
     await clock.settle()
     void client.drain({ timeoutMs: 2_000 })
     await clock.advance(1_000)
@@ -209,7 +209,7 @@ describe('closing', () => {
     const subscribing = client.subscribe('orders.*', handler, { queue: 'q', concurrency: 2 })
     await clock.settle()
     const subscription = await subscribing
-    node.socket.deliver(node.minted, 1, ['a', 'b', 'c', 'd'])
+    node.socket.deliver(node.lastId, 1, ['a', 'b', 'c', 'd'])
     await clock.settle()
     const ack = watched(got[0]!.ack())
     const closing = client.close()
@@ -221,7 +221,7 @@ describe('closing', () => {
     await closing
     expect(ack).toMatchObject({ isSettled: true, error: undefined })
     expect(node.order.slice(-2)).toEqual(['control', 'control'])
-    expect(node.controls.at(-2)!.command).toEqual({ type: 'cancel', consumer: node.minted, touched: [[3, 1]] })
+    expect(node.controls.at(-2)!.command).toEqual({ type: 'cancel', consumer: node.lastId, touched: [[3, 1]] })
     expect(got.map(({ body }) => body)).toEqual(['a', 'b', 'c'])
     expect(got[2]!.signal.reason).toMatchObject({ code: 'Closed' })
     await expect(got[2]!.ack()).rejects.toMatchObject({ code: 'Closed' })

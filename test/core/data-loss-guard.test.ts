@@ -7,7 +7,7 @@ import { Machine } from '../../node/machine/index.ts'
 function proofs(formerBootId: number, ownBoot: number, known: readonly number[]): string[] {
   const forgotten: string[] = []
   const storage = { bootId: ownBoot, formerBootId, clearDoubt: async () => {}, raiseDoubt: async () => 1 }
-  const driver = { forget: (why: string) => void forgotten.push(why), beginDoubt() {} }
+  const driver = { reportDataLoss: (why: string) => void forgotten.push(why), beginDoubt() {} }
   const guard = new DataLossGuard({
     storage,
     logger: silentLogger,

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { WriteWatch } from '../../node/disk/stall-detector.ts'
+import { StallDetector } from '../../node/disk/stall-detector.ts'
 import { HandClock, silent } from '../checkpointing/support.ts'
 
 function watching() {
@@ -7,7 +7,7 @@ function watching() {
   const state = { write: undefined as number | undefined, calls: 0, logged: [] as string[] }
   const log = (what: string) => void state.logged.push(what)
   const logger = { ...silent, warn: log, error: log }
-  const watch = new WriteWatch({ clock, logger, pending: () => state.write, onStill: () => state.calls++ })
+  const watch = new StallDetector({ clock, logger, pending: () => state.write, onStall: () => state.calls++ })
   watch.start()
   return { clock, state, watch }
 }
@@ -16,15 +16,15 @@ it('a write that six checks in a row find in progress is reported once, and so i
   const { clock, state, watch } = watching()
   state.write = 7
   for (let poll = 1; poll <= 5; poll++) await clock.advance(1_000)
-  expect([watch.isStill, state.logged, state.calls]).toEqual([false, [], 0])
+  expect([watch.isStalled, state.logged, state.calls]).toEqual([false, [], 0])
   await clock.advance(1_000)
-  expect([watch.isStill, state.calls]).toEqual([true, 1])
+  expect([watch.isStalled, state.calls]).toEqual([true, 1])
   expect(state.logged).toEqual([expect.stringMatching(/is stalled.*UV_THREADPOOL_SIZE/)])
   for (let poll = 1; poll <= 10; poll++) await clock.advance(1_000)
   expect([state.logged.length, state.calls]).toEqual([1, 3])
   state.write = 8
   await clock.advance(1_000)
-  expect([watch.isStill, state.logged.at(-1)]).toEqual([false, 'log writes have resumed'])
+  expect([watch.isStalled, state.logged.at(-1)]).toEqual([false, 'log writes have resumed'])
 })
 
 it('a busy disk, a quiet log and a pause of the whole process are not reported', async () => {
@@ -33,7 +33,7 @@ it('a busy disk, a quiet log and a pause of the whole process are not reported',
   await clock.advance(3_600_000)
   state.write = undefined
   for (let poll = 1; poll <= 10; poll++) await clock.advance(1_000)
-  expect([watch.isStill, state.logged]).toEqual([false, []])
+  expect([watch.isStalled, state.logged]).toEqual([false, []])
   watch.stop()
   expect(clock.timers).toBe(0)
 })

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { DeliveryPump } from '../../node/gateway/delivery-pump.ts'
-import { Bodies } from '../../node/group/body-reader.ts'
+import { BodyReader } from '../../node/group/body-reader.ts'
 import { silentLogger } from '../../node/logging/logger.ts'
 import { encodeEntry, messagePosition } from '../../node/machine/entry/entry.ts'
-import { cutEntry, Machine } from '../../node/machine/index.ts'
+import { compactEntry, Machine } from '../../node/machine/index.ts'
 import type { FrameSocket } from '../../node/net/frame-socket.ts'
 import { type Entry, EntryType } from '../../raft/index.ts'
 import { decodeDeliverFrame } from '../../wire/frames/deliver.ts'
@@ -94,10 +94,10 @@ function pumpOf(socket: SlowSocket, inMemory: readonly number[], bytes = 20, gon
     recover: (_: number, done: (isHeld: boolean) => void) => done(false),
   }
   const fail = (error: unknown) => expect.fail(String(error))
-  return { pump: new DeliveryPump(socket, pumpOptions(new Bodies(source, fail))), reads }
+  return { pump: new DeliveryPump(socket, pumpOptions(new BodyReader(source, fail))), reads }
 }
 
-function pumpOptions(bodies: Bodies, clientFrameBytesMax = CLIENT_FRAME_BYTES_MAX) {
+function pumpOptions(bodies: BodyReader, clientFrameBytesMax = CLIENT_FRAME_BYTES_MAX) {
   return {
     group: 0,
     bodies,
@@ -158,7 +158,7 @@ describe('the delivery pump', () => {
   it('leaves out messages that were cut out of their entries, and sends the others', () => {
     const socket = new SlowSocket()
     const whole = entryAt(1, 20)
-    const data = cutEntry(whole.data, [
+    const data = compactEntry(whole.data, [
       [1, 2],
       [5, 1],
     ])
@@ -168,7 +168,7 @@ describe('the delivery pump', () => {
       readEntries: async () => [],
       recover: () => expect.unreachable('the entry is in memory'),
     }
-    const pump = new DeliveryPump(socket, pumpOptions(new Bodies(source, () => {})))
+    const pump = new DeliveryPump(socket, pumpOptions(new BodyReader(source, () => {})))
     pump.push(deliver(1, 1))
     pump.push(deliver(1, 11))
     expect(socket.deliveries.map(([delivery]) => delivery)).toEqual([2, 3, 6, 12, 13, 16])
@@ -182,7 +182,7 @@ describe('the delivery pump', () => {
       readEntries: async () => [],
       recover: () => expect.unreachable('the entries are in memory'),
     }
-    const pump = new DeliveryPump(socket, pumpOptions(new Bodies(source, () => {}), FIRST_CLIENT_FRAME_BYTES_MAX))
+    const pump = new DeliveryPump(socket, pumpOptions(new BodyReader(source, () => {}), FIRST_CLIENT_FRAME_BYTES_MAX))
     const { indexes, ...rest } = deliver(1, 1)
     pump.push({ ...rest, indexes: indexes.map((index, row) => (row === 1 || row === 9 ? 2 : index)) })
     socket.read()

@@ -7,7 +7,7 @@ import { Access } from '../../node/auth/access.ts'
 import { systemClock } from '../../node/base/clock.ts'
 import { ClientSession, type QueryHandler, type RequestHandler } from '../../node/gateway/client-session.ts'
 import { Traffic } from '../../node/gateway/traffic.ts'
-import { Bodies } from '../../node/group/body-reader.ts'
+import { BodyReader } from '../../node/group/body-reader.ts'
 import { Router } from '../../node/group/router.ts'
 import { silentLogger } from '../../node/logging/logger.ts'
 import type { Attachment } from '../../node/machine/index.ts'
@@ -80,7 +80,7 @@ export function sessionOn(
   const fail = (error: unknown) => {
     throw error
   }
-  return new ClientSession({ session, node, bootId: 1, epoch: 1 }, new Access([]).recognise({})!, 0, socket, {
+  return new ClientSession({ session, node, bootId: 1, epoch: 1 }, new Access([]).authenticateSync({})!, 0, socket, {
     access: new Access([]),
     clock: systemClock,
     group: 0,
@@ -92,7 +92,7 @@ export function sessionOn(
       mesh: { forward: () => {} },
       node: { gateway: { throttle: () => {} } },
     }),
-    bodies: new Bodies(source, fail),
+    bodies: new BodyReader(source, fail),
     requests: { ...silentHandler, ...requests },
     queries: queries ?? silentHandler,
     traffic,

@@ -7,9 +7,9 @@ import { every } from '../../node/base/clock.ts'
 import { parseNodeOptions } from '../../node/config/config.ts'
 import { Gateway } from '../../node/gateway/gateway.ts'
 import { Traffic } from '../../node/gateway/traffic.ts'
-import { Bodies } from '../../node/group/body-reader.ts'
+import { BodyReader } from '../../node/group/body-reader.ts'
 import { Router } from '../../node/group/router.ts'
-import { LocalSocket } from '../../node/listeners/in-process-socket.ts'
+import { InProcessSocket } from '../../node/listeners/in-process-socket.ts'
 import type { EntryType } from '../../raft/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { ManualClock } from '../client/support/manual-clock.ts'
@@ -61,7 +61,7 @@ export class GatewayAndMachine {
           registered: true,
         },
         traffic: new Traffic(),
-        bodies: new Bodies(source, (error) => expect.fail(String(error))),
+        bodies: new BodyReader(source, (error) => expect.fail(String(error))),
       },
       {
         requests: silentHandler,
@@ -86,7 +86,7 @@ export class GatewayAndMachine {
 
   /** Like `localSockets`, but the node's end of the socket has an event loop of its own. */
   readonly #openSocket: OpenSocket = (_, handlers) => {
-    const [own, nodes] = LocalSocket.pair((callback) => void this.#nodeTurns.push(callback))
+    const [own, nodes] = InProcessSocket.pair((callback) => void this.#nodeTurns.push(callback))
     own.receive = (frame) => this.clock.defer(() => handlers.onFrame(frame))
     own.onClose(() => this.clock.defer(() => handlers.onClose('the node closed the socket')))
     this.clock.defer(() => {

@@ -4,9 +4,9 @@ import { Access } from '../../node/auth/access.ts'
 import { parseNodeOptions } from '../../node/config/config.ts'
 import { Gateway, HELLO_BYTES_MAX } from '../../node/gateway/gateway.ts'
 import { Traffic } from '../../node/gateway/traffic.ts'
-import { Bodies } from '../../node/group/body-reader.ts'
+import { BodyReader } from '../../node/group/body-reader.ts'
 import { Router } from '../../node/group/router.ts'
-import { LocalSocket } from '../../node/listeners/in-process-socket.ts'
+import { InProcessSocket } from '../../node/listeners/in-process-socket.ts'
 import type { Effect } from '../../node/machine/index.ts'
 import type { EntryType } from '../../raft/index.ts'
 import { FrameKind } from '../../wire/frame.ts'
@@ -41,10 +41,10 @@ afterEach(() => {
 class TestClient {
   readonly frames: Uint8Array[] = []
   isClosed = false
-  readonly #socket: LocalSocket
+  readonly #socket: InProcessSocket
 
   constructor(gateway: Gateway) {
-    const [own, nodes] = LocalSocket.pair()
+    const [own, nodes] = InProcessSocket.pair()
     this.#socket = own
     own.receive = (frame) => void this.frames.push(frame)
     own.onClose(() => {
@@ -130,7 +130,7 @@ class Scene {
     }
     const boot = { node: 'n1', bootId: 1 }
     const options = { access, config, clock: this.clock, wallNow: Date.now, boot, group, traffic: this.traffic }
-    const bodies = new Bodies(source, (error) => expect.fail(String(error)))
+    const bodies = new BodyReader(source, (error) => expect.fail(String(error)))
     const requests = { ...silentHandler, unseen: (items: readonly RequestedItem[]) => void this.unseen.push(...items) }
     this.gateway = new Gateway(
       { ...options, bodies },
@@ -203,7 +203,7 @@ it('a gateway knows the user of each session by the token of its hello', async (
   const client = new TestClient(scene.gateway)
   client.hello({ token: 't' })
   await scene.commit()
-  expect(scene.gateway.session(client.session)?.user).toBe(access.recognise({ token: 't' }))
+  expect(scene.gateway.session(client.session)?.user).toBe(access.authenticateSync({ token: 't' }))
 })
 
 it('a gateway counts no dead letters that it had counted in the previous boot of its node', () => {

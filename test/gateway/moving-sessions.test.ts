@@ -54,7 +54,7 @@ class TestNode {
       this.#cluster.cut.has(to) || this.#cluster.cut.has(this.id) ? undefined : this.#cluster.on(to)
     return new Requests({
       graceMs: 1_000,
-      mintNonce: () => this.#cluster.drawn.shift() ?? nonces.next(),
+      generateNonce: () => this.#cluster.drawn.shift() ?? nonces.next(),
       node: this.id,
       clock,
       group: this,

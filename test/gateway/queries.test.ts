@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { Listings } from '../../node/gateway/queries/listings.ts'
 import { Queries } from '../../node/gateway/queries/queries.ts'
 import { QUERIES_OPEN_MAX, QUERIES_PER_TURN_MAX } from '../../node/gateway/query-scheduler.ts'
-import { Bodies } from '../../node/group/body-reader.ts'
+import { BodyReader } from '../../node/group/body-reader.ts'
 import type { EntryType } from '../../raft/index.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import type { Query } from '../../wire/frames/session.ts'
@@ -22,7 +22,7 @@ function asking({ barrier = () => Promise.resolve(0), status = () => ({}) as unk
   const socket = new FakeSocket()
   const entry = (index: number) => ({ index, term: 1, type: 0 as EntryType, data: world.entries[index - 1]! })
   const source = { entry, appliedIndex: () => 0, readEntries: () => Promise.resolve([]), recover: () => {} }
-  const bodies = new Bodies(source, (error) => expect.fail(String(error)))
+  const bodies = new BodyReader(source, (error) => expect.fail(String(error)))
   const clock = new ManualClock()
   const group = { machine: world.machine, barrier, registered: true }
   const listings = new Listings({ clock, wallNow: Date.now, group, bodies, connections: () => 1 })

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import { Bodies, type EntrySource, MessageReader } from '../../node/group/body-reader.ts'
+import { BodyReader, type EntrySource, MessageReader } from '../../node/group/body-reader.ts'
 import { encodeEntry, messagePosition } from '../../node/machine/entry/entry.ts'
 import { type Entry, EntryType } from '../../raft/index.ts'
 import { PublishFrameBuilder } from '../../wire/frames/publish.ts'
@@ -88,13 +88,13 @@ describe('bodies', () => {
 
   it('come from memory without a read if they are there', () => {
     const { port, reads } = source(stored.slice(10), stored)
-    expect(new Bodies(port, rejectAll).get(11)).toBe(stored[10])
+    expect(new BodyReader(port, rejectAll).get(11)).toBe(stored[10])
     expect(reads).toEqual([])
   })
 
   it('are read ahead, so that the next ones of a backlog are in memory', async () => {
     const { port, reads } = source([], stored)
-    const bodies = new Bodies(port, rejectAll)
+    const bodies = new BodyReader(port, rejectAll)
     expect(bodies.get(4)).toBeUndefined()
     const fetched = new Promise((resolve) => bodies.fetch(4, resolve))
     reads[0]!.answer()
@@ -104,7 +104,7 @@ describe('bodies', () => {
 
   it('are not cached if their entries are not applied yet, since another leader may replace these', async () => {
     const { port, reads } = source([], stored, 5)
-    const bodies = new Bodies(port, rejectAll)
+    const bodies = new BodyReader(port, rejectAll)
     const fetched = new Promise((resolve) => bodies.fetch(4, resolve))
     reads[0]!.answer()
     expect(await fetched).toBe(true)
@@ -113,7 +113,7 @@ describe('bodies', () => {
 
   it('are cached if they are needed while their entry is being applied', async () => {
     const { port, reads } = source([], stored, 5)
-    const bodies = new Bodies(port, rejectAll)
+    const bodies = new BodyReader(port, rejectAll)
     const fetched = new Promise((resolve) => bodies.fetch(6, resolve))
     reads[0]!.answer()
     expect(await fetched).toBe(true)
@@ -122,7 +122,7 @@ describe('bodies', () => {
 
   it('are read by a few reads at a time, and one read serves all consumers that wait for it', async () => {
     const { port, reads } = source([], stored)
-    const bodies = new Bodies(port, rejectAll)
+    const bodies = new BodyReader(port, rejectAll)
     const done: number[] = []
     const all = [1, 1, 8, 15].map(
       (index) => new Promise<void>((resolve) => bodies.fetch(index, () => resolve(void done.push(index)))),
@@ -139,7 +139,7 @@ describe('bodies', () => {
 
   it('need no read of their own if they came with another one', async () => {
     const { port, reads } = source([], stored)
-    const bodies = new Bodies(port, rejectAll)
+    const bodies = new BodyReader(port, rejectAll)
     const all = [1, 8, 2].map((index) => new Promise((resolve) => bodies.fetch(index, resolve)))
     reads[0]!.answer()
     reads[1]!.answer()
@@ -150,7 +150,7 @@ describe('bodies', () => {
   it('are fetched from peers if this node lacks them, and others are read meanwhile', async () => {
     const held = stored.filter(({ index }) => index !== 4)
     const { port, reads, recoveries } = source([], held)
-    const bodies = new Bodies(port, rejectAll)
+    const bodies = new BodyReader(port, rejectAll)
     const missing = new Promise((resolve) => bodies.fetch(4, resolve))
     const other = new Promise((resolve) => bodies.fetch(9, resolve))
     reads[0]!.answer()
@@ -169,7 +169,7 @@ describe('bodies', () => {
 
   it('are not waited for if their messages are gone', async () => {
     const { port, reads, recoveries } = source([], [])
-    const bodies = new Bodies(port, rejectAll)
+    const bodies = new BodyReader(port, rejectAll)
     const gone = new Promise((resolve) => bodies.fetch(4, resolve))
     reads[0]!.answer()
     await Promise.resolve().then(() => {})
@@ -181,7 +181,7 @@ describe('bodies', () => {
   it('report a failed read instead of leaving a consumer waiting', async () => {
     const failure = new Error('bad sector')
     const port: EntrySource = { ...source([], []).port, readEntries: () => Promise.reject(failure) }
-    const told = await new Promise((resolve) => new Bodies(port, resolve).fetch(1, () => resolve('fetched')))
+    const told = await new Promise((resolve) => new BodyReader(port, resolve).fetch(1, () => resolve('fetched')))
     expect(told).toBe(failure)
   })
 
@@ -202,7 +202,7 @@ describe('bodies', () => {
         read.kibs += entries.length
         return Promise.resolve(entries)
       }
-      const bodies = new Bodies({ ...port, readEntries }, rejectAll)
+      const bodies = new BodyReader({ ...port, readEntries }, rejectAll)
       for (let index = 1; index <= COUNT; index += step) {
         read.wanted++
         expect((await bodies.entryAt(index))?.index).toBe(index)

@@ -21,7 +21,7 @@ async function stamped(version: number, lastWallMs: number, shownMs: readonly nu
     clock,
     wallNow: () => wallMs,
     group: 0,
-    driver: { takes: () => true, propose: (data) => ({ index: entries.push(data), term: 1 }) },
+    driver: { canPropose: () => true, propose: (data) => ({ index: entries.push(data), term: 1 }) },
     space: { isShortFor: () => false },
     onClockSetBack: (ms) => void reported.push(ms),
   })
@@ -91,5 +91,5 @@ it.each([
     held.finish(i)
   }
   await clock.settle()
-  expect(held.told).toEqual(['a 1', 'b 1', 'c 1'])
+  expect(held.deliveries).toEqual(['a 1', 'b 1', 'c 1'])
 })

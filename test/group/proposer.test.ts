@@ -72,7 +72,7 @@ describe('the proposer', () => {
       wallNow: () => wallMs,
       group: 0,
       driver: {
-        takes: (bytes) => entries.length < capacity && takes(bytes),
+        canPropose: (bytes) => entries.length < capacity && takes(bytes),
         propose: (data) => {
           expect(entries.length).toBeLessThan(capacity)
           entries.push(data)

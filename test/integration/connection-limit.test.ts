@@ -1,12 +1,12 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { connect } from '../../client/index.ts'
 import { parseNodeOptions } from '../../node/config/config.ts'
-import { ClientDoor } from '../../node/listeners/client-listener.ts'
+import { ClientListener } from '../../node/listeners/client-listener.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
-import { type OpenDoors, openDoors } from '../support/listeners.ts'
+import { type OpenListeners, openListeners } from '../support/listeners.ts'
 import { TestMesh } from './mesh.ts'
 
-let listeners: OpenDoors
+let listeners: OpenListeners
 let full: string
 
 beforeAll(async () => {
@@ -14,7 +14,7 @@ beforeAll(async () => {
   const config = parseNodeOptions({ id: 'n1', listen: '127.0.0.1:7101', dataDir: '-', cluster, logger: false })
   // The listener of a process that has no file descriptor to spare. No client gets as far as the gateway.
   const gateway = { connections: 0, adopt: () => expect.unreachable() }
-  listeners = await openDoors(0, new ClientDoor(config, gateway, () => false))
+  listeners = await openListeners(0, new ClientListener(config, gateway, () => false))
   full = listeners.url
 })
 

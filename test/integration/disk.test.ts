@@ -491,7 +491,7 @@ describe('a leader whose disk does not respond', () => {
     await eventually(async () => (await agreedLeader(others)) !== leader)
     expect(mesh.logged).toContain(`${leader} warn this node hands its leadership over`)
     const ready = await get(mesh.url(leader), '/readyz')
-    expect([ready.status, await ready.text()]).toEqual([503, expect.stringContaining('does not come back')])
+    expect([ready.status, await ready.text()]).toEqual([503, expect.stringContaining('a log write is stalled')])
     await client.publish('q', 2)
     mesh.disks.get(leader)!.thaw()
     await eventually(async () => (await get(mesh.url(leader), '/readyz')).status === 200)

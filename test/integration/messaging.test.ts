@@ -200,7 +200,7 @@ describe('settling', () => {
     await eventually(() => held.messages.length === 3)
     await held.messages[2]!.ack()
     await eventually(() => held.messages.length === 4)
-    expect(held.told).toEqual(['1 1', '1 2', '1 3', '2 1'])
+    expect(held.deliveries).toEqual(['1 1', '1 2', '1 3', '2 1'])
   })
 
   it('delivers other messages first while a nacked message is delayed', async () => {
@@ -221,7 +221,7 @@ describe('settling', () => {
     await held.messages[2]!.ack()
     await eventually(() => held.messages.length === 4)
     expect(performance.now() - nackedMs).toBeGreaterThanOrEqual(290)
-    expect(held.told).toEqual(['1 1', '2 1', '3 1', '1 2'])
+    expect(held.deliveries).toEqual(['1 1', '2 1', '3 1', '1 2'])
   })
 
   it('acks a message when its handler returns, nacks it after an error, rejects it after PermanentError', async () => {

@@ -6,7 +6,7 @@ import { afterEach, expect, it, vi } from 'vitest'
 import { Backlog } from '../../node/machine/backlog/backlog.ts'
 import { MessageHeap } from '../../node/machine/backlog/message-heap.ts'
 import { SortedMessages } from '../../node/machine/backlog/sorted-messages.ts'
-import { References } from '../../node/machine/entry/live-messages.ts'
+import { LiveMessages } from '../../node/machine/entry/live-messages.ts'
 import { TopicTrie } from '../../node/machine/state/topic-trie.ts'
 import { topicProblem } from '../../wire/model/names.ts'
 import { newestWorld } from './support/attributed.ts'
@@ -55,7 +55,7 @@ it('writes a checkpoint in steps of a few hundred messages, however large its ch
   client.control({ type: 'declareQueue', queue: 'q' })
   client.control({ type: 'bind', queue: 'q', pattern: 'x' })
   for (let i = 0; i < 10; i++) client.publish(...new Array<string[]>(1000).fill(['x', 'nowhere']).flat())
-  const added = vi.spyOn(References.prototype, 'add')
+  const added = vi.spyOn(LiveMessages.prototype, 'add')
   const chunks: Uint8Array[] = []
   let most = 0
   for (const chunk of world.machine.checkpoint().steps()) {

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { systemClock } from '../../node/base/clock.ts'
 import { findMessage } from '../../node/gateway/queries/find.ts'
-import { Bodies, MessageReader } from '../../node/group/body-reader.ts'
+import { BodyReader, MessageReader } from '../../node/group/body-reader.ts'
 import { normalizeRuns } from '../../node/machine/base/ranges.ts'
-import { cutEntry } from '../../node/machine/entry/compact-entry.ts'
+import { compactEntry } from '../../node/machine/entry/compact-entry.ts'
 import { encodeEntry, messagePosition } from '../../node/machine/entry/entry.ts'
-import { Machine, References } from '../../node/machine/index.ts'
+import { LiveMessages, Machine } from '../../node/machine/index.ts'
 import { type Entry, EntryType } from '../../raft/index.ts'
 import { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import { encodeSettleFrame } from '../../wire/frames/settle.ts'
@@ -34,7 +34,7 @@ describe('the references of a state', () => {
     const run = fc.tuple(index, frame, fc.nat({ max: 40 }), fc.oneof(fc.constant(1), fc.integer({ min: 1, max: 40 })))
     fc.assert(
       fc.property(fc.array(run, { maxLength: 200 }), fc.array(index, { maxLength: 5 }), (runs, lookups) => {
-        const references = new References()
+        const references = new LiveMessages()
         const expected = new Map<number, Set<number>>()
         for (const [i, [index, frame, first, count]] of runs.entries()) {
           references.add(index, messagePosition(frame, first), count)
@@ -57,7 +57,7 @@ describe('the references of a state', () => {
   })
 
   it('hold runs of any length', () => {
-    const references = new References()
+    const references = new LiveMessages()
     references.add(3, 5, 100_000)
     expect(references.messages(3)).toEqual([[5, 100_000]])
     expect(references.messages(2)).toEqual([])
@@ -75,10 +75,10 @@ describe('the references of a state', () => {
           for (const _ of checkpoint.chunks());
           const references = checkpoint.references()
           if (!isRaised) {
-            expect(references.isOfMessages).toBe(references.size === 0)
+            expect(references.tracksMessages).toBe(references.size === 0)
             continue
           }
-          expect(references.isOfMessages).toBe(true)
+          expect(references.tracksMessages).toBe(true)
           for (const name of machine.queueNames()) {
             const { indexes, positions } = machine.peek(name, 1_000)!
             for (const [row, index] of indexes.entries()) {
@@ -110,7 +110,7 @@ describe('a compacted entry', () => {
           let entry = whole
           for (const cut of cuts) {
             needed = needed.filter((position) => cut[all.indexOf(position)])
-            const data = cutEntry(entry.data, normalizeRuns(needed.map((position) => [position, 1])))
+            const data = compactEntry(entry.data, normalizeRuns(needed.map((position) => [position, 1])))
             expect(data.length).toBeLessThanOrEqual(entry.data.length)
             if (data !== entry.data) left = needed
             entry = { ...entry, data }
@@ -135,7 +135,7 @@ describe('a compacted entry', () => {
         { consumer: 1, firstDelivery: 1, count: 1, outcome: 3, ms: 0, error },
       ])
     const whole = entryOf([settled('one'), publishFrame(['a'.repeat(500), 'b']), settled('two')])
-    const data = cutEntry(whole.data, [[messagePosition(2, 1), 1]])
+    const data = compactEntry(whole.data, [[messagePosition(2, 1), 1]])
     const reader = new MessageReader()
     expect(data.length).toBeLessThan(whole.data.length - 500)
     expect(reader.readError({ ...whole, data }, messagePosition(2, 1))).toBe('two')
@@ -145,21 +145,21 @@ describe('a compacted entry', () => {
   it('takes the same space for a message, however many neighbours and frames there were', () => {
     const sizeAmong = (neighbours: number, frames: number) => {
       const frame = publishFrame(['a'.repeat(128), ...new Array<string>(neighbours).fill('b'.repeat(128))])
-      return cutEntry(entryOf(new Array(frames).fill(frame)).data, [[0, 1]]).length
+      return compactEntry(entryOf(new Array(frames).fill(frame)).data, [[0, 1]]).length
     }
     expect(sizeAmong(1000, 50)).toBe(sizeAmong(1, 1))
   })
 
   it('lets a search by id find a message that is left, and its frame', async () => {
     const whole = entryOf([publishFrame(['a', 'b']), publishFrame(['c'.repeat(501), 'd', 'e', 'f'], 3)])
-    const entry = { ...whole, data: cutEntry(whole.data, [[messagePosition(1, 2), 1]]) }
+    const entry = { ...whole, data: compactEntry(whole.data, [[messagePosition(1, 2), 1]]) }
     const source = {
       entry: () => entry,
       appliedIndex: () => 1,
       readEntries: async (from: number) => (from <= 1 ? [entry] : []),
       recover: () => expect.unreachable('the entry is held'),
     }
-    const bodies = new Bodies(source, () => {})
+    const bodies = new BodyReader(source, () => {})
     const find = (sequence: number) => findMessage(new Machine(), bodies, { session: 7, sequence, to: 1 }, systemClock)
     expect((await find(5)).published).toEqual({ topic: 'topic2', wallMs: 6 })
     expect((await find(4)).published).toBeUndefined()
@@ -169,7 +169,7 @@ describe('a compacted entry', () => {
     const builder = new PublishFrameBuilder([{ consumer: 1, delivery: 2 }])
     for (const body of ['a'.repeat(500), '', 'c']) builder.add('topic', Buffer.from(body))
     const whole = entryOf([builder.finish({ group: 0, session: 7, epoch: 8, sequence: 10, seen: 0 })])
-    const cut = { ...whole, data: cutEntry(whole.data, [[1, 2]]) }
+    const cut = { ...whole, data: compactEntry(whole.data, [[1, 2]]) }
     expect([0, 1, 2].map((position) => describeAt(cut, position))).toEqual([undefined, '11 topic ', '12 topic c'])
   })
 
@@ -178,15 +178,15 @@ describe('a compacted entry', () => {
     builder.add('topic', Buffer.alloc(500))
     builder.add('topic', Buffer.from('b'), { key: text, dedupId: text })
     const whole = entryOf([builder.finish({ group: 0, session: 7, epoch: 8, sequence: 10, seen: 0 })])
-    const cut = { ...whole, data: cutEntry(whole.data, [[1, 1]]) }
+    const cut = { ...whole, data: compactEntry(whole.data, [[1, 1]]) }
     expect(cut.data.length).toBeLessThan(500)
     expect(new MessageReader().read(cut, 1, 1)).toEqual(new MessageReader().read(whole, 1, 1))
   })
 
   it('leaves out a requested message that the sending node had removed before', () => {
     const whole = entryOf([publishFrame(['a'.repeat(501), 'b', 'c'.repeat(501)]), publishFrame(['d'])])
-    const first = cutEntry(whole.data, [[1, 2]])
-    const data = cutEntry(first, [
+    const first = compactEntry(whole.data, [[1, 2]])
+    const data = compactEntry(first, [
       [0, 2],
       [messagePosition(1, 0), 1],
     ])
@@ -210,7 +210,7 @@ describe('a compacted entry', () => {
     const old = { ...entryOf([]), data: Uint8Array.from(Buffer.from(hex, 'hex')) }
     const positions = [0, ...[0, 1, 2].map((i) => messagePosition(1, i))]
     expect(positions.map((each) => describeAt(old, each))).toEqual([undefined, undefined, '6 topic1 bb', '7 topic2 c'])
-    const again = { ...old, data: cutEntry(old.data, [[messagePosition(1, 0), 2]]) }
+    const again = { ...old, data: compactEntry(old.data, [[messagePosition(1, 0), 2]]) }
     expect(positions.map((each) => describeAt(again, each))).toEqual([undefined, undefined, '6 topic1 bb', undefined])
   })
 })

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import type { LogFields } from '../../node/logging/logger.ts'
-import { ClusterWatch } from '../../node/members/diagnostics.ts'
+import { Diagnostics } from '../../node/members/diagnostics.ts'
 import type { Membership, VoteRequest } from '../../raft/index.ts'
 
 const membership: Membership = { clusterId: 'c', voters: [], votersOutgoing: [], learners: [] }
@@ -15,13 +15,13 @@ class Scene {
   aheadMs: number | undefined
   #nowMs = 0
   #timer: () => void = () => {}
-  readonly watch: ClusterWatch
+  readonly watch: Diagnostics
 
   constructor(founded = false) {
     const none = () => {}
     const warn = (message: string, fields: LogFields = {}) =>
       void this.lines.push([message, ...Object.values(fields)].join(' | '))
-    this.watch = new ClusterWatch({
+    this.watch = new Diagnostics({
       clock: {
         now: () => this.#nowMs,
         setTimer: (_ms, callback) => {
@@ -80,7 +80,7 @@ it('reports that a cluster has lost its leader, but not during an election', () 
 it('reports a member that was started with another list', () => {
   const scene = new Scene()
   const ask = (bootstrap: string[]) =>
-    scene.watch.heard({ type: 'voteRequest', from: 'n2', bootstrap } as unknown as VoteRequest)
+    scene.watch.onVoteRequest({ type: 'voteRequest', from: 'n2', bootstrap } as unknown as VoteRequest)
   ask(['n3', 'n2', 'n1'])
   expect(scene.lines).toEqual([])
   ask(['n1', 'n2'])

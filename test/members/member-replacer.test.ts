@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest'
-import { MembershipKeeper } from '../../node/members/member-replacer.ts'
-import type { ChangeRefusal, Membership, MembershipChange } from '../../raft/index.ts'
+import { MemberReplacer } from '../../node/members/member-replacer.ts'
+import type { ChangeRejection, Membership, MembershipChange } from '../../raft/index.ts'
 import { HandClock, silent } from '../checkpointing/support.ts'
 
 const member = (id: string, incarnation = 'old') => ({ id, incarnation })
@@ -23,8 +23,8 @@ describe('the member replacer', () => {
   let fatal: string[]
   let logged: string[]
   let changes: MembershipChange[]
-  let refusal: ChangeRefusal | undefined
-  let replacer: MembershipKeeper
+  let refusal: ChangeRejection | undefined
+  let replacer: MemberReplacer
   let boot: number
 
   const polls = async (count: number) => {
@@ -53,7 +53,7 @@ describe('the member replacer', () => {
     refusal = undefined
     boot = 1
     replacer?.stop()
-    replacer = new MembershipKeeper({
+    replacer = new MemberReplacer({
       clock,
       logger: { ...silent, warn: (what) => void logged.push(what) },
       own: 'n1',

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { MembershipOperations } from '../../node/members/membership-operations.ts'
-import type { ChangeRefusal, Membership, MembershipChange } from '../../raft/index.ts'
+import type { ChangeRejection, Membership, MembershipChange } from '../../raft/index.ts'
 import { HandClock, rest } from '../checkpointing/support.ts'
 
 const member = (id: string, incarnation = `${id}-a`) => ({ id, incarnation })
@@ -10,7 +10,7 @@ class Leader {
   role: 'leader' | 'follower' = 'leader'
   leader: string | undefined = 'n1'
   term = 3
-  refusals: ChangeRefusal[] = []
+  refusals: ChangeRejection[] = []
   readonly changes: MembershipChange[] = []
   transfers: (string | undefined)[] = []
   mayTransfer = true

@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { silentLogger } from '../../node/logging/logger.ts'
 import { Certificates } from '../../node/net/tls/certificates.ts'
 import { ManualClock } from '../client/support/manual-clock.ts'
-import { type Issued, issue, TlsFiles, type Wishes } from '../support/company-ca.ts'
+import { type Issued, type IssueOptions, issue, TlsFiles } from '../support/company-ca.ts'
 import { eventually } from '../support/eventually.ts'
 
 const files = new TlsFiles()
@@ -30,7 +30,7 @@ async function open(chain: Issued[], cas?: Issued[], hasPeers = true) {
   return { certificates, renew }
 }
 
-const leaf = (wishes: Wishes = {}) => issue('node', { by: root, ...wishes })
+const leaf = (wishes: IssueOptions = {}) => issue('node', { by: root, ...wishes })
 const rsa = { name: 'RSASSA-PKCS1-v1_5', modulusLength: 512, publicExponent: Uint8Array.of(1, 0, 1), hash: 'SHA-256' }
 const weakKeys = await webcrypto.subtle.generateKey(rsa, true, ['sign', 'verify'])
 
@@ -38,7 +38,7 @@ describe.each([
   ['with a CA', [root]],
   ['without a CA', undefined],
 ])('a node %s', (_, cas) => {
-  it.each<[string, Wishes, string]>([
+  it.each<[string, IssueOptions, string]>([
     ['has expired', { days: [-9, -1] }, 'CERT_HAS_EXPIRED'],
     ['is not valid yet', { days: [1, 90] }, 'CERT_NOT_YET_VALID'],
     ['is for another host', { host: 'other.test' }, 'is not for the host 127.0.0.1'],

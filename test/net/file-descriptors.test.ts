@@ -1,13 +1,13 @@
 import { closeSync, openSync } from 'node:fs'
 import { expect, it } from 'vitest'
-import { Descriptors, descriptorLimit, openDescriptors } from '../../node/net/file-descriptors.ts'
+import { descriptorLimit, FileDescriptors, openDescriptors } from '../../node/net/file-descriptors.ts'
 import { HandClock, rest, silent } from '../checkpointing/support.ts'
 
 function world({ limit, connectionsMax = 10 }: { limit: number | undefined; connectionsMax?: number }) {
   const clock = new HandClock()
   const logged: [string, unknown][] = []
   const state = { open: 40 as number | undefined, sockets: 0, socketsMax: 0 }
-  const descriptors = new Descriptors({
+  const descriptors = new FileDescriptors({
     clock,
     logger: { ...silent, warn: (what: string, details: unknown) => void logged.push([what, details]) },
     connectionsMax,
@@ -34,7 +34,7 @@ it('clients are accepted until only the reserve is left, and again when there is
     [35, true],
   ] as const) {
     state.sockets = sockets
-    expect([sockets, descriptors.hasRoom()]).toEqual([sockets, isIn])
+    expect([sockets, descriptors.hasCapacity()]).toEqual([sockets, isIn])
   }
   expect(logged).toEqual([['rejecting new clients: close to the limit of open files', { limit: 100, sockets: 36 }]])
   expect(state.socketsMax).toBe(48)
@@ -44,12 +44,12 @@ it('descriptors that the rest of the process opens leave less capacity for clien
   const { clock, descriptors, state } = world({ limit: 1_000 })
   await descriptors.start()
   state.sockets = 500
-  expect(descriptors.hasRoom()).toBe(true)
+  expect(descriptors.hasCapacity()).toBe(true)
   state.open = 500 + 450
   await clock.advance(1_000)
-  descriptors.hasRoom()
+  descriptors.hasCapacity()
   await rest()
-  expect(descriptors.hasRoom()).toBe(false)
+  expect(descriptors.hasCapacity()).toBe(false)
 })
 
 it('a limit below connectionsMax is reported at the start, with the number of clients that fit', async () => {
@@ -64,11 +64,11 @@ it('a process without a limit, or one that cannot count its descriptors, accepts
   const unlimited = world({ limit: undefined, connectionsMax: 100_000 })
   await unlimited.descriptors.start()
   unlimited.state.sockets = 99_999
-  expect(unlimited.descriptors.hasRoom()).toBe(true)
+  expect(unlimited.descriptors.hasCapacity()).toBe(true)
   const blind = world({ limit: 200 })
   blind.state.open = undefined
   await blind.descriptors.start()
-  expect(blind.descriptors.hasRoom()).toBe(true)
+  expect(blind.descriptors.hasCapacity()).toBe(true)
   expect([...unlimited.logged, ...blind.logged]).toEqual([])
 })
 

@@ -3,7 +3,7 @@
 import type { Socket as NetSocket } from 'node:net'
 import { expect, it } from 'vitest'
 import type { WebSocket } from 'ws'
-import { LocalSocket } from '../../node/listeners/in-process-socket.ts'
+import { InProcessSocket } from '../../node/listeners/in-process-socket.ts'
 import { type FrameSocket, WebFrameSocket } from '../../node/net/frame-socket.ts'
 import { PeerFrameSocket } from '../../node/peers/peer-sockets.ts'
 import { type FrameSocketHarness, frameSocketConformance } from '../conformance/frame-socket.ts'
@@ -37,7 +37,7 @@ function simulated(): FrameSocketHarness {
 
 frameSocketConformance('of a client, over TCP', () => overTcp((...ends) => new WebFrameSocket(...ends)))
 frameSocketConformance('of a peer, over TCP', () => overTcp((...ends) => new PeerFrameSocket(...ends, {})))
-frameSocketConformance('within the process', () => ({ open: async () => LocalSocket.pair() }))
+frameSocketConformance('within the process', () => ({ open: async () => InProcessSocket.pair() }))
 frameSocketConformance('of the simulator', simulated)
 
 it('a socket over TCP has written its answer to a frame before any tick', async () => {

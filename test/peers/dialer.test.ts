@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest'
 import { systemClock } from '../../node/base/clock.ts'
-import { PeerDoor } from '../../node/listeners/peer-listener.ts'
+import { PeerListener } from '../../node/listeners/peer-listener.ts'
 import { Dialer } from '../../node/peers/dialer.ts'
 import { Acceptance } from '../../node/peers/handshake.ts'
 import { Listener } from '../../node/peers/listener.ts'
 import type { MeshOptions } from '../../node/peers/mesh-options.ts'
 import { dialPeer } from '../../node/peers/peer-sockets.ts'
-import { openDoors } from '../support/listeners.ts'
+import { openListeners } from '../support/listeners.ts'
 
 function optionsOf(node: string): MeshOptions {
   return {
@@ -28,7 +28,7 @@ function optionsOf(node: string): MeshOptions {
 describe('a dialer', () => {
   it('backs off exponentially from a peer that closes each link right after the handshake', async () => {
     const listener = new Listener(optionsOf('n2'), (link) => setImmediate(() => link.close()))
-    const peer = await openDoors(0, new PeerDoor(listener))
+    const peer = await openListeners(0, new PeerListener(listener))
     const links: number[] = []
     await new Promise<void>((enough) => {
       const dialer: Dialer = new Dialer(optionsOf('n1'), 'n2', peer.url, {

@@ -2,7 +2,7 @@
 import { afterEach, describe, expect, it } from 'vitest'
 import { WebSocket } from 'ws'
 import { systemClock } from '../../node/base/clock.ts'
-import { PeerDoor } from '../../node/listeners/peer-listener.ts'
+import { PeerListener } from '../../node/listeners/peer-listener.ts'
 import type { Listing } from '../../node/peers/duplicate-id.ts'
 import { Dialing, type PeerIdentity } from '../../node/peers/handshake.ts'
 import { Mesh } from '../../node/peers/mesh.ts'
@@ -10,7 +10,7 @@ import { PeerClocks } from '../../node/peers/peer-clocks.ts'
 import { dialPeer } from '../../node/peers/peer-sockets.ts'
 import type { MeshNode } from '../../node/peers/ports.ts'
 import { eventually } from '../support/eventually.ts'
-import { type OpenDoors, openDoors } from '../support/listeners.ts'
+import { type OpenListeners, openListeners } from '../support/listeners.ts'
 import { freePorts } from '../support/place.ts'
 
 const closers: (() => void)[] = []
@@ -30,7 +30,7 @@ class Station {
   /** This node's boot ids that peers have reported. */
   readonly known: string[] = []
   readonly mesh: Mesh
-  readonly #doors: Promise<OpenDoors>
+  readonly #listeners: Promise<OpenListeners>
 
   /** `peers`: name and port of each other member. `listing`: what the log of this node says of directories, by incarnation. */
   constructor(
@@ -52,12 +52,12 @@ class Station {
       requests: { onRequests: quiet, onReplies: quiet, onNotes: quiet, onLost: quiet },
       checkpointing: { onFetchRequest: quiet, onFetchResponse: quiet, onRoute: quiet },
       space: { onNotes: quiet, onRoute: quiet },
-      keeper: {
+      replacer: {
         listing: ({ incarnation }) => listings[incarnation] ?? 'unknown',
         replacementNotice: () => undefined,
         onReplaced: quiet,
       },
-      doubting: {
+      dataLossGuard: {
         knownBootOf: () => 7,
         onKnownBoot: (from, bootId) => void this.known.push(`${from} ${bootId}`),
       },
@@ -89,13 +89,13 @@ class Station {
       pingIntervalMs: 60_000,
     })
     this.mesh.start(node)
-    this.#doors = openDoors(port, new PeerDoor(this.mesh, { clocks }))
+    this.#listeners = openListeners(port, new PeerListener(this.mesh, { clocks }))
     closers.push(() => this.stop())
   }
 
   stop(): void {
     this.mesh.stop()
-    void this.#doors.then((doors) => doors.close())
+    void this.#listeners.then((listeners) => listeners.close())
   }
 
   /** The directories at the other ends of the links to that member. */

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { EnvelopeWriter, ParcelKind, readEnvelopes } from '../../node/peers/envelope.ts'
+import { EnvelopeKind, EnvelopeWriter, readEnvelopes } from '../../node/peers/envelope.ts'
 import { readRaftMessage, writeRaftMessage } from '../../node/peers/raft-codec.ts'
 import {
   decodeNotes,
@@ -193,7 +193,7 @@ describe('messages between peers', () => {
     const entries = [entryOf(5, 100), entryOf(6, 0), entryOf(7, 60)]
     const request = appendOf(entries)
     const writer = new EnvelopeWriter()
-    writer.add({ kind: ParcelKind.replies, flags: 0, group: 3, groupIncarnation: 7 }, new Uint8Array(500_000))
+    writer.add({ kind: EnvelopeKind.replies, flags: 0, group: 3, groupIncarnation: 7 }, new Uint8Array(500_000))
     writeRaftMessage(writer, group, request)
     const beside = unpack(writer.take()).at(-1)
     expect(plain(beside)).toEqual(plain(request))
@@ -208,7 +208,7 @@ describe('messages between peers', () => {
 
   it('leave kinds that are not Raft’s to others', () => {
     const payload = Uint8Array.of(1, 2, 3)
-    const envelope = { kind: ParcelKind.forward, flags: 0, group: 0, groupIncarnation: 1, payload }
+    const envelope = { kind: EnvelopeKind.forward, flags: 0, group: 0, groupIncarnation: 1, payload }
     expect(readRaftMessage(envelope, ends)).toBeUndefined()
   })
 })

@@ -1,10 +1,10 @@
 import dns from 'node:dns'
 import { connect } from 'node:net'
 import { describe, expect, it, vi } from 'vitest'
-import { PeerDoor } from '../../node/listeners/peer-listener.ts'
+import { PeerListener } from '../../node/listeners/peer-listener.ts'
 import { dialPeer, isRefusal } from '../../node/peers/peer-sockets.ts'
 import { errorText } from '../../wire/error-text.ts'
-import { openDoors } from '../support/listeners.ts'
+import { openListeners } from '../support/listeners.ts'
 import { freePorts } from '../support/place.ts'
 
 const failure = (code: string) => Object.assign(new Error(`connect ${code}`), { code })
@@ -46,7 +46,7 @@ describe('a dial that failed', () => {
 })
 
 it('finds a member whose name has got another address', async () => {
-  const node = await openDoors(0, new PeerDoor({ accept: (socket) => socket.close(1000, 'found') }))
+  const node = await openListeners(0, new PeerListener({ accept: (socket) => socket.close(1000, 'found') }))
   // At first the name leads to an address without a listener.
   const addresses = ['127.0.0.2', '127.0.0.1']
   type Found = (error: null, address: unknown, family?: number) => void

@@ -77,7 +77,7 @@ it('redelivers the messages of a killed consumer to another one, each at its old
   // This consumer held 8 to 10. After them the returned messages come before all younger ones.
   const returned = [3, 4, 5, 6, 7].map((n) => `${n} 2`)
   const rest = Array.from({ length: 10 }, (_, i) => `${11 + i} 1`)
-  expect(held.told).toEqual(['8 1', '9 1', '10 1', ...returned, ...rest])
+  expect(held.deliveries).toEqual(['8 1', '9 1', '10 1', ...returned, ...rest])
   await eventually(async () => {
     const { ready, unsettled } = await other.queue('work').stats({ consistent: true })
     return ready === 0 && unsettled === 0
@@ -97,8 +97,8 @@ it('redelivers them after the grace period if the node of the killed consumer di
   await other.subscribe('work.#', held.handler, { queue: 'work' })
   await eventually(() => held.messages.length === 8)
   // The ready messages came at once. Those of the dead consumer came when its node was declared lost.
-  expect(held.told.slice(0, 3)).toEqual(['8 1', '9 1', '10 1'])
-  expect(held.told.slice(3)).toEqual(['3 2', '4 2', '5 2', '6 2', '7 2'])
+  expect(held.deliveries.slice(0, 3)).toEqual(['8 1', '9 1', '10 1'])
+  expect(held.deliveries.slice(3)).toEqual(['3 2', '4 2', '5 2', '6 2', '7 2'])
   for (let i = 0; i < 8; i++) held.finish(i)
 }, 120_000)
 

@@ -9,7 +9,7 @@ import { beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { releasedBin, releasedPackage } from '../releases/released.ts'
-import { askToUpgrade, get, statusOf, trusted } from '../support/admin.ts'
+import { get, requestUpgrade, statusOf, trusted } from '../support/admin.ts'
 import { CallTracker } from '../support/call-tracker.ts'
 import { TestAuthority } from '../support/certificates.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
@@ -34,7 +34,9 @@ async function clientOf(sdk: { connect: typeof connect }, servers: string[]): Pr
 }
 
 async function upgrade(running: ProcessCluster): Promise<void> {
-  await eventually(async () => (await askToUpgrade((await running.leader()).url)).ok, { what: 'the cluster upgrades' })
+  await eventually(async () => (await requestUpgrade((await running.leader()).url)).ok, {
+    what: 'the cluster upgrades',
+  })
   for (const { id, url } of running.nodes) {
     await eventually(async () => (await statusOf(url)).machine.version === MACHINE_VERSION, {
       what: `the new rules hold on ${id}`,
@@ -130,7 +132,7 @@ it.each(releases)(
     // upgrade.
     if ((await running.leader()) === n3) await n3.stop().then(() => n3.start())
     await running.ready()
-    const refused = await askToUpgrade((await running.leader()).url)
+    const refused = await requestUpgrade((await running.leader()).url)
     expect(refused.status).toBe(409)
     expect(await refused.text()).toContain(n3.id)
     await n3.stop()

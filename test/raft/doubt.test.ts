@@ -527,7 +527,7 @@ describe('a member in doubt', () => {
   })
 
   test('takes no part in a first election if its log is gone and its directory knows a cluster', () => {
-    const solo = new Solo({ terms: [], doubt: 5, founded: true })
+    const solo = new Solo({ terms: [], doubt: 5, bootstrapped: true })
     expect(ofType(solo.ticks(200), 'voteRequest')).toEqual([])
     const request = { ...voteRequest(1, 0, 0), bootstrap: TRIO }
     expect(solo.receive('n2', request)).toMatchObject([{ granted: false, doubt: 5 }])

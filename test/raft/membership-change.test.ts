@@ -65,7 +65,7 @@ test('three of five members elect a leader, though one of them knows another onl
       const incarnation = id === 'y' ? 'y.2' : `${id}.1`
       const generator = new Random(i + 1)
       const random = () => generator.fraction()
-      return [id, new Raft({ id, incarnation, memberIds: ids, recovered, random, mintClusterId: () => 'cluster' })]
+      return [id, new Raft({ id, incarnation, memberIds: ids, recovered, random, generateClusterId: () => 'cluster' })]
     }),
   )
   const leaders = () => [...nodes.values()].filter((node) => node.status().role === 'leader')

@@ -3,7 +3,7 @@ import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import type { Client, Message } from '../../client/index.ts'
-import { Direct } from '../../client/raw/raw-client.ts'
+import { RawClient } from '../../client/raw/raw-client.ts'
 import { writeProperties } from '../../node/adapters/amqp/codec/properties.ts'
 import { messageOf } from '../../node/adapters/amqp/mapping/message.ts'
 import { queueDestination } from '../../wire/model/destination.ts'
@@ -29,7 +29,7 @@ it('Clients of release dd7a707 get the bytes of bodies that have a content type,
   const headers = { tenant: 'acme', at: new Date(1_000), list: [1, null] }
   await client.queue('q').send(body, { contentType: 'application/json', headers })
   const properties = writeProperties({ contentType: 'application/json', headers, deliveryMode: 2 })
-  await Direct.of(client).send(queueDestination('q'), messageOf({ properties, body }))
+  await RawClient.of(client).send(queueDestination('q'), messageOf({ properties, body }))
   const messages: Message[] = await former.queue('q').receive({ max: 2 })
   expect(messages.map((message) => [message.body, message.headers])).toEqual([
     [body, headers],

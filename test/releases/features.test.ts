@@ -10,7 +10,7 @@ import type { Client } from '../../client/index.ts'
 import { backupNode, repairNode, restoreNode } from '../../node/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { TestMesh } from '../integration/mesh.ts'
-import { askToUpgrade } from '../support/admin.ts'
+import { requestUpgrade } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
 import { unpack } from './released.ts'
@@ -70,7 +70,7 @@ async function check(mesh: TestMesh, report: Report, late: readonly string[]): P
   const statuses = () => mesh.ids.map((id) => mesh.node(id).status({ stateHash: true }))
   await eventually(async () => {
     const { leader } = statuses()[0]!
-    if (leader !== undefined) await askToUpgrade(mesh.url(leader), { authorization: `Bearer ${TOKEN}` })
+    if (leader !== undefined) await requestUpgrade(mesh.url(leader), { authorization: `Bearer ${TOKEN}` })
     return statuses().every(({ machine }) => machine.version === MACHINE_VERSION)
   })
   await Promise.all(mesh.ids.map((id) => mesh.stopNode(id)))

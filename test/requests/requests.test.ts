@@ -80,7 +80,7 @@ class TwoNodes {
   #start(node: string): Requests {
     const started = new Requests({
       graceMs: 1_000,
-      mintNonce: () => nonces.next(),
+      generateNonce: () => nonces.next(),
       node,
       clock: { ...systemClock, now: () => this.world.timeMs },
       group: { machine: this.world.machine, ready: true, barrier: () => this.barrier() },

@@ -6,7 +6,7 @@
  *
  * This file checks nothing: the oracle observes resets and applied states at the ports.
  */
-import { findMisfit } from '../../node/storage/start/reconcile.ts'
+import { findMismatch } from '../../node/storage/start/reconcile.ts'
 import { nothingRemoved, type SegmentManifest, withRemoved } from '../../node/storage/store/segment-manifest.ts'
 import type { Wal, WalOptions } from '../../node/storage/wal.ts'
 import type { GroupId, InstallOffer, LogIndex, LogStorage, NodeId, RaftDriver, SnapshotMark } from '../../raft/index.ts'
@@ -53,7 +53,7 @@ export class CheckpointDisk {
 
   /** Reconciles log and checkpoint, as a node does at startup: a crash may have interrupted an install. */
   async meet(log: LogStorage): Promise<void> {
-    const misfit = findMisfit(log.recovered(), this.current)
+    const misfit = findMismatch(log.recovered(), this.current)
     if (misfit?.forgets === true) throw new Error(`a simulated disk lost data: ${misfit.what}`)
     if (misfit !== undefined) await log.reset(misfit.base)
   }

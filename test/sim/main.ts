@@ -2,7 +2,7 @@
 
 import { runCommandLine } from '../simulation/command-line.ts'
 import { minimumCoverage } from './minimum-coverage.ts'
-import { breaks, coreWorker } from './mutations.ts'
+import { coreWorker, mutations } from './mutations.ts'
 import { runSeed } from './run.ts'
 
 runCommandLine({
@@ -10,7 +10,7 @@ runCommandLine({
   runSeed,
   minimumCoverage,
   worker: coreWorker,
-  mutations: breaks,
+  mutations,
   witnesses: 'test/sim/witnesses.json',
   selftestSeeds: 1000,
 })

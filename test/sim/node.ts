@@ -274,13 +274,13 @@ export class SimulatedNode {
       transport: { send: (message) => this.#send(state, message) },
       clock: state.clock as Clock,
       random: () => random.fraction(),
-      mintClusterId: () => `cluster-${random.uint32()}`,
+      generateClusterId: () => `cluster-${random.uint32()}`,
       machine: {
         apply: (entry) => this.#apply(state, entry),
         onRoleChange: (change) => this.#changeRole(state, change),
         onInstall: (offer) => state.checkpointing?.offer(offer),
         onTrusted: () => {},
-        onForgotten: (why) =>
+        onDataLoss: (why) =>
           this.#fail(state, new InvariantError(`no disk in this simulator loses synced data, but ${why}`)),
       },
       onFatal: (error) => this.#fail(state, error),

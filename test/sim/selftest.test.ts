@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { testMutation } from '../simulation/selftest.ts'
-import { breaks, coreWorker } from './mutations.ts'
+import { coreWorker, mutations } from './mutations.ts'
 
 /** One mutation of each kind that a few seeds detect. `npm run sim -- --selftest` tests all of them. */
 const quick = [
@@ -12,7 +12,7 @@ const quick = [
 
 describe('a mutation', () => {
   it.each(quick)('is detected by a few seeds: %s', { timeout: 120_000 }, async (name) => {
-    const selected = breaks.filter((each) => each.name === name)
+    const selected = mutations.filter((each) => each.name === name)
     expect(selected).toHaveLength(1)
     const { found } = await testMutation(selected[0]!, { seeds: 40, worker: coreWorker })
     expect(found).toBeDefined()
@@ -26,7 +26,7 @@ describe('a mutation', () => {
   it('is tested with its witness first, and with all other seeds if that one passes', {
     timeout: 120_000,
   }, async () => {
-    const [mutation] = breaks.filter(({ name }) => name === 'campaign without a pre-vote')
+    const [mutation] = mutations.filter(({ name }) => name === 'campaign without a pre-vote')
     const options = { worker: coreWorker, seeds: 40 }
     const first = (await testMutation(mutation!, options)).found!.seed
     expect(first).toBeGreaterThan(1)

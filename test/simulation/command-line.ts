@@ -8,7 +8,7 @@ import path from 'node:path'
 import process from 'node:process'
 import { Command, InvalidArgumentError } from 'commander'
 import { bundle } from './bundle.ts'
-import type { PlantedBreak } from './mutation.ts'
+import type { Mutation } from './mutation.ts'
 import { runPool } from './pool.ts'
 import { describeFailure, Report } from './report.ts'
 import type { RunOptions, RunResult } from './result.ts'
@@ -24,7 +24,7 @@ export interface Simulator<R extends RunResult<object>> {
   readonly minimumCoverage: Partial<Record<keyof R['counts'], number>>
   /** The entry point of its worker processes. */
   readonly worker: string
-  readonly mutations: readonly PlantedBreak[]
+  readonly mutations: readonly Mutation[]
   /** The file that lists, for each mutation, the seed that last detected it. */
   readonly witnesses: string
   /** The number of seeds that may pass before a mutation counts as undetected. */
@@ -139,7 +139,7 @@ class CommandLine<R extends RunResult<object>> {
 }
 
 /** The seed that detected each mutation, in this self-test or an earlier one. */
-function renewed(breaks: readonly PlantedBreak[], known: Record<string, number>, results: readonly MutationResult[]) {
+function renewed(breaks: readonly Mutation[], known: Record<string, number>, results: readonly MutationResult[]) {
   const seeds = new Map(Object.entries(known))
   for (const { mutation, found } of results) if (found !== undefined) seeds.set(mutation.name, found.seed)
   return Object.fromEntries(breaks.flatMap(({ name }) => (seeds.has(name) ? [[name, seeds.get(name)]] : [])))

@@ -8,7 +8,7 @@ export interface Edit {
   readonly replace: string
 }
 
-export interface PlantedBreak {
+export interface Mutation {
   readonly name: string
   /** The rule that the mutation breaks, and its source. */
   readonly rule: string
@@ -17,6 +17,6 @@ export interface PlantedBreak {
 
 export type Patch = readonly [file: string, find: string, replace: string]
 
-export function planted(name: string, rule: string, ...patches: readonly Patch[]): PlantedBreak {
+export function mutate(name: string, rule: string, ...patches: readonly Patch[]): Mutation {
   return { name, rule, edits: patches.map(([file, find, replace]) => ({ file, find, replace })) }
 }

@@ -7,12 +7,12 @@
  */
 
 import { bundle } from './bundle.ts'
-import type { PlantedBreak } from './mutation.ts'
+import type { Mutation } from './mutation.ts'
 import { runPool } from './pool.ts'
 import type { Failure, RunResult } from './result.ts'
 
 export interface MutationResult {
-  readonly mutation: PlantedBreak
+  readonly mutation: Mutation
   /** The first seed that failed, and its failure. Undefined: the mutation went undetected. */
   readonly found: { readonly seed: number; readonly failure: Failure } | undefined
   readonly seconds: number
@@ -29,7 +29,7 @@ export interface MutationTestOptions {
 
 /** Runs seeds against the mutation until one fails. */
 export async function testMutation(
-  mutation: PlantedBreak,
+  mutation: Mutation,
   { seeds, worker, witness }: MutationTestOptions,
 ): Promise<MutationResult> {
   const began = performance.now()

@@ -180,7 +180,7 @@ export class SimulatedFiles implements Files {
    * data. Returns the range, or undefined if the file holds only zeros. The last non-zero bytes are never zeroed, since
    * that cannot be distinguished from a write that never happened.
    */
-  rot(path: string): { readonly offset: number; readonly bytes: number } | undefined {
+  corrupt(path: string): { readonly offset: number; readonly bytes: number } | undefined {
     const { random } = this.#disk
     const content = this.contents(path)
     const used = content.findLastIndex((byte) => byte !== 0) + 1

@@ -72,7 +72,7 @@ export class SimulatedStore {
   }
 
   /** Corrupts the value of a key, until it is overwritten. */
-  rot(key: string): void {
+  corrupt(key: string): void {
     if (!this.#values.has(key)) throw new Error(`there is no value of '${key}' to corrupt`)
     this.#corrupt.add(key)
   }

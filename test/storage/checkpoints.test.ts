@@ -206,8 +206,8 @@ describe('a damaged checkpoint', () => {
   const firstChunk = (): string => chunkKeys()[0] as string
 
   test.each([
-    ['its record is damaged', () => disk.rot('checkpoint')],
-    ['a chunk is damaged', () => disk.rot(firstChunk())],
+    ['its record is damaged', () => disk.corrupt('checkpoint')],
+    ['a chunk is damaged', () => disk.corrupt(firstChunk())],
     [
       'a chunk is missing',
       () => {
@@ -244,7 +244,7 @@ describe('a damaged checkpoint', () => {
   test('is noticed by its next reader when it is corrupted while the node runs', async () => {
     await opened(async (checkpoints) => {
       await make(checkpoints, 10)
-      disk.rot(firstChunk())
+      disk.corrupt(firstChunk())
       await expect(checkpoints.readChunk(10, 0)).rejects.toBeInstanceOf(DamagedCheckpointError)
       expect(await textOf(checkpoints, 10, 1)).toBe(text(10, 1))
       expect(checkpoints.damaged).toBe(true)
@@ -272,7 +272,7 @@ test('a damaged checkpoint is replaced by one at the same index, and an intact o
     const whole = await make(checkpoints, 10)
     expect(await make(checkpoints, 10)).toBe(whole)
     expect(chunkKeys()).toHaveLength(3)
-    disk.rot(chunkKeys()[0] as string)
+    disk.corrupt(chunkKeys()[0] as string)
     await expect(checkpoints.readChunk(10, 0)).rejects.toBeInstanceOf(DamagedCheckpointError)
     // A reader that has pinned the damaged one reads on in the new one: equal states have equal bytes.
     const release = checkpoints.pin(10)

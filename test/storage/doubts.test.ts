@@ -47,7 +47,7 @@ describe('a doubt', () => {
 
   test('is noticed even if its mark is corrupt', async () => {
     await withStore(disk, async (store) => (await Doubts.open(store)).raise(first))
-    disk.rot('doubt')
+    disk.corrupt('doubt')
     await withStore(disk, async (store) => {
       const doubts = await Doubts.open(store)
       expect(doubts).toMatchObject({ isDamaged: true, mark: undefined })

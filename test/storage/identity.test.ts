@@ -23,7 +23,7 @@ function start<T>(use: (identity: Identity) => Promise<T>, overrides: Overrides 
       nodeId: 'n1',
       logExists: generated > 0,
       readLogIdentity: async () => undefined,
-      mintIncarnation: () => `life-${++generated}`,
+      generateIncarnation: () => `life-${++generated}`,
       wallNow: () => wall,
       ...overrides,
     })
@@ -103,7 +103,7 @@ describe('an identity', () => {
         nodeId: 'n1',
         logExists: false,
         readLogIdentity: async () => undefined,
-        mintIncarnation: () => 'life-1',
+        generateIncarnation: () => 'life-1',
         wallNow: () => wall,
       }
       const writes = disk.writes
@@ -124,7 +124,7 @@ describe('an identity whose record is gone or corrupt', () => {
 
   test.each([
     ['missing', () => disk.lose()],
-    ['damaged', () => disk.rot('identity')],
+    ['damaged', () => disk.corrupt('identity')],
   ])('(%s) is rebuilt from the log, and its boot id still increases', async (origin, damage) => {
     await start((identity) => identity.setClusterId('c1'))
     damage()
@@ -142,7 +142,7 @@ describe('an identity whose record is gone or corrupt', () => {
 
   test.each([
     ['IdentityMissing', () => disk.lose()],
-    ['IdentityDamaged', () => disk.rot('identity')],
+    ['IdentityDamaged', () => disk.corrupt('identity')],
   ])('is refused with %s at every start when the log does not identify its node', async (code, damage) => {
     await start(incarnation)
     damage()
@@ -153,7 +153,7 @@ describe('an identity whose record is gone or corrupt', () => {
 
   test('does not become a new one because the log is gone too', async () => {
     await start(incarnation)
-    disk.rot('identity')
+    disk.corrupt('identity')
     await expect(start(incarnation, { logExists: false })).rejects.toMatchObject({ code: 'IdentityDamaged' })
     expect(generated).toBe(1)
   })

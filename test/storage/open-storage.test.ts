@@ -34,7 +34,7 @@ async function open(nodeId = 'n1', files = nodeFiles): Promise<NodeStorage> {
     alone: true,
     clock: systemClock,
     segmentBytes: 256 * 1024,
-    mintIncarnation: () => `life-${++generated}`,
+    generateIncarnation: () => `life-${++generated}`,
     wallNow: () => 77,
   })
   return opened
@@ -59,8 +59,8 @@ test('a new directory becomes a node that finds itself again', async () => {
 test('numbers that are raised at once are all written, and the next start is above them', async () => {
   const storage = await open()
   const [first, second, doubt] = await Promise.all([
-    storage.outbid(900),
-    storage.outbid(900),
+    storage.raiseBootId(900),
+    storage.raiseBootId(900),
     storage.raiseDoubt('a test'),
   ])
   expect([first, second, doubt]).toEqual([901, 902, 903])

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { encodeSegmentHeader, segmentName } from '../../node/storage/log/segment.ts'
-import { findMisfit } from '../../node/storage/start/reconcile.ts'
+import { findMismatch } from '../../node/storage/start/reconcile.ts'
 import { isSoleVoter, newestMembership } from '../../node/storage/start/sole-voter.ts'
 import type { RecoveredLog } from '../../raft/index.ts'
 import { EntryType, encodeMembership, type Member } from '../../raft/index.ts'
@@ -28,7 +28,7 @@ describe('a log and a checkpoint', () => {
     ['an empty log after the checkpoint', logOf(13, 12), markAt(12, 3)],
   ])('are consistent: %s', (_, log, mark) => {
     for (const origin of ['local', 'installed'] as const) {
-      expect(findMisfit(log, mark && { mark, origin })).toBeUndefined()
+      expect(findMismatch(log, mark && { mark, origin })).toBeUndefined()
     }
   })
 
@@ -36,7 +36,7 @@ describe('a log and a checkpoint', () => {
     ['there is no checkpoint, and the log does not begin at 1', logOf(2, 20), undefined, 0],
     ['there is a gap between the checkpoint and the log', logOf(14, 20), markAt(12, 3), 12],
   ])('are inconsistent, and data is lost: %s', (_, log, mark, base) => {
-    const mismatch = findMisfit(log, mark && { mark, origin: 'installed' })
+    const mismatch = findMismatch(log, mark && { mark, origin: 'installed' })
     expect(mismatch).toMatchObject({ forgets: true, base: { index: base, term: mark?.term ?? 0 } })
   })
 
@@ -47,8 +47,8 @@ describe('a log and a checkpoint', () => {
     ['the entry before the log has another term', logOf(13, 20), markAt(12, 4)],
   ])('are inconsistent, and data is lost unless the checkpoint was installed: %s', (_, log, mark) => {
     const base = { index: mark.index, term: mark.term }
-    expect(findMisfit(log, { mark, origin: 'local' })).toMatchObject({ base, forgets: true })
-    expect(findMisfit(log, { mark, origin: 'installed' })).toMatchObject({ base, forgets: false })
+    expect(findMismatch(log, { mark, origin: 'local' })).toMatchObject({ base, forgets: true })
+    expect(findMismatch(log, { mark, origin: 'installed' })).toMatchObject({ base, forgets: false })
   })
 })
 

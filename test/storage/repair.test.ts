@@ -34,7 +34,7 @@ async function opened<T>(use: (storage: NodeStorage) => Promise<T>, alone = fals
     alone,
     clock: systemClock,
     segmentBytes,
-    mintIncarnation: () => `life-${++generated}`,
+    generateIncarnation: () => `life-${++generated}`,
     wallNow: () => 1_000,
   })
   try {

@@ -77,7 +77,7 @@ describe('the segment manifest', () => {
 
   test('lists nothing when it is damaged', async () => {
     await withStore(disk, async (store) => (await openSegmentManifest(store)).remove([1, 2]))
-    disk.rot('segments')
+    disk.corrupt('segments')
     await withStore(disk, async (store) => {
       const manifest = await openSegmentManifest(store)
       expect(manifest.value.removedBelow).toBe(1)

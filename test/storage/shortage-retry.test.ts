@@ -6,8 +6,8 @@ import { expect, test } from 'vitest'
 import { StorageFailedError } from '../../node/storage/errors.ts'
 import type { File, Files } from '../../node/storage/files/files.ts'
 import { nodeFiles } from '../../node/storage/files/node-files.ts'
-import { patientFiles } from '../../node/storage/files/retrying-files.ts'
-import { isShortage, Patience } from '../../node/storage/files/shortage-retry.ts'
+import { retryingFiles } from '../../node/storage/files/retrying-files.ts'
+import { isShortage, ShortageRetry } from '../../node/storage/files/shortage-retry.ts'
 import { HandClock, rest } from '../checkpointing/support.ts'
 import { type Result, writeStarved } from './support/starved-storage.ts'
 
@@ -51,14 +51,14 @@ function failingFiles(errors: Error[]): Files & { readonly opens: unknown[] } {
 function waiting(errors: Error[]) {
   const clock = new HandClock()
   let reported = 0
-  const patience = new Patience({ clock, onShortage: () => reported++ })
+  const retry = new ShortageRetry({ clock, onShortage: () => reported++ })
   const files = failingFiles(errors)
-  return { clock, patience, files, retrying: patientFiles(files, patience), reported: () => reported }
+  return { clock, retry, files, retrying: retryingFiles(files, retry), reported: () => reported }
 }
 
 test('an open is tried again for as long as the shortage lasts while the node serves', async () => {
-  const { clock, patience, retrying, reported } = waiting(Array.from({ length: 150 }, () => refusal('EMFILE', 'open')))
-  patience.serve()
+  const { clock, retry, retrying, reported } = waiting(Array.from({ length: 150 }, () => refusal('EMFILE', 'open')))
+  retry.serve()
   const opened = retrying.open('a')
   await rest()
   for (let i = 0; i < 150; i++) await clock.advance(100)
@@ -67,7 +67,7 @@ test('an open is tried again for as long as the shortage lasts while the node se
 })
 
 test('before a node serves, and once it stops, an open gives up after ten seconds', async () => {
-  const { clock, patience, retrying } = waiting(Array.from({ length: 1_000 }, () => refusal('ENFILE', 'open')))
+  const { clock, retry, retrying } = waiting(Array.from({ length: 1_000 }, () => refusal('ENFILE', 'open')))
   const outcomes: unknown[] = []
   const open = () => void retrying.open('a').catch((error: unknown) => outcomes.push(error))
   open()
@@ -76,11 +76,11 @@ test('before a node serves, and once it stops, an open gives up after ten second
   expect(outcomes).toEqual([])
   await clock.advance(100)
   expect(outcomes).toMatchObject([{ code: 'ENFILE' }])
-  patience.serve()
+  retry.serve()
   open()
   await rest()
   await clock.advance(60_000)
-  patience.end()
+  retry.end()
   await clock.advance(9_900)
   expect(outcomes).toHaveLength(1)
   await clock.advance(100)

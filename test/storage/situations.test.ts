@@ -7,10 +7,10 @@ import { group } from './support/world.ts'
 const stores = {
   ok: () => {},
   missing: ({ store }) => store.lose(),
-  'damaged identity': ({ store }) => store.rot('identity'),
+  'damaged identity': ({ store }) => store.corrupt('identity'),
   'damaged checkpoint': ({ store }) =>
-    store.rot([...store.image().keys()].find((key) => key.startsWith('chunk/')) as string),
-  'damaged checkpoint record': ({ store }) => store.rot('checkpoint'),
+    store.corrupt([...store.image().keys()].find((key) => key.startsWith('chunk/')) as string),
+  'damaged checkpoint record': ({ store }) => store.corrupt('checkpoint'),
   'without checkpoint': (world) => world.forgetCheckpoint(),
   older: async (world) => {
     await world.forgetCheckpoint()
@@ -18,7 +18,7 @@ const stores = {
   },
   'without a checkpoint that vanished': (world) => world.vanish('checkpoint'),
   'without a table of contents': (world) => world.vanish('contents'),
-  'with a corrupt table of contents': ({ store }) => store.rot('contents'),
+  'with a corrupt table of contents': ({ store }) => store.corrupt('contents'),
 } satisfies Record<string, (world: StorageWorld) => void | Promise<void>>
 
 /** What was done to its log. For a checkpoint ahead of the log, that checkpoint is put into the store. */
@@ -202,7 +202,7 @@ describe('a doubt', () => {
     await world.prepare({ voters: 3, compacted: false })
     await world.damageEntry(15)
     await world.with(async () => {})
-    world.store.rot('doubt')
+    world.store.corrupt('doubt')
     expect(await world.with(async ({ doubt }) => doubt?.reason)).toContain('record of the store')
   })
 
@@ -261,7 +261,7 @@ describe('a doubt', () => {
 describe('a node beside the only voter', () => {
   test('does not refuse to start: it is not that voter', async () => {
     const world = new StorageWorld()
-    await world.with(async () => {}, { mintIncarnation: () => 'life-9' })
+    await world.with(async () => {}, { generateIncarnation: () => 'life-9' })
     await world.prepare({ voters: 1, compacted: false })
     await world.damageEntry(15)
     expect(await outcomeOf(world, false)).toBe('1–14 ?')
@@ -271,7 +271,7 @@ describe('a node beside the only voter', () => {
 test('a rebuilt identity learns its cluster from the checkpoint', async () => {
   const world = new StorageWorld()
   await world.prepare({ voters: 3, compacted: true })
-  world.store.rot('identity')
+  world.store.corrupt('identity')
   const found = await world.with(async ({ identity }) => [identity.origin, identity.incarnation, identity.clusterId])
   expect(found).toEqual(['damaged', 'life-1', 'c1'])
   expect(await world.with(async ({ identity }) => [identity.origin, identity.clusterId])).toEqual(['stored', 'c1'])

@@ -18,7 +18,7 @@ test('no turn of the event loop is long, whatever is done with a million entries
   await session.post('Profiler.enable')
   await session.post('Profiler.startPreciseCoverage', { callCount: true })
   // V8 only counts the calls of code that it compiles from here on.
-  const { EntrySet } = await import('../../node/machine/base/index-set.ts')
+  const { IndexSet } = await import('../../node/machine/base/index-set.ts')
   const { HeldEntries } = await import('../../node/storage/group/held-entries.ts')
   const { RetainedTable } = await import('../../node/storage/group/retained-table.ts')
   const { LogIndexTable, PlacementBuilder } = await import('../../node/storage/log/log-index.ts')
@@ -39,7 +39,7 @@ test('no turn of the event loop is long, whatever is done with a million entries
   }
 
   const kept = new RetainedTable()
-  const live = new EntrySet()
+  const live = new IndexSet()
   for (let i = 0; i < entries; i++) {
     kept.put(2 * i + 1, 1 + Math.floor(i / rowsPerSegment), 512 + (i % rowsPerSegment) * 300, 250)
     if (i % 3 === 0) live.add(2 * i + 1)

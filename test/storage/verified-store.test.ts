@@ -72,7 +72,7 @@ describe('a verified store', () => {
 
   test.each([
     ['is gone', () => behindItsBack((values) => values.delete('contents'))],
-    ['is corrupt', () => disk.rot('contents')],
+    ['is corrupt', () => disk.corrupt('contents')],
   ])(
     'whose table of contents %s trusts the values that are there, and counts the missing ones as lost',
     async (_, damage) => {

@@ -13,7 +13,7 @@ export function get(url: string, path: string, headers: Record<string, string> =
 }
 
 /** Requests the upgrade to the newest machine version from the leader at `url`. */
-export function askToUpgrade(url: string, headers: Record<string, string> = {}): Promise<Response> {
+export function requestUpgrade(url: string, headers: Record<string, string> = {}): Promise<Response> {
   return send(url, '/cluster/upgrade', {
     method: 'POST',
     headers: { 'content-type': 'application/json', ...headers },

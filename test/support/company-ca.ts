@@ -17,7 +17,7 @@ export interface Issued {
   readonly pem: string
 }
 
-export interface Wishes {
+export interface IssueOptions {
   /** Absent: the certificate signs itself. */
   readonly by?: Issued
   readonly isCa?: boolean
@@ -28,7 +28,7 @@ export interface Wishes {
   readonly keys?: webcrypto.CryptoKeyPair
 }
 
-export async function issue(name: string, options: Wishes = {}): Promise<Issued> {
+export async function issue(name: string, options: IssueOptions = {}): Promise<Issued> {
   const { by, isCa = !by, days = [-30, 365], host = '127.0.0.1', usages = ['serverAuth', 'clientAuth'] } = options
   const keys = options.keys ?? (await webcrypto.subtle.generateKey(ecdsa, true, ['sign', 'verify']))
   const ofLeaf = [

@@ -16,7 +16,7 @@ export class Held {
   }
 
   /** The body and the attempt of each message. */
-  get told(): string[] {
+  get deliveries(): string[] {
     return this.messages.map(({ body, attempt }) => `${body} ${attempt}`)
   }
 

@@ -4,13 +4,13 @@ import { HttpPort } from '../../node/listeners/http-port.ts'
 import type { Listener } from '../../node/listeners/listener.ts'
 import { silentLogger } from '../../node/logging/logger.ts'
 
-export interface OpenDoors {
+export interface OpenListeners {
   readonly url: string
   close(): Promise<void>
 }
 
 /** `port` may be 0 for any free port. */
-export async function openDoors(port: number, ...listeners: readonly Listener[]): Promise<OpenDoors> {
+export async function openListeners(port: number, ...listeners: readonly Listener[]): Promise<OpenListeners> {
   const http = new HttpPort({ headersTimeoutMs: 5_000, logger: silentLogger })
   for (const listener of listeners) await listener.start(http)
   await http.listen({ host: '127.0.0.1', port })
@@ -18,7 +18,7 @@ export async function openDoors(port: number, ...listeners: readonly Listener[])
     url: `ws://127.0.0.1:${http.address.port}`,
     close: async () => {
       const closed = http.close()
-      http.hangUp()
+      http.destroySockets()
       await closed
     },
   }

@@ -46,7 +46,7 @@ export class DataDirectory extends NodeDisk {
       group: GROUP,
       alone,
       nodeId: this.#node,
-      mintIncarnation: () => `${this.#node}-${++this.#incarnations}`,
+      generateIncarnation: () => `${this.#node}-${++this.#incarnations}`,
       wallNow,
       clock,
       segmentBytes,
@@ -90,7 +90,7 @@ export class DataDirectory extends NodeDisk {
 
   /** Corrupts a value of the store. */
   corruptStore(): void {
-    this.#store.rot(this.random.pick([...this.#store.image().keys()]))
+    this.#store.corrupt(this.random.pick([...this.#store.image().keys()]))
   }
 
   /** Deletes the store, but not the log. */

@@ -1,7 +1,7 @@
 /** `npm run system`: the whole-system simulator. See test/simulation/command-line.ts for the arguments. */
 import { runCommandLine } from '../simulation/command-line.ts'
 import { minimumCoverage } from './minimum-coverage.ts'
-import { breaks, systemWorker } from './mutations.ts'
+import { mutations, systemWorker } from './mutations.ts'
 import { runSeed } from './run.ts'
 
 runCommandLine({
@@ -9,7 +9,7 @@ runCommandLine({
   runSeed,
   minimumCoverage,
   worker: systemWorker,
-  mutations: breaks,
+  mutations,
   witnesses: 'test/system/witnesses.json',
   selftestSeeds: 2000,
 })

@@ -1,19 +1,19 @@
 /**
- * Breaks to be planted above Raft: each takes one precaution out of the router, the gateway, the sessions, the SDK, the machine, or
- * what stands between the log and the disk, as a careless change would. The simulator must object to every one of them.
+ * The mutations of the whole-system simulator: each removes one safeguard from the router, the gateway, the sessions,
+ * the SDK, the machine or the storage. The simulator must detect every one of them.
  *
- * Never: applied to the sources themselves (test/simulation/bundle.ts).
+ * Mutations are applied to a bundle, never to the sources (test/simulation/bundle.ts).
  */
-import { type Patch, type PlantedBreak, planted } from '../simulation/mutation.ts'
+import { type Mutation, mutate, type Patch } from '../simulation/mutation.ts'
 import type { FaultKind } from './swarm.ts'
 
 export const systemWorker = 'test/system/worker.ts'
 
-type Strikes = Readonly<Partial<Record<FaultKind, readonly [everyMs: number, lastsMs: number]>>>
+type FaultRates = Readonly<Partial<Record<FaultKind, readonly [everyMs: number, lastsMs: number]>>>
 
-/** While the break is hunted, these faults strike often, and no others. Under all kinds, one of hundreds of seeds shows it. */
-function under(strikes: Strikes): Patch {
-  const faults = Object.entries(strikes).map(([kind, [everyMs, lastsMs]]) => ({ kind, everyMs, lastsMs }))
+/** Limits the runs to these faults, at a high rate. With all kinds, only one seed in hundreds detects the mutation. */
+function under(rates: FaultRates): Patch {
+  const faults = Object.entries(rates).map(([kind, [everyMs, lastsMs]]) => ({ kind, everyMs, lastsMs }))
   return [
     'test/system/swarm.ts',
     'drawFaults(random, faultKinds, { most: 4, leaderChance: 0.5, everyMs: [800, 2_000, 5_000] })',
@@ -21,77 +21,77 @@ function under(strikes: Strikes): Patch {
   ]
 }
 
-const router: readonly PlantedBreak[] = [
-  planted('let go of a frame once it is sent', 'a gateway keeps frames until it sees them applied', [
+const router: readonly Mutation[] = [
+  mutate('let go of a frame once it is sent', 'a gateway keeps frames until it sees them applied', [
     'node/group/router.ts',
     '    frames.sequenced.push({ frame, last })\n',
     '',
   ]),
-  planted('forget node commands when the leader changes', 'node commands are held until they take effect', [
+  mutate('forget node commands when the leader changes', 'node commands are held until they take effect', [
     'node/group/router.ts',
-    '    for (const { frame, pace } of this.#commands.values()) {\n      pace.reset()\n',
-    '    this.#commands.clear()\n    for (const { frame, pace } of this.#commands.values()) {\n      pace.reset()\n',
+    '    for (const { frame, backoff } of this.#commands.values()) {\n      backoff.reset()\n',
+    '    this.#commands.clear()\n    for (const { frame, backoff } of this.#commands.values()) {\n      backoff.reset()\n',
   ]),
 ]
 
-const sessions: readonly PlantedBreak[] = [
-  planted('leave a session attached when its socket closes', 'a closed socket detaches its session (trap 38)', [
+const sessions: readonly Mutation[] = [
+  mutate('leave a session attached when its socket closes', 'a closed socket detaches its session (trap 38)', [
     'node/gateway/gateway.ts',
     '      if (this.#sessions.get(session) === client) this.#detach(effect.to)\n',
     '',
   ]),
-  planted('keep what a session holds after it is gone', 'open deliveries return when the grace is over', [
+  mutate('keep what a session holds after it is gone', 'open deliveries return when the grace is over', [
     'node/machine/lifecycle/sessions.ts',
-    '  state.timers.stop(session.grace)\n  returnAllBut(state, session, keptDeliveries(state, session), { isDeath: true })\n',
+    '  state.timers.stop(session.grace)\n  returnAllBut(state, session, keptDeliveries(state, session), { isCrash: true })\n',
     '  state.timers.stop(session.grace)\n',
   ]),
-  planted('let a detached session live for ever', 'the lease of a detached session ends', [
+  mutate('let a detached session live for ever', 'the lease of a detached session ends', [
     'node/machine/lifecycle/sessions.ts',
     '  state.timers.set(session.lease, sinceMs + session.leaseMs)\n',
     '',
   ]),
 ]
 
-const sdk: readonly PlantedBreak[] = [
-  planted('hold nothing over a reconnect', 'a hello lists what is still held, and the rest is dropped', [
+const sdk: readonly Mutation[] = [
+  mutate('hold nothing over a reconnect', 'a hello lists what is still held, and the rest is dropped', [
     'client/session.ts',
     'if (runs.length > 0) held.push({ consumer: incarnation, runs })',
     '',
   ]),
-  planted('send nothing again on a new attachment', 'what was sent and has no outcome is sent again', [
+  mutate('send nothing again on a new attachment', 'what was sent and has no outcome is sent again', [
     'client/publish/sequencer.ts',
     '    this.#trim()\n    this.#resend = true\n',
     '    this.#trim()\n',
   ]),
-  planted('count on from what the cluster has judged', 'a sequence once sent is bound to its content (trap 48)', [
+  mutate('count on from what the cluster has judged', 'a sequence once sent is bound to its content (trap 48)', [
     'client/publish/sequencer.ts',
     '    this.#trim()\n    this.#resend = true\n',
     '    this.#trim()\n    this.#lastSequence = lastSequence\n    this.#resend = true\n',
   ]),
-  planted('call a publish without an outcome not applied', 'errors say whether it may have happened (trap 48)', [
+  mutate('call a publish without an outcome not applied', 'errors say whether it may have happened (trap 48)', [
     'client/publish/publisher.ts',
     "message}`, { outcome: 'unknown' })",
     "message}`, { outcome: 'not-applied' })",
   ]),
 ]
 
-const machine: readonly PlantedBreak[] = [
-  planted('forget the timers when leadership moves', 'timers live in the state, and each leader arms them (trap 33)', [
+const machine: readonly Mutation[] = [
+  mutate('forget the timers when leadership moves', 'timers live in the state, and each leader arms them (trap 33)', [
     'node/group/group.ts',
     '      this.proposer.begin(this.machine)\n      this.#watchTimers()\n',
     '      this.proposer.begin(this.machine)\n',
   ]),
-  planted('apply a repeated publish again', 'a repeat gets its old outcome (trap 35)', [
+  mutate('apply a repeated publish again', 'a repeat gets its old outcome (trap 35)', [
     'node/machine/apply/publish.ts',
     'const repeats = Math.min(expected - first, count)',
     'const repeats = Math.min(0, count)',
   ]),
-  planted('leave the second queue out now and then', 'a publish reaches all bound queues or none', [
+  mutate('leave the second queue out now and then', 'a publish reaches all bound queues or none', [
     'node/machine/apply/publish.ts',
-    '  const { queues } = way\n',
-    '  const queues = way.queues.filter((_, i) => i !== 1 || step.index % 7 !== 0)\n',
+    '  const { queues } = routed\n',
+    '  const queues = routed.queues.filter((_, i) => i !== 1 || context.index % 7 !== 0)\n',
   ]),
-  planted(
+  mutate(
     'make another dead letter of a rejection that is sent again',
     'a repeated settle finds nothing open (trap 40)',
     [
@@ -102,53 +102,53 @@ const machine: readonly PlantedBreak[] = [
     under({ breakPeers: [300, 100], isolateLeader: [800, 400] }),
     ['test/system/swarm.ts', 'rejectChance: random.pick([0, 0, 0.05]),', 'rejectChance: 0.3,'],
   ),
-  planted('hand out nothing while a redrive goes on', 'a redrive holds up no other queue', [
+  mutate('hand out nothing while a redrive goes on', 'a redrive holds up no other queue', [
     'node/machine/delivery/dispatch.ts',
     '  if (queue.isPaused) return false\n',
     '  if (queue.isPaused || [...state.redrives.values()].some(({ isDone }) => !isDone)) return false\n',
   ]),
-  planted('decide by dice', 'no randomness in apply (trap 31)', [
+  mutate('decide by dice', 'no randomness in apply (trap 31)', [
     'node/machine/state/consumer-ring.ts',
-    'if (next !== undefined) setTurn(queue, priority, next)',
-    'if (next !== undefined) setTurn(queue, priority, Math.random() < 0.5 ? next : next.previous)',
+    'if (next !== undefined) setRing(queue, priority, next)',
+    'if (next !== undefined) setRing(queue, priority, Math.random() < 0.5 ? next : next.previous)',
   ]),
-  planted('count outcomes that are forgotten', 'invariant 3 of the machine', [
+  mutate('count outcomes that are forgotten', 'invariant 3 of the machine', [
     'node/machine/state/outcomes.ts',
     '    state.outcomes--\n',
     '',
   ]),
-  planted("let the wall clock drive the machine's time", 'no wall clock moves a timer (trap 31)', [
+  mutate("let the wall clock drive the machine's time", 'no wall clock moves a timer (trap 31)', [
     'node/group/proposer.ts',
     'return base.timeMs + (this.#options.clock.now() - base.sinceMs)',
     'return base.timeMs + Math.max(0, this.#options.wallNow() - 1_700_000_000_000 - 0 * base.sinceMs)',
   ]),
 ]
 
-const storage: readonly PlantedBreak[] = [
-  planted('jump to a later state and tell nobody', 'after an install the sessions here hear where they stand', [
+const storage: readonly Mutation[] = [
+  mutate('jump to a later state and tell nobody', 'after an install the sessions here hear where they stand', [
     'node/group/group.ts',
     '    this.#node.gateway.resync(effects)\n    this.#node.requests.resync()\n',
     '',
   ]),
-  planted('restore no outcomes from a checkpoint', 'a repeat gets its old outcome (trap 35)', [
+  mutate('restore no outcomes from a checkpoint', 'a repeat gets its old outcome (trap 35)', [
     'node/machine/checkpoint/restore.ts',
     '      addNew(session.outcomes, outcome.sequence, outcome)\n',
     '',
   ]),
-  planted('restore sessions that have published nothing', 'a checkpoint holds how far each session came (trap 35)', [
+  mutate('restore sessions that have published nothing', 'a checkpoint holds how far each session came (trap 35)', [
     'node/machine/checkpoint/restore.ts',
     '    session.lastSequence = row.lastSequence\n',
     '    session.lastSequence = Math.min(0, row.lastSequence)\n',
   ]),
-  planted('compact without regard to what queues refer to', 'live bodies outlive the log (trap 43)', [
+  mutate('compact without regard to what queues refer to', 'live bodies outlive the log (trap 43)', [
     'node/checkpointing/checkpointer.ts',
     '        live,\n',
     '        live: { has: () => false, size: 0, *[Symbol.iterator]() {} },\n',
   ]),
 ]
 
-const members: readonly PlantedBreak[] = [
-  planted(
+const members: readonly Mutation[] = [
+  mutate(
     'take an emptied directory for the one that it was',
     'an empty disk under a known id does not vote (trap 19)',
     [
@@ -157,7 +157,7 @@ const members: readonly PlantedBreak[] = [
       'return one.id === other.id\n',
     ],
   ),
-  planted(
+  mutate(
     'raise no doubt over what recovery has lost',
     'who may have forgotten counts for nothing (trap 22)',
     [
@@ -167,15 +167,15 @@ const members: readonly PlantedBreak[] = [
     ],
     under({ isolateOne: [800, 700], damageOne: [400, 100], crashLeader: [400, 100] }),
   ),
-  planted('leave a new directory a learner for ever', 'a caught-up learner takes the place of the voter that it was', [
+  mutate('leave a new directory a learner for ever', 'a caught-up learner takes the place of the voter that it was', [
     'node/members/member-replacer.ts',
     "      if (replaces && this.#peer(id)?.incarnation === incarnation) return { type: 'promote', id }\n",
     '',
   ]),
 ]
 
-const versions: readonly PlantedBreak[] = [
-  planted(
+const versions: readonly Mutation[] = [
+  mutate(
     'take a command before its rules are in force',
     'old and new programs apply an entry alike until the raise',
     [
@@ -186,12 +186,12 @@ const versions: readonly PlantedBreak[] = [
     // Otherwise a client waits for the raise.
     ['node/members/machine-upgrade.ts', 'return { version: inForce(), known,', 'return { version: known, known,'],
   ),
-  planted('miss a raise while catching up after a start', 'the rules change at the same entry on each member', [
+  mutate('miss a raise while catching up after a start', 'the rules change at the same entry on each member', [
     'node/group/group.ts',
     'if (machineVersion !== undefined) this.machine.raise(machineVersion)',
     'if (machineVersion !== undefined && this.#registered) this.machine.raise(machineVersion)',
   ]),
-  planted(
+  mutate(
     'raise without asking members that cannot be reached',
     'a raise leaves no member behind',
     [
@@ -203,7 +203,7 @@ const versions: readonly PlantedBreak[] = [
   ),
 ]
 
-export const breaks: readonly PlantedBreak[] = [
+export const mutations: readonly Mutation[] = [
   ...router,
   ...sessions,
   ...sdk,

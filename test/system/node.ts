@@ -340,8 +340,8 @@ export class SimulatedNode {
       clock,
       wallNow,
       random: draw,
-      mintNonce: () => random.below(2 ** 20),
-      mintClusterId: () => `cluster-${random.uint32()}`,
+      generateNonce: () => random.below(2 ** 20),
+      generateClusterId: () => `cluster-${random.uint32()}`,
       ...(swarm.upgrade && { raiseAfterMs: swarm.upgrade.raiseAfterMs }),
       onFailed: (failure) => {
         // As in production: the core stops at once, and then the process exits.

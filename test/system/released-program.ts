@@ -58,7 +58,7 @@ async function load(): Promise<Program> {
     machineVersion: FIRST_MACHINE_VERSION,
     openStorage: (options) => {
       // The keys are the release's names for these options, and must not follow a rename.
-      const releasedNames = { mintIncarnation: options.mintIncarnation }
+      const releasedNames = { mintIncarnation: options.generateIncarnation }
       return parts.openStorage({ ...options, ...releasedNames })
     },
     assemble: ({ links, onSend, ...options }) => {
@@ -68,7 +68,7 @@ async function load(): Promise<Program> {
         mesh = made
         return observed(made, { sendRaft: (message: Message) => onSend(message, () => made.sendRaft(message)) })
       }
-      const releasedNames = { mintClusterId: options.mintClusterId, mintNonce: options.mintNonce }
+      const releasedNames = { mintClusterId: options.generateClusterId, mintNonce: options.generateNonce }
       const core = new NodeCore({ ...options, ...releasedNames, makeMesh })
       return { core, takeClient: (socket) => core.adopt(socket), takePeer: (socket) => mesh?.accept(socket) }
     },

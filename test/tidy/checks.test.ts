@@ -6,9 +6,9 @@ import {
   checkDeadExports,
   checkDeadFiles,
   checkDefaultExports,
-  checkDice,
   checkHeaders,
-  checkPromises,
+  checkPropertySeed,
+  checkTodoNotes,
   checkTrapNumbers,
 } from './shape.ts'
 import { sourcesOf } from './sources.ts'
@@ -156,7 +156,7 @@ describe('the checks of shape', () => {
   })
 
   it('reject notes about work for later', () => {
-    expect(checkPromises(sourcesOf({ 'wire/x.ts': '// TODO: later\n' }))).toEqual(['wire/x.ts says TODO'])
+    expect(checkTodoNotes(sourcesOf({ 'wire/x.ts': '// TODO: later\n' }))).toEqual(['wire/x.ts says TODO'])
   })
 
   it.each(['export default 1', 'export default function f() {}', 'export default class A {}'])('reject %s', (text) => {
@@ -165,7 +165,9 @@ describe('the checks of shape', () => {
 
   it('reject properties that do not use the fixed seed', () => {
     const text = "import fc from 'fast-check'"
-    expect(checkDice(sourcesOf({ 'test/support/property.ts': text, 'test/raft/x.test.ts': text }))).toHaveLength(1)
+    expect(
+      checkPropertySeed(sourcesOf({ 'test/support/property.ts': text, 'test/raft/x.test.ts': text })),
+    ).toHaveLength(1)
   })
 
   it('reject the number of a trap that is not on the list', () => {

@@ -14,7 +14,7 @@ export function checkHeaders(sources: Sources): string[] {
 }
 
 /** Reports to-do notes, which belong in the issue tracker. */
-export function checkPromises(sources: Sources): string[] {
+export function checkTodoNotes(sources: Sources): string[] {
   const problems: string[] = []
   for (const { path, text } of sources.values()) {
     const word = /\b(TODO|FIXME|XXX|HACK)\b/.exec(text)
@@ -24,7 +24,7 @@ export function checkPromises(sources: Sources): string[] {
 }
 
 /** All property tests must use the fixed seed, which is set in one place. */
-export function checkDice(sources: Sources): string[] {
+export function checkPropertySeed(sources: Sources): string[] {
   return [...sources.values()]
     .filter(({ path }) => path !== 'test/support/property.ts')
     .filter((source) => importsOf(source).some((each) => each.package === 'fast-check'))

@@ -48,7 +48,7 @@ export class Deque<T> {
   }
 
   /** Drops all items for which `isKept` is false. */
-  keep(isKept: (item: T) => boolean): void {
+  retain(isKept: (item: T) => boolean): void {
     this.#items = [...this].filter(isKept)
     this.#head = 0
   }

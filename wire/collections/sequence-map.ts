@@ -9,7 +9,7 @@ const SLOTS_MIN = 256
 /** An empty map shrinks if it has more slots than this. */
 const SLOTS_KEPT_MAX = 4_096
 
-export class NumberTable<T extends object> {
+export class SequenceMap<T extends object> {
   /** The key that each slot last held. The low bits of a key select its slot. */
   #numbers: number[] = []
   #values: (T | undefined)[] = []

@@ -4,7 +4,7 @@
  * With a fixed order, one target would get all heavy items whenever heavy and light ones alternate. And callers that
  * share the same targets would all move from one target to the next at the same time.
  */
-export class Rounds<T> {
+export class ShuffledRoundRobin<T> {
   readonly #targets: readonly T[]
   /** All targets. The first `#left` of them were not chosen yet in this round. */
   readonly #order: T[]

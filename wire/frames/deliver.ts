@@ -31,7 +31,7 @@ export const deathReasons = ['rejected', 'failed', 'expired', 'length'] as const
 export type DeathReason = (typeof deathReasons)[number]
 
 /** A dead-letter record: the times that a message was dead-lettered from one queue for one reason. */
-export interface Death {
+export interface DeadLetterNotice {
   /** The queue that the message was in. */
   readonly queue: string
   readonly reason: DeathReason
@@ -63,7 +63,7 @@ export interface OutgoingDelivery {
   /** The exchange that the message was published to. Undefined for messages to a topic or directly to a queue. */
   readonly exchange?: string | undefined
   /** The dead-letter records, newest first. Undefined for most messages. */
-  readonly deaths?: readonly Death[] | undefined
+  readonly deaths?: readonly DeadLetterNotice[] | undefined
   /** As published. */
   readonly key?: string | undefined
   readonly priority?: number | undefined

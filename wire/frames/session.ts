@@ -11,8 +11,8 @@ import type { ChangeableSettings } from '../model/queue-settings.ts'
 import type { QuotaUsage, UserQuotas } from '../model/quotas.ts'
 import type { DeniedPatterns, UserRights } from '../model/rights.ts'
 import { decode, encode } from '../values/msgpack.ts'
-import { boundedText } from '../values/truncate.ts'
-import type { Death, DeathReason } from './deliver.ts'
+import { truncate } from '../values/truncate.ts'
+import type { DeadLetterNotice, DeathReason } from './deliver.ts'
 
 /** The longest name or code of a responder's error that is sent, characters. */
 const DETAIL_CHARS_MAX = 128
@@ -99,18 +99,18 @@ export type RequestItem = readonly [request: number, topic: string, timeoutMs: n
 /** The same request as it is sent to a responder. `token` is opaque, and the reply echoes it. */
 export type RequestedItem = readonly [token: string, topic: string, message: Uint8Array]
 /** The details of a responder's error that the requester gets, in addition to the message. */
-export interface ThrownFacts {
+export interface ErrorDetails {
   /** The name of the error's class, such as `TypeError`. Absent for a plain Error. */
   readonly name?: string
   /** The error's `code` in the responder's application, such as `ENOENT` or 404. */
   readonly code?: string | number
 }
 /** Reads these details from any value, and truncates each to its limit. */
-export function readThrownFacts(value: unknown): ThrownFacts {
+export function readErrorDetails(value: unknown): ErrorDetails {
   const { name, code } = (typeof value === 'object' && value !== null ? value : {}) as Readonly<Record<string, unknown>>
   return {
-    ...(typeof name === 'string' ? { name: boundedText(name, DETAIL_CHARS_MAX) } : {}),
-    ...(typeof code === 'string' ? { code: boundedText(code, DETAIL_CHARS_MAX) } : {}),
+    ...(typeof name === 'string' ? { name: truncate(name, DETAIL_CHARS_MAX) } : {}),
+    ...(typeof code === 'string' ? { code: truncate(code, DETAIL_CHARS_MAX) } : {}),
     ...(typeof code === 'number' ? { code } : {}),
   }
 }
@@ -121,7 +121,7 @@ export type ReplyItem = readonly [
   message: Uint8Array | null,
   error?: string,
   /** `unseen`: no handler has received the request, so it may be sent to another responder. */
-  about?: ThrownFacts & { readonly unseen?: boolean },
+  about?: ErrorDetails & { readonly unseen?: boolean },
 ]
 /** What the requester gets: a message, or a code. */
 export type RepliedItem = readonly [
@@ -130,7 +130,7 @@ export type RepliedItem = readonly [
   code?: ErrorCode,
   error?: string,
   /** Only with the code `Remote`. */
-  thrown?: ThrownFacts,
+  thrown?: ErrorDetails,
 ]
 
 export interface Query {
@@ -178,9 +178,9 @@ export interface Query {
   readonly origin?: string
   readonly reason?: DeathReason
   /** Only for `find`. */
-  readonly message?: SoughtMessage
+  readonly message?: MessageSearch
   /** Only for `backup`: the cursor from the last response. Absent in the first query. */
-  readonly place?: BackupPlace
+  readonly place?: BackupCursor
   /**
    * Only for `dryRun`: the next commands, each in MessagePack. `offset` is the number of commands before them. A query
    * without commands ends the dry run, or begins one if it has no `offset`.
@@ -331,7 +331,7 @@ export interface Definitions {
 }
 
 /** The cursor of a backup. The client sends it back unchanged. */
-export interface BackupPlace {
+export interface BackupCursor {
   /** The log index of the checkpoint, or the index that it must reach while it is being created. */
   readonly index: number
   /** The number of the next record in the file. Absent while the checkpoint is being created. */
@@ -346,11 +346,11 @@ export interface BackupPlace {
 export interface BackupPart {
   readonly bytes: Uint8Array
   /** Absent: the file is complete. */
-  readonly next?: BackupPlace
+  readonly next?: BackupCursor
 }
 
 /** The message that `find` searches for, and the range of the log to search. */
-export interface SoughtMessage {
+export interface MessageSearch {
   readonly session: number
   readonly sequence: number
   /** The first log index to search. Absent in the first query. */
@@ -380,7 +380,7 @@ export interface FoundCopy {
   readonly attempt: number
   /** The message is a dead letter in this queue. */
   readonly isDead: boolean
-  readonly deaths: readonly Death[]
+  readonly deaths: readonly DeadLetterNotice[]
   /** Wall clock, milliseconds: the end of the delay, or of the visibility timeout of a message in flight. */
   readonly untilMs?: number
   /** The consumer of a message in flight, as in `HeldMessage`. */

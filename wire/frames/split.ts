@@ -19,7 +19,7 @@ export function rowBytes(message: Uint8Array | null | undefined, text?: string, 
  * Returns all rows in order, in parts that are not much above the target size. A larger row is alone in its part.
  * `size` is in bytes.
  */
-export function inFrames<T>(rows: readonly T[], size: (row: T) => number): (readonly T[])[] {
+export function splitIntoFrames<T>(rows: readonly T[], size: (row: T) => number): (readonly T[])[] {
   if (rows.length <= 1) return rows.length === 0 ? [] : [rows]
   const parts: (readonly T[])[] = []
   let first = 0

@@ -48,7 +48,7 @@ export function destinedExchange(destination: string): ExchangeDestination | und
 }
 
 /** The destination as a consumer sees it: the topic, or the first routing key with its exchange. */
-export function toldDestination(destination: string): { readonly topic: string; readonly exchange?: string } {
+export function deliveredDestination(destination: string): { readonly topic: string; readonly exchange?: string } {
   const route = destinedExchange(destination)
   // A message that is sent directly to a queue has the queue's name as its topic.
   if (route === undefined) return { topic: destinedQueue(destination) ?? destination }

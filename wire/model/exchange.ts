@@ -22,7 +22,7 @@ export const TOPICS_EXCHANGE = 'amq.topic'
 export const RESERVED_EXCHANGES = 'amq.'
 
 /** The built-in exchanges, which always exist. */
-export const standingExchanges: Readonly<Record<string, ExchangeKind>> = {
+export const builtInExchanges: Readonly<Record<string, ExchangeKind>> = {
   'amq.direct': 'direct',
   'amq.fanout': 'fanout',
   [TOPICS_EXCHANGE]: 'topic',

@@ -45,7 +45,7 @@ export function checkDestination(destination: string): void {
   // The default exchange has the empty name.
   if (route.exchange !== '') checkExchangeName(route.exchange)
   for (const key of route.keys) {
-    const problem = hasHalfCharacter(key)
+    const problem = hasLoneSurrogate(key)
       ? `the routing key ${shown(key)} has half of a character`
       : routingKeyProblem(key)
     if (problem !== undefined) fail(problem)
@@ -83,7 +83,7 @@ export function checkOldPattern(pattern: unknown): void {
 export function checkText(noun: string, text: unknown): string {
   if (typeof text !== 'string') fail(`${noun} must be a string, not ${text === null ? 'null' : typeof text}`)
   if (text === '') fail(`${noun} is empty`)
-  if (hasHalfCharacter(text)) fail(`${noun} has half of a character, such as an emoji that was cut in two by slice()`)
+  if (hasLoneSurrogate(text)) fail(`${noun} has half of a character, such as an emoji that was cut in two by slice()`)
   // A character takes three bytes at most, or four if its length is two.
   if (3 * text.length <= limits.nameBytesMax) return text
   const bytes = encoder.encode(text).length
@@ -94,7 +94,7 @@ export function checkText(noun: string, text: unknown): string {
 }
 
 /** Whether the string contains a lone surrogate, which UTF-8 cannot encode. */
-export function hasHalfCharacter(text: string): boolean {
+export function hasLoneSurrogate(text: string): boolean {
   // Most strings have no surrogates. For short ones the loop is faster than the regular expression.
   for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) >= 0xd800) return loneSurrogate.test(text)
   return false
@@ -102,7 +102,7 @@ export function hasHalfCharacter(text: string): boolean {
 
 function check(noun: string, name: unknown, problemOf: (name: string) => string | undefined): void {
   if (typeof name !== 'string') fail(`the ${noun} must be a string, not ${name === null ? 'null' : typeof name}`)
-  if (hasHalfCharacter(name)) {
+  if (hasLoneSurrogate(name)) {
     fail(`the ${noun} ${shown(name)} has half of a character, such as an emoji that was cut in two by slice()`)
   }
   const problem = problemOf(name)

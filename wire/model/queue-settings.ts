@@ -204,7 +204,7 @@ export type FixedSettings = Pick<QueueSettings, FixedSettingName>
 export type ChangeableSettings = Omit<QueueSettings, FixedSettingName>
 
 /** The settings that a queue stores as they were given. `durable` and `exclusive` are fields of the queue itself. */
-export type KeptSettings = Omit<QueueSettings, 'durable' | 'exclusive'>
+export type StoredQueueSettings = Omit<QueueSettings, 'durable' | 'exclusive'>
 
 /** Changes of settings. Null unsets a setting, so that its default applies again. */
 export type SettingChanges = { readonly [K in keyof ChangeableSettings]?: ChangeableSettings[K] | null }

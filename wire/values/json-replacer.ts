@@ -3,7 +3,7 @@
  * object, or a list of pairs if some key is not a string. JSON.stringify has turned a Buffer into
  * `{"type":"Buffer","data":[…]}` before this function sees it.
  */
-export function jsonForm(_key: string, value: unknown): unknown {
+export function jsonReplacer(_key: string, value: unknown): unknown {
   if (typeof value === 'bigint' || value instanceof RegExp) return String(value)
   if (value instanceof Set) return [...value]
   if (value instanceof Error) return { ...value, name: value.name, message: value.message }

@@ -4,7 +4,7 @@
  * Returns at most `charsMax` characters. A longer string is truncated, and ends with a note about that. A lone
  * surrogate cannot be encoded, so it is replaced.
  */
-export function boundedText(text: string, charsMax: number): string {
+export function truncate(text: string, charsMax: number): string {
   if (text.length <= charsMax) return wellFormed(text)
   const note = `… (cut: ${text.length} characters in all)`
   const kept = text.slice(0, charsMax - note.length)

@@ -55,7 +55,7 @@ export class ValueWriter {
       if (error instanceof TooManyBytes) {
         throw new MeshError('PayloadTooLarge', `the message has ${error.message}, above the limit of ${bytesMax}`)
       }
-      const path = placeOf(name, this.#path.slice(0, this.#depth))
+      const path = formatPath(name, this.#path.slice(0, this.#depth))
       if (error instanceof InvalidValue) throw new MeshError('Validation', `${path} ${error.message}`)
       // A getter or a toJSON of the application has thrown an error.
       throw new MeshError('Validation', `${path} cannot be read: ${errorText(error)}`, { cause: error })
@@ -303,7 +303,7 @@ function bytesOfBigint(value: bigint): Uint8Array {
 }
 
 /** The path of a value, for errors: `body.items[3].done`. */
-export function placeOf(name: string, path: readonly Step[]): string {
+export function formatPath(name: string, path: readonly Step[]): string {
   const texts = path
     .filter((step) => step !== undefined)
     .map((step) => {

@@ -49,7 +49,7 @@ class Cluster {
   async #begin(begin: Handle): Promise<(messages: number) => Promise<void>> {
     const cores = await Promise.all(this.#ids.map((id) => this.#makeNode(id)))
     for (const core of cores) core.start()
-    await Promise.all(cores.map(({ admission }) => admission.ready()))
+    await Promise.all(cores.map(({ readiness }) => readiness.ready()))
     const leader = cores.find(({ group }) => group.role.role === 'leader')!
     const other = cores.find((core) => core !== leader) ?? leader
     const connect = (core: NodeCore, name: string) =>
@@ -77,7 +77,7 @@ class Cluster {
       group: GROUP,
       alone: this.#ids.length === 1,
       segmentBytes: config.segmentBytes,
-      mintIncarnation: () => id,
+      generateIncarnation: () => id,
       wallNow,
       clock,
     })
@@ -104,8 +104,8 @@ class Cluster {
       clock,
       wallNow,
       random: () => random.fraction(),
-      mintClusterId: () => 'guard',
-      mintNonce: () => random.uint32(),
+      generateClusterId: () => 'guard',
+      generateNonce: () => random.uint32(),
       onFailed: (failure) => void Promise.reject(failure),
     })
     return core

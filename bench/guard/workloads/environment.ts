@@ -5,7 +5,7 @@
 import type { Client, Clock, ConnectOptions } from '../../../client/index.ts'
 import { connectWith } from '../../../client/index.ts'
 import type { NodeCore } from '../../../node/core/core.ts'
-import { LocalSocket, localSockets } from '../../../node/listeners/in-process-socket.ts'
+import { InProcessSocket, inProcessSockets } from '../../../node/listeners/in-process-socket.ts'
 import type { FrameSocket } from '../../../node/net/frame-socket.ts'
 import type { PeerSocket } from '../../../node/peers/mesh-options.ts'
 import type { File } from '../../../node/storage/files/files.ts'
@@ -73,12 +73,12 @@ function counted<S extends { send(frame: Uint8Array): void }>(socket: S, usage: 
 /** The two ends of a connection between nodes. */
 export function peerSockets(clock: Clock, usage: Usage): PeerSocket[] {
   const answers: PeerSocket['answers'] = (_, done) => clock.defer(() => done(true))
-  return LocalSocket.pair(clock.defer).map((socket) => counted(Object.assign(socket, { answers }), usage))
+  return InProcessSocket.pair(clock.defer).map((socket) => counted(Object.assign(socket, { answers }), usage))
 }
 
 export function connectTo({ gateway }: NodeCore, options: ConnectOptions, clock: Clock, usage: Usage): Promise<Client> {
   const listener = { adopt: (socket: FrameSocket) => gateway.adopt(counted(socket, usage)) }
-  const open = localSockets(listener, clock.defer)
+  const open = inProcessSockets(listener, clock.defer)
   return connectWith((url, handlers) => counted(open(url, handlers), usage), options, clock)
 }
 

@@ -4,7 +4,7 @@
  * command that is sent later.
  */
 
-import { Direct } from '../../../client/raw/index.ts'
+import { RawClient } from '../../../client/raw/index.ts'
 import { Deque } from '../../../wire/collections/deque.ts'
 import type { ChannelContext, ReceivingChannel } from './channel-context.ts'
 import { AmqpError } from './codec/errors.ts'
@@ -23,7 +23,7 @@ type Publish = Methods['basic.publish']
 
 export class Channel implements ReceivingChannel {
   readonly #context: ChannelContext
-  readonly #raw: Direct
+  readonly #raw: RawClient
   readonly #replies: ReplyAddress
   readonly #queues: Queues
   readonly #exchanges: Exchanges
@@ -39,7 +39,7 @@ export class Channel implements ReceivingChannel {
 
   constructor(context: ChannelContext, number: number, unknown: UnknownArguments, localReplies: LocalReplies) {
     this.#context = context
-    this.#raw = Direct.of(context.client)
+    this.#raw = RawClient.of(context.client)
     this.#replies = new ReplyAddress(this.#raw, localReplies)
     this.#queues = new Queues(this.#raw, unknown)
     this.#exchanges = new Exchanges(this.#raw)

@@ -1,5 +1,5 @@
 /** Encodes SDK values as JSON, for the clients of other protocols. */
-import { jsonForm } from '../../../wire/values/json-replacer.ts'
+import { jsonReplacer } from '../../../wire/values/json-replacer.ts'
 
 /** A value without a JSON representation becomes `null`. */
 export function jsonOf(value: unknown): string {
@@ -9,5 +9,5 @@ export function jsonOf(value: unknown): string {
 /** Reads the value from its holder, because `value` has already passed through `Buffer.toJSON`. */
 function replace(this: Readonly<Record<string, unknown>>, key: string, value: unknown): unknown {
   const held = this[key]
-  return held instanceof Uint8Array ? Buffer.from(held).toString('base64') : jsonForm(key, value)
+  return held instanceof Uint8Array ? Buffer.from(held).toString('base64') : jsonReplacer(key, value)
 }

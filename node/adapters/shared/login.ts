@@ -21,10 +21,10 @@ export function credentialsOf(access: Access, login: Login, address: string | un
   const { user, password, isAnonymous } = login
   if (access.isOpen) {
     if (isAnonymous && address !== undefined && isLoopbackHost(address)) return {}
-    throw access.refusal({ user, password }, address)
+    throw access.rejectLogin({ user, password }, address)
   }
-  const holder = access.recognise({ token: password })
+  const holder = access.authenticateSync({ token: password })
   if (holder !== undefined && (holder.kind === 'tokenHolder' || holder.name === user)) return { token: password }
-  if (user === '' || password === '') throw access.refusal({ user, password }, address)
+  if (user === '' || password === '') throw access.rejectLogin({ user, password }, address)
   return { user, password }
 }

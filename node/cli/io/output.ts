@@ -5,7 +5,7 @@
  * output fails, `printLine` rejects, the command ends gracefully, and program.ts reports the cause. A reader that closes
  * the pipe (`meshmq sub … | head -1`) is a normal end and not an error.
  */
-import { jsonForm } from '../../../wire/values/json-replacer.ts'
+import { jsonReplacer } from '../../../wire/values/json-replacer.ts'
 
 /** A write to standard output has failed. */
 export class OutputError extends Error {
@@ -99,7 +99,7 @@ export function example(line: string, more = ''): string {
 
 /** Prints one JSON value on one line. */
 export function printJson(value: unknown): Promise<void> {
-  return printLine(JSON.stringify(value, jsonForm))
+  return printLine(JSON.stringify(value, jsonReplacer))
 }
 
 /** Prints columns that are as wide as their widest cell. The last one is not padded. */
@@ -117,5 +117,5 @@ export function tableLines(headers: readonly string[], rows: readonly (readonly 
 
 /** Formats a body: a string as it is, anything else as JSON. */
 export function formatBody(body: unknown): string {
-  return typeof body === 'string' ? body : (JSON.stringify(body, jsonForm) ?? 'undefined')
+  return typeof body === 'string' ? body : (JSON.stringify(body, jsonReplacer) ?? 'undefined')
 }

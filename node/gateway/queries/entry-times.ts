@@ -1,7 +1,7 @@
 /** Caches the timestamps of log entries. An entry is read once, since its timestamp never changes. */
 import type { Clock } from '../../../raft/index.ts'
 import { viewOf } from '../../../wire/frame.ts'
-import type { Bodies } from '../../group/body-reader.ts'
+import type { BodyReader } from '../../group/body-reader.ts'
 import { entryTimeMs, entryWallMs } from '../../machine/index.ts'
 
 const KNOWN_MAX = 10_000
@@ -15,13 +15,13 @@ export interface EntryTime {
 }
 
 export class EntryTimes {
-  readonly #bodies: Bodies
+  readonly #bodies: BodyReader
   readonly #clock: Clock
   /** By log index, least recently used first. */
   readonly #known = new Map<number, EntryTime>()
   readonly #reading = new Set<number>()
 
-  constructor(bodies: Bodies, clock: Clock) {
+  constructor(bodies: BodyReader, clock: Clock) {
     this.#bodies = bodies
     this.#clock = clock
   }

@@ -4,10 +4,10 @@
  */
 import { type Clock, type Entry, EntryType } from '../../../raft/index.ts'
 import { FrameKind, logHeader, viewOf } from '../../../wire/frame.ts'
-import type { FoundCopy, FoundMessage, SoughtMessage } from '../../../wire/frames/session.ts'
+import type { FoundCopy, FoundMessage, MessageSearch } from '../../../wire/frames/session.ts'
 import { nextTurn } from '../../base/time-slice.ts'
-import { type Bodies, MessageReader } from '../../group/body-reader.ts'
-import { type Machine, type MessageCopy, messagePosition, mintedAt, StoredFrame } from '../../machine/index.ts'
+import { type BodyReader, MessageReader } from '../../group/body-reader.ts'
+import { entryIndexOf, type Machine, type MessageCopy, messagePosition, StoredFrame } from '../../machine/index.ts'
 import { readDeaths } from './peek.ts'
 
 /** The time budget of one query, milliseconds. */
@@ -31,12 +31,12 @@ interface SentFrame {
  */
 export async function findMessage(
   machine: Machine,
-  bodies: Bodies,
-  sought: SoughtMessage,
+  bodies: BodyReader,
+  sought: MessageSearch,
   clock: Clock,
   isVisible?: (copy: MessageCopy) => boolean,
 ): Promise<FoundMessage> {
-  const { session, sequence, from = mintedAt(session), to = machine.appliedIndex } = sought
+  const { session, sequence, from = entryIndexOf(session), to = machine.appliedIndex } = sought
   const reader = new MessageReader()
   let published: FoundMessage['published']
   let isKnown = wasApplied(machine, session, sequence)
@@ -75,7 +75,7 @@ export async function findMessage(
 function wasApplied(machine: Machine, session: number, sequence: number): boolean | undefined {
   const summary = machine.session(session)
   if (summary !== undefined) return sequence <= summary.lastSequence
-  return mintedAt(session) > machine.appliedIndex ? false : undefined
+  return entryIndexOf(session) > machine.appliedIndex ? false : undefined
 }
 
 /**
@@ -83,8 +83,8 @@ function wasApplied(machine: Machine, session: number, sequence: number): boolea
  * undefined if a probed range has no frame of the session, or if frames were resent. A full scan is needed then.
  */
 async function bisect(
-  bodies: Bodies,
-  { session, sequence, from, to }: Required<SoughtMessage>,
+  bodies: BodyReader,
+  { session, sequence, from, to }: Required<MessageSearch>,
 ): Promise<SentFrame | undefined> {
   let [low, high] = [from, to]
   while (low <= high) {
@@ -124,7 +124,7 @@ async function runInSlices<T>(work: Generator<undefined, T>, clock: Clock): Prom
   }
 }
 
-async function withErrors(bodies: Bodies, copies: readonly MessageCopy[]): Promise<FoundCopy[]> {
+async function withErrors(bodies: BodyReader, copies: readonly MessageCopy[]): Promise<FoundCopy[]> {
   const all: FoundCopy[] = []
   for (const copy of copies) all.push({ ...copy, deaths: await readDeaths(bodies, copy.deaths) })
   return all

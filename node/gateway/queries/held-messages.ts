@@ -1,13 +1,13 @@
 /** Looks up the ids and topics of in-flight messages. The machine stores only their positions in the log. */
 import type { HeldMessage } from '../../../wire/frames/session.ts'
-import { type Bodies, MessageReader } from '../../group/body-reader.ts'
-import type { Holding } from '../../machine/index.ts'
+import { type BodyReader, MessageReader } from '../../group/body-reader.ts'
+import type { InFlightMessage } from '../../machine/index.ts'
 
 /** The most messages of one answer. */
 export const HELD_MESSAGES_MAX = 1_000
 
 /** A message that was settled meanwhile may be missing. */
-export async function readHeld(bodies: Bodies, holdings: readonly Holding[]): Promise<HeldMessage[]> {
+export async function readHeld(bodies: BodyReader, holdings: readonly InFlightMessage[]): Promise<HeldMessage[]> {
   const reader = new MessageReader()
   const messages: HeldMessage[] = []
   for (const { index, position, ...holding } of holdings) {

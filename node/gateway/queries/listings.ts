@@ -6,9 +6,9 @@ import type { Clock } from '../../../raft/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import type { ConnectionRow, Query, QueueActivity } from '../../../wire/frames/session.ts'
 import { inSlices } from '../../base/time-slice.ts'
-import type { Bodies } from '../../group/body-reader.ts'
+import type { BodyReader } from '../../group/body-reader.ts'
 import type { Group } from '../../group/group.ts'
-import type { Machine, QueueFigures, QueueGlance, SessionSummary } from '../../machine/index.ts'
+import type { Machine, QueueFigures, QueueSummary, SessionSummary } from '../../machine/index.ts'
 import { EntryTimes } from './entry-times.ts'
 import { RateHistory } from './rate-history.ts'
 import { TopK } from './top-k.ts'
@@ -21,7 +21,7 @@ export interface ListingsOptions {
   readonly clock: Clock
   readonly wallNow: () => number
   readonly group: Pick<Group, 'machine' | 'registered'>
-  readonly bodies: Bodies
+  readonly bodies: BodyReader
   /** Sockets of clients on this node. */
   readonly connections: () => number
 }
@@ -49,7 +49,7 @@ export class Listings {
   readonly #times: EntryTimes
   /** The machine's time at the last query, and the monotonic time at which a query first saw that value. */
   #seen = { timeMs: Number.NaN, atMs: 0 }
-  readonly #queueKeys: Keys<QueueGlance> = {
+  readonly #queueKeys: Keys<QueueSummary> = {
     name: () => 0,
     ready: ({ ready }) => ready,
     unsettled: ({ unsettled }) => unsettled,
@@ -87,9 +87,9 @@ export class Listings {
     const { machine } = group
     const keyOf = keyFor(this.#queueKeys, query.sort ?? 'name')
     const fits = searching(query.search)
-    const selection = topKOf<QueueGlance>(query, (a, b) => a.name < b.name)
-    const only = query.name ? machine.glance(query.name) : undefined
-    const all = query.name ? (only === undefined ? [] : [only]) : machine.glances()
+    const selection = topKOf<QueueSummary>(query, (a, b) => a.name < b.name)
+    const only = query.name ? machine.queueSummary(query.name) : undefined
+    const all = query.name ? (only === undefined ? [] : [only]) : machine.queueSummaries()
     await inSlices(clock, all, (queue) => {
       if (fits(queue.name)) selection.offer({ row: queue, key: keyOf(queue) })
     })
@@ -104,7 +104,7 @@ export class Listings {
    * The wall clock gives too low an age for a message that was stamped while the clock was ahead. The machine's time
    * gives too low an age after an outage, during which it stands still. So the age is the higher of the two.
    */
-  async agesOf(queues: readonly Pick<QueueGlance, 'oldest'>[]): Promise<(number | undefined)[]> {
+  async agesOf(queues: readonly Pick<QueueSummary, 'oldest'>[]): Promise<(number | undefined)[]> {
     const oldest = queues.map((queue) => queue.oldest)
     const unknown = oldest.flatMap((message) => (message === undefined || message.wallMs ? [] : [message.index]))
     const times = await this.#times.of(unknown)
@@ -123,7 +123,7 @@ export class Listings {
     })
   }
 
-  async #queueRows(machine: Machine, queues: readonly QueueGlance[]): Promise<QueueRow[]> {
+  async #queueRows(machine: Machine, queues: readonly QueueSummary[]): Promise<QueueRow[]> {
     const ages = await this.agesOf(queues)
     return queues.flatMap(({ id, name }, i) => {
       const stats = machine.queueFigures(name)

@@ -2,9 +2,9 @@
  * Reads the bodies of queued messages for `peek`, and the errors with which they failed. Both are copied, so that no
  * entry is retained while the answer waits to be sent.
  */
-import type { OutgoingDelivery, Death as ToldDeath } from '../../../wire/frames/deliver.ts'
-import { type Bodies, MessageReader } from '../../group/body-reader.ts'
-import type { Death, PeekedMessages } from '../../machine/index.ts'
+import type { OutgoingDelivery, DeadLetterNotice as ToldDeath } from '../../../wire/frames/deliver.ts'
+import { type BodyReader, MessageReader } from '../../group/body-reader.ts'
+import type { DeadLetterRecord, PeekedMessages } from '../../machine/index.ts'
 import { deadLetterInfo, withDeaths } from '../dead-letter-info.ts'
 
 /** The most messages of one answer. */
@@ -13,7 +13,7 @@ export const PEEK_MESSAGES_MAX = 100
 const PEEK_BYTES_MAX = 1024 * 1024
 
 /** A message that left the queue meanwhile may be missing. */
-export async function readPeeked(bodies: Bodies, peeked: PeekedMessages): Promise<OutgoingDelivery[]> {
+export async function readPeeked(bodies: BodyReader, peeked: PeekedMessages): Promise<OutgoingDelivery[]> {
   const reader = new MessageReader()
   const messages: OutgoingDelivery[] = []
   let bytes = 0
@@ -34,8 +34,8 @@ export async function readPeeked(bodies: Bodies, peeked: PeekedMessages): Promis
 
 /** Reads the errors with which a message became a dead letter. */
 export async function readDeaths(
-  bodies: Bodies,
-  deaths: readonly Death[],
+  bodies: BodyReader,
+  deaths: readonly DeadLetterRecord[],
   published?: OutgoingDelivery,
 ): Promise<ToldDeath[]> {
   const reader = new MessageReader()

@@ -6,8 +6,8 @@ import { type Clock, isInvariantError } from '../../../raft/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { FrameKind } from '../../../wire/frame.ts'
 import {
+  type BackupCursor,
   type BackupPart,
-  type BackupPlace,
   type Definitions,
   type ExchangeRow,
   encodeSessionFrame,
@@ -16,9 +16,16 @@ import {
 import type { ExchangeSource, ExchangeTarget } from '../../../wire/model/exchange.ts'
 import { exchangeNameProblem, queueNameProblem, routingKeyProblem, topicProblem } from '../../../wire/model/names.ts'
 import { Access, type User } from '../../auth/access.ts'
-import type { Bodies } from '../../group/body-reader.ts'
+import type { BodyReader } from '../../group/body-reader.ts'
 import type { Group } from '../../group/group.ts'
-import type { Death, Destinations, ExchangeMessage, Machine, MessageCopy, QueueStats } from '../../machine/index.ts'
+import type {
+  DeadLetterRecord,
+  Destinations,
+  ExchangeMessage,
+  Machine,
+  MessageCopy,
+  QueueStats,
+} from '../../machine/index.ts'
 import type { ClientSession, QueryHandler } from '../client-session.ts'
 import { QueryAudit } from './audit.ts'
 import { DryRuns } from './dry-runs.ts'
@@ -48,7 +55,7 @@ export interface StatusReport {
 /** `NodeCore`: serves backups. */
 export interface BackupProvider {
   /** Rejects with Forbidden if the user may not have a backup. */
-  part(user: User, place: BackupPlace | undefined): Promise<BackupPart>
+  part(user: User, place: BackupCursor | undefined): Promise<BackupPart>
   /** Throws Forbidden likewise. `after`: the last queue of the previous answer. */
   definitions(user: User, after: string): Definitions
 }
@@ -60,7 +67,7 @@ interface QueriesNode {
 
 export class Queries implements QueryHandler {
   readonly #group: Pick<Group, 'machine' | 'barrier'>
-  readonly #bodies: Bodies
+  readonly #bodies: BodyReader
   readonly #listings: Listings
   readonly #node: QueriesNode
   readonly #clock: Clock
@@ -75,7 +82,7 @@ export class Queries implements QueryHandler {
 
   constructor(
     group: Pick<Group, 'machine' | 'barrier'>,
-    bodies: Bodies,
+    bodies: BodyReader,
     listings: Listings,
     node: QueriesNode,
     clock: Clock,
@@ -138,7 +145,7 @@ export class Queries implements QueryHandler {
           const rights = this.#rightsFor(session, query)
           const isVisible = rights.reads(name)
             ? undefined
-            : ({ queue, owner }: Death) => rights.seesOrigin(queue, owner)
+            : ({ queue, owner }: DeadLetterRecord) => rights.seesOrigin(queue, owner)
           const peeked = this.#group.machine.peek(name, Math.min(max, PEEK_MESSAGES_MAX), { origin, reason, isVisible })
           if (peeked === undefined) throw noQueue(name)
           return await readPeeked(this.#bodies, peeked)

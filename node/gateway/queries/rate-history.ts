@@ -147,7 +147,7 @@ async function takeSample(machine: Machine, clock: Clock, last: Sample | undefin
   const counters: number[] = []
   const waiting = { ready: 0, unsettled: 0, delayed: 0 }
   let row = 0
-  await inSlices(clock, machine.glances(), (queue) => {
+  await inSlices(clock, machine.queueSummaries(), (queue) => {
     const { id, published, delivered, settled } = queue
     ids.push(id)
     counters.push(published, delivered, settled)

@@ -4,7 +4,7 @@
  * equal metadata may share one.
  */
 
-import type { Death as ToldDeath } from '../../../wire/frames/deliver.ts'
+import type { DeadLetterNotice as ToldDeath } from '../../../wire/frames/deliver.ts'
 import { defaults } from '../../../wire/limits.ts'
 import { DEAD_LETTER_RECORDS_MAX } from '../base/constants.ts'
 
@@ -18,7 +18,7 @@ export interface ErrorLocation {
 }
 
 /** Records how often the message was dead-lettered from one queue for one reason. */
-export interface Death extends Omit<ToldDeath, 'error' | 'topic' | 'exchange'> {
+export interface DeadLetterRecord extends Omit<ToldDeath, 'error' | 'topic' | 'exchange'> {
   readonly error?: ErrorLocation
   /** The destination by which the message first reached the queue. Undefined: its original destination. */
   readonly from?: string
@@ -47,7 +47,7 @@ export interface MessageMetadata {
   /** Number of consumers that crashed while they held the message, at most `CRASH_COUNT_MAX`. */
   readonly crashCount: number
   /** The dead-letter records, newest first. */
-  readonly deaths: readonly Death[]
+  readonly deaths: readonly DeadLetterRecord[]
   /** True while the message is in the queue in which it is a dead letter. */
   readonly isDead: boolean
   /**
@@ -78,7 +78,7 @@ export interface MessageMetadata {
 /** A message with this many consumer crashes is a suspected poison message, and is delivered in isolation. */
 export const CRASH_COUNT_MAX = 2
 
-const noDeaths: readonly Death[] = []
+const noDeaths: readonly DeadLetterRecord[] = []
 const forEver = { ttlMs: Number.POSITIVE_INFINITY, expiresMs: Number.POSITIVE_INFINITY }
 const none: MessageMetadata = {
   failures: 0,
@@ -111,7 +111,7 @@ export function withCrash(metadata = none): MessageMetadata {
 }
 
 /** The metadata of a message that is dead-lettered. Its counters and TTL are reset for the new queue. */
-export function withDeadLetterRecord(metadata = none, record: Death): MessageMetadata {
+export function withDeadLetterRecord(metadata = none, record: DeadLetterRecord): MessageMetadata {
   return { ...none, ...keptFields(metadata), deaths: withRecord(record, metadata), isDead: true }
 }
 
@@ -126,7 +126,7 @@ export function destinationOf({ deaths, sent }: MessageMetadata = none): string 
 }
 
 /** Prepends the record, merging it with an earlier one for the same queue and reason. */
-function withRecord(record: Death, metadata: MessageMetadata): readonly Death[] {
+function withRecord(record: DeadLetterRecord, metadata: MessageMetadata): readonly DeadLetterRecord[] {
   const { deaths } = metadata
   const former = deaths.find(({ queue, reason }) => queue === record.queue && reason === record.reason)
   if (former === undefined) {
@@ -147,7 +147,7 @@ function withRecord(record: Death, metadata: MessageMetadata): readonly Death[] 
   return [again, ...deaths.filter((each) => each !== former)]
 }
 
-function isLater({ isFirst }: Death): boolean {
+function isLater({ isFirst }: DeadLetterRecord): boolean {
   return isFirst !== true
 }
 
@@ -330,7 +330,7 @@ export function isSameButForTimes(a: MessageMetadata, b: MessageMetadata): boole
   return a.deaths.length === b.deaths.length && a.deaths.every((record, i) => isSameRecord(record, b.deaths[i]!))
 }
 
-export function isSameRecord(a: Death, b: Death): boolean {
+export function isSameRecord(a: DeadLetterRecord, b: DeadLetterRecord): boolean {
   if (a === b) return true
   if (a.queue !== b.queue || a.reason !== b.reason || a.attempts !== b.attempts || a.wallMs !== b.wallMs) return false
   if (a.count !== b.count || a.firstWallMs !== b.firstWallMs || a.isFirst !== b.isFirst) return false

@@ -7,7 +7,7 @@
 const PAGE_BITS = 2 ** 15
 const PAGE_WORDS = PAGE_BITS / 32
 
-export class EntrySet {
+export class IndexSet {
   readonly #pages = new Map<number, Uint32Array>()
   #size = 0
   /** The page that was written last. The next index is mostly on the same page. */

@@ -10,7 +10,7 @@
 import type { CapturedBacklog } from '../backlog/backlog.ts'
 import type { SortedMessages } from '../backlog/sorted-messages.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
-import type { References } from '../entry/live-messages.ts'
+import type { LiveMessages } from '../entry/live-messages.ts'
 import { nextInRing, ringMembers } from '../state/consumer-ring.ts'
 import {
   BootState,
@@ -39,7 +39,7 @@ import { captureUsers } from './users.ts'
 /** A capture includes the objects that have left the state's maps but are still the subject of deferred work. */
 export class Capture {
   readonly #state: State
-  readonly #references: References
+  readonly #references: LiveMessages
   readonly #boots: BootState[]
   readonly #sessions: Session[]
   readonly #queues: Queue[]
@@ -49,7 +49,7 @@ export class Capture {
   /** In the order of their sections. */
   readonly rows: readonly Rows[]
 
-  constructor(state: State, group: number, references: References) {
+  constructor(state: State, group: number, references: LiveMessages) {
     this.#state = state
     this.#references = references
     const consumers = new Set<Consumer>()

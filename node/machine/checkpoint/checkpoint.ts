@@ -4,7 +4,7 @@
  */
 
 import { InvariantError } from '../base/invariant-error.ts'
-import { References } from '../entry/live-messages.ts'
+import { LiveMessages } from '../entry/live-messages.ts'
 import type { State } from '../state/state.ts'
 import { Capture } from './capture.ts'
 import { ChunkWriter, Section } from './format.ts'
@@ -16,7 +16,7 @@ const STEP_ROWS = 256
 export class MachineCheckpoint {
   /** Index of the last entry that was applied to the state. */
   readonly index: number
-  readonly #references = new References()
+  readonly #references = new LiveMessages()
   readonly #steps: IterableIterator<Uint8Array | undefined>
   #isWritten = false
 
@@ -47,7 +47,7 @@ export class MachineCheckpoint {
    * The entries and messages that the state refers to, including messages that are delivered and not settled. Known
    * only after the last chunk.
    */
-  references(): References {
+  references(): LiveMessages {
     if (!this.#isWritten) throw new InvariantError('the references were asked for before the last chunk')
     return this.#references
   }

@@ -9,7 +9,7 @@
 
 import { type DeathReason, deathReasons } from '../../../wire/frames/deliver.ts'
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
-import type { KeptSettings } from '../../../wire/model/queue-settings.ts'
+import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { Timer } from '../base/timers.ts'
 import type { Override } from '../state/overrides.ts'
 import type { BootState, Consumer, Queue, Redrive, Session, State } from '../state/state.ts'
@@ -40,7 +40,7 @@ interface Computed<T, R> extends Since {
 }
 
 const text: ColumnType<string, string> = { isText: true, store: (value) => value, read: (from) => from.text() }
-const settings: ColumnType<KeptSettings, KeptSettings> = {
+const settings: ColumnType<StoredQueueSettings, StoredQueueSettings> = {
   isText: true,
   store: settingsText,
   read: (from) => readSettings(from.text()),

@@ -2,7 +2,7 @@
  * The exchanges and their bindings in a checkpoint. Exchanges that always exist have no row, so clusters that use no
  * exchange have none of these sections.
  */
-import { exchangeKinds, standingExchanges } from '../../../wire/model/exchange.ts'
+import { builtInExchanges, exchangeKinds } from '../../../wire/model/exchange.ts'
 import { Exchange } from '../state/exchanges.ts'
 import { Queue, type QueueExchange, type State } from '../state/state.ts'
 import { CheckpointFormatError, type ChunkReader, Section } from './format.ts'
@@ -14,7 +14,7 @@ export function captureExchanges({ exchanges }: State): Rows[] {
   // Checkpoints store the index in `exchangeKinds`, so new kinds go to the end.
   const bindings = new TableRows(Section.exchangeBindings, 1, exchanges.bindings, 4)
   for (const exchange of exchanges) {
-    if (!Object.hasOwn(standingExchanges, exchange.name)) {
+    if (!Object.hasOwn(builtInExchanges, exchange.name)) {
       all.row()
       all.text(exchange.name)
       all.text(exchange.alternate)

@@ -27,17 +27,17 @@ import { deathReasons } from '../../../wire/frames/deliver.ts'
 import { defaults } from '../../../wire/limits.ts'
 import {
   CRASH_COUNT_MAX,
-  type Death,
+  type DeadLetterRecord,
   internMetadata,
   isSameMetadata,
   type MessageMetadata,
 } from '../backlog/message-metadata.ts'
 import type { MessageRun } from '../backlog/order-key.ts'
 import { DEAD_LETTER_RECORDS_MAX } from '../base/constants.ts'
-import type { EntrySet } from '../base/index-set.ts'
+import type { IndexSet } from '../base/index-set.ts'
 import { InvariantError } from '../base/invariant-error.ts'
 import { rulesOf } from '../base/rules.ts'
-import type { References } from '../entry/live-messages.ts'
+import type { LiveMessages } from '../entry/live-messages.ts'
 import { PRIORITY_LEVEL_MAX } from '../state/priorities.ts'
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from './format.ts'
 
@@ -65,12 +65,12 @@ interface RowFormat {
 
 export class MessageColumnWriter {
   readonly #format: RowFormat
-  readonly #references: References
+  readonly #references: LiveMessages
   #index = 0
   #metadata: MessageMetadata | undefined
 
   /** Adds the bodies and errors that the messages need to `references`. */
-  constructor(format: RowFormat, references: References) {
+  constructor(format: RowFormat, references: LiveMessages) {
     this.#format = format
     this.#references = references
   }
@@ -137,7 +137,7 @@ export class MessageColumnWriter {
   }
 }
 
-function writeRecord(out: ChunkWriter, record: Death): void {
+function writeRecord(out: ChunkWriter, record: DeadLetterRecord): void {
   const {
     queue,
     reason,
@@ -177,11 +177,11 @@ function writeRecord(out: ChunkWriter, record: Death): void {
 
 export class MessageColumnReader {
   readonly #format: RowFormat
-  readonly #references: EntrySet
+  readonly #references: IndexSet
   #index = 0
   #metadata: MessageMetadata | undefined
 
-  constructor(format: RowFormat, references: EntrySet) {
+  constructor(format: RowFormat, references: IndexSet) {
     this.#format = format
     this.#references = references
   }
@@ -236,7 +236,7 @@ export class MessageColumnReader {
     return internMetadata({ failures, crashCount, deaths, isDead, ...times, bytes, ...order, given, sent, transfer })
   }
 
-  #readRecord(from: ChunkReader): Death {
+  #readRecord(from: ChunkReader): DeadLetterRecord {
     const queue = from.text()
     const mixed = from.integer()
     const reason = deathReasons[mixed % AGAIN]

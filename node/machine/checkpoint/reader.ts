@@ -6,7 +6,7 @@
  * order, and the last chunk has the total number of chunks.
  */
 
-import type { EntrySet } from '../base/index-set.ts'
+import type { IndexSet } from '../base/index-set.ts'
 import { InvariantError } from '../base/invariant-error.ts'
 import type { State } from '../state/state.ts'
 import { CheckpointFormatError, ChunkReader, mayFollow, Section } from './format.ts'
@@ -73,7 +73,7 @@ export class RestoredState {
   /** Index of the last entry that was applied to the state. */
   readonly index: number
   readonly group: number
-  readonly #references: EntrySet
+  readonly #references: IndexSet
   #state: State | undefined
 
   constructor({ state, group, references }: Restoration) {
@@ -84,7 +84,7 @@ export class RestoredState {
   }
 
   /** Indexes of the entries that hold the bodies of the state's messages. */
-  references(): EntrySet {
+  references(): IndexSet {
     return this.#references
   }
 

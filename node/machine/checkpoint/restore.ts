@@ -10,7 +10,7 @@ import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../../wire/machine-ve
 import { hasKey } from '../backlog/keyed-messages.ts'
 import { isBehind, type MessageRun } from '../backlog/order-key.ts'
 import { ATTEMPTS_MAX } from '../base/constants.ts'
-import { EntrySet } from '../base/index-set.ts'
+import { IndexSet } from '../base/index-set.ts'
 import type { Run } from '../base/ranges.ts'
 import { type Burst, RateLimiter } from '../base/rate-limiter.ts'
 import type { Timer } from '../base/timers.ts'
@@ -50,7 +50,7 @@ import { UserRestoration } from './users.ts'
 
 export class Restoration {
   readonly state = new State()
-  readonly references = new EntrySet()
+  readonly references = new IndexSet()
   group = 0
   readonly #users = new UserRestoration(this.state)
   readonly #boots: BootState[] = []

@@ -1,15 +1,15 @@
 /** The settings of a queue as text, for checkpoints. Equal settings give the same text on each replica. */
-import { isQueueSetting, type KeptSettings, queueSettingProblem } from '../../../wire/model/queue-settings.ts'
+import { isQueueSetting, queueSettingProblem, type StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import { settingText } from '../base/setting-text.ts'
 import { CheckpointFormatError } from './format.ts'
 
 /** Fields are sorted by name, so the text does not depend on the order in which they were set. */
-export function settingsText(settings: KeptSettings): string {
+export function settingsText(settings: StoredQueueSettings): string {
   const names = Object.keys(settings)
   return names.length === 0 ? '' : settingText(settings)
 }
 
-export function readSettings(text: string): KeptSettings {
+export function readSettings(text: string): StoredQueueSettings {
   if (text === '') return {}
   let settings: unknown
   try {
@@ -23,5 +23,5 @@ export function readSettings(text: string): KeptSettings {
       throw new CheckpointFormatError(`a queue has the setting '${name}' with a value that it cannot have`)
     }
   }
-  return settings as KeptSettings
+  return settings as StoredQueueSettings
 }

@@ -3,10 +3,10 @@ import type { ExchangeBinding } from '../../../wire/frames/control.ts'
 import { limits } from '../../../wire/limits.ts'
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 import {
+  builtInExchanges,
   type ExchangeSettings,
   exchangeKinds,
   RESERVED_EXCHANGES,
-  standingExchanges,
   TOPICS_EXCHANGE,
 } from '../../../wire/model/exchange.ts'
 import { exchangeNameProblem, patternProblem, routingKeyProblem } from '../../../wire/model/names.ts'
@@ -41,7 +41,7 @@ export function declareExchange({ state }: ApplyContext, _session: Session, fiel
   const existing = state.exchanges.get(name)
   if (existing !== undefined) return differenceOf(existing, declared)
   if (name.startsWith(RESERVED_EXCHANGES)) return reserved(name)
-  if (state.exchanges.size >= limits.exchangesMax + Object.keys(standingExchanges).length) {
+  if (state.exchanges.size >= limits.exchangesMax + Object.keys(builtInExchanges).length) {
     return limitExceeded(`there are ${limits.exchangesMax} exchanges already`)
   }
   state.exchanges.add(declared)
@@ -66,7 +66,7 @@ export function deleteExchange(
   if (ifUnused !== undefined && typeof ifUnused !== 'boolean') return invalid('ifUnused is not a boolean')
   const exchange = state.exchanges.get(name)
   if (exchange === undefined) return noSuchExchange(name)
-  if (Object.hasOwn(standingExchanges, name)) return reserved(name)
+  if (Object.hasOwn(builtInExchanges, name)) return reserved(name)
   if (ifUnused && exchange.bindings.size > 0) {
     return { code: 'Precondition', message: `the exchange '${name}' is in use: bindings lead from it` }
   }

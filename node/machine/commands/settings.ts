@@ -1,12 +1,12 @@
 /** Parses changes of queue settings, and checks them against the other queues. */
 import {
   type FixedSettings,
-  type KeptSettings,
   type Overflow,
   type QueueSettingName,
   queueSettingProblem,
   queueSettings,
   type SettingChanges,
+  type StoredQueueSettings,
 } from '../../../wire/model/queue-settings.ts'
 import { ttlMsMaxOf } from '../base/rules.ts'
 import { canKeepDeadLetters, DEAD_LETTERS, deadLetterQueue } from '../delivery/dead-letters.ts'
@@ -22,13 +22,20 @@ export function changeProblem(state: State, name: QueueSettingName, value: unkno
 }
 
 /** Returns the settings after the changes. */
-export function changedSettings(settings: KeptSettings, changes: FixedSettings & SettingChanges): KeptSettings {
+export function changedSettings(
+  settings: StoredQueueSettings,
+  changes: FixedSettings & SettingChanges,
+): StoredQueueSettings {
   const all = Object.entries({ ...settings, ...changes }).filter(([, value]) => value !== null && value !== undefined)
   return Object.fromEntries(all.map(([name, value]) => [name, typeof value === 'object' ? { ...value } : value]))
 }
 
 /** Says why no queue can have these settings now. `declared` is the `overflow` that applies if they have none. */
-export function settingsRejection(state: State, settings: KeptSettings, declared?: Overflow): Rejection | undefined {
+export function settingsRejection(
+  state: State,
+  settings: StoredQueueSettings,
+  declared?: Overflow,
+): Rejection | undefined {
   const { maxAttempts, deadLetter, overflow = declared } = settings
   const limit = (['maxLength', 'maxBytes'] as const).find((name) => settings[name] !== undefined)
   if (limit !== undefined && overflow === undefined) {
@@ -47,7 +54,11 @@ export function settingsRejection(state: State, settings: KeptSettings, declared
 }
 
 /** Says why the queue, which may not exist yet, cannot have these settings now. Leaves the queue unchanged. */
-export function changeRejection(state: State, queue: Queue | undefined, settings: KeptSettings): Rejection | undefined {
+export function changeRejection(
+  state: State,
+  queue: Queue | undefined,
+  settings: StoredQueueSettings,
+): Rejection | undefined {
   const rejection = settingsRejection(state, settings)
   // No queue can name a dead-letter queue that does not exist, so a new queue is in no cycle.
   if (rejection !== undefined || queue === undefined) return rejection

@@ -4,7 +4,7 @@
  */
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import {
-  type Death,
+  type DeadLetterRecord,
   type ErrorLocation,
   isSameRecord,
   type MessageMetadata,
@@ -188,7 +188,7 @@ export function expire(context: ApplyContext, queue: Queue, run: MessageRun): nu
 }
 
 /** Returns the previous record if it is equal, so that messages that are dead-lettered together share one object. */
-function sharedRecord(context: ApplyContext, record: Death): Death {
+function sharedRecord(context: ApplyContext, record: DeadLetterRecord): DeadLetterRecord {
   if (context.lastRecord === undefined || !isSameRecord(context.lastRecord, record)) context.lastRecord = record
   return context.lastRecord
 }

@@ -6,7 +6,7 @@
  * pending, since the requeued messages come first.
  */
 
-import { type Death, isSuspect, type MessageMetadata } from '../backlog/message-metadata.ts'
+import { type DeadLetterRecord, isSuspect, type MessageMetadata } from '../backlog/message-metadata.ts'
 import type { MessageRun } from '../backlog/order-key.ts'
 import { ATTEMPTS_MAX } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -205,7 +205,7 @@ interface Batch {
   readonly positions: number[]
   readonly attempts: number[]
   /** Has holes for the messages that never were dead letters. */
-  readonly deaths: (readonly Death[])[]
+  readonly deaths: (readonly DeadLetterRecord[])[]
   /** Has holes for the messages that were published into the queue. */
   readonly transferred: true[]
 }

@@ -15,7 +15,7 @@ import { NUMBER_BYTES, StoredFrame } from './entry-reader.ts'
  * Returns a copy of the entry with only the messages and errors at the `needed` positions, which are normalized runs.
  * The entry may be compacted already. Returns the input if the copy would be no smaller.
  */
-export function cutEntry(data: Uint8Array, needed: Runs): Uint8Array {
+export function compactEntry(data: Uint8Array, needed: Runs): Uint8Array {
   const view = viewOf(data)
   const frames: Uint8Array[] = []
   for (const [number, runs] of runsByFrame(needed)) {

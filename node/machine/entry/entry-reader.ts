@@ -13,7 +13,7 @@
 import { logHeader } from '../../../wire/frame.ts'
 import { PublishFrame } from '../../../wire/frames/publish.ts'
 import { partitionPoint } from '../base/binary-search.ts'
-import { CutFormat, cutFormatOf, frameCount, frameEnd, frameStart } from './entry.ts'
+import { CompactFormat, cutFormatOf, frameCount, frameEnd, frameStart } from './entry.ts'
 
 export const NUMBER_BYTES = 2
 
@@ -32,7 +32,7 @@ export class StoredFrame {
 
   /** Returns the frame with this number. Undefined if compaction removed it. */
   static find(data: Uint8Array, view: DataView, number: number): StoredFrame | undefined {
-    const isNumbered = cutFormatOf(view) === CutFormat.numbered
+    const isNumbered = cutFormatOf(view) === CompactFormat.numbered
     const row = isNumbered ? search(frameCount(view), number, (each) => frameNumberAt(view, each)) : number
     return row === undefined || frameStart(view, row) === frameEnd(view, row)
       ? undefined
@@ -50,13 +50,13 @@ export class StoredFrame {
 
   private constructor(data: Uint8Array, view: DataView, row: number) {
     const format = cutFormatOf(view)
-    this.number = format === CutFormat.numbered ? frameNumberAt(view, row) : row
+    this.number = format === CompactFormat.numbered ? frameNumberAt(view, row) : row
     this.at = frameStart(view, row)
     this.#data = data
     this.#view = view
     const end = this.at + logHeader.length(view, this.at)
     this.#numbersAt = frameEnd(view, row) - end > NUMBER_BYTES ? end : 0
-    this.#wholeRows = this.#numbersAt > 0 || format === CutFormat.emptied ? 0 : logHeader.count(view, this.at)
+    this.#wholeRows = this.#numbersAt > 0 || format === CompactFormat.emptied ? 0 : logHeader.count(view, this.at)
   }
 
   /** The messages of a publish frame, by their rows. */

@@ -110,14 +110,14 @@ export function frameCount(view: DataView): number {
 }
 
 /** The formats of compacted entries. Never renumber them: compacted entries are stored on disk. */
-export const CutFormat = { whole: 0, emptied: 1, numbered: 2 } as const
+export const CompactFormat = { whole: 0, emptied: 1, numbered: 2 } as const
 
 export function cutFormatOf(view: DataView): number {
   return view.getUint8(1)
 }
 
 export function markAsCut(view: DataView): void {
-  view.setUint8(1, CutFormat.numbered)
+  view.setUint8(1, CompactFormat.numbered)
 }
 
 /** Stamps of an entry whose header is whole. */
@@ -147,7 +147,7 @@ export function generateId(index: number, frame: number): number {
 }
 
 /** The index of the entry that generated an id. */
-export function mintedAt(id: number): number {
+export function entryIndexOf(id: number): number {
   return Math.floor(id / limits.entryFramesMax)
 }
 

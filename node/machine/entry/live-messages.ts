@@ -8,7 +8,7 @@
  * The set is built once, from one state, so it supports no removal.
  */
 import { partitionPoint } from '../base/binary-search.ts'
-import { EntrySet } from '../base/index-set.ts'
+import { IndexSet } from '../base/index-set.ts'
 import { normalizeRuns, type Run } from '../base/ranges.ts'
 
 /** A page is sorted on the first lookup of one of its entries, so pages must be small. */
@@ -24,10 +24,10 @@ interface Page {
   isSorted: boolean
 }
 
-export class References {
-  readonly #entries = new EntrySet()
+export class LiveMessages {
+  readonly #entries = new IndexSet()
   /** The entries whose first message is needed. */
-  readonly #firsts = new EntrySet()
+  readonly #firsts = new IndexSet()
   readonly #pages = new Map<number, Page>()
   #isOfMessages = true
 
@@ -37,7 +37,7 @@ export class References {
   }
 
   /** Whether single messages are tracked. If not, all messages of the listed entries count as live. */
-  get isOfMessages(): boolean {
+  get tracksMessages(): boolean {
     return this.#isOfMessages
   }
 

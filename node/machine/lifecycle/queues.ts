@@ -3,7 +3,7 @@
  * queues is one pair of numbers in each.
  */
 import { limits } from '../../../wire/limits.ts'
-import type { KeptSettings } from '../../../wire/model/queue-settings.ts'
+import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import { releaseDedupIds } from '../delivery/dedup.ts'
 import { endReservation } from '../delivery/dispatch.ts'
 import { endRedrivesOf } from '../delivery/redrive.ts'
@@ -30,7 +30,7 @@ export function createQueue(
 }
 
 /** Replaces the settings that applications have declared. */
-export function changeSettings(state: State, queue: Queue, settings: KeptSettings): void {
+export function changeSettings(state: State, queue: Queue, settings: StoredQueueSettings): void {
   countSettings(state, queue, -1)
   queue.settings = settings
   countSettings(state, queue, 1)
@@ -56,7 +56,7 @@ export function isWanted({ overrides }: State, { name, deadLetterOf }: Queue): b
  * Call it when these settings no longer apply. Restarts the `expiresMs` of their dead-letter queue, unless another
  * queue names it.
  */
-export function releaseDeadLetterQueue(state: State, settings: KeptSettings | undefined): void {
+export function releaseDeadLetterQueue(state: State, settings: StoredQueueSettings | undefined): void {
   const name = state.rules.suspendsDeadLetterQueueExpiry ? settings?.deadLetter : undefined
   const queue = typeof name === 'string' ? state.queues.get(name) : undefined
   if (queue !== undefined && queue.idleExpiry.slot < 0 && !isWanted(state, queue)) countUse(state, queue)

@@ -3,7 +3,7 @@
  * replaces entries that were never applied on this node, so their effects were never performed here.
  */
 
-import type { Death } from '../backlog/message-metadata.ts'
+import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
 import { holdsRun } from '../base/ranges.ts'
 import { fenceOf } from '../delivery/dispatch.ts'
 import type { Effect } from '../state/effect.ts'
@@ -68,7 +68,7 @@ function* openDeliveries(session: Session, consumer: Consumer): IterableIterator
   let indexes: number[] = []
   let positions: number[] = []
   let attempts: number[] = []
-  let deaths: (readonly Death[])[] = []
+  let deaths: (readonly DeadLetterRecord[])[] = []
   let transferred: true[] = []
   let first = 0
   const batch = (): Effect => {

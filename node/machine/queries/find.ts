@@ -4,7 +4,7 @@
  */
 import type { FoundCopy } from '../../../wire/frames/session.ts'
 import type { CapturedBacklog } from '../backlog/backlog.ts'
-import type { Death } from '../backlog/message-metadata.ts'
+import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
 import type { MessageRun } from '../backlog/order-key.ts'
 import type { UnackedDeliveries } from '../backlog/unacked.ts'
 import { holdsRun, type Runs } from '../base/ranges.ts'
@@ -16,7 +16,7 @@ const ROWS_PER_SLICE = 16 * 1024
 
 /** A message in one queue. */
 export interface MessageCopy extends Omit<FoundCopy, 'deaths'> {
-  readonly deaths: readonly Death[]
+  readonly deaths: readonly DeadLetterRecord[]
 }
 
 /** A run of messages of one queue. `describe` returns their state if the message is among them. */

@@ -5,7 +5,7 @@ import { type Consumer, currentAttachment, type Queue, type State } from '../sta
 import { wallOf } from './stats.ts'
 
 /** A message that a consumer holds. */
-export interface Holding {
+export interface InFlightMessage {
   /** The position of the message in the log. */
   readonly index: number
   readonly position: number
@@ -27,7 +27,7 @@ interface Row {
 }
 
 /** Returns the messages that have been held for longest, at most `most`. */
-export function holdingsOf(state: State, queue: Queue, most: number): Holding[] {
+export function holdingsOf(state: State, queue: Queue, most: number): InFlightMessage[] {
   const rows: Row[] = []
   let latestMs = Number.POSITIVE_INFINITY
   const cut = () => {
@@ -55,7 +55,7 @@ function isHeld({ held }: Consumer, open: UnackedDeliveries, row: number): boole
   return open.isOpen(row) && (held === undefined || holdsRun(held, open.deliveryAt(row)))
 }
 
-function holdingOf(state: State, { consumer, row }: Row): Holding {
+function holdingOf(state: State, { consumer, row }: Row): InFlightMessage {
   const { id, open, session } = consumer
   const { index, position, attempts } = open.runAt(row, row + 1)
   const node = currentAttachment(session)?.node

@@ -1,6 +1,6 @@
 /** Returns the first ready messages of a queue without taking them. */
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
-import type { Death } from '../backlog/message-metadata.ts'
+import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
 import { byOrder, type MessageRun } from '../backlog/order-key.ts'
 import type { Queue } from '../state/state.ts'
 
@@ -10,7 +10,7 @@ export interface PeekedMessages {
   readonly positions: readonly number[]
   /** How often each was delivered so far. */
   readonly attempts: readonly number[]
-  readonly deaths: readonly (readonly Death[] | undefined)[]
+  readonly deaths: readonly (readonly DeadLetterRecord[] | undefined)[]
 }
 
 /** Selects dead letters. Without a filter all messages match. */
@@ -19,7 +19,7 @@ export interface DeadLetterFilter {
   readonly origin?: string | undefined
   readonly reason?: DeathReason | undefined
   /** Selects dead letters by their latest record. */
-  readonly isVisible?: ((record: Death) => boolean) | undefined
+  readonly isVisible?: ((record: DeadLetterRecord) => boolean) | undefined
 }
 
 /** Messages whose delay is not over are left out. */
@@ -56,7 +56,7 @@ function fits({ metadata }: MessageRun, { origin, reason, isVisible }: DeadLette
 
 function rowsOf(runs: readonly MessageRun[], most: number): PeekedMessages {
   const rows = { indexes: [] as number[], positions: [] as number[], attempts: [] as number[] }
-  const deaths: (readonly Death[] | undefined)[] = []
+  const deaths: (readonly DeadLetterRecord[] | undefined)[] = []
   for (const { index, position, count, attempts, metadata } of runs) {
     for (let i = 0; i < count && deaths.length < most; i++) {
       rows.indexes.push(index)

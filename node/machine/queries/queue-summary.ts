@@ -4,7 +4,7 @@ import type { Queue } from '../state/state.ts'
 import { countPresent } from './stats.ts'
 
 /** A live view of a queue's statistics, so a listing of many queues computes only the values that it needs. */
-export class QueueGlance {
+export class QueueSummary {
   readonly #queue: Queue
 
   constructor(queue: Queue) {

@@ -17,7 +17,13 @@ import {
 } from '../../../wire/model/destination.ts'
 import { DEFAULT_EXCHANGE, TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
-import { type Death, destinationOf, type MessageMetadata, NO_HOPS, type Transfer } from '../backlog/message-metadata.ts'
+import {
+  type DeadLetterRecord,
+  destinationOf,
+  type MessageMetadata,
+  NO_HOPS,
+  type Transfer,
+} from '../backlog/message-metadata.ts'
 import { DEAD_LETTER_COPIES_MAX, DEAD_LETTER_RECORDS_MAX } from '../base/constants.ts'
 import { type Queue, type QueueExchange, type State, settingOf } from '../state/state.ts'
 import { arrivesWithoutRight, routeExchange } from './exchanges.ts'
@@ -162,7 +168,7 @@ function feedEachOther(state: State, queues: readonly Queue[]): boolean {
 }
 
 /** The rule of machine version 4, which detects neither moves nor cycles longer than the list of records. */
-function queuesSinceRejection(deaths: readonly Death[]): ReadonlySet<string> {
+function queuesSinceRejection(deaths: readonly DeadLetterRecord[]): ReadonlySet<string> {
   const end = deaths.findIndex(({ reason }) => reason === 'rejected')
   return new Set((end < 0 ? deaths : deaths.slice(0, end)).map(({ queue }) => queue))
 }

@@ -3,7 +3,7 @@
  * to all functions that apply the entry. It is discarded afterwards, and is not part of the state.
  */
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
-import type { Death } from '../backlog/message-metadata.ts'
+import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
 import { enqueuedNumber, type MessageRun } from '../backlog/order-key.ts'
 import {
   ASSIGNMENTS_PER_ENTRY_MAX,
@@ -30,7 +30,7 @@ export class ApplyContext {
   /** Number of messages that were enqueued other than by a publish. */
   #enqueued = 0
   /** The last dead-letter record of this entry. Messages that are dead-lettered together share it. */
-  lastRecord: Death | undefined
+  lastRecord: DeadLetterRecord | undefined
   readonly effects: Effect[] = []
   /** How many messages became dead letters. Undefined while there is none, as in most entries. */
   deaths: Map<DeathReason, number> | undefined

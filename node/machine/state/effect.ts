@@ -8,7 +8,7 @@
  */
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice, SettledNotice } from '../../../wire/frames/session.ts'
-import type { Death } from '../backlog/message-metadata.ts'
+import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
 
 /** The receiver of a session's effects: the attachment that was current when the entry was applied. */
 export interface Attachment {
@@ -49,7 +49,7 @@ export type Effect =
       readonly positions: readonly number[]
       readonly attempts: readonly number[]
       /** The dead-letter records of each row. Sparse: messages that were never dead-lettered have none. */
-      readonly deaths?: readonly (readonly Death[] | undefined)[]
+      readonly deaths?: readonly (readonly DeadLetterRecord[] | undefined)[]
       /** True for rows whose messages came from another queue. There are holes for the others. */
       readonly transferred?: readonly (true | undefined)[]
       /**

@@ -6,7 +6,7 @@
  */
 
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
-import { type ExchangeKind, type ExchangeSettings, standingExchanges } from '../../../wire/model/exchange.ts'
+import { builtInExchanges, type ExchangeKind, type ExchangeSettings } from '../../../wire/model/exchange.ts'
 import { HeaderMatcher, type Headers } from './header-matcher.ts'
 import { TopicTrie } from './topic-trie.ts'
 
@@ -107,7 +107,7 @@ export class Exchanges<Q extends { readonly name: string }> {
   #headersUses = 0
 
   constructor() {
-    for (const [name, kind] of Object.entries(standingExchanges)) this.add(new Exchange(name, { kind }))
+    for (const [name, kind] of Object.entries(builtInExchanges)) this.add(new Exchange(name, { kind }))
   }
 
   get size(): number {
@@ -203,7 +203,7 @@ export class Exchanges<Q extends { readonly name: string }> {
 }
 
 function isDeclaredForHeaders<Q>({ name, kind }: Exchange<Q>): boolean {
-  return kind === 'headers' && !Object.hasOwn(standingExchanges, name)
+  return kind === 'headers' && !Object.hasOwn(builtInExchanges, name)
 }
 
 /** Identifies the binding among those with the same target. Neither names nor keys contain NUL. */

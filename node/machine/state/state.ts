@@ -13,7 +13,7 @@ import { Deque } from '../../../wire/collections/deque.ts'
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
-import type { ChangeableSettings, KeptSettings } from '../../../wire/model/queue-settings.ts'
+import type { ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import { Backlog } from '../backlog/backlog.ts'
 import { UnackedDeliveries } from '../backlog/unacked.ts'
 import type { Runs } from '../base/ranges.ts'
@@ -269,7 +269,7 @@ export class Queue {
    * The settings that applications have declared. `settingOf` returns the effective ones. Only `changeSettings` writes
    * it.
    */
-  settings: KeptSettings = {}
+  settings: StoredQueueSettings = {}
   /** How many queues name this one as their `deadLetter`. */
   deadLetterOf = 0
   readonly bindings = new Set<string>()

@@ -3,9 +3,9 @@
  * and syncs are never retried.
  */
 import type { File, Files } from './files.ts'
-import type { Patience } from './shortage-retry.ts'
+import type { ShortageRetry } from './shortage-retry.ts'
 
-export function patientFiles(files: Files, retry: Patience): Files {
+export function retryingFiles(files: Files, retry: ShortageRetry): Files {
   return {
     open: async (path, options) => {
       const file = await retry.run(async (isRetry) => {
@@ -28,7 +28,7 @@ export function patientFiles(files: Files, retry: Patience): Files {
   }
 }
 
-function retryingFile(file: File, retry: Patience): File {
+function retryingFile(file: File, retry: ShortageRetry): File {
   return {
     writeDurable: (buffers, position) => file.writeDurable(buffers, position),
     read: (buffer, position) => retry.run(() => file.read(buffer, position)),

@@ -36,7 +36,7 @@ export interface ShortageRetryOptions {
   readonly onShortage: (error: unknown) => void
 }
 
-export class Patience {
+export class ShortageRetry {
   readonly #options: ShortageRetryOptions
   #limitMs = SHORT_MS
   /** When `#limitMs` was set. */

@@ -20,7 +20,7 @@ export interface Mismatch {
 }
 
 /** undefined: log and checkpoint are consistent. */
-export function findMisfit(
+export function findMismatch(
   log: RecoveredLog,
   checkpoint: { readonly mark: SnapshotMark; readonly origin: CheckpointOrigin } | undefined,
 ): Mismatch | undefined {

@@ -28,7 +28,7 @@ export interface IdentityOptions {
    */
   readonly readLogIdentity: () => Promise<LogIdentity | undefined>
   /** Generates a new, unique incarnation. */
-  readonly mintIncarnation: () => Incarnation
+  readonly generateIncarnation: () => Incarnation
   /** Wall clock, milliseconds. */
   readonly wallNow: () => number
 }
@@ -184,12 +184,12 @@ export async function storedIdentity(store: Store): Promise<IdentityRecord | 'da
 }
 
 async function findRecord(options: IdentityOptions): Promise<{ record: IdentityRecord; origin: IdentityOrigin }> {
-  const { store, nodeId, logExists, mintIncarnation } = options
+  const { store, nodeId, logExists, generateIncarnation } = options
   const stored = await storedIdentity(store)
   if (stored !== undefined && stored !== 'damaged') return { record: stored, origin: 'stored' }
   const origin = stored ?? 'missing'
   if (origin === 'missing' && !logExists) {
-    return { record: { nodeId, incarnation: mintIncarnation(), logBegun: false, bootId: 0 }, origin: 'generated' }
+    return { record: { nodeId, incarnation: generateIncarnation(), logBegun: false, bootId: 0 }, origin: 'generated' }
   }
   const identity = await options.readLogIdentity()
   if (identity !== undefined) return { record: { ...identity, rebuilt: true, logBegun: true, bootId: 0 }, origin }

@@ -21,7 +21,7 @@ import { Level } from 'level'
 import { IdentityError, StorageFailedError } from '../errors.ts'
 import { ensureDirectory } from '../files/directories.ts'
 import type { Files } from '../files/files.ts'
-import type { Patience } from '../files/shortage-retry.ts'
+import type { ShortageRetry } from '../files/shortage-retry.ts'
 import { Semaphore } from '../log/semaphore.ts'
 import { DamagedValueError, type Store, type StoreChange } from './store.ts'
 
@@ -43,7 +43,7 @@ export interface LevelStoreOptions {
   /** Called once when the disk has failed, even if no write is pending. The node must stop. */
   readonly onFailure?: (error: StorageFailedError) => void
   /** Without it, a shortage of descriptors is a failure like any other. */
-  readonly patience?: Patience
+  readonly shortageRetry?: ShortageRetry
 }
 
 export class LevelStore implements Store {
@@ -64,9 +64,11 @@ export class LevelStore implements Store {
 
   /** Throws IdentityError (`DirectoryInUse`, `StoreDamaged`) or StorageFailedError. */
   static async open(options: LevelStoreOptions): Promise<LevelStore> {
-    const { files, directory, patience } = options
+    const { files, directory, shortageRetry } = options
     await ensureDirectory(files, directory)
-    const level = await (patience === undefined ? openLevel(directory) : patience.run(() => openLevel(directory)))
+    const level = await (shortageRetry === undefined
+      ? openLevel(directory)
+      : shortageRetry.run(() => openLevel(directory)))
     const store = new LevelStore(options, level)
     try {
       await files.syncDirectory(directory)
@@ -135,9 +137,9 @@ export class LevelStore implements Store {
   }
 
   #withRetry<T>(work: () => Promise<T>): Promise<T> {
-    const { patience } = this.#options
-    if (patience === undefined) return work()
-    return patience.run(async (isRetry) => {
+    const { shortageRetry } = this.#options
+    if (shortageRetry === undefined) return work()
+    return shortageRetry.run(async (isRetry) => {
       if (isRetry) await this.#reopen()
       return work()
     })

@@ -11,7 +11,7 @@ import { readProperties, writeProperties } from '../../../node/adapters/amqp/cod
 import { propertyTable } from '../../../node/adapters/amqp/codec/specification.ts'
 import { type Content, Decimal, type Method } from '../../../node/adapters/amqp/codec/types.ts'
 import { headersOf } from '../../../node/adapters/amqp/mapping/headers.ts'
-import { hasHalfCharacter } from '../../../wire/model/name-checks.ts'
+import { hasLoneSurrogate } from '../../../wire/model/name-checks.ts'
 import { eventually } from '../../support/eventually.ts'
 import { fc } from '../../support/property.ts'
 import { newName, nextOf, openChannel, openRaw, sdk } from './rabbit.ts'
@@ -41,7 +41,7 @@ describe('a short string', () => {
         const bytes = Buffer.concat(pieces)
         const field = Buffer.concat([Buffer.of(bytes.length), bytes])
         const text = new FieldReader(field).shortstr()
-        expect(hasHalfCharacter(text)).toBe(false)
+        expect(hasLoneSurrogate(text)).toBe(false)
         const writer = new FieldWriter()
         writer.shortstr(text)
         expect(writer.take()).toEqual(field)

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { Direct } from '../../../client/raw/raw-client.ts'
+import { RawClient } from '../../../client/raw/raw-client.ts'
 import { noProperties, readProperties, writeProperties } from '../../../node/adapters/amqp/codec/properties.ts'
 import { Decimal, type Properties, type Table, type Value } from '../../../node/adapters/amqp/codec/types.ts'
 import { contentOf, messageOf } from '../../../node/adapters/amqp/mapping/message.ts'
 import { TestMesh } from '../../../node/testing/index.ts'
-import type { Death } from '../../../wire/frames/deliver.ts'
+import type { DeadLetterNotice } from '../../../wire/frames/deliver.ts'
 import { encodeMessage, type MessageProperties } from '../../../wire/message/message.ts'
 import { queueDestination } from '../../../wire/model/destination.ts'
 import { fc } from '../../support/property.ts'
@@ -12,7 +12,7 @@ import { fc } from '../../support/property.ts'
 const body = Buffer.from('{"id":1}')
 
 /** Converts a message for an AMQP consumer. */
-function delivered(message: Uint8Array, deaths?: readonly Death[]) {
+function delivered(message: Uint8Array, deaths?: readonly DeadLetterNotice[]) {
   const { properties, body } = contentOf({
     id: 'm-1',
     row: { message, topic: 'key', wallMs: 1_700_000_000_999, deaths },
@@ -26,7 +26,7 @@ async function received(properties: Properties, bytes: Uint8Array = body) {
   const client = await mesh.connect({ logger: false })
   await client.queue('q').declare()
   const message = messageOf({ properties: writeProperties(properties), body: bytes })
-  await Direct.of(client).send(queueDestination('q'), message)
+  await RawClient.of(client).send(queueDestination('q'), message)
   return (await client.queue('q').receive())[0]!
 }
 

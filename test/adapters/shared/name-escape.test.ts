@@ -1,7 +1,7 @@
 /** The names of other protocols map to valid names of the cluster, and back. */
 import { expect, test } from 'vitest'
 import { decodeName, encodeName } from '../../../node/adapters/shared/name-escape.ts'
-import { hasHalfCharacter } from '../../../wire/model/name-checks.ts'
+import { hasLoneSurrogate } from '../../../wire/model/name-checks.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
 import { fc } from '../../support/property.ts'
 
@@ -26,7 +26,7 @@ test('every name of AMQP comes back from a name that the cluster accepts', () =>
   const name = fc.array(part, { minLength: 1, maxLength: 60 }).map((parts) => parts.join(''))
   fc.assert(
     fc.property(name, (original) => {
-      fc.pre(original !== '' && !hasHalfCharacter(original))
+      fc.pre(original !== '' && !hasLoneSurrogate(original))
       const encoded = encodeName(original)
       expect(decodeName(encoded)).toBe(original)
       if (encoded.length < 80) expect(queueNameProblem(encoded)).toBeUndefined()

@@ -26,7 +26,7 @@ describe('a client without a logger', () => {
     )
     await clock.settle()
     await subscribing
-    for (let i = 1; i <= 50; i++) node.socket.deliver(node.minted, i, ['x'])
+    for (let i = 1; i <= 50; i++) node.socket.deliver(node.lastId, i, ['x'])
     await clock.settle()
     expect(lines).toEqual(['error meshmq: a handler failed'])
     void client.close()

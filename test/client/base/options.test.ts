@@ -1,20 +1,20 @@
 import { describe, expect, it } from 'vitest'
-import { refuseUnknown } from '../../../client/base/options.ts'
+import { rejectUnknown } from '../../../client/base/options.ts'
 import { connect as connectInBrowser } from '../../../client/browser.ts'
 import { connect, connectWith } from '../../../client/index.ts'
 import { connected } from '../support/scene.ts'
 
 describe('an option that a call does not have', () => {
   it('is rejected by its name, with a list of the options that there are', () => {
-    expect(() => refuseUnknown('declare', { durable: true, maxDeliveries: 5 }, ['durable', 'exclusive'])).toThrow(
+    expect(() => rejectUnknown('declare', { durable: true, maxDeliveries: 5 }, ['durable', 'exclusive'])).toThrow(
       "declare has no option 'maxDeliveries'; it has durable, exclusive",
     )
-    expect(() => refuseUnknown('delete', { force: true }, [])).toThrow("delete has no option 'force'; it takes none")
+    expect(() => rejectUnknown('delete', { force: true }, [])).toThrow("delete has no option 'force'; it takes none")
   })
 
   it('counts as absent if it is undefined, and so do options that a condition left out', () => {
     for (const options of [undefined, null, false, 0, '', {}, { durable: undefined, ttl: undefined }]) {
-      expect(() => refuseUnknown('declare', options, ['durable'])).not.toThrow()
+      expect(() => rejectUnknown('declare', options, ['durable'])).not.toThrow()
     }
   })
 
@@ -22,10 +22,10 @@ describe('an option that a call does not have', () => {
     const others = [() => {}, 'durable', 5, ['durable'], new Map(), new Uint8Array(1), new AbortController().signal]
     const names = ['a function', 'a string', 'a number', 'an Array', 'a Map', 'a Uint8Array', 'an AbortSignal']
     for (const [i, options] of others.entries()) {
-      expect(() => refuseUnknown('publish', options, [], 'third')).toThrow(
+      expect(() => rejectUnknown('publish', options, [], 'third')).toThrow(
         `publish takes options as its third argument, not ${names[i]}`,
       )
-      expect(() => refuseUnknown('declare', options, [])).toThrow(
+      expect(() => rejectUnknown('declare', options, [])).toThrow(
         `declare takes an object with its options, not ${names[i]}`,
       )
     }
@@ -38,8 +38,8 @@ describe('an option that a call does not have', () => {
         return this.timeoutMs / 1000
       }
     }
-    expect(() => refuseUnknown('drain', new Options(), ['timeoutMs'])).not.toThrow()
-    expect(() => refuseUnknown('drain', new Options(), [])).toThrow("no option 'timeoutMs'")
+    expect(() => rejectUnknown('drain', new Options(), ['timeoutMs'])).not.toThrow()
+    expect(() => rejectUnknown('drain', new Options(), [])).toThrow("no option 'timeoutMs'")
   })
 
   it('fails each call of a client before anything is sent', async () => {

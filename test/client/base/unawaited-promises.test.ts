@@ -31,7 +31,7 @@ async function holding(count: number) {
   const subscribing = client.subscribe('orders.*', held.handler, { queue: 'q', prefetch: count })
   await clock.settle()
   await subscribing
-  const consumer = node.minted
+  const consumer = node.lastId
   node.socket.deliver(consumer, 1, Array(count).fill('x'))
   await clock.settle()
   node.auto.settle = false

@@ -21,7 +21,7 @@ async function working(handlerMs: number, options: SubscribeOptions) {
   const subscribing = client.subscribe('orders.*', handler, { queue: 'q', ...options })
   await clock.settle()
   await subscribing
-  return { handled, leasing: new Leasing(node, clock, node.minted, options.visibilityTimeoutMs ?? 30_000) }
+  return { handled, leasing: new Leasing(node, clock, node.lastId, options.visibilityTimeoutMs ?? 30_000) }
 }
 
 describe('messages with autoExtend off', () => {
@@ -52,7 +52,7 @@ describe('messages with autoExtend off', () => {
     held.finish(0)
     await leasing.pass(100)
     // Both messages have been redelivered more than once. Only a delivery with a valid lease is dispatched.
-    expect(held.told).toHaveLength(2)
+    expect(held.deliveries).toHaveLength(2)
     expect(held.messages[1]!.attempt).toBeGreaterThan(1)
   })
 })
@@ -72,7 +72,7 @@ describe('an extension', () => {
     void held.messages[0]!.extend(10)
     await leasing.pass(40_000)
     expect(leasing.shortened).toBe(0)
-    expect(held.told).toEqual(['x 1', 'y 1'])
+    expect(held.deliveries).toEqual(['x 1', 'y 1'])
   })
 
   it('and an ack in one event-loop turn are applied in their order', async () => {
@@ -121,7 +121,7 @@ describe('a client whose timers fire once a minute', () => {
       })
       await clock.settle()
       await subscribing
-      const leasing = new Leasing(node, clock, node.minted, visibilityTimeoutMs)
+      const leasing = new Leasing(node, clock, node.lastId, visibilityTimeoutMs)
       leasing.deliver(['a', 'b', 'c'])
       await leasing.pass(300_000, 5_000)
       expect(handled).toEqual(['a 1', 'b 1'])

@@ -19,7 +19,7 @@ async function receiving(options: ReceiveOptions = {}, prepare?: (node: Scripted
   const scene = await connected({}, prepare)
   const receive = watched(scene.client.queue('q').receive(options))
   await scene.clock.settle()
-  return { ...scene, receive, consumer: scene.node.minted }
+  return { ...scene, receive, consumer: scene.node.lastId }
 }
 
 function got({ node }: Scene, consumer: number, count: number): void {
@@ -146,7 +146,7 @@ describe('a receive whose connection is lost', () => {
     got(scene, consumer, 0)
     await clock.settle()
     expect(receive.isSettled).toBe(false)
-    got(scene, node.minted, 0)
+    got(scene, node.lastId, 0)
     await clock.settle()
     expect(receive.value).toEqual([])
   })
@@ -198,7 +198,7 @@ describe('a receive whose connection is lost', () => {
     node.socket.say(FrameKind.settled, { tag: node.settles[0]!.sequence, stale: [[consumer, 1, 2]] })
     await clock.settle()
     expect(node.controls.slice(1).map(({ command }) => command.type)).toEqual(['cancel', 'receive'])
-    got(scene, node.minted, 0)
+    got(scene, node.lastId, 0)
     await clock.settle()
     expect(receive.value).toEqual([])
   })
@@ -220,7 +220,7 @@ describe('a receive whose connection is lost', () => {
     node.socket.say(FrameKind.settled, { tag: node.settles[0]!.sequence, stale: [[consumer, 1, 2]] })
     await clock.settle()
     expect(node.controls.slice(1).map(({ command }) => command.type)).toEqual(['cancel', 'receive'])
-    got(scene, node.minted, 0)
+    got(scene, node.lastId, 0)
     await clock.settle()
     expect(receive.value).toEqual([])
   })
@@ -249,8 +249,8 @@ describe('a receive whose connection is lost', () => {
     const { node, clock, client, receive } = scene
     const holding = watched(client.queue('r').receive())
     await clock.settle()
-    node.socket.deliver(node.minted, 1, ['a'])
-    got(scene, node.minted, 1)
+    node.socket.deliver(node.lastId, 1, ['a'])
+    got(scene, node.lastId, 1)
     await clock.settle()
     const { signal } = holding.value![0]!
     await lose(scene)
@@ -262,7 +262,7 @@ describe('a receive whose connection is lost', () => {
     expect(signal.reason).toMatchObject({ code: 'SessionLost' })
     await clock.advance(100)
     expect(node.controls.slice(2)).toMatchObject([{ sequence: 1, command: { type: 'receive', queue: 'q' } }])
-    got(scene, node.minted, 0)
+    got(scene, node.lastId, 0)
     await clock.settle()
     expect(receive.value).toEqual([])
   })
@@ -311,8 +311,8 @@ describe('a client with receives', () => {
     const { node, clock, client, receive } = scene
     const holding = watched(client.queue('r').receive({ max: 2 }))
     await clock.settle()
-    node.socket.deliver(node.minted, 1, ['a', 'b'])
-    got(scene, node.minted, 2)
+    node.socket.deliver(node.lastId, 1, ['a', 'b'])
+    got(scene, node.lastId, 2)
     await clock.settle()
     const drained = watched(client.drain({ timeoutMs: 500 }))
     await clock.settle()

@@ -63,8 +63,8 @@ describe('a topic with a schema', () => {
     const subscribing = client.subscribe(orders, held.handler, { queue: 'q', concurrency: 1 })
     await clock.settle()
     await subscribing
-    node.socket.deliver(node.minted, 1, [bad])
-    node.socket.deliver(node.minted, 2, [good])
+    node.socket.deliver(node.lastId, 1, [bad])
+    node.socket.deliver(node.lastId, 2, [good])
     await clock.settle()
     expect(held.bodies).toEqual([good])
     held.finish(0)
@@ -85,7 +85,7 @@ describe('a topic with a schema', () => {
     const loop = client.subscribe(orders, { queue: 'q' })
     const next = watched(loop.next())
     await clock.settle()
-    node.socket.deliver(node.minted, 1, [bad, good, good])
+    node.socket.deliver(node.lastId, 1, [bad, good, good])
     await clock.settle()
     expect(next.value?.value.body).toEqual(good)
     const closed = watched(loop.close({ timeoutMs: 10 }))
@@ -102,7 +102,7 @@ describe('a topic with a schema', () => {
     const subscribing = client.subscribe(topic('orders.created', schema), held.handler, { queue: 'q' })
     await clock.settle()
     const subscription = await subscribing
-    node.socket.deliver(node.minted, 1, ['handled', 'checked'])
+    node.socket.deliver(node.lastId, 1, ['handled', 'checked'])
     await clock.settle()
     answers[0]!({ value: 'handled' })
     await clock.settle()
@@ -143,8 +143,8 @@ describe('a topic with a schema', () => {
     const { node, clock, client } = await logging()
     const receiving = watched(client.queue('q', slowly.schema).receive({ max: 2 }))
     await clock.settle()
-    node.socket.deliver(node.minted, 1, [bad, good])
-    node.socket.say(FrameKind.received, { consumer: node.minted, count: 2 })
+    node.socket.deliver(node.lastId, 1, [bad, good])
+    node.socket.say(FrameKind.received, { consumer: node.lastId, count: 2 })
     await clock.settle()
     const [invalid, valid] = receiving.value!
     expect(() => invalid!.body).toThrow(path)
@@ -161,7 +161,7 @@ describe('a topic with a schema', () => {
     await clock.settle()
     await sent
     expect(node.publishes).toMatchObject([{ bodies: [body] }])
-    node.socket.deliver(node.minted, 1, [body], { topic: 'shop.opened' })
+    node.socket.deliver(node.lastId, 1, [body], { topic: 'shop.opened' })
     await clock.settle()
     expect(next.value?.value.body).toEqual({ at: new Date(body.at) })
   })

@@ -122,7 +122,7 @@ describe('consume', () => {
     const held = new Held()
     const consuming = scene.client.queue('jobs').consume(held.handler, { concurrency: 2 })
     await scene.clock.settle()
-    return { ...scene, held, subscription: await consuming, consumer: scene.node.minted }
+    return { ...scene, held, subscription: await consuming, consumer: scene.node.lastId }
   }
 
   it('takes every message of the queue, and neither makes nor binds the queue', async () => {
@@ -156,7 +156,7 @@ describe('consume', () => {
     const jobs = client.queue('jobs').consume()
     await clock.settle()
     const next = watched(jobs.next())
-    node.socket.deliver(node.minted, 1, ['a'])
+    node.socket.deliver(node.lastId, 1, ['a'])
     await clock.settle()
     expect(next.value).toMatchObject({ done: false, value: { body: 'a' } })
   })
@@ -174,7 +174,7 @@ describe('consume', () => {
     const subscribing = client.subscribe('orders.*', held.handler, { queue: 'jobs' })
     await clock.settle()
     await subscribing
-    node.socket.deliver(node.minted, 1, ['sent'], { topic: 'jobs' })
+    node.socket.deliver(node.lastId, 1, ['sent'], { topic: 'jobs' })
     await clock.settle()
     expect(held.bodies).toEqual(['sent'])
   })

@@ -1,8 +1,8 @@
 /** Tests the SDK's interface for adapters, on an in-memory cluster. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { Client, Message } from '../../../client/index.ts'
-import { accepted, givenBack } from '../../../client/message/settlement.ts'
-import { Direct } from '../../../client/raw/raw-client.ts'
+import { accepted, requeued } from '../../../client/message/settlement.ts'
+import { RawClient } from '../../../client/raw/raw-client.ts'
 import type { RawDelivery } from '../../../client/raw/raw-delivery.ts'
 import { TestMesh } from '../../../node/testing/index.ts'
 import type { MeshError } from '../../../wire/errors.ts'
@@ -13,12 +13,12 @@ const HOUR_MS = 3_600_000
 
 let mesh: TestMesh
 let client: Client
-let direct: Direct
+let direct: RawClient
 
 beforeEach(async () => {
   mesh = await TestMesh.start()
   client = await mesh.connect({ name: 'adapter', logger: false })
-  direct = Direct.of(client)
+  direct = RawClient.of(client)
   await client.queue('orders').declare()
 })
 
@@ -116,7 +116,7 @@ describe('a consumer', () => {
     await mesh.advance(30 * HOUR_MS)
     expect(await client.queue('orders').stats()).toMatchObject({ unsettled: 2, redelivered: 0 })
     await held[0]!.settle(accepted)
-    held[1]!.end(givenBack)
+    held[1]!.end(requeued)
     await mesh.settled()
     expect(held.map(({ attempt }) => attempt)).toEqual([1, 1, 2])
   })
@@ -174,7 +174,7 @@ describe('a consumer', () => {
     await mesh.advance(30 * HOUR_MS)
     expect(await client.queue('orders').stats()).toMatchObject({ ready: 1, unsettled: 2 })
     await held[0]!.settle(accepted)
-    held[1]!.end(givenBack)
+    held[1]!.end(requeued)
     const next = await consume()
     await mesh.settled()
     expect(next.bodies()).toEqual([2, 3])
@@ -202,7 +202,7 @@ it('receives one message at a time, and keeps it until it is settled', async () 
   const first = await direct.receive('orders')
   expect(bodyOf(first!)).toBe(1)
   await mesh.advance(30 * HOUR_MS)
-  first!.end(givenBack)
+  first!.end(requeued)
   expect(bodyOf((await direct.receive('orders'))!)).toBe(1)
 })
 

@@ -1,7 +1,7 @@
 /** Tests raw consumers while connections and sessions are lost, on a scripted node. */
 import { expect, it } from 'vitest'
 import { accepted } from '../../../client/message/settlement.ts'
-import { Direct } from '../../../client/raw/raw-client.ts'
+import { RawClient } from '../../../client/raw/raw-client.ts'
 import type { RawDelivery } from '../../../client/raw/raw-delivery.ts'
 import type { MeshError } from '../../../wire/errors.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
@@ -18,14 +18,14 @@ async function scene() {
     deliver: (each: RawDelivery) => held.push(each),
     cancelled: (error: MeshError) => errors.push(error),
   }
-  const consuming = Direct.of(all.client).consume('q', { prefetch: 10 }, user)
+  const consuming = RawClient.of(all.client).consume('q', { prefetch: 10 }, user)
   await all.clock.settle()
   const consumer = await consuming
   await all.clock.settle()
-  const { minted } = all.node
-  all.node.socket.deliver(minted, 1, ['a', 'b'])
+  const { lastId } = all.node
+  all.node.socket.deliver(lastId, 1, ['a', 'b'])
   await all.clock.settle()
-  return { ...all, held, errors, consumer, minted }
+  return { ...all, held, errors, consumer, lastId }
 }
 
 it("an adapter is notified when its consumer's session is lost, with all deliveries", async () => {
@@ -45,10 +45,10 @@ it("an adapter is notified when its consumer's session is lost, with all deliver
 
 it('the deliveries of an adapter stay in flight while its client moves to another node', async () => {
   const all = await scene()
-  const { node, clock, held, errors, minted } = all
+  const { node, clock, held, errors, lastId } = all
   await lose(all)
   await reopen(all)
-  node.socket.welcome({ consumers: [minted], lastSequence: 1 })
+  node.socket.welcome({ consumers: [lastId], lastSequence: 1 })
   await clock.settle()
   expect(errors).toEqual([])
   held[0]!.end(accepted)
@@ -57,11 +57,11 @@ it('the deliveries of an adapter stay in flight while its client moves to anothe
 })
 
 it('a message that arrives after its consumer was cancelled is requeued', async () => {
-  const { node, clock, held, consumer, minted } = await scene()
+  const { node, clock, held, consumer, lastId } = await scene()
   const cancelling = consumer.cancel()
   await clock.settle()
   await cancelling
-  node.socket.deliver(minted, 3, ['late'])
+  node.socket.deliver(lastId, 3, ['late'])
   await clock.settle()
   expect(held).toHaveLength(2)
   expect(settlesOf(node)).toEqual([[SettleOutcome.postponed, 3, 1]])

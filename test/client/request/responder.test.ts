@@ -193,7 +193,7 @@ describe('a responder', () => {
     const responding = client.respond('a', () => new Promise<string>((resolve) => (finish = () => resolve('done'))))
     await clock.settle()
     const responder = await responding
-    const listener = node.minted
+    const listener = node.lastId
     node.socket.say(FrameKind.requested, [['t', 'a', bytesOf(1)]])
     await clock.settle()
     const closing = watched(responder.close())

@@ -73,7 +73,7 @@ describe('a handler', () => {
     const subscribing = client.subscribe('orders.*', handler, { queue: 'q' })
     await clock.settle()
     await subscribing
-    const consumer = node.minted
+    const consumer = node.lastId
     node.socket.deliver(consumer, 1, ['bad'])
     node.socket.deliver(consumer, 2, ['good'])
     await clock.settle()
@@ -123,7 +123,7 @@ describe('a handler', () => {
     )
     await clock.settle()
     await subscribing
-    node.socket.deliver(node.minted, 1, ['x'])
+    node.socket.deliver(node.lastId, 1, ['x'])
     await clock.settle()
     expect(settlesOf(node)).toEqual([[rejected, 1, 1]])
   })
@@ -166,7 +166,7 @@ describe('a handler', () => {
     })
     await clock.settle()
     await subscribing
-    node.socket.deliver(node.minted, 1, Array(10_000).fill('x'))
+    node.socket.deliver(node.lastId, 1, Array(10_000).fill('x'))
     await clock.settle()
     expect(calls).toBe(10_000)
     expect(settlesOf(node)).toEqual([[accepted, 1, 10_000]])

@@ -16,7 +16,7 @@ async function sharing(patterns: readonly (readonly [string, SubscribeOptions?])
     const held = new Held()
     const subscribing = scene.client.subscribe(pattern, held.handler, { queue: 'shop', ...options })
     await scene.clock.settle()
-    subscribed.push({ held, consumer: scene.node.minted, subscription: await subscribing })
+    subscribed.push({ held, consumer: scene.node.lastId, subscription: await subscribing })
   }
   return { ...scene, subscribed }
 }

@@ -159,7 +159,7 @@ describe('iterating', () => {
     const messages = iterating(client)
     await clock.settle()
     expect(node.commands).toEqual(['declareQueue', 'consume', 'bind'])
-    node.socket.deliver(node.minted, 1, ['a', 'b'])
+    node.socket.deliver(node.lastId, 1, ['a', 'b'])
     await clock.settle()
     expect((await messages.next()).value.body).toBe('a')
     expect((await messages.next()).value.body).toBe('b')
@@ -191,12 +191,12 @@ describe('iterating', () => {
       }
     })()
     await clock.settle()
-    node.socket.deliver(node.minted, 1, ['a', 'b', 'c'])
+    node.socket.deliver(node.lastId, 1, ['a', 'b', 'c'])
     await clock.advance(0)
     await loop
     expect(got).toEqual(['a', 'b'])
     expect(settlesOf(node)).toEqual([[SettleOutcome.accepted, 1, 2]])
-    expect(node.controls.at(-1)!.command).toMatchObject({ type: 'cancel', consumer: node.minted })
+    expect(node.controls.at(-1)!.command).toMatchObject({ type: 'cancel', consumer: node.lastId })
     expect(node.order.indexOf('settle')).toBeLessThan(node.order.lastIndexOf('control'))
   })
 
@@ -219,7 +219,7 @@ describe('iterating', () => {
     const first = messages.next()
     const second = watched(messages.next())
     await clock.settle()
-    node.socket.deliver(node.minted, 1, ['a', 'b'])
+    node.socket.deliver(node.lastId, 1, ['a', 'b'])
     await clock.settle()
     expect(second.isSettled).toBe(false)
     void (await first).value.ack()

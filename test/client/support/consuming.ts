@@ -20,7 +20,7 @@ export async function consuming(
   const held = new Held()
   const subscribing = scene.client.subscribe('orders.*', held.handler, { queue: 'q', ...options })
   await scene.clock.settle()
-  return { ...scene, held, subscription: await subscribing, consumer: scene.node.minted }
+  return { ...scene, held, subscription: await subscribing, consumer: scene.node.lastId }
 }
 
 /** The settles as they were sent: outcome, first delivery, count. */

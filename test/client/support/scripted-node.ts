@@ -201,7 +201,7 @@ export class ScriptedNode {
   }
 
   /** The id of the consumer or listener that was created last. */
-  get minted(): number {
+  get lastId(): number {
     return this.#lastId
   }
 

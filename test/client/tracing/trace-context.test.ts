@@ -16,7 +16,7 @@ async function handled(given: Record<string, string>, handler: (client: Client, 
   const subscribing = client.subscribe('t', (message) => handler(client, message), { queue: 'q' })
   await clock.settle()
   await subscribing
-  node.socket.deliver(node.minted, 1, ['x'], { topic: 't', message: encodeMessage(1, { headers: given }) })
+  node.socket.deliver(node.lastId, 1, ['x'], { topic: 't', message: encodeMessage(1, { headers: given }) })
   await clock.settle()
   const asked = node.requests.map(([, , , message]) => decodeMessage(message).properties?.headers)
   return [...published(node), ...asked]
@@ -64,7 +64,7 @@ describe('the trace of a message', () => {
       }
     })
     for (const n of [2, 1]) {
-      node.socket.deliver(node.minted, 3 - n, ['x'], { topic: 't', message: encodeMessage(n, { headers }) })
+      node.socket.deliver(node.lastId, 3 - n, ['x'], { topic: 't', message: encodeMessage(n, { headers }) })
     }
     await clock.settle()
     await isPublished
@@ -83,7 +83,7 @@ describe('the trace of a message', () => {
     }
     watched(loop())
     await clock.settle()
-    node.socket.deliver(node.minted, 1, ['x'], { topic: 't', message: encodeMessage(1, { headers }) })
+    node.socket.deliver(node.lastId, 1, ['x'], { topic: 't', message: encodeMessage(1, { headers }) })
     await clock.settle()
     expect(published(node)).toEqual([trace, trace])
   })

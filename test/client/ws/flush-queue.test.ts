@@ -1,6 +1,6 @@
 import { setImmediate as nextEvent } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { atTurnEnd, runAndFlush, soon } from '../../../client/ws/flush-queue.ts'
+import { queueFlush, runAndFlush, soon } from '../../../client/ws/flush-queue.ts'
 
 function recorder() {
   const events: string[] = []
@@ -10,8 +10,8 @@ function recorder() {
 it('runAndFlush calls the queued callbacks in order, including those of callbacks and of a nested run', () => {
   const { events, note } = recorder()
   runAndFlush(() => {
-    atTurnEnd(() => atTurnEnd(note('c')))
-    runAndFlush(() => atTurnEnd(note('a')))
+    queueFlush(() => queueFlush(note('c')))
+    runAndFlush(() => queueFlush(note('a')))
     soon(note('b'))
     events.push('work')
   })
@@ -20,7 +20,7 @@ it('runAndFlush calls the queued callbacks in order, including those of callback
   expect(events).toHaveLength(4)
 })
 
-it.each([atTurnEnd, soon])(
+it.each([queueFlush, soon])(
   'outside runAndFlush, %o calls back after the running code and before the next event',
   async (later) => {
     const { events, note } = recorder()
@@ -36,7 +36,7 @@ it('a callback of `soon` runs within runAndFlush, so its frames need no tick', a
   const { events, note } = recorder()
   soon(() => {
     queueMicrotask(note('microtask'))
-    atTurnEnd(note('write'))
+    queueFlush(note('write'))
   })
   await nextEvent()
   expect(events).toEqual(['write', 'microtask'])
@@ -51,13 +51,13 @@ it.each(['work', 'callback'])(
       if (event === failing) throw new Error('it broke')
     }
     const work = () => {
-      atTurnEnd(() => happen('callback'))
-      atTurnEnd(note('last'))
+      queueFlush(() => happen('callback'))
+      queueFlush(note('last'))
       happen('work')
     }
     expect(() => runAndFlush(work)).toThrow('it broke')
     await nextEvent()
-    runAndFlush(() => atTurnEnd(note('next turn')))
+    runAndFlush(() => queueFlush(note('next turn')))
     expect(events).toEqual(['work', 'callback', 'last', 'next turn'])
   },
 )

@@ -6,9 +6,9 @@ import { type PlantedBug, plantedBugs, simulatedBugs } from '../../../jepsen-lit
 import { edited, misfits, plant } from '../../../jepsen-lite/selftest/plant.ts'
 import { findPlantedBugs } from '../../../jepsen-lite/selftest/selftest.ts'
 import { workloads } from '../../../jepsen-lite/workloads/index.ts'
-import { breaks as coreBreaks } from '../../sim/mutations.ts'
+import { mutations as coreMutations } from '../../sim/mutations.ts'
 import { realDiskFolder } from '../../support/place.ts'
-import { breaks as systemBreaks } from '../../system/mutations.ts'
+import { mutations as systemMutations } from '../../system/mutations.ts'
 
 const finder = { workload: 'queue', nemesis: 'kill', seconds: 1, seed: 5 }
 const bugOf = (find: string): PlantedBug => ({
@@ -81,7 +81,7 @@ describe('a planted bug', () => {
 
 it('every bug names an existing workload, and those left to a simulator exist there', () => {
   expect(plantedBugs.filter((bug) => !workloads.some(({ name }) => name === bug.finder.workload))).toEqual([])
-  const planted = { core: coreBreaks, system: systemBreaks }
+  const planted = { core: coreMutations, system: systemMutations }
   const absent = simulatedBugs.filter((bug) => !planted[bug.simulator].some(({ name }) => name === bug.planted))
   expect(absent).toEqual([])
 })

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { WORK_PER_ENTRY_MAX } from '../../../node/machine/base/constants.ts'
-import { CheckpointReader, type Effect, EntrySet, type Machine } from '../../../node/machine/index.ts'
+import { CheckpointReader, type Effect, IndexSet, type Machine } from '../../../node/machine/index.ts'
 import { limits } from '../../../wire/limits.ts'
 import { expectEqual } from '../../support/equal.ts'
 import { fc, runs } from '../../support/property.ts'
@@ -299,7 +299,7 @@ describe('a set of entries', () => {
     )
     fc.assert(
       fc.property(fc.array(index, { maxLength: 200 }), fc.array(index), (indexes, others) => {
-        const set = new EntrySet()
+        const set = new IndexSet()
         for (const each of indexes) set.add(each)
         const expected = new Set(indexes)
         expect([...set]).toEqual([...expected].sort((a, b) => a - b))

@@ -4,10 +4,10 @@ import { isDeepStrictEqual } from 'node:util'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type {
   FixedSettings,
-  KeptSettings,
   Overflow,
   QueueSettings,
   SettingChanges,
+  StoredQueueSettings,
 } from '../../../wire/model/queue-settings.ts'
 import { canGetDeadLetters } from './dead-letters.ts'
 import { removeBindings } from './exchanges.ts'
@@ -187,7 +187,11 @@ export function configure(
   return undefined
 }
 
-function cycleRejection(model: ModelState, queue: ModelQueue, settings: KeptSettings): CommandResult | undefined {
+function cycleRejection(
+  model: ModelState,
+  queue: ModelQueue,
+  settings: StoredQueueSettings,
+): CommandResult | undefined {
   const former = queue.settings
   queue.settings = settings
   const isCycle = hasCycle(model, queue.name)
@@ -232,13 +236,16 @@ export function override(
 }
 
 /** Null unsets a setting. */
-function changed(former: KeptSettings | undefined, changes: FixedSettings & SettingChanges): KeptSettings {
+function changed(
+  former: StoredQueueSettings | undefined,
+  changes: FixedSettings & SettingChanges,
+): StoredQueueSettings {
   const all = Object.entries({ ...former, ...changes })
   return Object.fromEntries(all.filter(([, value]) => value !== null))
 }
 
 /** Why no queue can have these settings. `declared` is the `overflow` that applies if they have none. */
-function rejectionOf(model: ModelState, settings: KeptSettings, declared?: Overflow): CommandResult | undefined {
+function rejectionOf(model: ModelState, settings: StoredQueueSettings, declared?: Overflow): CommandResult | undefined {
   const { maxAttempts, deadLetter, maxLength, maxBytes, overflow = declared } = settings
   if ((maxLength ?? maxBytes) !== undefined && overflow === undefined) return { code: 'Validation', message: ANY_TEXT }
   if (maxAttempts !== undefined && deadLetter === false) return { code: 'Validation', message: ANY_TEXT }

@@ -7,7 +7,7 @@ import type { Attachment, Effect } from '../../../node/machine/index.ts'
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
-import type { ChangeableSettings, KeptSettings } from '../../../wire/model/queue-settings.ts'
+import type { ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { UserQuotas } from '../../../wire/model/quotas.ts'
 import type { DeniedPatterns, UserRights } from '../../../wire/model/rights.ts'
 
@@ -108,7 +108,7 @@ export interface ModelQueue {
   creator?: string
   readonly patterns: Set<string>
   /** What applications have declared. */
-  settings: KeptSettings
+  settings: StoredQueueSettings
   deadLettered: number
   /** The sizes that the machine has not stored, of the messages since it was last empty. */
   unsized?: readonly number[]

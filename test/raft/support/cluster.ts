@@ -45,7 +45,7 @@ export class Cluster {
     const random = () => this.#random.fraction()
     const tuning = this.#options.tuning ?? {}
     const node = new TestNode(
-      { id, incarnation: `${id}.1`, memberIds, random, mintClusterId: () => `cluster-of-${id}`, tuning },
+      { id, incarnation: `${id}.1`, memberIds, random, generateClusterId: () => `cluster-of-${id}`, tuning },
       log,
       hardState,
     )

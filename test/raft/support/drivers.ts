@@ -36,7 +36,7 @@ export class DriverNode {
       incarnation: `${id}.1`,
       memberIds,
       random,
-      mintClusterId: () => 'cluster',
+      generateClusterId: () => 'cluster',
       storage,
       transport: mesh.transport(),
       clock,

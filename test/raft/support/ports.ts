@@ -209,7 +209,7 @@ export class RecordingMachine implements StateMachine {
     this.trusted.push(doubt)
   }
 
-  onForgotten(why: string): void {
+  onDataLoss(why: string): void {
     this.dataLosses.push(why)
   }
 }

@@ -56,7 +56,7 @@ export interface SoloOptions {
   /** The last entry that the state machine's checkpoint reflects. Default: the base. */
   readonly checkpoint?: LogIndex
   readonly doubt?: number
-  readonly founded?: boolean
+  readonly bootstrapped?: boolean
   readonly hardState?: Partial<HardState>
   readonly tuning?: RaftOptions['tuning']
   /** The number that every random draw returns. */
@@ -94,9 +94,9 @@ export class Solo {
       recovered: recoveredLog({ term, vote: '', commit: 0, ...options.hardState }, this.log, this.base),
       ...(marked && { checkpoint: { index: marked.index, term: marked.term, membership: whole[0]! } }),
       doubt: options.doubt ?? 0,
-      founded: options.founded ?? false,
+      bootstrapped: options.bootstrapped ?? false,
       random: () => options.random ?? 0,
-      mintClusterId: () => 'generated',
+      generateClusterId: () => 'generated',
       tuning: options.tuning ?? {},
     })
     this.processReady()

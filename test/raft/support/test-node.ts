@@ -81,7 +81,7 @@ export class TestNode {
   #open(): Raft {
     const { checkpoint, doubt, incarnation } = this
     const recovered = recoveredLog(this.hardState, this.log, this.base)
-    const options: RaftOptions = { ...this.#options, incarnation, recovered, doubt, founded: this.isBootstrapped }
+    const options: RaftOptions = { ...this.#options, incarnation, recovered, doubt, bootstrapped: this.isBootstrapped }
     return new Raft(checkpoint === undefined ? options : { ...options, checkpoint: checkpoint.mark })
   }
 

@@ -9,7 +9,7 @@
 import assert from 'node:assert/strict'
 import { expect } from 'vitest'
 import type { GroupLog } from '../../../node/storage/group/group-log.ts'
-import { findMisfit } from '../../../node/storage/start/reconcile.ts'
+import { findMismatch } from '../../../node/storage/start/reconcile.ts'
 import type { RecoveryReport } from '../../../node/storage/start/recovery-report.ts'
 import { nothingRemoved, type SegmentManifest, withRemoved } from '../../../node/storage/store/segment-manifest.ts'
 import type { Wal } from '../../../node/storage/wal.ts'
@@ -213,7 +213,7 @@ export class RaftLike {
     if (how !== 'rot' && names.indexOf(name) + 2 >= names.length) return
     this.#isDamaged = true
     this.#wasDamaged = true
-    if (how === 'rot') this.world.files.rot(path)
+    if (how === 'rot') this.world.files.corrupt(path)
     else if (how === 'lose') this.world.files.lose(path)
     else this.world.files.setContents(path, this.world.files.contents(path).slice(0, which % 9_000))
   }
@@ -248,7 +248,7 @@ export class RaftLike {
       ...(this.checkpoint && { checkpoint: { group, mark: this.checkpoint.mark } }),
     })
     this.log = this.wal.group(group)
-    const mismatch = findMisfit(this.log.recovered(), this.checkpoint)
+    const mismatch = findMismatch(this.log.recovered(), this.checkpoint)
     if (mismatch !== undefined) {
       this.seen.mismatches++
       if (mismatch.forgets)

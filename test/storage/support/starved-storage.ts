@@ -6,8 +6,8 @@ import { closeSync, openSync } from 'node:fs'
 import { join } from 'node:path'
 import { systemClock } from '../../../node/base/clock.ts'
 import { nodeFiles } from '../../../node/storage/files/node-files.ts'
-import { patientFiles } from '../../../node/storage/files/retrying-files.ts'
-import { Patience } from '../../../node/storage/files/shortage-retry.ts'
+import { retryingFiles } from '../../../node/storage/files/retrying-files.ts'
+import { ShortageRetry } from '../../../node/storage/files/shortage-retry.ts'
 import { LevelStore } from '../../../node/storage/store/level-store.ts'
 import { Wal } from '../../../node/storage/wal.ts'
 import { EntryType } from '../../../raft/index.ts'
@@ -44,10 +44,10 @@ export async function writeStarved(folder: string): Promise<void> {
   const onShortage = () => {
     if (++failedAttempts % ATTEMPTS === 0) giveBack()
   }
-  const patience = new Patience({ clock: systemClock, onShortage })
-  patience.serve()
-  const files = patientFiles(nodeFiles, patience)
-  const store = await LevelStore.open({ files, directory: join(folder, 'store'), patience })
+  const shortageRetry = new ShortageRetry({ clock: systemClock, onShortage })
+  shortageRetry.serve()
+  const files = retryingFiles(nodeFiles, shortageRetry)
+  const store = await LevelStore.open({ files, directory: join(folder, 'store'), shortageRetry })
   const wal = await Wal.open({
     files,
     directory: join(folder, 'wal'),

@@ -50,7 +50,7 @@ export class StorageWorld {
       openStore: () => this.store.open(),
       group,
       alone: false,
-      mintIncarnation: () => `life-${++this.#generated}`,
+      generateIncarnation: () => `life-${++this.#generated}`,
       wallNow: () => this.wall,
       segmentBytes: 5_120,
       ...overrides,

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { NumberTable } from '../../../wire/collections/sequence-map.ts'
+import { SequenceMap } from '../../../wire/collections/sequence-map.ts'
 import { fc } from '../../support/property.ts'
 
 const number = fc.oneof(
@@ -12,7 +12,7 @@ const step = fc.record({ adds: fc.boolean(), number })
 it('behaves like a Map under random inserts and deletes', () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 400 }), (steps) => {
-      const table = new NumberTable<{ i: number }>()
+      const table = new SequenceMap<{ i: number }>()
       const model = new Map<number, { i: number }>()
       for (const [i, { adds, number }] of steps.entries()) {
         if (adds) {

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
-import { Rounds } from '../../../wire/collections/shuffled-round-robin.ts'
-import { boundedText } from '../../../wire/values/truncate.ts'
+import { ShuffledRoundRobin } from '../../../wire/collections/shuffled-round-robin.ts'
+import { truncate } from '../../../wire/values/truncate.ts'
 
 /** Numbers that look random and are the same in each run. */
 function draws(): () => number {
@@ -10,7 +10,7 @@ function draws(): () => number {
 
 it('each target is chosen once in each round', () => {
   const draw = draws()
-  const rounds = new Rounds(['a', 'b', 'c'])
+  const rounds = new ShuffledRoundRobin(['a', 'b', 'c'])
   for (let round = 0; round < 100; round++) {
     expect([1, 2, 3].map(() => rounds.next(draw())).sort()).toEqual(['a', 'b', 'c'])
   }
@@ -19,7 +19,7 @@ it('each target is chosen once in each round', () => {
 it.each([2, 3, 4])('heavy items at every %ith position are spread evenly too', (period) => {
   const draw = draws()
   const targets = Array.from({ length: period }, (_, i) => i)
-  const rounds = new Rounds(targets)
+  const rounds = new ShuffledRoundRobin(targets)
   const heavy = targets.map(() => 0)
   for (let i = 0; i < 3_000 * period; i++) {
     const target = rounds.next(draw())
@@ -38,6 +38,6 @@ it.each([
   ],
   ['holds a lone surrogate', 'a\ud83d', 'a\ufffd'],
 ])('a string that %s', (_, text, expected) => {
-  expect(boundedText(text, 100)).toBe(expected)
+  expect(truncate(text, 100)).toBe(expected)
   expect(expected.length).toBeLessThanOrEqual(100)
 })

@@ -1,5 +1,5 @@
 /** Builds the header `x-death`, a message's dead-letter history, in RabbitMQ's format. */
-import type { Death, DeathReason } from '../../../../wire/frames/deliver.ts'
+import type { DeadLetterNotice, DeathReason } from '../../../../wire/frames/deliver.ts'
 import { decodeName } from '../../shared/name-escape.ts'
 import { editHeaders, editProperties, readProperties } from '../codec/properties.ts'
 import type { Table, Value } from '../codec/types.ts'
@@ -16,7 +16,7 @@ const reasons: Readonly<Record<DeathReason, string>> = {
  * Adds the dead-letter records (at least one, newest first) to the properties. Removes `expiration`, so that the
  * message does not expire again if it is republished. `topic` is the current routing key.
  */
-export function withDeaths(properties: Uint8Array, deaths: readonly Death[], topic: string): Uint8Array {
+export function withDeaths(properties: Uint8Array, deaths: readonly DeadLetterNotice[], topic: string): Uint8Array {
   const { expiration, headers = {} } = readProperties(properties)
   // A republished dead letter still has its `x-death` header, and the counts continue from there.
   const former = (Array.isArray(headers['x-death']) ? headers['x-death'] : []).filter(isTable)
@@ -39,7 +39,12 @@ export function withDeaths(properties: Uint8Array, deaths: readonly Death[], top
 }
 
 /** `keys` are the publisher's `CC` keys. */
-function rowOf(death: Death, former: readonly Table[], expiration: string | undefined, keys: readonly string[]): Table {
+function rowOf(
+  death: DeadLetterNotice,
+  former: readonly Table[],
+  expiration: string | undefined,
+  keys: readonly string[],
+): Table {
   const { count, exchange, firstWallMs, isFirst, queue, reason, topic = queue, wallMs } = death
   const row = {
     // Clients expect 64 bits.

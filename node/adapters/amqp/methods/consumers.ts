@@ -2,11 +2,11 @@
 
 import {
   accepted,
-  type Direct,
-  type Ending,
-  givenBack,
+  type RawClient,
   type RawConsumer,
   type RawDelivery,
+  requeued,
+  type Settlement,
 } from '../../../../client/raw/index.ts'
 import type { MeshError } from '../../../../wire/errors.ts'
 import { SettleOutcome } from '../../../../wire/frames/settle.ts'
@@ -27,7 +27,7 @@ import { Unacknowledged } from './unacknowledged.ts'
 /** How a client settles a delivery. `requeue` returns the message to its position in the queue. */
 export type AmqpSettlement = 'ack' | 'reject' | 'requeue'
 
-const settlements: Readonly<Record<AmqpSettlement, Ending>> = {
+const settlements: Readonly<Record<AmqpSettlement, Settlement>> = {
   ack: accepted,
   reject: { outcome: SettleOutcome.rejected, ms: 0 },
   // It counts for `x-delivery-limit`, which is `maxAttempts` here.
@@ -51,7 +51,7 @@ interface DeliverySettings {
 export class Consumers {
   readonly unacknowledged = new Unacknowledged<RawDelivery>()
   readonly #context: ChannelContext
-  readonly #raw: Direct
+  readonly #raw: RawClient
   readonly #number: number
   readonly #replies: ReplyAddress
   readonly #consumers = new Map<string, RawConsumer>()
@@ -62,7 +62,7 @@ export class Consumers {
   /** All consumers of the channel share a limit. */
   #isLimited = false
 
-  constructor(context: ChannelContext, raw: Direct, number: number, replies: ReplyAddress) {
+  constructor(context: ChannelContext, raw: RawClient, number: number, replies: ReplyAddress) {
     this.#number = number
     this.#context = context
     this.#raw = raw
@@ -133,7 +133,7 @@ export class Consumers {
     })
     if (delivery === undefined) return { name: 'basic.get-empty' }
     const found = (await this.#raw.query('queue', { name })) as QueueSettings & { readonly ready: number }
-    if (!this.#context.isConnected) return void delivery.end(givenBack)
+    if (!this.#context.isConnected) return void delivery.end(requeued)
     const taken = this.#take(delivery, noAck, ackTimeoutOf(found))
     const fields = { ...taken, ...originOf(delivery, name), messageCount: found.ready }
     this.#passOn({ name: 'basic.get-ok', ...fields }, delivery, hasDeliveryCount(found))

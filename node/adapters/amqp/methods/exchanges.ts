@@ -1,5 +1,5 @@
 /** The AMQP methods that declare, bind and delete exchanges. */
-import type { Direct } from '../../../../client/raw/index.ts'
+import type { RawClient } from '../../../../client/raw/index.ts'
 import { type ExchangeKind, type ExchangeSettings, exchangeKinds } from '../../../../wire/model/exchange.ts'
 import { decodeName, encodeName } from '../../shared/name-escape.ts'
 import { AmqpError } from '../codec/errors.ts'
@@ -10,9 +10,9 @@ import { checkNotDefault, sourceOf } from './bindings.ts'
 const comparedFlags = { durable: 'durable', autoDelete: 'auto_delete', internal: 'internal' } as const
 
 export class Exchanges {
-  readonly #raw: Direct
+  readonly #raw: RawClient
 
-  constructor(raw: Direct) {
+  constructor(raw: RawClient) {
     this.#raw = raw
   }
 

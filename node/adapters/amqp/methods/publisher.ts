@@ -3,7 +3,7 @@
  * mode, a message is confirmed when a majority has stored it.
  */
 
-import type { Direct, Packed, RawDelivery } from '../../../../client/raw/index.ts'
+import type { Packed, RawClient, RawDelivery } from '../../../../client/raw/index.ts'
 import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
 import type { MessageAttributes } from '../../../../wire/message/attributes.ts'
 import { headersText } from '../../../../wire/message/header-text.ts'
@@ -39,7 +39,7 @@ const KNOWN_MAX = 1_000
 
 export class Publisher {
   readonly #context: ChannelContext
-  readonly #raw: Direct
+  readonly #raw: RawClient
   readonly #replies: ReplyAddress
   readonly #localReplies: LocalReplies
   #confirms: Confirms | undefined
@@ -48,7 +48,7 @@ export class Publisher {
   /** The first failure of a publish outside confirm mode, which the client has not been notified of. */
   #loss: MeshError | undefined
 
-  constructor(context: ChannelContext, raw: Direct, replies: ReplyAddress, localReplies: LocalReplies) {
+  constructor(context: ChannelContext, raw: RawClient, replies: ReplyAddress, localReplies: LocalReplies) {
     this.#context = context
     this.#raw = raw
     this.#replies = replies
@@ -228,7 +228,7 @@ function keysIn(headers: Table, name: 'CC' | 'BCC'): readonly string[] {
 function attributesOf(
   { mandatory }: Methods['basic.publish'],
   properties: Properties,
-  raw: Direct,
+  raw: RawClient,
 ): MessageAttributes | undefined {
   const { expiration, priority } = properties
   if (expiration === undefined && priority === undefined && !mandatory) return undefined

@@ -1,5 +1,5 @@
 /** The AMQP methods that declare, bind, purge and delete queues. */
-import type { Direct } from '../../../../client/raw/index.ts'
+import type { RawClient } from '../../../../client/raw/index.ts'
 import type { ControlCommand } from '../../../../wire/frames/control.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { encodeName } from '../../shared/name-escape.ts'
@@ -21,12 +21,12 @@ interface Counts {
 const none: Counts = { ready: 0, consumers: 0 }
 
 export class Queues {
-  readonly #raw: Direct
+  readonly #raw: RawClient
   readonly #unknown: UnknownArguments
   /** The queue that this channel declared last. An empty queue name in a method refers to it. */
   #last = ''
 
-  constructor(raw: Direct, unknown: UnknownArguments) {
+  constructor(raw: RawClient, unknown: UnknownArguments) {
     this.#raw = raw
     this.#unknown = unknown
   }

@@ -3,7 +3,7 @@
  * declaring a queue. A real queue backs it here, deleted with its consumer, so replies arrive whichever nodes the two
  * clients are connected to. Replies on the same node bypass the queue (local-replies.ts).
  */
-import type { Direct } from '../../../../client/raw/index.ts'
+import type { RawClient } from '../../../../client/raw/index.ts'
 import type { Content } from '../codec/types.ts'
 import { generatedName } from '../mapping/generated-name.ts'
 import type { LocalReplies } from './local-replies.ts'
@@ -19,12 +19,12 @@ export function isReplyAddress(queue: string): boolean {
 }
 
 export class ReplyAddress {
-  readonly #raw: Direct
+  readonly #raw: RawClient
   readonly #localReplies: LocalReplies
   #address: string | undefined
   #stop = () => {}
 
-  constructor(raw: Direct, localReplies: LocalReplies) {
+  constructor(raw: RawClient, localReplies: LocalReplies) {
     this.#raw = raw
     this.#localReplies = localReplies
   }
