@@ -133,7 +133,7 @@ export class Node {
       files,
       dataDir: config.dataDir,
       nodeId: config.id,
-      openStore: (directory) => LevelStore.open({ files, directory, onFailure, shortageRetry: shortageRetry }),
+      openStore: (directory) => LevelStore.open({ files, directory, onFailure, shortageRetry }),
       group: GROUP,
       alone: Object.keys(config.cluster).length === 1,
       segmentBytes: config.segmentBytes,

@@ -202,8 +202,8 @@ describe('the documents', () => {
   it('list every kind of frame and of peer envelope with its number', () => {
     const frames = Object.entries(FrameKind).map(([name, value]) => [name, [String(value)]] as const)
     expect(checkTable(protocol, 'Frame', Object.fromEntries(frames))).toEqual([])
-    const parcels = Object.entries(EnvelopeKind).map(([name, value]) => [name, [String(value)]] as const)
-    expect(checkTable(protocol, 'Parcel', Object.fromEntries(parcels))).toEqual([])
+    const envelopes = Object.entries(EnvelopeKind).map(([name, value]) => [name, [String(value)]] as const)
+    expect(checkTable(protocol, 'Envelope', Object.fromEntries(envelopes))).toEqual([])
   })
 
   it('list the traps by number, each with its mitigation', () => {

@@ -26,7 +26,9 @@ export interface StandardSchema<T = unknown, Given = T> {
 type SchemaResult<T> = { readonly value: T; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] }
 
 interface SchemaIssue {
+  /** Describes the violation. */
   readonly message: string
+  /** The location of the invalid value within the body. */
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined
 }
 

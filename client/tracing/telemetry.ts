@@ -7,17 +7,25 @@ import type { Trace } from './trace-context.ts'
 
 /** The options of a call that sends a message, as far as tracing reads or changes them. */
 export interface Traceable {
+  /** The correlation id of the message. */
   readonly correlationId?: string
+  /** The headers of the message, which carry the trace context. */
   readonly headers?: Headers
 }
 
 /** The fields of a message that tracing reads. */
 export interface TracedMessage {
+  /** The id of the message. */
   readonly id: string
+  /** The topic of the message. */
   readonly topic: string
+  /** The headers of the message, which carry the trace context. */
   readonly headers: Headers
+  /** The number of this delivery, starting at 1. */
   readonly attempt: number
+  /** The correlation id of the message. */
   readonly correlationId: string | undefined
+  /** The encoded body. */
   readonly raw: Uint8Array
 }
 

@@ -46,11 +46,15 @@ export interface RestoreOptions extends Pick<StorageOptions, 'files' | 'openStor
 }
 
 export interface RestoreReport {
+  /** The id of the restored member. */
   readonly node: string
+  /** The id of the new cluster. */
   readonly clusterId: string
   /** When the backup was made. */
   readonly madeAt: Date
+  /** The number of restored queues. */
   readonly queues: number
+  /** The number of restored messages. */
   readonly messages: number
   /** Number of log entries that messages refer to, and that the backup lacks. Absent if it lacks none. */
   readonly missingEntries?: number

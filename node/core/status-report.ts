@@ -88,8 +88,7 @@ export class StatusReporter implements AdminSource, StatusReport {
 
   #whyNotReady(): string | undefined {
     const { checkpointing, group, isWriteStalled } = this.#options
-    if (isWriteStalled())
-      return 'a log write is stalled: the disk hangs, or the thread pool is exhausted'
+    if (isWriteStalled()) return 'a log write is stalled: the disk hangs, or the thread pool is exhausted'
     if (checkpointing.status.installing !== undefined) return "the leader's checkpoint is being installed"
     if (group.ready) return undefined
     if (group.membership !== undefined && group.member === 'none') {

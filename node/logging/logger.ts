@@ -8,16 +8,22 @@
 /** The structured fields of a log line. An `error` field holds an Error. */
 export type LogFields = Readonly<Record<string, unknown>>
 
+/** The logger of a node. Each method gets a message and structured fields. A pino logger also works. */
 export interface Logger {
+  /** Logs details for diagnosis. */
   debug(message: string, fields?: LogFields): void
+  /** Logs a normal event. */
   info(message: string, fields?: LogFields): void
+  /** Logs a problem that the node continues after, or an audit record. */
   warn(message: string, fields?: LogFields): void
+  /** Logs a failure. */
   error(message: string, fields?: LogFields): void
   /** A logger that adds `fields` to each of its lines. If there is no such function, the same logger is used. */
   child?(fields: LogFields): Logger
 }
 
 export const logLevels = ['debug', 'info', 'warn', 'error'] as const
+/** The severity of a log line. */
 export type LogLevel = (typeof logLevels)[number]
 
 export const silentLogger: Logger = {

@@ -13,6 +13,7 @@ import { checkDataDirectory, type NodeStorage, openStorage, storagePlaces } from
 import { readLogIdentity } from '../storage/start/log-identity.ts'
 import { LevelStore } from '../storage/store/level-store.ts'
 
+/** The result of verifying a backup. */
 export interface BackupVerification {
   /** False if the cluster runs a later release. Then only the checksums were verified. */
   readonly isStateVerified: boolean

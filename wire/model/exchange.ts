@@ -32,8 +32,11 @@ export const builtInExchanges: Readonly<Record<string, ExchangeKind>> = {
 
 /** A binding, as its source exchange lists it. Exactly one of `queue` and `toExchange` is set. */
 export interface ExchangeTarget {
+  /** The destination, if it is a queue. */
   readonly queue?: string
+  /** The destination, if it is an exchange. */
   readonly toExchange?: string
+  /** The binding key. */
   readonly key: string
   /** A string from `headersText`. Absent: none. */
   readonly arguments?: string
@@ -41,8 +44,11 @@ export interface ExchangeTarget {
 
 /** A binding, as its destination queue or exchange lists it. */
 export interface ExchangeSource {
+  /** The source exchange. */
   readonly exchange: string
+  /** The binding key. */
   readonly key: string
+  /** The binding's arguments, encoded as a string. Absent if it has none. */
   readonly arguments?: string
 }
 

@@ -70,7 +70,7 @@ class AmqpHandler implements ProtocolHandler {
       bodyBytesMax: limits.messageBytesMax,
       largeBodies,
       handshakeTimeoutMs: config.handshakeTimeoutMs,
-      isDiskFull: isDiskFull,
+      isDiskFull,
       connect: (login, name) => logIn(socket, login, name),
     })
     if (this.#connections.size === 0) this.#stopPolling = every(systemClock, POLL_MS, () => this.#unblock())
