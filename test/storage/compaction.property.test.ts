@@ -66,7 +66,13 @@ const end = fc.record({
   damages: fc.array(
     fc.record({
       which: fc.nat({ max: 100_000 }),
-      how: fc.constantFrom('rot' as const, 'rot' as const, 'rot' as const, 'lose' as const, 'shorten' as const),
+      how: fc.constantFrom(
+        'corrupt' as const,
+        'corrupt' as const,
+        'corrupt' as const,
+        'lose' as const,
+        'shorten' as const,
+      ),
     }),
     { maxLength: 2 },
   ),
@@ -102,7 +108,7 @@ async function play(
     for (const step of uses) await perform(run, step)
     if (how.type === 'stop') await run.stop()
     else run.crash()
-    for (const { which, how: kind } of how.damages as { which: number; how: 'rot' }[]) await run.damage(which, kind)
+    for (const { which, how: kind } of how.damages as { which: number; how: 'corrupt' }[]) await run.damage(which, kind)
     await run.open()
   }
   await run.finish()

@@ -132,7 +132,7 @@ test('a copy with messages cut out does not take the place of a damaged entry in
 })
 
 describe('a read with locations that are out of date', () => {
-  const rot = (world: World, text: string) => {
+  const corrupt = (world: World, text: string) => {
     const bytes = world.files.contents(`${directory}/0000000000000001.wal`)
     const at = Buffer.from(bytes).indexOf(text)
     bytes[at] = (bytes[at] as number) ^ 1
@@ -149,7 +149,7 @@ describe('a read with locations that are out of date', () => {
     const log = (await world.open()).group(group)
     await world.settle(log.retain([entry(3)]))
     const before = placeOf(log, 3)
-    rot(world, 'body 3;')
+    corrupt(world, 'body 3;')
     const damaged: number[] = []
     log.onDamaged = (index) => damaged.push(index)
     await world.settle(log.readHeld(3, 1))
@@ -164,7 +164,7 @@ describe('a read with locations that are out of date', () => {
     const world = new World(5)
     const log = (await world.open()).group(group)
     await world.settle(log.retain([entry(1)]))
-    rot(world, 'body 1;')
+    corrupt(world, 'body 1;')
     await world.settle(log.append({ entries: [entry(1), entry(2)] }))
     log.onDamaged = () => expect.unreachable('it is held in the log')
     const found = await world.settle(log.readHeld(1, 1))

@@ -63,7 +63,7 @@ const sdk: readonly Mutation[] = [
     '    this.#trim()\n    this.#resend = true\n',
     '    this.#trim()\n',
   ]),
-  mutate('count on from what the cluster has judged', 'a sequence once sent is bound to its content (trap 48)', [
+  mutate('count on from what the cluster has applied', 'a sequence once sent is bound to its content (trap 48)', [
     'client/publish/sequencer.ts',
     '    this.#trim()\n    this.#resend = true\n',
     '    this.#trim()\n    this.#lastSequence = lastSequence\n    this.#resend = true\n',
@@ -107,7 +107,7 @@ const machine: readonly Mutation[] = [
     '  if (queue.isPaused) return false\n',
     '  if (queue.isPaused || [...state.redrives.values()].some(({ isDone }) => !isDone)) return false\n',
   ]),
-  mutate('decide by dice', 'no randomness in apply (trap 31)', [
+  mutate('decide at random', 'no randomness in apply (trap 31)', [
     'node/machine/state/consumer-ring.ts',
     'if (next !== undefined) setRing(queue, priority, next)',
     'if (next !== undefined) setRing(queue, priority, Math.random() < 0.5 ? next : next.previous)',

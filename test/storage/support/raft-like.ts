@@ -204,16 +204,16 @@ export class RaftLike {
     this.crash()
   }
 
-  async damage(which: number, how: 'rot' | 'lose' | 'shorten'): Promise<void> {
+  async damage(which: number, how: 'corrupt' | 'lose' | 'shorten'): Promise<void> {
     const names = await this.world.settle(this.world.files.list(directory))
     const name = names[which % names.length]
     if (name === undefined) return
     const path = `${directory}/${name}`
     // Nothing proves yet that this file was in use. Its loss looks like that of a file that was never filled.
-    if (how !== 'rot' && names.indexOf(name) + 2 >= names.length) return
+    if (how !== 'corrupt' && names.indexOf(name) + 2 >= names.length) return
     this.#isDamaged = true
     this.#wasDamaged = true
-    if (how === 'rot') this.world.files.corrupt(path)
+    if (how === 'corrupt') this.world.files.corrupt(path)
     else if (how === 'lose') this.world.files.lose(path)
     else this.world.files.setContents(path, this.world.files.contents(path).slice(0, which % 9_000))
   }
