@@ -148,7 +148,7 @@ beforeEach(async () => {
     send: (_, response) => {
       const { answer } = response
       const isCut = isHolding && answer.what === 'entries'
-      const given = isCut ? { ...answer, dealt: 10, entries: answer.entries.slice(0, 10) } : answer
+      const given = isCut ? { ...answer, covered: 10, entries: answer.entries.slice(0, 10) } : answer
       scheduler.after(1, () => client.onResponse('sender', { ...response, answer: given }))
     },
     onDamaged: (error) => void fatal.push(error),
