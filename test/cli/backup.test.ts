@@ -180,6 +180,25 @@ describe('a restore', () => {
   })
 })
 
+describe('a backup of a running node with a damaged log', () => {
+  beforeEach(async () => {
+    await backup(at('first'))
+    damageLog()
+  })
+
+  it('takes the rest with --accept-loss', async () => {
+    const { code, stderr } = await backup(at('second'), '--accept-loss')
+    expect([code, stderr]).toEqual([0, expect.stringContaining('lacks the messages of 1 log entries')])
+  })
+
+  it('otherwise fails with advice that works', async () => {
+    const { stderr } = await backup(at('second'))
+    expect(stderr).toContain('stop the node and back up the rest with --data and --accept-loss')
+    await mesh.stopNode('n1')
+    expect((await runCli(['backup', at('second'), '--data', mesh.dataDir('n1'), '--accept-loss'])).code).toBe(0)
+  })
+})
+
 describe('a backup with --data', () => {
   const rescue = (...args: string[]) => runCli(['backup', at('rescued'), '--data', mesh.dataDir('n1'), ...args])
 

@@ -2,6 +2,7 @@
 import amqp from 'amqplib'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Client, connect, type UserChanges } from '../../client/index.ts'
+import { RawClient } from '../../client/raw/index.ts'
 import { get } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
@@ -239,4 +240,9 @@ it('The audit log names who has copied the cluster or tried to, and who has fail
     'unknown 127.0.0.1 login token Unauthorized',
     'max 127.0.0.1 login password Unauthorized',
   ])
+})
+
+it('A user who may declare nothing cannot make the node copy its state for a dry run', async () => {
+  const client = await tenant('sender', { rights: { queues: [] } })
+  await expect(RawClient.of(client).query('dryRun', {})).rejects.toMatchObject(forbidden)
 })

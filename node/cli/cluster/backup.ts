@@ -141,7 +141,11 @@ function checkVerification(
   if (!isStateVerified) printNote('the cluster runs a later release, so only the checksums of the backup were verified')
   if (missingEntries === 0) return
   if (acceptLoss) return printNote(lacks(missingEntries))
-  const advice = `${data === undefined ? 'try again, use another node, or ' : ''}back up the rest with --accept-loss`
+  // A running node that knows of the damage refuses further backups.
+  const advice =
+    data === undefined
+      ? 'try again later, use another node, or stop the node and back up the rest with --data and --accept-loss'
+      : 'back up the rest with --accept-loss'
   throw new MeshError('Precondition', `${lacks(missingEntries)}: ${advice}`)
 }
 

@@ -95,6 +95,14 @@ describe('A publish', () => {
       expect(await bodiesOf(channel, queue)).toEqual([])
     }
   })
+
+  it('ignores a byte array among its CC keys, as RabbitMQ does', async () => {
+    const channel = await openChannel()
+    const [to, cc] = [(await channel.assertQueue(newName())).queue, (await channel.assertQueue(newName())).queue]
+    channel.sendToQueue(to, Buffer.from('x'), { headers: { CC: [Buffer.from(cc)] } })
+    await channel.waitForConfirms()
+    expect([await bodiesOf(channel, to), await bodiesOf(channel, cc)]).toEqual([['x'], []])
+  })
 })
 
 describe('A direct reply', () => {
