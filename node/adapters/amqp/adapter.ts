@@ -13,6 +13,7 @@ import type { Table } from './codec/types.ts'
 import { AmqpConnection } from './connection.ts'
 import { UnknownArguments } from './mapping/unknown-arguments.ts'
 import { LocalReplies } from './methods/local-replies.ts'
+import { startMethod } from './negotiation.ts'
 import { awaitHeader } from './protocol-header.ts'
 import { serverProperties } from './server-properties.ts'
 
@@ -48,10 +49,11 @@ class AmqpHandler implements ProtocolHandler {
     awaitHeader(socket, systemClock, handshakeTimeoutMs, accept, (reply) => refuseWith(socket, reply))
   }
 
-  /** Clients log the text of a `connection.close` even if it is the first frame that they receive. */
   encodeRejection({ reason, message }: ConnectionRejection): Uint8Array {
     const { code: replyCode, replyText } = new AmqpError(reason === 'tls-required' ? 530 : 320, message)
     const writer = new FrameWriter(limits.frameBytesMax)
+    // Some clients show the reason only after `connection.start`. Without TLS it would make them send their password.
+    if (reason !== 'tls-required') writer.method(0, startMethod(this.#serverProperties))
     writer.method(0, { name: 'connection.close', replyCode, replyText, classId: 0, methodId: 0 })
     return Buffer.concat(writer.take())
   }

@@ -8,6 +8,7 @@
 import type { Duplex } from 'node:stream'
 import type { Client } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import { every } from '../../base/clock.ts'
 import type { Logger } from '../../logging/logger.ts'
 import type { Clock } from '../shared/adapter.ts'
 import type { Login } from '../shared/login.ts'
@@ -34,6 +35,8 @@ const UNCOMMITTED_BYTES_MAX = 128 * 1024 * 1024
 const CLOSE_MS = 2_000
 /** How long the unread frames of a disconnected client are kept while the disks are full, milliseconds. */
 const BLOCKED_MS_MAX = 30_000
+/** The interval of heartbeats on a blocked connection, milliseconds. Only a failed write shows that its client is gone. */
+const PROBE_MS = 5_000
 
 export interface ConnectionOptions {
   readonly clock: Clock
@@ -210,7 +213,10 @@ export class AmqpConnection {
     if (this.#agreement?.supportsBlocked === true)
       this.#stream.send(0, { name: 'connection.blocked', reason: 'low on disk' })
     this.#stream.pause('blocked')
-    if (!this.#stream.isConnected) this.#limitBlockedWait()
+    this.#cancelBlockedTimer()
+    if (this.#stream.isConnected) {
+      this.#cancelBlockedTimer = every(this.#options.clock, PROBE_MS, () => this.#stream.heartbeat())
+    } else this.#limitBlockedWait()
     return false
   }
 

@@ -52,8 +52,8 @@ export class Negotiation {
   #properties: Table = {}
   #channelMax = CHANNEL_MAX
 
-  constructor(user: NegotiationCallbacks) {
-    this.#callbacks = user
+  constructor(callbacks: NegotiationCallbacks) {
+    this.#callbacks = callbacks
   }
 
   /** The SDK client, as soon as the login has succeeded. */
@@ -62,16 +62,7 @@ export class Negotiation {
   }
 
   start(): void {
-    const { serverProperties } = this.#callbacks
-    const [mechanisms, locales] = [Buffer.from(MECHANISMS), Buffer.from('en_US')]
-    this.#callbacks.send({
-      name: 'connection.start',
-      versionMajor: 0,
-      versionMinor: 9,
-      serverProperties,
-      mechanisms,
-      locales,
-    })
+    this.#callbacks.send(startMethod(this.#callbacks.serverProperties))
   }
 
   /** Throws AmqpError. */
@@ -150,6 +141,12 @@ export class Negotiation {
   #can(capability: string): boolean {
     return fieldOf(this.#properties.capabilities, capability) === true
   }
+}
+
+/** The first method of a connection. */
+export function startMethod(serverProperties: Table): Method {
+  const [mechanisms, locales] = [Buffer.from(MECHANISMS), Buffer.from('en_US')]
+  return { name: 'connection.start', versionMajor: 0, versionMinor: 9, serverProperties, mechanisms, locales }
 }
 
 /** Returns the client's name for the list of connections: its connection name and its library. */

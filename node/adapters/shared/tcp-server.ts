@@ -7,7 +7,7 @@ import type { NodeConfig } from '../../config/config.ts'
 import { refuseWith } from '../../listeners/tls-required.ts'
 import type { Certificates } from '../../net/tls/certificates.ts'
 import { TlsGate } from '../../net/tls/tls-gate.ts'
-import type { Adapter, AdapterHost, ProtocolHandler } from './adapter.ts'
+import type { Adapter, AdapterHost, ConnectionRejection, ProtocolHandler } from './adapter.ts'
 
 export { refuseWith }
 
@@ -86,16 +86,23 @@ export class TcpServer {
   #acceptor(handler: ProtocolHandler): (socket: Socket) => void {
     const { adapter, certificates, hasCapacity } = this.#options
     const { connectionsMax, handshakeTimeoutMs, logger } = this.#config
+    const logRejection = atMostEvery(systemClock, LOG_INTERVAL_MS, (fields: Readonly<Record<string, unknown>>) =>
+      logger.warn(`rejected a connection for ${adapter.protocol}`, fields),
+    )
+    const reject = (socket: Socket, rejection: ConnectionRejection): void => {
+      logRejection({ from: socket.remoteAddress, reason: rejection.reason })
+      refuseWith(socket, handler.encodeRejection(rejection))
+    }
     const serve = (socket: Socket): void => {
       socket.setNoDelay(true)
       if (this.#sockets.size <= connectionsMax && hasCapacity()) return handler.serve(socket)
       const message = 'this node has as many clients as it may have: try another one'
-      refuseWith(socket, handler.encodeRejection({ reason: 'connection-limit', message }))
+      reject(socket, { reason: 'connection-limit', message })
     }
     if (certificates === undefined) return serve
     const refuse = (socket: Socket): void => {
       const message = `this port takes only connections with TLS: write ${adapter.schemes.tls}://`
-      refuseWith(socket, handler.encodeRejection({ reason: 'tls-required', message }))
+      reject(socket, { reason: 'tls-required', message })
     }
     const gate = new TlsGate({ certificates, handshakeTimeoutMs, logger, serve, refuse })
     return (socket) => gate.admit(socket)

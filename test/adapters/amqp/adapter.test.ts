@@ -157,13 +157,14 @@ it('a stopping node closes its connections with 320, and does not wait for the d
 })
 
 it('a node at its connection limit rejects further clients with the reason', async () => {
-  const mesh = closeAfterTest(await TestMesh.start({ ...listen, connectionsMax: 1 }, 1))
+  const warnings: string[] = []
+  const logger = { debug() {}, info() {}, error() {}, warn: (message: string) => void warnings.push(message) }
+  const mesh = closeAfterTest(await TestMesh.start({ ...listen, connectionsMax: 1, logger }, 1))
   await mesh.client('n1')
-  const client = closeAfterTest(new RawClient(mesh.node('n1').amqpPort!))
-  expect(await client.next('connection.close')).toMatchObject({
-    replyCode: 320,
-    replyText: expect.stringContaining('as many clients'),
-  })
+  for (let i = 0; i < 2; i++) {
+    await expect(connect(`amqp://127.0.0.1:${mesh.node('n1').amqpPort}`)).rejects.toThrow(/320.*as many clients/)
+  }
+  expect(warnings).toContainEqual(expect.stringMatching(/^rejected a connection for AMQP/))
 })
 
 it('a port in use fails the start of a node', async () => {

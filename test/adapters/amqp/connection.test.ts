@@ -285,8 +285,9 @@ describe('a client that leaves while its publishes are blocked', () => {
     await unblock(COUNT)
   })
 
-  it('is dropped if the disks stay full', async () => {
-    const client = await block(1)
+  // Behind unread publishes, the node does not see the end of the stream.
+  it.each([1, 2])('is dropped if the disks stay full, without heartbeats and after %i publishes', async (count) => {
+    const client = await block(count)
     await client.close()
     await connections[0]!.ended
     isFull = false
