@@ -88,8 +88,9 @@ const projects = [
 
 export default defineConfig({
   test: {
-    // These limits are for hangs. The longest random tests take 30 s on a slow machine whose cores are both busy.
-    testTimeout: 180_000,
+    // These limits are for hangs. The longest random tests take 30 s on a slow machine whose cores are both busy,
+    // and ten times as long with all their runs.
+    testTimeout: process.env.MESHMQ_RUNS === 'all' ? 900_000 : 180_000,
     hookTimeout: 90_000,
     pool: 'forks',
     maxWorkers: 2,

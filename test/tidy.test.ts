@@ -236,6 +236,10 @@ describe('the documents', () => {
     expect(checkPaths(readText(file), folder === '.' ? '' : folder, exists)).toEqual([])
   })
 
+  it.each(documents)('%s closes each code block', (file) => {
+    expect((readText(file).match(/^ *```/gm) ?? []).length % 2).toBe(0)
+  })
+
   it.each(documents)('%s links only to headings that exist', (file) => {
     const read = (target: string) => {
       return target.endsWith('.md') ? readText(path.posix.join(path.posix.dirname(file), target)) : undefined

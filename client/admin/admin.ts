@@ -36,7 +36,7 @@ import { listUsers, removeUser, setUser, type UserChanges } from './users.ts'
 const OVERRIDE_VERSION = 4
 const ROUTE_VERSION = 4
 const BACKUP_VERSION = 4
-/** The most attempts to fetch one part of a backup. */
+/** The maximum number of attempts to fetch one part of a backup. */
 const BACKUP_TRIES_MAX = 5
 
 /** Settings that an operator has set for all queues whose names match. */

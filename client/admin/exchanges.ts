@@ -17,7 +17,7 @@ export interface RouteOptions {
   readonly exchange?: string
   /** The headers of the message, which headers exchanges compare. Requires `exchange`. */
   readonly headers?: Readonly<Record<string, unknown>>
-  /** Stops the waiting with `Aborted`. */
+  /** Aborts the call with `Aborted`. */
   readonly signal?: AbortSignal
 }
 

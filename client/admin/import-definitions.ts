@@ -25,7 +25,7 @@ interface Part {
   readonly command: ControlCommand
 }
 
-/** The most commands in flight at a time. */
+/** The maximum number of commands in flight at a time. */
 const COMMANDS_MAX = 100
 /** A query of the dry run takes no further command beyond this many bytes. */
 const QUERY_BYTES_MAX = 256 * 1024

@@ -5,7 +5,7 @@ import { checkQueueName } from '../../wire/model/name-checks.ts'
 import { rejectUnknown, wholeNumber } from '../base/options.ts'
 import type { QueueFigures } from '../queue/queue.ts'
 
-/** The most rows that a node sends at once. */
+/** The maximum number of rows that a node sends at once. */
 const ROWS_MAX = 500
 
 /**
@@ -45,9 +45,9 @@ interface PageOptions {
   readonly descending?: boolean
   /** The number of rows to skip. Default 0. */
   readonly offset?: number
-  /** The most rows to return, from 0 to 500. Default 50. */
+  /** The maximum number of rows to return, from 0 to 500. Default 50. */
   readonly limit?: number
-  /** Stops the waiting with `Aborted`. */
+  /** Aborts the call with `Aborted`. */
   readonly signal?: AbortSignal
 }
 

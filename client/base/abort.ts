@@ -10,7 +10,7 @@ import { isOptions } from './options.ts'
  * function such as `message.ack` can be passed as a callback.
  */
 export interface CallOptions {
-  /** Stops the waiting with `Aborted`. The error's `outcome` says whether the call may have taken effect. */
+  /** Aborts the call with `Aborted`. The error's `outcome` says whether the call may have taken effect. */
   readonly signal?: AbortSignal
 }
 

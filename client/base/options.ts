@@ -51,11 +51,11 @@ export interface ConnectOptions {
    */
   readonly reconnect?: { readonly initialMs?: number; readonly maxMs?: number } | false
   /**
-   * The most bytes of publishes without an outcome, sent or not. Beyond it `publish` rejects with `Overloaded`, and
+   * The maximum number of bytes of publishes without an outcome, sent or not. Beyond it `publish` rejects with `Overloaded`, and
    * `publishBatch` waits. Default 64 MiB.
    */
   readonly maxBufferedBytes?: number
-  /** The most publishes that are sent and have no outcome yet. Further ones wait in the client. Default 16,384. */
+  /** The maximum number of publishes that are sent and have no outcome yet. Further ones wait in the client. Default 16,384. */
   readonly maxInFlight?: number
   /**
    * The default of the publish option `requireQueue`. With `true` a message that reaches no queue fails with

@@ -41,7 +41,7 @@ export interface LostMessage {
   readonly id: string
 }
 
-/** The most events that are buffered for a slow reader. Beyond it the oldest ones are dropped. */
+/** The maximum number of events that are buffered for a slow reader. Beyond it the oldest ones are dropped. */
 const BACKLOG_MAX = 256
 
 export class StatusFeed {

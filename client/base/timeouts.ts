@@ -14,7 +14,7 @@ export function within(clock: Clock, ms: number, promise: Promise<unknown>): Pro
 }
 
 /**
- * The most microtasks that a result may need to pass through the caller's async functions. In a browser `defer` alone
+ * The maximum number of microtasks that a result may need to pass through the caller's async functions. In a browser `defer` alone
  * is only one microtask.
  */
 const CALLER_STEPS = 10

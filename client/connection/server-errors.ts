@@ -1,7 +1,7 @@
 /** Remembers the last error of each server, and combines them into one error. */
 import { MeshError } from '../../wire/errors.ts'
 
-/** The most servers whose failures an error lists. */
+/** The maximum number of servers whose failures an error lists. */
 const LISTED_MAX = 5
 
 export class ServerErrors {

@@ -44,7 +44,7 @@ export interface QueueInfo {
   readonly bindings: readonly string[]
 }
 
-/** The most attempts of a setup whose queue is deleted meanwhile. */
+/** The maximum number of attempts of a setup whose queue is deleted meanwhile. */
 const ATTEMPTS_MAX = 5
 
 export class ConsumerSetup {

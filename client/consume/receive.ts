@@ -22,7 +22,7 @@ import type { ConsumerContext } from './consumer-setup.ts'
 
 /** Options of `queue.receive`. An unknown option or an invalid value fails with `Validation`. */
 export interface ReceiveOptions {
-  /** The most messages to take, from 1 to 1,000. Default 1. */
+  /** The maximum number of messages to take, from 1 to 1,000. Default 1. */
   readonly max?: number
   /**
    * How long to wait for the first message if none is ready (long polling), in milliseconds, up to a day. Default 0.

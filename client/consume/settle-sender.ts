@@ -334,7 +334,7 @@ function sortKey(outcome: SettleOutcome): number {
   return staysOpen(outcome) ? 0 : outcome
 }
 
-/** The most bytes that an item takes in a frame. One character takes at most three bytes in UTF-8. */
+/** The maximum number of bytes that an item takes in a frame. One character takes at most three bytes in UTF-8. */
 function itemBytes({ error }: SettleItem): number {
   return ITEM_BYTES + (error === undefined ? 0 : 3 * error.length)
 }

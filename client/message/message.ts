@@ -57,7 +57,7 @@ export interface DeadLetter {
 export interface Message<T = unknown> {
   /**
    * The id that `publish` returned. It is the same for each attempt and in each queue, so it can serve as an
-   * idempotency key. It consists of the cluster's label, the group, the session and the sequence.
+   * idempotency key. Treat it as opaque.
    */
   readonly id: string
   /** The topic that the message was published to. For `queue.send` it is the name of the queue. */

@@ -35,7 +35,7 @@ interface SchemaIssue {
 /** The result of validating a body: the schema's output, or the error. */
 export type ValidationResult = { readonly value: unknown; readonly error?: undefined } | { readonly error: MeshError }
 
-/** The most issues of one body that an error lists. */
+/** The maximum number of issues of one body that an error lists. */
 const ISSUES_SHOWN = 3
 
 /** Throws MeshError Validation if the value is defined and is not a schema. */

@@ -59,7 +59,7 @@ export interface NackOptions {
   readonly failed?: boolean
   /** The reason for the failure. If the message becomes a dead letter, up to 1,000 characters are stored with it. */
   readonly error?: string | Error
-  /** Stops the waiting with `Aborted`. The message stays settled. */
+  /** Aborts the call with `Aborted`. The message stays settled. */
   readonly signal?: AbortSignal
 }
 
@@ -67,7 +67,7 @@ export interface NackOptions {
 export interface RejectOptions {
   /** The reason for the rejection. Up to 1,000 characters are stored with the dead letter. */
   readonly error?: string | Error
-  /** Stops the waiting with `Aborted`. The message stays settled. */
+  /** Aborts the call with `Aborted`. The message stays settled. */
   readonly signal?: AbortSignal
 }
 

@@ -22,7 +22,7 @@ export type BatchResult =
 /** Options of `client.publishBatch`. */
 export interface PublishBatchOptions {
   /**
-   * Stops the waiting. Unsent messages get the error `Aborted` with the outcome `not-applied`. Messages that were
+   * Aborts the call. Unsent messages get the error `Aborted` with the outcome `not-applied`. Messages that were
    * already sent may still be stored (outcome `unknown`).
    */
   readonly signal?: AbortSignal

@@ -14,8 +14,8 @@ import type { Outgoing } from './sequencer.ts'
 /** The confirmation of a publish: a majority of the nodes has the message on disk. */
 export interface PubAck {
   /**
-   * The same as `message.id` wherever the message is delivered. It consists of the cluster's label, the group, the
-   * session and the sequence. Clusters that were bootstrapped with release 0.1.0 have no label.
+   * The same as `message.id` wherever the message is delivered. It is unique across clusters, unless the
+   * cluster was bootstrapped with release 0.1.0. Treat it as opaque.
    */
   readonly id: string
   /** True if the message was deduplicated by its `dedupId`, and not stored. `id` is then that of the first message. */

@@ -10,7 +10,7 @@ import type { Outgoing } from './sequencer.ts'
 
 /** Options of `client.transaction`. */
 export interface TransactionOptions {
-  /** Stops the waiting with `Aborted`. A transaction that was already sent may still be applied (outcome `unknown`). */
+  /** Aborts the call with `Aborted`. A transaction that was already sent may still be applied (outcome `unknown`). */
   readonly signal?: AbortSignal
   /** How long to wait for the outcome, in milliseconds. Default: the client's `publishTimeoutMs`. */
   readonly timeoutMs?: number

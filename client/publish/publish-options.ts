@@ -59,7 +59,7 @@ export interface MessageOptions {
 
 /** Options of `client.publish` and `queue.send`. An unknown option or an invalid value fails with `Validation`. */
 export interface PublishOptions extends MessageOptions {
-  /** Stops the waiting with `Aborted`. A message that was already sent may still be stored (outcome `unknown`). */
+  /** Aborts the call with `Aborted`. A message that was already sent may still be stored (outcome `unknown`). */
   readonly signal?: AbortSignal
   /** How long to wait for the outcome, in milliseconds. Default: the client's `publishTimeoutMs`. */
   readonly timeoutMs?: number

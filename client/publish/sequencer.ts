@@ -26,7 +26,7 @@ import { meshErrorOf } from '../base/errors.ts'
 import { GROUP, type SessionIdentity } from '../connection/session-identity.ts'
 import { emptyFrame, splitFrame } from './placeholder-frame.ts'
 
-/** The most bytes in frames without an outcome. A stalled socket may buffer as much. */
+/** The maximum number of bytes in frames without an outcome. A stalled socket may buffer as much. */
 const IN_FLIGHT_BYTES_MAX = 16 * 1024 * 1024
 
 /** The most withdrawn items that may stay in the queue of unsent items. */
@@ -283,7 +283,7 @@ export class Sequencer {
   }
 
   /**
-   * The most items in flight. Each duplicate and each refused message has an outcome, and the cluster keeps a limited
+   * The maximum number of items in flight. Each duplicate and each refused message has an outcome, and the cluster keeps a limited
    * number of those. Messages beyond that number would be written to the log without effect, and sent again.
    */
   get #window(): number {

@@ -2,15 +2,15 @@
 import type { HeldMessage as Row } from '../../wire/frames/session.ts'
 import { integer, rejectUnknown } from '../base/options.ts'
 
-/** The most messages that a node returns for one query. */
+/** The maximum number of messages that a node returns for one query. */
 const MESSAGES_MAX = 1_000
 const MESSAGES_BY_DEFAULT = 100
 
 /** Options of `queue.inFlight`. */
 export interface InFlightOptions {
-  /** The most messages to list, from 1 to 1,000. Those that have been in flight longest come first. Default 100. */
+  /** The maximum number of messages to list, from 1 to 1,000. Those that have been in flight longest come first. Default 100. */
   readonly max?: number
-  /** Stops the waiting with `Aborted`. */
+  /** Aborts the call with `Aborted`. */
   readonly signal?: AbortSignal
 }
 

@@ -8,7 +8,7 @@ import { integer, rejectUnknown } from '../base/options.ts'
 import { LazyContent } from '../message/lazy-content.ts'
 import { type DeadLetter, deadLettersOf, type Message } from '../message/message.ts'
 
-/** The most messages that a node returns for one query. */
+/** The maximum number of messages that a node returns for one query. */
 const PEEK_MESSAGES_MAX = 100
 
 /** Selects dead letters. */
@@ -21,9 +21,9 @@ export interface DeadLetterFilter {
 
 /** Options of `queue.peek`. */
 export interface PeekOptions extends DeadLetterFilter {
-  /** The most messages to return, from 1 to 100. A result holds about 1 MiB, or one larger message. Default 1. */
+  /** The maximum number of messages to return, from 1 to 100. A result holds about 1 MiB, or one larger message. Default 1. */
   readonly max?: number
-  /** Stops the waiting with `Aborted`. */
+  /** Aborts the call with `Aborted`. */
   readonly signal?: AbortSignal
 }
 

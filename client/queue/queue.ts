@@ -8,7 +8,6 @@ import { limits } from '../../wire/limits.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { ExchangeSource } from '../../wire/model/exchange.ts'
 import { checkOldPattern, checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
-import type { BaseQueueFigures } from '../../wire/model/queue-figures.ts'
 import {
   type FixedSettings,
   type QueueSettingName,
@@ -16,6 +15,7 @@ import {
   queueSettings,
   type SettingChanges,
 } from '../../wire/model/queue-settings.ts'
+import type { BaseQueueStats } from '../../wire/model/queue-stats.ts'
 import { aborted, type CallOptions, signalOf } from '../base/abort.ts'
 import { throwWithCaller } from '../base/caller-stack.ts'
 import { integer, rejectUnknown, type Settings } from '../base/options.ts'
@@ -39,7 +39,7 @@ import { checkSetting, withDifferences } from './settings-diff.ts'
 /**
  * The stats of a queue at one moment. The object also has the queue's counters, and those of its settings that are set.
  */
-export interface QueueFigures extends BaseQueueFigures {
+export interface QueueFigures extends BaseQueueStats {
   readonly [figure: string]: unknown
 }
 
@@ -64,7 +64,7 @@ export interface StatsOptions {
    * confirmed before the call. Default `false`: the connected node's local state, which may lag.
    */
   readonly consistent?: boolean
-  /** Stops the waiting with `Aborted`. */
+  /** Aborts the call with `Aborted`. */
   readonly signal?: AbortSignal
 }
 
@@ -75,7 +75,7 @@ export interface PauseOptions {
    * `resume`.
    */
   readonly forMs?: number
-  /** Stops the waiting with `Aborted`. */
+  /** Aborts the call with `Aborted`. */
   readonly signal?: AbortSignal
 }
 
@@ -97,7 +97,7 @@ export interface DeadLetterCount {
   readonly messages: number
 }
 
-/** The most consumers that a node returns for one query. */
+/** The maximum number of consumers that a node returns for one query. */
 const CONSUMERS_MAX = 1_000
 
 /** The machine versions that introduced these calls. */

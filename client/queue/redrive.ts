@@ -14,7 +14,7 @@ import type { Session } from '../session.ts'
 import { type DeadLetterFilter, readFilter } from './peek.ts'
 
 interface TransferOptions {
-  /** The most messages to move per second, from 1 to 1,000,000. Default: no limit. */
+  /** The maximum number of messages to move per second, from 1 to 1,000,000. Default: no limit. */
   readonly perSecond?: number
   /** Called with the number of messages moved so far, whenever the client sees it change. */
   readonly onProgress?: (moved: number) => void
@@ -32,7 +32,7 @@ export interface RedriveOptions extends DeadLetterFilter, TransferOptions {
 export interface MoveOptions extends TransferOptions {
   /** The target queue, which must exist. */
   readonly to: string
-  /** The most messages to move, the oldest first, from 1 to 1,000,000,000. Default: all. */
+  /** The maximum number of messages to move, the oldest first, from 1 to 1,000,000,000. Default: all. */
   readonly max?: number
 }
 

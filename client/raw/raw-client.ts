@@ -25,11 +25,11 @@ const LONG_TTL_VERSION = 5
 
 export class RawClient {
   readonly #session: Session
-  readonly #host: ReturnType<Session['context']>
+  readonly #context: ReturnType<Session['context']>
 
   private constructor(session: Session) {
     this.#session = session
-    this.#host = session.context()
+    this.#context = session.context()
   }
 
   static of(client: Client): RawClient {
@@ -51,12 +51,12 @@ export class RawClient {
 
   /** `onResult` is called when the command is applied, before any later frame from the cluster is processed. */
   command(command: ControlCommand, onResult?: OnResult): Promise<Result> {
-    return this.#session.publisher.command(command, this.#host.commandTimeoutMs, onResult)
+    return this.#session.publisher.command(command, this.#context.commandTimeoutMs, onResult)
   }
 
   /** The node rejects queries under backpressure. They are retried until the command deadline. */
   async query(what: Query['what'], fields: Omit<Query, 'id' | 'what'>): Promise<unknown> {
-    const { clock, commandTimeoutMs } = this.#host
+    const { clock, commandTimeoutMs } = this.#context
     const deadlineMs = clock.now() + commandTimeoutMs
     for (;;) {
       try {
@@ -72,7 +72,7 @@ export class RawClient {
   async consume(queue: string, options: RawConsumeOptions, callbacks: RawConsumerCallbacks): Promise<RawConsumer> {
     this.#session.checkOpen()
     checkQueueName(queue)
-    const consumer = new RawConsumer(queue, options, this.#host, callbacks)
+    const consumer = new RawConsumer(queue, options, this.#context, callbacks)
     await consumer.begin()
     return consumer
   }
@@ -86,7 +86,7 @@ export class RawClient {
 
   /** Resolves when the cluster has applied all settlements so far. Rejects with Timeout at the command deadline. */
   async settled(): Promise<void> {
-    const { clock, commandTimeoutMs, settles } = this.#host
+    const { clock, commandTimeoutMs, settles } = this.#context
     let isApplied = false
     const applied = settles.barrier().then(() => {
       isApplied = true

@@ -56,7 +56,7 @@ const VISIBILITY_TIMEOUT_MS = limits.delayMsMax
 export class RawConsumer implements ConsumerCallbacks {
   readonly queue: string
   readonly #options: Omit<RawConsumeOptions, 'prefetch'>
-  readonly #host: RawConsumerContext
+  readonly #context: RawConsumerContext
   readonly #consumer: Consumer
   readonly #callbacks: RawConsumerCallbacks
   /** `cancelling`: the cluster may still assign messages. `cancelled`: it assigns none. */
@@ -71,7 +71,7 @@ export class RawConsumer implements ConsumerCallbacks {
   ) {
     this.queue = queue
     this.#options = options
-    this.#host = host
+    this.#context = host
     this.#callbacks = callbacks
     const settings: ConsumerSettings = {
       prefetch,
@@ -92,11 +92,11 @@ export class RawConsumer implements ConsumerCallbacks {
       // The caller has timed out, so this consumer's messages would have no receiver.
       if (isLate) return void this.#command({ type: 'cancel', consumer, touched: [] })
       this.#consumer.begin(consumer, queue, undefined)
-      this.#host.register(this.#consumer)
+      this.#context.register(this.#consumer)
     }
     const command = { type: 'consume', queue, prefetch, ...this.#options, ...this.#consumer.timeout } as const
-    await this.#host.command(command, this.#host.commandTimeoutMs, onResult)
-    void afterCallerResumes(this.#host.clock).then(() => {
+    await this.#context.command(command, this.#context.commandTimeoutMs, onResult)
+    void afterCallerResumes(this.#context.clock).then(() => {
       if (this.#state !== 'beginning') return
       this.#state = 'open'
       this.ready()
@@ -156,18 +156,18 @@ export class RawConsumer implements ConsumerCallbacks {
   /** The cluster ends the consumer by itself when its last delivery is settled. */
   async #endWhenSettled(): Promise<void> {
     await this.#consumer.finished()
-    await this.#host.settles.barrier()
+    await this.#context.settles.barrier()
     if (this.#state !== 'over') this.#unregister(new MeshError('Closed', 'the consumer is cancelled'))
   }
 
   #unregister(error: MeshError): void {
     this.#state = 'over'
-    this.#host.unregister(this.#consumer)
+    this.#context.unregister(this.#consumer)
     this.#consumer.end(error)
   }
 
   /** Never rejects: if the command fails, the end of the session has the same effect. */
   async #command(command: Parameters<ConsumerContext['command']>[0], onResult?: OnResult): Promise<void> {
-    await this.#host.command(command, this.#host.commandTimeoutMs, onResult).catch(() => {})
+    await this.#context.command(command, this.#context.commandTimeoutMs, onResult).catch(() => {})
   }
 }

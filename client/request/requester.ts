@@ -49,7 +49,7 @@ export interface RequestOptions {
   readonly contentType?: string
   /** Passed to the responder, and copied to the reply. */
   readonly correlationId?: string
-  /** Stops the waiting with `Aborted`. The responder may still handle the request. */
+  /** Aborts the call with `Aborted`. The responder may still handle the request. */
   readonly signal?: AbortSignal
   /**
    * How long to wait for the reply, in milliseconds. Values above a day, including `Infinity`, count as a day. Default:

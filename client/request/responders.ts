@@ -27,7 +27,7 @@ import { traceOf } from '../tracing/trace-context.ts'
 import { Reply } from './reply.ts'
 
 /**
- * The most requests that are handled at the same time. Further ones are rejected, so that their requesters fail fast.
+ * The maximum number of requests that are handled at the same time. Further ones are rejected, so that their requesters fail fast.
  */
 const RUNNING_MAX = 16_384
 const CLOSE_TIMEOUT_MS = 30_000

@@ -23,7 +23,7 @@ export interface SubscribeOptions {
    */
   readonly prefetch?: number
   /**
-   * The most messages that are handled at the same time, from 1 to 10,000. With 1 they are handled in order, one after
+   * The maximum number of messages that are handled at the same time, from 1 to 10,000. With 1 they are handled in order, one after
    * the other. Default: the same as `prefetch`.
    */
   readonly concurrency?: number

@@ -32,7 +32,7 @@ const ALONE_POLL_MS = 2_000
 const STUCK_BACKOFF_MS = 1_000
 /** The attempts in which such a message is requeued without backoff, so that it reaches another client's consumer. */
 const IMMEDIATE_ATTEMPTS = 4
-/** The most patterns for which a logged warning is remembered. Beyond it, warnings may repeat. */
+/** The maximum number of patterns for which a logged warning is remembered. Beyond it, warnings may repeat. */
 const WARNED_MAX = 1_000
 
 export class Undeliverable {

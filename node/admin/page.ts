@@ -26,7 +26,7 @@ const links = [
 ] as const
 
 const what = 'meshmq is a distributed message queue. This port serves its clients, its other nodes and its operators.'
-const manual = "The manual is README.md of the npm package 'meshmq'; `meshmq --help` lists the commands."
+const manual = "The manual starts at README.md in meshmq's repository; `meshmq --help` lists the commands."
 const style = 'body{font:1rem/1.5 system-ui,sans-serif;max-width:42rem;margin:3rem auto;padding:0 1rem}'
 const styleHash = createHash('sha256').update(style).digest('base64')
 const policy = `default-src 'none'; style-src 'sha256-${styleHash}'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'`

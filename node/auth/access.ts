@@ -16,7 +16,7 @@ import type { Logger } from '../logging/logger.ts'
 import { LoginThrottle } from './login-throttle.ts'
 import { digest, digestToken, hashPassword, isPassword, unmatchableHash } from './passwords.ts'
 
-/** Most users whose verified passwords are cached. */
+/** The maximum number of users whose verified passwords are cached. */
 const VERIFIED_MAX = 10_000
 
 /** A token, or a user name and password. A ticket from an earlier login skips the password check. */

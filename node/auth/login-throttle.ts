@@ -20,12 +20,12 @@ const BACKOFF_MS = 100
 const BACKOFF_MS_MAX = 2_000
 /** Failures are forgotten after this time, milliseconds. */
 const FORGET_MS = 15 * 60_000
-/** The most pairs of a user and an address that are remembered. */
+/** The maximum number of pairs of a user and an address that are remembered. */
 const GUESSERS_MAX = 10_000
 /** Most distinct passwords that may be queued: per user and address, and per address. */
 const WAITING_PER_GUESSER_MAX = 4
 const WAITING_PER_ADDRESS_MAX = 256
-/** The most attempts that share one check. */
+/** The maximum number of attempts that share one check. */
 const ATTEMPTS_PER_GUESS_MAX = 10_000
 
 interface Guess {

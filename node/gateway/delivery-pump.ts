@@ -24,7 +24,7 @@ import { type Bindings, withDispatchTopic } from './dispatch-topic.ts'
 
 type Deliver = Extract<Effect, { type: 'deliver' }>
 
-/** The most bytes that a deliver frame has in addition to its largest message. */
+/** The maximum number of bytes that a deliver frame has in addition to its largest message. */
 const REST_BYTES_MAX = 1024 * 1024
 
 export interface PumpOptions {

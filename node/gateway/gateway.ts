@@ -46,7 +46,7 @@ export interface GatewayNode {
   readonly backups: BackupProvider
 }
 
-/** Most bytes of hello frames over all pending handshakes. A hello lists all deliveries that its client holds. */
+/** The maximum number of bytes of hello frames over all pending handshakes. A hello lists all deliveries that its client holds. */
 export const HELLO_BYTES_MAX = 64 * 1024 * 1024
 
 /** A client that has sent its hello and waits for its session to be attached. */

@@ -6,7 +6,7 @@ import { decodeSessionFrame, type HeldDeliveries, type Hello } from '../../wire/
 import { limits } from '../../wire/limits.ts'
 import type { Credentials } from '../auth/access.ts'
 
-/** Most ranges of held deliveries in one hello, over all consumers. */
+/** The maximum number of ranges of held deliveries in one hello, over all consumers. */
 const HELD_RUNS_MAX = 65_536
 
 const hello = z.object({

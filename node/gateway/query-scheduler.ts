@@ -5,9 +5,9 @@
 import type { Clock } from '../../raft/index.ts'
 import { limits } from '../../wire/limits.ts'
 
-/** Most queries of one session that may wait for answers. Further ones are rejected as Overloaded. */
+/** The maximum number of queries of one session that may wait for answers. Further ones are rejected as Overloaded. */
 export const QUERIES_OPEN_MAX = 1_024
-/** Most queries of one session that are answered in one event-loop turn. */
+/** The maximum number of queries of one session that are answered in one event-loop turn. */
 export const QUERIES_PER_TURN_MAX = 16
 /** When the answers of an event-loop turn reach this many bytes, the other queries wait for the next one. */
 const ANSWER_BYTES_PER_TURN = limits.frameBytesTarget

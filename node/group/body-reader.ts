@@ -11,9 +11,9 @@ import { deliveredDestination } from '../../wire/model/destination.ts'
 import { entryWallMs, positionFrame, positionMessage, StoredFrame } from '../machine/index.ts'
 import { READ_BYTES_MAX, ReadAhead } from './read-ahead.ts'
 
-/** Most bytes of entries that are cached after a read, for consumers that follow close behind. */
+/** The maximum number of bytes of entries that are cached after a read, for consumers that follow close behind. */
 const CACHE_BYTES_MAX = 16 * READ_BYTES_MAX
-/** Most reads at a time. With more, the log's syncs could queue behind them in the thread pool. */
+/** The maximum number of reads at a time. With more, the log's syncs could queue behind them in the thread pool. */
 const READS_MAX = 2
 
 export interface EntrySource {

@@ -34,7 +34,7 @@ export interface ProposerOptions {
  */
 const CLOCK_TOLERANCE_MS = 2_000
 
-/** Most bytes of frames that wait for the log. The routers of several nodes hold as much by default. */
+/** The maximum number of bytes of frames that wait for the log. The routers of several nodes hold as much by default. */
 const WAITING_BYTES_MAX = 256 * 1024 * 1024
 
 /**

@@ -18,8 +18,8 @@ export interface RemoteClient {
   readonly address: string | undefined
   /** The bytes in this process that are not yet sent to the remote client. */
   readonly bufferedBytes: number
-  /** Calls back each time that the send buffer is empty. */
-  onDrain(handler: () => void): void
+  /** Calls back each time that the send buffer is empty. Returns a function that removes the handler. */
+  onDrain(handler: () => void): () => void
 }
 
 /** Returns a socket factory for the SDK that connects to the gateway in this process and ignores the URL. */
@@ -90,9 +90,10 @@ export class InProcessSocket implements FrameSocket {
   /** Counts the remote client's unsent bytes as this socket's, so that backpressure reaches the gateway. */
   serve(remote: RemoteClient): void {
     this.#remote = remote
-    remote.onDrain(() => {
+    const removeHandler = remote.onDrain(() => {
       for (const handler of this.#onDrain) handler()
     })
+    this.onClose(removeHandler)
   }
 
   send(frame: Uint8Array): void {

@@ -9,7 +9,7 @@
  */
 import { constants, fstatSync, openSync, writeSync } from 'node:fs'
 
-/** Most bytes that are buffered for a blocked reader. */
+/** The maximum number of bytes that are buffered for a blocked reader. */
 const BUFFER_BYTES_MAX = 1024 * 1024
 /** Retry intervals in milliseconds: for a blocked reader, and for a failing output. */
 const READER_RETRY_MS = 100

@@ -24,7 +24,7 @@ const OTHERS_UNKNOWN = 48
 const COUNT_MS = 1_000
 const LOG_INTERVAL_MS = 60_000
 
-/** The most descriptors that this process may have open; undefined when no limit is known. */
+/** The maximum number of descriptors that this process may have open; undefined when no limit is known. */
 export function descriptorLimit(): number | undefined {
   try {
     const limits = readFileSync('/proc/self/limits', 'utf8')

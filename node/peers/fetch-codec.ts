@@ -13,10 +13,10 @@ import { type Entry, EntryType, type LogIndex } from '../../raft/index.ts'
 import { viewOf } from '../../wire/frame.ts'
 import { decode, encode } from '../../wire/values/msgpack.ts'
 
-/** The most indexes in one query. */
+/** The maximum number of indexes in one query. */
 export const FETCH_INDEXES_MAX = 1024
 
-/** The most bytes of bodies in one answer. A larger entry goes alone (trap 45). */
+/** The maximum number of bytes of bodies in one answer. A larger entry goes alone (trap 45). */
 export const FETCH_BYTES_MAX = 256 * 1024
 
 export type FetchQuery =

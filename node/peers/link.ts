@@ -11,7 +11,7 @@ import type { PeerSocket } from './mesh-options.ts'
 const MESSAGE_BYTES_TARGET = 1024 * 1024
 /**
  * Largest peer message: as many bytes as the target, and one append request with the largest entry. Nodes of release
- * dd7a707 accept 4 MiB, and are never sent more, since large entries need machine version 4.
+ * 0.1.0 accept 4 MiB, and are never sent more, since large entries need machine version 4.
  */
 export const PEER_MESSAGE_BYTES_MAX = 4 * MESSAGE_BYTES_TARGET + limits.frameBytesMax
 

@@ -5,7 +5,7 @@
 import { SequenceMap } from '../../wire/collections/sequence-map.ts'
 import type { Attachment } from '../machine/index.ts'
 
-/** Most requests of one session that may wait. */
+/** The maximum number of requests of one session that may wait. */
 export const REQUESTS_PER_SESSION_MAX = 65_536
 /** Most memory that the waiting requests of one session may take, and those of all sessions of the node, bytes. */
 export const SESSION_BYTES_MAX = 32 * 1024 * 1024

@@ -90,7 +90,7 @@ export class TestClock implements Clock {
     await this.#run(endMs)
     // If the mesh was closed meanwhile, more time may have passed.
     this.#nowMs = Math.max(this.#nowMs, endMs)
-    // The postponed timers fire now.
+    // Runs the timers that were postponed while the clock advanced.
     await this.flush()
   }
 

@@ -19,7 +19,7 @@ const DETAIL_CHARS_MAX = 128
 
 /** The largest frame that clients accept: a message of full size or a part of a backup, with its envelope. */
 export const CLIENT_FRAME_BYTES_MAX = 20 * 1024 * 1024
-/** The same for clients of release dd7a707, which do not send their limit. */
+/** The same for clients of release 0.1.0, which do not send their limit. */
 export const FIRST_CLIENT_FRAME_BYTES_MAX = 4 * 1024 * 1024
 
 /** Deliveries of one consumer, as ranges [first, count]. */
@@ -45,7 +45,7 @@ export interface Hello {
   readonly connection: number
   /** Deliveries without a confirmed settle. They stay in flight, and all others are requeued. */
   readonly held?: readonly HeldDeliveries[]
-  /** The largest frame that the client accepts, bytes. Absent if the client is of release dd7a707. */
+  /** The largest frame that the client accepts, bytes. Absent if the client is of release 0.1.0. */
   readonly frameBytesMax?: number
 }
 
@@ -68,11 +68,11 @@ export interface Welcome {
   /** The node sends something at least this often, and the client must do the same. Milliseconds. */
   readonly heartbeatMs: number
   /**
-   * The prefix of the cluster's message ids. Absent if release dd7a707 bootstrapped the cluster, whose ids then have no
+   * The prefix of the cluster's message ids. Absent if release 0.1.0 bootstrapped the cluster, whose ids then have no
    * prefix, or if the node is of that release.
    */
   readonly cluster?: string
-  /** The machine version in effect, as far as the node knows. Absent if the node is of release dd7a707. */
+  /** The machine version in effect, as far as the node knows. Absent if the node is of release 0.1.0. */
   readonly machineVersion?: number
   /** For the next hello, if the client has logged in with a password. */
   readonly ticket?: string
@@ -166,7 +166,7 @@ export interface Query {
   /** Only for `route`: the target exchange. `name` is then the routing key, and `headers` comes from `headersText`. */
   readonly exchange?: string
   readonly headers?: string
-  /** The most messages for `peek` and `inFlight`, and the most rows for `consumers`, `queuePage` and `connections`. */
+  /** The maximum number of messages for `peek` and `inFlight`, and the most rows for `consumers`, `queuePage` and `connections`. */
   readonly max?: number
   /** A substring of the wanted names. This and the next three fields are for `queuePage` and `connections`. */
   readonly search?: string
@@ -245,7 +245,7 @@ export interface ConnectionRow {
    * `AMQP`.
    */
   readonly client: string
-  /** Empty if the client logged in with a token of the configuration, or without one. Nodes of dd7a707 omit it. */
+  /** Empty if the client logged in with a token of the configuration, or without one. Nodes of 0.1.0 omit it. */
   readonly user?: string
   /** The node that the client is connected to. */
   readonly node: string
@@ -399,7 +399,7 @@ export interface QueueConsumer {
   readonly client: string
   /** The node that serves the client. Undefined while the client has no connection. */
   readonly node?: string
-  /** The most messages that may be in flight to it. */
+  /** The maximum number of messages that may be in flight to it. */
   readonly prefetch: number
   /** Number of messages in flight to it. */
   readonly unsettled: number

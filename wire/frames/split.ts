@@ -4,12 +4,12 @@
  */
 import { limits } from '../limits.ts'
 
-/** The most bytes that a row takes in addition to its message and its strings: numbers, and MessagePack's tokens. */
+/** The maximum number of bytes that a row takes in addition to its message and its strings: numbers, and MessagePack's tokens. */
 const ROW_BYTES = 64
 /** One character of a string takes at most this many bytes in UTF-8. */
 const CHARACTER_BYTES_MAX = 3
 
-/** The most bytes that a whole row takes in a frame. They are counted without encoding the row. */
+/** The maximum number of bytes that a whole row takes in a frame. They are counted without encoding the row. */
 export function rowBytes(message: Uint8Array | null | undefined, text?: string, otherText?: string): number {
   const characters = (text?.length ?? 0) + (otherText?.length ?? 0)
   return ROW_BYTES + (message?.length ?? 0) + CHARACTER_BYTES_MAX * characters

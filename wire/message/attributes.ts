@@ -46,7 +46,7 @@ export type CommonAttributes = Omit<MessageAttributes, OwnAttribute>
 type AttributeName = keyof MessageAttributes
 
 interface AttributeType {
-  /** The most bytes of a string, or the highest value of a number. */
+  /** The maximum number of bytes of a string, or the highest value of a number. */
   readonly max: number
   readonly isText?: true
 }

@@ -14,7 +14,7 @@ const QUEUE_MARK = '#'
 const EXCHANGE_MARK = '*'
 const SEPARATOR = '\0'
 
-/** The most bytes of a destination, in UTF-8. Its length has 16 bits in a publish frame. */
+/** The maximum number of bytes of a destination, in UTF-8. Its length has 16 bits in a publish frame. */
 export const DESTINATION_BYTES_MAX = 2 ** 16 - 1
 
 export interface ExchangeDestination {

@@ -52,7 +52,7 @@ export interface QueueSettings {
    */
   readonly maxLength?: number
   /**
-   * The most bytes of ready messages. Only messages that were published while any queue had this setting count.
+   * The maximum number of bytes of ready messages. Only messages that were published while any queue had this setting count.
    * Default: no limit.
    */
   readonly maxBytes?: number

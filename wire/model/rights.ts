@@ -55,7 +55,7 @@ export const PASSWORD_HASH = /^\$scrypt\$ln=14,r=8,p=5\$[A-Za-z0-9+/]{22}\$[A-Za
 /** The stored form of a token, as `digestToken` returns it. */
 export const TOKEN_DIGEST = /^[0-9a-f]{64}$/
 
-/** The most characters of the name of a user or a token. */
+/** The maximum number of characters of the name of a user or a token. */
 const NAME_CHARS_MAX = 63
 /** HTTP puts a colon between a user and the password. */
 const loginName = /^[^\s\p{Control}\p{Surrogate}:]+$/u

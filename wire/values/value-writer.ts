@@ -11,7 +11,7 @@ import { binaryTypes, Extension, MapForm } from './value-types.ts'
 
 /** The deepest nesting of a value. Deeper ones could overflow the stack of the clients that read them. */
 export const DEPTH_MAX = 1000
-/** The most steps of a path that an error shows. */
+/** The maximum number of steps of a path that an error shows. */
 const SHOWN_STEPS = 12
 
 /**

@@ -59,7 +59,7 @@ export class BreakingDisks {
     try {
       return sumOf([...(await Promise.all(repairs)), { ownEnds: this.ended.length }])
     } finally {
-      // If one repair fails, the other nodes may still have to end.
+      // Even if one repair fails, wait for the others: their nodes may still be exiting.
       await Promise.allSettled(repairs)
       for (const expected of this.#expected.values())
         this.#isLasting ? expected.overAfterThisProcess() : expected.over()

@@ -12,7 +12,7 @@ import { round, row, type Scale, svg, WIDTH } from './scale.ts'
 
 /** Up to this number, lines are further apart, so that each has a label. */
 const FEW = 16
-/** The most lines drawn. */
+/** The maximum number of client rows in the chart. */
 const LINES_MAX = 64
 /** The most bars of one outcome drawn in all lines together. */
 const BARS_MAX = 12_000

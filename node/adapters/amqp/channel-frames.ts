@@ -55,10 +55,10 @@ export class ChannelFrames {
   /** The close has been sent to the client, so no further frames may be sent on the channel. */
   #isClosed = false
 
-  constructor(number: number, user: ChannelFramesContext) {
+  constructor(number: number, context: ChannelFramesContext) {
     this.number = number
-    this.#context = user
-    this.#reader = new CommandReader(user.bodyBytesMax, (method, content) => this.#receive(method, content))
+    this.#context = context
+    this.#reader = new CommandReader(context.bodyBytesMax, (method, content) => this.#receive(method, content))
   }
 
   /** The received bytes of an incomplete message. */

@@ -73,6 +73,8 @@ export class AmqpConnection {
   #isBlocked = false
   /** The node has sent `connection.close`, and waits for the reply. */
   #isClosing = false
+  /** The client has sent `connection.close`. Its later frames are discarded. */
+  #isCloseReceived = false
   #released: Promise<void> | undefined
 
   /** Takes a socket whose client has sent the protocol header. */
@@ -192,7 +194,7 @@ export class AmqpConnection {
 
   #frame(type: number, channel: number, payload: Uint8Array): boolean {
     if (this.#isClosing) this.#awaitCloseOk(type, channel, payload)
-    else if (channel === 0 && type === FrameType.heartbeat) return true
+    else if (this.#isCloseReceived || (channel === 0 && type === FrameType.heartbeat)) return true
     else if (channel === 0) this.#readControl(type, payload)
     else if (this.#options.isDiskFull() && isPublish(type, payload)) return this.#leaveUnread()
     else if (!this.#largeBodies.admits(type, channel, payload)) return this.#awaitBudget()
@@ -239,12 +241,12 @@ export class AmqpConnection {
   }
 
   #readChannel(type: number, number: number, payload: Uint8Array): void {
-    const end = this.#channels.get(number) ?? this.#addChannel(number)
-    if (end === undefined) return
-    const before = end.unfinishedBytes
-    end.read(type, payload)
-    this.#unfinishedBytes += end.unfinishedBytes - before
-    if (type !== FrameType.header && end.unfinishedBytes === 0) this.#largeBodies.ended(number)
+    const frames = this.#channels.get(number) ?? this.#addChannel(number)
+    if (frames === undefined) return
+    const before = frames.unfinishedBytes
+    frames.read(type, payload)
+    this.#unfinishedBytes += frames.unfinishedBytes - before
+    if (type !== FrameType.header && frames.unfinishedBytes === 0) this.#largeBodies.ended(number)
     if (this.#unfinishedBytes > UNFINISHED_BYTES_MAX) {
       this.#fail(new AmqpError(506, `the messages that are not complete have more than ${UNFINISHED_BYTES_MAX} bytes`))
     }
@@ -263,7 +265,7 @@ export class AmqpConnection {
       return undefined
     }
     const stream = this.#stream
-    const end = new ChannelFrames(number, {
+    const frames = new ChannelFrames(number, {
       clock: this.#options.clock,
       client,
       user: login.user,
@@ -273,15 +275,15 @@ export class AmqpConnection {
       isConnected: () => stream.isConnected && !this.#isClosing,
       openChannel: this.#options.openChannel,
       bodyBytesMax: this.#options.bodyBytesMax,
-      fail: (error, cause) => this.#fail(error, cause, end),
+      fail: (error, cause) => this.#fail(error, cause, frames),
       closed: () => {
         this.#channels.delete(number)
         this.#largeBodies.ended(number)
       },
       addPendingBytes: (bytes) => this.#addPendingBytes(bytes),
     })
-    this.#channels.set(number, end)
-    return end
+    this.#channels.set(number, frames)
+    return frames
   }
 
   #addPendingBytes(bytes: number): void {
@@ -298,6 +300,7 @@ export class AmqpConnection {
       case 'connection.close-ok':
         return
       case 'connection.update-secret':
+        if (this.#agreement === undefined) return this.#negotiation.receive(method)
         // The session keeps its original credentials, as it does for RabbitMQ's internal users.
         return this.#stream.send(0, { name: 'connection.update-secret-ok' })
       default:
@@ -308,6 +311,7 @@ export class AmqpConnection {
   }
 
   #acceptClose(): void {
+    this.#isCloseReceived = true
     void this.#release().then(() => {
       this.#stream.send(0, { name: 'connection.close-ok' })
       this.#stream.end()
@@ -315,11 +319,11 @@ export class AmqpConnection {
   }
 
   /** Closes the channel if the error is a soft one, or else the connection. `cause` is the method that failed. */
-  #fail(reason: unknown, cause?: MethodName, end?: ChannelFrames): void {
+  #fail(reason: unknown, cause?: MethodName, frames?: ChannelFrames): void {
     if (this.#isClosing) return
     const error = this.#errorOf(reason)
     const numbers = cause === undefined ? { classId: 0, methodId: 0 } : numbersOf(cause)
-    if (end !== undefined && !error.isHard) return end.reject(error, numbers)
+    if (frames !== undefined && !error.isHard) return frames.reject(error, numbers)
     this.#isClosing = true
     const { code: replyCode, replyText } = error
     this.#stream.send(0, { name: 'connection.close', replyCode, replyText, ...numbers })
@@ -353,10 +357,10 @@ export class AmqpConnection {
   }
 
   async #closeChannels(): Promise<void> {
-    const ends = [...this.#channels.values()]
+    const channels = [...this.#channels.values()]
     // All channels drain first: closing one may auto-delete a queue or exchange that another's pending methods need.
-    await Promise.all(ends.map((end) => end.drain()))
-    await Promise.all(ends.map((end) => end.close()))
+    await Promise.all(channels.map((frames) => frames.drain()))
+    await Promise.all(channels.map((frames) => frames.close()))
   }
 }
 

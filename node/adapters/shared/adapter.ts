@@ -45,6 +45,8 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly options: Omit<Options, 'listen'>
   /** For permission checks on traffic that bypasses the log. The cluster checks all other traffic. */
   readonly access: Pick<Access, 'hasUsers' | 'may'>
+  /** An HTTP-based adapter must reject a request whose `Origin` header is not accepted: any web page can reach loopback. */
+  readonly origins: { accepts(origin: string, host?: string): boolean }
   /** Bounds the memory of large message bodies that are being received. All adapters of the node share it. */
   readonly largeBodies: MemoryBudget
   /** Whether the cluster rejects publishes because its disks are full. */

@@ -6,6 +6,7 @@ import type { Access } from '../../auth/access.ts'
 import { backgroundClock } from '../../base/clock.ts'
 import type { NodeConfig } from '../../config/config.ts'
 import type { RemoteClient } from '../../listeners/in-process-socket.ts'
+import { OriginGuard } from '../../listeners/origin-guard.ts'
 import type { Certificates } from '../../net/tls/certificates.ts'
 import type { AdapterList } from './adapter.ts'
 import { credentialsOf, type Login } from './login.ts'
@@ -39,7 +40,8 @@ export interface NodeContext {
 export function createAdapterServers(adapters: AdapterList, node: NodeContext): ReadonlyMap<string, TcpServer> {
   const { access, certificates, config, hasCapacity, isDiskFull } = node
   const largeBodies = new MemoryBudget(LARGE_BODIES_SHARE * config.gatewayPendingBytesMax)
-  const services = { config, access, largeBodies, isDiskFull, logIn: logIn.bind(undefined, node) }
+  const origins = new OriginGuard(config)
+  const services = { config, access, origins, largeBodies, isDiskFull, logIn: logIn.bind(undefined, node) }
   const servers = new Map<string, TcpServer>()
   for (const [name, { listen, ...options }] of Object.entries(config.adapters)) {
     const host = { ...services, options }
@@ -71,6 +73,9 @@ function remoteOf(socket: Socket): RemoteClient {
     get bufferedBytes() {
       return socket.writableLength
     },
-    onDrain: (handler) => void socket.on('drain', handler).on('close', handler),
+    onDrain(handler) {
+      socket.on('drain', handler).on('close', handler)
+      return () => void socket.off('drain', handler).off('close', handler)
+    },
   }
 }

@@ -24,7 +24,7 @@ interface Members {
 const TIMEOUT_S_DEFAULT = 30
 const TIMEOUT_S_MAX = 3600
 
-/** The most redirects that are followed on the way to the leader, which may change meanwhile. */
+/** The maximum number of redirects that are followed on the way to the leader, which may change meanwhile. */
 const HOPS_MAX = 5
 
 /** Backoff between two rounds over the servers while no node knows a leader, milliseconds. */

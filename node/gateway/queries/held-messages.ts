@@ -3,7 +3,7 @@ import type { HeldMessage } from '../../../wire/frames/session.ts'
 import { type BodyReader, MessageReader } from '../../group/body-reader.ts'
 import type { InFlightMessage } from '../../machine/index.ts'
 
-/** The most messages of one answer. */
+/** The maximum number of messages of one answer. */
 export const HELD_MESSAGES_MAX = 1_000
 
 /** A message that was settled meanwhile may be missing. */

@@ -13,7 +13,7 @@ import { EntryTimes } from './entry-times.ts'
 import { RateHistory } from './rate-history.ts'
 import { TopK } from './top-k.ts'
 
-/** The most rows of one answer. */
+/** The maximum number of rows of one answer. */
 const ROWS_MAX = 500
 const ROWS_BY_DEFAULT = 50
 

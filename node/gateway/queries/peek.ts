@@ -7,9 +7,9 @@ import { type BodyReader, MessageReader } from '../../group/body-reader.ts'
 import type { DeadLetterRecord, PeekedMessages } from '../../machine/index.ts'
 import { deadLetterInfo, withDeaths } from '../dead-letter-info.ts'
 
-/** The most messages of one answer. */
+/** The maximum number of messages of one answer. */
 export const PEEK_MESSAGES_MAX = 100
-/** The most bytes of messages in one answer. A larger message is alone in its answer. */
+/** The maximum number of bytes of messages in one answer. A larger message is alone in its answer. */
 const PEEK_BYTES_MAX = 1024 * 1024
 
 /** A message that left the queue meanwhile may be missing. */

@@ -36,11 +36,11 @@ import { PEEK_MESSAGES_MAX, readPeeked } from './peek.ts'
 import { QueryRights } from './rights.ts'
 import { userQuery } from './users.ts'
 
-/** The most bytes of an answer without messages. */
+/** The maximum number of bytes of an answer without messages. */
 const ANSWER_BYTES_MAX = 3 * 1024 * 1024
 /** Queries whose answers contain messages. Such an answer may be as large as one message of any size. */
 const WITH_MESSAGES: readonly Query['what'][] = ['peek', 'backup']
-/** The most consumers of one answer. */
+/** The maximum number of consumers of one answer. */
 const CONSUMERS_MAX = 1_000
 /** Fewest bytes that the names of the fields take in the row of each queue. */
 const STATS_BYTES_MIN = 100

@@ -360,7 +360,7 @@ export class Backlog {
     return this.#keyed?.check(nowMs, most) ?? 0
   }
 
-  /** Sets the rule for all keys. Without `nowMs`, the rate limiters of the keys are not updated. */
+  /** Sets the `perKey` limits (concurrency and rate). Without `nowMs`, the rate limiters of the keys are not updated. */
   setRule(rule: PerKeyRule, nowMs?: number): void {
     this.#rule = rule
     this.#keyed?.setRule(rule, nowMs)

@@ -9,7 +9,7 @@ import { fenceOf } from '../delivery/dispatch.ts'
 import type { Effect } from '../state/effect.ts'
 import { type Consumer, currentAttachment, type Session, type State } from '../state/state.ts'
 
-/** Most rows of one deliver effect. */
+/** The maximum number of rows of one deliver effect. */
 const ROWS_MAX = 1024
 
 /**

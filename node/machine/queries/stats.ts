@@ -2,8 +2,8 @@
 
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { ExchangeSource } from '../../../wire/model/exchange.ts'
-import type { BaseQueueFigures } from '../../../wire/model/queue-figures.ts'
 import type { ChangeableSettings } from '../../../wire/model/queue-settings.ts'
+import type { BaseQueueStats } from '../../../wire/model/queue-stats.ts'
 import type { Attachment } from '../state/effect.ts'
 import { type Consumer, currentAttachment, type Queue, type Redrive, type Session, type State } from '../state/state.ts'
 import { boundTo } from './exchanges.ts'
@@ -17,14 +17,14 @@ export interface QueueStats extends QueueFigures {
 }
 
 /** All about a queue but its bindings, of which there may be many. */
-export interface QueueFigures extends BaseQueueFigures, ChangeableSettings {
+export interface QueueFigures extends BaseQueueStats, ChangeableSettings {
   readonly paused: boolean
   /** The settings that an operator has set, sorted. They win over those that an application declares. */
   readonly overridden?: readonly string[]
   /** Counters since the queue was declared. */
   readonly published: number
   readonly delivered: number
-  /** Number of messages that were accepted or rejected. */
+  /** The number of deliveries that consumers have acknowledged or rejected. */
   readonly settled: number
   readonly redelivered: number
   /** Number of messages that left this queue as dead letters. */
@@ -45,7 +45,7 @@ export interface RedriveStats {
   readonly perSecond?: number
   /** All messages of the queue move, and not only dead letters. */
   readonly isMove?: true
-  /** The most messages that move. */
+  /** The maximum number of messages that move. */
   readonly max?: number
   readonly moved: number
   readonly isDone: boolean

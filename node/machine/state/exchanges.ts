@@ -35,9 +35,9 @@ export class Exchange<Q> {
   readonly alternate: string
   /** The bindings that lead from it, in the order in which they were made. */
   readonly bindings = new Set<Binding<Q>>()
-  /** The same by their keys. Only direct exchanges have it. */
+  /** The bindings, indexed by key. Used only by direct exchanges. */
   readonly #byKey = new Map<string, Set<Binding<Q>>>()
-  /** The same by their patterns. Only topic exchanges have it. */
+  /** The bindings, indexed by pattern. Used only by topic exchanges. */
   readonly #trie = new TopicTrie<Binding<Q>>()
   /** The matcher for the arguments of each binding. Only headers exchanges have it. */
   readonly #matchers = new Map<Binding<Q>, HeaderMatcher>()

@@ -372,7 +372,7 @@ export class Redrive {
   readonly reason: DeathReason | undefined
   /** 0: no limit. */
   readonly perSecond: number
-  /** The most messages that go. Infinity: no limit. */
+  /** The maximum number of messages that go. Infinity: no limit. */
   readonly max: number
   /**
    * Only messages enqueued before this order key, so that a message which is dead-lettered again is not moved again.

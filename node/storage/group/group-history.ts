@@ -63,7 +63,7 @@ export class GroupHistory {
   #settled: LogIndex = 0
   /** What was missing or bad since the last record that shows where the log ends. */
   #hole: Hole | undefined
-  /** Nothing above the checkpoint is missing from the last chain, as far as the records show. */
+  /** Whether the end of the log is known: no damage or missing segment may hide later entries. */
   #isEndKnown = true
   #isHardStateKnown = true
   #voidsFrom: number | undefined

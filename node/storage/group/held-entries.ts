@@ -115,7 +115,7 @@ export class HeldEntries {
     for (const damaged of this.#damaged) if (damaged >= index) this.#damaged.delete(damaged)
   }
 
-  /** Empties the log, which then continues after `base`. Its entries up to `settled` are retained. */
+  /** Restarts the log after `base`. Committed entries (up to `settled`) leave the log, but stay readable as message bodies. */
   reset(base: { readonly index: LogIndex; readonly term: Term }, settled: LogIndex): void {
     this.#retainFromLog(Math.min(settled, this.index.lastIndex))
     this.index.restart(base.index + 1)

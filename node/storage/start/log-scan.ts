@@ -15,7 +15,7 @@ import { endOfContent, type FoundBatch, walkBatches } from '../log/segment-scan.
 import type { LogEnd } from '../log/segment-writer.ts'
 import { endOfRemoved, isRemoved, lastRemoved, type RemovedSegments } from '../store/segment-manifest.ts'
 
-/** The most files that exist after the segment in use: that of the next segment, and one more. */
+/** The maximum number of files that exist after the segment in use: that of the next segment, and one more. */
 const FILES_AHEAD = 2
 
 /** A location in the log. */
@@ -29,12 +29,12 @@ export interface PlacedDamage extends Place {
 }
 
 /** A part of a segment that is to be overwritten with zeros. */
-export interface Rest extends Place {
+export interface ZeroFill extends Place {
   readonly bytes: number
 }
 
 /** Bytes that are to be written once more at their own location. */
-export interface Again extends Place {
+export interface Rewrite extends Place {
   readonly data: Buffer
 }
 
@@ -56,8 +56,8 @@ export class LogScan {
   readonly leftovers: number[] = []
   /** Segments after the one in use whose files are missing. */
   readonly absent: number[] = []
-  readonly rests: Rest[] = []
-  again: Again | undefined
+  readonly rests: ZeroFill[] = []
+  again: Rewrite | undefined
   /** Whether all records of some group are lost. */
   isGroupLost = false
   readonly #segments: SegmentFiles

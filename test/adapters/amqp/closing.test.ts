@@ -214,3 +214,14 @@ describe('a client that has left its deliveries unread', () => {
     expect(await channel.deleteQueue(films)).toEqual({ messageCount: 14 })
   })
 })
+
+it('Methods that follow the connection.close of a client have no effect', async () => {
+  const [client, queue] = [await openRaw(), newName()]
+  client.socket.cork()
+  client.send(0, { name: 'connection.close', replyCode: 200, replyText: '', classId: 0, methodId: 0 })
+  client.send(2, { name: 'channel.open' } as Method)
+  client.send(2, { name: 'queue.declare', queue, durable: true } as Method)
+  client.socket.uncork()
+  await client.next('connection.close-ok')
+  await expect((await openChannel()).checkQueue(queue)).rejects.toThrow('404')
+})

@@ -1,8 +1,9 @@
 /** The methods `tx`, which few libraries have, and others that no library sends. */
 import { describe, expect, it } from 'vitest'
-import { noProperties, writeProperties } from '../../../node/adapters/amqp/codec/properties.ts'
+import { noProperties, readProperties, writeProperties } from '../../../node/adapters/amqp/codec/properties.ts'
 import type { Method } from '../../../node/adapters/amqp/codec/types.ts'
 import { messageOf } from '../../../node/adapters/amqp/mapping/message.ts'
+import { detached } from '../../../node/adapters/amqp/methods/publisher.ts'
 import { acksSize } from '../../../wire/frames/transaction-acks.ts'
 import { limits } from '../../../wire/limits.ts'
 import { bodiesOf, fill, newName, openChannel, openRaw } from './rabbit.ts'
@@ -33,6 +34,27 @@ async function transactional(): Promise<RawClient> {
 }
 
 describe('A transaction', () => {
+  it('keeps no view of the chunk in which a message arrived', () => {
+    const encoded = writeProperties({ headers: { raw: Buffer.from('abc') } })
+    const chunk = Buffer.concat([encoded, Buffer.from('body'), Buffer.alloc(60_000)])
+    const content = {
+      properties: chunk.subarray(0, encoded.length),
+      body: chunk.subarray(encoded.length, encoded.length + 4),
+    }
+    const method = { name: 'basic.publish', exchange: '', routingKey: 'q', mandatory: true, immediate: false } as const
+    const { headers = {} } = readProperties(content.properties)
+    const bytes = messageOf(content)
+    const copy = detached({ method, content, forwarded: content, keys: ['q'], headers, bytes, attributes: undefined })
+    const views = [
+      copy.bytes,
+      ...Object.values(copy.content),
+      ...Object.values(copy.forwarded),
+      copy.headers.raw as Uint8Array,
+    ]
+    expect(views.map((view) => view.buffer.byteLength <= bytes.length)).toEqual(Array(6).fill(true))
+    expect(Buffer.from(copy.content.body).toString()).toBe('body')
+  })
+
   it('publishes and acknowledges at its commit, and returns unroutable messages', async () => {
     const watcher = await openChannel()
     const [source, target] = [newName(), newName()]

@@ -1,8 +1,9 @@
 /** The features that a node gives an adapter for its entry in the list, shown with the line adapter. */
 import { rmSync } from 'node:fs'
+import type { Socket } from 'node:net'
 import { describe, expect, it } from 'vitest'
 import { adapters as builtIn } from '../../../node/adapters/list.ts'
-import type { OptionsOfAdapters } from '../../../node/adapters/shared/adapter.ts'
+import type { AdapterHost, OptionsOfAdapters } from '../../../node/adapters/shared/adapter.ts'
 import type { NodeOptions } from '../../../node/index.ts'
 import { Node } from '../../../node/server.ts'
 import { metricOf, statusOf } from '../../support/admin.ts'
@@ -99,6 +100,34 @@ describe('a login', () => {
     for (const login of ['login ann wrong', 'login']) {
       expect(await replies(login)).toEqual(Array(3).fill('error Unauthorized'))
     }
+  })
+})
+
+describe('the host of an adapter', () => {
+  /** Starts a node whose line adapter only records its host and its sockets. */
+  async function hostOf() {
+    const seen: { host?: AdapterHost; sockets: Socket[] } = { sockets: [] }
+    const createHandler = (host: AdapterHost) => {
+      seen.host = host
+      return { serve: (socket: Socket) => void seen.sockets.push(socket), encodeRejection: () => '', async drain() {} }
+    }
+    const line = { ...adapters.line, load: async () => ({ createHandler }) }
+    clientOf(await start({ line: { listen } }, { ...adapters, line }))
+    await eventually(() => seen.sockets.length > 0)
+    return { host: seen.host!, socket: seen.sockets[0]!.on('error', () => {}) }
+  }
+
+  it('leaves no listeners on a socket after the client of a login has closed', async () => {
+    const { host, socket } = await hostOf()
+    const client = await host.logIn(socket, { user: '', password: '', isAnonymous: true }, 'line')
+    expect(socket.listenerCount('drain')).toBe(1)
+    await client.close()
+    await eventually(() => socket.listenerCount('drain') === 0)
+  })
+
+  it('checks the origins of web pages', async () => {
+    const { origins } = (await hostOf()).host
+    expect([origins.accepts('http://localhost:3000'), origins.accepts('https://other.test')]).toEqual([true, false])
   })
 })
 

@@ -122,8 +122,8 @@ export class Publisher {
   async #unroutable(publications: readonly Publication[]): Promise<Publication[]> {
     const isRouted = (each: Publication) =>
       this.#raw.query('isRouted', { name: destinationOf(each, true), consistent: true })
-    const localReplies = await Promise.all(publications.map(isRouted))
-    return publications.filter((_, i) => localReplies[i] !== true)
+    const routed = await Promise.all(publications.map(isRouted))
+    return publications.filter((_, i) => routed[i] !== true)
   }
 
   /**
@@ -184,6 +184,17 @@ export class Publisher {
     if (address === undefined) throw new AmqpError(406, 'fast reply consumer does not exist')
     return editProperties(visible, { replyTo: address })
   }
+}
+
+/** A copy that can be kept for long. The original has views of the socket's chunks, and keeps all of them in memory. */
+export function detached(publication: Publication): Publication {
+  const bytes = new Uint8Array(publication.bytes)
+  const body = bytes.subarray(bytes.length - publication.content.body.length)
+  const content = { properties: new Uint8Array(publication.content.properties), body }
+  const isEdited = publication.forwarded.properties !== publication.content.properties
+  const forwarded = isEdited ? { properties: new Uint8Array(publication.forwarded.properties), body } : content
+  const { headers = {} } = readProperties(content.properties)
+  return { ...publication, bytes, content, forwarded, headers }
 }
 
 function destinationOf({ method, keys, headers }: Publication, withHeaders: boolean): string {

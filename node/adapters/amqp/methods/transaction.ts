@@ -8,7 +8,7 @@ import { limits } from '../../../../wire/limits.ts'
 import type { MemoryBudget } from '../../shared/memory-budget.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { AmqpSettlement, Consumers } from './consumers.ts'
-import type { Publication, Publisher } from './publisher.ts'
+import { detached, type Publication, type Publisher } from './publisher.ts'
 import type { Tagged } from './unacknowledged.ts'
 
 /** The estimated memory of a buffered publish in addition to its message, bytes. */
@@ -43,7 +43,7 @@ export class Transaction {
     }
     this.#budget.add(size + PUBLISH_OVERHEAD_BYTES)
     this.#messageBytes += size
-    this.#published.push(publication)
+    this.#published.push(detached(publication))
   }
 
   /** Throws AmqpError 406 if the acknowledgements exceed the size limit. `rollBack` then returns the deliveries. */

@@ -1,6 +1,6 @@
 /** The statistics of a queue that the state machine produces and the SDK returns. */
 
-export interface BaseQueueFigures {
+export interface BaseQueueStats {
   /** The name of the queue. */
   readonly queue: string
   /** False if the queue is deleted with its last consumer. */
