@@ -229,13 +229,13 @@ function contextOf({ headers }: TracedMessage): Context {
 function injected(own: Context): Trace | undefined {
   const headers: Record<string, string> = {}
   propagation.inject(own, headers)
-  return Object.keys(headers).length === 0 ? undefined : headers
+  return Object.keys(headers).length === 0 ? undefined : (headers as unknown as Trace)
 }
 
 /** The same, together with the W3C Trace Context of `from` if the propagator writes none. */
 function traceIn(own: Context, from: Trace | undefined): Trace | undefined {
   const headers = injected(own)
-  if (headers !== undefined && 'traceparent' in headers) return headers
+  if (headers?.traceparent !== undefined) return headers
   const passed = from && traceOf({ headers: from })
   return headers === undefined ? passed : { ...passed, ...headers }
 }

@@ -350,7 +350,7 @@ export class Queue<T = Body, Given = T> {
     const { publishTimeoutMs } = this.#settings
     const leftMs = machineVersion.isInForce(version)
       ? publishTimeoutMs
-      : await machineVersion.until(version, `declaration with '${names}'`, publishTimeoutMs, signal)
+      : await machineVersion.until(version, `support for '${names}'`, publishTimeoutMs, signal)
     await this.#command({ type: 'configureQueue', queue: this.name, settings }, signal, leftMs)
   }
 

@@ -103,10 +103,9 @@ export class Undeliverable {
    */
   requeueStuck(buffer: PatternBuffer): void {
     const immediate = this.#hasOthers ? IMMEDIATE_ATTEMPTS : 0
+    const maxMs = this.#hasOthers ? OTHERS_MS_MAX : BACKOFF_MS_MAX
     const backoffOf = (attempt: number) =>
-      attempt <= immediate
-        ? 0
-        : Math.min(BACKOFF_MS_MAX, Math.max(STUCK_BACKOFF_MS, exponentialBackoffMs(attempt - immediate)))
+      attempt <= immediate ? 0 : Math.min(maxMs, Math.max(STUCK_BACKOFF_MS, exponentialBackoffMs(attempt - immediate)))
     this.#release(buffer, backoffOf, () => {})
   }
 

@@ -4,8 +4,16 @@
  */
 import type { Headers } from '../../wire/message/message.ts'
 
-/** The headers that carry a trace. With OpenTelemetry they are all that its propagator writes, such as `baggage`. */
-export type Trace = Readonly<Record<string, string>>
+/**
+ * The headers that carry a trace. With OpenTelemetry the object has all that its propagator writes, such as `baggage`,
+ * and lacks `traceparent` if that is not a W3C propagator.
+ */
+export interface Trace {
+  /** The W3C header `traceparent`. */
+  readonly traceparent: string
+  /** The W3C header `tracestate`. */
+  readonly tracestate?: string
+}
 
 /** Returns the trace that a message belongs to, if any. */
 export function traceOf({ headers }: { readonly headers: Headers }): Trace | undefined {

@@ -313,5 +313,8 @@ function routeOf(machine: Machine, topic: string, to: ExchangeMessage | undefine
 }
 
 function tooLong(): MeshError {
-  return new MeshError('LimitExceeded', `the answer is longer than ${ANSWER_BYTES_MAX} bytes; ask for single queues`)
+  return new MeshError(
+    'LimitExceeded',
+    `the answer is longer than ${ANSWER_BYTES_MAX} bytes; ask for single queues, or use queuePage`,
+  )
 }

@@ -208,6 +208,15 @@ describe('a hung subscription beside an idle one on the same queue', () => {
     expect(done.map((each) => each.split(' ')[0]).filter((body) => body !== 'hangs')).toEqual(bodies)
   })
 
+  it('blocks no key for long if its client has many more consumers than the healthy one', async () => {
+    const { node, client, healthy } = await hungBesideIdle({})
+    for (const topic of 'cdefghijklmn') await node.until(client.subscribe(topic, () => {}, { queue: 'jobs' }))
+    const done = await healthy()
+    await node.until(Promise.all(['k0', 'k1', 'k2'].map((body) => client.publish('a', body, { key: 'k' }))))
+    await node.pass(42_000)
+    expect(done.filter((each) => each.startsWith('k'))).toHaveLength(3)
+  })
+
   it('keeps no message for itself after a timeout, even if the queue has no others', async () => {
     const { node, healthy } = await hungBesideIdle({ autoExtend: false })
     const done = await healthy()
