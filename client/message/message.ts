@@ -10,7 +10,7 @@ import { abortable, type CallOptions, signalOf } from '../base/abort.ts'
 import { bindOnAccess } from '../base/bound-methods.ts'
 import { delay } from '../base/options.ts'
 import { LazyContent } from './lazy-content.ts'
-import type { RetrySettings } from './retry.ts'
+import type { RetrySettings } from './settlement.ts'
 import {
   accepted,
   type NackOptions,

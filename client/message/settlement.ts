@@ -8,7 +8,6 @@ import { SettleOutcome } from '../../wire/frames/settle.ts'
 import { truncate } from '../../wire/values/truncate.ts'
 import { delay, isOptions, rejectUnknown } from '../base/options.ts'
 import { textOf } from '../base/serialize-error.ts'
-import { backoffMs, type RetrySettings } from './retry.ts'
 
 /** The longest error text that is stored with a message, characters. */
 const ERROR_CHARS_MAX = 1_000
@@ -129,4 +128,20 @@ function withError(settlement: Settlement, error: string | undefined): Settlemen
 /** The text of a thrown value, truncated for storage. */
 export function truncatedError(thrown: unknown): string {
   return truncate(textOf(thrown), ERROR_CHARS_MAX)
+}
+
+/** The client's backoff before the redelivery of a failed message. */
+export interface RetrySettings {
+  /** The backoff after the second failure, milliseconds. It doubles with each further failure. */
+  readonly retryInitialMs: number
+  readonly retryMaxMs: number
+  /** Whether the application set the backoff. It then overrides the queue's rule. */
+  readonly isOwnRetry: boolean
+}
+
+export const defaultRetry: RetrySettings = { retryInitialMs: 100, retryMaxMs: 30_000, isOwnRetry: false }
+
+/** The backoff after this attempt. There is none after the first, since most first failures are transient. */
+function backoffMs(attempt: number, { retryInitialMs, retryMaxMs }: RetrySettings): number {
+  return attempt <= 1 ? 0 : Math.min(retryMaxMs, retryInitialMs * 2 ** (attempt - 2))
 }

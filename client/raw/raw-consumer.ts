@@ -10,8 +10,7 @@ import { Consumer, type ConsumerCallbacks, type ConsumerSettings } from '../cons
 import type { ConsumerContext } from '../consume/consumer-setup.ts'
 import type { SettleSender } from '../consume/settle-sender.ts'
 import type { Delivery } from '../message/message.ts'
-import { defaultRetry } from '../message/retry.ts'
-import { requeued } from '../message/settlement.ts'
+import { defaultRetry, requeued } from '../message/settlement.ts'
 import type { OnResult } from '../publish/pending-items.ts'
 import { RawDelivery } from './raw-delivery.ts'
 
