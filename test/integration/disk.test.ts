@@ -292,7 +292,7 @@ describe('disks of followers that are nearly full', () => {
     mesh.disks.get(other!)!.free = 99 * MIB
     await eventually(async () => (await outcome()) === 'DiskFull')
     const { warnings } = (await (await get(mesh.url(leader), '/readyz')).json()) as { warnings: string[] }
-    expect(warnings).toEqual([expect.stringContaining('no majority')])
+    expect(warnings).toEqual([expect.stringContaining('not a majority')])
     await takeAll(client, 'q', 1)
     mesh.disks.get(one!)!.free = 200 * MIB
     await eventually(async () => (await outcome()) === 'taken')

@@ -13,8 +13,8 @@ export abstract class QueueConsumer extends Actor {
   protected readonly queue: string
   /** For each publisher, the highest number that arrived as a first attempt. */
   readonly #last = new Map<string, number>()
-  /** The number of messages that were received and are not settled. */
-  #holds = 0
+  /** The messages that were received and are not settled. */
+  readonly #held = new Set<Message>()
 
   constructor(process: SimulatedClient, shared: ActorContext, random: Random, queue: string) {
     super(process, shared, random)
@@ -25,10 +25,12 @@ export abstract class QueueConsumer extends Actor {
   protected take(message: Message, done: () => void = () => {}): void {
     const { ledger, work } = this.shared
     ledger.received(this.queue, message, this.#last)
-    this.#holds++
+    this.#held.add(message)
+    // A loop gives the slot of a message whose lease has run out to the next one.
+    const holds = [...this.#held].filter((each) => work.lateChance === 0 || !each.signal.aborted).length
     // Messages of a lost session count as well, so the check runs only in phases that begin with none unsettled.
-    if (this.shared.holdMs > 0 && this.#holds > work.prefetch) {
-      throw new Violation('no consumer gets more than its prefetch', `${this.process.name} holds ${this.#holds}`)
+    if (this.shared.holdMs > 0 && holds > work.prefetch) {
+      throw new Violation('no consumer gets more than its prefetch', `${this.process.name} holds ${holds}`)
     }
     const { isCalm, holdMs } = this.shared
     let ms = isCalm ? holdMs : this.random.below(work.handleMsMax + 1)
@@ -43,7 +45,7 @@ export abstract class QueueConsumer extends Actor {
 
   #settle(message: Message): void {
     const { ledger, isCalm, rejectChance, work } = this.shared
-    this.#holds--
+    this.#held.delete(message)
     const is = (chance: number) => !isCalm && this.random.chance(chance)
     const ended = () => ledger.settled(this.queue, message.id)
     const settle = (what: string, promise: Promise<void>, done: () => void) =>

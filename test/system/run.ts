@@ -64,6 +64,8 @@ const pulse: SteadySettings = { everyMs: 400, bodyBytes: 8 }
 /** A leader whose disk was full checks its free space again within this time, including clock skew. */
 const diskPollMs = 1_200
 const servedWithinMs = 10_000
+/** A message that reached a client with another pattern waits for up to 10 s, and may then reach that client again. */
+const backoffsOverWithinMs = 20_000
 const traceLinesOfFailure = 80
 const checkEveryMs = 500
 
@@ -219,9 +221,18 @@ class Run {
 
   /** Waits until all pending work is done, and checks the ledger again. */
   async #conclude(): Promise<void> {
-    await this.#advance(servedWithinMs, () => this.#isDone())
+    await this.#finishWork()
     if (!this.#isDone()) throw new Violation('a healed cluster serves', this.#describe())
     this.#checkResults()
+  }
+
+  /** Lets time pass until all work is done. Only messages in backoff get more time than `servedWithinMs`. */
+  async #finishWork(): Promise<void> {
+    await this.#advance(servedWithinMs, () => this.#isDone())
+    const queues = this.#ledger.queues.map((queue) => this.#leader()?.group.machine.queueStats(queue))
+    if (queues.some((each) => each?.delayed) && queues.every((each) => each?.ready === 0 && each.unsettled === 0)) {
+      await this.#advance(backoffsOverWithinMs, () => this.#isDone())
+    }
   }
 
   /** Ends all faults. From here on the cluster must recover by itself, and finish its work. */
@@ -255,7 +266,7 @@ class Run {
     const stopPublisher = this.#workload.startPublisher('pulse', pulse)
     await this.#advance(servedWithinMs, () => this.#ledger.acked >= acked + pulses)
     stopPublisher()
-    await this.#advance(servedWithinMs, () => this.#isDone())
+    await this.#finishWork()
     const failed = this.#ledger.unknown + this.#ledger.refused - unknown - refused
     if (this.#ledger.acked < acked + pulses || failed > 0 || !this.#isDone()) {
       throw new Violation('a healed cluster serves', this.#describe())
