@@ -16,7 +16,9 @@ import {
   PASSWORD_HASH,
   TOKEN_DIGEST,
   type UserRights,
+  WRAPPED_PASSWORD_HASH,
 } from '../../wire/model/rights.ts'
+import type { CallOptions } from '../base/abort.ts'
 import { rejectUnknown } from '../base/options.ts'
 import { checkSetting } from '../queue/settings-diff.ts'
 import type { Session } from '../session.ts'
@@ -61,6 +63,12 @@ export interface Definitions {
     readonly denied?: DeniedPatterns
     readonly quotas?: QuotaChanges
   }[]
+}
+
+/** The options of `importDefinitions`. */
+export interface ImportOptions extends CallOptions {
+  /** Only checks that the cluster would accept the definitions, and changes nothing. Default `false`. */
+  readonly dryRun?: boolean | undefined
 }
 
 const EXCHANGE_FIELDS = ['exchange', 'kind', 'durable', 'autoDelete', 'internal', 'alternate', 'boundTo']
@@ -127,9 +135,10 @@ export function readDefinitions(value: unknown): Definitions {
 function checkUser(fields: Readonly<Record<string, unknown>>): void {
   const { user, password, tokens = {}, rights = {}, denied = {}, quotas = {} } = fields
   const has = (value: unknown, form: RegExp) => typeof value === 'string' && form.test(value)
+  const isHash = has(password, PASSWORD_HASH) || has(password, WRAPPED_PASSWORD_HASH)
   const problems = [
     typeof user === 'string' ? loginNameProblem('user', user) : 'the name must be a string',
-    password && !has(password, PASSWORD_HASH) ? 'the password is not a hash as an export has it' : undefined,
+    password && !isHash ? 'the password is not a hash as an export has it' : undefined,
     ...Object.entries(fieldsOf('tokens', tokens)).map(([name, digest]) => {
       const isDigest = digest === null || has(digest, TOKEN_DIGEST)
       return isDigest ? loginNameProblem('token', name) : `the token '${name}' is not a digest as an export has it`

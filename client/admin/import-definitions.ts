@@ -9,6 +9,7 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { DryRunResult, Query } from '../../wire/frames/session.ts'
 import { builtInExchanges } from '../../wire/model/exchange.ts'
 import { type QueueSettingName, queueSettings } from '../../wire/model/queue-settings.ts'
+import { WRAPPED_PASSWORD_HASH } from '../../wire/model/rights.ts'
 import { encode } from '../../wire/values/msgpack.ts'
 import { defined, type Settings } from '../base/options.ts'
 import { optionalQuery } from '../request/optional-query.ts'
@@ -25,6 +26,8 @@ interface Part {
   readonly command: ControlCommand
 }
 
+/** The machine version that introduced `WRAPPED_PASSWORD_HASH`. */
+const WRAPPED_VERSION = 5
 /** The maximum number of commands in flight at a time. */
 const COMMANDS_MAX = 100
 /** A query of the dry run takes no further command beyond this many bytes. */
@@ -36,6 +39,7 @@ export async function importDefinitions(
   session: Session,
   settings: Settings,
   signal: AbortSignal | undefined,
+  isDryRun = false,
 ): Promise<void> {
   // Creating the first user ends anonymous access. So it must be an admin, and all users are sent together.
   const users = (definitions.users ?? []).toSorted((a, b) => Number(isAdmin(b)) - Number(isAdmin(a)))
@@ -45,13 +49,15 @@ export async function importDefinitions(
     optionalQuery(session.requests, 'dryRun', query, signal) as Promise<DryRunResult>
   const begun = await dryRunQuery({ consistent: true }).catch((error: unknown) => {
     // A node of an older release has no dry run, and still accepts imports.
-    if (error instanceof MeshError && (error.code === 'Unsupported' || error.code === 'Forbidden')) return undefined
+    const isMissing = error instanceof MeshError && (error.code === 'Unsupported' || error.code === 'Forbidden')
+    if (isMissing && !isDryRun) return undefined
     throw error
   })
   // A change of the client's own user may remove its permissions, or end its connection.
   const ownLast = users.toSorted((a, b) => Number(a.user === begun?.user) - Number(b.user === begun?.user))
   const [setup, logins] = [setupParts(definitions), ownLast.map(userPart)]
   if (begun !== undefined) await dryRun([...setup, ...logins], dryRunQuery)
+  if (isDryRun) return
   const send = async ({ about, command }: Part) => {
     // Messages may arrive through a binding before its outcome does.
     if (command.type === 'bind') session.ownBindings.add(command.queue, command.pattern)
@@ -108,6 +114,9 @@ async function untilSupported(
     await session.machineVersion.until(machineVersion, `setting '${name}'`, settings.publishTimeoutMs, signal)
   }
   for (const user of users) await untilLimitsApply(session, settings, user, signal)
+  if (users.some(({ password = '' }) => WRAPPED_PASSWORD_HASH.test(password))) {
+    await session.machineVersion.until(WRAPPED_VERSION, 'imported passwords', settings.publishTimeoutMs, signal)
+  }
 }
 
 /** The commands for everything but the users, in dependency order. */

@@ -9,22 +9,46 @@ import { createHash, randomBytes, scrypt, timingSafeEqual } from 'node:crypto'
 /** Recommended by OWASP for scrypt with 16 MiB. Takes a quarter of a second. */
 const COST = { ln: 14, r: 8, p: 5 } as const
 const SALT_BYTES = 16
+/** The length of the salt of a `SaltedDigest`. */
+export const DIGEST_SALT_BYTES = 4
 const HASH_BYTES = 32
 const MEMORY_BYTES_MAX = 64 * 1024 * 1024
 
 /** A hash that matches no password. */
 export const unmatchableHash = `$scrypt$ln=14,r=8,p=5$${'A'.repeat(22)}$${'A'.repeat(43)}`
 
-/** In the common form `$scrypt$ln=14,r=8,p=5$salt$hash`. */
-export async function hashPassword(password: string, salt: Uint8Array = randomBytes(SALT_BYTES)): Promise<string> {
-  const hash = await derive(password, salt)
-  return `$scrypt$ln=${COST.ln},r=${COST.r},p=${COST.p}$${base64(salt)}$${base64(hash)}`
+/** A fast hash from another system: the digest of the salt, followed by the password in UTF-8. */
+export interface SaltedDigest {
+  readonly algorithm: 'sha256' | 'sha512'
+  /** `DIGEST_SALT_BYTES` long. */
+  readonly salt: Uint8Array
+  readonly digest: Uint8Array
 }
 
-/** `stored` comes from `hashPassword`. The state machine accepts no other format. */
+/** In the common form `$scrypt$ln=14,r=8,p=5$salt$hash`. */
+export function hashPassword(password: string, salt: Uint8Array = randomBytes(SALT_BYTES)): Promise<string> {
+  // One letter can have several Unicode forms, and keyboards differ in which one they produce.
+  return storedForm('scrypt', password.normalize('NFKC'), salt)
+}
+
+/**
+ * Hashes the digest with scrypt, so that the password stays valid and is as costly to guess as any other. The result
+ * has the form `$scrypt-sha256$ln=14,r=8,p=5$salt$hash`, and is always the same for one user and digest.
+ */
+export function wrapDigest(user: string, salted: SaltedDigest): Promise<string> {
+  // The name fills up the short salt. Anything derived from the digest would let guesses be checked without scrypt.
+  const salt = Buffer.concat([salted.salt, digest(user)], SALT_BYTES)
+  return storedForm(`scrypt-${salted.algorithm}`, salted.digest, salt)
+}
+
+/** `stored` comes from `hashPassword` or `wrapDigest`. The state machine accepts no other format. */
 export async function isPassword(password: string, stored: string): Promise<boolean> {
-  const salt = Buffer.from(stored.split('$')[3] ?? '', 'base64')
-  return timingSafeEqual(digest(await hashPassword(password, salt)), digest(stored))
+  const [, scheme = '', , saltText = ''] = stored.split('$')
+  const salt = Buffer.from(saltText, 'base64')
+  const [, algorithm] = scheme.split('-')
+  const inner = algorithm && createHash(algorithm).update(salt.subarray(0, DIGEST_SALT_BYTES)).update(password).digest()
+  const presented = await (inner ? storedForm(scheme, inner, salt) : hashPassword(password, salt))
+  return timingSafeEqual(digest(presented), digest(stored))
 }
 
 /** In hexadecimal digits. */
@@ -36,12 +60,14 @@ export function digest(text: string): Buffer {
   return createHash('sha256').update(text).digest()
 }
 
-function derive(password: string, salt: Uint8Array): Promise<Buffer> {
+async function storedForm(scheme: string, secret: string | Uint8Array, salt: Uint8Array): Promise<string> {
+  return `$${scheme}$ln=${COST.ln},r=${COST.r},p=${COST.p}$${base64(salt)}$${base64(await derive(secret, salt))}`
+}
+
+function derive(secret: string | Uint8Array, salt: Uint8Array): Promise<Buffer> {
   const options = { N: 2 ** COST.ln, r: COST.r, p: COST.p, maxmem: MEMORY_BYTES_MAX }
-  // One letter can have several Unicode forms, and keyboards differ in which one they produce.
-  const text = password.normalize('NFKC')
   return new Promise((resolve, reject) => {
-    scrypt(text, salt, HASH_BYTES, options, (error, hash) => (error === null ? resolve(hash) : reject(error)))
+    scrypt(secret, salt, HASH_BYTES, options, (error, hash) => (error === null ? resolve(hash) : reject(error)))
   })
 }
 

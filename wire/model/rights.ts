@@ -52,6 +52,11 @@ export interface Permissions {
 
 /** The stored form of a password, as `hashPassword` returns it. */
 export const PASSWORD_HASH = /^\$scrypt\$ln=14,r=8,p=5\$[A-Za-z0-9+/]{22}\$[A-Za-z0-9+/]{43}$/
+/**
+ * The stored form of a password of which only a salted SHA-2 digest was known, as `wrapDigest` returns it. Since machine
+ * version 5.
+ */
+export const WRAPPED_PASSWORD_HASH = /^\$scrypt-sha(?:256|512)\$ln=14,r=8,p=5\$[A-Za-z0-9+/]{22}\$[A-Za-z0-9+/]{43}$/
 /** The stored form of a token, as `digestToken` returns it. */
 export const TOKEN_DIGEST = /^[0-9a-f]{64}$/
 
