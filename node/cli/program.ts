@@ -12,12 +12,13 @@ import { packageVersion } from '../base/version.ts'
 import { addBackupCommands } from './cluster/backup.ts'
 import { addCheckCommands, UNKNOWN } from './cluster/check.ts'
 import { addClusterCommands } from './cluster/cluster.ts'
+import { addConnectionsCommand } from './cluster/connections.ts'
 import { addContextCommands } from './cluster/context.ts'
 import { addUserCommands } from './cluster/user.ts'
 import { addCompletionCommand } from './completion.ts'
 import { Interruption } from './connect/connect.ts'
 import { codeOf, explain } from './io/format-error.ts'
-import { OutputError, outputFailure, watchOutput } from './io/output.ts'
+import { OutputError, outputFailure, printNote, watchOutput } from './io/output.ts'
 import { addCertCommand } from './local/cert.ts'
 import { addChaosCommand } from './local/chaos.ts'
 import { addDevCommand } from './local/dev.ts'
@@ -46,6 +47,7 @@ Getting started:
   $ meshmq sub 'orders.*' --queue billing     # in a second terminal
   $ meshmq pub orders.created 'hello'         # in a third
 
+Durations: 500ms, 5s, 10m, 1h30m, 7d. A number without a unit is milliseconds, unless the option says otherwise.
 Environment: MESHMQ_SERVERS and MESHMQ_TOKEN for clients, MESHMQ_SECRET and MESHMQ_TOKENS for nodes, MESHMQ_DEBUG for stacks.
 Exit codes: 0 done, 1 failed, 2 usage error. An error is one line on standard error.`
 
@@ -68,6 +70,7 @@ function createProgram(): Command {
   addRouteCommand(program)
   addFindCommand(program)
   addClusterCommands(program)
+  addConnectionsCommand(program)
   addBackupCommands(program)
   addUserCommands(program)
   addTopCommand(program)
@@ -110,7 +113,7 @@ function fail(error: unknown): number {
 }
 
 function printError(code: string, message: string): void {
-  process.stderr.write(`meshmq: ${code}: ${message.replace(/\s*\n\s*/g, ' ')}\n`)
+  printNote(`${code}: ${message.replace(/\s*\n\s*/g, ' ')}`)
 }
 
 /** Runs the command that the arguments name, and sets the exit code of the process. */

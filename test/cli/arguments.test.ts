@@ -67,12 +67,14 @@ describe('wrong arguments are reported on one line, with exit code 2', () => {
     ['a count of zero', ['pub', 'a', 'b', '--count', '0'], /--count <n>' argument '0' is invalid.*at least 1/],
     ['a prefetch beyond the limit', ['sub', 'a', '--prefetch', '10001'], /from 1 to 10000/],
     ['a header without a value', ['pub', 'a', 'b', '-H', 'tenant'], /must be key=value/],
+    ['a delay with an unknown unit', ['pub', 'a', 'b', '--delay', '5x'], /must be a duration such as 500ms/],
+    ['a wait beyond the limit', ['queue', 'receive', 'a', '--wait', '2d'], /must be at most 1d/],
     ['too many nodes', ['dev', '--nodes', '10'], /from 1 to 9/],
-    ['a server that is no URL', ['queue', 'ls', '--server', 'localhost:7101'], /'localhost:7101' is not a ws:\/\/ or/],
+    ['a server that is no URL', ['queue', 'ls', '--server', 'localhost'], /'localhost' is not host:port, or a ws:/],
     [
       'the same for a change of the members',
-      ['cluster', 'remove', 'n1', '-s', 'localhost:7101'],
-      /'localhost:7101' is not a ws:/,
+      ['cluster', 'remove', 'n1', '-s', 'localhost:99999'],
+      /'localhost:99999' is not host:port/,
     ],
     ['a cluster without URLs', ['start', '--cluster', 'n1,n2'], /must be a list such as/],
     [

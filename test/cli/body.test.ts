@@ -88,6 +88,7 @@ describe('a body that is printed for people', () => {
     ['{not json}', '{not json}'],
     ['{"order":1}', '"{\\"order\\":1}"'],
     [{ order: 1 }, '{"order":1}'],
+    ['a\nb\x1b[2J', '"a\\nb\\u001b[2J"'],
     ['42', '"42"'],
     [42, '42'],
     ['null', '"null"'],

@@ -44,12 +44,19 @@ describe('a hand-written configuration file is read', () => {
   })
 
   it('with lists as on the command line, and numbers in quotation marks', () => {
-    const content = { cluster: 'n1=ws://a:1, n2=ws://b:2', tokens: 'x, y', origins: 'https://a', heartbeatMs: '50' }
+    const content = {
+      cluster: 'n1=ws://a:1, n2=ws://b:2',
+      tokens: 'x, y',
+      origins: 'https://a',
+      heartbeatMs: '50',
+      drainMs: '1m',
+    }
     expect(read(JSON.stringify(content))).toEqual({
       cluster: { n1: 'ws://a:1', n2: 'ws://b:2' },
       tokens: ['x', 'y'],
       origins: ['https://a'],
       heartbeatMs: 50,
+      drainMs: 60_000,
     })
   })
 })

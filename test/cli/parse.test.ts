@@ -1,5 +1,7 @@
 import { InvalidArgumentError } from 'commander'
 import { describe, expect, it } from 'vitest'
+import { durationIn, formatDuration, parseDuration } from '../../node/cli/io/duration.ts'
+import { nameMatches } from '../../node/cli/io/name-pattern.ts'
 import {
   collectHeader,
   collectList,
@@ -8,6 +10,7 @@ import {
   parseTime,
   readToken,
   splitServers,
+  withScheme,
 } from '../../node/cli/io/parse.ts'
 
 describe('parseInteger', () => {
@@ -19,6 +22,52 @@ describe('parseInteger', () => {
   it.each(['0', '11', '-1', '1.5', '1e1', 'ten', '', ' 5', '0x5'])('refuses %j from 1 to 10', (text) => {
     expect(() => parseInteger(1, 10)(text)).toThrow(InvalidArgumentError)
   })
+})
+
+describe('parseDuration', () => {
+  const parse = parseDuration(0, 7 * 86_400_000)
+
+  it.each([
+    ['0', 0],
+    ['1500', 1_500],
+    ['500ms', 500],
+    ['5s', 5_000],
+    ['10m', 600_000],
+    ['1.1h', 3_960_000],
+    ['1h30m', 5_400_000],
+    ['1 day 2 min', 86_520_000],
+    ['7d', 604_800_000],
+  ])('reads %s', (text, ms) => {
+    expect(parse(text)).toBe(ms)
+    expect(durationIn(formatDuration(ms))).toBe(ms)
+  })
+
+  it.each(['', 's', '1.5', '-5s', '5x', '1M', '1h30', '0.5ms', 'in 5s', '1e3', '7d1ms'])('refuses %j', (text) => {
+    expect(() => parse(text)).toThrow(InvalidArgumentError)
+  })
+
+  it('keeps seconds as the unit of the flags that had it', () => {
+    const parseSeconds = parseDuration(1_000, 60_000, 'seconds')
+    expect([parseSeconds('5'), parseSeconds('1500ms')]).toEqual([5_000, 1_500])
+    expect(() => parseSeconds('0')).toThrow('It must be at least 1s.')
+  })
+})
+
+it.each([
+  ['localhost:7101', 'ws://localhost:7101'],
+  ['[::1]:7101', 'ws://[::1]:7101'],
+  ['wss://a:1', 'wss://a:1'],
+  ['localhost', 'localhost'],
+])('withScheme turns %s into %s', (text, url) => expect(withScheme(text, false)).toBe(url))
+
+it.each([
+  ['tenant-*', ['tenant-', 'tenant-a.jobs'], ['tenant', 'my-tenant-a']],
+  ['*a*ab', ['aab', 'xaxab'], ['ab', 'aabx']],
+  ['ab*ba', ['abba'], ['aba']],
+  ['billing.#', ['billing', 'billing.a.b'], ['billings']],
+  ['a+b', ['a+b'], ['aab', 'a+bc']],
+])('nameMatches selects names by %s', (pattern, matching, others) => {
+  expect([...matching, ...others].filter((name) => nameMatches(pattern, name))).toEqual(matching)
 })
 
 describe('parseTime', () => {
@@ -52,7 +101,12 @@ describe('collectHeader', () => {
     expect(collectHeader('a=3', collectHeader('b=x=y', { a: '1' }))).toEqual({ a: '3', b: 'x=y' })
   })
 
-  it.each(['a', '=b', ''])('refuses %j', (text) => {
+  it('reads a header as HTTP writes it, unless it has an equals sign', () => {
+    expect(collectHeader('X-Id: 3', collectHeader('From:http://a:1'))).toEqual({ 'X-Id': '3', From: 'http://a:1' })
+    expect(collectHeader('app:id=3')).toEqual({ 'app:id': '3' })
+  })
+
+  it.each(['a', '=b', ': b', ''])('refuses %j', (text) => {
     expect(() => collectHeader(text)).toThrow(InvalidArgumentError)
   })
 })

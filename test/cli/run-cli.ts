@@ -12,6 +12,11 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }))
 /** The program to start with Node. */
 export const program = inject('cliProgram')
 
+/** The environment of a command whose standard output claims to be a terminal with 80 columns. */
+export const terminalOutput = {
+  NODE_OPTIONS: '--import=data:text/javascript,process.stdout.isTTY=true;process.stdout.columns=80',
+}
+
 export interface CliResult {
   readonly code: number | null
   readonly stdout: string

@@ -18,6 +18,7 @@ import {
   serversOf,
   withClient,
 } from '../connect/connect.ts'
+import { durationIn, SECOND_MS } from '../io/duration.ts'
 import { codeOf, explain } from '../io/format-error.ts'
 import { example, printLine } from '../io/output.ts'
 import { parseInteger } from '../io/parse.ts'
@@ -62,7 +63,7 @@ export function addCheckCommands(program: Command): void {
     .description('check the numbers of ready messages and of consumers of a queue')
     .argument('<name>', 'name of the queue')
     .option('--consumers <n>', 'critical with fewer consumers than this', parseInteger(0), 0)
-  addThresholds(queue, 'ready messages', 10_000, 100_000)
+  addThresholds(queue, '<n>', 'this many ready messages', (text) => parseThreshold(text), 10_000, 100_000)
   queue.addHelpText('after', example('meshmq check queue billing --warning 500 --critical 5000 --consumers 1'))
   addSessionOptions(queue).action((name: string, options: Thresholds & { consumers: number }) =>
     report(() => checkQueue(name, options)),
@@ -71,8 +72,8 @@ export function addCheckCommands(program: Command): void {
     .command('lag')
     .description('check the age of the oldest ready message')
     .argument('[queue]', `name of the queue (default: all queues except ${DEAD_LETTERS})`)
-  addThresholds(lag, 'seconds', 1_800, 3_600)
-  lag.addHelpText('after', example('meshmq check lag billing --warning 60 --critical 600'))
+  addThresholds(lag, '<duration>', 'this age (seconds, or such as 5m)', parseAge, 1_800, 3_600)
+  lag.addHelpText('after', example('meshmq check lag billing --warning 1m --critical 10m'))
   addSessionOptions(lag).action((name: string | undefined, options: Thresholds) =>
     report(() => checkLag(name, options)),
   )
@@ -87,15 +88,28 @@ Exit codes are those of Nagios: 0 ok, 1 warning, 2 critical, 3 unknown.`,
   )
 }
 
-function addThresholds(command: Command, unit: string, warning: number, critical: number): void {
-  command.option('-w, --warning <n>', `warning at this many ${unit} or more`, parseThreshold, warning)
-  command.option('-c, --critical <n>', `critical at this many ${unit} or more`, parseThreshold, critical)
+function addThresholds(
+  command: Command,
+  value: string,
+  what: string,
+  parse: (text: string) => number,
+  warning: number,
+  critical: number,
+): void {
+  command.option(`-w, --warning ${value}`, `warning at ${what} or more`, parse, warning)
+  command.option(`-c, --critical ${value}`, `critical at ${what} or more`, parse, critical)
 }
 
-function parseThreshold(text: string): number {
+/** Returns seconds. */
+function parseAge(text: string): number {
+  const ms = durationIn(text)
+  return ms === undefined ? parseThreshold(text, 'a duration such as 5m, or seconds') : ms / SECOND_MS
+}
+
+function parseThreshold(text: string, what = 'a number'): number {
   const value = Number(text)
   if (text.trim() !== '' && value >= 0) return value
-  throw new InvalidArgumentError('It must be a number, and not below 0.')
+  throw new InvalidArgumentError(`It must be ${what}, and not below 0.`)
 }
 
 /** Prints the result. A check that throws is UNKNOWN, since its failure says nothing about the state of the cluster. */

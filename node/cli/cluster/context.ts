@@ -2,7 +2,7 @@
 import path from 'node:path'
 import type { Command } from 'commander'
 import { MeshError } from '../../../wire/errors.ts'
-import { addSessionOptions, type SessionOptions } from '../connect/connect.ts'
+import { addSessionOptions, type SessionOptions, serversOf } from '../connect/connect.ts'
 import { contextNamed, readContexts, type SavedContext, writeContexts } from '../connect/context-file.ts'
 import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
 import { readToken } from '../io/parse.ts'
@@ -60,11 +60,12 @@ function saveContext(name: string, options: SessionOptions & { readonly use?: bo
   if (!NAME.test(name)) {
     throw new MeshError('Validation', `'${name}' is not a valid name: use letters, digits, dots, - and _`)
   }
+  const { context: _, ...withoutContext } = options
   const { server, user, tlsServername } = options
   const token = readToken('--token', options.token)
   const files = { ...pathOf('tokenFile', options), ...pathOf('passwordFile', options), ...tlsPaths(options) }
   const saved: SavedContext = {
-    ...(server && { servers: server }),
+    ...(server && { servers: serversOf(withoutContext) }),
     ...(token && { token }),
     ...(user && { user }),
     ...files,

@@ -2,16 +2,16 @@
  * `meshmq cluster add|promote|remove|upgrade|transfer-leader`: sends a change to the leader, and waits until the change
  * is committed.
  */
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { MeshError } from '../../../wire/errors.ts'
 import { type AdminCaller, fetchAdmin, postAdmin, rejectionOf } from '../connect/admin-client.ts'
 import { addSessionOptions, callerOf, type SessionOptions, serversOf, withAdvice } from '../connect/connect.ts'
+import { parseDuration, SECOND_MS } from '../io/duration.ts'
 import { example, printJson, printLine } from '../io/output.ts'
-import { parseInteger } from '../io/parse.ts'
 
 interface ChangeOptions extends SessionOptions {
   readonly json?: boolean
-  /** Seconds. */
+  /** Milliseconds. */
   readonly timeout: number
 }
 
@@ -21,8 +21,8 @@ interface Members {
   readonly leader?: string
 }
 
-const TIMEOUT_S_DEFAULT = 30
-const TIMEOUT_S_MAX = 3600
+const TIMEOUT_MS_DEFAULT = 30 * SECOND_MS
+const TIMEOUT_MS_MAX = 3_600 * SECOND_MS
 
 /** The maximum number of redirects that are followed on the way to the leader, which may change meanwhile. */
 const HOPS_MAX = 5
@@ -39,7 +39,7 @@ export function addClusterChanges(cluster: Command): void {
     .description('add a node as a learner, which replicates the log but does not vote')
     .argument('<id>', 'name of the node')
     .option('--promote', 'make it a voter as soon as it has caught up')
-    .addHelpText('after', example('meshmq cluster add n4 --promote --timeout 600', aboutAdd))
+    .addHelpText('after', example('meshmq cluster add n4 --promote --timeout 10m', aboutAdd))
   addChangeOptions(add).action((id: string, options: ChangeOptions & { readonly promote?: boolean }) =>
     change('add', { id, promote: options.promote === true }, options),
   )
@@ -79,7 +79,11 @@ nodes of the previous release cannot join, so a rollback is no longer possible.`
 function addChangeOptions(command: Command): Command {
   command
     .option('--json', 'print a JSON object')
-    .option('--timeout <s>', 'give up after this many seconds', parseInteger(1, TIMEOUT_S_MAX), TIMEOUT_S_DEFAULT)
+    .addOption(
+      new Option('--timeout <duration>', 'give up after this time; a number without a unit is seconds')
+        .argParser(parseDuration(SECOND_MS, TIMEOUT_MS_MAX, 'seconds'))
+        .default(TIMEOUT_MS_DEFAULT, '30s'),
+    )
   return addSessionOptions(command)
 }
 
@@ -102,7 +106,7 @@ async function change(
  */
 async function sendToLeader(path: string, body: object, options: ChangeOptions): Promise<Members> {
   const caller = await callerOf(options)
-  const deadlineMs = performance.now() + options.timeout * 1000
+  const deadlineMs = performance.now() + options.timeout
   for (;;) {
     let leaderless: MeshError | undefined
     for (const server of serversOf(options)) {

@@ -6,7 +6,7 @@ import { shownServer } from '../../../client/connection/server-url.ts'
 import type { Client, ClientTlsOptions, Logger } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { hintWhile, printNote } from '../io/output.ts'
-import { collectServers, readToken, splitServers } from '../io/parse.ts'
+import { collectServers, readToken, splitServers, withScheme } from '../io/parse.ts'
 import { promptHidden } from '../io/password-prompt.ts'
 import { readTextFile } from '../io/text-file.ts'
 import { stopRequest } from '../process/signals.ts'
@@ -30,8 +30,8 @@ const PASSWORD_TIMEOUT_MS = 15_000
 export function addSessionOptions(command: Command): Command {
   return command
     .option(
-      '-s, --server <url>',
-      'ws:// or wss:// URL of a node, repeatable (MESHMQ_SERVERS; default: ws://127.0.0.1:7101 to :7103)',
+      '-s, --server <address>',
+      'host:port, or the ws:// or wss:// URL of a node, repeatable (MESHMQ_SERVERS; default: ws://127.0.0.1:7101 to :7103)',
       collectServers,
     )
     .option('--context <name>', "saved cluster to connect to ('meshmq context', MESHMQ_CONTEXT)")
@@ -157,12 +157,22 @@ function printWarning(message: string, fields: Readonly<Record<string, unknown>>
 
 /** Throws MeshError Validation when MESHMQ_SERVERS holds anything but addresses. */
 export function serversOf(options: SessionOptions): readonly string[] {
+  if (options.server !== undefined) return urlsOf(options.server, options)
   return namedServers(options) ?? contextFor(options)?.servers ?? defaultServers
 }
 
 /** The servers that a flag or a variable names. */
 function namedServers({ server }: SessionOptions): readonly string[] | undefined {
   return server ?? splitServers('MESHMQ_SERVERS', process.env.MESHMQ_SERVERS)
+}
+
+/** The URLs of `--server`. `host:port` means wss:// if anything asks for TLS, so that no password is sent in the clear. */
+function urlsOf(servers: readonly string[], options: SessionOptions): string[] {
+  const context = contextFor(options)
+  const { tlsCa, tlsCert, tlsServername } = { tlsCa: process.env.MESHMQ_TLS_CA || undefined, ...context, ...options }
+  const hasTlsOption = [tlsCa, tlsCert, tlsServername].some((value) => value !== undefined)
+  const isSecure = hasTlsOption || [...servers, ...(context?.servers ?? [])].some((server) => /^wss:/i.test(server))
+  return servers.map((server) => withScheme(server, isSecure))
 }
 
 /**

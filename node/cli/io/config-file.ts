@@ -1,10 +1,12 @@
 /**
  * Reads the file of `--config`: hand-written JSON with the options of startNode. It may have comments, trailing commas,
- * quoted numbers, and lists written as on the command line. For any other syntax error the message names the line.
+ * quoted numbers, and durations and lists written as on the command line. For any other syntax error the message names
+ * the line.
  *
  * node/config/config.ts validates the values.
  */
 import { MeshError } from '../../../wire/errors.ts'
+import { durationIn } from './duration.ts'
 import { collectList, collectMembers, collectTokens } from './parse.ts'
 import { readTextFile } from './text-file.ts'
 
@@ -32,6 +34,7 @@ const lists: Readonly<Record<string, (text: string) => unknown>> = {
 function readValue(file: string, name: string, value: unknown): unknown {
   if (typeof value !== 'string') return value
   if (/(Ms|Bytes|Max|Min)$/.test(name) && /^\s*\d+\s*$/.test(value)) return Number(value)
+  if (name.endsWith('Ms')) return durationIn(value) ?? value
   if (!Object.hasOwn(lists, name)) return value
   try {
     return lists[name]!(value)

@@ -6,6 +6,8 @@
  * the pipe (`meshmq sub … | head -1`) is a normal end and not an error.
  */
 import { jsonReplacer } from '../../../wire/values/json-replacer.ts'
+import { type Rows, tableLines, terminalTable } from './table.ts'
+import { escapeControls } from './terminal-text.ts'
 
 /** A write to standard output has failed. */
 export class OutputError extends Error {
@@ -49,10 +51,15 @@ export function outliveOutput(): void {
 
 /** Resolves when the line is written. That takes longer when the reader is slow. Rejects with OutputError. */
 export function printLine(line: string): Promise<void> {
-  return printBytes(`${line}\n`)
+  return printBytes(`${textFor(process.stdout, line)}\n`)
 }
 
-/** Like `printLine`, without a line feed. */
+/** Bodies, names and errors come from other programs, and their control characters must not reach a terminal. */
+function textFor(stream: NodeJS.WriteStream, text: string): string {
+  return stream.isTTY ? escapeControls(text, '\n\t') : text
+}
+
+/** Like `printLine`, but adds no line feed and escapes nothing. */
 export function printBytes(bytes: string | Uint8Array): Promise<void> {
   return new Promise((resolve, reject) => {
     if (failure !== undefined) return reject(failure)
@@ -71,7 +78,7 @@ function keepFailure(error: NodeJS.ErrnoException): OutputError {
 
 /** Prints a diagnostic on standard error. */
 export function printNote(text: string): void {
-  process.stderr.write(`meshmq: ${text}\n`)
+  process.stderr.write(`meshmq: ${textFor(process.stderr, text)}\n`)
 }
 
 /** Like `printNote`, but only if standard error is a terminal: scripts do not expect hints. */
@@ -102,17 +109,14 @@ export function printJson(value: unknown): Promise<void> {
   return printLine(JSON.stringify(value, jsonReplacer))
 }
 
-/** Prints columns that are as wide as their widest cell. The last one is not padded. */
-export function printTable(headers: readonly string[], rows: readonly (readonly (string | number)[])[]): Promise<void> {
-  return printLine(tableLines(headers, rows).join('\n'))
-}
-
-/** The lines that `printTable` prints. */
-export function tableLines(headers: readonly string[], rows: readonly (readonly (string | number)[])[]): string[] {
-  const lines = [headers, ...rows.map((row) => row.map(String))]
-  const widths = headers.map((_, column) => Math.max(...lines.map((line) => line[column]!.length)))
-  const format = (line: readonly string[]) => line.map((cell, column) => cell.padEnd(widths[column]!)).join('  ')
-  return lines.map((line) => format(line).trimEnd())
+/** Prints a table. On a terminal long cells are shortened, except in the columns whose headers are in `whole`. */
+export async function printTable(headers: readonly string[], rows: Rows, whole?: readonly string[]): Promise<void> {
+  const { isTTY, columns } = process.stdout
+  // A terminal of unknown size has 0 columns.
+  if (!isTTY || !columns) return printLine(tableLines(headers, rows).join('\n'))
+  const { lines, isShortened } = terminalTable(headers, rows, columns, whole)
+  await printLine(lines.join('\n'))
+  if (isShortened) printHint('long values are shortened; --json or a pipe prints them in full')
 }
 
 /** Formats a body: a string as it is, anything else as JSON. */

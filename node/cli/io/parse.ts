@@ -3,6 +3,7 @@ import { InvalidArgumentError, Option } from 'commander'
 import { shownServer } from '../../../client/connection/server-url.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { logLevels } from '../../logging/logger.ts'
+import { printHint } from './output.ts'
 
 /** A whole number from `least` to `most`. */
 export function parseInteger(least: number, most: number = Number.MAX_SAFE_INTEGER) {
@@ -47,12 +48,17 @@ export function collectTokens(text: string, previous: readonly string[] = []): s
   return whole.includes(',') && !/\s/.test(whole) ? [...parts, whole] : parts
 }
 
-/** Reads URLs of nodes, in the form that `collectList` takes. */
+/** Reads addresses of nodes, in the form that `collectList` takes. Each is a URL, or `host:port` (see `withScheme`). */
 export function collectServers(text: string, previous: readonly string[] = []): string[] {
   const servers = collectList(text, previous)
-  const problem = problemOfServers(servers)
-  if (problem !== undefined) throw new InvalidArgumentError(problem)
-  return servers
+  const wrong = servers.find((server) => !isServerUrl(withScheme(server, false)))
+  if (wrong === undefined) return servers
+  throw new InvalidArgumentError(`'${shownServer(wrong)}' is not host:port, or a ws:// or wss:// address.`)
+}
+
+/** Turns `host:port` into a URL, and returns any other text as it is. */
+export function withScheme(server: string, isSecure: boolean): string {
+  return /^(\[[\da-f:.]+\]|[\w.-]+):\d+$/i.test(server) ? `${isSecure ? 'wss' : 'ws'}://${server}` : server
 }
 
 /**
@@ -62,14 +68,16 @@ export function collectServers(text: string, previous: readonly string[] = []): 
  */
 export function splitServers(variable: string, text = ''): string[] | undefined {
   const servers = text.split(/[\s,]+/).filter((server) => server !== '')
-  const problem = problemOfServers(servers)
-  if (problem !== undefined) throw new MeshError('Validation', `${variable} is wrong: ${problem}`)
+  // The SDK reads the same variable, and takes only URLs.
+  const wrong = servers.find((server) => !isServerUrl(server))
+  if (wrong !== undefined) {
+    throw new MeshError('Validation', `${variable} is wrong: '${shownServer(wrong)}' is not a ws:// or wss:// address.`)
+  }
   return servers.length === 0 ? undefined : servers
 }
 
-function problemOfServers(servers: readonly string[]): string | undefined {
-  const wrong = servers.find((server) => !/^wss?:\/\//i.test(server) || !URL.canParse(server))
-  return wrong === undefined ? undefined : `'${shownServer(wrong)}' is not a ws:// or wss:// address.`
+function isServerUrl(server: string): boolean {
+  return /^wss?:\/\//i.test(server) && URL.canParse(server)
 }
 
 /**
@@ -85,11 +93,20 @@ export function readToken(source: string, text = ''): string | undefined {
   return token === '' ? undefined : token
 }
 
-/** Reads `key=value`, repeatable. */
+/**
+ * Reads `key=value` or `Key: value`, repeatable. Text with an equals sign is always the former, as in earlier releases:
+ * keys may contain colons.
+ */
 export function collectHeader(text: string, previous: Readonly<Record<string, string>> = {}): Record<string, string> {
-  const at = text.indexOf('=')
-  if (at < 1) throw new InvalidArgumentError('It must be key=value.')
-  return { ...previous, [text.slice(0, at)]: text.slice(at + 1) }
+  const hasEquals = text.includes('=')
+  const at = text.indexOf(hasEquals ? '=' : ':')
+  if (at < 1) throw new InvalidArgumentError("It must be key=value, or 'Key: value'.")
+  const [key, value] = [text.slice(0, at), text.slice(at + 1)]
+  if (!hasEquals) return { ...previous, [key]: value.trim() }
+  if (key.includes(': ')) {
+    printHint(`the header's name is '${key}'; if its value has the =, write '${text.replace(/: +/, '=')}'`)
+  }
+  return { ...previous, [key]: value }
 }
 
 /** Reads `n1=ws://host:port,n2=…`, repeatable. */

@@ -1,13 +1,14 @@
 /**
  * Messages as `meshmq sub` and `meshmq queue receive` print them:
  *
- *     by default      topic and body on a line
+ *     by default      topic and body on a line; on a terminal the id and the headers follow
  *     --json          one JSON object a line
  *     --raw           the body alone, byte by byte
  */
 import { type Command, Option } from 'commander'
 import type { StoredMessage } from '../../../client/index.ts'
 import { formatBody, printBytes, printJson, printLine } from './output.ts'
+import { escapeControls } from './terminal-text.ts'
 
 export interface PrintOptions {
   readonly json?: boolean
@@ -28,10 +29,11 @@ export function addPrintOptions(command: Command): Command {
 
 /** A part of the help of commands that print messages. */
 export const aboutPrinting = `
-Each message is a line with its topic and its body. On a terminal:
+Each message is a line with its topic and its body. On a terminal its id and headers follow,
+and the body shows its type:
   orders.created hello                text
   orders.created {"id":1}             a JSON value, such as an object
-  orders.created "{\\"id\\":1}"         text that reads like JSON
+  orders.created "{\\"id\\":1}"         text that reads like JSON, or has control characters
   orders.created <4 bytes> Y2Fm6Q==   bytes, in base64
 In a pipe text is printed as it is, and any other value as JSON. There, and with --json,
 bytes are {"type":"Buffer","data":[99,97,…]}; --raw writes the bytes.`
@@ -42,7 +44,21 @@ export function printerOf({ json, raw }: PrintOptions): PrintMessage {
 }
 
 function printAsText(message: StoredMessage): Promise<void> {
-  return printLine(`${message.topic} ${describeBody(bodyOf(message))}`)
+  const { id, key, correlationId, attempt, headers } = message
+  const details = describeDetails(headers, { id, key, correlationId, attempt: attempt > 1 ? attempt : undefined })
+  return printLine(`${message.topic} ${describeBody(bodyOf(message))}${details}`)
+}
+
+/** The indented lines that follow a body on a terminal: one for the defined `fields`, and one for each header. */
+export function describeDetails(
+  headers: StoredMessage['headers'],
+  fields: Readonly<Record<string, string | number | undefined>> = {},
+): string {
+  if (!process.stdout.isTTY) return ''
+  const defined = Object.entries(fields).flatMap(([name, value]) => (value === undefined ? [] : `${name} ${value}`))
+  const lines = Object.entries(headers).map(([name, value]) => `${name}: ${formatBody(value)}`)
+  if (defined.length > 0) lines.unshift(defined.join(', '))
+  return lines.map((line) => `\n  ${escapeControls(line)}`).join('')
 }
 
 function printAsJson(message: StoredMessage): Promise<void> {
@@ -75,7 +91,7 @@ function bodyOf(message: Pick<StoredMessage, 'body' | 'raw'>): unknown {
  */
 export function describeBody(body: unknown, isTerminal = process.stdout.isTTY === true): string {
   if (!isTerminal) return formatBody(body)
-  if (typeof body === 'string') return readsAsJson(body) ? JSON.stringify(body) : body
+  if (typeof body === 'string') return readsAsJson(body) || escapeControls(body) !== body ? JSON.stringify(body) : body
   if (!(body instanceof Uint8Array)) return formatBody(body)
   return `<${body.length} ${body.length === 1 ? 'byte' : 'bytes'}> ${Buffer.from(body).toString('base64')}`
 }

@@ -33,7 +33,7 @@ async function showMessage(id: string, { json, ...options }: SessionOptions & { 
     copy.until?.toISOString() ?? '',
     about(copy),
   ])
-  await printTable(['QUEUE', 'STATE', 'ATTEMPT', 'UNTIL', 'ABOUT'], rows)
+  await printTable(['QUEUE', 'STATE', 'ATTEMPT', 'UNTIL', 'ABOUT'], rows, ['UNTIL'])
 }
 
 function about({ state, client, node, since, isDeadLetter, deadLetters }: MessageCopy): string {

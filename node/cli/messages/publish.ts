@@ -16,6 +16,7 @@ import {
   readContent,
 } from '../io/body.ts'
 import { ConcurrencyLimit } from '../io/concurrency-limit.ts'
+import { parseDuration } from '../io/duration.ts'
 import { printHint, printJson, printLine, printNote } from '../io/output.ts'
 import { collectHeader, parseInteger, parseTime } from '../io/parse.ts'
 import { readLines } from '../io/read-lines.ts'
@@ -75,6 +76,7 @@ export function addPublishCommand(program: Command): void {
 Examples:
   $ meshmq pub orders.created 'hello'
   $ meshmq pub orders.created '{"id":1}' -j --header tenant=acme
+  $ meshmq pub reminders.due 'call back' --delay 10m --ttl 1h -H 'X-Id: 3'
   $ meshmq pub load.test x --count 100000
   $ meshmq pub invoices --file invoice.xml
   $ cat invoice.xml | meshmq pub invoices -
@@ -120,16 +122,20 @@ function addMessageOptions(command: Command, destinationOf: (name: string) => De
   command
     .argument('[body]', 'text; - reads standard input (default: an empty string)')
     .option('-n, --count <n>', 'how many times', parseInteger(1), 1)
-    .option('-H, --header <key=value>', 'a header, repeatable', collectHeader)
+    .option('-H, --header <key=value>', "a header, also as 'Key: value'; repeatable", collectHeader)
     .option('--key <text>', 'messages with the same key are handled one after the other, in order')
     .option('--priority <n>', 'higher ones are handled first (default: 4)', parseInteger(0, limits.priorityMax))
-    .option('--delay <ms>', 'delay the message by this time', parseInteger(0, limits.ageMsMax))
+    .option('--delay <duration>', 'delay the message by this time, such as 5s', parseDuration(0, limits.ageMsMax))
     .addOption(
       new Option('--at <time>', 'delay the message until this time, such as 2027-01-31T09:00')
         .argParser(parseTime)
         .conflicts('delay'),
     )
-    .option('--ttl <ms>', 'time to live, after which the message is a dead letter', parseInteger(1, limits.ageMsMax))
+    .option(
+      '--ttl <duration>',
+      'time to live, such as 1h; then the message is a dead letter',
+      parseDuration(1, limits.ageMsMax),
+    )
     .addOption(
       new Option(
         '--dedup-id <id>',

@@ -3,6 +3,7 @@ import type { Command } from 'commander'
 import type { Client, Message } from '../../../client/index.ts'
 import { limits } from '../../../wire/limits.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
+import { parseDuration } from '../io/duration.ts'
 import { example, hintWhile, printNote } from '../io/output.ts'
 import { parseInteger } from '../io/parse.ts'
 import { aboutPrinting, addPrintOptions, type PrintOptions, printerOf } from '../io/print-message.ts'
@@ -20,9 +21,9 @@ export function addReceiveCommand(queue: Command): void {
     .argument('<name>', 'name of the queue')
     .option('--max <n>', 'maximum number of messages', parseInteger(1, limits.receiveMessagesMax), 1)
     .option(
-      '--wait <ms>',
-      'how long to wait for a message if there is none, milliseconds',
-      parseInteger(0, limits.delayMsMax),
+      '--wait <duration>',
+      'how long to wait for a message if there is none, such as 30s',
+      parseDuration(0, limits.delayMsMax),
       0,
     )
     .option('--ack', 'acknowledge printed messages instead of requeueing them')

@@ -6,7 +6,7 @@ import { aborted, addSessionOptions, type SessionOptions, withStoppableClient } 
 import { aboutBodies, addBodyOptions, type BodyOptions, readContent } from '../io/body.ts'
 import { outputFailed, printHint, printJson, printLine } from '../io/output.ts'
 import { parseInteger } from '../io/parse.ts'
-import { describeBody } from '../io/print-message.ts'
+import { describeBody, describeDetails } from '../io/print-message.ts'
 
 interface ReplyCommandOptions extends SessionOptions, BodyOptions {
   readonly echo?: boolean
@@ -58,7 +58,9 @@ async function answerRequests(
   await client.respond(pattern, async (request) => {
     const { topic, headers, body } = request
     // A request that cannot be printed is still answered. `outputFailed` then ends the command.
-    const printed = options.json ? printJson({ topic, headers, body }) : printLine(`${topic} ${describeBody(body)}`)
+    const printed = options.json
+      ? printJson({ topic, headers, body })
+      : printLine(`${topic} ${describeBody(body)}${describeDetails(headers)}`)
     await printed.catch(() => {})
     answered += 1
     if (answered >= count) finish()

@@ -2,9 +2,10 @@
 import { type Command, Option } from 'commander'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { aboutBodies, addBodyOptions, type BodyOptions, readContent } from '../io/body.ts'
+import { parseDuration } from '../io/duration.ts'
 import { formatBody, hintWhile, printJson, printLine } from '../io/output.ts'
-import { collectHeader, parseInteger } from '../io/parse.ts'
-import { printRaw } from '../io/print-message.ts'
+import { collectHeader } from '../io/parse.ts'
+import { describeDetails, printRaw } from '../io/print-message.ts'
 
 interface RequestCommandOptions extends SessionOptions, BodyOptions {
   readonly timeout: number
@@ -19,8 +20,13 @@ export function addRequestCommand(program: Command): void {
     .description('send a request and print the reply')
     .argument('<topic>', 'such as price.quote')
     .argument('[body]', 'text; - reads standard input (default: an empty string)')
-    .option('-t, --timeout <ms>', 'how long to wait for the reply, milliseconds', parseInteger(1), 5_000)
-    .option('-H, --header <key=value>', 'a header, repeatable', collectHeader)
+    .option(
+      '-t, --timeout <duration>',
+      'how long to wait for the reply, such as 30s',
+      parseDuration(1, Number.MAX_SAFE_INTEGER),
+      5_000,
+    )
+    .option('-H, --header <key=value>', "a header, also as 'Key: value'; repeatable", collectHeader)
   addBodyOptions(command)
     .option('--json', 'print the reply as JSON: headers, body')
     .addOption(new Option('--raw', 'print the body of the reply as it is, without a line feed').conflicts('json'))
@@ -29,7 +35,7 @@ export function addRequestCommand(program: Command): void {
     `
 Examples:
   $ meshmq request price.quote '{"sku":7}' -j
-  $ meshmq request time.now --timeout 500
+  $ meshmq request time.now --timeout 500ms
   $ meshmq request image.resize --file photo.png --raw > small.png
 ${aboutBodies}
 
@@ -42,7 +48,7 @@ If the topic has no responder, the command fails at once with NoResponders.`,
       const reply = await hintWhile(`waiting up to ${options.timeout / 1_000} s for a reply to '${topic}'`, replying)
       if (options.json) await printJson({ headers: reply.headers, body: reply.body })
       else if (options.raw) await printRaw(reply)
-      else await printLine(formatBody(reply.body))
+      else await printLine(formatBody(reply.body) + describeDetails(reply.headers))
     })
   })
 }

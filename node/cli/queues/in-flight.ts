@@ -28,5 +28,5 @@ async function showInFlight(
   const rows = messages.map(({ id, attempt, client, node = 'not connected', since, until }) => {
     return [id, attempt, client || '(no name)', node, since?.toISOString() ?? '', until.toISOString()]
   })
-  await printTable(['MESSAGE', 'ATTEMPT', 'CLIENT', 'NODE', 'SINCE', 'UNTIL'], rows)
+  await printTable(['MESSAGE', 'ATTEMPT', 'CLIENT', 'NODE', 'SINCE', 'UNTIL'], rows, ['MESSAGE', 'SINCE'])
 }

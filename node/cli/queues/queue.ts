@@ -4,8 +4,9 @@ import type { Queue } from '../../../client/index.ts'
 import { limits } from '../../../wire/limits.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
+import { parseDuration } from '../io/duration.ts'
+import { nameMatches } from '../io/name-pattern.ts'
 import { example, printJson, printLine, printTable } from '../io/output.ts'
-import { parseInteger } from '../io/parse.ts'
 import { addPeekCommand } from '../messages/peek.ts'
 import { addSendCommand } from '../messages/publish.ts'
 import { addReceiveCommand } from '../messages/receive.ts'
@@ -21,8 +22,13 @@ interface QueueCommandOptions extends SessionOptions {
 
 export function addQueueCommands(program: Command): void {
   const queue = program.command('queue').description('manage queues, and send and receive their messages')
-  const list = queue.command('ls').alias('list').description('list all queues').option('--json', 'print a JSON array')
-  list.addHelpText('after', example('meshmq queue ls --json | jq ".[].queue"'))
+  const list = queue
+    .command('ls')
+    .alias('list')
+    .description('list queues')
+    .argument('[pattern]', "only queues with such names, as in 'tenant-*': * stands for any text")
+    .option('--json', 'print a JSON array')
+  list.addHelpText('after', example(`meshmq queue ls 'tenant-*' --json | jq ".[].queue"`))
   addReadOptions(list).action(listQueues)
   const info = queue
     .command('info')
@@ -81,8 +87,8 @@ function addPauseCommands(queue: Command): void {
     .command('pause')
     .description('stop deliveries; messages in flight stay with their consumers')
     .argument('<name>', 'name of the queue')
-    .option('--for <ms>', 'resume after this time', parseInteger(1, limits.ageMsMax))
-    .addHelpText('after', example('meshmq queue pause billing --for 600000'))
+    .option('--for <duration>', 'resume after this time, such as 10m', parseDuration(1, limits.ageMsMax))
+    .addHelpText('after', example('meshmq queue pause billing --for 10m'))
   addSessionOptions(pause).action((name: string, options: SessionOptions & { readonly for?: number }) =>
     withClient(options, (client) =>
       client.queue(name).pause(options.for === undefined ? undefined : { forMs: options.for }),
@@ -142,10 +148,11 @@ function addReadOptions(command: Command): Command {
   return addSessionOptions(command)
 }
 
-async function listQueues(options: QueueCommandOptions): Promise<void> {
-  const queues = await withClient(options, (client) => client.admin.queues({ consistent: options.local !== true }))
+async function listQueues(pattern: string | undefined, options: QueueCommandOptions): Promise<void> {
+  const all = await withClient(options, (client) => client.admin.queues({ consistent: options.local !== true }))
+  const queues = all.filter(({ queue }) => pattern === undefined || nameMatches(pattern, queue))
   if (options.json) return printJson(queues)
-  if (queues.length === 0) return printLine('no queues')
+  if (queues.length === 0) return printLine(pattern === undefined ? 'no queues' : `no queue matches '${pattern}'`)
   const rows = queues.map((stats) => [
     stats.queue,
     stats.ready,
@@ -168,5 +175,5 @@ async function showQueue(name: string, options: QueueCommandOptions): Promise<vo
     return [key, Array.isArray(value) ? value.join(' ') : formatSetting(value, key)]
   })
   const sources = (stats.boundTo ?? []).map(formatBinding)
-  await printTable(['QUEUE', name], sources.length === 0 ? rows : [...rows, ['boundTo', sources.join(' ')]])
+  await printTable(['QUEUE', name], sources.length === 0 ? rows : [...rows, ['boundTo', sources.join(' ')]], ['QUEUE'])
 }

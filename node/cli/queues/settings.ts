@@ -12,15 +12,16 @@ import {
 } from '../../../wire/model/queue-settings.ts'
 import { describeUnknownOption } from '../../config/suggest-option.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
+import { durationIn } from '../io/duration.ts'
 import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
 
 const all = Object.keys(queueSettings) as QueueSettingName[]
 const changeable = all.filter((name) => !queueSettings[name].isFixed) as (keyof ChangeableSettings)[]
 
 const aboutSettings = `
-retry=1000,2,3600000 is the backoff after a failure: the first delay in milliseconds, the factor
-by which it grows, and the longest delay. A setting with several fields can be JSON, as in
-'rate={"count":10,"perMs":1000}'. setting=null unsets a setting.`.trim()
+A duration has a unit, as in ttlMs=1h, or is milliseconds. retry=1s,2,1h is the backoff after a failure:
+the first delay, the factor by which it grows, and the longest delay. A setting with several fields
+can be JSON, as in 'rate={"count":10,"perMs":"1s"}'. setting=null unsets a setting.`.trim()
 
 /** Adds a hint to commander's error for an unknown option that is the name of a setting, such as `--max-attempts`. */
 export function withSettingHint(message: string): string {
@@ -36,7 +37,7 @@ export function addSettingCommands(queue: Command): void {
     .description('create a queue, or change its settings')
     .argument('<name>', 'name of the queue')
     .argument('[setting=value...]', `any of ${all.join(', ')}`, collectSettings(all), {})
-    .addHelpText('after', example('meshmq queue declare billing maxAttempts=10 retry=1000,2,3600000', aboutSettings))
+    .addHelpText('after', example('meshmq queue declare billing maxAttempts=10 retry=1s,2,1h', aboutSettings))
   addSessionOptions(declare).action((name: string, settings: QueueChanges, options: SessionOptions) =>
     withClient(options, (client) => client.queue(name).declare(settings)),
   )
@@ -118,17 +119,18 @@ function valueIn(name: QueueSettingName, text: string): unknown {
   if (text === 'null') return null
   if (text === 'true' || text === 'false') return text === 'true'
   const { type } = queueSettings[name]
-  if (text.startsWith('{')) return mapIn(text)
+  if (text.startsWith('{')) return mapIn(text, type === 'opaque map' || type === 'protocol settings')
   if (type === 'dead letters') return text
   if (type === 'retry rule') return retryRuleIn(text)
-  return numberIn(text)
+  return fieldIn(name, numberIn(text))
 }
 
-/** Reads a map, such as `{"topic":"orders.failed"}`. */
-function mapIn(text: string): unknown {
+/** Reads a map, such as `{"topic":"orders.failed"}`. The strings of an opaque map are never durations. */
+function mapIn(text: string, isOpaque: boolean): unknown {
   try {
-    return JSON.parse(text)
-  } catch {
+    return JSON.parse(text, isOpaque ? undefined : fieldIn)
+  } catch (error) {
+    if (error instanceof InvalidArgumentError) throw error
     throw new InvalidArgumentError('What begins with { must be JSON.')
   }
 }
@@ -137,7 +139,16 @@ function mapIn(text: string): unknown {
 function retryRuleIn(text: string): unknown {
   const [initialMs, factor, maxMs, ...more] = text.split(',').map(numberIn)
   if (more.length > 0) throw new InvalidArgumentError('retry must have three numbers at most: initialMs,factor,maxMs.')
-  return { initialMs, ...(factor !== undefined && { factor }), ...(maxMs !== undefined && { maxMs }) }
+  const given = Object.entries({ initialMs, factor, maxMs }).filter(([, value]) => value !== undefined)
+  return Object.fromEntries(given.map(([name, value]) => [name, fieldIn(name, value)]))
+}
+
+/** Converts the string of a field in milliseconds, which is a duration with units. */
+function fieldIn(name: string, value: unknown): unknown {
+  if (typeof value !== 'string' || !name.endsWith('Ms')) return value
+  const ms = durationIn(value)
+  if (ms !== undefined) return ms
+  throw new InvalidArgumentError(`${name} must be a duration such as 30s or 1h, or whole milliseconds.`)
 }
 
 function numberIn(text: string): number | string {

@@ -3,13 +3,16 @@ import { type Command, Option } from 'commander'
 import type { Client, HistoryPoint, QueuePage, QueueRow } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { aborted, addSessionOptions, type SessionOptions, withStoppableClient } from '../connect/connect.ts'
-import { printBytes, printJson, tableLines } from '../io/output.ts'
+import { parseDuration, SECOND_MS } from '../io/duration.ts'
+import { printBytes, printJson, printLine } from '../io/output.ts'
 import { parseInteger } from '../io/parse.ts'
+import { tableLines, terminalTable } from '../io/table.ts'
 
 interface TopOptions extends SessionOptions {
   readonly sort: keyof typeof columns
   readonly search?: string
   readonly limit?: number
+  /** Milliseconds. */
   readonly every: number
   readonly once?: boolean
   readonly json?: boolean
@@ -36,9 +39,6 @@ const columns = {
 
 /** The number of rows if standard output is not a terminal. */
 const ROWS_BY_DEFAULT = 20
-/** The width of all columns but the queue name, as long as the numbers are short. */
-const STATS_WIDTH = 70
-const NAME_WIDTH_MIN = 12
 /** Lines above the rows. */
 const HEAD_LINES = 4
 const ROWS_MAX = 500
@@ -56,7 +56,11 @@ export function addTopCommand(program: Command): void {
     .addOption(new Option('--sort <column>', 'column to sort by').choices(Object.keys(columns)).default('ready'))
     .option('--search <text>', 'only queues whose names contain this text')
     .option('--limit <n>', 'how many queues (default: as many as fit)', parseInteger(1, ROWS_MAX))
-    .option('--every <seconds>', 'refresh interval', parseInteger(1, 3_600), 5)
+    .addOption(
+      new Option('--every <duration>', 'refresh interval; a number without a unit is seconds')
+        .argParser(parseDuration(SECOND_MS, 3_600 * SECOND_MS, 'seconds'))
+        .default(5 * SECOND_MS, '5s'),
+    )
     .option('--once', 'print the table once and exit')
     .option('--json', 'print each refresh as a JSON object on one line')
     .addHelpText(
@@ -97,7 +101,7 @@ async function watchQueues(options: TopOptions): Promise<void> {
 async function draw(client: Client, options: TopOptions): Promise<void> {
   const width = process.stdout.columns
   try {
-    const lines = linesOf(await fetchSample(client, options), options, Math.max(NAME_WIDTH_MIN, width - STATS_WIDTH))
+    const lines = linesOf(await fetchSample(client, options), options)
     await printBytes(`${CLEAR}${lines.map((line) => line.slice(0, width)).join('\n')}`)
   } catch (error) {
     if (!(error instanceof MeshError) || !error.retryable) throw error
@@ -123,40 +127,28 @@ async function fetchSample(client: Client, { sort, search, limit }: TopOptions):
 function print(sample: Sample, options: TopOptions): Promise<void> {
   const { cluster, page } = sample
   if (options.json) return printJson({ at: new Date(), cluster, ...page })
-  return printBytes(`${linesOf(sample, options).join('\n')}\n`)
+  return printLine(linesOf(sample, options).join('\n'))
 }
 
-/** Formats the table. Queue names longer than `nameMax` are truncated, so that the numbers stay in view. */
-function linesOf(
-  { cluster, page: { total, queues } }: Sample,
-  { sort }: TopOptions,
-  nameMax = Number.POSITIVE_INFINITY,
-): string[] {
+/** Formats the table. On a terminal long queue names are shortened, so that the numbers stay in view. */
+function linesOf({ cluster, page: { total, queues } }: Sample, { sort }: TopOptions): string[] {
   const sum =
     cluster === undefined
       ? 'no rates yet'
       : `${cluster.published} in/s, ${cluster.settled} done/s, ${cluster.ready} ready, ${cluster.unsettled} unsettled`
   const title = `${new Date().toTimeString().slice(0, 8)}  ${total} queues, by ${sort}: ${sum}`
   const all = Object.values(columns)
-  const rows = queues.map((row) => {
-    const queue = row.queue.length > nameMax ? `${row.queue.slice(0, nameMax - 1)}…` : row.queue
-    return all.map(({ value }) => value({ ...row, queue }))
-  })
-  return [
-    title,
-    '',
-    ...tableLines(
-      all.map(({ head }) => head),
-      rows,
-    ),
-  ]
+  const heads = all.map(({ head }) => head)
+  const rows = queues.map((row) => all.map(({ value }) => value(row)))
+  const width = process.stdout.isTTY && process.stdout.columns
+  return [title, '', ...(width ? terminalTable(heads, rows, width).lines : tableLines(heads, rows))]
 }
 
 /** Waits for the refresh interval. Returns false as soon as the command has to end. */
-async function pause(seconds: number, stop: AbortSignal): Promise<boolean> {
+async function pause(ms: number, stop: AbortSignal): Promise<boolean> {
   let timer: NodeJS.Timeout | undefined
   const passed = new Promise<void>((resolve) => {
-    timer = setTimeout(resolve, 1_000 * seconds)
+    timer = setTimeout(resolve, ms)
   })
   await Promise.race([passed, aborted(stop)])
   clearTimeout(timer)

@@ -1,0 +1,58 @@
+/** Lays out tables. For a terminal long cells are shortened, so that every column starts on the screen. */
+import { escapeControls, shorten, widthOf } from './terminal-text.ts'
+
+export type Rows = readonly (readonly (string | number)[])[]
+
+const GAP = '  '
+/** No column is shortened to less than this. */
+const WIDTH_MIN = 12
+/** The last column is never shortened, since it pushes no other one aside. This much of it is kept on the screen. */
+const LAST_WIDTH_RESERVED = 24
+
+/** Columns are as wide as their widest cell. The last one is not padded. */
+export function tableLines(headers: readonly string[], rows: Rows): string[] {
+  const lines = [headers, ...rows.map((row) => row.map(String))]
+  const widths = widthsOf(lines, (cell) => cell.length)
+  return lines.map((line) => joined(line.map((cell, column) => cell.padEnd(widths[column]!))))
+}
+
+/**
+ * Like `tableLines`, for a terminal of this width. The widest columns are shortened first, but not those whose headers
+ * are in `whole`.
+ */
+export function terminalTable(
+  headers: readonly string[],
+  rows: Rows,
+  terminalWidth: number,
+  whole: readonly string[] = [],
+): { lines: string[]; isShortened: boolean } {
+  const cells = [headers, ...rows].map((row) => row.map((cell) => escapeControls(String(cell))))
+  const natural = widthsOf(cells, widthOf)
+  const last = headers.length - 1
+  const widthsUpTo = (most: number) =>
+    natural.map((width, column) =>
+      column === last || whole.includes(headers[column]!) ? width : Math.min(width, most),
+    )
+  const available = terminalWidth - Math.min(natural[last]!, LAST_WIDTH_RESERVED)
+  const fits = (widths: number[]) =>
+    widths.slice(0, last).reduce((sum, each) => sum + each + GAP.length, 0) <= available
+  let most = Math.max(terminalWidth, WIDTH_MIN)
+  while (most > WIDTH_MIN && !fits(widthsUpTo(most))) most--
+  const widths = widthsUpTo(most)
+  const padded = (cell: string, column: number) => {
+    const text = shorten(cell, widths[column]!)
+    return column === last ? text : text + ' '.repeat(widths[column]! - widthOf(text))
+  }
+  return {
+    lines: cells.map((line) => joined(line.map(padded))),
+    isShortened: widths.some((width, column) => width < natural[column]!),
+  }
+}
+
+function widthsOf(lines: readonly (readonly string[])[], measure: (cell: string) => number): number[] {
+  return lines[0]!.map((_, column) => lines.reduce((most, line) => Math.max(most, measure(line[column]!)), 0))
+}
+
+function joined(cells: readonly string[]): string {
+  return cells.join(GAP).trimEnd()
+}
