@@ -1,20 +1,24 @@
 /**
  * Installs the packed tarball into an empty project, and uses it from ESM, CommonJS, TypeScript, a shell and a browser
  * bundle (the files of test/packaging/). Then publint and attw check the tarball. The process tests share this tarball.
+ * A second project gets `meshmq-client`, and runs the README's program with it.
  *
- * The project has only what a user would have. It never uses the checkout's own dist/ or node_modules.
+ * The projects have only what a user would have. They never use the checkout's own dist/ or node_modules.
  */
-import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import vm from 'node:vm'
 import { build } from 'esbuild'
 import { packedTarball } from '../test/proof/packed.ts'
+import { freePorts, realDiskFolder } from '../test/support/place.ts'
+import { checkReadmeProgram } from './readme.js'
 import { expect, root, run, runChecks, succeed } from './run.js'
 
 const scratch = mkdtempSync(path.join(os.tmpdir(), 'meshmq-packaging-'))
 const project = path.join(scratch, 'project')
 const installed = path.join(project, 'node_modules/meshmq')
+const service = path.join(scratch, 'service')
 const tool = (name) => path.join(root, 'node_modules/.bin', name)
 const { version } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8'))
 let tarball
@@ -38,6 +42,9 @@ try {
     ['a browser bundle: no Node in it, no eval, the same exports', browser],
     ['publint --strict', () => succeed(tool('publint'), [tarball, '--strict'])],
     ['attw --profile esm-only', () => succeed(tool('attw'), [tarball, '--profile', 'esm-only', '--no-emoji'])],
+    ['meshmq-client: npm install gets the SDK and its three dependencies', installClient],
+    ["meshmq-client: the README's program", runWithClient],
+    ['meshmq-client: TypeScript, strict, without Node types', checkClientTypes],
   ])
 } finally {
   rmSync(scratch, { recursive: true, force: true })
@@ -75,14 +82,14 @@ async function runCleanly(program, args) {
   expect(stdout.endsWith('done\n'), `the program did not reach its end:\n${stdout}`)
 }
 
-async function typeScript(config) {
+async function typeScript(config, folder = project) {
   // Two versions of the compiler are installed, and npm links the command `tsc` to either.
   // Only this one supports the legacy settings.
   const tsc = path.join(root, 'node_modules/typescript/bin/tsc')
   await succeed(process.execPath, [
     tsc,
     '-p',
-    path.join(project, config),
+    path.join(folder, config),
     '--typeRoots',
     path.join(root, 'node_modules/@types'),
   ])
@@ -119,4 +126,39 @@ async function browser() {
   vm.runInContext(outputFiles[0].text, vm.createContext(page, { codeGeneration: { strings: false, wasm: false } }))
   const names = Object.keys(await import(path.join(installed, 'dist/client/index.js'))).sort()
   expect(names.join() === page.found?.join(), `exports differ: ${names} for Node, ${page.found} for browsers`)
+}
+
+async function installClient() {
+  const pack = ['scripts/pack-client.js', '--from', installed, '--to', scratch]
+  const packed = (await succeed(process.execPath, pack)).stdout.trim()
+  await succeed(tool('publint'), [packed, '--strict'])
+  mkdirSync(service)
+  cpSync(path.join(root, 'test/packaging'), service, { recursive: true })
+  writeFileSync(path.join(service, 'package.json'), '{ "name": "service", "private": true, "type": "module" }\n')
+  // Without optional packages, since msgpackr has a native one.
+  const flags = ['--no-audit', '--no-fund', '--prefer-offline', '--omit=optional']
+  await succeed('npm', ['install', ...flags, packed], { cwd: service })
+  const isPackage = (name) => existsSync(path.join(service, 'node_modules', name, 'package.json'))
+  const packages = readdirSync(path.join(service, 'node_modules')).filter(isPackage).sort().join()
+  expect(packages === 'meshmq-client,msgpackr,nanoid,ws', `it installs ${packages}`)
+}
+
+/** The node comes from the other project. */
+async function runWithClient() {
+  const { startNode } = await import(path.join(installed, 'dist/node/index.js'))
+  const listen = `127.0.0.1:${(await freePorts(1))[0]}`
+  const dataDir = realDiskFolder()
+  const node = await startNode({ id: 'n1', listen, cluster: { n1: `ws://${listen}` }, dataDir, logger: false })
+  try {
+    await checkReadmeProgram(path.join(service, 'program.mjs'), 'meshmq-client', { MESHMQ_SERVERS: `ws://${listen}` })
+  } finally {
+    await node.stop()
+    rmSync(dataDir, { recursive: true, force: true })
+  }
+}
+
+async function checkClientTypes() {
+  const file = path.join(service, 'use.ts')
+  writeFileSync(file, readFileSync(file, 'utf8').replaceAll("from 'meshmq'", "from 'meshmq-client'"))
+  await typeScript('tsconfig.browser.json', service)
 }

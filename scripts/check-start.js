@@ -5,17 +5,16 @@
  * The data is in a temporary folder, so that a cluster in data/ is not touched.
  */
 import { spawn } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
 import process from 'node:process'
+import { checkReadmeProgram, readmeBlock } from './readme.js'
 import { CheckFailed, expect, root, runChecks, succeed } from './run.js'
 
 const READY_SECONDS_MAX = 60
 const STOP_SECONDS_MAX = 15
 
-const readme = readFileSync(path.join(root, 'README.md'), 'utf8')
-const blocks = [...readme.matchAll(/^```(\w*)\n(.*?)^```$/gms)].map(([, language, text]) => ({ language, text }))
 const data = mkdtempSync(path.join(os.tmpdir(), 'meshmq-start-'))
 /** The file is in the root, so that `meshmq` means this package, by its own `exports`. */
 const program = path.join(root, '.readme-program.mjs')
@@ -43,7 +42,7 @@ try {
   await runChecks([
     ['npm start', ready],
     ['the output is the one in the README', comparePrinted],
-    ["the README's program", runProgram],
+    ["the README's program", () => checkReadmeProgram(program, 'meshmq')],
     ["the README's commands", runCommands],
     ['Ctrl-C', interrupt],
   ])
@@ -83,17 +82,8 @@ function comparePrinted() {
       .map((line) => line.replace(/ +leader$/, '').replace(/pid \d+/, 'pid'))
       .filter((line) => line !== '' && !line.startsWith('>'))
       .join('\n')
-  const shown = normalise(blocks.find(({ language }) => language === '').text)
+  const shown = normalise(readmeBlock(''))
   expect(normalise(printed) === shown, `the output is\n${normalise(printed)}\n\nthe README shows\n${shown}`)
-}
-
-async function runProgram() {
-  writeFileSync(program, blocks.find(({ language }) => language === 'js').text)
-  const { stdout, stderr } = await succeed(process.execPath, [program], { timeoutMs: 20_000 })
-  expect(stderr === '', stderr)
-  for (const line of ['stored as ', 'to be packed: { order: 1 }', 'the price is 21']) {
-    expect(stdout.includes(line), `it does not print '${line}':\n${stdout}`)
-  }
 }
 
 /** Runs the commands with a responder and a consumer in the background, like a user with several terminals. */

@@ -97,7 +97,11 @@ class DeclarationReader {
     const { type } = symbol.declarations![0] as ts.PropertyDeclaration
     const code = type ? this.#print(type) : this.#checker.typeToString(this.#checker.getTypeOfSymbol(symbol))
     const isOptional = (symbol.flags & ts.SymbolFlags.Optional) !== 0
-    return { name: nameOf(symbol) + (isOptional ? '?' : ''), code: [code], comment: this.#commentOf(symbol) }
+    return {
+      name: nameOf(symbol) + (isOptional ? '?' : ''),
+      code: [isOptional ? code.replaceAll(' | undefined', '') : code],
+      comment: this.#commentOf(symbol),
+    }
   }
 
   #readMethod(symbol: ts.Symbol, name: string): Member {
