@@ -150,6 +150,7 @@ async function runWithClient() {
   const dataDir = realDiskFolder()
   const node = await startNode({ id: 'n1', listen, cluster: { n1: `ws://${listen}` }, dataDir, logger: false })
   try {
+    await node.ready()
     await checkReadmeProgram(path.join(service, 'program.mjs'), 'meshmq-client', { MESHMQ_SERVERS: `ws://${listen}` })
   } finally {
     await node.stop()

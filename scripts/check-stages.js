@@ -45,7 +45,7 @@ export function stagesOf(isFull) {
     { name: 'examples', command: 'npm run examples', budgetSeconds: 20 },
     { name: 'guide', command: 'node scripts/check-guide.js', budgetSeconds: 30 },
     { name: 'api-docs', command: 'npm run docs:api -- --check', budgetSeconds: 15 },
-    { name: 'packaging', command: 'npm run packaging', budgetSeconds: 35 },
+    { name: 'packaging', command: 'npm run packaging', budgetSeconds: 45 },
     faults('faults-lost-writes', 'queue', 'lost-writes'),
     faults('faults-partition', 'linearizable', 'partition'),
     ...onlyFull(
