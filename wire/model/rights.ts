@@ -34,15 +34,15 @@ export type Right = PatternRight | PlainRight
 
 /** Lists of patterns, as in bindings: `*` stands for one word, `#` for any number. An absent right is not granted. */
 export type UserRights = {
-  readonly [R in PatternRight]?: readonly string[]
+  readonly [R in PatternRight]?: readonly string[] | undefined
 } & {
-  readonly [R in PlainRight]?: boolean
+  readonly [R in PlainRight]?: boolean | undefined
 }
 
 /**
  * Exceptions from the rights with patterns: a name that matches one of these is denied, even if the right allows it.
  */
-export type DeniedPatterns = { readonly [R in PatternRight]?: readonly string[] }
+export type DeniedPatterns = { readonly [R in PatternRight]?: readonly string[] | undefined }
 
 /** The rights of a user with their exceptions. */
 export interface Permissions {
