@@ -21,6 +21,8 @@ import type { PublishOptions } from './publish/publish-options.ts'
 import { findMessage, type MessageWhereabouts } from './queue/find.ts'
 import { Queue } from './queue/queue.ts'
 import { type Transaction, transact } from './queue/transaction.ts'
+import { validAnswer } from './request/answer-schema.ts'
+import type { RequestHandler } from './request/reply.ts'
 import type { RequestOptions } from './request/requester.ts'
 import { closedError, Session } from './session.ts'
 import { HandlerSubscription } from './subscribe/handler-subscription.ts'
@@ -31,13 +33,13 @@ import type { Handler, MessageIterator, Subscription } from './subscribe/subscri
 /** Options of `client.drain`. */
 export interface DrainOptions {
   /** How long to wait for running handlers, and then for pending outcomes, in milliseconds. Default 30,000. */
-  readonly timeoutMs?: number
+  readonly timeoutMs?: number | undefined
 }
 
 /** Options of `client.close`. */
 export interface ClientCloseOptions {
   /** How long to wait for publishes and acknowledgements without an outcome, in milliseconds. Default 2,000. */
-  readonly timeoutMs?: number
+  readonly timeoutMs?: number | undefined
 }
 
 /** The result of `client.drain`. */
@@ -270,29 +272,33 @@ export class Client implements AsyncDisposable {
    * does not retry them. It rejects with:
    * - `NoResponders`, at once, if the topic has no responder.
    * - `Remote` if the responder's handler threw. That error is the `cause`.
+   * - `Validation` if the request or the reply does not match its schema. For a reply the `outcome` is `applied`.
    * - `Timeout` after `timeoutMs`. The responder may still handle the request.
    * - `PayloadTooLarge` above 1 MiB, and `Overloaded` beyond 65,536 pending requests.
    */
   request<Answer = Body, Given = unknown>(
-    topic: string | Topic<Body, Given>,
+    topic: string | Topic<Body, Given, Answer, Body>,
     body: Exactly<Given>,
     options?: RequestOptions,
   ): Promise<Message<Answer>> {
     if (this.#session.phase === 'closing') return Promise.reject(closedError())
-    const { name, schema } = partsOf(topic)
-    return this.#session.requests.request(name, body, options, schema) as Promise<Message<Answer>>
+    const { name, schema, answerSchema } = partsOf(topic)
+    const replying = this.#session.requests.request(name, body, options, schema)
+    if (answerSchema === undefined) return replying as Promise<Message<Answer>>
+    const timeoutMs = options?.timeoutMs ?? this.#settings.requestTimeoutMs
+    return validAnswer(replying, answerSchema, this.#clock, timeoutMs, options?.signal) as Promise<Message<Answer>>
   }
 
   /**
    * Replies to requests with the return value of the handler, up to 1 MiB; use `reply` to add headers. All responders
    * of a topic share its requests. Resolves when the responder is registered.
    *
-   * If the handler throws, or the request does not match the topic's schema, the requester gets `Remote`. The `signal`
-   * aborts the call, and closes the responder when it is aborted later.
+   * If the handler throws, or the request or the reply does not match its schema, the requester gets `Remote`. The
+   * `signal` aborts the call, and closes the responder when it is aborted later.
    */
   respond<Ask = Body, Answer = unknown>(
-    pattern: string | Topic<Ask, Body>,
-    handler: Handler<Ask, Answer | Promise<Answer>>,
+    pattern: string | Topic<Ask, Body, Body, Answer>,
+    handler: RequestHandler<Ask, Exactly<Answer>>,
     options?: CallOptions,
   ): Promise<Subscription> {
     const responding = this.#respond(pattern, handler as Handler, signalOf(options))
@@ -366,8 +372,7 @@ export class Client implements AsyncDisposable {
 
   async #respond(pattern: string | Topic, handler: Handler, signal: AbortSignal | undefined): Promise<Subscription> {
     this.#session.checkOpen()
-    const { name, schema } = partsOf(pattern)
-    return this.#session.responders.respond(name, handler, schema, signal)
+    return this.#session.responders.respond(partsOf(pattern), handler, signal)
   }
 
   async #subscribeHandler(

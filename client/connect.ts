@@ -1,7 +1,13 @@
 /** Creates a client from its options, on any kind of socket. */
 
 import { type Clock, systemClock } from './base/clock.ts'
-import { type Connectable, type ConnectOptions, readOptions, withOptions } from './base/options.ts'
+import {
+  type Connectable,
+  type ConnectOptions,
+  type PartialConnectOptions,
+  readOptions,
+  withOptions,
+} from './base/options.ts'
 import type { ClientTlsOptions } from './base/tls-options.ts'
 import { Client } from './client.ts'
 import { clientUrl } from './connection/server-url.ts'
@@ -29,7 +35,7 @@ export const localServers = ['ws://127.0.0.1:7101', 'ws://127.0.0.1:7102', 'ws:/
 export async function connectByUrl(
   socketsWith: (tls: ClientTlsOptions | undefined) => OpenSocket,
   target: Connectable | undefined,
-  options: Partial<ConnectOptions> | undefined,
+  options: PartialConnectOptions | undefined,
   byDefault: readonly string[],
 ): Promise<Client> {
   const settings = readOptions(withOptions(target, options), systemClock, byDefault)

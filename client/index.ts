@@ -1,6 +1,6 @@
 /** The client's entry point for Node. */
 
-import type { Connectable, ConnectOptions } from './base/options.ts'
+import type { Connectable, PartialConnectOptions } from './base/options.ts'
 import type { ClientTlsOptions } from './base/tls-options.ts'
 import type { Client } from './client.ts'
 import { connectByUrl, localServers } from './connect.ts'
@@ -18,7 +18,7 @@ export * from './public-api.ts'
  * Rejects at once with `Validation`, `Unauthorized`, `UnsupportedVersion`, `LimitExceeded` or `Aborted`, or after
  * `connectTimeoutMs` with `NoQuorum` or `Connection`.
  */
-export function connect(target?: Connectable, options?: Partial<ConnectOptions>): Promise<Client> {
+export function connect(target?: Connectable, options?: PartialConnectOptions): Promise<Client> {
   const socketsWith = (tls?: ClientTlsOptions): OpenSocket => {
     return (url, handlers) => openWebSocket(url, handlers, tls)
   }

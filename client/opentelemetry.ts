@@ -36,9 +36,9 @@ export type { Telemetry } from './tracing/telemetry.ts'
 /** Options of `openTelemetry`. */
 export interface OpenTelemetryOptions {
   /** The provider of spans. Default: the global one, which an application registers at its start. */
-  readonly tracerProvider?: TracerProvider
+  readonly tracerProvider?: TracerProvider | undefined
   /** The provider of metrics. Default: the global one, which must be registered before this call. */
-  readonly meterProvider?: MeterProvider
+  readonly meterProvider?: MeterProvider | undefined
 }
 
 /**

@@ -8,13 +8,27 @@ import type {
 
 export { type ErrorCode, MeshError, type Outcome } from '../wire/errors.ts'
 export type { DeathReason } from '../wire/frames/deliver.ts'
-export type { QueueConsumer, UserInfo } from '../wire/frames/session.ts'
-export type { DeadLetterRoute, RetryRule } from '../wire/model/queue-settings.ts'
-export type { QuotaChanges, QuotaUsage, UserQuotas } from '../wire/model/quotas.ts'
-export type { DeniedPatterns, UserRights } from '../wire/model/rights.ts'
+export type { QueueConsumer, QueueRates, UserInfo } from '../wire/frames/session.ts'
+export type { Headers } from '../wire/message/message.ts'
+export type { ExchangeKind, ExchangeSettings, ExchangeSource, ExchangeTarget } from '../wire/model/exchange.ts'
+export type {
+  AmqpDeclaration,
+  ChangeableSettings,
+  DeadLetterRoute,
+  FixedSettings,
+  PerKeyRule,
+  ProtocolSettings,
+  QueueSettings,
+  Rate,
+  RetryRule,
+  SettingChanges,
+} from '../wire/model/queue-settings.ts'
+export type { Quota, QuotaChanges, QuotaUsage, UserQuotas } from '../wire/model/quotas.ts'
+export type { DeniedPatterns, PatternRight, Permissions, PlainRight, UserRights } from '../wire/model/rights.ts'
 export type { Admin, QueueOverride } from './admin/admin.ts'
+export type { ClusterMember, ClusterStatus } from './admin/cluster-status.ts'
 export type { LocatedDeadLetterCount } from './admin/dead-letter-counts.ts'
-export type { Definitions } from './admin/definitions.ts'
+export type { Definitions, ImportOptions } from './admin/definitions.ts'
 export type { Exchange, RouteOptions, TopicRoute } from './admin/exchanges.ts'
 export type {
   Connection,
@@ -30,19 +44,19 @@ export type {
 export type { UserChanges } from './admin/users.ts'
 export type { CallOptions } from './base/abort.ts'
 export type { Logger } from './base/logger.ts'
-export type { ConnectOptions } from './base/options.ts'
+export type { Connectable, ConnectOptions, PartialConnectOptions } from './base/options.ts'
 export type { Status } from './base/status.ts'
 export type { ClientTlsOptions } from './base/tls-options.ts'
 export type { Client, ClientCloseOptions, DrainOptions, DrainReport } from './client.ts'
 export { connectWith } from './connect.ts'
 export type { ReceiveOptions } from './consume/receive.ts'
 export type { Body, DeadLetter, Message } from './message/message.ts'
-export type { StandardSchema } from './message/schema.ts'
+export type { SchemaIssue, SchemaResult, StandardSchema } from './message/schema.ts'
 export { type NackOptions, PermanentError, type RejectOptions, RetryAfterError } from './message/settlement.ts'
-export { type Topic, topic } from './message/topic.ts'
-export type { BatchMessage, BatchResult, PublishBatchOptions } from './publish/batch.ts'
+export { type BodyFor, type Exactly, type Topic, topic } from './message/topic.ts'
+export type { BatchMessage, BatchResult, PublishBatchOptions, SendBatchMessage } from './publish/batch.ts'
 export type { PubAck } from './publish/pending-items.ts'
-export type { PublishOptions } from './publish/publish-options.ts'
+export type { MessageOptions, PublishOptions } from './publish/publish-options.ts'
 export type { MessageCopy, MessageWhereabouts } from './queue/find.ts'
 export type { HeldMessage, InFlightOptions } from './queue/in-flight.ts'
 export type { PeekOptions, StoredMessage } from './queue/peek.ts'
@@ -52,16 +66,24 @@ export type {
   Purged,
   Queue,
   QueueChanges,
-  QueueFigures,
   QueueOptions,
-  QueueStats,
   StatsOptions,
 } from './queue/queue.ts'
 export type { MoveOptions, RedriveOptions } from './queue/redrive.ts'
-export { Reply, type ReplyOptions, reply } from './request/reply.ts'
+export type { QueueFigures, QueueStats, RedriveStats } from './queue/stats.ts'
+export { Reply, type ReplyOptions, type RequestHandler, reply } from './request/reply.ts'
 export type { RequestOptions } from './request/requester.ts'
-export type { SubscribeOptions } from './subscribe/subscribe-options.ts'
+export type { ConsumeOptions, SubscribeOptions } from './subscribe/subscribe-options.ts'
 export type { CloseOptions, Handler, MessageIterator, Subscription } from './subscribe/subscription.ts'
+export type {
+  Processing,
+  SendOperation,
+  SettleOperation,
+  Telemetry,
+  Traceable,
+  TracedMessage,
+} from './tracing/telemetry.ts'
+export type { Trace } from './tracing/trace-context.ts'
 export type { ClientClock, ClientSocket, ClientSocketHandlers, OpenClientSocket }
 
 // Applications of release 0.1.0 that have a clock or a socket of their own import these names.

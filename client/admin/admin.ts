@@ -11,13 +11,15 @@ import {
   type SettingChanges,
 } from '../../wire/model/queue-settings.ts'
 import { type CallOptions, signalOf } from '../base/abort.ts'
-import { rejectUnknown, type Settings } from '../base/options.ts'
+import { deeplyDefined, rejectUnknown, type Settings } from '../base/options.ts'
 import { partsOf, type Topic } from '../message/topic.ts'
-import { type QueueStats, STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
+import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
 import { checkSetting } from '../queue/settings-diff.ts'
+import type { QueueStats } from '../queue/stats.ts'
 import { optionalQuery } from '../request/optional-query.ts'
 import type { Session } from '../session.ts'
-import { type Definitions, exportDefinitions, readDefinitions } from './definitions.ts'
+import type { ClusterStatus } from './cluster-status.ts'
+import { type Definitions, exportDefinitions, type ImportOptions, readDefinitions } from './definitions.ts'
 import { type Exchange, type RouteOptions, readRoute, type TopicRoute } from './exchanges.ts'
 import { importDefinitions } from './import-definitions.ts'
 import {
@@ -123,7 +125,7 @@ export class Admin {
   async setQueues(queues: string, settings: SettingChanges, options?: CallOptions): Promise<void> {
     const names = changeableSettings()
     rejectUnknown('setQueues', settings, names, 'second')
-    const given = Object.entries(settings ?? {}).filter(([, value]) => value !== undefined)
+    const given = Object.entries(deeplyDefined({ ...settings }))
     if (given.length === 0) throw new MeshError('Validation', `setQueues needs a setting: ${names.join(', ')}`)
     for (const [name, value] of given) checkSetting(name, value)
     await this.#override(queues, Object.fromEntries(given), signalOf(options))
@@ -229,20 +231,23 @@ export class Admin {
    * cluster would reject a part of them, the call rejects before anything is changed. The call is idempotent: repeat it
    * after an error with the outcome `unknown`, such as a lost connection.
    */
-  async importDefinitions(definitions: Definitions, options?: CallOptions): Promise<void> {
+  async importDefinitions(definitions: Definitions, options?: ImportOptions): Promise<void> {
     const signal = signalOf(options)
     const checked = readDefinitions(definitions)
     await this.#untilInForce(BACKUP_VERSION, 'definitions', signal)
-    await importDefinitions(checked, this.#session, this.#settings, signal)
+    await importDefinitions(checked, this.#session, this.#settings, signal, options?.dryRun === true)
   }
 
-  /** Returns the cluster's status from the view of the connected node. */
-  cluster(): Promise<Readonly<Record<string, unknown>>>
+  /**
+   * Returns the cluster's status from the view of the connected node. A user without the permission `observe` gets only
+   * `node`, `version`, `machine` and `permissions`.
+   */
+  cluster(): Promise<ClusterStatus>
   /** The same with a `signal`. */
-  cluster(options: CallOptions): Promise<Readonly<Record<string, unknown>>>
-  async cluster(options?: CallOptions): Promise<Readonly<Record<string, unknown>>> {
+  cluster(options: CallOptions): Promise<ClusterStatus>
+  async cluster(options?: CallOptions): Promise<ClusterStatus> {
     const status = await this.#session.requests.query('cluster', {}, { signal: signalOf(options) })
-    return status as Readonly<Record<string, unknown>>
+    return status as ClusterStatus
   }
 
   /** Fetches one part, and retries after a timeout, which a slow disk may cause. The query is idempotent. */

@@ -5,7 +5,8 @@
  */
 import { MeshError } from '../../wire/errors.ts'
 import type { CallOptions } from '../base/abort.ts'
-import type { DeadLetterCount, Queue, QueueFigures } from '../queue/queue.ts'
+import type { DeadLetterCount, Queue } from '../queue/queue.ts'
+import type { QueueFigures } from '../queue/stats.ts'
 import type { Admin } from './admin.ts'
 
 /** One row of `client.deadLetterCounts`. */

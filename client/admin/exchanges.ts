@@ -14,11 +14,11 @@ export interface Exchange extends ExchangeRow {}
 /** Options of `admin.route`. */
 export interface RouteOptions {
   /** Routes through this exchange. The topic is then the routing key, which may be any string. */
-  readonly exchange?: string
+  readonly exchange?: string | undefined
   /** The headers of the message, which headers exchanges compare. Requires `exchange`. */
-  readonly headers?: Readonly<Record<string, unknown>>
+  readonly headers?: Readonly<Record<string, unknown>> | undefined
   /** Aborts the call with `Aborted`. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 /** The result of `admin.route`: the recipients of a topic or routing key. */

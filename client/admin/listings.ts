@@ -3,7 +3,7 @@ import { MeshError } from '../../wire/errors.ts'
 import type { ConnectionRow, HistoryRow, Query, QueueActivity } from '../../wire/frames/session.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
 import { rejectUnknown, wholeNumber } from '../base/options.ts'
-import type { QueueFigures } from '../queue/queue.ts'
+import type { QueueFigures } from '../queue/stats.ts'
 
 /** The maximum number of rows that a node sends at once. */
 const ROWS_MAX = 500
@@ -40,29 +40,29 @@ const connectionOrders: readonly ConnectionOrder[] = ['client', 'node', 'consume
 
 interface PageOptions {
   /** Only rows whose names contain this string, ignoring case. Default: all rows. */
-  readonly search?: string
+  readonly search?: string | undefined
   /** With `true` the highest values come first. Default `false`. */
-  readonly descending?: boolean
+  readonly descending?: boolean | undefined
   /** The number of rows to skip. Default 0. */
-  readonly offset?: number
+  readonly offset?: number | undefined
   /** The maximum number of rows to return, from 0 to 500. Default 50. */
-  readonly limit?: number
+  readonly limit?: number | undefined
   /** Aborts the call with `Aborted`. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 /** Options of `admin.queuePage`. */
 export interface QueuePageOptions extends PageOptions {
   /** Only the queue of this name. Default: all queues. */
-  readonly queue?: string
+  readonly queue?: string | undefined
   /** The sort key. Default `name`. */
-  readonly sort?: QueueOrder
+  readonly sort?: QueueOrder | undefined
 }
 
 /** Options of `admin.connections`. `search` matches the names of clients and of their nodes. */
 export interface ConnectionPageOptions extends PageOptions {
   /** The sort key. Default `client`, the name of the client. */
-  readonly sort?: ConnectionOrder
+  readonly sort?: ConnectionOrder | undefined
 }
 
 /** One row of `queuePage`. It has no `bindings`, since there may be many. */

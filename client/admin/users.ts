@@ -26,21 +26,21 @@ const RIGHTS = [...Object.keys(patternRights), ...Object.keys(plainRights)]
 /** The changes of `admin.setUser`. Fields that are not named stay as they are. */
 export interface UserChanges {
   /** The new password. Null removes it. */
-  readonly password?: string | null
+  readonly password?: string | null | undefined
   /**
    * Tokens by names of your choice, up to 100, each of 16 characters or more. Null removes one. Several tokens allow a
    * rotation without downtime.
    */
-  readonly tokens?: Readonly<Record<string, string | null>>
+  readonly tokens?: Readonly<Record<string, string | null>> | undefined
   /** The user's permissions. Each one that is named here is replaced. An empty list or `false` removes it. */
-  readonly rights?: UserRights
+  readonly rights?: UserRights | undefined
   /**
    * Exceptions from the permissions: names that match these patterns are denied. Each list that is named here is
    * replaced.
    */
-  readonly denied?: DeniedPatterns
+  readonly denied?: DeniedPatterns | undefined
   /** The maximum number of queues, dedup ids and connections that the user may have. Null removes a quota. Default: no limit. */
-  readonly quotas?: QuotaChanges
+  readonly quotas?: QuotaChanges | undefined
 }
 
 type Limits = Pick<UserChanges, 'rights' | 'denied' | 'quotas'>
@@ -99,7 +99,7 @@ export async function setUser(
   const hash = (what: 'hashPassword' | 'digestToken', secret: string | null) =>
     secret === null ? null : (session.requests.query(what, { secret }, { signal }) as Promise<string>)
   const digests: Record<string, string | null> = {}
-  for (const [name, token] of Object.entries(tokens ?? {})) digests[name] = await hash('digestToken', token)
+  for (const [name, token] of Object.entries(defined(tokens ?? {}))) digests[name] = await hash('digestToken', token)
   await command(session, settings, signal, {
     type: 'setUser',
     user,

@@ -11,7 +11,7 @@ import { isOptions } from './options.ts'
  */
 export interface CallOptions {
   /** Aborts the call with `Aborted`. The error's `outcome` says whether the call may have taken effect. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 interface Watch {

@@ -21,54 +21,57 @@ export interface ConnectOptions {
    * spread over the nodes. `listed`: the order of `servers`, for example with the nearest node first. After a lost
    * connection the client always tries the next server. Default `random`.
    */
-  readonly serverOrder?: 'random' | 'listed'
+  readonly serverOrder?: 'random' | 'listed' | undefined
   /** The client's name in listings and logs of the cluster, up to 255 characters. Default: none. */
-  readonly name?: string
+  readonly name?: string | undefined
   /**
    * The token of a user, or one of the node's tokens. Excludes `user`. By default, nodes on loopback require no login.
    */
-  readonly token?: string
+  readonly token?: string | undefined
   /** TLS options for `wss://` servers. Only in Node: a browser fails with `Validation`. */
-  readonly tls?: ClientTlsOptions
+  readonly tls?: ClientTlsOptions | undefined
   /** The name of a user of the cluster. Requires `password`, and excludes `token`. */
-  readonly user?: string
+  readonly user?: string | undefined
   /** The password of `user`. */
-  readonly password?: string
+  readonly password?: string | undefined
   /** Aborts `connect` with `Aborted`. It has no effect once the client is connected. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
   /** How long `connect` keeps trying before it rejects, in milliseconds. Default 10,000. */
-  readonly connectTimeoutMs?: number
+  readonly connectTimeoutMs?: number | undefined
   /**
    * How long publishes, acknowledgements and changes of queues wait for their outcome, in milliseconds. Default 30,000.
    */
-  readonly publishTimeoutMs?: number
+  readonly publishTimeoutMs?: number | undefined
   /** How long requests and queries (such as `stats`) wait for their response, in milliseconds. Default 5,000. */
-  readonly requestTimeoutMs?: number
+  readonly requestTimeoutMs?: number | undefined
   /**
    * The backoff between attempts to reconnect, in milliseconds. It is random: at first up to `initialMs`, and the bound
    * doubles after each round over all servers, up to `maxMs`. Default 50 and 5,000. The client never gives up. With
    * `false` a lost connection closes the client.
    */
-  readonly reconnect?: { readonly initialMs?: number; readonly maxMs?: number } | false
+  readonly reconnect?:
+    | { readonly initialMs?: number | undefined; readonly maxMs?: number | undefined }
+    | false
+    | undefined
   /**
    * The maximum number of bytes of publishes without an outcome, sent or not. Beyond it `publish` rejects with `Overloaded`, and
    * `publishBatch` waits. Default 64 MiB.
    */
-  readonly maxBufferedBytes?: number
+  readonly maxBufferedBytes?: number | undefined
   /** The maximum number of publishes that are sent and have no outcome yet. Further ones wait in the client. Default 16,384. */
-  readonly maxInFlight?: number
+  readonly maxInFlight?: number | undefined
   /**
    * The default of the publish option `requireQueue`. With `true` a message that reaches no queue fails with
    * `Unroutable`. Default `false`.
    */
-  readonly requireQueue?: boolean
+  readonly requireQueue?: boolean | undefined
   /**
    * Gets events that no promise reports: failed handlers, lost and restored connections, lost sessions. With `false`
    * nothing is logged. Default: warnings and errors go to the console, and repeated lines are only counted.
    */
-  readonly logger?: Logger | false
+  readonly logger?: Logger | false | undefined
   /** Records spans and metrics. Pass `openTelemetry()` from `meshmq/opentelemetry`. Default: none. */
-  readonly telemetry?: Telemetry
+  readonly telemetry?: Telemetry | undefined
 }
 
 export interface Settings {
@@ -116,14 +119,17 @@ const CONNECT_OPTIONS: readonly (keyof ConnectOptions)[] = [
   'telemetry',
 ]
 
+/** The options of `connect`, where `servers` is optional too. */
+export type PartialConnectOptions = { readonly [Name in keyof ConnectOptions]?: ConnectOptions[Name] | undefined }
+
 /** The argument of `connect`: all options, or the servers alone. */
-export type Connectable = string | readonly string[] | Partial<ConnectOptions>
+export type Connectable = string | readonly string[] | PartialConnectOptions
 
 /**
  * Joins the two arguments of `connect(servers, options)`. Throws MeshError Validation if both arguments hold options,
  * or if both hold servers.
  */
-export function withOptions(given: Connectable | undefined, more: Partial<ConnectOptions> | undefined) {
+export function withOptions(given: Connectable | undefined, more: PartialConnectOptions | undefined) {
   if (more === undefined) return given
   if (given === undefined) return more
   if (typeof given !== 'string' && !isList(given)) {
@@ -139,8 +145,7 @@ export function readOptions(
   clock: Pick<Clock, 'now'>,
   byDefault: readonly string[] = [],
 ): Settings {
-  const options: Partial<ConnectOptions> =
-    typeof given === 'string' || isList(given) ? { servers: given } : (given ?? {})
+  const options: PartialConnectOptions = typeof given === 'string' || isList(given) ? { servers: given } : (given ?? {})
   rejectUnknown('connect', options, CONNECT_OPTIONS)
   const { reconnect = {} } = options
   if (typeof reconnect !== 'boolean') rejectUnknown('reconnect', reconnect, ['initialMs', 'maxMs'])
@@ -168,7 +173,7 @@ export function readOptions(
   }
 }
 
-function isList(given: readonly string[] | Partial<ConnectOptions> | undefined): given is readonly string[] {
+function isList(given: readonly string[] | PartialConnectOptions | undefined): given is readonly string[] {
   return Array.isArray(given)
 }
 
@@ -198,7 +203,7 @@ function tlsOf(tls: ClientTlsOptions | undefined): ClientTlsOptions | undefined 
   return { ...tls, rejectUnauthorized: flag('tls.rejectUnauthorized', tls.rejectUnauthorized, true) }
 }
 
-function userOf({ user, password, token }: Partial<ConnectOptions>): Pick<Settings, 'user' | 'password'> {
+function userOf({ user, password, token }: PartialConnectOptions): Pick<Settings, 'user' | 'password'> {
   const login = { user: textOf('user', user), password: textOf('password', password) }
   if ((login.user === undefined) !== (login.password === undefined)) {
     throw new MeshError('Validation', 'connect needs user and password together')
@@ -349,4 +354,10 @@ function isDate(value: unknown): value is Date {
 /** Returns a copy without the fields that are undefined. */
 export function defined<T extends object>(values: T): { [K in keyof T]: Exclude<T[K], undefined> } {
   return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined)) as never
+}
+
+/** The same for nested options objects too. Other values are returned as they are. */
+export function deeplyDefined<T>(value: T): T {
+  if (!isOptions(value)) return value
+  return Object.fromEntries(Object.entries(defined(value)).map(([name, each]) => [name, deeplyDefined(each)])) as T
 }

@@ -4,15 +4,15 @@ import { MeshError } from '../../wire/errors.ts'
 /** TLS options of a client in Node. Certificates and keys are the contents of PEM files, not their paths. */
 export interface ClientTlsOptions {
   /** The certificate authorities (CAs) to trust. Default: those that Node trusts, including `NODE_EXTRA_CA_CERTS`. */
-  readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[]
+  readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[] | undefined
   /** A client certificate, for a proxy that requires one. Nodes do not. Requires `key`. */
-  readonly cert?: string | Uint8Array
+  readonly cert?: string | Uint8Array | undefined
   /** The private key of `cert`. */
-  readonly key?: string | Uint8Array
+  readonly key?: string | Uint8Array | undefined
   /** The name that the certificate of the server must have. Default: the host in its address. */
-  readonly servername?: string
+  readonly servername?: string | undefined
   /** With `false` any certificate is accepted, even an attacker's. Use it only in tests. Default `true`. */
-  readonly rejectUnauthorized?: boolean
+  readonly rejectUnauthorized?: boolean | undefined
 }
 
 export const CLIENT_TLS_OPTIONS: readonly (keyof ClientTlsOptions)[] = [

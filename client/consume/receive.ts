@@ -22,23 +22,23 @@ import type { ConsumerContext } from './consumer-setup.ts'
 /** Options of `queue.receive`. An unknown option or an invalid value fails with `Validation`. */
 export interface ReceiveOptions {
   /** The maximum number of messages to take, from 1 to 1,000. Default 1. */
-  readonly max?: number
+  readonly max?: number | undefined
   /**
    * How long to wait for the first message if none is ready (long polling), in milliseconds, up to a day. Default 0.
    */
-  readonly waitMs?: number
+  readonly waitMs?: number | undefined
   /**
    * The length of a message's lease, in milliseconds, up to a day. A message that is neither settled nor extended
    * within this time is redelivered. Default: the queue's `visibilityTimeoutMs`, or else 30,000.
    */
-  readonly visibilityTimeoutMs?: number
+  readonly visibilityTimeoutMs?: number | undefined
   /**
    * The client renews the lease of each returned message until it is settled, for at most `maxMs` milliseconds.
    * Default: one hour. With `false` a message has one visibility timeout.
    */
-  readonly autoExtend?: { readonly maxMs: number } | false
+  readonly autoExtend?: { readonly maxMs: number } | false | undefined
   /** Aborts the call with `Aborted`. Messages that the call may have taken are redelivered. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 /** How long `drain` waits for the confirmation of a receive's settles, milliseconds. */

@@ -91,13 +91,13 @@ export abstract class LazyContent {
    * Validates the body, and replaces it with the schema's output. If the body is invalid, `problem` returns the error
    * from then on. Returns a promise if the validator is asynchronous.
    */
-  validate(schema: StandardSchema): Promise<void> | undefined {
+  validate(schema: StandardSchema, subject?: string): Promise<void> | undefined {
     if (this.problem !== undefined) return undefined
     const store = (result: ValidationResult) => {
       if (result.error === undefined) this.#body = result.value
       else this.#validationError = result.error
     }
-    const validation = validateBody(schema, this.#body, `message ${this.id} on '${this.topic}'`)
+    const validation = validateBody(schema, this.#body, subject ?? `message ${this.id} on '${this.topic}'`)
     if (validation instanceof Promise) return validation.then(store)
     store(validation)
     return undefined

@@ -100,7 +100,8 @@ export interface Message<T = unknown> {
   /** The `replyTo` that the message was published with. */
   readonly replyTo: string | undefined
   /**
-   * Aborted when the message's lease is lost, so that the handler can stop. Another consumer may then get the message.
+   * Aborted when the handler should stop: the message's lease is lost, the message was removed with `queue.remove`, or
+   * the subscription's `timeoutMs` has passed. Unless it was removed, another consumer may then get the message.
    */
   readonly signal: AbortSignal
   /**
@@ -400,7 +401,11 @@ export class Delivery extends LazyContent implements Message {
   }
 
   #problem(): Error | undefined {
-    if (this.#state === 'settled') return new TypeError(`message ${this.id} was settled before`)
+    if (this.#state === 'settled') {
+      const reason: MeshError | undefined = this.#controller?.signal.reason
+      if (reason?.code === 'Timeout') return new MeshError('LeaseLost', reason.message, { cause: reason })
+      return new TypeError(`message ${this.id} was settled before`)
+    }
     if (this.#state === 'enlisted') return new TypeError(`message ${this.id} is part of a transaction`)
     return this.#state === 'open' ? undefined : this.#state
   }

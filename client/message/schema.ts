@@ -23,9 +23,13 @@ export interface StandardSchema<T = unknown, Given = T> {
   }
 }
 
-type SchemaResult<T> = { readonly value: T; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] }
+/** What a schema's `validate` returns: the valid value, or the violations. */
+export type SchemaResult<T> =
+  | { readonly value: T; readonly issues?: undefined }
+  | { readonly issues: readonly SchemaIssue[] }
 
-interface SchemaIssue {
+/** One violation of a schema. */
+export interface SchemaIssue {
   /** Describes the violation. */
   readonly message: string
   /** The location of the invalid value within the body. */

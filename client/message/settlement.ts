@@ -53,21 +53,21 @@ export interface NackOptions {
    * Default: the backoff after a failed handler. That is `retry` of the subscription or of the queue, or else none
    * after the first attempt, then 100 ms, doubling up to 30 s.
    */
-  readonly delayMs?: number
+  readonly delayMs?: number | undefined
   /** With `false` the attempt does not count towards the queue's `maxAttempts`. Default `true`. */
-  readonly failed?: boolean
+  readonly failed?: boolean | undefined
   /** The reason for the failure. If the message becomes a dead letter, up to 1,000 characters are stored with it. */
-  readonly error?: string | Error
+  readonly error?: string | Error | undefined
   /** Aborts the call with `Aborted`. The message stays settled. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 /** Options of `message.reject`. */
 export interface RejectOptions {
   /** The reason for the rejection. Up to 1,000 characters are stored with the dead letter. */
-  readonly error?: string | Error
+  readonly error?: string | Error | undefined
   /** Aborts the call with `Aborted`. The message stays settled. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 const NACK_OPTIONS: readonly (keyof NackOptions)[] = ['delayMs', 'failed', 'error', 'signal']

@@ -5,13 +5,16 @@ import { checkSchema, type StandardSchema } from './schema.ts'
 
 /**
  * A topic or a pattern with the type of its bodies, created by `topic()`. Handlers get a `T`. Publishers pass a
- * `Given`, which is another type only if the schema transforms values.
+ * `Given`, which is another type only if the schema transforms values. In the same way a requester gets an `Answer`, and
+ * a responder returns an `AnswerGiven`.
  */
-export interface Topic<T = Body, Given = T> {
+export interface Topic<T = Body, Given = T, Answer = Body, AnswerGiven = Answer> {
   /** The topic or pattern. */
   readonly name: string
   /** Validates each body when it is sent and when it arrives. */
   readonly schema?: StandardSchema<T, Given> | undefined
+  /** Validates each reply to a request when it is sent and when it arrives. */
+  readonly answerSchema?: StandardSchema<Answer, AnswerGiven> | undefined
 }
 
 /** The type of a body that is sent to a topic. Plain strings take any body. */
@@ -25,12 +28,21 @@ export type Exactly<T> = [T][T extends unknown ? 0 : never]
 /**
  * Creates a typed topic, which `publish`, `request`, `subscribe` and `respond` accept in place of a name. With a
  * schema, each body is validated when it is sent and when it arrives. Without one, only TypeScript checks the type:
- * `topic<Order>('orders.created')`. Throws `Validation` for an invalid name, and for a schema without `~standard`.
+ * `topic<Order>('orders.created')`.
+ *
+ * A second schema types and validates the replies to requests: `topic('price', Ask, Answer)`.
+ *
+ * Throws `Validation` for an invalid name, and for a schema without `~standard`.
  */
-export function topic<T = Body, Given = T>(name: string, schema?: StandardSchema<T, Given>): Topic<T, Given> {
+export function topic<T = Body, Given = T, Answer = Body, AnswerGiven = Answer>(
+  name: string,
+  schema?: StandardSchema<T, Given>,
+  answerSchema?: StandardSchema<Answer, AnswerGiven>,
+): Topic<T, Given, Answer, AnswerGiven> {
   checkOldPattern(name)
   checkSchema('topic', schema)
-  return { name, schema }
+  checkSchema('topic', answerSchema)
+  return answerSchema === undefined ? { name, schema } : { name, schema, answerSchema }
 }
 
 /** Normalizes the topic argument of a call. A value that is not an object is taken as the name. */

@@ -14,46 +14,58 @@ export interface BatchMessage<To extends string | Topic = string | Topic> extend
   readonly body: BodyFor<To>
 }
 
+/** One message of `queue.sendBatch`, with the same options as in `send`. */
+export interface SendBatchMessage<Given = unknown> extends MessageOptions {
+  /** The body, as in `send`. */
+  readonly body: Given
+}
+
 /** The result for one message of a batch: its id, or the error with which `publish` would have failed. */
 export type BatchResult =
   | (PubAck & { readonly error?: undefined })
   | { readonly id?: undefined; readonly error: MeshError }
 
-/** Options of `client.publishBatch`. */
+/** Options of `client.publishBatch` and `queue.sendBatch`. */
 export interface PublishBatchOptions {
   /**
    * Aborts the call. Unsent messages get the error `Aborted` with the outcome `not-applied`. Messages that were
    * already sent may still be stored (outcome `unknown`).
    */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
   /**
    * How long to wait for the outcome of each message, in milliseconds, from the moment when it enters the client's
    * buffer. Default: the client's `publishTimeoutMs`.
    */
-  readonly timeoutMs?: number
+  readonly timeoutMs?: number | undefined
 }
 
 const BATCH_OPTIONS: readonly (keyof PublishBatchOptions)[] = ['signal', 'timeoutMs']
 
-const MESSAGE_FIELDS: readonly (keyof BatchMessage)[] = ['topic', 'body', ...MESSAGE_OPTIONS]
+const SEND_FIELDS: readonly (keyof SendBatchMessage)[] = ['body', ...MESSAGE_OPTIONS]
+const PUBLISH_FIELDS: readonly (keyof BatchMessage)[] = ['topic', ...SEND_FIELDS]
 
-/** Rejects only with Validation, if the arguments are not a batch. */
+/**
+ * Publishes each message to its topic, or sends all to `queue`. Rejects only with Validation, if the arguments are not
+ * a batch.
+ */
 export async function publishBatch(
   publisher: Publisher,
-  messages: readonly BatchMessage[],
+  messages: readonly (BatchMessage | SendBatchMessage)[],
   options: PublishBatchOptions | undefined,
   defaultTimeoutMs: number,
+  queue?: Topic,
 ): Promise<BatchResult[]> {
-  rejectUnknown('publishBatch', options, BATCH_OPTIONS, 'second')
+  const call = queue === undefined ? 'publishBatch' : 'sendBatch'
+  rejectUnknown(call, options, BATCH_OPTIONS, 'second')
   const timeoutMs = positive('timeoutMs', options?.timeoutMs, defaultTimeoutMs)
   const signal = options?.signal
-  if (!Array.isArray(messages)) throw new MeshError('Validation', 'publishBatch takes a list of messages')
+  if (!Array.isArray(messages)) throw new MeshError('Validation', `${call} takes a list of messages`)
   const results: (BatchResult | Promise<BatchResult>)[] = []
   let problem: MeshError | undefined
   for (const message of messages) {
     if (problem === undefined && publisher.isBusy) problem = await publisher.untilIdle(timeoutMs, signal)
     // After one wait for buffer space has failed, the remaining messages fail with the same error.
-    results.push(problem === undefined ? publishOne(publisher, message, timeoutMs, signal) : { error: problem })
+    results.push(problem === undefined ? publishOne(publisher, message, queue, timeoutMs, signal) : { error: problem })
   }
   return Promise.all(results)
 }
@@ -61,15 +73,18 @@ export async function publishBatch(
 async function publishOne(
   publisher: Publisher,
   message: BatchMessage,
+  queue: Topic | undefined,
   timeoutMs: number,
   signal: AbortSignal | undefined,
 ): Promise<BatchResult> {
   try {
-    rejectUnknown('a message of publishBatch', message, MESSAGE_FIELDS)
+    const what = queue === undefined ? 'a message of publishBatch' : 'a message of sendBatch'
+    if (!message) throw new MeshError('Validation', `${what} must be an object with a body, not ${message}`)
+    rejectUnknown(what, message, queue === undefined ? PUBLISH_FIELDS : SEND_FIELDS)
     const { topic, body, ...properties } = message
-    const { name, schema } = partsOf(topic)
-    const given = { ...properties, timeoutMs, ...(signal === undefined ? {} : { signal }) }
-    return await publisher.publish('publish', name, body, given, schema, true)
+    const { name, schema } = queue ?? partsOf(topic)
+    const given = { ...properties, timeoutMs, signal }
+    return await publisher.publish(queue === undefined ? 'publish' : 'send', name, body, given, schema, true)
   } catch (error) {
     if (error instanceof MeshError) return { error }
     throw error

@@ -11,9 +11,9 @@ import type { Outgoing } from './sequencer.ts'
 /** Options of `client.transaction`. */
 export interface TransactionOptions {
   /** Aborts the call with `Aborted`. A transaction that was already sent may still be applied (outcome `unknown`). */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
   /** How long to wait for the outcome, in milliseconds. Default: the client's `publishTimeoutMs`. */
-  readonly timeoutMs?: number
+  readonly timeoutMs?: number | undefined
 }
 
 /** The result of a committed transaction. */

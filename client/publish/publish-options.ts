@@ -9,60 +9,60 @@ import { delay, flag, positive, time, wholeNumber } from '../base/options.ts'
 export interface MessageOptions {
   /** Metadata beside the body. Values can have any type that a body can have. */
   // biome-ignore lint/suspicious/noExplicitAny: the same type as in messages
-  readonly headers?: Readonly<Record<string, any>>
+  readonly headers?: Readonly<Record<string, any>> | undefined
   /**
    * The MIME type of a body that is bytes; with any other body the call fails with `Validation`. Consumers get the
    * decoded value for JSON (`application/json`), text (`text/plain`) and MessagePack (`application/msgpack`), and the
    * bytes for other types.
    */
-  readonly contentType?: string
+  readonly contentType?: string | undefined
   /** Passed to consumers unchanged, for applications that relate messages to each other. */
-  readonly correlationId?: string
+  readonly correlationId?: string | undefined
   /** Passed to consumers unchanged, for applications that name a destination for a response. */
-  readonly replyTo?: string
+  readonly replyTo?: string | undefined
   /**
    * The ordering key, a string of up to 255 bytes. Each queue delivers the messages of one key in order, one at a time
    * unless its `perKey` says otherwise. Messages with different keys are handled concurrently.
    */
-  readonly key?: string
+  readonly key?: string | undefined
   /** Each queue delivers messages with a higher priority first. From 0 to 255. Default 4. */
-  readonly priority?: number
+  readonly priority?: number | undefined
   /** The message becomes ready only after this many milliseconds, up to a year. Excludes `deliverAt`. Default 0. */
-  readonly delayMs?: number
+  readonly delayMs?: number | undefined
   /**
    * The message becomes ready at this time, up to a year ahead: a date, or milliseconds since 1970. The clocks of the
    * cluster's nodes count. A time in the past means now. Excludes `delayMs`.
    */
-  readonly deliverAt?: Date | number
+  readonly deliverAt?: Date | number | undefined
   /**
    * The time to live in milliseconds, up to a year. A message that has been in a queue for this long becomes a dead
    * letter there. If the queue has a `ttlMs` too, the shorter one applies. Default: the queue's `ttlMs`.
    */
-  readonly ttlMs?: number
+  readonly ttlMs?: number | undefined
   /**
    * With `true` the call fails with `Unroutable` if no queue is bound to the topic. With `false` such a message is
    * confirmed and discarded. Default: the client's `requireQueue`.
    */
-  readonly requireQueue?: boolean
+  readonly requireQueue?: boolean | undefined
   /**
    * An id of your choice that makes the publish idempotent, up to 255 bytes. If a message with this id was published to
    * the same topic or queue within `dedupMs`, this one is not stored. The call then resolves with the id of the first
    * one, and `duplicate` is true.
    */
-  readonly dedupId?: string
+  readonly dedupId?: string | undefined
   /**
    * The deduplication window: how long the cluster remembers `dedupId`, in milliseconds, up to seven days. Requires
    * `dedupId`. Default 300,000 (five minutes).
    */
-  readonly dedupMs?: number
+  readonly dedupMs?: number | undefined
 }
 
 /** Options of `client.publish` and `queue.send`. An unknown option or an invalid value fails with `Validation`. */
 export interface PublishOptions extends MessageOptions {
   /** Aborts the call with `Aborted`. A message that was already sent may still be stored (outcome `unknown`). */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
   /** How long to wait for the outcome, in milliseconds. Default: the client's `publishTimeoutMs`. */
-  readonly timeoutMs?: number
+  readonly timeoutMs?: number | undefined
 }
 
 export const MESSAGE_OPTIONS: readonly (keyof MessageOptions)[] = [

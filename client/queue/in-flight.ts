@@ -9,9 +9,9 @@ const MESSAGES_BY_DEFAULT = 100
 /** Options of `queue.inFlight`. */
 export interface InFlightOptions {
   /** The maximum number of messages to list, from 1 to 1,000. Those that have been in flight longest come first. Default 100. */
-  readonly max?: number
+  readonly max?: number | undefined
   /** Aborts the call with `Aborted`. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 /** A message in flight: delivered to a consumer, and not yet settled. */

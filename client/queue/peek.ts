@@ -14,17 +14,17 @@ const PEEK_MESSAGES_MAX = 100
 /** Selects dead letters. */
 export interface DeadLetterFilter {
   /** Only dead letters that came from this queue. Default: any queue. */
-  readonly origin?: string
+  readonly origin?: string | undefined
   /** Only dead letters with this reason: `rejected`, `failed`, `expired` or `length`. Default: any reason. */
-  readonly reason?: DeathReason
+  readonly reason?: DeathReason | undefined
 }
 
 /** Options of `queue.peek`. */
 export interface PeekOptions extends DeadLetterFilter {
   /** The maximum number of messages to return, from 1 to 100. A result holds about 1 MiB, or one larger message. Default 1. */
-  readonly max?: number
+  readonly max?: number | undefined
   /** Aborts the call with `Aborted`. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 /** A message that `peek` returns. It stays in its queue, so it cannot be settled. */

@@ -6,7 +6,6 @@ import type { DeathReason } from '../../wire/frames/deliver.ts'
 import type { Query, QueueConsumer, HeldMessage as Row } from '../../wire/frames/session.ts'
 import { limits } from '../../wire/limits.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
-import type { ExchangeSource } from '../../wire/model/exchange.ts'
 import { checkOldPattern, checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
 import {
   type FixedSettings,
@@ -15,14 +14,14 @@ import {
   queueSettings,
   type SettingChanges,
 } from '../../wire/model/queue-settings.ts'
-import type { BaseQueueStats } from '../../wire/model/queue-stats.ts'
 import { aborted, type CallOptions, signalOf } from '../base/abort.ts'
 import { throwWithCaller } from '../base/caller-stack.ts'
-import { integer, rejectUnknown, type Settings } from '../base/options.ts'
+import { deeplyDefined, integer, rejectUnknown, type Settings } from '../base/options.ts'
 import type { ReceiveOptions } from '../consume/receive.ts'
 import { validated } from '../message/lazy-content.ts'
 import type { Body, Message } from '../message/message.ts'
 import type { StandardSchema } from '../message/schema.ts'
+import { type BatchResult, type PublishBatchOptions, publishBatch, type SendBatchMessage } from '../publish/batch.ts'
 import type { PubAck, Result } from '../publish/pending-items.ts'
 import type { PublishOptions } from '../publish/publish-options.ts'
 import { optionalQuery } from '../request/optional-query.ts'
@@ -35,21 +34,7 @@ import { type HeldMessage, heldMessage, type InFlightOptions, readInFlightOption
 import { type IncomingStored, type PeekOptions, readPeekOptions, Stored, type StoredMessage } from './peek.ts'
 import { type MoveOptions, move, type RedriveOptions, redrive } from './redrive.ts'
 import { checkSetting, withDifferences } from './settings-diff.ts'
-
-/**
- * The stats of a queue at one moment. The object also has the queue's counters, and those of its settings that are set.
- */
-export interface QueueFigures extends BaseQueueStats {
-  readonly [figure: string]: unknown
-}
-
-/** The result of `queue.stats`. */
-export interface QueueStats extends QueueFigures {
-  /** The patterns that the queue is bound to. */
-  readonly bindings: readonly string[]
-  /** The bindings from exchanges to the queue. Undefined if there are none. */
-  readonly boundTo?: readonly ExchangeSource[]
-}
+import type { QueueStats } from './stats.ts'
 
 /** The settings of a queue. */
 export interface QueueOptions extends QueueSettings {}
@@ -63,9 +48,9 @@ export interface StatsOptions {
    * With `true` the read is linearizable: a majority confirms it first, so the stats include everything that was
    * confirmed before the call. Default `false`: the connected node's local state, which may lag.
    */
-  readonly consistent?: boolean
+  readonly consistent?: boolean | undefined
   /** Aborts the call with `Aborted`. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 /** Options of `queue.pause`. */
@@ -74,9 +59,9 @@ export interface PauseOptions {
    * The queue resumes by itself after this many milliseconds, from 1 to a year. Default: it stays paused until
    * `resume`.
    */
-  readonly forMs?: number
+  readonly forMs?: number | undefined
   /** Aborts the call with `Aborted`. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 /** How many messages `purge` has deleted. */
@@ -132,6 +117,15 @@ export class Queue<T = Body, Given = T> {
   }
 
   /**
+   * Normalizes the queue argument of a call. A value that is not a handle is taken as the name.
+   *
+   * @internal
+   */
+  static partsOf(given: string | Queue): { readonly name: string; readonly schema?: StandardSchema | undefined } {
+    return given instanceof Queue ? { name: given.name, schema: given.#schema } : { name: given }
+  }
+
+  /**
    * Creates the queue, or changes the settings that are named. Other settings stay as they are. `durable`, `exclusive`,
    * `maxPriority` and `amqp` cannot change: another value rejects with `Precondition`, which names the difference.
    */
@@ -146,6 +140,17 @@ export class Queue<T = Body, Given = T> {
   send(body: Given, options?: PublishOptions): Promise<PubAck> {
     if (this.#session.phase === 'closing') return Promise.reject(closedError())
     return this.#session.publisher.publish('send', this.name, body, options, this.#schema)
+  }
+
+  /**
+   * Sends messages to this queue in their order: `sendBatch([{ body }, { body, delayMs }])`. Resolves with one result
+   * for each: its id, or the error with which `send` would have failed. Everything else is as in `client.publishBatch`.
+   */
+  sendBatch(messages: readonly SendBatchMessage<Given>[], options?: PublishBatchOptions): Promise<BatchResult[]> {
+    if (this.#session.phase === 'closing') return Promise.reject(closedError())
+    const { publisher } = this.#session
+    const queue = { name: this.name, schema: this.#schema }
+    return publisher.prepared(publishBatch(publisher, messages, options, this.#settings.publishTimeoutMs, queue))
   }
 
   /**
@@ -324,9 +329,9 @@ export class Queue<T = Body, Given = T> {
 
   async #declare(options: QueueChanges, signal: AbortSignal | undefined): Promise<void> {
     rejectUnknown('declare', options, Object.keys(queueSettings))
-    const given = Object.entries(options).filter(([, value]) => value !== undefined)
-    const settings: QueueChanges = Object.fromEntries(given)
-    const version = Math.max(0, ...given.map(([name]) => queueSettings[name as QueueSettingName].machineVersion))
+    const settings: QueueChanges = deeplyDefined({ ...options })
+    const names = Object.keys(settings) as QueueSettingName[]
+    const version = Math.max(0, ...names.map((name) => queueSettings[name].machineVersion))
     const { machineVersion } = this.#session
     if (version > FIRST_MACHINE_VERSION || machineVersion.isInForce(CONFIGURE_VERSION)) {
       return this.#configure(settings, Math.max(version, CONFIGURE_VERSION), signal)

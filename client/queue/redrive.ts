@@ -12,20 +12,21 @@ import { integer, rejectUnknown } from '../base/options.ts'
 import type { OnResult } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
 import { type DeadLetterFilter, readFilter } from './peek.ts'
+import type { QueueStats, RedriveStats } from './stats.ts'
 
 interface TransferOptions {
   /** The maximum number of messages to move per second, from 1 to 1,000,000. Default: no limit. */
-  readonly perSecond?: number
+  readonly perSecond?: number | undefined
   /** Called with the number of messages moved so far, whenever the client sees it change. */
-  readonly onProgress?: (moved: number) => void
+  readonly onProgress?: ((moved: number) => void) | undefined
   /** Stops the operation, which rejects with `Aborted`. Messages that are already moved stay moved. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 /** Options of `queue.redrive`. */
 export interface RedriveOptions extends DeadLetterFilter, TransferOptions {
   /** The target queue. Default: the queue that each dead letter came from. */
-  readonly to?: string
+  readonly to?: string | undefined
 }
 
 /** Options of `queue.move`. */
@@ -33,15 +34,7 @@ export interface MoveOptions extends TransferOptions {
   /** The target queue, which must exist. */
   readonly to: string
   /** The maximum number of messages to move, the oldest first, from 1 to 1,000,000,000. Default: all. */
-  readonly max?: number
-}
-
-/** The entry of a redrive in the queue's stats. */
-interface Progress {
-  readonly redrive: number
-  readonly moved: number
-  readonly isDone: boolean
-  readonly stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }
+  readonly max?: number | undefined
 }
 
 /** The machine version that introduced redrives. */
@@ -145,7 +138,7 @@ async function follow(
 }
 
 /** Throws unless all messages were moved. Without `progress` the cluster has forgotten the redrive. */
-function resultOf(progress: Progress | undefined, moved: number): number {
+function resultOf(progress: RedriveStats | undefined, moved: number): number {
   if (progress === undefined) {
     const message = `the move has ended after at least ${moved} messages, and the cluster no longer knows its result`
     throw new MeshError('NotFound', message, { outcome: 'unknown', moved })
@@ -163,10 +156,10 @@ async function poll(
   queue: string,
   { requests }: Session,
   signal: AbortSignal | undefined,
-): Promise<readonly Progress[] | undefined> {
+): Promise<readonly RedriveStats[] | undefined> {
   try {
     const stats = await requests.query('queue', { name: queue, consistent: true }, { signal })
-    return (stats as { readonly redrives?: readonly Progress[] }).redrives ?? []
+    return (stats as QueueStats).redrives ?? []
   } catch (error) {
     if (error instanceof MeshError && error.retryable) return undefined
     throw error

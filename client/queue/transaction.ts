@@ -19,6 +19,7 @@ import type { Packed } from '../publish/pending-items.ts'
 import { contentOf, type TransactionOptions, type TransactionResult } from '../publish/pending-transaction.ts'
 import { attributesOf, MESSAGE_OPTIONS, type MessageOptions } from '../publish/publish-options.ts'
 import type { Session } from '../session.ts'
+import { Queue } from './queue.ts'
 
 /**
  * Collects the operations of one transaction. Its methods may be called only within the callback of
@@ -32,8 +33,11 @@ export interface Transaction {
   ack(message: Message): void
   /** Publishes a message to all queues that are bound to the topic, as `client.publish` does. */
   publish<Given = unknown>(topic: string | Topic<Body, Given>, body: Exactly<Given>, options?: MessageOptions): void
-  /** Publishes a message to this queue alone, as `queue.send` does. */
-  send(queue: string, body: unknown, options?: MessageOptions): void
+  /**
+   * Publishes a message to this queue alone, as `queue.send` does. With the handle of `client.queue` in place of a
+   * name, the queue's type and schema apply.
+   */
+  send<Given = unknown>(queue: string | Queue<Body, Given>, body: Exactly<Given>, options?: MessageOptions): void
 }
 
 const TRANSACTION_OPTIONS: readonly (keyof TransactionOptions)[] = ['signal', 'timeoutMs']
@@ -96,9 +100,10 @@ class Collector implements Transaction {
     this.#add(name, body, options, this.#settings.requireQueue, schema, `the message to '${name}'`)
   }
 
-  send(queue: string, body: unknown, options?: MessageOptions): void {
-    checkQueueName(queue)
-    this.#add(queueDestination(queue), body, options, false, undefined, '')
+  send(queue: string | Queue, body: unknown, options?: MessageOptions): void {
+    const { name, schema } = Queue.partsOf(queue)
+    checkQueueName(name)
+    this.#add(queueDestination(name), body, options, false, schema, `the message to the queue '${name}'`)
   }
 
   /** Sends what was collected. Throws PayloadTooLarge if one frame cannot hold it. */

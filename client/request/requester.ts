@@ -44,18 +44,18 @@ const EARLY_REQUESTS = 16
 export interface RequestOptions {
   /** Metadata beside the body. Values can have any type that a body can have. */
   // biome-ignore lint/suspicious/noExplicitAny: the same type as in messages
-  readonly headers?: Readonly<Record<string, any>>
+  readonly headers?: Readonly<Record<string, any>> | undefined
   /** The MIME type of a body that is bytes, as in `publish`. */
-  readonly contentType?: string
+  readonly contentType?: string | undefined
   /** Passed to the responder, and copied to the reply. */
-  readonly correlationId?: string
+  readonly correlationId?: string | undefined
   /** Aborts the call with `Aborted`. The responder may still handle the request. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
   /**
    * How long to wait for the reply, in milliseconds. Values above a day, including `Infinity`, count as a day. Default:
    * the client's `requestTimeoutMs`.
    */
-  readonly timeoutMs?: number
+  readonly timeoutMs?: number | undefined
 }
 
 const REQUEST_OPTIONS: readonly (keyof RequestOptions)[] = [

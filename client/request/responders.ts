@@ -20,10 +20,12 @@ import { SessionResource } from '../consume/session-resource.ts'
 import { encodeRequestOrReply } from '../message/encode.ts'
 import { type Message, RequestReplyMessage } from '../message/message.ts'
 import type { StandardSchema } from '../message/schema.ts'
+import type { Topic } from '../message/topic.ts'
 import type { OnResult } from '../publish/pending-items.ts'
 import type { SessionContext } from '../publish/session-context.ts'
 import type { CloseOptions, Handler, Subscription } from '../subscribe/subscription.ts'
 import { traceOf } from '../tracing/trace-context.ts'
+import { withValidAnswer } from './answer-schema.ts'
 import { Reply } from './reply.ts'
 
 /**
@@ -65,14 +67,14 @@ export class Responders {
   }
 
   async respond(
-    pattern: string,
+    { name: pattern, schema, answerSchema }: Topic,
     handler: Handler,
-    schema: StandardSchema | undefined,
     signal: AbortSignal | undefined,
   ): Promise<Subscription> {
     checkPattern(pattern)
     if (typeof handler !== 'function') throw new MeshError('Validation', 'respond needs a function that answers')
-    const responder = new Responder(pattern, schema === undefined ? handler : validating(schema, handler), this)
+    const answer = answerSchema === undefined ? handler : withValidAnswer(handler, answerSchema)
+    const responder = new Responder(pattern, schema === undefined ? answer : validating(schema, answer), this)
     this.#responders.push(responder)
     this.#byTopic.clear()
     responder.signal = signal

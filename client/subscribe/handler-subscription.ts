@@ -5,6 +5,7 @@ import { afterCallerResumes, isThenable } from '../base/timeouts.ts'
 import type { Delivery } from '../message/message.ts'
 import { accepted, RetryAfterError, type Settlement, thrownSettlement } from '../message/settlement.ts'
 import { traceOf } from '../tracing/trace-context.ts'
+import { withTimeout } from './handler-timeout.ts'
 import type { SubscribeSettings } from './subscribe-options.ts'
 import { BaseSubscription, type Handler, type SubscriptionContext } from './subscription.ts'
 
@@ -15,7 +16,8 @@ export class HandlerSubscription extends BaseSubscription {
 
   private constructor(settings: SubscribeSettings, handler: Handler, context: SubscriptionContext) {
     super(settings, context)
-    this.#handler = handler
+    this.#handler =
+      settings.timeoutMs === 0 ? handler : withTimeout(handler, settings.timeoutMs, context.clock, this.closed)
   }
 
   /** Resolves when the consumer is set up. Rejects if the cluster rejects the subscription. */

@@ -1,5 +1,5 @@
 /** A subscription that is read as an async iterator, usually by a `for await` loop. */
-import type { MeshError } from '../../wire/errors.ts'
+import { MeshError } from '../../wire/errors.ts'
 import { Loop, type Task } from '../base/handler-context.ts'
 import type { Delivery, Message } from '../message/message.ts'
 import { traceOf } from '../tracing/trace-context.ts'
@@ -29,6 +29,9 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
   #cancelWarning: (() => void) | undefined
 
   constructor(settings: SubscribeSettings, context: SubscriptionContext) {
+    if (settings.timeoutMs > 0) {
+      throw new MeshError('Validation', 'timeoutMs limits a handler, and a loop has none: use autoExtend.maxMs there')
+    }
     super(settings, context)
     this.ready = this.begin()
     this.ready.catch((error: unknown) => {

@@ -13,7 +13,7 @@ export interface SubscribeOptions {
    * queue each get the messages that match their patterns; see `subscribe`. Default: a private queue, which is deleted
    * with the subscription or the session.
    */
-  readonly queue?: string
+  readonly queue?: string | undefined
   /**
    * The most unsettled messages that the client holds for this subscription, being handled or buffered. From 1 to
    * 10,000. Set it above `concurrency` if handlers are faster than a round trip to the cluster.
@@ -21,35 +21,42 @@ export interface SubscribeOptions {
    * Default: the same as `concurrency`, so that no message is buffered here while another consumer of the queue is
    * idle. Without `concurrency` it is 100, and for a private queue at least 100.
    */
-  readonly prefetch?: number
+  readonly prefetch?: number | undefined
   /**
    * The maximum number of messages that are handled at the same time, from 1 to 10,000. With 1 they are handled in order, one after
    * the other. Default: the same as `prefetch`.
    */
-  readonly concurrency?: number
+  readonly concurrency?: number | undefined
   /**
    * The length of a message's lease, in milliseconds, up to a day. A message that is neither settled nor extended
    * within this time is redelivered. Default: the queue's `visibilityTimeoutMs`, or else 30,000.
    */
-  readonly visibilityTimeoutMs?: number
+  readonly visibilityTimeoutMs?: number | undefined
   /**
    * While the client is connected, it renews the leases of its messages. After a message has been handled for `maxMs`
-   * milliseconds, the client stops renewing and aborts the message's `signal`. Default: `maxMs` is one hour.
+   * milliseconds, the client stops renewing and aborts the message's `signal`. Default: `maxMs` is one hour, or
+   * `timeoutMs` if that is longer.
    *
    * With `false` a handler has one visibility timeout from its start, and only buffered messages are renewed.
    *
    * In a `for await` loop, a message whose lease has expired no longer counts towards `prefetch` and `concurrency`.
    */
-  readonly autoExtend?: { readonly maxMs: number } | false
+  readonly autoExtend?: { readonly maxMs: number } | false | undefined
   /**
    * The backoff before the redelivery of a message whose handler threw: none after the first attempt, then `initialMs`,
    * doubling up to `maxMs`. Both are milliseconds, up to a day.
    *
    * Default: the queue's rule (`retry` or `maxAttempts` in `declare`). If the queue has none, 100 and 30,000.
    */
-  readonly retry?: { readonly initialMs?: number; readonly maxMs?: number }
+  readonly retry?: { readonly initialMs?: number | undefined; readonly maxMs?: number | undefined } | undefined
+  /**
+   * How long a handler may take for one message, in milliseconds, up to a day. After that the message's `signal` is
+   * aborted with `Timeout`, and the attempt fails as if the handler had thrown that error. The subscription goes on with
+   * the next message, and ignores the late handler. Not for `for await` loops. Default: no limit.
+   */
+  readonly timeoutMs?: number | undefined
   /** Aborts the call with `Aborted` while the subscription is being set up, and closes the subscription afterwards. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 /** The options of `queue.consume`. */
@@ -61,6 +68,7 @@ const CONSUME_OPTIONS: readonly (keyof ConsumeOptions)[] = [
   'visibilityTimeoutMs',
   'autoExtend',
   'retry',
+  'timeoutMs',
   'signal',
 ]
 const SUBSCRIBE_OPTIONS: readonly (keyof SubscribeOptions)[] = ['queue', ...CONSUME_OPTIONS]
@@ -81,6 +89,8 @@ export interface SubscribeSettings {
   readonly retryInitialMs: number
   readonly retryMaxMs: number
   readonly isOwnRetry: boolean
+  /** The time limit of a handler, milliseconds; 0: none. */
+  readonly timeoutMs: number
   readonly signal: AbortSignal | undefined
 }
 
@@ -118,6 +128,8 @@ function settingsOf(
   const fair = queue === undefined ? Math.max(handled, defaults.prefetch) : handled
   const prefetch = integer('prefetch', options.prefetch, fair, limits.prefetchMax)
   const visibilityTimeoutMs = positive('visibilityTimeoutMs', options.visibilityTimeoutMs, defaults.visibilityTimeoutMs)
+  const timeoutMs = delay('timeoutMs', positive('timeoutMs', options.timeoutMs, 0))
+  const extendMaxMs = Math.max(EXTEND_MAX_MS, timeoutMs)
   return {
     pattern,
     schema,
@@ -127,10 +139,11 @@ function settingsOf(
     concurrency: integer('concurrency', options.concurrency, prefetch, limits.prefetchMax),
     visibilityTimeoutMs: delay('visibilityTimeoutMs', visibilityTimeoutMs),
     isDefaultTimeout: options.visibilityTimeoutMs === undefined,
-    extendMaxMs: autoExtend === false ? 0 : positive('autoExtend.maxMs', autoExtend?.maxMs, EXTEND_MAX_MS),
+    extendMaxMs: autoExtend === false ? 0 : positive('autoExtend.maxMs', autoExtend?.maxMs, extendMaxMs),
     retryInitialMs: delay('retry.initialMs', retry.initialMs ?? 100),
     retryMaxMs: delay('retry.maxMs', retry.maxMs ?? 30_000),
     isOwnRetry: retry.initialMs !== undefined || retry.maxMs !== undefined,
+    timeoutMs,
     signal: options.signal,
   }
 }

@@ -30,7 +30,7 @@ export type Handler<T = unknown, R = unknown> = (message: Message<T>) => R
 /** Options of `subscription.close`. */
 export interface CloseOptions {
   /** How long to wait for running handlers, in milliseconds. Default 30,000. */
-  readonly timeoutMs?: number
+  readonly timeoutMs?: number | undefined
 }
 
 /** A running subscription, queue consumer or responder. It survives reconnects and lost sessions. */

@@ -8,9 +8,9 @@ import type { Trace } from './trace-context.ts'
 /** The options of a call that sends a message, as far as tracing reads or changes them. */
 export interface Traceable {
   /** The correlation id of the message. */
-  readonly correlationId?: string
+  readonly correlationId?: string | undefined
   /** The headers of the message, which carry the trace context. */
-  readonly headers?: Headers
+  readonly headers?: Headers | undefined
 }
 
 /** The fields of a message that tracing reads. */

@@ -11,7 +11,7 @@ import { TestClock } from './test-clock.ts'
 /** Options of {@link TestMesh.settled}. */
 export interface SettledOptions {
   /** How long running handlers may take, in real milliseconds. Default 2 000. */
-  readonly timeoutMs?: number
+  readonly timeoutMs?: number | undefined
 }
 
 const SETTLED_MS = 2_000

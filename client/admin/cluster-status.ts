@@ -1,0 +1,92 @@
+/** The types of `admin.cluster`. */
+import type { Permissions } from '../../wire/model/rights.ts'
+
+/**
+ * The status of the cluster, as one node sees it. It has the fields of that node's `/status`. A user without the
+ * permission `observe` gets only `node`, `version`, `machine` and `permissions`, so the others are optional.
+ */
+export interface ClusterStatus {
+  /** The id of the node that answered. */
+  readonly node: string
+  /** The version of that node's meshmq package. */
+  readonly version: string
+  /** The machine `version` in force, the highest one that the node knows, and the reasons that delay an upgrade. */
+  readonly machine: { readonly version: number; readonly known: number; readonly waitsFor: string[] }
+  /** The permissions of this client's user. Undefined if the node is of a release before 0.3.0. */
+  readonly permissions?: Permissions
+  /** The node option `clusterName`. */
+  readonly clusterName?: string
+  /** The id that was generated when the cluster was bootstrapped. */
+  readonly clusterId?: string
+  /** The leader's id. Undefined while no leader is known. */
+  readonly leader?: string
+  /** The current Raft term. */
+  readonly term?: number
+  /** All members that the node knows of, including itself. */
+  readonly members?: ClusterMember[]
+  /** The number of queues in the cluster. */
+  readonly queues?: number
+  /** The node's Raft role. */
+  readonly role?: 'follower' | 'preCandidate' | 'candidate' | 'leader'
+  /** The node's role in the membership. `none`: not added yet, or removed. */
+  readonly member?: ClusterMember['role']
+  /** Alerts about the node, for people to read. */
+  readonly alarms?: string[]
+  /** The number of sessions that are attached to the node. */
+  readonly sessions?: number
+  /** The node's protocol adapters, by name. */
+  readonly adapters?: Readonly<Record<string, { readonly address: string; readonly connections: number }>>
+  /** Identifies the contents of the node's data directory. */
+  readonly incarnation?: string
+  /** Rises with each start of the node. */
+  readonly bootId?: number
+  /** The last log index that is known to be committed. */
+  readonly commitIndex?: number
+  /** The last log index that the node has applied. */
+  readonly appliedIndex?: number
+  /** The first index in the node's log. */
+  readonly firstIndex?: number
+  /** The last index in the node's log. */
+  readonly lastIndex?: number
+  /** The log index of the node's newest checkpoint, or 0. */
+  readonly checkpointIndex?: number
+  /** Nonzero while the node may have lost votes or log entries, and so is excluded from quorums. */
+  readonly doubt?: number
+  /** The target of a leadership transfer in progress. */
+  readonly transferee?: string
+  /** The index of the checkpoint that the node is fetching from the leader. */
+  readonly installing?: number
+  /** The number of log entries whose message bodies the node has yet to restore from a peer. */
+  readonly missingBodies?: number
+  /** True if the free space on the node's disk is below its reserve. */
+  readonly diskFull?: boolean
+  /** The free space on the node's disk. */
+  readonly diskFreeBytes?: number
+  /** The resident memory of the node's process. */
+  readonly memoryBytes?: number
+  /** The time of the replicated state machine. */
+  readonly machineTimeMs?: number
+  /** Nodes of a later release may report more. */
+  readonly [field: string]: unknown
+}
+
+/** A member of the cluster, as the node that answered sees it. */
+export interface ClusterMember {
+  /** The member's id. */
+  readonly id: string
+  /** Its address. Undefined if the node's option `cluster` lacks it. */
+  readonly url?: string
+  /** True if the node has a link to the member, or is that member. */
+  readonly connected: boolean
+  /** True if the member's process is known to be down. */
+  readonly down: boolean
+  /** Its role in the membership. `none`: it has an address in `cluster`, but is not a member. */
+  readonly role: 'voter' | 'learner' | 'none'
+  /** How far the member has replicated the log. Only the leader reports this. */
+  readonly progress?: {
+    readonly matchIndex: number
+    readonly lagEntries: number
+    readonly mode: 'probe' | 'replicate' | 'install'
+    readonly doubt: number
+  }
+}

@@ -1,0 +1,41 @@
+/** Validates replies with the second schema of a topic, at the responder and again at the requester. */
+import { MeshError } from '../../wire/errors.ts'
+import type { Clock } from '../base/clock.ts'
+import type { Message, RequestReplyMessage } from '../message/message.ts'
+import { awaitValidation, type StandardSchema, validateOutgoing } from '../message/schema.ts'
+import { Reply, type RequestHandler } from './reply.ts'
+
+/** Wraps a responder's handler, so that an invalid reply fails the request and is not sent. */
+export function withValidAnswer(handler: RequestHandler, schema: StandardSchema): RequestHandler {
+  return async (request) => {
+    const answer = await handler(request)
+    const body = answer instanceof Reply ? answer.body : answer
+    const result = await validateOutgoing(schema, body, `the reply to '${request.topic}'`)
+    if (result?.error !== undefined) throw result.error
+    return answer
+  }
+}
+
+/**
+ * Resolves with the reply once the schema has accepted it. An asynchronous validator has until the request's deadline.
+ * The responder has done its work, so a failure has the outcome `applied`.
+ */
+export async function validAnswer(
+  replying: Promise<Message>,
+  schema: StandardSchema,
+  clock: Clock,
+  timeoutMs: number,
+  signal: AbortSignal | undefined,
+): Promise<Message> {
+  const deadlineMs = clock.now() + timeoutMs
+  const answer = (await replying) as RequestReplyMessage
+  try {
+    const validating = answer.validate(schema, `the reply to '${answer.topic}'`)?.then(() => ({ value: answer }))
+    if (validating !== undefined) await awaitValidation(validating, clock, deadlineMs - clock.now(), signal)
+    if (answer.problem !== undefined) throw answer.problem
+    return answer
+  } catch (error) {
+    const { code, message, cause } = error as MeshError
+    throw new MeshError(code, message, { outcome: 'applied', cause })
+  }
+}
