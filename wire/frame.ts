@@ -22,6 +22,8 @@ export const FrameKind = {
    * send it.
    */
   refusedPublish: 17,
+  /** A log frame with a run of a schedule, which a leader proposes. A client may not send it. */
+  fire: 18,
   // client → node
   hello: 32,
   request: 33,
@@ -44,6 +46,7 @@ export const FrameKind = {
   resumed: 77,
   received: 78,
   suspended: 79,
+  removed: 80,
   // both ways
   heartbeat: 96,
 } as const

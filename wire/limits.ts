@@ -92,6 +92,16 @@ export const limits = {
   ageMsMax: 366 * 24 * 60 * 60 * 1000,
   /** Longest time to live of a message, and longest `expiresMs` of a queue, milliseconds: ten years. */
   ttlMsMax: 3653 * 24 * 60 * 60 * 1000,
+  /** Single messages that one query lists or locates, and that one command names. */
+  namedMessagesMax: 100,
+  schedulesMax: 10_000,
+  /** The message of one schedule, and those of all schedules, bytes. */
+  scheduleMessageBytesMax: 64 * 1024,
+  schedulesBytesMax: 16 * 1024 * 1024,
+  /** Shortest interval of a schedule, milliseconds. */
+  scheduleEveryMsMin: 100,
+  /** Missed runs that a schedule catches up on, and runs on request that may wait to be published. */
+  scheduleBacklogMax: 1_000,
   /** The highest priority of a message. The lowest is 0. */
   priorityMax: 255,
   /** Longest deduplication window of a message, milliseconds. */

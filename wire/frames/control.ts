@@ -14,8 +14,10 @@ import {
 } from '../frame.ts'
 import type { ExchangeSettings } from '../model/exchange.ts'
 import type { FixedSettings, SettingChanges } from '../model/queue-settings.ts'
+import type { MessageHandle } from '../model/queued-message.ts'
 import type { QuotaChanges } from '../model/quotas.ts'
 import type { DeniedPatterns, UserRights } from '../model/rights.ts'
+import type { ScheduleDefinition } from '../model/schedule.ts'
 import { decode, encode } from '../values/msgpack.ts'
 import type { DeathReason } from './deliver.ts'
 
@@ -131,6 +133,33 @@ export type ControlCommand =
     }
   /** Cancels a redrive or a move. Since machine version 4. */
   | { readonly type: 'endRedrive'; readonly queue: string; readonly redrive: number }
+  /**
+   * Deletes up to 100 messages in any state. The holder of one in flight gets a `removed` frame. Result: { count }, the
+   * number of handles that named a message. Since machine version 5, like the next five commands.
+   */
+  | { readonly type: 'removeMessages'; readonly queue: string; readonly messages: readonly MessageHandle[] }
+  /** Makes delayed messages due now. Result: { count }, the number of handles that named a delayed message. */
+  | { readonly type: 'promoteMessages'; readonly queue: string; readonly messages: readonly MessageHandle[] }
+  /**
+   * Moves ready dead letters to the queue `to`, or back to their queues of origin. Result: { count, full, orphaned },
+   * the numbers of those that were moved, that stay since their target is full, and that stay since their queue of
+   * origin no longer exists.
+   */
+  | {
+      readonly type: 'redriveMessages'
+      readonly queue: string
+      readonly messages: readonly MessageHandle[]
+      readonly to?: string
+    }
+  /** Creates or replaces a schedule. Only a changed rule moves its next due time. */
+  | ({ readonly type: 'setSchedule' } & ScheduleDefinition)
+  /** Result: { count }, 1 if the schedule existed and else 0. */
+  | { readonly type: 'removeSchedule'; readonly schedule: string }
+  /**
+   * Adds a run that is due now, and leaves the next due time as it is. Result: { session, sequence }, the id of its
+   * message, which one of the next entries publishes.
+   */
+  | { readonly type: 'runSchedule'; readonly schedule: string }
   | { readonly type: 'bind'; readonly queue: string; readonly pattern: string }
   | { readonly type: 'unbind'; readonly queue: string; readonly pattern: string }
   /**

@@ -50,6 +50,9 @@ export interface DeadLetterNotice {
   readonly exchange?: string
   /** The error of the handler that failed last or rejected the message, if there was one. */
   readonly error?: string
+  /** The name of that error's class, and its stack trace, if the handler's client has sent them. */
+  readonly errorName?: string
+  readonly errorStack?: string
 }
 
 export interface OutgoingDelivery {

@@ -25,7 +25,17 @@ import {
 } from '../message/attributes.ts'
 import { countedSizeInVersion4, countedSizeOf } from '../message/raw-message.ts'
 import { DESTINATION_BYTES_MAX } from '../model/destination.ts'
-import { acksEnd, acksSize, type DeliveryAck, readAcks, TRANSACTION_MARK, writeAcks } from './transaction-acks.ts'
+import type { HandlerError } from './error-table.ts'
+import {
+  acksEnd,
+  type DeliveryAck,
+  encodeAcks,
+  hasRejects,
+  type ReadDeliveryAck,
+  readAcks,
+  rejectionError,
+  TRANSACTION_MARK,
+} from './transaction-acks.ts'
 
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { fatal: true })
@@ -63,12 +73,12 @@ export class PublishFrameBuilder {
   #lastNumber = 0
   /** Undefined while no message has attributes. */
   #attributes: AttributeWriter | undefined
-  /** Undefined: the frame is not a transaction. */
-  readonly #acks: readonly DeliveryAck[] | undefined
+  /** The section of settled deliveries. Undefined: the frame is not a transaction. */
+  readonly #acks: Uint8Array | undefined
 
   /** `acks` makes the frame a transaction. */
   constructor(acks?: readonly DeliveryAck[]) {
-    this.#acks = acks
+    this.#acks = acks && encodeAcks(acks)
   }
 
   get count(): number {
@@ -97,7 +107,7 @@ export class PublishFrameBuilder {
 
   get #messagesAt(): number {
     const attributes = this.#attributes?.size(this.count) ?? 0
-    const acks = this.#acks === undefined ? 0 : acksSize(this.#acks.length)
+    const acks = this.#acks?.length ?? 0
     return LOG_HEADER_BYTES + this.#topicsSize + ROW_BYTES * this.count + attributes + acks
   }
 
@@ -144,7 +154,7 @@ export class PublishFrameBuilder {
       at += 2 + bytes.length
     }
     this.#attributes?.write(frame, view, offsets.columnsEnd, count)
-    if (this.#acks !== undefined) writeAcks(view, messages - acksSize(this.#acks.length), this.#acks)
+    if (this.#acks !== undefined) frame.set(this.#acks, messages - this.#acks.length)
     let end = 0
     for (let i = 0; i < count; i++) {
       const message = this.#messages[i]!
@@ -207,8 +217,18 @@ export class PublishFrame {
   }
 
   /** The deliveries that the frame acknowledges. Undefined: it is not a transaction. */
-  get acks(): DeliveryAck[] | undefined {
+  get acks(): ReadDeliveryAck[] | undefined {
     return this.#acks === undefined ? undefined : readAcks(this.#view, this.#acks)
+  }
+
+  /** Whether the frame is a transaction in the layout that can reject deliveries. */
+  get hasRejects(): boolean {
+    return this.#acks !== undefined && hasRejects(this.#view, this.#acks)
+  }
+
+  /** The error with this number among the rejections of a transaction. Undefined if there is none. */
+  error(number: number): HandlerError | undefined {
+    return this.#acks === undefined ? undefined : rejectionError(this.#bytes, this.#view, this.#acks, number)
   }
 
   /** Number of the topic of message `i` in the frame's table. */

@@ -8,8 +8,10 @@ import type { ErrorCode } from '../errors.ts'
 import { FrameKind, viewOf } from '../frame.ts'
 import type { ExchangeSettings, ExchangeSource, ExchangeTarget } from '../model/exchange.ts'
 import type { ChangeableSettings } from '../model/queue-settings.ts'
+import type { MessageRef, MessageState } from '../model/queued-message.ts'
 import type { QuotaUsage, UserQuotas } from '../model/quotas.ts'
 import type { DeniedPatterns, UserRights } from '../model/rights.ts'
+import type { ScheduleDefinition, ScheduleRule } from '../model/schedule.ts'
 import { decode, encode } from '../values/msgpack.ts'
 import { truncate } from '../values/truncate.ts'
 import type { DeadLetterNotice, DeathReason } from './deliver.ts'
@@ -47,6 +49,8 @@ export interface Hello {
   readonly held?: readonly HeldDeliveries[]
   /** The largest frame that the client accepts, bytes. Absent if the client is of release 0.1.0. */
   readonly frameBytesMax?: number
+  /** True: the client accepts `removed` frames. Clients of releases before 0.3.0 do not. */
+  readonly acceptsRemoved?: boolean
 }
 
 /** The session is attached, so log frames may follow. */
@@ -151,6 +155,10 @@ export interface Query {
     | 'route'
     | 'inFlight'
     | 'find'
+    | 'list'
+    | 'locate'
+    | 'schedules'
+    | 'nextRuns'
     | 'consumers'
     | 'backup'
     | 'users'
@@ -174,7 +182,17 @@ export interface Query {
   readonly descending?: boolean
   /** The number of rows to skip. */
   readonly offset?: number
-  /** Only for `peek`: `origin` and `reason` filter the dead letters. */
+  /** Only for `list`. Default `ready`. */
+  readonly state?: MessageState
+  /** For `list`, `locate` and `schedules`: the `next` of the previous answer. The other fields must stay the same. */
+  readonly after?: string
+  /** Only for `locate`: up to 100 messages. The answer has every copy of them that is in the queue `name`. */
+  readonly messages?: readonly MessageRef[]
+  /** Only for `locate`. True: the rows have their bodies. Otherwise `message` is empty in each. */
+  readonly withBodies?: boolean
+  /** Only for `nextRuns`, which answers with the next `max` due times of the rule, or with Validation. */
+  readonly rule?: ScheduleRule
+  /** For `peek`, `list` and `locate`: `origin` and `reason` filter the dead letters. */
   readonly origin?: string
   readonly reason?: DeathReason
   /** Only for `find`. */
@@ -326,7 +344,9 @@ export interface Definitions {
     readonly denied?: DeniedPatterns
     readonly quotas?: UserQuotas
   }[]
-  /** The next page begins after the queue of this name. Absent on the last page. */
+  /** Schedules come on the last pages, after all queues. Absent on a page without any. */
+  readonly schedules?: readonly ScheduleDefinition[]
+  /** The `name` of the next query. Absent on the last page. */
   readonly after?: string
 }
 
@@ -450,6 +470,12 @@ export interface SuspendedNotice {
   readonly consumer: number
 }
 
+/** The message of this delivery was removed from its queue. The delivery has ended, and needs no settle. */
+export interface RemovedNotice {
+  readonly consumer: number
+  readonly delivery: number
+}
+
 /** The node is about to stop. The client should attach elsewhere while this socket still serves. */
 export interface Goodbye {
   /** The time until the node closes the socket, milliseconds. */
@@ -495,6 +521,7 @@ export interface SessionFrames {
   [FrameKind.resumed]: Resumed
   [FrameKind.received]: ReceivedNotice
   [FrameKind.suspended]: SuspendedNotice
+  [FrameKind.removed]: RemovedNotice
 }
 
 export function encodeSessionFrame<K extends keyof SessionFrames>(kind: K, value: SessionFrames[K]): Uint8Array {

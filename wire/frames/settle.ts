@@ -4,17 +4,16 @@
  * that the response echoes.
  *
  *     header | count × (f64 consumer, f64 first delivery, u32 deliveries, u8 outcome, 3 × u8 0, u32 milliseconds, u32 error)
- *            | errors: (u16 length, UTF-8)*
+ *            | errors (error-table.ts)
  *
  * An item refers to its error by the number in the table, from 1 on; 0 is no error. `tableBytes` in the header is the
- * size of the table. Errors exist since machine version 4. The machine does not read them, but records their location.
+ * size of the table. Errors exist since machine version 4.
  */
 import { FrameKind, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, viewOf, writeLogHeader } from '../frame.ts'
 import { limits } from '../limits.ts'
+import { ErrorTable, type HandlerError, readError } from './error-table.ts'
 
 const SETTLE_ITEM_BYTES = 32
-const encoder = new TextEncoder()
-const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
 /** Never renumber. */
 export const SettleOutcome = {
@@ -49,7 +48,8 @@ export function staysOpen(outcome: SettleOutcome): boolean {
   return outcome === SettleOutcome.extended || outcome === SettleOutcome.kept || outcome === SettleOutcome.started
 }
 
-export interface SettleItem {
+/** An item may have the error of its handler since machine version 4. */
+export interface SettleItem extends HandlerError {
   /** The consumer's incarnation: the number that the cluster gave it. */
   readonly consumer: number
   readonly firstDelivery: number
@@ -58,19 +58,17 @@ export interface SettleItem {
   readonly outcome: SettleOutcome
   /** The delay of a release, or the length of an extension; 0 otherwise. */
   readonly ms: number
-  /** Why the handler failed or rejected the message. Only since machine version 4. */
-  readonly error?: string | undefined
 }
 
 /** An item as it is read. Instead of the error's text it has the number in the table of the frame. */
-export type ReadSettleItem = Omit<SettleItem, 'error'> & { readonly error: number }
+export type ReadSettleItem = Omit<SettleItem, keyof HandlerError> & { readonly error: number }
 
 export function encodeSettleFrame(
   stamp: { group: number; session: number; epoch: number; tag: number; seen: number },
   items: readonly SettleItem[],
 ): Uint8Array {
   const errors = new ErrorTable()
-  for (const { error } of items) if (error !== undefined) errors.add(error)
+  for (const item of items) if (item.error !== undefined) errors.add(item)
   const itemsEnd = LOG_HEADER_BYTES + SETTLE_ITEM_BYTES * items.length
   const length = itemsEnd + errors.size
   const frame = new Uint8Array(length)
@@ -85,39 +83,11 @@ export function encodeSettleFrame(
     view.setUint32(at + 16, item.count, true)
     view.setUint8(at + 20, item.outcome)
     view.setUint32(at + 24, item.ms, true)
-    view.setUint32(at + 28, item.error === undefined ? 0 : errors.numberOf(item.error), true)
+    view.setUint32(at + 28, item.error === undefined ? 0 : errors.add(item), true)
     at += SETTLE_ITEM_BYTES
   }
   errors.write(frame, view, itemsEnd)
   return frame
-}
-
-/** The distinct errors of a frame. */
-class ErrorTable {
-  readonly #numbers = new Map<string, number>()
-  readonly #texts: Uint8Array[] = []
-  size = 0
-
-  add(error: string): void {
-    if (this.#numbers.has(error)) return
-    const bytes = encoder.encode(error)
-    this.#texts.push(bytes)
-    this.#numbers.set(error, this.#texts.length)
-    this.size += 2 + bytes.length
-  }
-
-  numberOf(error: string): number {
-    return this.#numbers.get(error)!
-  }
-
-  write(frame: Uint8Array, view: DataView, start: number): void {
-    let at = start
-    for (const bytes of this.#texts) {
-      view.setUint16(at, bytes.length, true)
-      frame.set(bytes, at + 2)
-      at += 2 + bytes.length
-    }
-  }
 }
 
 /**
@@ -152,14 +122,12 @@ export function readSettleItem(view: DataView, at: number, i: number): ReadSettl
 }
 
 /** Returns the error with this number in the frame at `at`, or undefined if there is none. Never throws. */
+export function settleFailure(bytes: Uint8Array, view: DataView, at: number, number: number): HandlerError | undefined {
+  const start = at + LOG_HEADER_BYTES + SETTLE_ITEM_BYTES * logHeader.count(view, at)
+  return readError(bytes, view, start, at + logHeader.length(view, at), number)
+}
+
+/** Returns the message of that error. */
 export function settleError(bytes: Uint8Array, view: DataView, at: number, number: number): string | undefined {
-  const end = at + logHeader.length(view, at)
-  let textAt = at + LOG_HEADER_BYTES + SETTLE_ITEM_BYTES * logHeader.count(view, at)
-  for (let i = 1; textAt + 2 <= end; i++) {
-    const start = textAt + 2
-    textAt = start + view.getUint16(textAt, true)
-    if (textAt > end) return undefined
-    if (i === number) return decoder.decode(bytes.subarray(start, textAt))
-  }
-  return undefined
+  return settleFailure(bytes, view, at, number)?.error
 }

@@ -1,45 +1,103 @@
 /**
- * The deliveries that a transaction acknowledges. A publish frame with this section is a transaction, and is applied
+ * The deliveries that a transaction settles. A publish frame with this section is a transaction, and is applied
  * atomically (publish.ts). Transactions exist since machine version 4.
  *
- *     u32 count | count × (f64 consumer, f64 delivery)
+ *     u32 count | count × (f64 consumer, f64 delivery) | count × u32 outcome | u32 bytes of the errors | errors
+ *
+ * The last three are present only if the transaction rejects a delivery, which the highest bit of `count` flags. That
+ * is possible since machine version 5. An outcome is 0 for an acknowledgement, and else 1 plus the number of the error
+ * (error-table.ts).
  */
+import { ErrorTable, type HandlerError, readError } from './error-table.ts'
+
 export interface DeliveryAck {
   /** The consumer's incarnation: the number that the cluster gave it. */
   readonly consumer: number
   readonly delivery: number
+  /** Present if the delivery is rejected, and its message becomes a dead letter. Since machine version 5. */
+  readonly rejected?: HandlerError
+}
+
+/** A delivery as it is read. A rejection has the number of its error, which is 0 if it has none. */
+export interface ReadDeliveryAck extends Omit<DeliveryAck, 'rejected'> {
+  readonly rejected?: number
 }
 
 /** The bit of `tableBytes` that marks a transaction. */
 export const TRANSACTION_MARK = 2 ** 31
+/** The bit of `count` that flags rejections. */
+const REJECTS_MARK = 2 ** 31
 
-const COUNT_BYTES = 4
+const WORD_BYTES = 4
 const ACK_BYTES = 16
 
+/** The size of a section without rejections. */
 export function acksSize(count: number): number {
-  return COUNT_BYTES + ACK_BYTES * count
+  return WORD_BYTES + ACK_BYTES * count
 }
 
-export function writeAcks(view: DataView, start: number, acks: readonly DeliveryAck[]): void {
-  view.setUint32(start, acks.length, true)
-  let at = start + COUNT_BYTES
-  for (const { consumer, delivery } of acks) {
-    view.setFloat64(at, consumer, true)
-    view.setFloat64(at + 8, delivery, true)
-    at += ACK_BYTES
+/** Returns the whole section. */
+export function encodeAcks(acks: readonly DeliveryAck[]): Uint8Array {
+  const errors = new ErrorTable()
+  const outcomes = acks.map(({ rejected }) => (rejected === undefined ? 0 : 1 + errors.add(rejected)))
+  const hasRejects = outcomes.some((outcome) => outcome > 0)
+  const outcomesAt = acksSize(acks.length)
+  const errorsAt = outcomesAt + WORD_BYTES * (acks.length + 1)
+  const bytes = new Uint8Array(hasRejects ? errorsAt + errors.size : outcomesAt)
+  const view = new DataView(bytes.buffer)
+  view.setUint32(0, acks.length + (hasRejects ? REJECTS_MARK : 0), true)
+  for (const [i, { consumer, delivery }] of acks.entries()) {
+    view.setFloat64(acksSize(i), consumer, true)
+    view.setFloat64(acksSize(i) + 8, delivery, true)
+    if (hasRejects) view.setUint32(outcomesAt + WORD_BYTES * i, outcomes[i]!, true)
   }
+  if (!hasRejects) return bytes
+  view.setUint32(errorsAt - WORD_BYTES, errors.size, true)
+  errors.write(bytes, view, errorsAt)
+  return bytes
+}
+
+/** Whether the section at `start`, whose end was validated, has the part for rejections. */
+export function hasRejects(view: DataView, start: number): boolean {
+  return view.getUint32(start, true) >= REJECTS_MARK
+}
+
+function countOf(view: DataView, start: number): number {
+  return view.getUint32(start, true) % REJECTS_MARK
+}
+
+function errorsOffset(view: DataView, start: number): number {
+  const count = countOf(view, start)
+  return start + acksSize(count) + WORD_BYTES * (count + 1)
 }
 
 /** Returns the offset after the section at `start`. In a malformed frame it may be out of bounds. Never throws. */
 export function acksEnd(view: DataView, start: number): number {
-  if (start + COUNT_BYTES > view.byteLength) return Number.POSITIVE_INFINITY
-  return start + acksSize(view.getUint32(start, true))
+  if (start + WORD_BYTES > view.byteLength) return Number.POSITIVE_INFINITY
+  if (!hasRejects(view, start)) return start + acksSize(countOf(view, start))
+  const errorsAt = errorsOffset(view, start)
+  return errorsAt > view.byteLength ? errorsAt : errorsAt + view.getUint32(errorsAt - WORD_BYTES, true)
 }
 
 /** Reads a section whose end was validated. */
-export function readAcks(view: DataView, start: number): DeliveryAck[] {
-  return Array.from({ length: view.getUint32(start, true) }, (_, i) => {
+export function readAcks(view: DataView, start: number): ReadDeliveryAck[] {
+  const count = countOf(view, start)
+  const outcomesAt = hasRejects(view, start) ? start + acksSize(count) : undefined
+  return Array.from({ length: count }, (_, i) => {
     const at = start + acksSize(i)
-    return { consumer: view.getFloat64(at, true), delivery: view.getFloat64(at + 8, true) }
+    const ack = { consumer: view.getFloat64(at, true), delivery: view.getFloat64(at + 8, true) }
+    const outcome = outcomesAt === undefined ? 0 : view.getUint32(outcomesAt + WORD_BYTES * i, true)
+    return outcome === 0 ? ack : { ...ack, rejected: outcome - 1 }
   })
+}
+
+/** Returns the error with this number in a section whose end was validated, or undefined if there is none. */
+export function rejectionError(
+  bytes: Uint8Array,
+  view: DataView,
+  start: number,
+  number: number,
+): HandlerError | undefined {
+  if (!hasRejects(view, start)) return undefined
+  return readError(bytes, view, errorsOffset(view, start), acksEnd(view, start), number)
 }

@@ -19,6 +19,8 @@ export interface MessageProperties {
   readonly replyTo?: string
   /** The MIME type of a body that is bytes. The consumer decodes some types (content-type.ts). */
   readonly contentType?: string
+  /** The due time of the schedule's run that has published the message. Wall clock, milliseconds. */
+  readonly scheduledFor?: number
 }
 
 /**

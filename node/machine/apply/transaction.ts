@@ -6,7 +6,7 @@
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
-import type { DeliveryAck } from '../../../wire/frames/transaction-acks.ts'
+import type { ReadDeliveryAck } from '../../../wire/frames/transaction-acks.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { roundedSize } from '../backlog/message-metadata.ts'
@@ -41,7 +41,7 @@ export function applyTransaction(
   session: Session,
   to: Attachment,
   frame: PublishFrame,
-  acks: readonly DeliveryAck[],
+  acks: readonly ReadDeliveryAck[],
   from: number,
 ): number {
   const { state } = context
@@ -90,7 +90,7 @@ export function rejectTransaction(
 }
 
 /** Returns why the deliveries cannot be acknowledged together. */
-function problemWith(session: Session, acks: readonly DeliveryAck[]): Rejection | undefined {
+function problemWith(session: Session, acks: readonly ReadDeliveryAck[]): Rejection | undefined {
   const named = new Set<string>()
   for (const { consumer: id, delivery } of acks) {
     const name = `${id} ${delivery}`
@@ -113,7 +113,7 @@ function validate(
   context: ApplyContext,
   session: Session,
   frame: PublishFrame,
-  acks: readonly DeliveryAck[],
+  acks: readonly ReadDeliveryAck[],
 ): Rejection | (Validated | undefined)[] {
   const { state } = context
   const isEmpty = frame.count === 1 && frame.size(0) === 0 && frame.topic(frame.topicNumber(0)) === ''
@@ -178,7 +178,7 @@ class Capacity {
   /** The added copies that are enqueued at once, without a delay. */
   readonly #ahead = new Map<Queue, Ahead>()
 
-  constructor(context: ApplyContext, session: Session, acks: readonly DeliveryAck[]) {
+  constructor(context: ApplyContext, session: Session, acks: readonly ReadDeliveryAck[]) {
     this.#step = context
     for (const { consumer } of acks) this.#add(session.consumers.get(consumer)!.queue, -1)
   }

@@ -59,6 +59,12 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
     const isItsOwn = typeof fields.redrive === 'number' && state.redrives.get(fields.redrive)?.user === session.user
     return isItsOwn ? undefined : useQueue(state, session, fields)
   },
+  removeMessages: nothing,
+  promoteMessages: nothing,
+  redriveMessages: nothing,
+  setSchedule: nothing,
+  removeSchedule: nothing,
+  runSchedule: nothing,
   bind: (state, session, fields) =>
     useQueue(state, session, fields) ?? lackOfPattern(state, session, 'subscribe', fields),
   unbind: useQueue,

@@ -24,7 +24,7 @@ import {
 } from './queues.ts'
 import { move, redrive, stopRedrive } from './redrive.ts'
 import { listen, unlisten } from './responders.ts'
-import type { Command } from './result.ts'
+import { type Command, invalid } from './result.ts'
 import { removeUser, setUser } from './users.ts'
 
 interface CommandRow {
@@ -47,6 +47,12 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   redrive: { apply: redrive, machineVersion: 4 },
   move: { apply: move, machineVersion: 4 },
   endRedrive: { apply: stopRedrive, machineVersion: 4 },
+  removeMessages: { apply: () => invalid('no such command'), machineVersion: 5 },
+  promoteMessages: { apply: () => invalid('no such command'), machineVersion: 5 },
+  redriveMessages: { apply: () => invalid('no such command'), machineVersion: 5 },
+  setSchedule: { apply: () => invalid('no such command'), machineVersion: 5 },
+  removeSchedule: { apply: () => invalid('no such command'), machineVersion: 5 },
+  runSchedule: { apply: () => invalid('no such command'), machineVersion: 5 },
   bind: { apply: addBinding },
   unbind: { apply: removeBinding },
   declareExchange: { apply: declareExchange, machineVersion: 4 },

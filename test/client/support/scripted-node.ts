@@ -24,7 +24,7 @@ import {
   type Welcome,
 } from '../../../wire/frames/session.ts'
 import { readSettleItem, type SettleItem, settleError, settleItemCount } from '../../../wire/frames/settle.ts'
-import type { DeliveryAck } from '../../../wire/frames/transaction-acks.ts'
+import type { ReadDeliveryAck } from '../../../wire/frames/transaction-acks.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { decodeBody, decodeMessage, encodeMessage } from '../../../wire/message/message.ts'
 
@@ -41,7 +41,7 @@ export interface ReceivedPublish extends LogStamp {
   readonly headers: readonly (Readonly<Record<string, string>> | undefined)[]
   readonly attributes: readonly (MessageAttributes | undefined)[]
   /** Undefined: this is no transaction. */
-  readonly acks: readonly DeliveryAck[] | undefined
+  readonly acks: readonly ReadDeliveryAck[] | undefined
   readonly bytes: number
 }
 

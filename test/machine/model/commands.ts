@@ -76,6 +76,10 @@ export function applyCommand(
       return undefined
     case 'closeSession':
       return undefined
+    case 'setSchedule':
+    case 'removeSchedule':
+    case 'runSchedule':
+      return invalid('no such command')
     case 'setUser':
       return setUser(model, session, command)
     case 'removeUser':
@@ -150,6 +154,10 @@ function applyOnQueue(
     case 'redrive':
     case 'move':
       return redrive(model, session, queue, command)
+    case 'removeMessages':
+    case 'promoteMessages':
+    case 'redriveMessages':
+      return invalid('no such command')
     case 'endRedrive': {
       const known = model.redrives.find((each) => each.queue === queue && each.id === command.redrive)
       if (known === undefined) return { code: 'NotFound', message: ANY_TEXT }

@@ -152,6 +152,10 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Co
       const passed = isFiltered && patternProblem(key) === undefined ? key : '#'
       return mayTake(model, session, command) && uses(queue) && mayLead(model, session, toExchange, passed)
     }
+    case 'setSchedule':
+    case 'removeSchedule':
+    case 'runSchedule':
+      return true
     default:
       return uses(command.queue)
   }

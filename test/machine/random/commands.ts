@@ -8,7 +8,7 @@ import { userRows } from './users.ts'
 
 const NAME_PATTERNS = ['a', 'a', '#', '*', 'b.*', 'b.#', 'b.c', '*.c', 'e', 'no good']
 
-export const commandRows: Rows<ControlCommand> = {
+export const commandRows: Rows<Exclude<ControlCommand, { readonly type: `${string}Messages` | `${string}Schedule` }>> = {
   ...exchangeRows,
   ...userRows,
   declareQueue: ({ random }) => {

@@ -48,6 +48,7 @@ const frames: { [K in keyof SessionFrames]: SessionFrames[K] } = {
   [FrameKind.cancelled]: { consumer: 4098, reason: 'the queue was deleted' },
   [FrameKind.received]: { consumer: 4098, count: 2 },
   [FrameKind.suspended]: { consumer: 4098 },
+  [FrameKind.removed]: { consumer: 4098, delivery: 3 },
   [FrameKind.fault]: { code: 'Unauthorized', message: 'no' },
   [FrameKind.goodbye]: { graceMs: 5000 },
   [FrameKind.leave]: { ends: true },
@@ -111,6 +112,7 @@ describe('kinds of frames', () => {
       control: 3,
       node: 16,
       refusedPublish: 17,
+      fire: 18,
       hello: 32,
       request: 33,
       reply: 34,
@@ -131,6 +133,7 @@ describe('kinds of frames', () => {
       resumed: 77,
       received: 78,
       suspended: 79,
+      removed: 80,
       heartbeat: 96,
     })
   })

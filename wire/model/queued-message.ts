@@ -1,0 +1,61 @@
+/** Single messages in a queue: how queries list and locate them, and how commands name them. */
+import type { OutgoingDelivery } from '../frames/deliver.ts'
+import type { HandlerError } from '../frames/error-table.ts'
+
+export const messageStates = ['ready', 'delayed', 'in-flight'] as const
+/**
+ * `ready`: the message waits for a consumer, or for an earlier message with its key. `delayed`: it was published for a
+ * later time, or waits for a retry. `in-flight`: a consumer has it.
+ */
+export type MessageState = (typeof messageStates)[number]
+
+/** A message by its id, or by the `dedupId` that it was published with, while the cluster remembers that. */
+export type MessageRef = { readonly session: number; readonly sequence: number } | { readonly dedupId: string }
+
+/**
+ * Where one copy of a message is in its queue. Clients pass it from an answer to a command unchanged. It may become
+ * stale when the message changes its state, and then names no message.
+ */
+export interface MessageHandle {
+  /** The position of the message in the log. */
+  readonly index: number
+  readonly position: number
+  /** Its order key. Absent if that follows from its position in the log. */
+  readonly orderIndex?: number
+  readonly orderNumber?: number
+  /** The list that it is in while it is ready: that of its key, or else one of its priority level. */
+  readonly key?: string
+  readonly level?: number
+  readonly list?: string
+  /** The time at which it is due, if it is delayed. */
+  readonly dueMs?: number
+  /** Its consumer, if it is in flight. */
+  readonly consumer?: number
+}
+
+/** A row of the results of `list` and `locate`. `attempt` is the number of the present delivery, or of the next one. */
+export interface QueuedMessage extends OutgoingDelivery {
+  readonly state: MessageState
+  readonly handle: MessageHandle
+  /** True if the message is a dead letter in this queue. `deaths[0]` then has its origin, reason and error. */
+  readonly isDead: boolean
+  /** How often it has failed in this queue. */
+  readonly failures: number
+  /** The error of its last failure in this queue. Absent if that had none, as after a timeout. */
+  readonly lastError?: HandlerError
+  /** Wall clock, milliseconds: when a delayed message is due, or when the lease of one in flight expires. */
+  readonly untilMs?: number
+  /** Wall clock, milliseconds: when a message in flight was delivered. */
+  readonly sinceMs?: number
+  /** The consumer of a message in flight, the name of its client, and the client's node while it is connected. */
+  readonly consumer?: number
+  readonly client?: string
+  readonly node?: string
+}
+
+/** The result of `list` and `locate`. */
+export interface MessagePage {
+  readonly messages: readonly QueuedMessage[]
+  /** The `after` of the next query. Absent: there are no more messages. A page with `next` may be short, or empty. */
+  readonly next?: string
+}

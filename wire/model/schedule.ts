@@ -1,0 +1,154 @@
+/** Schedules: messages that the cluster publishes at the times of a rule. They exist since machine version 5. */
+import { limits } from '../limits.ts'
+import { queueNameProblem, topicProblem } from './names.ts'
+
+export const missedPolicies = ['last', 'all', 'none'] as const
+/**
+ * What happens to the runs that fell due while the cluster could not publish them: only the `last` one is published,
+ * `all` of them (the latest 1,000), or `none`.
+ */
+export type MissedPolicy = (typeof missedPolicies)[number]
+
+/** When a schedule runs. Exactly one of `cron` and `everyMs` is set. */
+export interface ScheduleRule {
+  /** A cron expression of five fields, or six with seconds first, or a nickname such as `@daily`. */
+  readonly cron?: string
+  /** The IANA time zone of `cron`. Default `UTC`. */
+  readonly timeZone?: string
+  /** The interval, milliseconds. The first run is one interval after the rule was set. */
+  readonly everyMs?: number
+}
+
+/** A schedule as it is set, and as definitions have it. Exactly one of `topic` and `queue` is set. */
+export interface ScheduleDefinition extends ScheduleRule {
+  /** Its id, which has the form of a queue name. It is also the key of its messages. */
+  readonly schedule: string
+  readonly topic?: string
+  readonly queue?: string
+  /** The encoded message (wire/message/message.ts) in base64, from `toBase64`. */
+  readonly message: string
+  /** Default `last`. */
+  readonly missed?: MissedPolicy
+  readonly priority?: number
+  readonly ttlMs?: number
+  /**
+   * The user with whose rights the messages are published. Empty: none, so they may go anywhere. Default: the user who
+   * sets the schedule. Only an admin may name another one.
+   */
+  readonly owner?: string
+}
+
+export const scheduleProblemKinds = ['forbidden', 'unroutable', 'full', 'never', 'clock', 'late'] as const
+/**
+ * - `forbidden`: the owner may not publish to the destination, so runs are skipped.
+ * - `unroutable`: no queue gets the messages, so runs are skipped.
+ * - `full`: a queue is full. The run stays due, and is tried once a second.
+ * - `never`: the rule has no further due time.
+ * - `clock`: the last run lies in the future, since the clock was set back. No run is due before then.
+ * - `late`: a run is overdue for another reason, such as a full disk.
+ */
+export type ScheduleProblemKind = (typeof scheduleProblemKinds)[number]
+
+/** Why a schedule does not publish as it should. */
+export interface ScheduleProblem {
+  readonly kind: ScheduleProblemKind
+  readonly message: string
+}
+
+/** A row of the result of `schedules`. All times are by the wall clock, milliseconds. */
+export interface ScheduleInfo extends Omit<ScheduleDefinition, 'message'> {
+  /** As in the definition. Only in the answer for a single schedule, and only if the user may change it. */
+  readonly message?: string
+  readonly missed: MissedPolicy
+  readonly owner: string
+  /** The next due time. Absent: there is none. */
+  readonly nextMs?: number
+  /** The due time of the last run, and when it happened. Absent before the first run. */
+  readonly last?: { readonly scheduledForMs: number; readonly atMs: number }
+  /** The number of runs so far. The message of run n has the session `session` and the sequence n. */
+  readonly runs: number
+  readonly session: number
+  /** The number of these runs whose message reached no queue. */
+  readonly skipped: number
+  readonly problem?: ScheduleProblem
+}
+
+/** The result of `schedules`: a page of schedules in the order of their ids. */
+export interface SchedulePage {
+  readonly schedules: readonly ScheduleInfo[]
+  /** The `after` of the next query. Absent on the last page. */
+  readonly next?: string
+}
+
+const BASE64 = /^[A-Za-z0-9+/]+={0,2}$/
+/** Printable ASCII. */
+const RULE_TEXT = /^[ -~]{1,255}$/
+
+export function toBase64(bytes: Uint8Array): string {
+  let text = ''
+  for (const byte of bytes) text += String.fromCharCode(byte)
+  return btoa(text)
+}
+
+export function fromBase64(text: string): Uint8Array {
+  return Uint8Array.from(atob(text), (character) => character.charCodeAt(0))
+}
+
+/** The number of bytes that valid base64 stands for. */
+export function base64Bytes(text: string): number {
+  return (3 * text.length) / 4 - (text.endsWith('==') ? 2 : text.endsWith('=') ? 1 : 0)
+}
+
+type Unchecked<T> = { readonly [Field in keyof T]?: unknown }
+
+/** Returns why this is not the id of a schedule, or undefined if it is one. */
+export function scheduleIdProblem(id: unknown): string | undefined {
+  if (typeof id !== 'string') return 'the schedule id is not a string'
+  return queueNameProblem(id)?.replace('queue name', 'schedule id')
+}
+
+/** Checks the form of a rule. Only a node knows whether `cron` and `timeZone` make sense (the query `nextRuns`). */
+export function scheduleRuleProblem({ cron, timeZone, everyMs }: Unchecked<ScheduleRule>): string | undefined {
+  if ((cron === undefined) === (everyMs === undefined)) return 'a schedule needs either cron or everyMs'
+  if (cron === undefined) {
+    if (timeZone !== undefined) return 'timeZone applies only to cron'
+    return rangeProblem('everyMs', everyMs, limits.scheduleEveryMsMin, limits.ageMsMax)
+  }
+  const isText = (value: unknown) => typeof value === 'string' && RULE_TEXT.test(value)
+  if (!isText(cron)) return 'cron is not a string of 1 to 255 ASCII characters'
+  return timeZone === undefined || isText(timeZone) ? undefined : 'timeZone is not the name of a time zone'
+}
+
+/** Returns why this is not a schedule, or undefined if it is one. The machine applies this, so it never throws. */
+export function scheduleDefinitionProblem(fields: Unchecked<ScheduleDefinition>): string | undefined {
+  const { schedule, missed, priority, ttlMs } = fields
+  const isPolicy = missed === undefined || (missedPolicies as readonly unknown[]).includes(missed)
+  return (
+    scheduleIdProblem(schedule) ??
+    scheduleRuleProblem(fields) ??
+    destinationProblem(fields) ??
+    messageProblem(fields.message) ??
+    (isPolicy ? undefined : `missed is not one of ${missedPolicies.join(', ')}`) ??
+    rangeProblem('priority', priority, 0, limits.priorityMax) ??
+    rangeProblem('ttlMs', ttlMs, 0, limits.ttlMsMax)
+  )
+}
+
+function destinationProblem({ topic, queue }: Unchecked<ScheduleDefinition>): string | undefined {
+  if (typeof topic === 'string' && queue === undefined) return topicProblem(topic)
+  if (typeof queue === 'string' && topic === undefined) return queueNameProblem(queue)
+  return 'a schedule needs either a topic or a queue'
+}
+
+function messageProblem(message: unknown): string | undefined {
+  if (typeof message !== 'string') return 'the message of the schedule is not a string'
+  if (base64Bytes(message) > limits.scheduleMessageBytesMax) {
+    return `the message of a schedule may have at most ${limits.scheduleMessageBytesMax} bytes`
+  }
+  return message.length % 4 === 0 && BASE64.test(message) ? undefined : 'the message of the schedule is not base64'
+}
+
+function rangeProblem(name: string, value: unknown, min: number, max: number): string | undefined {
+  const isValid = value === undefined || (Number.isInteger(value) && Number(value) >= min && Number(value) <= max)
+  return isValid ? undefined : `${name} is not a whole number from ${min} to ${max}`
+}
