@@ -65,7 +65,12 @@ export function largeState(size: number) {
     client.control({ type: 'consume', queue: 'held', prefetch: size, visibilityTimeoutMs: DAY_MS }),
   ).consumer as number
 
-  const commands: { readonly [T in Exclude<ControlCommand, { readonly type: `${string}Messages` | `${string}Schedule` }>['type']]: readonly Omit<CommandOf<T>, 'type'>[] } = {
+  const commands: {
+    readonly [T in Exclude<
+      ControlCommand,
+      { readonly type: `${string}Messages` | `${string}Schedule` }
+    >['type']]: readonly Omit<CommandOf<T>, 'type'>[]
+  } = {
     countQueue: [{ queue: 'busy' }],
     consume: [{ queue: 'busy', priority: -1, ...consuming }],
     receive: [{ queue: 'priorities', max: 100, waitMs: 0, visibilityTimeoutMs: 1 }],
