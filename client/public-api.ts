@@ -96,5 +96,6 @@ export type Socket = ClientSocket
 export type SocketHandlers = ClientSocketHandlers
 /** @deprecated Import `OpenClientSocket`. */
 export type OpenSocket = OpenClientSocket
+export type { AddVirtualHostOptions, RemoveVirtualHostOptions, VirtualHost } from './admin/virtual-hosts.ts'
 export type { TransactionOptions, TransactionResult } from './publish/pending-transaction.ts'
 export type { Transaction } from './queue/transaction.ts'

@@ -281,11 +281,12 @@ export class Node {
   }
 
   #makeAdapterServers(adapters: AdapterList): ReadonlyMap<string, TcpServer> {
-    const { access, readiness, gateway, space } = this.#core
+    const { access, readiness, gateway, group, space } = this.#core
     return createAdapterServers(adapters, {
       config: this.config,
       certificates: this.#certificates,
       access,
+      replica: group.machine,
       connect: (options, remote) => {
         return connectWith(inProcessSockets(gateway, systemClock.defer, remote), { servers: this.url, ...options })
       },

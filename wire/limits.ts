@@ -34,8 +34,10 @@ export const limits = {
   nameBytesMax: 255,
   /** Words of a topic or pattern. */
   topicWordsMax: 32,
-  /** Unsettled deliveries of one consumer. */
+  /** Unsettled deliveries of one consumer of the SDK. Before machine version 5 also `consumerPrefetchMax`. */
   prefetchMax: 10_000,
+  /** Unsettled deliveries of any consumer. */
+  consumerPrefetchMax: 100_000,
   /** Unsettled deliveries of all consumers of one channel. */
   channelPrefetchMax: 65_535,
   /** Channels of one session that have consumers or a limit. */
@@ -43,9 +45,9 @@ export const limits = {
   /** Messages that one receive may return. */
   receiveMessagesMax: 1_000,
   /**
-   * Consumers of one session, and its receives that wait or hold messages. Before machine version 4 there are fewer.
+   * Consumers of one session, and its receives that wait or hold messages. Before machine version 5 there are fewer.
    */
-  consumersPerSessionMax: 4096,
+  consumersPerSessionMax: 50_000,
   /** Consumers of all sessions. */
   consumersMax: 200_000,
   /** Request-reply listeners of one session. */
@@ -58,8 +60,8 @@ export const limits = {
   outcomesMax: 500_000,
   sessionsMax: 100_000,
   queuesMax: 100_000,
-  /** Queues that are exclusive to one session. */
-  exclusiveQueuesPerSessionMax: 1024,
+  /** Queues that are exclusive to one session. Before machine version 5 there are fewer. */
+  exclusiveQueuesPerSessionMax: 20_000,
   /** Names and patterns of queues for which an operator has overridden settings. */
   overridesMax: 1_000,
   usersMax: 10_000,
@@ -68,11 +70,14 @@ export const limits = {
   rightPatternsMax: 1_000,
   /** Patterns in the rights of all users. */
   userPatternsMax: 100_000,
-  bindingsPerQueueMax: 1024,
+  /** Bindings that lead to one queue. Before machine version 5 there are fewer. */
+  bindingsPerQueueMax: 50_000,
   /** Bindings of all queues and exchanges. */
   bindingsMax: 200_000,
   /** Exchanges, without the built-in ones. */
   exchangesMax: 10_000,
+  /** Virtual hosts other than `/`. */
+  virtualHostsMax: 5_000,
   /** Characters of the arguments of a binding, as text. */
   bindingArgumentCharsMax: 4096,
   /** Routing keys of one message. */

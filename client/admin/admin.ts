@@ -33,6 +33,12 @@ import {
   readQueuePageOptions,
 } from './listings.ts'
 import { listUsers, removeUser, setUser, type UserChanges } from './users.ts'
+import {
+  type AddVirtualHostOptions,
+  type RemoveVirtualHostOptions,
+  type VirtualHost,
+  VirtualHosts,
+} from './virtual-hosts.ts'
 
 /** The machine versions that introduced these calls. */
 const OVERRIDE_VERSION = 4
@@ -175,6 +181,29 @@ export class Admin {
       { consistent: true },
       signalOf(options),
     )) as Exchange[]
+  }
+
+  /** Lists the virtual hosts other than `/`. Requires the permission `observe`. */
+  async virtualHosts(options?: CallOptions): Promise<VirtualHost[]> {
+    return await new VirtualHosts(this.#session, this.#settings).list(signalOf(options))
+  }
+
+  /**
+   * Adds a virtual host for AMQP clients, unless it exists. Its queues and exchanges have full names that begin with its
+   * name and a dot. Rejects with `Precondition` if that prefix is in use, unless `adopt` is set. Requires the permission
+   * `admin`.
+   */
+  addVirtualHost(name: string, options?: AddVirtualHostOptions): Promise<void> {
+    return new VirtualHosts(this.#session, this.#settings).add(name, options)
+  }
+
+  /**
+   * Removes a virtual host, and closes its connections. Rejects with `Precondition` while it has shared queues or
+   * declared exchanges, unless `force` or `keep` is set. Requires the permission `admin`, and for `force` also the
+   * permissions to delete its contents.
+   */
+  removeVirtualHost(name: string, options?: RemoveVirtualHostOptions): Promise<void> {
+    return new VirtualHosts(this.#session, this.#settings).remove(name, options)
   }
 
   /**

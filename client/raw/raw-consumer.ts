@@ -15,7 +15,7 @@ import type { OnResult } from '../publish/pending-items.ts'
 import { RawDelivery } from './raw-delivery.ts'
 
 export interface RawConsumeOptions {
-  /** The maximum number of messages in flight, up to 10,000. */
+  /** The maximum number of messages in flight, up to `limits.consumerPrefetchMax`. */
   readonly prefetch: number
   /** Consumers with the same number share the limit of `limitChannel`. */
   readonly channel?: number | undefined

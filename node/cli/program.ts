@@ -7,6 +7,7 @@
  * The process never exits before standard output is written. A finished command leaves nothing behind that keeps the
  * process alive, so the process ends by itself.
  */
+
 import { Command, CommanderError } from 'commander'
 import { packageVersion } from '../base/version.ts'
 import { addBackupCommands } from './cluster/backup.ts'
@@ -37,6 +38,7 @@ import { addQueueCommands } from './queues/queue.ts'
 import { addRouteCommand } from './queues/route.ts'
 import { withSettingHint } from './queues/settings.ts'
 import { addTopCommand } from './queues/top.ts'
+import { addVhostCommands } from './queues/vhost.ts'
 
 const EXIT_FAILURE = 1
 const EXIT_USAGE = 2
@@ -67,6 +69,7 @@ function createProgram(): Command {
   addQueueCommands(program)
   addDlqCommands(program)
   addExchangeCommands(program)
+  addVhostCommands(program)
   addRouteCommand(program)
   addFindCommand(program)
   addClusterCommands(program)

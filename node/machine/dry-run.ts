@@ -1,5 +1,5 @@
 /**
- * Applies commands to a copy of the definitions: queues, exchanges, bindings, overrides and users, without any message.
+ * Applies commands to a copy of the definitions: virtual hosts, queues, exchanges, bindings, overrides and users, without any message.
  * An import of definitions uses it to learn whether the cluster would reject a part, before it changes anything. The
  * real command handlers run, so no rule is written twice.
  */
@@ -20,6 +20,7 @@ import { Queue, Session, State } from './state/state.ts'
 const COMMANDS: readonly unknown[] = [
   'configureQueue',
   'bind',
+  'addVirtualHost',
   'declareExchange',
   'bindExchange',
   'overrideSettings',
@@ -92,6 +93,7 @@ function* copyQueues(state: State, copy: State, ownerFor: (owner: Session) => Se
 
 function* copyExchanges(state: State, { exchanges: copies, queues }: State): Generator<undefined> {
   const exchanges = [...state.exchanges]
+  for (const prefix of state.exchanges.virtualHosts) copies.addVirtualHost(prefix)
   for (const each of exchanges) if (copies.get(each.name) === undefined) copies.add(new Exchange(each.name, each))
   for (const { name, bindings } of exchanges) {
     for (const binding of [...bindings]) {

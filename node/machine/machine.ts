@@ -5,8 +5,17 @@
  * It is deterministic: time, order and ids come from the log, decoding never throws, and invalid bytes cause a
  * rejection (traps 31–42). It uses no clock, randomness, socket or promise, and retains no message body.
  */
+
 import { FrameKind, LOG_FRAME_VERSION, logHeader } from '../../wire/frame.ts'
-import type { Definitions, ExchangeRow, ExchangeState, QueueConsumer } from '../../wire/frames/session.ts'
+import type {
+  Definitions,
+  ExchangeInfo,
+  ExchangeRow,
+  ExchangeState,
+  QueueConsumer,
+  VirtualHostContents,
+  VirtualHostRow,
+} from '../../wire/frames/session.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { QuotaUsage } from '../../wire/model/quotas.ts'
 import { applyControl } from './apply/control.ts'
@@ -35,13 +44,14 @@ import { owedEffects, resumeEffects } from './lifecycle/resume.ts'
 import { closeSession } from './lifecycle/sessions.ts'
 import { consumersOf } from './queries/consumers.ts'
 import { definitionsOf } from './queries/definitions.ts'
-import { exchangeRows, exchangeState } from './queries/exchanges.ts'
+import { exchangeRows, exchangeState, infoOf } from './queries/exchanges.ts'
 import { type Destinations, destinationsOf, type ExchangeMessage } from './queries/explain-route.ts'
 import { findCopies, type MessageCopy } from './queries/find.ts'
 import { holdingsOf, type InFlightMessage } from './queries/in-flight.ts'
 import { type DeadLetterFilter, type PeekedMessages, peek } from './queries/peek.ts'
 import { QueueSummary } from './queries/queue-summary.ts'
 import {
+  briefOf,
   figuresOf,
   type QueueFigures,
   type QueueStats,
@@ -49,6 +59,7 @@ import {
   statsOf,
   summaryOf,
 } from './queries/stats.ts'
+import { contentsOf, virtualHostRows } from './queries/virtual-hosts.ts'
 import { mayHaveDeadLettersOf } from './routing/authorize.ts'
 import { detachedListenersOf, listenersOf } from './routing/responders.ts'
 import { route } from './routing/route.ts'
@@ -219,6 +230,35 @@ export class Machine {
     return exchangeState(this.#state, name)
   }
 
+  /** The settings of the exchange, in constant time. */
+  exchangeSettings(name: string): ExchangeInfo | undefined {
+    const exchange = this.#state.exchanges.get(name)
+    return exchange && infoOf(exchange)
+  }
+
+  /** Whether any exchange hashes the header of this name. */
+  hashesHeader(name: string): boolean {
+    return this.#state.exchanges.hashedHeaders.of(name) > 0
+  }
+
+  get exchangeCount(): number {
+    return this.#state.exchanges.size
+  }
+
+  /** The prefixes of the virtual hosts other than `/`. */
+  get prefixes(): ReadonlySet<string> {
+    return this.#state.exchanges.virtualHosts
+  }
+
+  /** The virtual hosts other than `/`, in the order of their names. */
+  virtualHosts(): VirtualHostRow[] {
+    return virtualHostRows(this.#state)
+  }
+
+  virtualHostContents(name: string): VirtualHostContents | undefined {
+    return contentsOf(this.#state, name)
+  }
+
   /** All exchanges with their bindings, in the order of their names. */
   exchanges(): IterableIterator<ExchangeRow> {
     return exchangeRows(this.#state)
@@ -233,6 +273,12 @@ export class Machine {
   queueFigures(name: string): QueueFigures | undefined {
     const queue = this.#state.queues.get(name)
     return queue === undefined ? undefined : figuresOf(this.#state, queue)
+  }
+
+  /** The settings of the queue and its number of ready messages, in constant time. */
+  queueBrief(name: string): ReturnType<typeof briefOf> | undefined {
+    const queue = this.#state.queues.get(name)
+    return queue && briefOf(this.#state, queue)
   }
 
   /** Whether a message to this destination reaches a queue. */

@@ -24,11 +24,47 @@ function giveAll(world: World, client: Client, count: number, commandAt: (i: num
 }
 
 describe('what the whole cluster may have', () => {
-  it('of exclusive queues is bounded for each session', () => {
+  it('of bindings of one queue, held receives and prefetch is higher since version 5', () => {
     const world = new World()
+    world.machine.raise(5)
+    const client = world.open()
+    client.control({ type: 'declareQueue', queue: 'q' })
+    const bind = (i: number) => ({ type: 'bind', queue: 'q', pattern: `p.${i}` }) as const
+    giveAll(world, client, limits.bindingsPerQueueMax, bind)
+    expect(world.machine.queueStats('q')!.bindings).toHaveLength(limits.bindingsPerQueueMax)
+    expect(codeOf(client.control(bind(-1)))).toBe('LimitExceeded')
+
+    const consume = (prefetch: number) => ({ type: 'consume', queue: 'q', prefetch, visibilityTimeoutMs: 1 }) as const
+    expect(codeOf(client.control(consume(limits.consumerPrefetchMax + 1)))).toBe('Validation')
+    expect(codeOf(client.control(consume(limits.consumerPrefetchMax)))).toBe('ok')
+
+    const receive = { type: 'receive', queue: 'q', max: 1, waitMs: 60_000, visibilityTimeoutMs: 1 } as const
+    for (let left = limits.consumersPerSessionMax - 2; left > 0; left -= 1000) {
+      client.seen = client.sequence - 1
+      giveAll(world, client, Math.min(left, 1000), () => receive)
+    }
+    expect([0, 1].map(() => codeOf(client.control(receive)))).toEqual(['ok', 'LimitExceeded'])
+  })
+
+  it('of virtual hosts is bounded, and their built-in exchanges do not count as declared ones', () => {
+    const world = new World()
+    world.machine.raise(5)
+    const client = world.open()
+    const add = (i: number) => ({ type: 'addVirtualHost', virtualHost: `v${i}` }) as const
+    for (let i = 0; i < limits.virtualHostsMax; i++) client.control(add(i))
+    expect([5, -1].map((i) => codeOf(client.control(add(i))))).toEqual(['ok', 'LimitExceeded'])
+    expect(codeOf(client.control({ type: 'declareExchange', exchange: 'x', kind: 'direct' }))).toBe('ok')
+  })
+
+  it.each([
+    [4, 1024],
+    [5, limits.exclusiveQueuesPerSessionMax],
+  ])('of exclusive queues is bounded for each session in version %i', (version, most) => {
+    const world = new World()
+    world.machine.raise(version)
     const client = world.open()
     const declare = (i: number) => ({ type: 'declareQueue', queue: `q${i}`, exclusive: true }) as const
-    giveAll(world, client, limits.exclusiveQueuesPerSessionMax, declare)
+    giveAll(world, client, most, declare)
     expect(codeOf(client.control(declare(-1)))).toBe('LimitExceeded')
     expect(codeOf(client.control(declare(5)))).toBe('ok')
     expect(codeOf(world.open().control({ type: 'declareQueue', queue: 'other', exclusive: true }))).toBe('ok')

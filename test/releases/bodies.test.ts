@@ -1,4 +1,5 @@
 /** A client of the first release gets bodies with a content type as bytes, from the SDK and from AMQP. */
+
 import path from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterAll, beforeAll, expect, it } from 'vitest'
@@ -7,6 +8,7 @@ import { RawClient } from '../../client/raw/raw-client.ts'
 import { writeProperties } from '../../node/adapters/amqp/codec/properties.ts'
 import { messageOf } from '../../node/adapters/amqp/mapping/message.ts'
 import { queueDestination } from '../../wire/model/destination.ts'
+import { root } from '../adapters/amqp/root-host.ts'
 import { TestMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { releasedPackage } from './released.ts'
@@ -29,7 +31,7 @@ it('Clients of release dd7a707 get the bytes of bodies that have a content type,
   const headers = { tenant: 'acme', at: new Date(1_000), list: [1, null] }
   await client.queue('q').send(body, { contentType: 'application/json', headers })
   const properties = writeProperties({ contentType: 'application/json', headers, deliveryMode: 2 })
-  await RawClient.of(client).send(queueDestination('q'), messageOf({ properties, body }))
+  await RawClient.of(client).send(queueDestination('q'), messageOf(root, { properties, body }))
   const messages: Message[] = await former.queue('q').receive({ max: 2 })
   expect(messages.map((message) => [message.body, message.headers])).toEqual([
     [body, headers],

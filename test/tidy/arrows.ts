@@ -72,8 +72,12 @@ export const areas: readonly Area[] = [
     // It runs in browsers. Only the build and its own files know it.
     name: 'dashboard',
     folder: 'dashboard',
-    may: ['client'],
-    packages: { preact: ['dashboard'], nanoid: ['dashboard/parts/login-fields.tsx'] },
+    may: words('wire client'),
+    packages: {
+      preact: ['dashboard'],
+      uplot: ['dashboard/parts/chart.tsx'],
+      nanoid: ['dashboard/parts/login-fields.tsx'],
+    },
   },
   { name: 'base', folder: 'node/base', may: ['raft'], packages: { node: ['node/base'] } },
   {
@@ -109,7 +113,7 @@ export const areas: readonly Area[] = [
   nodeArea('members', 'peers group'),
   nodeArea('gateway', 'ws machine net group', { packages: { zod: ['node'] } }),
   nodeArea('checkpointing', 'machine storage peers group'),
-  nodeArea('admin', 'members', {
+  nodeArea('admin', 'machine members gateway', {
     packages: { node: ['node'], 'prom-client': ['node'], zod: ['node/admin/cluster.ts'] },
     index: 'node/admin/index.ts',
   }),
@@ -127,7 +131,8 @@ export const areas: readonly Area[] = [
   {
     ...adapterArea,
     folder: 'node/adapters/amqp',
-    layers: words('codec errors.ts channel-context.ts mapping methods .'),
+    layers: words('codec errors.ts virtual-host.ts channel-context.ts mapping methods definitions .'),
+    packages: { node: ['node'], zod: ['node/adapters/amqp/definitions'] },
   },
   { name: 'adapter-list', folder: 'node/adapters/list.ts', may: ['adapter'] },
   nodeArea('offline', 'storage checkpointing backup core', { packages: { node: ['node'] } }),
@@ -159,7 +164,11 @@ export const areas: readonly Area[] = [
     folder: 'node/cli',
     may: words('wire client base logging auth config admin adapter-list server jepsen-lite'),
     // `start` passes its list of adapters to the node, which the public `startNode` does not allow.
-    files: { 'node/server.ts': ['node/cli/local/start.ts'], 'node/adapters/shared/adapter.ts': ['node/cli/local'] },
+    files: {
+      'node/server.ts': ['node/cli/local/start.ts'],
+      'node/adapters/shared/adapter.ts': ['node/cli/local'],
+      'node/adapters/amqp/definitions/translate.ts': ['node/cli/queues/definitions.ts'],
+    },
     layers: words('io process connect messages queues cluster local .'),
     packages: {
       node: ['node'],

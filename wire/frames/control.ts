@@ -173,6 +173,13 @@ export type ControlCommand =
   /** Has no effect if there is no such binding. */
   | ({ readonly type: 'unbindExchange' } & ExchangeBinding)
   /**
+   * Adds the virtual host with its built-in exchanges, unless it exists. Without `adopt` the command fails if its prefix
+   * is in use. Since machine version 5.
+   */
+  | { readonly type: 'addVirtualHost'; readonly virtualHost: string; readonly adopt?: boolean }
+  /** Without `keep` the command fails while the virtual host has shared queues or declared exchanges. Since machine version 5. */
+  | { readonly type: 'removeVirtualHost'; readonly virtualHost: string; readonly keep?: boolean }
+  /**
    * Result: { consumer }, the consumer's incarnation. `isDefaultTimeout` means that the application set no timeout.
    * Since machine version 4 the queue's own timeout then applies, if it has one, and is in the result.
    */

@@ -149,6 +149,7 @@ export interface Query {
     | 'overrides'
     | 'exchange'
     | 'exchanges'
+    | 'virtualHosts'
     | 'isRouted'
     | 'deadLetters'
     | 'peek'
@@ -168,7 +169,7 @@ export interface Query {
     | 'dryRun'
   /**
    * The queue for `queue`, `deadLetters`, `peek`, `inFlight` and `consumers`; the exchange for `exchange`; the topic
-   * for `route`; the destination for `isRouted`. Optional for `queuePage`.
+   * for `route`; the destination for `isRouted`. Optional for `queuePage` and `virtualHosts`.
    */
   readonly name?: string
   /** Only for `route`: the target exchange. `name` is then the routing key, and `headers` comes from `headersText`. */
@@ -292,7 +293,9 @@ export interface HistoryRow extends QueueRates {
 }
 
 /** An exchange as it was declared. */
-export interface ExchangeInfo extends Required<Omit<ExchangeSettings, 'alternate'>> {
+export interface ExchangeInfo
+  extends Required<Omit<ExchangeSettings, 'alternate' | 'hashHeader' | 'delayed'>>,
+    Pick<ExchangeSettings, 'hashHeader' | 'delayed'> {
   /** The name of the exchange. */
   readonly exchange: string
   /** The exchange that gets the messages which match no binding. */
@@ -316,6 +319,28 @@ export interface DefinedExchange extends ExchangeInfo {
   readonly boundTo: readonly ExchangeSource[]
 }
 
+/** A row of the result of `virtualHosts`. */
+export interface VirtualHostRow {
+  /** The name that AMQP clients give in their address. */
+  readonly name: string
+  /** The first word of the full names of its queues and exchanges. */
+  readonly prefix: string
+  /** The number of its queues. */
+  readonly queues: number
+  /** The number of its exchanges, without the built-in ones. */
+  readonly exchanges: number
+}
+
+/** The result of `virtualHosts` with a `name`: what must be deleted before that virtual host can be removed. */
+export interface VirtualHostContents {
+  /** Some of its shared queues, by their full names. */
+  readonly queues: readonly string[]
+  /** Some of its declared exchanges. */
+  readonly exchanges: readonly string[]
+  /** The number of all of them. */
+  readonly total: number
+}
+
 /** A queue as applications have declared it. */
 export interface DefinedQueue {
   readonly queue: string
@@ -332,6 +357,8 @@ export interface Definitions {
   readonly queues: readonly DefinedQueue[]
   /** Only on the first page. Built-in exchanges are included only if other exchanges are bound to them. */
   readonly exchanges?: readonly DefinedExchange[]
+  /** The names of the virtual hosts other than `/`. Only on the first page, and absent if there is none. */
+  readonly virtualHosts?: readonly string[]
   /** The overrides that operators have set. Only on the first page, like the users. */
   readonly settings?: readonly { readonly queues: string; readonly settings: ChangeableSettings }[]
   readonly users?: readonly {

@@ -3,10 +3,11 @@
  * like RabbitMQ's exchanges, and exist since machine version 4.
  */
 
-export const exchangeKinds = ['direct', 'fanout', 'topic', 'headers'] as const
+export const exchangeKinds = ['direct', 'fanout', 'topic', 'headers', 'consistent-hash'] as const
 /**
  * Which bindings a message matches. `direct`: those with its routing key. `fanout`: all. `topic`: those whose key is a
- * pattern that matches its routing key. `headers`: those whose arguments match its headers.
+ * pattern that matches its routing key. `headers`: those whose arguments match its headers. `consistent-hash`, since
+ * machine version 5: one binding, chosen by the hash of its routing key; the key of a binding is its weight.
  */
 export type ExchangeKind = (typeof exchangeKinds)[number]
 
@@ -21,7 +22,7 @@ export const TOPICS_EXCHANGE = 'amq.topic'
 /** The prefix of exchange names that are reserved for the cluster. */
 export const RESERVED_EXCHANGES = 'amq.'
 
-/** The built-in exchanges, which always exist. */
+/** The built-in exchanges, which exist in every virtual host. */
 export const builtInExchanges: Readonly<Record<string, ExchangeKind>> = {
   'amq.direct': 'direct',
   'amq.fanout': 'fanout',
@@ -64,4 +65,8 @@ export interface ExchangeSettings {
   readonly internal?: boolean
   /** The exchange that gets the messages which match no binding. */
   readonly alternate?: string
+  /** A consistent-hash exchange hashes this header in place of the routing key. Since machine version 5. */
+  readonly hashHeader?: string
+  /** AMQP publishers delay a message to this exchange with the header `x-delay`. Since machine version 5. */
+  readonly delayed?: boolean
 }

@@ -1,4 +1,5 @@
 /** The AMQP 0-9-1 adapter: turns each accepted socket into an AMQP connection. */
+
 import type { Socket } from 'node:net'
 import { limits } from '../../../wire/limits.ts'
 import { every, systemClock } from '../../base/clock.ts'
@@ -16,8 +17,9 @@ import { LocalReplies } from './methods/local-replies.ts'
 import { startMethod } from './negotiation.ts'
 import { awaitHeader } from './protocol-header.ts'
 import { serverProperties } from './server-properties.ts'
+import { openVirtualHost } from './virtual-host.ts'
 
-/** The interval of the check whether blocked connections may publish again, milliseconds. */
+/** The interval of the check whether blocked connections may publish again, and for removed virtual hosts, milliseconds. */
 const POLL_MS = 500
 
 export function createHandler(host: AdapterHost): ProtocolHandler {
@@ -33,14 +35,14 @@ class AmqpHandler implements ProtocolHandler {
   #stopPolling = () => {}
 
   constructor(host: AdapterHost) {
-    const { access, config } = host
+    const { access, config, replica } = host
     this.#host = host
     this.#serverProperties = serverProperties(packageVersion(), config.clusterName)
     const unknown = new UnknownArguments(config.logger)
     const localReplies = new LocalReplies((name, address) => {
       return !access.hasUsers || access.may({ name, kind: 'user' }, 'queues', address)
     })
-    this.#openChannel = (context, number) => new Channel(context, number, unknown, localReplies)
+    this.#openChannel = (context, number) => new Channel(context, number, { replica, unknown, localReplies })
   }
 
   serve(socket: Socket): void {
@@ -63,7 +65,7 @@ class AmqpHandler implements ProtocolHandler {
   }
 
   #open(socket: Socket): void {
-    const { config, isDiskFull, largeBodies, logIn } = this.#host
+    const { config, isDiskFull, largeBodies, logIn, replica } = this.#host
     const connection = new AmqpConnection(socket, {
       clock: systemClock,
       logger: config.logger,
@@ -73,9 +75,10 @@ class AmqpHandler implements ProtocolHandler {
       largeBodies,
       handshakeTimeoutMs: config.handshakeTimeoutMs,
       isDiskFull,
+      openVirtualHost: (name, user) => openVirtualHost(replica, name, user),
       connect: (login, name) => logIn(socket, login, name),
     })
-    if (this.#connections.size === 0) this.#stopPolling = every(systemClock, POLL_MS, () => this.#unblock())
+    if (this.#connections.size === 0) this.#stopPolling = every(systemClock, POLL_MS, () => this.#poll())
     this.#connections.add(connection)
     void connection.ended.then(() => {
       this.#connections.delete(connection)
@@ -83,7 +86,8 @@ class AmqpHandler implements ProtocolHandler {
     })
   }
 
-  #unblock(): void {
+  #poll(): void {
+    for (const connection of this.#connections) connection.checkVirtualHost()
     if (!this.#host.isDiskFull()) for (const connection of this.#connections) connection.unblock()
   }
 }

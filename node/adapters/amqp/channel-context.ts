@@ -1,5 +1,7 @@
 /** The interfaces between a channel and its connection. */
+
 import type { Client } from '../../../client/index.ts'
+import type { Namespace } from '../../../wire/model/virtual-host.ts'
 import type { Clock } from '../shared/adapter.ts'
 import type { MemoryBudget } from '../shared/memory-budget.ts'
 import type { AmqpError } from './codec/errors.ts'
@@ -12,6 +14,8 @@ export interface ChannelContext {
   readonly client: Client
   /** The name with which the client has logged in. */
   readonly user: string
+  /** The virtual host of the connection. It converts between the client's names and the cluster's. */
+  readonly host: Namespace
   /** The client expects `basic.cancel` when a consumer's queue is deleted. */
   readonly supportsCancelNotify: boolean
   /** Bounds the messages in the open transactions of all channels of the connection. */

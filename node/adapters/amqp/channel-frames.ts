@@ -3,7 +3,9 @@
  * other methods to channel.ts. However a channel closes, its earlier methods take effect before the client gets
  * `channel.close` or `channel.close-ok`.
  */
+
 import type { Client } from '../../../client/index.ts'
+import type { Namespace } from '../../../wire/model/virtual-host.ts'
 import type { Clock } from '../shared/adapter.ts'
 import type { MemoryBudget } from '../shared/memory-budget.ts'
 import type { ChannelContext, OpenChannel, ReceivingChannel } from './channel-context.ts'
@@ -20,6 +22,7 @@ export interface ChannelFramesContext {
   readonly client: Client
   /** The name with which the client has logged in. */
   readonly user: string
+  readonly host: Namespace
   readonly supportsCancelNotify: boolean
   readonly uncommitted: MemoryBudget
   readonly stream: Pick<FrameStream, 'send' | 'isCongested' | 'onDrain'>
@@ -175,12 +178,13 @@ export class ChannelFrames {
   }
 
   #makeContext(): ChannelContext {
-    const { clock, client, user, supportsCancelNotify, uncommitted, stream, fail, isConnected } = this.#context
+    const { clock, client, user, host, supportsCancelNotify, uncommitted, stream, fail, isConnected } = this.#context
     const isDraining = () => this.#draining !== undefined
     return {
       clock,
       client,
       user,
+      host,
       supportsCancelNotify,
       uncommitted,
       get isConnected() {

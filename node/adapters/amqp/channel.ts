@@ -6,6 +6,7 @@
 
 import { RawClient } from '../../../client/raw/index.ts'
 import { Deque } from '../../../wire/collections/deque.ts'
+import type { Replica } from '../shared/adapter.ts'
 import type { ChannelContext, ReceivingChannel } from './channel-context.ts'
 import { AmqpError } from './codec/errors.ts'
 import type { Content, Method, Methods } from './codec/types.ts'
@@ -18,8 +19,16 @@ import { Publisher } from './methods/publisher.ts'
 import { Queues } from './methods/queues.ts'
 import { ReplyAddress } from './methods/reply-address.ts'
 import { Transaction } from './methods/transaction.ts'
+import { hostRemoved } from './virtual-host.ts'
 
 type Publish = Methods['basic.publish']
+
+/** What all channels of a node share. */
+export interface ChannelServices {
+  readonly replica: Replica
+  readonly unknown: UnknownArguments
+  readonly localReplies: LocalReplies
+}
 
 export class Channel implements ReceivingChannel {
   readonly #context: ChannelContext
@@ -37,14 +46,15 @@ export class Channel implements ReceivingChannel {
   /** The channel is closed, or its connection is about to close it because of an error. */
   #isClosed = false
 
-  constructor(context: ChannelContext, number: number, unknown: UnknownArguments, localReplies: LocalReplies) {
+  constructor(context: ChannelContext, number: number, { replica, unknown, localReplies }: ChannelServices) {
+    const { host } = context
     this.#context = context
     this.#raw = RawClient.of(context.client)
-    this.#replies = new ReplyAddress(this.#raw, localReplies)
-    this.#queues = new Queues(this.#raw, unknown)
-    this.#exchanges = new Exchanges(this.#raw)
-    this.#consumers = new Consumers(context, this.#raw, number, this.#replies)
-    this.#publisher = new Publisher(context, this.#raw, this.#replies, localReplies)
+    this.#replies = new ReplyAddress(host, this.#raw, localReplies)
+    this.#queues = new Queues(host, this.#raw, replica, unknown)
+    this.#exchanges = new Exchanges(host, this.#raw, replica)
+    this.#consumers = new Consumers(context, this.#raw, replica, number, this.#replies)
+    this.#publisher = new Publisher(context, this.#raw, replica, this.#replies, localReplies)
   }
 
   receive(method: Method, content?: Content): void | Promise<void> {
@@ -111,14 +121,21 @@ export class Channel implements ReceivingChannel {
   }
 
   #publish(method: Publish, content: Content): void | Promise<void> {
+    if (this.#publisher.isKnown(method.exchange)) return this.#send(method, content)
+    // The first publish to an exchange is synchronous: if the exchange does not exist, later methods must have no
+    // effect. The replica must have the exchange first, since its type decides how the message is encoded.
+    const sent = this.#exchanges.isInReplica(method.exchange)
+      ? this.#send(method, content)
+      : this.#exchanges.find(method.exchange).then(() => this.#send(method, content))
+    return sent && this.#synchronously(sent)
+  }
+
+  #send(method: Publish, content: Content): undefined | Promise<void> {
     const publication = this.#publisher.prepare(method, content)
-    if (this.#transaction !== undefined) return this.#transaction.publish(publication)
-    const sent = this.#publisher.send(publication).catch((error: unknown) => {
+    if (this.#transaction !== undefined) return void this.#transaction.publish(publication)
+    return this.#publisher.send(publication).catch((error: unknown) => {
       throw this.#failed(error)
     })
-    // The first publish to an exchange is synchronous: if the exchange does not exist, later methods must have no
-    // effect.
-    return this.#publisher.isKnown(method.exchange) ? sent : this.#synchronously(sent)
   }
 
   #settle(tag: number, multiple: boolean, settlement: 'ack' | 'requeue' | 'reject'): void {
@@ -128,6 +145,8 @@ export class Channel implements ReceivingChannel {
   }
 
   async #reply(method: Method): Promise<void> {
+    // A name with the prefix of a removed virtual host would belong to `/`.
+    if (!this.#context.host.exists) throw hostRemoved(this.#context.host)
     const reply = await this.#execute(method)
     if (reply !== undefined && !('noWait' in method && method.noWait)) this.#context.send(reply)
   }

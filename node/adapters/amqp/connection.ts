@@ -5,9 +5,11 @@
  * too many of its bytes await a result from the cluster, or the cluster's disks are full, the node stops reading from
  * it.
  */
+
 import type { Duplex } from 'node:stream'
 import type { Client } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import type { Namespace } from '../../../wire/model/virtual-host.ts'
 import { every } from '../../base/clock.ts'
 import type { Logger } from '../../logging/logger.ts'
 import type { Clock } from '../shared/adapter.ts'
@@ -24,6 +26,7 @@ import { FrameStream } from './frame-stream.ts'
 import { Heartbeats } from './heartbeats.ts'
 import { LargeBodies } from './large-bodies.ts'
 import { type Agreement, FRAME_MAX, Negotiation } from './negotiation.ts'
+import { hostRemoved } from './virtual-host.ts'
 
 /** Reading pauses while more bytes of messages than this await a result from the cluster. */
 const PENDING_BYTES_MAX = 16 * 1024 * 1024
@@ -49,6 +52,8 @@ export interface ConnectionOptions {
   readonly handshakeTimeoutMs: number
   /** Whether the cluster rejects publishes because its disks are full. */
   readonly isDiskFull: () => boolean
+  /** Throws AmqpError 530. */
+  readonly openVirtualHost: (name: string, user: string) => Namespace
   /** Connects the connection's SDK client. `name` appears in the list of connections. Rejects with MeshError. */
   readonly connect: (login: Login, name: string) => Promise<Client>
 }
@@ -117,6 +122,12 @@ export class AmqpConnection {
     this.#stream.resume('blocked')
   }
 
+  /** Closes the connection if its virtual host has been removed. */
+  checkVirtualHost(): void {
+    const host = this.#agreement?.host
+    if (host?.exists === false) this.#fail(hostRemoved(host))
+  }
+
   /** Closes the connection for a shutdown, once its publishes have their results or after `graceMs`. */
   async shutDown(graceMs: number): Promise<void> {
     this.#stream.pause('shutdown')
@@ -135,10 +146,11 @@ export class AmqpConnection {
   }
 
   #negotiate(): Negotiation {
-    const { clock, handshakeTimeoutMs, serverProperties } = this.#options
+    const { clock, handshakeTimeoutMs, serverProperties, openVirtualHost } = this.#options
     const stream = this.#stream
     return new Negotiation({
       serverProperties,
+      openVirtualHost,
       send: (method) => this.#stream.send(0, method),
       connect: (login, name) => this.#connect(login, name),
       pause: () => {
@@ -258,7 +270,7 @@ export class AmqpConnection {
       this.#fail(new AmqpError(503, "expected 'connection.open', got a method of a channel"))
       return undefined
     }
-    const { channelMax, client, supportsCancelNotify, login } = agreement
+    const { channelMax, client, supportsCancelNotify, login, host } = agreement
     if (this.#channels.size >= channelMax) {
       const limit = `the negotiated channel_max (${channelMax})`
       this.#fail(new AmqpError(530, `number of channels opened (${this.#channels.size}) has reached ${limit}`))
@@ -269,6 +281,7 @@ export class AmqpConnection {
       clock: this.#options.clock,
       client,
       user: login.user,
+      host,
       supportsCancelNotify,
       uncommitted: this.#uncommitted,
       stream,

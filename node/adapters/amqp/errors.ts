@@ -2,21 +2,23 @@
  * Maps the cluster's errors to RabbitMQ's codes and texts. Applications compare the codes, and users search for the
  * texts.
  */
+
 import { MeshError } from '../../../wire/errors.ts'
+import type { Namespace } from '../../../wire/model/virtual-host.ts'
 import { AmqpError, type ReplyCode } from './codec/errors.ts'
 
 /** Formats a name as RabbitMQ's error texts do: `queue 'orders' in vhost '/'`. */
-export function named(what: 'queue' | 'exchange', name: string): string {
-  return `${what} '${name}' in vhost '/'`
+export function named(host: Namespace, what: 'queue' | 'exchange', name: string): string {
+  return `${what} '${name}' in vhost '${host.name}'`
 }
 
-export function notFound(what: 'queue' | 'exchange', name: string): AmqpError {
-  return new AmqpError(404, `no ${named(what, name)}`)
+export function notFound(host: Namespace, what: 'queue' | 'exchange', name: string): AmqpError {
+  return new AmqpError(404, `no ${named(host, what, name)}`)
 }
 
-export function locked(queue: string): AmqpError {
+export function locked(host: Namespace, queue: string): AmqpError {
   const reason = 'it belongs to another connection, or one of the two declarations is not exclusive'
-  return new AmqpError(405, `cannot obtain exclusive access to locked ${named('queue', queue)}: ${reason}`)
+  return new AmqpError(405, `cannot obtain exclusive access to locked ${named(host, 'queue', queue)}: ${reason}`)
 }
 
 export function reserved(what: 'queue' | 'exchange', name: string): AmqpError {
@@ -65,7 +67,7 @@ export function hasCode(error: unknown, code: MeshError['code']): error is MeshE
  * Maps the rejection of a command on this queue to RabbitMQ's error. For most commands, `Precondition` can only mean
  * that the queue is exclusive to another connection.
  */
-export function ofQueue(error: unknown, queue: string): unknown {
-  if (queue === '' || hasCode(error, 'NotFound')) return notFound('queue', queue)
-  return hasCode(error, 'Precondition') ? locked(queue) : error
+export function ofQueue(host: Namespace, error: unknown, queue: string): unknown {
+  if (queue === '' || hasCode(error, 'NotFound')) return notFound(host, 'queue', queue)
+  return hasCode(error, 'Precondition') ? locked(host, queue) : error
 }

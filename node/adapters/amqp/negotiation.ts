@@ -2,8 +2,10 @@
  * The handshake of an AMQP connection: login, maximum frame size, heartbeat interval and virtual host. It accepts and
  * rejects the same values as RabbitMQ.
  */
+
 import type { Client } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import type { Namespace } from '../../../wire/model/virtual-host.ts'
 import type { Login } from '../shared/login.ts'
 import { AmqpError } from './codec/errors.ts'
 import type { Method, Table, Value } from './codec/types.ts'
@@ -21,6 +23,7 @@ const NAME_CHARS_MAX = 70
 export interface Agreement {
   readonly client: Client
   readonly login: Login
+  readonly host: Namespace
   readonly channelMax: number
   /** The client understands `connection.blocked`. */
   readonly supportsBlocked: boolean
@@ -33,6 +36,8 @@ export interface NegotiationCallbacks {
   send(method: Method): void
   /** Connects the connection's SDK client. `name` appears in the list of connections. Rejects with MeshError. */
   connect(login: Login, name: string): Promise<Client>
+  /** Throws AmqpError 530. */
+  openVirtualHost(name: string, user: string): Namespace
   /** Reads nothing more until `resume`. */
   pause(): void
   resume(): void
@@ -125,13 +130,13 @@ export class Negotiation {
     this.#callbacks.tuned({ frameMax: frameMax || FRAME_MAX, heartbeatSeconds: heartbeat })
   }
 
-  /** Some clients parse a URL that ends in `/` as the empty virtual host. */
   #open(virtualHost: string): void {
-    if (virtualHost !== '/' && virtualHost !== '') throw new AmqpError(530, `vhost ${virtualHost} not found`)
+    const host = this.#callbacks.openVirtualHost(virtualHost, this.#login.user)
     this.#callbacks.send({ name: 'connection.open-ok' })
     this.#callbacks.agreed({
       client: this.#client!,
       login: this.#login,
+      host,
       channelMax: this.#channelMax,
       supportsBlocked: this.#can('connection.blocked'),
       supportsCancelNotify: this.#can('consumer_cancel_notify'),

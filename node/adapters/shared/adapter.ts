@@ -3,8 +3,12 @@
  * counts connections, and checks logins. The adapter gets connected sockets and translates its protocol into calls of
  * an in-process SDK client. An HTTP-based adapter passes each socket to the `connection` event of an HTTP server.
  */
+
 import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'
+import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
+import type { QueueSettings } from '../../../wire/model/queue-settings.ts'
+import type { Permissions } from '../../../wire/model/rights.ts'
 import type { Access } from '../../auth/access.ts'
 import type { AdapterOptions, NodeConfig, OptionChecks } from '../../config/config.ts'
 import type { Login } from './login.ts'
@@ -38,6 +42,26 @@ export type OptionsOfAdapters<List extends AdapterList> = {
   readonly [Name in keyof List]?: List[Name] extends Adapter<infer Options> ? Options : never
 }
 
+/**
+ * Synchronous reads from the node's replica, by full names. The replica has applied every command whose result the
+ * adapter has, but may lag behind other nodes. It checks no permission, so an adapter passes on only what a successful
+ * command entitles its client to.
+ */
+export interface Replica {
+  /** The machine version in force. */
+  readonly version: number
+  /** The prefixes of the virtual hosts. */
+  readonly prefixes: ReadonlySet<string>
+  exchangeSettings(name: string): ExchangeSettings | undefined
+  /** Whether any exchange hashes the header of this name. */
+  hashesHeader(name: string): boolean
+  /** Undefined: there is no such user. */
+  user(name: string): Permissions | undefined
+  queueBrief(name: string): (QueueSettings & { readonly ready: number }) | undefined
+  /** Takes longer than `queueBrief`, since it counts the consumers. */
+  queueFigures(name: string): { readonly ready: number; readonly consumers: number } | undefined
+}
+
 /** The services of a node for one adapter. */
 export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly config: NodeConfig
@@ -45,6 +69,7 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly options: Omit<Options, 'listen'>
   /** For permission checks on traffic that bypasses the log. The cluster checks all other traffic. */
   readonly access: Pick<Access, 'hasUsers' | 'may'>
+  readonly replica: Replica
   /** An HTTP-based adapter must reject a request whose `Origin` header is not accepted: any web page can reach loopback. */
   readonly origins: { accepts(origin: string, host?: string): boolean }
   /** Bounds the memory of large message bodies that are being received. All adapters of the node share it. */

@@ -8,7 +8,7 @@ import type { NodeConfig } from '../../config/config.ts'
 import type { RemoteClient } from '../../listeners/in-process-socket.ts'
 import { OriginGuard } from '../../listeners/origin-guard.ts'
 import type { Certificates } from '../../net/tls/certificates.ts'
-import type { AdapterList } from './adapter.ts'
+import type { AdapterList, Replica } from './adapter.ts'
 import { credentialsOf, type Login } from './login.ts'
 import { MemoryBudget } from './memory-budget.ts'
 import { TcpServer } from './tcp-server.ts'
@@ -27,6 +27,7 @@ export interface NodeContext {
   readonly config: NodeConfig
   readonly certificates: Certificates | undefined
   readonly access: Access
+  readonly replica: Replica
   /** Connects an in-process SDK client on behalf of a remote client. */
   readonly connect: (options: Omit<ConnectOptions, 'servers'>, remote: RemoteClient) => Promise<Client>
   /** Resolves when the node serves clients. */
@@ -38,10 +39,10 @@ export interface NodeContext {
 
 /** Returns the servers by adapter name. They are not started yet. */
 export function createAdapterServers(adapters: AdapterList, node: NodeContext): ReadonlyMap<string, TcpServer> {
-  const { access, certificates, config, hasCapacity, isDiskFull } = node
+  const { access, certificates, config, hasCapacity, isDiskFull, replica } = node
   const largeBodies = new MemoryBudget(LARGE_BODIES_SHARE * config.gatewayPendingBytesMax)
   const origins = new OriginGuard(config)
-  const services = { config, access, origins, largeBodies, isDiskFull, logIn: logIn.bind(undefined, node) }
+  const services = { config, access, replica, origins, largeBodies, isDiskFull, logIn: logIn.bind(undefined, node) }
   const servers = new Map<string, TcpServer>()
   for (const [name, { listen, ...options }] of Object.entries(config.adapters)) {
     const host = { ...services, options }

@@ -18,11 +18,17 @@ async function listExchanges(options: SessionOptions & { readonly json?: boolean
   const exchanges = await withClient(options, (client) => client.admin.exchanges())
   if (options.json) return printJson(exchanges)
   const rows = exchanges.map(({ exchange, kind, alternate = '', bindings, ...flags }) => {
-    const set = (['autoDelete', 'internal'] as const).filter((flag) => flags[flag])
+    const set = (['autoDelete', 'internal', 'delayed'] as const).filter((flag) => flags[flag])
     const targets = bindings.map(({ queue = '', toExchange, ...source }) => {
       return `${formatBinding(source)}->${toExchange === undefined ? queue : `exchange:${toExchange}`}`
     })
-    return [exchange, kind, set.join(' '), alternate, targets.join(' ')]
+    return [
+      exchange,
+      kind,
+      [...set, ...(flags.hashHeader ? [`hashHeader=${flags.hashHeader}`] : [])].join(' '),
+      alternate,
+      targets.join(' '),
+    ]
   })
   await printTable(['EXCHANGE', 'KIND', 'SETTINGS', 'ALTERNATE', 'BINDINGS'], rows)
 }

@@ -2,6 +2,7 @@
  * Answers clients' queries from the node's own replica. For a consistent query, the replica first catches up with
  * everything that is committed (ReadIndex).
  */
+
 import { type Clock, isInvariantError } from '../../../raft/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { FrameKind } from '../../../wire/frame.ts'
@@ -15,6 +16,7 @@ import {
 } from '../../../wire/frames/session.ts'
 import type { ExchangeSource, ExchangeTarget } from '../../../wire/model/exchange.ts'
 import { exchangeNameProblem, queueNameProblem, routingKeyProblem, topicProblem } from '../../../wire/model/names.ts'
+import { virtualHostProblem } from '../../../wire/model/virtual-host.ts'
 import { Access, type User } from '../../auth/access.ts'
 import type { BodyReader } from '../../group/body-reader.ts'
 import type { Group } from '../../group/group.ts'
@@ -36,10 +38,10 @@ import { PEEK_MESSAGES_MAX, readPeeked } from './peek.ts'
 import { QueryRights } from './rights.ts'
 import { userQuery } from './users.ts'
 
-/** The maximum number of bytes of an answer without messages. */
+/** The maximum number of bytes of any other answer than LARGE_ANSWERS. */
 const ANSWER_BYTES_MAX = 3 * 1024 * 1024
-/** Queries whose answers contain messages. Such an answer may be as large as one message of any size. */
-const WITH_MESSAGES: readonly Query['what'][] = ['peek', 'backup']
+/** Queries whose answers contain messages, or all bindings of a queue. Such an answer may be as large as one message of any size. */
+const LARGE_ANSWERS: readonly Query['what'][] = ['peek', 'backup', 'queue', 'definitions']
 /** The maximum number of consumers of one answer. */
 const CONSUMERS_MAX = 1_000
 /** Fewest bytes that the names of the fields take in the row of each queue. */
@@ -197,7 +199,7 @@ export class Queries implements QueryHandler {
     try {
       if (session.congested) throw new MeshError('Overloaded', 'the client reads too slowly')
       const frame = encodeSessionFrame(FrameKind.answer, { id: query.id, value: read() })
-      if (WITH_MESSAGES.includes(query.what) ? !session.takes(frame) : frame.length > ANSWER_BYTES_MAX) throw tooLong()
+      if (LARGE_ANSWERS.includes(query.what) ? !session.takes(frame) : frame.length > ANSWER_BYTES_MAX) throw tooLong()
       session.send(frame)
       return frame.length
     } catch (error) {
@@ -232,6 +234,13 @@ export class Queries implements QueryHandler {
       }
       case 'exchanges':
         return allExchanges(machine, rights)
+      case 'virtualHosts': {
+        if (name === '') return machine.virtualHosts()
+        const contents = machine.virtualHostContents(name)
+        if (contents === undefined)
+          throw new MeshError('NotFound', virtualHostProblem(name) ?? `there is no virtual host '${name}'`)
+        return contents
+      }
       case 'overrides':
         return machine.overrides().map(({ pattern, settings }) => ({ queues: pattern, settings }))
       case 'route':

@@ -87,6 +87,12 @@ const firstVersions = {
   countsNoHoles: 5,
   /** A flag of the message, not the name of a protocol, says that only its body counts toward `maxBytes`. */
   countsSizesByFlag: 5,
+  /** An exchange may be of the kind `consistent-hash`, and may have `hashHeader` and `delayed`. */
+  hasExchangeOptions: 5,
+  /** The key of a dead letter is converted between the full name of a queue and its name in its virtual host. */
+  convertsDeadLetterKeys: 5,
+  /** A session may have more consumers and exclusive queues, a queue more bindings, and a consumer a larger prefetch. */
+  hasHigherLimits: 5,
 } as const satisfies Record<string, number>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }
@@ -102,4 +108,16 @@ export function rulesOf(machineVersion: number): Rules {
 
 export function ttlMsMaxOf(rules: Rules): number {
   return rules.allowsLongTtl ? limits.ttlMsMax : limits.ageMsMax
+}
+
+/** The limits that were lower before the rule `hasHigherLimits`. */
+const formerLimits = {
+  consumerPrefetchMax: limits.prefetchMax,
+  consumersPerSessionMax: 4096,
+  exclusiveQueuesPerSessionMax: 1024,
+  bindingsPerQueueMax: 1024,
+}
+
+export function limitOf(rules: Rules, name: keyof typeof formerLimits): number {
+  return (rules.hasHigherLimits ? limits : formerLimits)[name]
 }

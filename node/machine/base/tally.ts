@@ -1,15 +1,15 @@
-/** A counter for each user. The empty user name is not counted, and a count of 0 takes no memory. */
+/** A counter for each name, such as that of a user. The empty name is not counted, and a count of 0 takes no memory. */
 export class Tally {
   readonly #counts = new Map<string, number>()
 
-  of(user: string): number {
-    return this.#counts.get(user) ?? 0
+  of(name: string): number {
+    return this.#counts.get(name) ?? 0
   }
 
-  add(user: string, change: number): void {
-    if (user === '') return
-    const count = this.of(user) + change
-    if (count === 0) this.#counts.delete(user)
-    else this.#counts.set(user, count)
+  add(name: string, change: number): void {
+    if (name === '') return
+    const count = this.of(name) + change
+    if (count === 0) this.#counts.delete(name)
+    else this.#counts.set(name, count)
   }
 }

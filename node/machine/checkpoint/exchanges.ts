@@ -1,8 +1,8 @@
 /**
- * The exchanges and their bindings in a checkpoint. Exchanges that always exist have no row, so clusters that use no
- * exchange have none of these sections.
+ * The virtual hosts, the exchanges and their bindings in a checkpoint. Built-in exchanges have no row, so clusters that
+ * use no exchange have none of these sections.
  */
-import { builtInExchanges, exchangeKinds } from '../../../wire/model/exchange.ts'
+import { exchangeKinds } from '../../../wire/model/exchange.ts'
 import { Exchange } from '../state/exchanges.ts'
 import { Queue, type QueueExchange, type State } from '../state/state.ts'
 import { CheckpointFormatError, type ChunkReader, Section } from './format.ts'
@@ -10,11 +10,24 @@ import { type Rows, TableRows } from './rows.ts'
 
 /** Returns the rows in the order of their sections. */
 export function captureExchanges({ exchanges }: State): Rows[] {
+  const hosts = new TableRows(Section.virtualHosts, 0, 0, 1)
+  for (const prefix of exchanges.virtualHosts) {
+    hosts.row()
+    hosts.text(prefix)
+  }
+  const options = new TableRows(Section.exchangeOptions, 1, 0, 2)
   const all = new TableRows(Section.exchanges, 4, exchanges.size, 2)
   // Checkpoints store the index in `exchangeKinds`, so new kinds go to the end.
   const bindings = new TableRows(Section.exchangeBindings, 1, exchanges.bindings, 4)
-  for (const exchange of exchanges) {
-    if (!Object.hasOwn(builtInExchanges, exchange.name)) {
+  // A restore adds the built-in exchanges first. Taking them first here too gives a restored state the same rows.
+  for (const exchange of [...exchanges].sort((a, b) => Number(b.isBuiltIn) - Number(a.isBuiltIn))) {
+    if (exchange.hashHeader !== '' || exchange.delayed) {
+      options.row()
+      options.text(exchange.name)
+      options.text(exchange.hashHeader)
+      options.put(Number(exchange.delayed))
+    }
+    if (!exchange.isBuiltIn) {
       all.row()
       all.text(exchange.name)
       all.text(exchange.alternate)
@@ -27,7 +40,21 @@ export function captureExchanges({ exchanges }: State): Rows[] {
       bindings.put(to instanceof Queue ? to.id : 0)
     }
   }
-  return [all, bindings]
+  return [hosts, all, options, bindings]
+}
+
+export function restoreVirtualHost({ exchanges }: State, from: ChunkReader): void {
+  const prefix = from.text()
+  if (exchanges.virtualHosts.has(prefix)) throw new CheckpointFormatError(`the virtual host '${prefix}' is there twice`)
+  exchanges.addVirtualHost(prefix)
+}
+
+export function restoreExchangeOptions({ exchanges }: State, from: ChunkReader): void {
+  const [name, hashHeader] = [from.text(), from.text()]
+  const delayed = from.flag()
+  const plain = exchanges.get(name)
+  if (plain === undefined || plain.isBuiltIn) throw new CheckpointFormatError(`there is no declared exchange '${name}'`)
+  exchanges.replace(new Exchange(name, { ...plain, hashHeader, delayed }))
 }
 
 export function restoreExchange({ exchanges }: State, from: ChunkReader): void {

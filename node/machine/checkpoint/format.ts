@@ -41,7 +41,10 @@ export const Section = {
   listeners: 7,
   queues: 8,
   bindings: 9,
+  virtualHosts: 71,
   exchanges: 39,
+  /** Exchanges that have `hashHeader` or `delayed`. */
+  exchangeOptions: 72,
   exchangeBindings: 40,
   /** The times at which unused queues are deleted. */
   idleExpiry: 52,

@@ -43,7 +43,7 @@ import {
   storedSessions,
 } from './columns.ts'
 import { restoreDedupIds } from './dedup-ids.ts'
-import { restoreBinding, restoreExchange } from './exchanges.ts'
+import { restoreBinding, restoreExchange, restoreExchangeOptions, restoreVirtualHost } from './exchanges.ts'
 import { CHECKPOINT_VERSION, CheckpointFormatError, type ChunkReader, Section } from './format.ts'
 import { MessageColumnReader, type MessageColumns } from './message-columns.ts'
 import { UserRestoration } from './users.ts'
@@ -117,6 +117,10 @@ export class Restoration {
         return this.#binding(from)
       case Section.exchanges:
         return restoreExchange(this.state, from)
+      case Section.virtualHosts:
+        return restoreVirtualHost(this.state, from)
+      case Section.exchangeOptions:
+        return restoreExchangeOptions(this.state, from)
       case Section.exchangeBindings:
         return restoreBinding(this.state, this.#queues, from)
       case Section.idleExpiry:

@@ -28,7 +28,14 @@ const changes: readonly CommandType[] = [
   'removeUser',
 ]
 /** What the rule `auditsRemovals` adds. */
-const removals: readonly CommandType[] = ['unbind', 'unbindExchange', 'deleteExchange', 'endRedrive']
+const removals: readonly CommandType[] = [
+  'unbind',
+  'unbindExchange',
+  'deleteExchange',
+  'endRedrive',
+  'addVirtualHost',
+  'removeVirtualHost',
+]
 /** The field that names what a command is about, where this is not `queue`. */
 const subjects: ReadonlyMap<unknown, string> = new Map<CommandType, string>([
   ['overrideSettings', 'queues'],
@@ -38,6 +45,8 @@ const subjects: ReadonlyMap<unknown, string> = new Map<CommandType, string>([
   ['deleteExchange', 'exchange'],
   ['bindExchange', 'exchange'],
   ['unbindExchange', 'exchange'],
+  ['addVirtualHost', 'virtualHost'],
+  ['removeVirtualHost', 'virtualHost'],
   ['listen', 'pattern'],
 ])
 /**

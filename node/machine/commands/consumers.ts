@@ -1,6 +1,8 @@
 /** Commands that start and end consumers, including receives. */
+
 import { limits } from '../../../wire/limits.ts'
 import { isRun, normalizeRuns, type Runs } from '../base/ranges.ts'
+import { limitOf } from '../base/rules.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { type ConsumerOptions, endConsumer, retireConsumer, startConsumer, useChannel } from '../lifecycle/consumers.ts'
 import { isPresent } from '../queries/stats.ts'
@@ -20,7 +22,8 @@ const CHANNEL_NUMBER_MAX = 65_535
 
 export const consume = onQueue((context, queue, session, fields) => {
   const { prefetch } = fields
-  if (!isIn(prefetch, limits.prefetchMax)) return invalid(`prefetch is not from 1 to ${limits.prefetchMax}`)
+  const most = limitOf(context.state.rules, 'consumerPrefetchMax')
+  if (!isIn(prefetch, most)) return invalid(`prefetch is not from 1 to ${most}`)
   return startedConsumer(context, queue, session, fields, prefetch)
 })
 
@@ -76,7 +79,7 @@ function startedConsumer(
     return invalid(`visibilityTimeoutMs is not from 1 to ${limits.delayMsMax}`)
   }
   const mostOfSession = context.state.rules.hasConsumerOptions
-    ? limits.consumersPerSessionMax
+    ? limitOf(context.state.rules, 'consumersPerSessionMax')
     : FORMER_CONSUMERS_PER_SESSION_MAX
   if (session.consumers.size >= mostOfSession) {
     return limitExceeded(`the session has ${mostOfSession} consumers already`)

@@ -1,19 +1,21 @@
 /** Commands that make, bind and delete exchanges. */
+
 import type { ExchangeBinding } from '../../../wire/frames/control.ts'
 import { limits } from '../../../wire/limits.ts'
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 import {
-  builtInExchanges,
   type ExchangeSettings,
   exchangeKinds,
   RESERVED_EXCHANGES,
   TOPICS_EXCHANGE,
 } from '../../../wire/model/exchange.ts'
 import { exchangeNameProblem, patternProblem, routingKeyProblem } from '../../../wire/model/names.ts'
+import { Namespace } from '../../../wire/model/virtual-host.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
 import { bind, lackOfBindings, unbindExchange as removeBinding, unbind } from '../lifecycle/queues.ts'
 import { noSuchExchange } from '../routing/exchanges.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { weightProblem } from '../state/consistent-hash.ts'
 import { type Binding, Exchange } from '../state/exchanges.ts'
 import { argumentsProblem, matchProblem } from '../state/header-matcher.ts'
 import type { Rejection } from '../state/outcomes.ts'
@@ -21,14 +23,15 @@ import { Queue, type QueueExchange, type Session, type State } from '../state/st
 import { type CommandResult, invalid, limitExceeded, noSuchQueue, notYours } from './result.ts'
 
 const flags = ['durable', 'autoDelete', 'internal'] as const
-const compared = ['kind', ...flags, 'alternate'] as const
+const compared = ['kind', ...flags, 'alternate', 'hashHeader', 'delayed'] as const
 
 export function declareExchange({ state }: ApplyContext, _session: Session, fields: Fields): CommandResult {
   const { exchange: name, kind, alternate } = fields
   if (typeof name !== 'string') return invalid('the exchange name is not a string')
   const problem = exchangeNameProblem(name)
   if (problem !== undefined) return invalid(problem)
-  if (!exchangeKinds.some((known) => known === kind)) return invalid(`kind is none of ${exchangeKinds.join(', ')}`)
+  const kinds = exchangeKinds.filter((each) => each !== 'consistent-hash' || state.rules.hasExchangeOptions)
+  if (!kinds.some((known) => known === kind)) return invalid(`kind is none of ${kinds.join(', ')}`)
   if (flags.some((flag) => !['boolean', 'undefined'].includes(typeof fields[flag]))) {
     return invalid('a setting of the exchange is not a boolean')
   }
@@ -37,17 +40,28 @@ export function declareExchange({ state }: ApplyContext, _session: Session, fiel
     const problem = exchangeNameProblem(alternate)
     if (problem !== undefined) return invalid(`alternate: ${problem}`)
   }
-  const declared: QueueExchange = new Exchange(name, fields as unknown as ExchangeSettings)
+  const settings = state.rules.hasExchangeOptions ? fields : { ...fields, hashHeader: undefined, delayed: undefined }
+  const badOption = optionsProblem(settings)
+  if (badOption !== undefined) return invalid(badOption)
+  const declared: QueueExchange = new Exchange(name, settings as unknown as ExchangeSettings)
   const existing = state.exchanges.get(name)
   if (existing !== undefined) return differenceOf(existing, declared)
-  if (name.startsWith(RESERVED_EXCHANGES)) return reserved(name)
-  if (state.exchanges.size >= limits.exchangesMax + Object.keys(builtInExchanges).length) {
+  if (name.startsWith(reservedStart(state, name))) return reserved(state, name)
+  if (state.exchanges.declared >= limits.exchangesMax) {
     return limitExceeded(`there are ${limits.exchangesMax} exchanges already`)
   }
   state.exchanges.add(declared)
   // It may be the alternate of another exchange.
   state.routes.clear()
   return undefined
+}
+
+function optionsProblem({ kind, hashHeader, delayed }: Fields): string | undefined {
+  if (delayed !== undefined && typeof delayed !== 'boolean') return 'delayed is not a boolean'
+  if (hashHeader === undefined) return undefined
+  if (kind !== 'consistent-hash') return 'only a consistent-hash exchange has hashHeader'
+  const isName = typeof hashHeader === 'string' && hashHeader !== '' && routingKeyProblem(hashHeader) === undefined
+  return isName ? undefined : 'hashHeader is not the name of a header'
 }
 
 function differenceOf(existing: QueueExchange, declared: QueueExchange): Rejection | undefined {
@@ -66,7 +80,7 @@ export function deleteExchange(
   if (ifUnused !== undefined && typeof ifUnused !== 'boolean') return invalid('ifUnused is not a boolean')
   const exchange = state.exchanges.get(name)
   if (exchange === undefined) return noSuchExchange(name)
-  if (Object.hasOwn(builtInExchanges, name)) return reserved(name)
+  if (exchange.isBuiltIn) return reserved(state, name)
   if (ifUnused && exchange.bindings.size > 0) {
     return { code: 'Precondition', message: `the exchange '${name}' is in use: bindings lead from it` }
   }
@@ -77,22 +91,28 @@ export function deleteExchange(
   return undefined
 }
 
-function reserved(name: string): Rejection {
+/** The start of the reserved names in the virtual host of this exchange. */
+function reservedStart({ exchanges }: State, name: string): string {
+  const { prefix } = Namespace.of(name, exchanges.virtualHosts)
+  return prefix === undefined ? RESERVED_EXCHANGES : `${prefix}.${RESERVED_EXCHANGES}`
+}
+
+function reserved(state: State, name: string): Rejection {
   return {
     code: 'Forbidden',
-    message: `the exchange '${name}' belongs to the cluster, as all whose names begin with '${RESERVED_EXCHANGES}'`,
+    message: `the exchange '${name}' belongs to the cluster, as all whose names begin with '${reservedStart(state, name)}'`,
   }
 }
 
 export function bindExchange({ state }: ApplyContext, session: Session, fields: Fields): CommandResult {
   const binding = bindingOf(state, session, fields)
   if ('code' in binding) return binding
-  const { from, to } = binding
+  const { to } = binding
   if (isOfTopics(binding)) {
     const full = bind(state, to as Queue, binding.key)
     return full === undefined ? undefined : limitExceeded(full)
   }
-  const problem = from.kind === 'headers' ? matchProblem(binding.arguments) : undefined
+  const problem = conditionProblem(binding)
   if (problem !== undefined) return invalid(problem)
   if (state.exchanges.has(binding)) return undefined
   const full = lackOfBindings(state, to instanceof Queue ? to : undefined)
@@ -100,6 +120,11 @@ export function bindExchange({ state }: ApplyContext, session: Session, fields: 
   state.exchanges.bind(binding)
   state.routes.clear()
   return undefined
+}
+
+function conditionProblem({ from, key, arguments: values }: Binding<Queue>): string | undefined {
+  if (from.kind === 'headers') return matchProblem(values)
+  return from.kind === 'consistent-hash' ? weightProblem(key) : undefined
 }
 
 export function unbindExchange({ state }: ApplyContext, session: Session, fields: Fields): CommandResult {

@@ -1,4 +1,5 @@
 /** Commands that make, change, bind and delete queues. */
+
 import { limits } from '../../../wire/limits.ts'
 import { patternProblem, queueNameProblem } from '../../../wire/model/names.ts'
 import {
@@ -9,6 +10,7 @@ import {
   queueSettings,
   type SettingChanges,
 } from '../../../wire/model/queue-settings.ts'
+import { limitOf } from '../base/rules.ts'
 import { settingText } from '../base/setting-text.ts'
 import { markDirty } from '../delivery/dispatch.ts'
 import { pauseQueue, resumeQueue } from '../delivery/pause.ts'
@@ -46,8 +48,9 @@ export function declareQueue(context: ApplyContext, session: Session, fields: Fi
   if (existing === undefined) {
     if (context.state.queues.size >= limits.queuesMax)
       return limitExceeded(`there are ${limits.queuesMax} queues already`)
-    if (exclusive && session.exclusiveQueues.size >= limits.exclusiveQueuesPerSessionMax) {
-      return limitExceeded(`the session has ${limits.exclusiveQueuesPerSessionMax} exclusive queues already`)
+    const most = limitOf(context.state.rules, 'exclusiveQueuesPerSessionMax')
+    if (exclusive && session.exclusiveQueues.size >= most) {
+      return limitExceeded(`the session has ${most} exclusive queues already`)
     }
     const excess = quotaRejection(context.state, session.user, 'queues')
     if (excess !== undefined) return excess
@@ -146,7 +149,7 @@ function takeOver(state: State, name: string, successor: Session, durable: boole
     !isGone ||
     owner.name !== successor.name ||
     owner.user !== successor.user ||
-    successor.exclusiveQueues.size >= limits.exclusiveQueuesPerSessionMax
+    successor.exclusiveQueues.size >= limitOf(state.rules, 'exclusiveQueuesPerSessionMax')
   )
     return
   // All consumers belong to the owner. A queue that is not durable is deleted with the last one.

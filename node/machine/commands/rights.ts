@@ -77,6 +77,8 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
     state.rules.hasSelfService && fields.queue !== undefined
       ? useQueue(state, session, fields)
       : lackOfBinding(state, session, fields),
+  addVirtualHost: (state, session) => lack(state, session, 'admin'),
+  removeVirtualHost: (state, session) => lack(state, session, 'admin'),
   consume: useQueue,
   receive: useQueue,
   cancel: nothing,
@@ -207,6 +209,12 @@ function lackOfDeadLetterTarget(state: State, session: Session, { settings }: Fi
   if (typeof topic === 'string') return lack(state, session, 'publish', topic)
   if (exchange === '') return key === '#' ? lack(state, session, 'queues', '#') : useOf(state, session, key)
   if (typeof exchange !== 'string') return undefined
+  const host = state.exchanges.hostOfDefault(exchange)
+  if (host !== undefined) {
+    return key === '#'
+      ? lack(state, session, 'queues', `${host.prefix}.#`)
+      : useOf(state, session, host.fullName(String(key)))
+  }
   const isTopic = exchange === TOPICS_EXCHANGE && typeof key === 'string' && patternProblem(key) === undefined
   return lack(state, session, 'publish', isTopic ? key : exchange)
 }

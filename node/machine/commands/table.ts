@@ -2,6 +2,7 @@
  * The commands of clients, each with its handler and the machine version that introduced it. A command of
  * wire/frames/control.ts that is missing here does not compile.
  */
+
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { Value } from '../entry/msgpack-reader.ts'
@@ -26,6 +27,7 @@ import { move, redrive, stopRedrive } from './redrive.ts'
 import { listen, unlisten } from './responders.ts'
 import { type Command, invalid } from './result.ts'
 import { removeUser, setUser } from './users.ts'
+import { addVirtualHost, removeVirtualHost } from './virtual-hosts.ts'
 
 interface CommandRow {
   readonly apply: Command
@@ -59,6 +61,8 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   deleteExchange: { apply: deleteExchange, machineVersion: 4 },
   bindExchange: { apply: bindExchange, machineVersion: 4 },
   unbindExchange: { apply: unbindExchange, machineVersion: 4 },
+  addVirtualHost: { apply: addVirtualHost, machineVersion: 5 },
+  removeVirtualHost: { apply: removeVirtualHost, machineVersion: 5 },
   consume: { apply: consume },
   limitChannel: { apply: limitChannel, machineVersion: 4 },
   receive: { apply: receive },

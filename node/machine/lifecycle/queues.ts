@@ -2,8 +2,10 @@
  * Queues and their bindings: declare, delete, bind and unbind. Fan-out is by reference: a message that matches many
  * queues is one pair of numbers in each.
  */
+
 import { limits } from '../../../wire/limits.ts'
 import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
+import { limitOf } from '../base/rules.ts'
 import { releaseDedupIds } from '../delivery/dedup.ts'
 import { endReservation } from '../delivery/dispatch.ts'
 import { endRedrivesOf } from '../delivery/redrive.ts'
@@ -127,9 +129,10 @@ export function unbindExchange(state: State, binding: Binding<Queue>): void {
 }
 
 /** Returns an error message if one more binding to the queue, or to an exchange, would exceed a limit. */
-export function lackOfBindings({ bindings, exchanges }: State, queue: Queue | undefined): string | undefined {
-  if (queue !== undefined && queue.bindings.size + exchanges.countTo(queue) >= limits.bindingsPerQueueMax) {
-    return `the queue '${queue.name}' has ${limits.bindingsPerQueueMax} bindings already`
+export function lackOfBindings({ bindings, exchanges, rules }: State, queue: Queue | undefined): string | undefined {
+  const most = limitOf(rules, 'bindingsPerQueueMax')
+  if (queue !== undefined && queue.bindings.size + exchanges.countTo(queue) >= most) {
+    return `the queue '${queue.name}' has ${most} bindings already`
   }
   return bindings.size + exchanges.bindings >= limits.bindingsMax
     ? `there are ${limits.bindingsMax} bindings already`

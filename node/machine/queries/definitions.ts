@@ -1,7 +1,9 @@
 /** Exports the definitions: queues, bindings, settings and users, without any message. */
+
 import type { DefinedQueue, Definitions } from '../../../wire/frames/session.ts'
 import type { State } from '../state/state.ts'
 import { boundTo, definedExchanges } from './exchanges.ts'
+import { virtualHostNames } from './virtual-hosts.ts'
 
 /**
  * Returns the shared queues whose names come after the given one, at most `most`. Exclusive queues belong to their
@@ -28,5 +30,6 @@ export function definitionsOf(state: State, after: string, most: number): Defini
     ...(Object.keys(denied).length > 0 && { denied }),
     ...(Object.keys(quotas).length > 0 && { quotas }),
   }))
-  return { queues, exchanges: definedExchanges(state), settings, users, ...rest }
+  const hosts = state.exchanges.virtualHosts.size > 0 && { virtualHosts: virtualHostNames(state) }
+  return { queues, ...hosts, exchanges: definedExchanges(state), settings, users, ...rest }
 }

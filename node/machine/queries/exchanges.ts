@@ -2,7 +2,7 @@
 
 import type { DefinedExchange, ExchangeInfo, ExchangeRow, ExchangeState } from '../../../wire/frames/session.ts'
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
-import { type ExchangeSource, type ExchangeTarget, RESERVED_EXCHANGES } from '../../../wire/model/exchange.ts'
+import type { ExchangeSource, ExchangeTarget } from '../../../wire/model/exchange.ts'
 import type { Binding } from '../state/exchanges.ts'
 import { Queue, type QueueExchange, type State } from '../state/state.ts'
 
@@ -26,7 +26,7 @@ export function* exchangeRows({ exchanges }: State): IterableIterator<ExchangeRo
 export function definedExchanges(state: State): DefinedExchange[] {
   const sorted = [...state.exchanges].sort((a, b) => (a.name < b.name ? -1 : 1))
   const all = sorted.map((exchange) => ({ ...infoOf(exchange), boundTo: boundTo(state, exchange) }))
-  return all.filter(({ exchange, boundTo }) => boundTo.length > 0 || !exchange.startsWith(RESERVED_EXCHANGES))
+  return all.filter(({ exchange, boundTo }) => boundTo.length > 0 || !state.exchanges.get(exchange)!.isBuiltIn)
 }
 
 /** The bindings that lead from exchanges to the queue or exchange, sorted. */
@@ -38,8 +38,10 @@ export function sourceOf(binding: Binding<Queue>): ExchangeSource {
   return { exchange: binding.from.name, ...conditionOf(binding) }
 }
 
-function infoOf({ name, kind, durable, autoDelete, internal, alternate }: QueueExchange): ExchangeInfo {
-  return { exchange: name, kind, durable, autoDelete, internal, ...(alternate !== '' && { alternate }) }
+export function infoOf(exchange: QueueExchange): ExchangeInfo {
+  const { name, kind, durable, autoDelete, internal, alternate, hashHeader, delayed } = exchange
+  const options = { ...(alternate !== '' && { alternate }), ...(hashHeader !== '' && { hashHeader }) }
+  return { exchange: name, kind, durable, autoDelete, internal, ...options, ...(delayed && { delayed }) }
 }
 
 function targetOf({ to }: Binding<Queue>): Pick<ExchangeTarget, 'queue' | 'toExchange'> {

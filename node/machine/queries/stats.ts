@@ -2,7 +2,7 @@
 
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { ExchangeSource } from '../../../wire/model/exchange.ts'
-import type { ChangeableSettings } from '../../../wire/model/queue-settings.ts'
+import type { ChangeableSettings, QueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { BaseQueueStats } from '../../../wire/model/queue-stats.ts'
 import type { Attachment } from '../state/effect.ts'
 import { type Consumer, currentAttachment, type Queue, type Redrive, type Session, type State } from '../state/state.ts'
@@ -76,6 +76,13 @@ export function statsOf(state: State, queue: Queue): QueueStats {
   const sources = boundTo(state, queue)
   const bindings = [...queue.bindings].sort()
   return { ...figuresOf(state, queue), bindings, ...(sources.length > 0 && { boundTo: sources }) }
+}
+
+/** The effective settings and the number of ready messages. Unlike `figuresOf`, it takes constant time. */
+export function briefOf(state: State, queue: Queue): QueueSettings & { readonly ready: number } {
+  const { durable, owner, settings, backlog } = queue
+  const ready = backlog.ready + backlog.suspects
+  return { durable, exclusive: owner !== undefined, ready, ...settings, ...state.overrides.of(queue) }
 }
 
 export function figuresOf(state: State, queue: Queue): QueueFigures {

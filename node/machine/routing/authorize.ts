@@ -5,12 +5,12 @@
 
 import { limits } from '../../../wire/limits.ts'
 import { destinedExchange, destinedQueue } from '../../../wire/model/destination.ts'
-import { DEFAULT_EXCHANGE, TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
+import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { patternProblem } from '../../../wire/model/names.ts'
 import { isAllowed, missingRight, type Right } from '../../../wire/model/rights.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Session, State } from '../state/state.ts'
-import type { RoutingRejection } from './exchanges.ts'
+import { namedQueues, type RoutingRejection } from './exchanges.ts'
 import { route } from './route.ts'
 
 /** Queues that a subscription creates for itself. A client may use its own without a right to their names. */
@@ -89,9 +89,9 @@ export function publishAuthorizer(
     const target = destinedExchange(destination)
     if (target === undefined) return lackOf(destination)
     const { exchange, keys } = target
-    if (exchange !== TOPICS_EXCHANGE && exchange !== DEFAULT_EXCHANGE)
-      return lackOf(exchange) ?? lackOnArrival(destination, keys)
-    const checked = keys.filter((key) => key.length <= limits.nameBytesMax)
+    const names = namedQueues(state, exchange, keys)
+    if (exchange !== TOPICS_EXCHANGE && names === undefined) return lackOf(exchange) ?? lackOnArrival(destination, keys)
+    const checked = (names ?? keys).filter((key) => key.length <= limits.nameBytesMax)
     const lackOfKey = exchange === TOPICS_EXCHANGE ? lackOf : (name: string) => lackOfQueue(state, session, name)
     return checked.map(lackOfKey).find((rejection) => rejection !== undefined)
   }

@@ -16,7 +16,9 @@ import {
   exchangeDestination,
 } from '../../../wire/model/destination.ts'
 import { DEFAULT_EXCHANGE, TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
+import { routingKeyProblem } from '../../../wire/model/names.ts'
 import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
+import { Namespace } from '../../../wire/model/virtual-host.ts'
 import {
   type DeadLetterRecord,
   destinationOf,
@@ -75,6 +77,7 @@ function asExchangeDestination(destination: string): ExchangeDestination {
 
 /** Returns the destination to which a dead letter is published. Undefined: its key is not known. */
 export function deadLetterDestination(
+  state: State,
   route: Exclude<DeadLetterRoute, { readonly drop: true }>,
   metadata: MessageMetadata | undefined,
 ): string | undefined {
@@ -83,7 +86,23 @@ export function deadLetterDestination(
   if (key !== undefined) return exchangeDestination({ exchange, keys: [key] })
   const sent = destinationOf(metadata)
   if (sent === undefined) return undefined
-  return exchangeDestination({ exchange, keys: asExchangeDestination(sent).keys })
+  return exchangeDestination({ exchange, keys: keysFor(state, exchange, asExchangeDestination(sent)) })
+}
+
+/**
+ * The keys of the exchange '' are the full names of queues. All other exchanges see the names that these queues have
+ * in the exchange's virtual host.
+ */
+function keysFor({ rules, exchanges }: State, exchange: string, sent: ExchangeDestination): readonly string[] {
+  const needsNames = exchange === DEFAULT_EXCHANGE
+  if (!rules.convertsDeadLetterKeys || needsNames === (sent.exchange === DEFAULT_EXCHANGE)) return sent.keys
+  const host = Namespace.of(exchange, exchanges.virtualHosts)
+  return sent.keys.map((key) => {
+    const converted = needsNames ? host.fullName(key) : host.localName(key)
+    if (routingKeyProblem(converted) === undefined) return converted
+    // No queue has a name that is too long, and no binding has a key with NUL.
+    return needsNames ? '' : key
+  })
 }
 
 /** Counts a dead-letter hop. A rejection comes from a consumer, so it resets the count. */

@@ -35,7 +35,8 @@ export function routeExchange(
   headers?: string,
   reached?: Set<QueueExchange>,
 ): Route | RoutingRejection {
-  if (name === DEFAULT_EXCHANGE) return { queues: queuesNamed(state, keys), cost: keys.length }
+  const names = namedQueues(state, name, keys)
+  if (names !== undefined) return { queues: queuesNamed(state, names), cost: keys.length }
   const exchange = state.exchanges.get(name)
   if (exchange === undefined) return noSuchExchange(name)
   const { queues, exchanges, cost, usesHeaders } = spread(state, exchange, keys, headers, reached)
@@ -65,8 +66,19 @@ export function arrivesWithoutRight(
   // An alternate exchange, and a binding of an exchange that ignores keys, need the right for all topics.
   if ([...exchanges].some(({ alternate }) => alternate === TOPICS_EXCHANGE)) return false
   const last = [...exchanges].filter((each) => leadsThere(each, keys))
-  if (last.some(({ kind }) => kind === 'fanout' || kind === 'headers')) return false
+  if (last.some(({ kind }) => kind !== 'direct' && kind !== 'topic')) return false
   return !keys.every((key) => last.some((each) => leadsThere(each, [key])))
+}
+
+/** The full names of the queues that the keys of a default exchange stand for. Undefined for any other exchange. */
+export function namedQueues(state: State, exchange: string, keys: readonly string[]): readonly string[] | undefined {
+  if (exchange === DEFAULT_EXCHANGE) return keys
+  const host = state.exchanges.hostOfDefault(exchange)
+  return host && keys.filter((key) => key !== '').map((key) => host.fullName(key))
+}
+
+export function isDefaultExchange(state: State, exchange: string): boolean {
+  return namedQueues(state, exchange, []) !== undefined
 }
 
 /** A key that is the name of no queue leads nowhere. */

@@ -5,11 +5,17 @@
 
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 import { destinedExchange, destinedQueue, exchangeDestination } from '../../../wire/model/destination.ts'
-import { DEFAULT_EXCHANGE, TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
+import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { queueNameProblem, topicProblem } from '../../../wire/model/names.ts'
 import { DESTINATION_CHARS_CACHED_MAX } from '../base/constants.ts'
 import type { Route, State } from '../state/state.ts'
-import { hasTopicExchangeBindings, type RoutingRejection, routeExchange, routePublished } from './exchanges.ts'
+import {
+  hasTopicExchangeBindings,
+  isDefaultExchange,
+  type RoutingRejection,
+  routeExchange,
+  routePublished,
+} from './exchanges.ts'
 
 /** Returns the route of the destination, or why its messages are rejected. Most routes are cached. */
 export function route(state: State, destination: string): Route | RoutingRejection {
@@ -21,7 +27,7 @@ export function route(state: State, destination: string): Route | RoutingRejecti
   }
   const exchange = state.rules.hasDestinations ? destinedExchange(destination) : undefined
   // Not cached: this route changes whenever a queue is created or deleted, and is cheap to find.
-  if (exchange?.exchange === DEFAULT_EXCHANGE) return routePublished(state, exchange)
+  if (exchange !== undefined && isDefaultExchange(state, exchange.exchange)) return routePublished(state, exchange)
   // Headers differ from message to message, so routes through exchanges are cached without them.
   const cacheKey =
     exchange?.headers === undefined ? destination : exchangeDestination({ ...exchange, headers: undefined })

@@ -7,11 +7,18 @@
 
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 import { builtInExchanges, type ExchangeKind, type ExchangeSettings } from '../../../wire/model/exchange.ts'
+import { DEFAULT_EXCHANGE_NAME, Namespace } from '../../../wire/model/virtual-host.ts'
+import { Tally } from '../base/tally.ts'
+import { hashOf, type Share, winnerOf } from './consistent-hash.ts'
 import { HeaderMatcher, type Headers } from './header-matcher.ts'
 import { TopicTrie } from './topic-trie.ts'
 
+interface Named {
+  readonly name: string
+}
+
 /** A binding that leads from an exchange to a queue or to another exchange. */
-export interface Binding<Q> {
+export interface Binding<Q extends Named> {
   readonly from: Exchange<Q>
   readonly to: Q | Exchange<Q>
   /** The routing key, or a pattern of them. */
@@ -20,12 +27,12 @@ export interface Binding<Q> {
 }
 
 /** The bindings of an exchange that match a message, and the cost of finding them. */
-interface Match<Q> {
+interface Match<Q extends Named> {
   readonly bindings: Iterable<Binding<Q>>
   readonly cost: number
 }
 
-export class Exchange<Q> {
+export class Exchange<Q extends Named> {
   readonly name: string
   readonly kind: ExchangeKind
   readonly durable: boolean
@@ -33,6 +40,11 @@ export class Exchange<Q> {
   readonly internal: boolean
   /** The name of the alternate exchange, which need not exist. Empty if there is none. */
   readonly alternate: string
+  /** Empty if the exchange hashes no header. */
+  readonly hashHeader: string
+  readonly delayed: boolean
+  /** The exchange exists for as long as its virtual host does. */
+  readonly isBuiltIn: boolean
   /** The bindings that lead from it, in the order in which they were made. */
   readonly bindings = new Set<Binding<Q>>()
   /** The bindings, indexed by key. Used only by direct exchanges. */
@@ -41,25 +53,36 @@ export class Exchange<Q> {
   readonly #trie = new TopicTrie<Binding<Q>>()
   /** The matcher for the arguments of each binding. Only headers exchanges have it. */
   readonly #matchers = new Map<Binding<Q>, HeaderMatcher>()
+  /** The share of each binding. Only consistent-hash exchanges have it. */
+  readonly #shares = new Map<Binding<Q>, Share>()
 
-  constructor(name: string, settings: ExchangeSettings) {
+  constructor(name: string, settings: ExchangeSettings, isBuiltIn = false) {
     this.name = name
     this.kind = settings.kind
     this.durable = settings.durable ?? true
     this.autoDelete = settings.autoDelete ?? false
     this.internal = settings.internal ?? false
     this.alternate = settings.alternate ?? ''
+    this.hashHeader = settings.hashHeader ?? ''
+    this.delayed = settings.delayed ?? false
+    this.isBuiltIn = isBuiltIn
+  }
+
+  /** Whether its bindings match by the headers of a message. */
+  get readsHeaders(): boolean {
+    return this.kind === 'headers' || this.hashHeader !== ''
   }
 
   /** Whether it needs the headers of a message to pass it on. */
   get needsHeaders(): boolean {
-    return this.#matchers.size > 0
+    return this.readsHeaders && this.bindings.size > 0
   }
 
   /** Returns the bindings that a message with one of the keys and with these headers matches. Some may come twice. */
   match(keys: readonly string[], headers: Headers): Match<Q> {
     if (this.kind === 'fanout') return { bindings: this.bindings, cost: this.bindings.size }
     if (this.kind === 'headers') return this.#matchHeaders(headers)
+    if (this.kind === 'consistent-hash') return this.#matchHash(keys, headers)
     const found: Binding<Q>[] = []
     const visits = this.#trie.visits
     for (const key of keys) {
@@ -75,16 +98,26 @@ export class Exchange<Q> {
     if (this.kind === 'direct') this.#byKey.set(key, (this.#byKey.get(key) ?? new Set()).add(binding))
     if (this.kind === 'topic') this.#trie.add(key, binding)
     if (this.kind === 'headers') this.#matchers.set(binding, new HeaderMatcher(binding.arguments))
+    if (this.kind === 'consistent-hash')
+      this.#shares.set(binding, { seed: hashOf(binding.to.name), weight: Number(key) })
   }
 
   remove(binding: Binding<Q>): void {
     this.bindings.delete(binding)
     const { key } = binding
     this.#matchers.delete(binding)
+    this.#shares.delete(binding)
     if (this.kind === 'topic') this.#trie.remove(key, binding)
     const alike = this.#byKey.get(key)
     alike?.delete(binding)
     if (alike?.size === 0) this.#byKey.delete(key)
+  }
+
+  /** Messages without the hashed header all take the same binding. */
+  #matchHash(keys: readonly string[], headers: Headers): Match<Q> {
+    const value = this.hashHeader === '' ? keys.join('\0') : String(headers.values.get(this.hashHeader) ?? '')
+    const winner = winnerOf(this.#shares, value)
+    return { bindings: winner === undefined ? [] : [winner], cost: keys.length + this.#shares.size }
   }
 
   #matchHeaders(headers: Headers): Match<Q> {
@@ -98,16 +131,43 @@ export class Exchange<Q> {
   }
 }
 
-export class Exchanges<Q extends { readonly name: string }> {
+export class Exchanges<Q extends Named> {
+  /** The prefixes of the virtual hosts other than `/`, in the order in which they were added. */
+  readonly virtualHosts = new Set<string>()
+  /** The number of exchanges that hash each header. */
+  readonly hashedHeaders = new Tally()
   readonly #byName = new Map<string, Exchange<Q>>()
   /** The bindings that lead to each queue and exchange, by their identities. Those without one are absent. */
   readonly #leadingTo = new Map<Q | Exchange<Q>, Map<string, Binding<Q>>>()
   #bindings = 0
-  /** Number of headers exchanges that were declared, and of bindings that lead from any. */
+  /** Number of declared exchanges that read headers, and of bindings that lead from any that does. */
   #headersUses = 0
 
   constructor() {
-    for (const [name, kind] of Object.entries(builtInExchanges)) this.add(new Exchange(name, { kind }))
+    for (const [name, kind] of Object.entries(builtInExchanges)) this.add(new Exchange(name, { kind }, true))
+  }
+
+  addVirtualHost(prefix: string): void {
+    this.virtualHosts.add(prefix)
+    for (const [name, kind] of Object.entries(builtInExchanges))
+      this.add(new Exchange(`${prefix}.${name}`, { kind }, true))
+  }
+
+  removeVirtualHost(prefix: string): void {
+    for (const name of Object.keys(builtInExchanges)) this.delete(this.get(`${prefix}.${name}`)!)
+    this.virtualHosts.delete(prefix)
+  }
+
+  /** The virtual host, other than `/`, whose default exchange has this full name. Default exchanges are not stored. */
+  hostOfDefault(name: string): Namespace | undefined {
+    if (this.virtualHosts.size === 0 || !name.endsWith(DEFAULT_EXCHANGE_NAME)) return undefined
+    const host = Namespace.of(name, this.virtualHosts)
+    return host.defaultExchange === name ? host : undefined
+  }
+
+  /** Number of exchanges that are not built in. */
+  get declared(): number {
+    return this.size - (1 + this.virtualHosts.size) * Object.keys(builtInExchanges).length
   }
 
   get size(): number {
@@ -135,7 +195,13 @@ export class Exchanges<Q extends { readonly name: string }> {
 
   add(exchange: Exchange<Q>): void {
     this.#byName.set(exchange.name, exchange)
-    if (isDeclaredForHeaders(exchange)) this.#headersUses++
+    this.#count(exchange, 1)
+  }
+
+  /** Replaces an exchange that has no bindings yet, and keeps its position. */
+  replace(exchange: Exchange<Q>): void {
+    this.#count(this.get(exchange.name)!, -1)
+    this.add(exchange)
   }
 
   /** The bindings that lead to the queue or exchange, in the order in which they were made. */
@@ -159,7 +225,7 @@ export class Exchanges<Q extends { readonly name: string }> {
     this.#leadingTo.set(binding.to, known.set(identityOf(binding), binding))
     binding.from.add(binding)
     this.#bindings++
-    if (binding.from.kind === 'headers') this.#headersUses++
+    if (binding.from.readsHeaders) this.#headersUses++
   }
 
   /** Removes the binding, if it exists. An auto-delete exchange is deleted with its last binding. */
@@ -176,7 +242,7 @@ export class Exchanges<Q extends { readonly name: string }> {
     for (const each of gone) {
       if (this.#byName.get(each.name) !== each) continue
       this.#byName.delete(each.name)
-      if (isDeclaredForHeaders(each)) this.#headersUses--
+      this.#count(each, -1)
       for (const binding of each.bindings) this.#remove(binding)
       for (const binding of this.leadingTo(each)) if (this.#remove(binding)) gone.push(binding.from)
     }
@@ -185,6 +251,11 @@ export class Exchanges<Q extends { readonly name: string }> {
   /** Removes the bindings to a deleted queue. */
   forget(queue: Q): void {
     for (const binding of this.leadingTo(queue)) this.unbind(binding)
+  }
+
+  #count({ readsHeaders, isBuiltIn, hashHeader }: Exchange<Q>, change: 1 | -1): void {
+    if (readsHeaders && !isBuiltIn) this.#headersUses += change
+    this.hashedHeaders.add(hashHeader, change)
   }
 
   /** Returns whether the binding's source is an auto-delete exchange that must be deleted now. */
@@ -197,16 +268,12 @@ export class Exchanges<Q extends { readonly name: string }> {
     if (known.size === 0) this.#leadingTo.delete(binding.to)
     found.from.remove(found)
     this.#bindings--
-    if (found.from.kind === 'headers') this.#headersUses--
+    if (found.from.readsHeaders) this.#headersUses--
     return found.from.autoDelete && found.from.bindings.size === 0
   }
 }
 
-function isDeclaredForHeaders<Q>({ name, kind }: Exchange<Q>): boolean {
-  return kind === 'headers' && !Object.hasOwn(builtInExchanges, name)
-}
-
 /** Identifies the binding among those with the same target. Neither names nor keys contain NUL. */
-function identityOf<Q>({ from, key, arguments: values }: Binding<Q>): string {
+function identityOf<Q extends Named>({ from, key, arguments: values }: Binding<Q>): string {
   return `${from.name}\0${key}\0${values === NO_HEADERS ? '' : values}`
 }

@@ -1,4 +1,5 @@
 /** All methods that a client sends before it closes take effect. The clients here do not await replies. */
+
 import { describe, expect, it } from 'vitest'
 import { Channel } from '../../../node/adapters/amqp/channel.ts'
 import type { ChannelContext } from '../../../node/adapters/amqp/channel-context.ts'
@@ -7,9 +8,11 @@ import { UnknownArguments } from '../../../node/adapters/amqp/mapping/unknown-ar
 import { LocalReplies } from '../../../node/adapters/amqp/methods/local-replies.ts'
 import { systemClock } from '../../../node/base/clock.ts'
 import { silentLogger } from '../../../node/logging/logger.ts'
+import { Machine } from '../../../node/machine/index.ts'
 import { eventually } from '../../support/eventually.ts'
 import { bodiesOf, configureNode, fill, hasSlowClient, newName, openChannel, openRaw, sdk } from './rabbit.ts'
 import type { RawClient } from './raw-client.ts'
+import { root } from './root-host.ts'
 
 const MIB = 1024 * 1024
 const normal = { replyCode: 200, replyText: '', classId: 0, methodId: 0 }
@@ -166,8 +169,17 @@ it('basic.get in no-ack mode removes no message for a disconnected client', asyn
 
 it('a close fails if a publish without a confirm was lost', async () => {
   // This client has no capacity for a second publish.
-  const host = { client: await sdk({ maxBufferedBytes: 1 }), clock: systemClock, user: '' } as unknown as ChannelContext
-  const channel = new Channel(host, 1, new UnknownArguments(silentLogger), new LocalReplies(() => true))
+  const host = {
+    client: await sdk({ maxBufferedBytes: 1 }),
+    clock: systemClock,
+    user: '',
+    host: root,
+  } as unknown as ChannelContext
+  const channel = new Channel(host, 1, {
+    replica: new Machine(),
+    unknown: new UnknownArguments(silentLogger),
+    localReplies: new LocalReplies(() => true),
+  })
   await Promise.all(['a', 'b'].map((body) => channel.receive(publish('', newName()), message(body))))
   await expect(channel.close()).rejects.toMatchObject({ code: 320, message: expect.stringContaining('may be lost') })
 })

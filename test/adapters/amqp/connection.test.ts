@@ -2,16 +2,19 @@
  * AMQP connections on real sockets, with the SDK client of a real node behind them, and channels that the test
  * controls.
  */
+
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { ChannelContext, ReceivingChannel } from '../../../node/adapters/amqp/channel-context.ts'
 import { AmqpError } from '../../../node/adapters/amqp/codec/errors.ts'
 import type { Content, Method } from '../../../node/adapters/amqp/codec/types.ts'
 import { AmqpConnection } from '../../../node/adapters/amqp/connection.ts'
+import { openVirtualHost } from '../../../node/adapters/amqp/virtual-host.ts'
 import { MemoryBudget } from '../../../node/adapters/shared/memory-budget.ts'
 import { systemClock } from '../../../node/base/clock.ts'
 import type { MeshNode } from '../../../node/index.ts'
 import { silentLogger } from '../../../node/logging/logger.ts'
+import { Machine } from '../../../node/machine/index.ts'
 import { TestMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -83,6 +86,7 @@ beforeAll(async () => {
           logger: { ...silentLogger, error: (_, fields) => void logged.push(fields) },
           serverProperties: { product: 'meshmq' },
           isDiskFull: () => isFull,
+          openVirtualHost: (name, user) => openVirtualHost(new Machine(), name, user),
           bodyBytesMax: 16 * MIB,
           largeBodies,
           handshakeTimeoutMs,

@@ -8,12 +8,13 @@ import type { DeadLetterNotice } from '../../../wire/frames/deliver.ts'
 import { encodeMessage, type MessageProperties } from '../../../wire/message/message.ts'
 import { queueDestination } from '../../../wire/model/destination.ts'
 import { fc } from '../../support/property.ts'
+import { root } from './root-host.ts'
 
 const body = Buffer.from('{"id":1}')
 
 /** Converts a message for an AMQP consumer. */
 function delivered(message: Uint8Array, deaths?: readonly DeadLetterNotice[]) {
-  const { properties, body } = contentOf({
+  const { properties, body } = contentOf(root, {
     id: 'm-1',
     row: { message, topic: 'key', wallMs: 1_700_000_000_999, deaths },
   })
@@ -25,7 +26,7 @@ async function received(properties: Properties, bytes: Uint8Array = body) {
   await using mesh = await TestMesh.start()
   const client = await mesh.connect({ logger: false })
   await client.queue('q').declare()
-  const message = messageOf({ properties: writeProperties(properties), body: bytes })
+  const message = messageOf(root, { properties: writeProperties(properties), body: bytes })
   await RawClient.of(client).send(queueDestination('q'), message)
   return (await client.queue('q').receive())[0]!
 }
@@ -55,9 +56,9 @@ describe('a message from AMQP', () => {
   it('reaches AMQP clients with the same bytes, for any properties and body', () => {
     const isSame = (sent: Properties, bytes: Uint8Array) => {
       const encoded = writeProperties(sent)
-      const content = contentOf({
+      const content = contentOf(root, {
         id: 'm-1',
-        row: { topic: 'key', wallMs: 0, message: messageOf({ properties: encoded, body: bytes }) },
+        row: { topic: 'key', wallMs: 0, message: messageOf(root, { properties: encoded, body: bytes }) },
       })
       expect([Buffer.from(content.properties), Buffer.from(content.body)]).toEqual([encoded, Buffer.from(bytes)])
     }
@@ -65,9 +66,9 @@ describe('a message from AMQP', () => {
   })
 
   it('has no properties if its publisher gave none', () => {
-    const { properties } = contentOf({
+    const { properties } = contentOf(root, {
       id: 'm',
-      row: { topic: 'key', wallMs: 0, message: messageOf({ properties: noProperties, body }) },
+      row: { topic: 'key', wallMs: 0, message: messageOf(root, { properties: noProperties, body }) },
     })
     expect([...properties]).toEqual([0, 0])
   })
@@ -193,7 +194,7 @@ describe('a dead letter', () => {
         count: 1,
       },
     ] as const
-    const { bytes, body: _, ...got } = delivered(messageOf({ properties: sent, body }), deaths)
+    const { bytes, body: _, ...got } = delivered(messageOf(root, { properties: sent, body }), deaths)
     const oldest = { exchange: 'amq.topic', queue: 'pause b', reason: 'expired' }
     expect(got).toEqual({
       messageId: '7',
@@ -212,7 +213,7 @@ describe('a dead letter', () => {
       ...first,
       'x-last-death-queue': 'other',
     }
-    const got = delivered(messageOf({ properties: writeProperties({ headers }), body }), [death])
+    const got = delivered(messageOf(root, { properties: writeProperties({ headers }), body }), [death])
     expect(got.headers).toEqual({ ...first, ...last, 'x-death': [{ ...row, count: 7, time: new Date(0) }, other] })
   })
 })

@@ -1,11 +1,13 @@
 /** The conversion of AMQP queue arguments to the cluster's settings. */
+
 import { describe, expect, it } from 'vitest'
 import type { Table } from '../../../node/adapters/amqp/codec/types.ts'
 import { readDeclaration } from '../../../node/adapters/amqp/mapping/queue-arguments.ts'
 import type { QueueSettings } from '../../../wire/model/queue-settings.ts'
+import { root } from './root-host.ts'
 
 function settingsOf(table: Table, flags: object = {}): QueueSettings {
-  return readDeclaration('jobs', {
+  return readDeclaration(root, 'jobs', {
     ...{ queue: 'jobs', passive: false, durable: true, exclusive: false, autoDelete: false, noWait: false },
     ...flags,
     arguments: table,

@@ -28,16 +28,18 @@ export function newName(): string {
   return `test.${++names}`
 }
 
-export async function connect(): Promise<ChannelModel> {
-  const connection = await amqp.connect(`amqp://127.0.0.1:${mesh.node('n1').amqpPort}`)
+export async function connect(virtualHost = '/'): Promise<ChannelModel> {
+  const connection = await amqp.connect(
+    `amqp://127.0.0.1:${mesh.node('n1').amqpPort}/${encodeURIComponent(virtualHost)}`,
+  )
   let isOpen = true
   connection.on('error', () => {}).on('close', () => (isOpen = false))
   closeAfterTest({ close: async () => void (isOpen && (await connection.close())) })
   return connection
 }
 
-export async function openChannel(): Promise<ConfirmChannel> {
-  const channel = await (await connect()).createConfirmChannel()
+export async function openChannel(virtualHost?: string): Promise<ConfirmChannel> {
+  const channel = await (await connect(virtualHost)).createConfirmChannel()
   return channel.on('error', () => {})
 }
 

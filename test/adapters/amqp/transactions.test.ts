@@ -1,4 +1,5 @@
 /** The methods `tx`, which few libraries have, and others that no library sends. */
+
 import { describe, expect, it } from 'vitest'
 import { noProperties, readProperties, writeProperties } from '../../../node/adapters/amqp/codec/properties.ts'
 import type { Method } from '../../../node/adapters/amqp/codec/types.ts'
@@ -8,6 +9,7 @@ import { acksSize } from '../../../wire/frames/transaction-acks.ts'
 import { limits } from '../../../wire/limits.ts'
 import { bodiesOf, fill, newName, openChannel, openRaw } from './rabbit.ts'
 import type { RawClient } from './raw-client.ts'
+import { root } from './root-host.ts'
 
 function publish(client: RawClient, routingKey: string, body: string, more: object = {}): void {
   const method = {
@@ -43,7 +45,7 @@ describe('A transaction', () => {
     }
     const method = { name: 'basic.publish', exchange: '', routingKey: 'q', mandatory: true, immediate: false } as const
     const { headers = {} } = readProperties(content.properties)
-    const bytes = messageOf(content)
+    const bytes = messageOf(root, content)
     const copy = detached({ method, content, forwarded: content, keys: ['q'], headers, bytes, attributes: undefined })
     const views = [
       copy.bytes,
@@ -163,7 +165,7 @@ describe('An open transaction', () => {
     await fill(watcher, queue, 'a', 'b')
     const client = await transactional()
     const tags = [await take(client, queue), await take(client, queue)]
-    const overhead = messageOf({ properties: noProperties, body: Buffer.alloc(MIB) }).length - MIB
+    const overhead = messageOf(root, { properties: noProperties, body: Buffer.alloc(MIB) }).length - MIB
     const bodyBytes = (limits.frameBytesMax - acksSize(1)) / 2 - overhead
     for (let i = 0; i < 2; i++) publish(client, 'q', 'a'.repeat(bodyBytes))
     client.send(1, { name: 'basic.ack', deliveryTag: tags[0]!, multiple: false })

@@ -5,6 +5,7 @@ import { jsonOf } from '../../../node/adapters/shared/json.ts'
 import { largeJsonOf } from '../../../node/adapters/shared/large-json.ts'
 import { decodeBody, encodeMessage } from '../../../wire/message/message.ts'
 import { fc } from '../../support/property.ts'
+import { root } from '../amqp/root-host.ts'
 
 const padding = 'x'.repeat(256 * 1024)
 const bodyOf = (value: unknown) => encodeMessage([value, padding], undefined).subarray(1)
@@ -29,7 +30,7 @@ it.each([[Array(100_000).fill({})], [[new Date(0), new Set([1]), padding]]])(
   'clients of AMQP get it as JSON',
   (value) => {
     const message = encodeMessage(value, { headers: { a: 'b' } })
-    const { body, properties } = contentOf({ id: '1', row: { message, topic: 't', wallMs: 0 } })
+    const { body, properties } = contentOf(root, { id: '1', row: { message, topic: 't', wallMs: 0 } })
     expect(Buffer.from(body).equals(Buffer.from(jsonOf(value)))).toBe(true)
     expect(readProperties(properties)).toMatchObject({ contentType: 'application/json', headers: { a: 'b' } })
   },

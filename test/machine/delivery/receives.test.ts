@@ -109,7 +109,7 @@ describe('a receive', () => {
 
   it.each([
     [3, 1024],
-    [MACHINE_VERSION, limits.consumersPerSessionMax],
+    [4, 4096],
   ])(
     'counts in version %i among the %i consumers of its session while it waits or holds something',
     (version, most) => {

@@ -167,15 +167,15 @@ describe('a queue', () => {
 })
 
 describe('limits', () => {
-  it('on queues, bindings, consumers and listeners are rejections', () => {
+  it('of version 4 on bindings, consumers and listeners are rejections', () => {
     const world = new World()
-    world.machine.raise(MACHINE_VERSION)
+    world.machine.raise(4)
     const client = world.open()
     client.queue('q', 'p')
-    for (let i = 1; i < limits.bindingsPerQueueMax; i++) client.control({ type: 'bind', queue: 'q', pattern: `p.${i}` })
+    for (let i = 1; i < 1024; i++) client.control({ type: 'bind', queue: 'q', pattern: `p.${i}` })
     expect(codeOf(client.control({ type: 'bind', queue: 'q', pattern: 'one.more' }))).toBe('LimitExceeded')
     expect(codeOf(client.control({ type: 'bind', queue: 'q', pattern: 'p.1' }))).toBe('ok')
-    for (let i = 0; i < limits.consumersPerSessionMax; i++) {
+    for (let i = 0; i < 4096; i++) {
       client.seen = client.sequence - 1
       client.consume('q')
     }

@@ -1,4 +1,5 @@
 /** The commands of clients in the reference model. */
+
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { applyExchangeCommand, isExchangeCommand } from './exchanges.ts'
 import { patternProblem, queueNameProblem } from './names.ts'
@@ -17,6 +18,7 @@ import {
 } from './queues.ts'
 import { ANY_TEXT, type ModelQueue, type ModelSession, type ModelState } from './state.ts'
 import { mayCommand, mayRedriveAll, removeUser, setUser } from './users.ts'
+import { applyHostCommand } from './virtual-hosts.ts'
 
 type CommandOf<T extends ControlCommand['type']> = Extract<ControlCommand, { readonly type: T }>
 
@@ -46,6 +48,7 @@ export function applyCommand(
   command: ControlCommand,
 ): CommandResult | undefined {
   if (model.machineVersion < 4 && sinceVersion4.includes(command.type)) return invalid('no such command')
+  if (model.machineVersion < 5 && 'virtualHost' in command) return invalid('no such command')
   if (!mayCommand(model, session, command)) return { code: 'Forbidden', message: ANY_TEXT }
   if (isExchangeCommand(command)) return applyExchangeCommand(model, session, command)
   switch (command.type) {
@@ -80,6 +83,9 @@ export function applyCommand(
     case 'removeSchedule':
     case 'runSchedule':
       return invalid('no such command')
+    case 'addVirtualHost':
+    case 'removeVirtualHost':
+      return applyHostCommand(model, command)
     case 'setUser':
       return setUser(model, session, command)
     case 'removeUser':

@@ -2,8 +2,9 @@
 
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { DeadLetterRoute, QueueSettings } from '../../../wire/model/queue-settings.ts'
-import { carriesUnauthorizedKey, needsHeaders, queuesReached, reachesTopics } from './exchanges.ts'
+import { carriesUnauthorizedKey, needsHeaders, queuesReached, reachesTopics, readsHeaders } from './exchanges.ts'
 import { destinedExchange, destinedQueue, exchangeDestination } from './names.ts'
+import { isBuiltIn, localName, rootName } from './namespaces.ts'
 import { has } from './rights.ts'
 import {
   DEAD_LETTERS,
@@ -34,9 +35,9 @@ export function rememberedBy(
   bytes: number,
 ): string | undefined {
   if (typeof route !== 'object' || 'drop' in route) return undefined
-  const isDeclared = model.exchanges.some(({ name, kind }) => kind === 'headers' && !name.startsWith('amq.'))
+  const isDeclared = model.exchanges.some((each) => readsHeaders(each) && !isBuiltIn(model, each.name))
   const isBound = model.bindings.some(({ from }) =>
-    model.exchanges.some((each) => each.name === from && each.kind === 'headers'),
+    model.exchanges.some((each) => each.name === from && readsHeaders(each)),
   )
   if (!isDeclared && !isBound) return 'exchange' in route && route.key === undefined ? destination : undefined
   const { headers = bytes === 0 ? undefined : '{}', ...way } = destinedExchange(destination) ?? {
@@ -84,7 +85,7 @@ function published(
 ): DeadLetterTarget {
   const { queue, deaths, sent } = message
   const last = deaths.find(({ to }) => to !== undefined)?.to ?? sent
-  const lastKeys = last && (destinedExchange(last)?.keys ?? [destinedQueue(last) ?? last])
+  const lastKeys = last && 'exchange' in route ? keysFor(model, route.exchange, last) : undefined
   const keys = 'topic' in route ? [route.topic] : route.key === undefined ? lastKeys : [route.key]
   if (!keys) return { queues: common }
   const exchange = 'topic' in route ? 'amq.topic' : route.exchange
@@ -115,6 +116,14 @@ function published(
     return reason !== 'rejected' && round.length > 0 && round.every((each) => each.reason !== 'rejected')
   }
   return { queues: reached.filter((each) => !isCycle(each)), to }
+}
+
+/** The keys of the destination `last`. Those of the exchange '' are full names, and others are not. */
+function keysFor(model: ModelState, exchange: string, last: string): readonly string[] {
+  const keys = destinedExchange(last)?.keys ?? [destinedQueue(last) ?? last]
+  const areNames = destinedQueue(last) !== undefined || destinedExchange(last)?.exchange === ''
+  if (model.machineVersion < 5 || areNames === (exchange === '')) return keys
+  return keys.map((key) => (areNames ? localName(model, exchange, key) : rootName(model, key)))
 }
 
 /** Prepends the record, merging it with an earlier one for the same queue and reason. */

@@ -1,8 +1,11 @@
 /** Exchanges of the reference model: lists that are searched anew for each message. */
+
 import type { ControlCommand, ExchangeBinding } from '../../../wire/frames/control.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { ExchangeDestination } from '../../../wire/model/destination.ts'
+import { hashedBinding, isWeight } from './consistent-hash.ts'
 import { patternProblem, queueNameProblem } from './names.ts'
+import { isBuiltIn, namedQueues } from './namespaces.ts'
 import {
   ANY_TEXT,
   type ModelBinding,
@@ -17,7 +20,7 @@ type CommandResult = Omit<OutcomeNotice, 'sequence'>
 type ExchangeCommand = Extract<ControlCommand, { readonly exchange: string }>
 
 const NO_VALUES = '{}'
-const defaults = { durable: true, autoDelete: false, internal: false, alternate: undefined }
+const defaults = { durable: true, autoDelete: false, internal: false, alternate: undefined, delayed: false }
 
 export function isExchangeCommand(command: ControlCommand): command is ExchangeCommand {
   return 'exchange' in command
@@ -39,16 +42,23 @@ export function applyExchangeCommand(
   const { exchange: name } = command
   const known = exchangeNamed(model, name)
   if (command.type === 'declareExchange') {
-    const { type, exchange, ...settings } = command
-    const wanted = { name, ...settings }
+    const { type, exchange, hashHeader, delayed, ...settings } = command
+    const hasOptions = model.machineVersion >= 5
+    const isHashed = settings.kind === 'consistent-hash'
+    if (hasOptions ? hashHeader !== undefined && !isHashed : isHashed) return rejected('Validation')
+    const wanted = {
+      name,
+      ...settings,
+      ...(hasOptions && { ...(hashHeader && { hashHeader }), delayed: delayed ?? false }),
+    }
     if (known !== undefined) return isSame(known, wanted) ? undefined : rejected('Precondition')
-    if (name.startsWith('amq.')) return rejected('Forbidden')
+    if (isBuiltIn(model, name)) return rejected('Forbidden')
     model.exchanges.push(wanted)
     return undefined
   }
   if (known === undefined) return rejected('NotFound')
   if (command.type === 'deleteExchange') {
-    if (name.startsWith('amq.')) return rejected('Forbidden')
+    if (isBuiltIn(model, name)) return rejected('Forbidden')
     if (command.ifUnused && model.bindings.some((way) => way.from === name)) return rejected('Precondition')
     deleteExchange(model, name)
     return undefined
@@ -57,7 +67,7 @@ export function applyExchangeCommand(
 }
 
 function isSame(a: ModelExchange, b: ModelExchange): boolean {
-  const fields = ['kind', 'durable', 'autoDelete', 'internal', 'alternate'] as const
+  const fields = ['kind', 'durable', 'autoDelete', 'internal', 'alternate', 'hashHeader', 'delayed'] as const
   return fields.every((field) => ({ ...defaults, ...a })[field] === { ...defaults, ...b }[field])
 }
 
@@ -90,6 +100,7 @@ function applyBindingCommand(
     return each.from === from && each.to === way.to && each.key === key && each.values === values
   }
   if (type === 'unbindExchange') removeBindings(model, isThere)
+  else if (exchangeNamed(model, from)!.kind === 'consistent-hash' && !isWeight(key)) return rejected('Validation')
   else if (!model.bindings.some(isThere)) model.bindings.push(way)
   return undefined
 }
@@ -104,7 +115,7 @@ export function removeBindings(model: ModelState, isGone: (way: ModelBinding) =>
   }
 }
 
-function deleteExchange(model: ModelState, name: string): void {
+export function deleteExchange(model: ModelState, name: string): void {
   model.exchanges = model.exchanges.filter((each) => each.name !== name)
   removeBindings(model, (way) => way.from === name || way.to === `*${name}`)
 }
@@ -115,7 +126,7 @@ export function rejectionOfExchange(
   { exchange: name, keys, headers }: ExchangeDestination,
 ): CommandResult | undefined {
   const exchange = exchangeNamed(model, name)
-  if (name === '') return undefined
+  if (namedQueues(model, name, keys) !== undefined) return undefined
   if (exchange === undefined) return rejected('NotFound')
   if (exchange.internal) return rejected('Forbidden')
   return headers === undefined && needsHeaders(model, name, keys) ? rejected('HeadersNeeded') : undefined
@@ -124,8 +135,12 @@ export function rejectionOfExchange(
 /** Whether a message without headers comes to an exchange that compares them. */
 export function needsHeaders(model: ModelState, exchange: string, keys: readonly string[]): boolean {
   return exchangesReached(model, exchange, keys, NO_VALUES).some((name) => {
-    return exchangeNamed(model, name)!.kind === 'headers' && model.bindings.some((way) => way.from === name)
+    return readsHeaders(exchangeNamed(model, name)!) && model.bindings.some((way) => way.from === name)
   })
+}
+
+export function readsHeaders({ kind, hashHeader }: ModelExchange): boolean {
+  return kind === 'headers' || hashHeader !== undefined
 }
 
 /** All queues that a message reaches from the exchange. */
@@ -133,7 +148,8 @@ export function queuesReached(
   model: ModelState,
   { exchange, keys, headers = NO_VALUES }: ExchangeDestination,
 ): ModelQueue[] {
-  if (exchange === '') return model.queues.filter(({ name }) => keys.includes(name))
+  const names = namedQueues(model, exchange, keys)
+  if (names !== undefined) return model.queues.filter(({ name }) => names.includes(name))
   const reached = exchangesReached(model, exchange, keys, headers)
   const bindings = reached.flatMap((name) => matchingBindings(model, name, keys, headers))
   return model.queues.filter(({ name, patterns }) => {
@@ -155,7 +171,9 @@ export function carriesUnauthorizedKey(
   const reached = exchangesReached(model, exchange, keys, headers)
   const passes = (key: string) =>
     reached.some((name) => {
-      const isBound = matchingBindings(model, name, [key], headers).some(({ to }) => to === '*amq.topic')
+      // An exchange that hashes passes any key on, so its binding needed the right for all topics.
+      const some = exchangeNamed(model, name)!.kind === 'consistent-hash' ? keys : [key]
+      const isBound = matchingBindings(model, name, some, headers).some(({ to }) => to === '*amq.topic')
       return isBound || exchangeNamed(model, name)!.alternate === 'amq.topic'
     })
   return exchange !== 'amq.topic' && reached.includes('amq.topic') && !keys.every(passes)
@@ -174,7 +192,14 @@ function exchangesReached(model: ModelState, from: string, keys: readonly string
 }
 
 function matchingBindings(model: ModelState, name: string, keys: readonly string[], headers: string): ModelBinding[] {
-  const { kind } = exchangeNamed(model, name)!
+  const { kind, hashHeader } = exchangeNamed(model, name)!
+  if (kind === 'consistent-hash') {
+    const value = hashHeader === undefined ? keys.join('\0') : String(JSON.parse(headers)[hashHeader] ?? '')
+    return hashedBinding(
+      model.bindings.filter(({ from }) => from === name),
+      value,
+    )
+  }
   return model.bindings.filter(({ from, key: bound, values }) => {
     if (from !== name) return false
     if (kind === 'headers') return matchesHeaders(JSON.parse(values), JSON.parse(headers))

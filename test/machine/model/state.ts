@@ -263,6 +263,7 @@ export class ModelState {
   /** All copies that are in queues, in the order in which they were enqueued. */
   messages: ModelMessage[] = []
   redrives: ModelRedrive[] = []
+  virtualHosts: string[] = []
   exchanges: ModelExchange[] = [
     ...(['direct', 'fanout', 'topic', 'headers'] as const).map((kind) => ({ name: `amq.${kind}`, kind })),
     { name: 'amq.match', kind: 'headers' },

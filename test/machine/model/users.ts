@@ -1,4 +1,5 @@
 /** Users of the reference model: the table of users, what each session may do, and what a change of rights revokes. */
+
 import type { ControlCommand, ExchangeBinding } from '../../../wire/frames/control.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { DeadLetterRoute } from '../../../wire/model/queue-settings.ts'
@@ -12,6 +13,7 @@ import {
   patternProblem,
   queueNameProblem,
 } from './names.ts'
+import { hostOfDefault, namedQueues } from './namespaces.ts'
 import { endConsumer, isTarget } from './queues.ts'
 import { has, mayHaveLettersOf } from './rights.ts'
 import { ANY_TEXT, DEAD_LETTERS, type ModelQueue, type ModelSession, type ModelState, type ModelUser } from './state.ts'
@@ -83,7 +85,8 @@ export function mayPublish(model: ModelState, session: ModelSession, destination
   if (queue !== undefined) return mayUse(model, session, queue)
   const way = destinedExchange(destination) ?? { exchange: TOPICS, keys: [destination] }
   const { exchange, keys } = way
-  if (exchange === '') return keys.every((key) => mayUse(model, session, key))
+  const names = namedQueues(model, exchange, keys)
+  if (names !== undefined) return names.every((name) => mayUse(model, session, name))
   const arrives =
     model.machineVersion >= 5 && rejectionOfExchange(model, way) === undefined && reachesTopics(model, way)
   return (exchange === TOPICS ? keys : [exchange, ...(arrives ? keys : [])]).every((topic) =>
@@ -106,6 +109,8 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Co
     case 'setUser':
       return has(model, session, 'admin') || isOwnPassword(model, session, command)
     case 'removeUser':
+    case 'addVirtualHost':
+    case 'removeVirtualHost':
       return has(model, session, 'admin')
     case 'declareQueue':
       return (command.exclusive === true && isFree(command.queue)) || uses(command.queue)
@@ -196,6 +201,9 @@ function mayDeadLetterTo(
   if ('topic' in to) return has(model, session, 'publish', to.topic)
   const { exchange, key } = to
   if (exchange === '') return key === undefined ? has(model, session, 'queues', '#') : mayUse(model, session, key)
+  const host = hostOfDefault(model, exchange)
+  if (host !== undefined && key === undefined) return has(model, session, 'queues', `${host}.#`)
+  if (host !== undefined) return namedQueues(model, exchange, [key!])!.every((name) => mayUse(model, session, name))
   return has(model, session, 'publish', exchange === TOPICS ? (key ?? '#') : exchange)
 }
 

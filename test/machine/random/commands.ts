@@ -130,6 +130,7 @@ const weights = {
   setUser: 2,
   cancel: 2,
   removeUser: 0.5,
+  removeVirtualHost: 0.5,
   closeSession: 0.7,
 }
 

@@ -2,18 +2,38 @@
 import type { ControlCommand, ExchangeBinding } from '../../../wire/frames/control.ts'
 import { headersText } from '../../../wire/message/header-text.ts'
 import { exchangeDestination } from '../../../wire/model/destination.ts'
-import { exchangeKinds } from '../../../wire/model/exchange.ts'
-import { type Draw, type Fields, queueOf, type Rows } from './draws.ts'
+import { type ExchangeSettings, exchangeKinds } from '../../../wire/model/exchange.ts'
+import { type Chooser, type Draw, type Fields, queueOf, type Rows } from './draws.ts'
 
-const EXCHANGES = ['x', 'x', 'x', 'y', 'y', 'z.z', 'amq.topic', 'amq.topic', 'amq.headers']
-const KEYS = ['x.y', 'x.y', '', 'x.*', '#', 'x..y', 'x.z']
+const EXCHANGES = [
+  'x',
+  'x',
+  'x',
+  'y',
+  'y',
+  'z.z',
+  'amq.topic',
+  'amq.topic',
+  'amq.headers',
+  'b.amq.topic',
+  'b.amq.match',
+]
+/** The first two are prefixes of queues and exchanges. */
+const HOSTS = ['b', 'b', 'b', 'z', 'x', 'amq']
+const KEYS = ['x.y', 'x.y', '', 'x.*', '#', 'x..y', 'x.z', 'c']
+const WEIGHTS = ['1', '2', '10', '0']
 const ARGUMENTS = [{ a: 1 }, { 'x-match': 'any', a: 1, b: null }, { a: 1, b: 2 }].map(headersText)
 const HEADERS = [{ a: 1 }, { b: 2, c: 3 }, { a: 1, b: 2 }].map(headersText)
 
-export const exchangeRows: Rows<Extract<ControlCommand, { readonly exchange: string }>> = {
+export const exchangeRows: Rows<
+  Extract<ControlCommand, { readonly exchange: string } | { readonly virtualHost: string }>
+> = {
+  addVirtualHost: ({ random }) => ({ virtualHost: random.pick(HOSTS), adopt: random.maybe(0.7, true, true, false) }),
+  removeVirtualHost: ({ random }) => ({ virtualHost: random.pick(HOSTS), keep: random.maybe(0.5, true, true, false) }),
   declareExchange: ({ random }) => ({
+    ...drawKind(random),
+    delayed: random.maybe(0.3, true, true, false),
     exchange: random.pick(EXCHANGES),
-    kind: random.pick(exchangeKinds),
     durable: random.maybe(0.3, true, false),
     autoDelete: random.maybe(0.3, true, true, false),
     internal: random.maybe(0.4, true, false, false),
@@ -32,14 +52,21 @@ export const exchangeRows: Rows<Extract<ControlCommand, { readonly exchange: str
   },
 }
 
+function drawKind(random: Chooser): Fields<Pick<ExchangeSettings, 'kind' | 'hashHeader'>> {
+  const kind = random.pick(exchangeKinds)
+  return { kind, hashHeader: random.maybe(kind === 'consistent-hash' ? 0.4 : 0.03, 'a', 'b') }
+}
+
 function drawBinding(draw: Draw): Fields<ExchangeBinding> {
-  const { random } = draw
+  const { random, model } = draw
+  const exchange = random.pick(EXCHANGES)
+  const isHashed = model.exchanges.some(({ name, kind }) => name === exchange && kind === 'consistent-hash')
   const toExchange = random.maybe(0.3, ...EXCHANGES)
   return {
-    exchange: random.pick(EXCHANGES),
+    exchange,
     queue: toExchange === undefined ? queueOf(draw) : undefined,
     toExchange,
-    key: random.pick(KEYS),
+    key: random.pick(isHashed && random.chance(0.9) ? WEIGHTS : KEYS),
     arguments: random.maybe(0.4, ...ARGUMENTS),
   }
 }
@@ -48,5 +75,9 @@ export function drawExchangeDestination(draw: Draw): string {
   const { random } = draw
   if (random.chance(0.1)) return exchangeDestination({ exchange: '', keys: [queueOf(draw), queueOf(draw)] })
   const keys = random.chance(0.15) ? [random.pick(KEYS), random.pick(KEYS)] : [random.pick(KEYS)]
-  return exchangeDestination({ exchange: random.pick(EXCHANGES), keys, headers: random.maybe(0.6, ...HEADERS) })
+  return exchangeDestination({
+    exchange: random.chance(0.1) ? 'b.amq.default' : random.pick(EXCHANGES),
+    keys,
+    headers: random.maybe(0.6, ...HEADERS),
+  })
 }

@@ -63,6 +63,16 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
       { type: 'declareExchange', exchange: 'x', kind: random.pick(exchangeKinds) },
       { type: 'bindExchange', exchange: 'x', queue: 'a', key: 'x.y' },
     ),
+    ...mostly(
+      { type: 'addVirtualHost', virtualHost: 'b', adopt: true },
+      { type: 'bindExchange', exchange: 'b.amq.topic', queue: 'e', key: random.oneOf('c', '#') },
+    ),
+    ...mostly(
+      { type: 'declareExchange', exchange: 'y', kind: 'consistent-hash', delayed: true },
+      ...['a', 'b.c'].map(
+        (queue) => ({ type: 'bindExchange', exchange: 'y', queue, key: random.oneOf('1', '3') }) as const,
+      ),
+    ),
     ...mostly({ type: 'overrideSettings', queues: 'b.*', settings: { visibilityTimeoutMs: 230 } }),
     ...mostly({ type: 'overrideSettings', queues: random.oneOf('b.c', 'd', 'f'), settings: drawSettings(random, 0) }),
     ...users,

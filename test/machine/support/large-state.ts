@@ -85,6 +85,8 @@ export function largeState(size: number) {
     declareExchange: [{ exchange: 'other', kind: 'fanout' }],
     bindExchange: [{ exchange: 'other', toExchange: 'fan', key: '' }],
     unbindExchange: [{ exchange: 'other', toExchange: 'fan', key: '' }],
+    addVirtualHost: [{ virtualHost: 'many' }, { virtualHost: 'many', adopt: true }],
+    removeVirtualHost: [{ virtualHost: 'many' }, { virtualHost: 'many', keep: true }],
     setUser: [{ user: 'ann', rights: { queues: [] } }],
     removeUser: [{ user: 'ann' }],
     move: [

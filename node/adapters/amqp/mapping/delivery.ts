@@ -1,8 +1,9 @@
 /** Builds a delivery for an AMQP consumer: its content, its delivery count, and its exchange and routing key. */
+
 import type { RawDelivery } from '../../../../client/raw/index.ts'
 import { TOPICS_EXCHANGE } from '../../../../wire/model/exchange.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
-import { decodeName } from '../../shared/name-escape.ts'
+import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import { editHeaders } from '../codec/properties.ts'
 import type { Content } from '../codec/types.ts'
 import { contentOf } from './message.ts'
@@ -12,9 +13,9 @@ export function hasDeliveryCount({ amqp, maxAttempts }: QueueSettings): boolean 
   return maxAttempts !== undefined || amqp === undefined || amqp['x-queue-type'] === 'quorum'
 }
 
-export function deliveredContent(delivery: RawDelivery, withCount: boolean): Content {
+export function deliveredContent(host: Namespace, delivery: RawDelivery, withCount: boolean): Content {
   const { attempt } = delivery
-  const content = contentOf(delivery)
+  const content = contentOf(host, delivery)
   if (!withCount || attempt === 1) return content
   // Clients expect 64 bits.
   const headers = { 'x-delivery-count': BigInt(attempt - 1) }
@@ -23,13 +24,14 @@ export function deliveredContent(delivery: RawDelivery, withCount: boolean): Con
 
 /** Returns the exchange and routing key of a message that was delivered from `queue`. */
 export function originOf(
+  host: Namespace,
   { row }: RawDelivery,
   queue: string,
 ): { readonly exchange: string; readonly routingKey: string } {
   const { topic } = row
   // A message that was sent directly to the queue has the queue's name as its topic.
   const { exchange = topic === queue ? '' : TOPICS_EXCHANGE } = row
-  // On the default exchange, the routing key is a queue name.
-  if (exchange === '') return { exchange, routingKey: decodeName(topic) }
-  return { exchange: decodeName(exchange), routingKey: topic }
+  // On the exchange '', the routing key is the full name of a queue.
+  if (exchange === '') return { exchange, routingKey: host.localName(topic) }
+  return { exchange: host.localExchange(exchange), routingKey: topic }
 }

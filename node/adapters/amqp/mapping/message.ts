@@ -7,9 +7,9 @@
 import type { IncomingDelivery } from '../../../../wire/frames/deliver.ts'
 import { encodeProperties, type MessageProperties } from '../../../../wire/message/message.ts'
 import { encodeBytes, protocolPartsOf } from '../../../../wire/message/raw-message.ts'
+import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import { convertMessage } from '../../shared/body.ts'
-import { decodeName, encodeName } from '../../shared/name-escape.ts'
-import { noProperties, readProperties, writeProperties } from '../codec/properties.ts'
+import { readProperties, writeProperties } from '../codec/properties.ts'
 import type { Content, Properties } from '../codec/types.ts'
 import { headersOf, tableOf } from './headers.ts'
 import { withDeaths } from './x-death.ts'
@@ -28,14 +28,13 @@ const SHORT_BYTES_MAX = 255
 const plainEncodings: ReadonlySet<string> = new Set(['identity', 'binary', '8bit', '7bit', 'utf-8', 'utf8', 'us-ascii'])
 
 /** Caches the stored form of the latest AMQP properties, since consecutive messages often have the same ones. */
-let latest: { readonly properties: Uint8Array; readonly kept: Uint8Array } = {
-  properties: noProperties,
-  kept: keptOf(noProperties),
-}
+let latest: { readonly host: Namespace; readonly properties: Uint8Array; readonly kept: Uint8Array } | undefined
 
 /** Encodes the message for the cluster. Throws AmqpError, or MeshError `PayloadTooLarge`. */
-export function messageOf({ properties, body }: Content): Uint8Array {
-  if (!isEqual(latest.properties, properties)) latest = { properties, kept: keptOf(properties) }
+export function messageOf(host: Namespace, { properties, body }: Content): Uint8Array {
+  if (latest?.host !== host || !isEqual(latest.properties, properties)) {
+    latest = { host, properties, kept: keptOf(host, properties) }
+  }
   return encodeBytes(latest.kept, body, Buffer.allocUnsafe)
 }
 
@@ -43,7 +42,7 @@ function isEqual(a: Uint8Array, b: Uint8Array): boolean {
   return a.length === b.length && Buffer.compare(a, b) === 0
 }
 
-function keptOf(properties: Uint8Array): Uint8Array {
+function keptOf(host: Namespace, properties: Uint8Array): Uint8Array {
   const { contentType, contentEncoding, headers, correlationId, replyTo } = readProperties(properties)
   const values = headers && headersOf(headers)
   // The SDK cannot decode a compressed body, so without a content type its handler gets the bytes.
@@ -53,7 +52,7 @@ function keptOf(properties: Uint8Array): Uint8Array {
   if (contentType !== undefined && isPlain) kept.contentType = contentType
   if (correlationId !== undefined) kept.correlationId = correlationId
   // A handler passes this name to `client.queue`.
-  if (replyTo !== undefined) kept.replyTo = encodeName(replyTo)
+  if (replyTo !== undefined) kept.replyTo = host.fullName(replyTo)
   if (values !== undefined && Object.keys(values).length > 0) kept.headers = values
   return encodeProperties(kept)
 }
@@ -61,14 +60,16 @@ function keptOf(properties: Uint8Array): Uint8Array {
 type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 
 /** Returns the message for an AMQP consumer. Never throws, whatever the publisher sent. */
-export function contentOf(delivered: Delivered): Content {
+export function contentOf(host: Namespace, delivered: Delivered): Content {
   const { deaths, message, topic } = delivered.row
-  const content = protocolPartsOf(PROTOCOL, message) ?? converted(delivered)
-  return deaths === undefined ? content : { ...content, properties: withDeaths(content.properties, deaths, topic) }
+  const content = protocolPartsOf(PROTOCOL, message) ?? converted(host, delivered)
+  return deaths === undefined
+    ? content
+    : { ...content, properties: withDeaths(host, content.properties, deaths, topic) }
 }
 
 /** Converts a message from the SDK. Strings that are too long for AMQP are omitted. */
-function converted({ id, row }: Delivered): Content {
+function converted(host: Namespace, { id, row }: Delivered): Content {
   const { body, bodyType, properties: given } = convertMessage(row.message)
   const headers = tableOf(given.headers ?? {})
   const properties: Properties = {
@@ -76,7 +77,7 @@ function converted({ id, row }: Delivered): Content {
     headers: Object.keys(headers).length === 0 ? undefined : headers,
     priority: row.priority,
     correlationId: short(given.correlationId),
-    replyTo: typeof given.replyTo === 'string' ? short(decodeName(given.replyTo)) : undefined,
+    replyTo: typeof given.replyTo === 'string' ? short(host.localName(given.replyTo)) : undefined,
     messageId: id,
     timestamp: Math.floor(row.wallMs / 1000),
   }

@@ -2,9 +2,10 @@
  * Converts `queue.declare` to the cluster's queue settings. The setting `amqp` stores the declaration itself, because
  * RabbitMQ compares each later declaration with it.
  */
+
 import { limits } from '../../../../wire/limits.ts'
 import type { AmqpDeclaration, QueueSettings } from '../../../../wire/model/queue-settings.ts'
-import { encodeName } from '../../shared/name-escape.ts'
+import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Methods, Table, Value } from '../codec/types.ts'
 import { inequivalent, named } from '../errors.ts'
@@ -90,21 +91,22 @@ export function unknownArguments(table: Table): string[] {
 }
 
 /** Throws AmqpError 406 if an argument has a bad value or is for queues of another type. */
-export function readDeclaration(queue: string, method: Methods['queue.declare']): QueueSettings {
+export function readDeclaration(host: Namespace, queue: string, method: Methods['queue.declare']): QueueSettings {
   const { durable, autoDelete, exclusive } = method
-  const declared = readArguments(queue, method.arguments)
+  const declared = readArguments(host, queue, method.arguments)
   const type = method.arguments['x-queue-type']
-  if (type === 'stream') throw new AmqpError(406, `cannot declare ${named('queue', queue)}: there are no streams here`)
+  if (type === 'stream')
+    throw new AmqpError(406, `cannot declare ${named(host, 'queue', queue)}: there are no streams here`)
   const problem = durable ? (exclusive ? 'exclusive-owner' : autoDelete ? 'auto-delete' : undefined) : 'non-durable'
   if (type === 'quorum' && problem !== undefined) {
-    throw new AmqpError(406, `invalid property '${problem}' for ${named('queue', queue)}`)
+    throw new AmqpError(406, `invalid property '${problem}' for ${named(host, 'queue', queue)}`)
   }
   const amqp = { durable: durable && !exclusive, autoDelete, ...declared }
   // In the cluster, a non-durable queue is deleted with its last consumer, which AMQP calls auto-delete.
-  return { durable: !autoDelete, exclusive, ...settingsOf(declared), amqp }
+  return { durable: !autoDelete, exclusive, ...settingsOf(host, declared), amqp }
 }
 
-function readArguments(queue: string, table: Table): AmqpDeclaration {
+function readArguments(host: Namespace, queue: string, table: Table): AmqpDeclaration {
   const declared: Record<string, string | number | boolean> = {}
   const type = table['x-queue-type']
   for (const [name, given] of Object.entries(table)) {
@@ -112,9 +114,12 @@ function readArguments(queue: string, table: Table): AmqpDeclaration {
     const value = name === 'x-dead-letter-routing-key' ? keyOfValue(given) : given
     const argument = knownArguments[name]!
     const problem = argument.problem(value)
-    if (problem !== undefined) throw invalid(queue, name, problem)
+    if (problem !== undefined) throw invalid(host, queue, name, problem)
     if (!isFor(argument, type)) {
-      throw new AmqpError(406, `invalid arg '${name}' for ${named('queue', queue)} of queue type ${type ?? 'classic'}`)
+      throw new AmqpError(
+        406,
+        `invalid arg '${name}' for ${named(host, 'queue', queue)} of queue type ${type ?? 'classic'}`,
+      )
     }
     // `classic` is the default type.
     const isUsual = name === 'x-queue-type' && value === 'classic'
@@ -122,7 +127,7 @@ function readArguments(queue: string, table: Table): AmqpDeclaration {
     if (isKept && !isUsual) declared[name] = typeof value === 'bigint' ? Number(value) : (value as string)
   }
   if (declared['x-dead-letter-routing-key'] !== undefined && declared['x-dead-letter-exchange'] === undefined) {
-    throw invalid(queue, 'x-dead-letter-routing-key', 'routing_key_but_no_dlx_defined')
+    throw invalid(host, queue, 'x-dead-letter-routing-key', 'routing_key_but_no_dlx_defined')
   }
   return declared
 }
@@ -133,7 +138,7 @@ function isFor(argument: Argument, type: Value | undefined): boolean {
   return type === undefined && argument.type !== 'stream'
 }
 
-function settingsOf(declared: AmqpDeclaration): QueueSettings {
+function settingsOf(host: Namespace, declared: AmqpDeclaration): QueueSettings {
   const number = (name: string, max: number) => {
     const value = declared[name]
     return value === undefined ? undefined : Math.min(value as number, max)
@@ -152,7 +157,7 @@ function settingsOf(declared: AmqpDeclaration): QueueSettings {
     maxPriority: number('x-max-priority', PRIORITY_MAX) ?? (isQuorum(declared) ? undefined : 0),
     maxAttempts: maxAttemptsOf(declared),
     singleActive: declared['x-single-active-consumer'] === true ? true : undefined,
-    deadLetter: deadLetterOf(declared),
+    deadLetter: deadLetterOf(host, declared),
   }
   return Object.fromEntries(Object.entries(settings).filter(([, value]) => value !== undefined))
 }
@@ -171,42 +176,56 @@ function isQuorum(declared: AmqpDeclaration): boolean {
   return declared['x-queue-type'] === 'quorum'
 }
 
-function deadLetterOf(declared: AmqpDeclaration): QueueSettings['deadLetter'] {
+function deadLetterOf(host: Namespace, declared: AmqpDeclaration): QueueSettings['deadLetter'] {
   const exchange = declared['x-dead-letter-exchange'] as string | undefined
   const key = declared['x-dead-letter-routing-key'] as string | undefined
   if (exchange === undefined) return { drop: true }
-  const route = { exchange: exchange && encodeName(exchange) }
+  const route = { exchange: host.fullExchange(exchange) }
   if (key === undefined) return route
-  // The default exchange takes the key as the name of a queue.
-  return { ...route, key: exchange === '' ? encodeName(key) : encodeKey(key) }
+  // The default exchange of `/` takes the key as the full name of a queue.
+  return { ...route, key: route.exchange === '' ? host.fullName(key) : encodeKey(key) }
 }
 
 /** Throws AmqpError 406 if the declaration `wanted` differs from the stored one. */
-export function checkEquivalence(queue: string, current: AmqpDeclaration, wanted: AmqpDeclaration): void {
-  const names = ['durable', 'autoDelete', ...comparedArguments]
+export function checkEquivalence(
+  host: Namespace,
+  queue: string,
+  current: AmqpDeclaration,
+  wanted: AmqpDeclaration,
+): void {
+  // An imported queue of its virtual host's default type may be redeclared without a type.
+  const isTypeImplied = current.hasDefaultType === true && wanted['x-queue-type'] === undefined
+  const names = ['durable', 'autoDelete', ...comparedArguments].filter(
+    (each) => !(isTypeImplied && each === 'x-queue-type'),
+  )
   const name = names.find((each) => current[each] !== wanted[each])
   if (name === undefined) return
   const [received, is] = [wanted[name], current[name]]
   const isInBoth = received !== undefined && is !== undefined
   const text = (value: typeof is) => (isInBoth ? `'${value}'` : shown(value))
-  throw inequivalent(name === 'autoDelete' ? 'auto_delete' : name, named('queue', queue), text(received), text(is))
+  throw inequivalent(
+    name === 'autoDelete' ? 'auto_delete' : name,
+    named(host, 'queue', queue),
+    text(received),
+    text(is),
+  )
 }
 
 /**
  * Throws AmqpError 406 if a queue that an SDK client declared conflicts with one of the AMQP client's arguments.
  * Settings without an argument are not compared.
  */
-export function checkCompatible(queue: string, current: QueueSettings, wanted: QueueSettings): void {
+export function checkCompatible(host: Namespace, queue: string, current: QueueSettings, wanted: QueueSettings): void {
   for (const [name, value] of Object.entries(wanted.amqp ?? {})) {
     const setting = knownArguments[name]?.setting
     if (setting === undefined) continue
     const [is, requested] = [JSON.stringify(current[setting]), JSON.stringify(wanted[setting])]
-    if (is !== requested) throw inequivalent(name, named('queue', queue), shown(value), is ?? 'none')
+    if (is !== requested) throw inequivalent(name, named(host, 'queue', queue), shown(value), is ?? 'none')
   }
 }
 
-function invalid(queue: string, argument: string, problem: string): AmqpError {
-  return new AmqpError(406, `invalid arg '${argument}' for ${named('queue', queue)}: ${problem}`)
+function invalid(host: Namespace, queue: string, argument: string, problem: string): AmqpError {
+  return new AmqpError(406, `invalid arg '${argument}' for ${named(host, 'queue', queue)}: ${problem}`)
 }
 
 function integerProblem(value: Value): string | undefined {

@@ -1,6 +1,7 @@
 /** Builds the header `x-death`, a message's dead-letter history, in RabbitMQ's format. */
+
 import type { DeadLetterNotice, DeathReason } from '../../../../wire/frames/deliver.ts'
-import { decodeName } from '../../shared/name-escape.ts'
+import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import { editHeaders, editProperties, readProperties } from '../codec/properties.ts'
 import type { Table, Value } from '../codec/types.ts'
 import { keysOfList, valueOfKey } from './routing-keys.ts'
@@ -16,12 +17,17 @@ const reasons: Readonly<Record<DeathReason, string>> = {
  * Adds the dead-letter records (at least one, newest first) to the properties. Removes `expiration`, so that the
  * message does not expire again if it is republished. `topic` is the current routing key.
  */
-export function withDeaths(properties: Uint8Array, deaths: readonly DeadLetterNotice[], topic: string): Uint8Array {
+export function withDeaths(
+  host: Namespace,
+  properties: Uint8Array,
+  deaths: readonly DeadLetterNotice[],
+  topic: string,
+): Uint8Array {
   const { expiration, headers = {} } = readProperties(properties)
   // A republished dead letter still has its `x-death` header, and the counts continue from there.
   const former = (Array.isArray(headers['x-death']) ? headers['x-death'] : []).filter(isTable)
   const keys = Array.isArray(headers.CC) ? keysOfList(headers.CC) : []
-  const rows = deaths.map((death) => rowOf(death, former, expiration, keys))
+  const rows = deaths.map((death) => rowOf(host, death, former, expiration, keys))
   const others = former.filter((row) => !rows.some((each) => isSame(each, row)))
   const oldest = rows[deaths.findIndex(({ isFirst }) => isFirst)] ?? rows.at(-1)!
   const first = headers['x-first-death-reason'] === undefined ? summaryOf('first', oldest) : {}
@@ -40,20 +46,22 @@ export function withDeaths(properties: Uint8Array, deaths: readonly DeadLetterNo
 
 /** `keys` are the publisher's `CC` keys. */
 function rowOf(
+  host: Namespace,
   death: DeadLetterNotice,
   former: readonly Table[],
   expiration: string | undefined,
   keys: readonly string[],
 ): Table {
   const { count, exchange, firstWallMs, isFirst, queue, reason, topic = queue, wallMs } = death
+  // A message that was sent directly to the queue has the queue's name as its topic.
+  const source = exchange ?? (topic === queue ? '' : 'amq.topic')
   const row = {
     // Clients expect 64 bits.
     count: BigInt(count),
-    // A message that was sent directly to the queue has the queue's name as its topic.
-    exchange: decodeName(exchange ?? (topic === queue ? '' : 'amq.topic')),
-    queue: decodeName(queue),
+    exchange: host.localExchange(source),
+    queue: host.localName(queue),
     reason: reasons[reason],
-    'routing-keys': [topic === queue ? decodeName(topic) : topic, ...(isFirst ? keys : [])].map(valueOfKey),
+    'routing-keys': [source === '' ? host.localName(topic) : topic, ...(isFirst ? keys : [])].map(valueOfKey),
     time: new Date(firstWallMs ?? wallMs),
     ...(isFirst && expiration !== undefined && { 'original-expiration': expiration }),
   }

@@ -1,15 +1,25 @@
 /** What the bindings of queues and of exchanges have in common. */
+
 import type { ExchangeBinding } from '../../../../wire/frames/control.ts'
 import { headersText } from '../../../../wire/message/header-text.ts'
-import { encodeName } from '../../shared/name-escape.ts'
+import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Table } from '../codec/types.ts'
 import { encodeKey } from '../mapping/routing-keys.ts'
 
 /** The source of a binding: its exchange, routing key and arguments. */
-export function sourceOf(exchange: string, key: string, table: Table): Omit<ExchangeBinding, 'queue' | 'toExchange'> {
+export function sourceOf(
+  host: Namespace,
+  exchange: string,
+  key: string,
+  table: Table,
+): Omit<ExchangeBinding, 'queue' | 'toExchange'> {
   const hasArguments = Object.keys(table).length > 0
-  return { exchange: encodeName(exchange), key: encodeKey(key), ...(hasArguments && { arguments: headersText(table) }) }
+  return {
+    exchange: host.fullName(exchange),
+    key: encodeKey(key),
+    ...(hasArguments && { arguments: headersText(table) }),
+  }
 }
 
 /** Each queue is bound to the default exchange by its name, and these bindings cannot change. Throws AmqpError 403. */

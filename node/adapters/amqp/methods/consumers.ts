@@ -12,7 +12,7 @@ import type { MeshError } from '../../../../wire/errors.ts'
 import { SettleOutcome } from '../../../../wire/frames/settle.ts'
 import { limits } from '../../../../wire/limits.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
-import { encodeName } from '../../shared/name-escape.ts'
+import type { Replica } from '../../shared/adapter.ts'
 import type { ChannelContext } from '../channel-context.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
@@ -20,6 +20,7 @@ import { ofQueue } from '../errors.ts'
 import { ackTimeoutOf, priorityIn } from '../mapping/consumer-arguments.ts'
 import { deliveredContent, hasDeliveryCount, originOf } from '../mapping/delivery.ts'
 import { generatedName } from '../mapping/generated-name.ts'
+import { VIRTUAL_HOSTS_VERSION } from '../virtual-host.ts'
 import { AckTimeouts } from './ack-timeouts.ts'
 import { REPLY_TO, type ReplyAddress } from './reply-address.ts'
 import { Unacknowledged } from './unacknowledged.ts'
@@ -52,6 +53,7 @@ export class Consumers {
   readonly unacknowledged = new Unacknowledged<RawDelivery>()
   readonly #context: ChannelContext
   readonly #raw: RawClient
+  readonly #replica: Replica
   readonly #number: number
   readonly #replies: ReplyAddress
   readonly #consumers = new Map<string, RawConsumer>()
@@ -62,7 +64,8 @@ export class Consumers {
   /** All consumers of the channel share a limit. */
   #isLimited = false
 
-  constructor(context: ChannelContext, raw: RawClient, number: number, replies: ReplyAddress) {
+  constructor(context: ChannelContext, raw: RawClient, replica: Replica, number: number, replies: ReplyAddress) {
+    this.#replica = replica
     this.#number = number
     this.#context = context
     this.#raw = raw
@@ -88,13 +91,10 @@ export class Consumers {
     const { noAck, arguments: table } = method
     const priority = priorityIn(table)
     const source = queue === REPLY_TO ? await this.#openReplies(noAck) : queue
-    const prefetch = noAck ? NO_ACK_PREFETCH : Math.min(this.#prefetch || limits.prefetchMax, limits.prefetchMax)
-    const name = encodeName(source)
-    // The query is consistent, because the queue may have just been declared through another node.
-    const querying = this.#raw.query('queue', { name, consistent: true }).catch((error: unknown) => {
-      throw ofQueue(error, source)
-    })
-    const settings = (await querying) as QueueSettings
+    const most = this.#replica.version < VIRTUAL_HOSTS_VERSION ? limits.prefetchMax : limits.consumerPrefetchMax
+    const prefetch = noAck ? NO_ACK_PREFETCH : Math.min(this.#prefetch || most, most)
+    const name = this.#context.host.fullName(source)
+    const settings = this.#replica.queueBrief(name) ?? (await this.#awaitQueue(source))
     const ackTimeoutMs = ackTimeoutOf(settings, table)
     const deliverySettings = { consumerTag, noAck, queue: name, withCount: hasDeliveryCount(settings), ackTimeoutMs }
     const callbacks = {
@@ -110,7 +110,7 @@ export class Consumers {
     }
     const consuming = this.#raw.consume(name, { prefetch, ...options }, callbacks)
     const consumer = await consuming.catch((error: unknown) => {
-      throw ofQueue(error, source)
+      throw ofQueue(this.#context.host, error, source)
     })
     this.#consumers.set(consumerTag, consumer)
     if (queue === REPLY_TO) this.#receiveLocalReplies(consumerTag, source)
@@ -122,20 +122,21 @@ export class Consumers {
     const consumer = this.#consumers.get(consumerTag)
     await consumer?.cancel()
     this.#consumers.delete(consumerTag)
-    if (consumer?.queue === this.#replies.address) this.#replies.close()
+    if (this.#replies.isQueue(consumer?.queue)) this.#replies.close()
     return { name: 'basic.cancel-ok', consumerTag }
   }
 
   async get(queue: string, { noAck }: Methods['basic.get']): Promise<Method | undefined> {
-    const name = encodeName(queue)
+    const name = this.#context.host.fullName(queue)
     const delivery = await this.#raw.receive(name).catch((error: unknown) => {
-      throw ofQueue(error, queue)
+      throw ofQueue(this.#context.host, error, queue)
     })
     if (delivery === undefined) return { name: 'basic.get-empty' }
-    const found = (await this.#raw.query('queue', { name })) as QueueSettings & { readonly ready: number }
+    // The queue may have been deleted since.
+    const found = this.#replica.queueBrief(name) ?? { ready: 0 }
     if (!this.#context.isConnected) return void delivery.end(requeued)
     const taken = this.#take(delivery, noAck, ackTimeoutOf(found))
-    const fields = { ...taken, ...originOf(delivery, name), messageCount: found.ready }
+    const fields = { ...taken, ...originOf(this.#context.host, delivery, name), messageCount: found.ready }
     this.#passOn({ name: 'basic.get-ok', ...fields }, delivery, hasDeliveryCount(found))
     return undefined
   }
@@ -158,18 +159,32 @@ export class Consumers {
     if (this.#isLimited) await this.#limitChannel(0).catch(() => {})
   }
 
+  /** The queue may have just been declared through another node. Throws AmqpError if it does not exist. */
+  async #awaitQueue(queue: string): Promise<QueueSettings> {
+    const { host } = this.#context
+    const name = host.fullName(queue)
+    await this.#raw.command({ type: 'countQueue', queue: name }).catch((error: unknown) => {
+      throw ofQueue(host, error, queue)
+    })
+    return this.#replica.queueBrief(name) ?? {}
+  }
+
   async #limitChannel(prefetch: number): Promise<void> {
     this.#isLimited = prefetch > 0
     await this.#raw.command({ type: 'limitChannel', channel: this.#number, prefetch })
   }
 
   #deliver({ consumerTag, noAck, queue, withCount, ackTimeoutMs }: DeliverySettings, delivery: RawDelivery): void {
-    const fields = { consumerTag, ...this.#take(delivery, noAck, ackTimeoutMs), ...originOf(delivery, queue) }
+    const fields = {
+      consumerTag,
+      ...this.#take(delivery, noAck, ackTimeoutMs),
+      ...originOf(this.#context.host, delivery, queue),
+    }
     this.#passOn({ name: 'basic.deliver', ...fields }, delivery, withCount)
   }
 
   #passOn(method: Method, delivery: RawDelivery, withCount: boolean): void {
-    this.#context.send(method, deliveredContent(delivery, withCount))
+    this.#context.send(method, deliveredContent(this.#context.host, delivery, withCount))
     delivery.passedOn()
   }
 
@@ -197,7 +212,7 @@ export class Consumers {
 
   /** The queue was deleted, or the session was lost. A lost session also closes the connection. */
   #cancelled(consumerTag: string, { code }: MeshError): void {
-    if (this.#consumers.get(consumerTag)?.queue === this.#replies.address) this.#replies.close()
+    if (this.#replies.isQueue(this.#consumers.get(consumerTag)?.queue)) this.#replies.close()
     if (!this.#consumers.delete(consumerTag) || code !== 'Cancelled' || !this.#context.supportsCancelNotify) return
     this.#context.send({ name: 'basic.cancel', consumerTag, noWait: true })
   }

@@ -8,14 +8,18 @@ import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
 import type { MessageAttributes } from '../../../../wire/message/attributes.ts'
 import { headersText } from '../../../../wire/message/header-text.ts'
 import { exchangeDestination, queueDestination } from '../../../../wire/model/destination.ts'
-import { encodeName } from '../../shared/name-escape.ts'
+import type { Namespace } from '../../../../wire/model/virtual-host.ts'
+import type { Replica } from '../../shared/adapter.ts'
 import type { ChannelContext } from '../channel-context.ts'
 import { AmqpError } from '../codec/errors.ts'
 import { editHeaders, editProperties, readProperties, withPortableLongs } from '../codec/properties.ts'
 import type { Content, Methods, Properties, Table } from '../codec/types.ts'
 import { hasCode, notFound } from '../errors.ts'
+import { DELAY_HEADER, delayOf, withElapsedDelay } from '../mapping/delay.ts'
+import { hashedProperties } from '../mapping/exchange-arguments.ts'
 import { messageOf } from '../mapping/message.ts'
 import { encodeKey, keysOfList } from '../mapping/routing-keys.ts'
+import { hostRemoved } from '../virtual-host.ts'
 import { Confirms } from './confirms.ts'
 import type { LocalReplies } from './local-replies.ts'
 import { isReplyAddress, REPLY_TO, type ReplyAddress } from './reply-address.ts'
@@ -40,6 +44,7 @@ const KNOWN_MAX = 1_000
 export class Publisher {
   readonly #context: ChannelContext
   readonly #raw: RawClient
+  readonly #replica: Replica
   readonly #replies: ReplyAddress
   readonly #localReplies: LocalReplies
   #confirms: Confirms | undefined
@@ -48,7 +53,14 @@ export class Publisher {
   /** The first failure of a publish outside confirm mode, which the client has not been notified of. */
   #loss: MeshError | undefined
 
-  constructor(context: ChannelContext, raw: RawClient, replies: ReplyAddress, localReplies: LocalReplies) {
+  constructor(
+    context: ChannelContext,
+    raw: RawClient,
+    replica: Replica,
+    replies: ReplyAddress,
+    localReplies: LocalReplies,
+  ) {
+    this.#replica = replica
     this.#context = context
     this.#raw = raw
     this.#replies = replies
@@ -77,12 +89,12 @@ export class Publisher {
       throw new AmqpError(406, `user_id property set to '${userId}' but authenticated user was '${this.#context.user}'`)
     }
     const keys = [method.routingKey, ...keysIn(headers, 'CC'), ...keysIn(headers, 'BCC')]
-    const forwarded = {
-      ...content,
-      properties: this.#forwarded(withPortableLongs(content.properties, longs), properties),
-    }
-    const attributes = attributesOf(method, properties, this.#raw)
-    return { method, content, forwarded, keys, headers, bytes: messageOf(forwarded), attributes }
+    const { host } = this.#context
+    const delayMs = this.#delayOf(method.exchange, headers)
+    const visible = this.#forwarded(withPortableLongs(content.properties, longs), properties)
+    const forwarded = { ...content, properties: delayMs === undefined ? visible : withElapsedDelay(visible, delayMs) }
+    const attributes = attributesOf(method, properties, delayMs, this.#raw)
+    return { method, content, forwarded, keys, headers, bytes: messageOf(host, forwarded), attributes }
   }
 
   /** Resolves when the cluster has stored or rejected the message. Rejects with AmqpError if the channel must close. */
@@ -94,7 +106,7 @@ export class Publisher {
       }
       if (number !== undefined) this.#confirms!.store(number)
     } catch (error) {
-      if (!isTemporary(error)) throw publishError(error, publication.method.exchange)
+      if (!isTemporary(error)) throw publishError(this.#context.host, error, publication.method.exchange)
       if (number !== undefined) this.#confirms!.reject(number)
       // A queue that rejects messages at its limit does what it was declared to do.
       else if (error.code !== 'QueueFull') this.#loss ??= error
@@ -109,7 +121,7 @@ export class Publisher {
     const mandatory = publications.filter(({ method }) => method.mandatory)
     const unroutable = await this.#unroutable(mandatory)
     const commit = (withHeaders: (exchange: string) => boolean) => {
-      const messages = publications.map((each) => packed(each, withHeaders(each.method.exchange)))
+      const messages = publications.map((each) => this.#packed(each, withHeaders(each.method.exchange)))
       return this.#raw.transaction(acknowledged, messages)
     }
     await commit((exchange) => this.needsHeaders(exchange)).catch(async (error: unknown) => {
@@ -121,7 +133,7 @@ export class Publisher {
 
   async #unroutable(publications: readonly Publication[]): Promise<Publication[]> {
     const isRouted = (each: Publication) =>
-      this.#raw.query('isRouted', { name: destinationOf(each, true), consistent: true })
+      this.#raw.query('isRouted', { name: this.#destinationOf(each, true), consistent: true })
     const routed = await Promise.all(publications.map(isRouted))
     return publications.filter((_, i) => routed[i] !== true)
   }
@@ -149,7 +161,7 @@ export class Publisher {
   /** Passes a direct reply to a requester on this node. Returns false if the message must go through the log. */
   #replyLocally({ method: { exchange, routingKey }, keys, forwarded }: Publication): boolean {
     if (exchange !== '' || keys.length > 1 || !isReplyAddress(routingKey)) return false
-    return this.#localReplies.pass(this.#context.user, routingKey, forwarded)
+    return this.#localReplies.pass(this.#context.user, this.#context.host.fullName(routingKey), forwarded)
   }
 
   /** Resolves when the message is stored, or is known to be unroutable. */
@@ -157,14 +169,17 @@ export class Publisher {
     const { method, bytes, attributes } = publication
     const { exchange } = method
     try {
-      await this.#raw.send(destinationOf(publication, withHeaders), bytes, attributes)
+      await this.#raw.send(this.#destinationOf(publication, withHeaders), bytes, attributes)
     } catch (error) {
       if (hasCode(error, 'HeadersNeeded') && !withHeaders) {
         this.#learn(exchange, true)
         return await this.#store(publication, true)
       }
-      // On the default exchange, the key names no queue or is not a valid queue name, such as the empty key.
-      const isNoQueue = exchange === '' && (hasCode(error, 'NotFound') || hasCode(error, 'Validation'))
+      // On the default exchange of `/`, the key names no queue or is not a valid queue name, such as the empty key.
+      const isNoQueue =
+        exchange === '' &&
+        this.#context.host.prefix === undefined &&
+        (hasCode(error, 'NotFound') || hasCode(error, 'Validation'))
       const isUnroutable = isNoQueue || hasCode(error, 'Unroutable')
       if (!isUnroutable) throw error
       if (method.mandatory) this.return(publication)
@@ -174,6 +189,45 @@ export class Publisher {
 
   #learn(exchange: string, needsHeaders: boolean): void {
     if (this.#known.size < KNOWN_MAX) this.#known.set(exchange, needsHeaders)
+  }
+
+  #destinationOf(publication: Publication, withHeaders: boolean): string {
+    const { host } = this.#context
+    const { method, keys } = publication
+    if (method.exchange === '' && host.prefix === undefined) {
+      return keys.length === 1 ? queueDestination(host.fullName(keys[0]!)) : queuesDestination(host, keys)
+    }
+    const headers = withHeaders ? headersText(this.#routedHeaders(publication)) : undefined
+    return exchangeDestination({ exchange: host.fullExchange(method.exchange), keys: keys.map(encodeKey), headers })
+  }
+
+  /** The headers of the message, and those of its properties that an exchange hashes. */
+  #routedHeaders({ headers, content }: Publication): Table {
+    const hashed = hashedProperties.filter(({ header }) => this.#replica.hashesHeader(header))
+    if (hashed.length === 0) return headers
+    const properties = readProperties(content.properties)
+    return {
+      ...headers,
+      ...Object.fromEntries(hashed.map(({ header, property }) => [header, properties[property] ?? null])),
+    }
+  }
+
+  /**
+   * Returns the message for a transaction. An unroutable message must not fail the whole transaction, so this drops
+   * `requireQueue`, and addresses a queue through the default exchange instead of by name.
+   */
+  #packed(publication: Publication, withHeaders: boolean): Packed {
+    const { host } = this.#context
+    const { attributes, bytes, keys, method } = publication
+    const isByName = method.exchange === '' && host.prefix === undefined
+    const destination = isByName ? queuesDestination(host, keys) : this.#destinationOf(publication, withHeaders)
+    return { destination, bytes, attributes: attributes && { ...attributes, requireQueue: undefined } }
+  }
+
+  #delayOf(exchange: string, headers: Table): number | undefined {
+    const delay = headers[DELAY_HEADER]
+    if (delay === undefined) return undefined
+    return this.#replica.exchangeSettings(this.#context.host.fullName(exchange))?.delayed ? delayOf(delay) : undefined
   }
 
   /** The properties that consumers get. */
@@ -197,25 +251,9 @@ export function detached(publication: Publication): Publication {
   return { ...publication, bytes, content, forwarded, headers }
 }
 
-function destinationOf({ method, keys, headers }: Publication, withHeaders: boolean): string {
-  const { exchange } = method
-  if (exchange === '' && keys.length === 1) return queueDestination(encodeName(keys[0]!))
-  if (exchange === '') return exchangeDestination({ exchange, keys: keys.map(encodeName) })
-  const encodedHeaders = withHeaders ? headersText(headers) : undefined
-  return exchangeDestination({ exchange: encodeName(exchange), keys: keys.map(encodeKey), headers: encodedHeaders })
-}
-
-/**
- * Returns the message for a transaction. An unroutable message must not fail the whole transaction, so this drops
- * `requireQueue`, and addresses a queue through the default exchange instead of by name.
- */
-function packed(publication: Publication, withHeaders: boolean): Packed {
-  const { attributes, bytes, keys, method } = publication
-  const destination =
-    method.exchange === ''
-      ? exchangeDestination({ exchange: '', keys: keys.map(encodeName) })
-      : destinationOf(publication, withHeaders)
-  return { destination, bytes, attributes: attributes && { ...attributes, requireQueue: undefined } }
+/** The destination for the queues of `/` that have these local names. */
+function queuesDestination(host: Namespace, names: readonly string[]): string {
+  return exchangeDestination({ exchange: '', keys: names.map((name) => host.fullName(name)) })
 }
 
 /** The cluster did not store the message, but a retry may succeed. */
@@ -224,9 +262,9 @@ function isTemporary(error: unknown): error is MeshError {
 }
 
 /** Maps the rejection of a publish to RabbitMQ's error. */
-function publishError(error: unknown, exchange: string): unknown {
-  if (hasCode(error, 'NotFound')) return notFound('exchange', exchange)
-  return error
+function publishError(host: Namespace, error: unknown, exchange: string): unknown {
+  if (!hasCode(error, 'NotFound')) return error
+  return host.exists ? notFound(host, 'exchange', exchange) : hostRemoved(host)
 }
 
 function keysIn(headers: Table, name: 'CC' | 'BCC'): readonly string[] {
@@ -239,13 +277,15 @@ function keysIn(headers: Table, name: 'CC' | 'BCC'): readonly string[] {
 function attributesOf(
   { mandatory }: Methods['basic.publish'],
   properties: Properties,
+  delayMs: number | undefined,
   raw: RawClient,
 ): MessageAttributes | undefined {
   const { expiration, priority } = properties
-  if (expiration === undefined && priority === undefined && !mandatory) return undefined
+  if (expiration === undefined && priority === undefined && delayMs === undefined && !mandatory) return undefined
   return {
     ttlMs: expiration === undefined ? undefined : ttlOf(expiration, raw.ttlMsMax),
     priority,
+    delayMs,
     requireQueue: mandatory ? 1 : undefined,
   }
 }

@@ -1,8 +1,10 @@
 /** The AMQP methods that declare, bind, purge and delete queues. */
+
 import type { RawClient } from '../../../../client/raw/index.ts'
 import type { ControlCommand } from '../../../../wire/frames/control.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
-import { encodeName } from '../../shared/name-escape.ts'
+import type { Namespace } from '../../../../wire/model/virtual-host.ts'
+import type { Replica } from '../../shared/adapter.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
 import { hasCode, locked, named, notFound, ofQueue, reserved } from '../errors.ts'
@@ -10,7 +12,7 @@ import { generatedName } from '../mapping/generated-name.ts'
 import { checkCompatible, checkEquivalence, readDeclaration } from '../mapping/queue-arguments.ts'
 import type { UnknownArguments } from '../mapping/unknown-arguments.ts'
 import { checkNotDefault, sourceOf } from './bindings.ts'
-import { isReplyAddress } from './reply-address.ts'
+import { isReplyAddress, REPLY_TO } from './reply-address.ts'
 
 /** The ready messages and the consumers of a queue. */
 interface Counts {
@@ -21,12 +23,16 @@ interface Counts {
 const none: Counts = { ready: 0, consumers: 0 }
 
 export class Queues {
+  readonly #host: Namespace
   readonly #raw: RawClient
+  readonly #replica: Replica
   readonly #unknown: UnknownArguments
   /** The queue that this channel declared last. An empty queue name in a method refers to it. */
   #last = ''
 
-  constructor(raw: RawClient, unknown: UnknownArguments) {
+  constructor(host: Namespace, raw: RawClient, replica: Replica, unknown: UnknownArguments) {
+    this.#host = host
+    this.#replica = replica
     this.#raw = raw
     this.#unknown = unknown
   }
@@ -40,6 +46,8 @@ export class Queues {
 
   async declare(method: Methods['queue.declare']): Promise<Method> {
     const given = method.queue.replaceAll(/[\r\n]/g, '')
+    // Some frameworks declare the pseudo-queue at their start. RabbitMQ reports one consumer for it.
+    if (given === REPLY_TO) return { name: 'queue.declare-ok', queue: given, messageCount: 0, consumerCount: 1 }
     // Responders declare a reply address to check whether the requester is still connected.
     const isPassive = method.passive || isReplyAddress(given)
     const queue = isPassive || given !== '' ? given : generatedName('amq.gen')
@@ -53,10 +61,10 @@ export class Queues {
     checkNotDefault(exchange)
     const to = this.resolve(queue)
     const key = this.#keyOf(queue, routingKey)
-    const binding = { queue: encodeName(to), ...sourceOf(exchange, key, table) }
+    const binding = { queue: this.#host.fullName(to), ...sourceOf(this.#host, exchange, key, table) }
     await this.#raw.command({ type: 'bindExchange', ...binding }).catch(async (error: unknown) => {
-      if (hasCode(error, 'NotFound') && (await this.#exists(to))) throw notFound('exchange', exchange)
-      throw ofQueue(error, to)
+      if (hasCode(error, 'NotFound') && (await this.#exists(to))) throw notFound(this.#host, 'exchange', exchange)
+      throw ofQueue(this.#host, error, to)
     })
     return { name: 'queue.bind-ok' }
   }
@@ -64,17 +72,22 @@ export class Queues {
   async unbind({ queue, exchange, routingKey, arguments: table }: Methods['queue.unbind']): Promise<Method> {
     checkNotDefault(exchange)
     const from = this.resolve(queue)
-    const binding = { queue: encodeName(from), ...sourceOf(exchange, this.#keyOf(queue, routingKey), table) }
+    const binding = {
+      queue: this.#host.fullName(from),
+      ...sourceOf(this.#host, exchange, this.#keyOf(queue, routingKey), table),
+    }
     await this.#raw.command({ type: 'unbindExchange', ...binding }).catch((error: unknown) => {
       // Removing a binding that does not exist is not an error.
-      if (!hasCode(error, 'NotFound')) throw ofQueue(error, from)
+      if (!hasCode(error, 'NotFound')) throw ofQueue(this.#host, error, from)
     })
     return { name: 'queue.unbind-ok' }
   }
 
   async purge({ queue: name }: Methods['queue.purge']): Promise<Method> {
     const queue = this.resolve(name)
-    const purged = (await this.#on(queue, { type: 'purgeQueue', queue: encodeName(queue) })) as { ready: number }
+    const purged = (await this.#on(queue, { type: 'purgeQueue', queue: this.#host.fullName(queue) })) as {
+      ready: number
+    }
     return { name: 'queue.purge-ok', messageCount: purged.ready }
   }
 
@@ -85,14 +98,14 @@ export class Queues {
       if (error instanceof AmqpError && error.code === 404) return undefined
       throw error
     })
-    const deleting = this.#raw.command({ type: 'deleteQueue', queue: encodeName(queue), ifUnused, ifEmpty })
+    const deleting = this.#raw.command({ type: 'deleteQueue', queue: this.#host.fullName(queue), ifUnused, ifEmpty })
     const [counted, deleted] = await Promise.allSettled([counting, deleting])
     if (counted.status === 'rejected') throw counted.reason
     const { ready, consumers } = counted.value ?? none
     if (deleted.status === 'rejected' && !hasCode(deleted.reason, 'NotFound')) {
       if (!hasCode(deleted.reason, 'Precondition')) throw deleted.reason
-      if (ifUnused && consumers > 0) throw new AmqpError(406, `${named('queue', queue)} in use`)
-      if (ifEmpty && ready > 0) throw new AmqpError(406, `${named('queue', queue)} not empty`)
+      if (ifUnused && consumers > 0) throw new AmqpError(406, `${named(this.#host, 'queue', queue)} in use`)
+      if (ifEmpty && ready > 0) throw new AmqpError(406, `${named(this.#host, 'queue', queue)} not empty`)
       throw deleted.reason
     }
     return { name: 'queue.delete-ok', messageCount: ready }
@@ -103,9 +116,9 @@ export class Queues {
    */
   async #make(queue: string, given: string, method: Methods['queue.declare']): Promise<void> {
     if (given.startsWith('amq.')) throw reserved('queue', given)
-    const settings = readDeclaration(queue, method)
-    this.#unknown.log(queue, method.arguments)
-    const command = { type: 'configureQueue', queue: encodeName(queue), settings, mustMatch: true } as const
+    const settings = readDeclaration(this.#host, queue, method)
+    this.#unknown.log(this.#host.fullName(queue), method.arguments)
+    const command = { type: 'configureQueue', queue: this.#host.fullName(queue), settings, mustMatch: true } as const
     await this.#raw.command(command).catch(async (error: unknown) => {
       if (!hasCode(error, 'Precondition')) throw error
       await this.#compare(queue, settings)
@@ -116,10 +129,11 @@ export class Queues {
   async #compare(queue: string, wanted: QueueSettings): Promise<void> {
     // Rejects if the queue belongs to another connection.
     await this.#counts(queue)
-    const current = (await this.#raw.query('queue', { name: encodeName(queue) })) as QueueSettings
-    if (current.exclusive !== wanted.exclusive) throw locked(queue)
-    if (current.amqp === undefined) checkCompatible(queue, current, wanted)
-    else checkEquivalence(queue, current.amqp, wanted.amqp!)
+    const current = this.#replica.queueBrief(this.#host.fullName(queue))
+    if (current === undefined) throw notFound(this.#host, 'queue', queue)
+    if (current.exclusive !== wanted.exclusive) throw locked(this.#host, queue)
+    if (current.amqp === undefined) checkCompatible(this.#host, queue, current, wanted)
+    else checkEquivalence(this.#host, queue, current.amqp, wanted.amqp!)
   }
 
   async #exists(queue: string): Promise<boolean> {
@@ -132,23 +146,18 @@ export class Queues {
   /** The counts reflect all earlier methods of the connection. Throws AmqpError 404 or 405. */
   async #counts(queue: string): Promise<Counts> {
     const counted = await this.#count(queue)
-    // The command counts before messages are dispatched to consumers, so a query counts again.
-    const query = this.#raw.query('queue', { name: encodeName(queue) }) as Promise<Counts>
-    return await query.catch((error: unknown) => {
-      // The queue was deleted between the two counts.
-      if (hasCode(error, 'NotFound')) return counted
-      throw error
-    })
+    // The command counts before messages are dispatched to consumers. The queue may have been deleted since.
+    return this.#replica.queueFigures(this.#host.fullName(queue)) ?? counted
   }
 
   async #count(queue: string): Promise<Counts> {
-    return (await this.#on(queue, { type: 'countQueue', queue: encodeName(queue) })) as unknown as Counts
+    return (await this.#on(queue, { type: 'countQueue', queue: this.#host.fullName(queue) })) as unknown as Counts
   }
 
   /** Sends a command on a queue that must exist. */
   async #on(queue: string, command: ControlCommand): Promise<unknown> {
     return await this.#raw.command(command).catch((error: unknown) => {
-      throw ofQueue(error, queue)
+      throw ofQueue(this.#host, error, queue)
     })
   }
 

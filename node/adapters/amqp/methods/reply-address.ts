@@ -3,7 +3,9 @@
  * declaring a queue. A real queue backs it here, deleted with its consumer, so replies arrive whichever nodes the two
  * clients are connected to. Replies on the same node bypass the queue (local-replies.ts).
  */
+
 import type { RawClient } from '../../../../client/raw/index.ts'
+import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import type { Content } from '../codec/types.ts'
 import { generatedName } from '../mapping/generated-name.ts'
 import type { LocalReplies } from './local-replies.ts'
@@ -19,12 +21,14 @@ export function isReplyAddress(queue: string): boolean {
 }
 
 export class ReplyAddress {
+  readonly #host: Namespace
   readonly #raw: RawClient
   readonly #localReplies: LocalReplies
   #address: string | undefined
   #stop = () => {}
 
-  constructor(raw: RawClient, localReplies: LocalReplies) {
+  constructor(host: Namespace, raw: RawClient, localReplies: LocalReplies) {
+    this.#host = host
     this.#raw = raw
     this.#localReplies = localReplies
   }
@@ -34,17 +38,22 @@ export class ReplyAddress {
     return this.#address
   }
 
+  /** Whether this is the full name of the reply queue. */
+  isQueue(fullName: string | undefined): boolean {
+    return this.#address !== undefined && fullName === this.#host.fullName(this.#address)
+  }
+
   async open(): Promise<string> {
     const address = generatedName(`${REPLY_TO}.g`)
     const settings = { durable: false, expiresMs: UNUSED_MS, deadLetter: { drop: true }, maxPriority: 0 } as const
-    await this.#raw.command({ type: 'configureQueue', queue: address, settings })
+    await this.#raw.command({ type: 'configureQueue', queue: this.#host.fullName(address), settings })
     this.#address = address
     return address
   }
 
   /** Passes replies from this node to `take`. If it returns false, the reply goes through the queue. */
   begin(take: (reply: Content) => boolean): void {
-    this.#stop = this.#localReplies.register(this.#address!, take)
+    this.#stop = this.#localReplies.register(this.#host.fullName(this.#address!), take)
   }
 
   /** The consumer has ended, which deletes the queue. */

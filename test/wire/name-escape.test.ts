@@ -1,9 +1,9 @@
 /** The names of other protocols map to valid names of the cluster, and back. */
 import { expect, test } from 'vitest'
-import { decodeName, encodeName } from '../../../node/adapters/shared/name-escape.ts'
-import { hasLoneSurrogate } from '../../../wire/model/name-checks.ts'
-import { queueNameProblem } from '../../../wire/model/names.ts'
-import { fc } from '../../support/property.ts'
+import { hasLoneSurrogate } from '../../wire/model/name-checks.ts'
+import { decodeName, encodeName } from '../../wire/model/name-escape.ts'
+import { queueNameProblem } from '../../wire/model/names.ts'
+import { fc } from '../support/property.ts'
 
 test('usual names are the same on both sides', () => {
   for (const name of ['orders', 'orders.new', 'amq.gen-JzTY20BRgKO', 'żółw.🐢', 'celery@host', '100%']) {

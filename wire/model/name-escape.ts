@@ -3,7 +3,7 @@
  * string, while the cluster's names are dot-separated words. Each character that the cluster forbids is percent-encoded
  * as UTF-8, as in URLs. Ordinary names such as `orders.new` are the same on both sides.
  */
-import { limits } from '../../../wire/limits.ts'
+import { limits } from '../limits.ts'
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what it looks for
 const forbidden = /[\s\u0000-\u001f\u007f*#]/u
@@ -11,11 +11,11 @@ const escapedByte = /^%[0-9A-Fa-f]{2}/
 const escapes = /(?:%[0-9A-Fa-f]{2})+/g
 const plain = /^[\w-]+(?:\.[\w-]+)?$/
 
-/** Returns the cluster's name for a protocol's name. Distinct names stay distinct. */
-export function encodeName(name: string): string {
+/** Returns the cluster's name for a protocol's name. Distinct names stay distinct. `wordsBefore`: those of a prefix. */
+export function encodeName(name: string, wordsBefore = 0): string {
   if (plain.test(name)) return name
   let encoded = ''
-  let words = 1
+  let words = wordsBefore + 1
   let isWordEmpty = true
   let at = 0
   for (const char of name) {

@@ -1,0 +1,99 @@
+/** Lists, adds and removes virtual hosts. */
+import { MeshError } from '../../wire/errors.ts'
+import type { ControlCommand } from '../../wire/frames/control.ts'
+import type { VirtualHostContents, VirtualHostRow } from '../../wire/frames/session.ts'
+import { virtualHostProblem } from '../../wire/model/virtual-host.ts'
+import { rejectUnknown, type Settings } from '../base/options.ts'
+import type { Session } from '../session.ts'
+
+/** The machine version that introduced virtual hosts. */
+const VIRTUAL_HOSTS_VERSION = 5
+
+/** A virtual host, as `admin.virtualHosts` lists it. */
+export interface VirtualHost extends VirtualHostRow {}
+
+/** Options of `admin.addVirtualHost`. */
+export interface AddVirtualHostOptions {
+  /** Queues and exchanges whose names already have the prefix become part of the virtual host. Default false. */
+  readonly adopt?: boolean | undefined
+  /** Aborts the call with `Aborted`. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** Options of `admin.removeVirtualHost`. */
+export interface RemoveVirtualHostOptions {
+  /** Deletes its queues, with their messages, and its exchanges first. Default false. */
+  readonly force?: boolean | undefined
+  /** Leaves its queues and exchanges to `/`, under their full names. This reverses `adopt`. Default false. */
+  readonly keep?: boolean | undefined
+  /** Aborts the call with `Aborted`. */
+  readonly signal?: AbortSignal | undefined
+}
+
+export class VirtualHosts {
+  readonly #session: Session
+  readonly #timeoutMs: number
+
+  constructor(session: Session, { publishTimeoutMs }: Settings) {
+    this.#session = session
+    this.#timeoutMs = publishTimeoutMs
+  }
+
+  async list(signal: AbortSignal | undefined): Promise<VirtualHost[]> {
+    await this.#untilSupported(signal)
+    return (await this.#session.requests.query('virtualHosts', { consistent: true }, { signal })) as VirtualHost[]
+  }
+
+  async add(virtualHost: string, options: AddVirtualHostOptions | undefined): Promise<void> {
+    rejectUnknown('addVirtualHost', options, ['adopt', 'signal'], 'second')
+    const { adopt = false, signal } = options ?? {}
+    checkVirtualHost(virtualHost)
+    await this.#untilSupported(signal)
+    await this.#command({ type: 'addVirtualHost', virtualHost, adopt }, signal)
+  }
+
+  async remove(virtualHost: string, options: RemoveVirtualHostOptions | undefined): Promise<void> {
+    rejectUnknown('removeVirtualHost', options, ['force', 'keep', 'signal'], 'second')
+    const { force = false, keep = false, signal } = options ?? {}
+    checkVirtualHost(virtualHost)
+    if (force && keep) throw new MeshError('Validation', 'force and keep exclude each other')
+    await this.#untilSupported(signal)
+    if (force) await this.#empty(virtualHost, signal)
+    await this.#command({ type: 'removeVirtualHost', virtualHost, keep }, signal)
+  }
+
+  /** Deletes page after page. It ends early if clients declare as fast as it deletes; the removal then fails. */
+  async #empty(name: string, signal: AbortSignal | undefined): Promise<void> {
+    for (let before = Number.POSITIVE_INFINITY; ; ) {
+      const query = this.#session.requests.query('virtualHosts', { name, consistent: true }, { signal })
+      const { queues, exchanges, total } = (await query) as VirtualHostContents
+      if (total === 0 || total >= before) return
+      before = total
+      const deletions = await Promise.allSettled([
+        ...queues.map((queue) => this.#command({ type: 'deleteQueue', queue }, signal)),
+        ...exchanges.map((exchange) => this.#command({ type: 'deleteExchange', exchange }, signal)),
+      ])
+      // A dead-letter queue can be deleted in the next round, after the queues that name it.
+      const failure = deletions.find((each) => each.status === 'rejected' && !isHarmless(each.reason))
+      if (failure?.status === 'rejected') throw failure.reason
+    }
+  }
+
+  async #command(command: ControlCommand, signal: AbortSignal | undefined): Promise<void> {
+    await this.#session.publisher.command(command, this.#timeoutMs, undefined, signal)
+  }
+
+  #untilSupported(signal: AbortSignal | undefined): Promise<number> {
+    return this.#session.machineVersion.until(VIRTUAL_HOSTS_VERSION, 'virtual hosts', this.#timeoutMs, signal)
+  }
+}
+
+/** Throws MeshError Validation unless a virtual host can be added with this name. */
+export function checkVirtualHost(name: unknown): void {
+  const problem = typeof name === 'string' ? virtualHostProblem(name) : 'the name of the virtual host must be a string'
+  if (problem !== undefined) throw new MeshError('Validation', problem)
+}
+
+function isHarmless(error: unknown): boolean {
+  return error instanceof MeshError && (error.code === 'NotFound' || error.code === 'Precondition')
+}

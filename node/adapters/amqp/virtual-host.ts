@@ -1,0 +1,36 @@
+/** Opens the virtual host that a connection asks for. */
+import { covers, overlaps, type Permissions } from '../../../wire/model/rights.ts'
+import { Namespace, ROOT_HOST } from '../../../wire/model/virtual-host.ts'
+import type { Replica } from '../shared/adapter.ts'
+import { AmqpError } from './codec/errors.ts'
+
+/** The machine version that introduced virtual hosts, the further exchange types and the higher limits. */
+export const VIRTUAL_HOSTS_VERSION = 5
+
+/** Throws AmqpError 530 if there is no such virtual host, or the user has no permission in it. */
+export function openVirtualHost(replica: Replica, name: string, user: string): Namespace {
+  // The replica replaces its set when it installs a checkpoint.
+  const prefixes = { has: (prefix: string) => replica.prefixes.has(prefix) }
+  // Some clients parse a URL that ends in `/` as the empty virtual host.
+  const host = new Namespace(name === '' ? ROOT_HOST : name, prefixes)
+  if (!host.exists) throw new AmqpError(530, `vhost ${name} not found`)
+  const permissions = replica.user(user)
+  if (host.prefix !== undefined && permissions !== undefined && !hasAnyRight(permissions, `${host.prefix}.*.#`)) {
+    throw new AmqpError(530, `access to vhost '${name}' refused for user '${user}'`)
+  }
+  return host
+}
+
+/** The error that closes the connections of a removed virtual host. */
+export function hostRemoved({ name }: Namespace): AmqpError {
+  return new AmqpError(320, `broker forced connection closure with reason 'vhost '${name}' is deleted'`)
+}
+
+function hasAnyRight({ rights, denied }: Permissions, names: string): boolean {
+  return (['queues', 'publish'] as const).some((right) => {
+    return (
+      rights[right]?.some((pattern) => overlaps(pattern, names)) &&
+      !denied?.[right]?.some((pattern) => covers(pattern, names))
+    )
+  })
+}

@@ -1,0 +1,52 @@
+/** `meshmq vhost`: adds, lists and removes the virtual hosts of AMQP clients. */
+import type { Command } from 'commander'
+import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
+import { confirm } from '../io/confirm.ts'
+import { example, printJson, printTable } from '../io/output.ts'
+
+type Flags = SessionOptions & { readonly [Flag in 'adopt' | 'force' | 'keep' | 'yes' | 'json']?: boolean }
+
+export function addVhostCommands(program: Command): void {
+  const vhost = program.command('vhost').description('add, list and remove AMQP virtual hosts')
+  const add = vhost
+    .command('add')
+    .description('add a virtual host; its queues and exchanges have full names that begin with NAME.')
+    .argument('<name>', 'name of the virtual host')
+    .option('--adopt', 'take over the queues and exchanges whose names already have this prefix')
+    .addHelpText('after', example('meshmq vhost add shop'))
+  addSessionOptions(add).action((name: string, options: Flags) =>
+    withClient(options, (client) => client.admin.addVirtualHost(name, { adopt: options.adopt })),
+  )
+  const list = vhost
+    .command('ls')
+    .alias('list')
+    .description('list the virtual hosts other than /')
+    .option('--json', 'print a JSON array')
+    .addHelpText('after', example('meshmq vhost ls'))
+  addSessionOptions(list).action(listVirtualHosts)
+  const remove = vhost
+    .command('rm')
+    .alias('remove')
+    .description('remove an empty virtual host, and close its connections')
+    .argument('<name>', 'name of the virtual host')
+    .option('--force', 'delete its queues, with their messages, and its exchanges')
+    .option('--keep', 'leave its queues and exchanges to /, under their full names')
+    .option('-y, --yes', 'with --force: do not ask for confirmation')
+    .addHelpText('after', example('meshmq vhost rm shop --force'))
+  addSessionOptions(remove).action(removeVirtualHost)
+}
+
+async function listVirtualHosts(options: Flags): Promise<void> {
+  const hosts = await withClient(options, (client) => client.admin.virtualHosts())
+  if (options.json) return printJson(hosts)
+  const rows = hosts.map(({ name, prefix, queues, exchanges }) => [name, `${prefix}.`, `${queues}`, `${exchanges}`])
+  await printTable(['VHOST', 'PREFIX', 'QUEUES', 'EXCHANGES'], rows)
+}
+
+async function removeVirtualHost(name: string, options: Flags): Promise<void> {
+  const { force, keep, yes } = options
+  await withClient(options, async (client) => {
+    if (force && !yes && process.stdin.isTTY) await confirm(`Delete the virtual host '${name}' with all its messages?`)
+    await client.admin.removeVirtualHost(name, { force, keep })
+  })
+}

@@ -1,0 +1,99 @@
+/** Commands that add and remove virtual hosts (wire/model/virtual-host.ts). */
+import { limits } from '../../../wire/limits.ts'
+import { RESERVED_EXCHANGES } from '../../../wire/model/exchange.ts'
+import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
+import { prefixOf, virtualHostProblem } from '../../../wire/model/virtual-host.ts'
+import type { Fields } from '../entry/msgpack-reader.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import type { Session, State } from '../state/state.ts'
+import { type CommandResult, invalid, limitExceeded } from './result.ts'
+
+export function addVirtualHost({ state }: ApplyContext, _session: Session, fields: Fields): CommandResult {
+  const { virtualHost: name, adopt = false } = fields
+  if (typeof name !== 'string') return invalid('the name of the virtual host is not a string')
+  if (typeof adopt !== 'boolean') return invalid('adopt is not a boolean')
+  const problem = virtualHostProblem(name)
+  if (problem !== undefined) return invalid(problem)
+  const prefix = prefixOf(name)
+  const { exchanges } = state
+  if (exchanges.virtualHosts.has(prefix)) return undefined
+  if (exchanges.virtualHosts.size >= limits.virtualHostsMax) {
+    return limitExceeded(`there are ${limits.virtualHostsMax} virtual hosts already`)
+  }
+  const reserved = exchangeWith(state, `${prefix}.${RESERVED_EXCHANGES}`)
+  if (reserved !== undefined) return precondition(`${reserved} has a name that is reserved in a virtual host`)
+  const start = `${prefix}.`
+  const user = adopt ? undefined : (queueWith(state, start) ?? exchangeWith(state, start) ?? referrerTo(state, start))
+  if (user !== undefined) {
+    return precondition(`the prefix '${start}' is in use by ${user}; with adopt, such names move to the virtual host`)
+  }
+  exchanges.addVirtualHost(prefix)
+  // Its built-in exchanges may be the alternates of others.
+  state.routes.clear()
+  return undefined
+}
+
+export function removeVirtualHost({ state }: ApplyContext, _session: Session, fields: Fields): CommandResult {
+  const { virtualHost: name, keep = false } = fields
+  if (typeof name !== 'string') return invalid('the name of the virtual host is not a string')
+  if (typeof keep !== 'boolean') return invalid('keep is not a boolean')
+  const problem = virtualHostProblem(name)
+  if (problem !== undefined) return invalid(problem)
+  const prefix = prefixOf(name)
+  const { exchanges } = state
+  if (!exchanges.virtualHosts.has(prefix)) return { code: 'NotFound', message: `there is no virtual host '${name}'` }
+  // Exclusive queues are deleted with their connections, which the removal closes.
+  const content = keep ? undefined : (queueWith(state, `${prefix}.`, true) ?? exchangeWith(state, `${prefix}.`))
+  if (content !== undefined) return precondition(`the virtual host '${name}' still has ${content}`)
+  const escaped = queueWith(state, `${prefix}%2E`) ?? exchangeWith(state, `${prefix}%2E`)
+  if (escaped !== undefined) {
+    return precondition(`${escaped} belongs to '/', whose clients would no longer find it; delete it first`)
+  }
+  const bindings = exchanges.bindings
+  exchanges.removeVirtualHost(prefix)
+  state.walked += bindings - exchanges.bindings
+  state.routes.clear()
+  return undefined
+}
+
+/** Names a queue whose name has this start. */
+function queueWith(state: State, start: string, onlyShared = false): string | undefined {
+  state.walked += state.queues.size
+  const matches = [...state.queues.values()].filter(({ name, owner }) => {
+    return name.startsWith(start) && !(onlyShared && owner !== undefined)
+  })
+  return firstOf('queue', matches)
+}
+
+/** Names a declared exchange whose name has this start. */
+function exchangeWith(state: State, start: string): string | undefined {
+  state.walked += state.exchanges.size
+  return firstOf(
+    'exchange',
+    [...state.exchanges].filter(({ name, isBuiltIn }) => !isBuiltIn && name.startsWith(start)),
+  )
+}
+
+/** Names a queue or exchange that would route messages to a name with this start, once that exists. */
+function referrerTo(state: State, start: string): string | undefined {
+  state.walked += state.queues.size + state.exchanges.size
+  const queues = [...state.queues.values()].filter(({ settings }) => deadLetterTarget(settings)?.startsWith(start))
+  const exchanges = [...state.exchanges].filter(({ alternate }) => alternate.startsWith(start))
+  return firstOf('dead-letter route of the queue', queues) ?? firstOf('alternate of the exchange', exchanges)
+}
+
+function deadLetterTarget({ deadLetter }: StoredQueueSettings): string | undefined {
+  if (typeof deadLetter !== 'object' || !('exchange' in deadLetter)) return undefined
+  return deadLetter.exchange === '' ? deadLetter.key : deadLetter.exchange
+}
+
+/** Takes the lowest name, so that the text does not depend on the order of a table. */
+function firstOf(noun: string, items: readonly { readonly name: string }[]): string | undefined {
+  if (items.length === 0) return undefined
+  return `the ${noun} '${items.reduce((first, each) => (each.name < first.name ? each : first)).name}'`
+}
+
+function precondition(message: string): Rejection {
+  return { code: 'Precondition', message }
+}

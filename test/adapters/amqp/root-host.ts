@@ -1,0 +1,4 @@
+import { Namespace, ROOT_HOST } from '../../../wire/model/virtual-host.ts'
+
+/** The virtual host `/` of a cluster that has no other. */
+export const root = new Namespace(ROOT_HOST, new Set())

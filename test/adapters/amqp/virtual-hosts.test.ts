@@ -1,0 +1,129 @@
+/** Virtual hosts, as AMQP clients and operators see them. */
+import { once } from 'node:events'
+import { expect, it } from 'vitest'
+import { bodiesOf, connect, fill, nextOf, openChannel, rejectionOf, sdk } from './rabbit.ts'
+
+let hosts = 0
+
+async function newHost(): Promise<string> {
+  const name = `host${++hosts}`
+  await (await sdk()).admin.addVirtualHost(name)
+  return name
+}
+
+it('an unknown virtual host is refused', async () => {
+  await expect(connect('unknown')).rejects.toThrow('ConnectionClose')
+})
+
+it.each(['shop', '/prod', 'eu.west 1'])('the queues and exchanges of %s are its own', async (name) => {
+  const client = await sdk()
+  await client.admin.addVirtualHost(name)
+  const [inside, outside] = [await openChannel(name), await openChannel()]
+  for (const channel of [inside, outside]) {
+    await channel.assertQueue('my orders')
+    await channel.bindQueue('my orders', 'amq.topic', '#')
+  }
+  inside.publish('amq.topic', 'a', Buffer.from('topic inside'))
+  await fill(inside, 'my orders', 'inside')
+  await client.publish('a', 'topic outside')
+  await fill(outside, 'my orders', 'outside')
+
+  expect((await nextOf(inside, 'my orders')).fields).toMatchObject({ exchange: 'amq.topic', routingKey: 'a' })
+  expect((await nextOf(inside, 'my orders')).fields).toMatchObject({ exchange: '', routingKey: 'my orders' })
+  expect(await bodiesOf(inside, 'my orders')).toEqual([])
+  expect(await bodiesOf(outside, 'my orders')).toEqual(['topic outside', 'outside'])
+  const { prefix } = (await client.admin.virtualHosts()).find((each) => each.name === name)!
+  await client.queue(`${prefix}.my%20orders`).send('from the SDK')
+  expect((await nextOf(inside, 'my orders')).fields).toMatchObject({ exchange: '', routingKey: 'my orders' })
+  const { message } = await rejectionOf((channel) => channel.checkQueue('none'), await connect(name))
+  expect(message).toContain(`no queue 'none' in vhost '${name}'`)
+})
+
+it('a client of / may use a name with the prefix of a virtual host, and gets a queue of its own', async () => {
+  const host = await newHost()
+  const [inside, outside] = [await openChannel(host), await openChannel()]
+  await inside.assertQueue('jobs')
+  expect(await rejectionOf((channel) => channel.checkQueue(`${host}.jobs`))).toMatchObject({ code: 404 })
+  await outside.assertQueue(`${host}.jobs`)
+  await fill(outside, `${host}.jobs`, 'direct')
+  // The key of a dead letter becomes a queue name too.
+  await outside.assertQueue(`${host}-wait`, { messageTtl: 0, deadLetterExchange: '' })
+  await outside.bindQueue(`${host}-wait`, 'amq.direct', `${host}.jobs`)
+  outside.publish('amq.direct', `${host}.jobs`, Buffer.from('dead'))
+  await outside.waitForConfirms()
+
+  expect((await nextOf(outside, `${host}.jobs`)).fields.routingKey).toBe(`${host}.jobs`)
+  expect(String((await nextOf(outside, `${host}.jobs`)).content)).toBe('dead')
+  expect(await bodiesOf(inside, 'jobs')).toEqual([])
+  await expect((await sdk()).admin.removeVirtualHost(host, { keep: true })).rejects.toThrow(`${host}%2Ejobs`)
+})
+
+it.each(['AMQP', 'the SDK'])('a dead letter from %s keeps its key, and its history has local names', async (sender) => {
+  const host = await newHost()
+  const channel = await openChannel(host)
+  await channel.assertExchange('retry', 'direct')
+  await channel.assertQueue('work', { deadLetterExchange: 'retry' })
+  await channel.assertQueue('wait', { messageTtl: 0, deadLetterExchange: '' })
+  await channel.bindQueue('wait', 'retry', 'work')
+  if (sender === 'AMQP') await fill(channel, 'work', 'job')
+  else await (await sdk()).queue(`${host}.work`).send('job')
+  channel.reject(await nextOf(channel, 'work'), false)
+
+  const { fields, properties } = await nextOf(channel, 'work')
+  expect(fields).toMatchObject({ exchange: '', routingKey: 'work' })
+  expect(properties.headers!['x-death']).toMatchObject([
+    { queue: 'wait', exchange: 'retry', 'routing-keys': ['work'] },
+    { queue: 'work', exchange: '', 'routing-keys': ['work'] },
+  ])
+})
+
+it('amq.rabbitmq.reply-to can be declared, and an SDK client replies into the virtual host', async () => {
+  const host = await newHost()
+  const [channel, client] = [await openChannel(host), await sdk()]
+  expect(await channel.assertQueue('amq.rabbitmq.reply-to')).toMatchObject({ messageCount: 0, consumerCount: 1 })
+  await channel.checkQueue('amq.rabbitmq.reply-to')
+  await channel.assertQueue('requests')
+  await client.queue(`${host}.requests`).consume(({ replyTo }) => client.queue(replyTo!).send('pong'))
+  const reply = await new Promise<Buffer>((resolve) => {
+    void channel
+      .consume('amq.rabbitmq.reply-to', (message) => resolve(message!.content), { noAck: true })
+      .then(() => channel.sendToQueue('requests', Buffer.from('ping'), { replyTo: 'amq.rabbitmq.reply-to' }))
+  })
+  expect(String(reply)).toBe('pong')
+})
+
+it('a prefix that is in use needs adopt, and keep reverses that', async () => {
+  const [{ admin }, outside] = [await sdk(), await openChannel()]
+  await outside.assertQueue('old.jobs')
+  await fill(outside, 'old.jobs', 'a', 'b')
+  await expect(admin.addVirtualHost('old')).rejects.toThrow("in use by the queue 'old.jobs'")
+  await admin.addVirtualHost('old', { adopt: true })
+  expect((await (await openChannel('old')).checkQueue('jobs')).messageCount).toBe(2)
+  await admin.removeVirtualHost('old', { keep: true })
+  expect(await bodiesOf(outside, 'old.jobs')).toEqual(['a', 'b'])
+})
+
+it('a removal needs force while there are queues, and closes the connections', async () => {
+  const host = await newHost()
+  const [client, connection] = [await sdk(), await connect(host)]
+  const channel = await connection.createChannel()
+  await channel.assertExchange('events', 'fanout')
+  await channel.assertQueue('', { exclusive: true })
+  await client.queue(`${host}.dead`).declare()
+  await client.queue(`${host}.jobs`).declare({ deadLetter: `${host}.dead` })
+  await expect(client.admin.removeVirtualHost(host)).rejects.toMatchObject({ code: 'Precondition' })
+
+  const closed = once(connection, 'close')
+  await client.admin.removeVirtualHost(host, { force: true })
+  expect(await closed).toMatchObject([{ code: 320 }])
+  await expect(connect(host)).rejects.toThrow()
+  expect((await client.admin.exchanges()).filter(({ exchange }) => exchange.startsWith(host))).toEqual([])
+})
+
+it('a publish to a removed virtual host is not confirmed', async () => {
+  const host = await newHost()
+  const channel = await openChannel(host)
+  await channel.assertQueue('jobs')
+  await (await sdk()).admin.removeVirtualHost(host, { keep: true })
+  await expect(fill(channel, 'jobs', 'late')).rejects.toThrow()
+})

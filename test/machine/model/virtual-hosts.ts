@@ -1,0 +1,44 @@
+/** Virtual hosts in the reference model. Their names in these tests are single words that need no escapes. */
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import type { OutcomeNotice } from '../../../wire/frames/session.ts'
+import type { ExchangeKind } from '../../../wire/model/exchange.ts'
+import { deleteExchange } from './exchanges.ts'
+import { isBuiltIn } from './namespaces.ts'
+import { ANY_TEXT, type ModelState } from './state.ts'
+
+type HostCommand = Extract<ControlCommand, { readonly virtualHost: string }>
+type CommandResult = Omit<OutcomeNotice, 'sequence'> | undefined
+
+const builtIn: readonly [string, ExchangeKind][] = [
+  ...(['direct', 'fanout', 'topic', 'headers'] as const).map((kind): [string, ExchangeKind] => [kind, kind]),
+  ['match', 'headers'],
+]
+
+export function applyHostCommand(model: ModelState, command: HostCommand): CommandResult {
+  const { virtualHost: host } = command
+  if (['', '/', 'amq', 'meshmq', 'sub'].includes(host)) return { code: 'Validation', message: ANY_TEXT }
+  const isInside = (name: string | undefined) => name?.startsWith(`${host}.`) === true
+  const exchanges = model.exchanges.filter(({ name }) => isInside(name) && !isBuiltIn(model, name))
+  const queues = model.queues.filter(({ name }) => isInside(name))
+  if (command.type === 'removeVirtualHost') {
+    if (!model.virtualHosts.includes(host)) return { code: 'NotFound', message: ANY_TEXT }
+    const isEmpty = exchanges.length === 0 && queues.every(({ owner }) => owner !== undefined)
+    if (!isEmpty && !command.keep) return { code: 'Precondition', message: ANY_TEXT }
+    for (const [name] of builtIn) deleteExchange(model, `${host}.amq.${name}`)
+    model.virtualHosts = model.virtualHosts.filter((each) => each !== host)
+    return undefined
+  }
+  if (model.virtualHosts.includes(host)) return undefined
+  const isNamed =
+    model.exchanges.some(({ alternate }) => isInside(alternate)) ||
+    model.queues.some(({ settings: { deadLetter: to } }) => {
+      return typeof to === 'object' && 'exchange' in to && isInside(to.exchange === '' ? to.key : to.exchange)
+    })
+  const isInUse = isNamed || exchanges.length + queues.length > 0
+  if (exchanges.some(({ name }) => name.startsWith(`${host}.amq.`)) || (isInUse && !command.adopt)) {
+    return { code: 'Precondition', message: ANY_TEXT }
+  }
+  model.virtualHosts.push(host)
+  for (const [name, kind] of builtIn) model.exchanges.push({ name: `${host}.amq.${name}`, kind })
+  return undefined
+}

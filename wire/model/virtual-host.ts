@@ -1,0 +1,109 @@
+/**
+ * A virtual host is a namespace for queues and exchanges. It is the first word of their full names: the queue `orders`
+ * of the virtual host `shop` has the full name `shop.orders`. So permissions, overrides and metrics apply to it by
+ * pattern. Virtual hosts exist since machine version 5.
+ */
+import { DEFAULT_EXCHANGE } from './exchange.ts'
+import { decodeName, encodeName } from './name-escape.ts'
+
+/** The virtual host that always exists. Its names have no prefix. */
+export const ROOT_HOST = '/'
+
+/** The local name under which a virtual host's default exchange is addressed. Its routing keys are local queue names. */
+export const DEFAULT_EXCHANGE_NAME = 'amq.default'
+
+/** Bytes of a prefix. They count toward the length of every name in the virtual host. */
+const PREFIX_BYTES_MAX = 100
+/** The first words of names that the cluster and the SDK create. */
+const reservedPrefixes: readonly string[] = ['amq', 'meshmq', 'sub']
+const encoder = new TextEncoder()
+
+/** The prefixes of all virtual hosts of a cluster. */
+export interface Prefixes {
+  has(prefix: string): boolean
+}
+
+/** Returns the first word of the full names in this virtual host. `decodeName` reverses it. */
+export function prefixOf(virtualHost: string): string {
+  // The lower case keeps a prefix distinct from the names that `encodeName` and `Namespace` escape.
+  return virtualHost
+    .split('.')
+    .map((part) => encodeName(part))
+    .join('%2e')
+}
+
+/** Returns why no virtual host can be added with this name, or undefined if one can. */
+export function virtualHostProblem(name: string): string | undefined {
+  if (name === '') return 'the name of the virtual host is empty'
+  if (name === ROOT_HOST) return `the virtual host '${ROOT_HOST}' always exists`
+  if (name.length > PREFIX_BYTES_MAX || encoder.encode(prefixOf(name)).length > PREFIX_BYTES_MAX) {
+    return `the name of the virtual host is longer than ${PREFIX_BYTES_MAX} bytes, with its escapes`
+  }
+  if (/[\p{Control}\p{Surrogate}]/u.test(name)) return 'the name of the virtual host has a control character in it'
+  return reservedPrefixes.includes(name) ? `the prefix '${name}.' is reserved for the cluster` : undefined
+}
+
+/** Returns the prefix of the virtual host that has this full name. Undefined: the name belongs to `/`. */
+export function prefixIn(fullName: string, prefixes: Prefixes): string | undefined {
+  const dot = fullName.indexOf('.')
+  const word = dot < 0 ? undefined : fullName.slice(0, dot)
+  return word !== undefined && prefixes.has(word) ? word : undefined
+}
+
+/** Converts between the local names in one virtual host, which may be any strings, and full names. */
+export class Namespace {
+  /** The name of the virtual host. */
+  readonly name: string
+  /** Undefined for `/`. */
+  readonly prefix: string | undefined
+  /** The full name of the default exchange. */
+  readonly defaultExchange: string
+  readonly #prefixes: Prefixes
+
+  /** `prefixes` is read at each call, so it may change. */
+  constructor(name: string, prefixes: Prefixes) {
+    this.name = name
+    this.prefix = name === ROOT_HOST ? undefined : prefixOf(name)
+    this.defaultExchange = this.prefix === undefined ? DEFAULT_EXCHANGE : `${this.prefix}.${DEFAULT_EXCHANGE_NAME}`
+    this.#prefixes = prefixes
+  }
+
+  /** The namespace that has this full name. */
+  static of(fullName: string, prefixes: Prefixes): Namespace {
+    const prefix = prefixIn(fullName, prefixes)
+    return new Namespace(prefix === undefined ? ROOT_HOST : decodeName(prefix), prefixes)
+  }
+
+  /** False if the virtual host was never added, or has been removed. */
+  get exists(): boolean {
+    return this.prefix === undefined || this.#prefixes.has(this.prefix)
+  }
+
+  /** Distinct names stay distinct, also those of different virtual hosts. The empty name stays empty. */
+  fullName(name: string): string {
+    if (this.prefix !== undefined) return name === '' ? '' : `${this.prefix}.${encodeName(name, 1)}`
+    const encoded = encodeName(name)
+    // Without its first dot, a name that looks like one of another virtual host stays in `/`.
+    return prefixIn(encoded, this.#prefixes) === undefined ? encoded : encoded.replace('.', '%2E')
+  }
+
+  /** A name of another virtual host keeps its prefix. */
+  localName(fullName: string): string {
+    const isPrefixed = this.prefix !== undefined && fullName.startsWith(`${this.prefix}.`)
+    return decodeName(isPrefixed ? fullName.slice(this.prefix.length + 1) : fullName)
+  }
+
+  /** Like `fullName`. The empty name is that of the default exchange. */
+  fullExchange(name: string): string {
+    return name === '' ? this.defaultExchange : this.fullName(name)
+  }
+
+  /** Reverses `fullExchange`. */
+  localExchange(fullName: string): string {
+    return fullName === this.defaultExchange ? '' : this.localName(fullName)
+  }
+
+  contains(fullName: string): boolean {
+    return prefixIn(fullName, this.#prefixes) === this.prefix
+  }
+}
