@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { ASSIGNMENTS_PER_ENTRY_MAX, WORK_PER_ENTRY_MAX } from '../../../node/machine/base/constants.ts'
 import { limits } from '../../../wire/limits.ts'
-import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { bytesOf, MirroredWorld, restoredFrom } from '../support/checkpoints.ts'
 import { codeOf, deliveriesOf, messagesOf, receivedOf, staleOf, typesOf, World } from '../support/world.ts'
 
