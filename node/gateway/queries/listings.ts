@@ -77,12 +77,19 @@ export class Listings {
     this.#rateHistory.stop()
   }
 
-  /** Stats of the last minutes, oldest first. */
-  history(): unknown {
-    return this.#rateHistory.rows
+  /** Stats of the last minutes, oldest first: of the queue, or else of the cluster. Throws MeshError NotFound. */
+  history(name = ''): unknown {
+    if (name === '') return this.#rateHistory.rows
+    const queue = this.#options.group.machine.queueSummary(name)
+    if (queue === undefined) throw new MeshError('NotFound', `there is no queue '${name}'`)
+    return this.#rateHistory.rowsOf(queue)
   }
 
-  async queuePage(query: Query): Promise<{ total: number; queues: QueueRow[] }> {
+  /** Lists and counts only the queues that are visible to the caller. */
+  async queuePage(
+    query: Query,
+    isVisible: (queue: string) => boolean = () => true,
+  ): Promise<{ total: number; queues: QueueRow[] }> {
     const { clock, group } = this.#options
     const { machine } = group
     const keyOf = keyFor(this.#queueKeys, query.sort ?? 'name')
@@ -91,7 +98,7 @@ export class Listings {
     const only = query.name ? machine.queueSummary(query.name) : undefined
     const all = query.name ? (only === undefined ? [] : [only]) : machine.queueSummaries()
     await inSlices(clock, all, (queue) => {
-      if (fits(queue.name)) selection.offer({ row: queue, key: keyOf(queue) })
+      if (fits(queue.name) && isVisible(queue.name)) selection.offer({ row: queue, key: keyOf(queue) })
     })
     const chosen = selection.take().map(({ row }) => row)
     return { total: selection.total, queues: await this.#queueRows(machine, chosen) }

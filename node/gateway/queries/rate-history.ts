@@ -6,12 +6,9 @@ import type { Clock } from '../../../raft/index.ts'
 import type { HistoryRow, QueueRates } from '../../../wire/frames/session.ts'
 import { inSlices } from '../../base/time-slice.ts'
 import type { Group } from '../../group/group.ts'
-import type { Machine } from '../../machine/index.ts'
-
-/** Sampling interval, milliseconds. */
-const SAMPLE_MS = 5_000
-/** A quarter of an hour. */
-const ROWS_MAX = 180
+import type { Machine, QueueSummary } from '../../machine/index.ts'
+import { type Counters, keepRow, perSecond, ratesBetween, SAMPLE_MS } from './history-rows.ts'
+import { QueueHistories } from './queue-histories.ts'
 
 export interface RateHistoryOptions {
   readonly clock: Clock
@@ -20,8 +17,6 @@ export interface RateHistoryOptions {
   /** Sockets of clients on this node. */
   readonly connections: () => number
 }
-
-type Counters = Pick<HistoryRow, 'published' | 'delivered' | 'settled' | 'deadLettered'>
 
 /** One sample of the counters. */
 interface Sample {
@@ -38,6 +33,7 @@ interface Sample {
 export class RateHistory {
   readonly #options: RateHistoryOptions
   readonly #rows: HistoryRow[] = []
+  readonly #queues = new QueueHistories()
   #cancel = () => {}
   #last: Sample | undefined
   /** Omits queues without traffic. Undefined until there are two samples. */
@@ -61,6 +57,13 @@ export class RateHistory {
       return this.#rows
     }
     return [...this.#rows, this.#rowOf(last, { ...last, atMs: this.#options.clock.now() })]
+  }
+
+  /** The same for one queue. */
+  rowsOf(queue: QueueSummary): readonly HistoryRow[] {
+    const { clock, group, wallNow } = this.#options
+    if (this.#last?.appliedIndex !== group.machine.appliedIndex) this.wake()
+    return this.#queues.rowsOf(queue, this.#isIdle, clock.now(), wallNow())
   }
 
   /** Messages per second. Undefined if this is not known yet. */
@@ -112,23 +115,26 @@ export class RateHistory {
       this.#last = sample
       this.#rates = rates
     }
-    if (last !== undefined) this.#keep(last, this.#last)
+    if (last !== undefined) this.#keep(last, this.#last, machine)
+    if (!isSame) await inSlices(clock, machine.queueSummaries(), (queue) => this.#offer(queue))
     this.#isSampling = false
   }
 
-  #keep(before: Sample, after: Sample): void {
-    this.#rows.push(this.#rowOf(before, after))
-    if (this.#rows.length > ROWS_MAX) this.#rows.shift()
+  #offer(queue: QueueSummary): void {
+    this.#queues.offer(queue, this.#rates?.has(queue.id) ?? false, this.#options.clock.now())
+  }
+
+  /** Without the machine the interval was idle. */
+  #keep(before: Sample, after: Sample, machine?: Machine): void {
+    const row = this.#rowOf(before, after)
+    keepRow(this.#rows, row)
+    this.#queues.record(machine, this.#options.clock.now(), row.atMs)
   }
 
   #rowOf(before: Sample, { atMs, totals, waiting }: Sample): HistoryRow {
-    const seconds = (atMs - before.atMs) / 1000
     return {
       atMs: this.#options.wallNow(),
-      published: perSecond(totals.published - before.totals.published, seconds),
-      delivered: perSecond(totals.delivered - before.totals.delivered, seconds),
-      settled: perSecond(totals.settled - before.totals.settled, seconds),
-      deadLettered: perSecond(totals.deadLettered - before.totals.deadLettered, seconds),
+      ...ratesBetween(before.totals, totals, atMs - before.atMs),
       ...waiting,
       connections: this.#options.connections(),
     }
@@ -176,9 +182,4 @@ async function takeSample(machine: Machine, clock: Clock, last: Sample | undefin
 function countersOf({ totals }: Machine): Counters {
   const { published, delivered, acked, rejected, joined, redriven, moved } = totals
   return { published, delivered, settled: acked + rejected, deadLettered: joined - redriven - moved }
-}
-
-/** The counters of a queue are reset if it is deleted and declared again. */
-function perSecond(count: number, seconds: number): number {
-  return seconds > 0 ? Math.max(0, Math.round((10 * count) / seconds) / 10) : 0
 }

@@ -1,0 +1,30 @@
+/** What the history of the cluster and those of single queues have in common. */
+import type { HistoryRow } from '../../../wire/frames/session.ts'
+
+/** Sampling interval, milliseconds. */
+export const SAMPLE_MS = 5_000
+export const HISTORY_MS = 15 * 60_000
+
+export type Counters = Pick<HistoryRow, 'published' | 'delivered' | 'settled' | 'deadLettered'>
+
+/** Appends the row, and drops the oldest one of a full history. */
+export function keepRow(rows: HistoryRow[], row: HistoryRow): void {
+  rows.push(row)
+  if (rows.length > HISTORY_MS / SAMPLE_MS) rows.shift()
+}
+
+/** Messages per second. */
+export function ratesBetween(before: Counters, after: Counters, ms: number): Counters {
+  const seconds = ms / 1000
+  return {
+    published: perSecond(after.published - before.published, seconds),
+    delivered: perSecond(after.delivered - before.delivered, seconds),
+    settled: perSecond(after.settled - before.settled, seconds),
+    deadLettered: perSecond(after.deadLettered - before.deadLettered, seconds),
+  }
+}
+
+/** The counters of a queue are reset if it is deleted and declared again. */
+export function perSecond(count: number, seconds: number): number {
+  return seconds > 0 ? Math.max(0, Math.round((10 * count) / seconds) / 10) : 0
+}

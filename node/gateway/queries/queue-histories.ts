@@ -1,0 +1,101 @@
+/**
+ * The rates and depths of single queues over the last minutes. Only a bounded number of queues has a history. If there
+ * are more queues, those are kept that have traffic or that a client has asked about.
+ */
+import type { HistoryRow } from '../../../wire/frames/session.ts'
+import type { Machine, QueueSummary } from '../../machine/index.ts'
+import { type Counters, HISTORY_MS, keepRow, ratesBetween } from './history-rows.ts'
+
+/** A full history takes some 20 KB. */
+export const QUEUE_HISTORIES_MAX = 250
+
+interface Sample {
+  /** Monotonic time, milliseconds. */
+  readonly atMs: number
+  readonly counters: Counters
+  readonly waiting: Pick<HistoryRow, 'ready' | 'unsettled' | 'delayed'>
+}
+
+interface History {
+  readonly name: string
+  readonly rows: HistoryRow[]
+  last: Sample
+  /** When the queue last had traffic or was asked about. */
+  usedMs: number
+}
+
+export class QueueHistories {
+  /** By the id of the queue, so a queue that is declared again starts a new history. */
+  readonly #histories = new Map<number, History>()
+  /** The queues whose histories were unused at the last sample. A queue with traffic may replace one of them. */
+  #unused: number[] = []
+
+  /** Called for every queue at each sample. Starts its history if there is room. */
+  offer(queue: QueueSummary, hasTraffic: boolean, nowMs: number): void {
+    const known = this.#histories.get(queue.id)
+    if (known !== undefined) {
+      if (hasTraffic) known.usedMs = nowMs
+      return
+    }
+    while (hasTraffic && this.#isFull && this.#unused.length > 0) {
+      const id = this.#unused.pop()!
+      if (isUnused(this.#histories.get(id), nowMs)) this.#histories.delete(id)
+    }
+    if (!this.#isFull) this.#start(queue, nowMs, hasTraffic ? nowMs : Number.NEGATIVE_INFINITY)
+  }
+
+  /** Adds a row to each history. Without the machine the interval was idle, and the row repeats the last depths. */
+  record(machine: Machine | undefined, nowMs: number, wallMs: number): void {
+    this.#unused = []
+    for (const [id, history] of this.#histories) {
+      const queue = machine?.queueSummary(history.name)
+      if (machine !== undefined && queue?.id !== id) {
+        this.#histories.delete(id)
+        continue
+      }
+      const sample = queue === undefined ? { ...history.last, atMs: nowMs } : sampleOf(queue, nowMs)
+      keepRow(history.rows, rowOf(history.last, sample, wallMs))
+      history.last = sample
+      if (isUnused(history, nowMs)) this.#unused.push(id)
+    }
+  }
+
+  /**
+   * Oldest first. A queue without a history gets one from now on, if need be in place of the least recently used one.
+   * While the node is idle, the last row extends the history to the present.
+   */
+  rowsOf(queue: QueueSummary, isIdle: boolean, nowMs: number, wallMs: number): readonly HistoryRow[] {
+    if (!this.#histories.has(queue.id) && this.#isFull) {
+      const [oldest] = [...this.#histories].reduce((a, b) => (b[1].usedMs < a[1].usedMs ? b : a))
+      this.#histories.delete(oldest)
+    }
+    const history = this.#histories.get(queue.id) ?? this.#start(queue, nowMs, nowMs)
+    history.usedMs = nowMs
+    const { rows, last } = history
+    return isIdle || rows.length === 0 ? [...rows, rowOf(last, last, wallMs)] : rows
+  }
+
+  get #isFull(): boolean {
+    return this.#histories.size >= QUEUE_HISTORIES_MAX
+  }
+
+  #start(queue: QueueSummary, nowMs: number, usedMs: number): History {
+    const history = { name: queue.name, rows: [], last: sampleOf(queue, nowMs), usedMs }
+    this.#histories.set(queue.id, history)
+    return history
+  }
+}
+
+function isUnused(history: History | undefined, nowMs: number): boolean {
+  return history !== undefined && nowMs - history.usedMs > HISTORY_MS
+}
+
+function sampleOf(queue: QueueSummary, atMs: number): Sample {
+  const { published, delivered, settled, deadLettered, ready, unsettled, delayed } = queue
+  return { atMs, counters: { published, delivered, settled, deadLettered }, waiting: { ready, unsettled, delayed } }
+}
+
+function rowOf(before: Sample, after: Sample, wallMs: number): HistoryRow {
+  const rates = ratesBetween(before.counters, after.counters, after.atMs - before.atMs)
+  return { atMs: wallMs, ...rates, ...after.waiting, connections: 0 }
+}
