@@ -24,6 +24,8 @@ import { type Transaction, transact } from './queue/transaction.ts'
 import { validAnswer } from './request/answer-schema.ts'
 import type { RequestHandler } from './request/reply.ts'
 import type { RequestOptions } from './request/requester.ts'
+import type { Schedule, ScheduleMessage, ScheduleRule } from './schedule/schedule.ts'
+import { Schedules } from './schedule/schedules.ts'
 import { closedError, Session } from './session.ts'
 import { HandlerSubscription } from './subscribe/handler-subscription.ts'
 import { IterableSubscription } from './subscribe/iterable-subscription.ts'
@@ -73,6 +75,7 @@ export class Client implements AsyncDisposable {
   readonly #session: Session
   readonly #settings: Settings
   readonly #clock: Clock
+  readonly #schedules: Schedules
   #draining: Promise<DrainReport> | undefined
   #closing: Promise<void> | undefined
 
@@ -80,6 +83,7 @@ export class Client implements AsyncDisposable {
     this.#session = session
     this.#settings = settings
     this.#clock = clock
+    this.#schedules = new Schedules(session, settings.publishTimeoutMs)
     this.admin = new Admin(session, settings)
   }
 
@@ -185,7 +189,7 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Acknowledges messages and publishes others atomically: `transaction((tx) => { tx.ack(order);
+   * Settles messages and publishes others atomically: `transaction((tx) => { tx.ack(order);
    * tx.publish('orders.paid', body) })`. The function only collects the operations, so it must not be async. They are
    * sent in one frame when it returns.
    *
@@ -244,6 +248,48 @@ export class Client implements AsyncDisposable {
       throw new MeshError('Validation', 'subscribe takes the handler before the options')
     const settings = readSubscribeOptions(partsOf(pattern), second ?? options ?? {})
     return new IterableSubscription(settings, this.#session.context())
+  }
+
+  /**
+   * Creates or replaces a schedule, which publishes a message once for each due time of its rule. The cluster stores
+   * it, so it fires without this client. The same call again changes nothing, and only a changed rule moves the next
+   * due time. The id has the form of a queue name.
+   *
+   * Rejects with `Validation` for an invalid rule or one that is never due, with `PayloadTooLarge` above 64 KiB, with
+   * `LimitExceeded` beyond 10,000 schedules or 16 MiB of their messages, and with `Unsupported` at the deadline while
+   * the cluster still runs an older release.
+   */
+  schedule<Given = unknown>(
+    id: string,
+    rule: ScheduleRule,
+    message: ScheduleMessage<Given> & (undefined extends Given ? unknown : { readonly body: unknown }),
+    options?: CallOptions,
+  ): Promise<void> {
+    return this.#schedules.set(id, rule, message, signalOf(options))
+  }
+
+  /** Removes a schedule, and resolves with whether it existed. Messages that it has published stay in their queues. */
+  unschedule(id: string, options?: CallOptions): Promise<boolean> {
+    return this.#schedules.remove(id, signalOf(options))
+  }
+
+  /** Lists the user's own schedules, or all with the permission `observe`, in the order of their ids. */
+  schedules(options?: CallOptions): Promise<Schedule[]> {
+    return this.#schedules.list(signalOf(options))
+  }
+
+  /** Returns one schedule with its `message`, or undefined if there is none that the user may see. */
+  getSchedule(id: string, options?: CallOptions): Promise<Schedule | undefined> {
+    return this.#schedules.get(id, signalOf(options))
+  }
+
+  /**
+   * Adds one run of a schedule now, and leaves its next due time as it is. Resolves with the id of the message, which
+   * the cluster publishes a moment later. Rejects with `NotFound` if there is no such schedule, and with `Unroutable`
+   * or `QueueFull` if no queue would take the message.
+   */
+  runSchedule(id: string, options?: CallOptions): Promise<PubAck> {
+    return this.#schedules.run(id, signalOf(options))
   }
 
   /**

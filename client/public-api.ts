@@ -23,8 +23,10 @@ export type {
   RetryRule,
   SettingChanges,
 } from '../wire/model/queue-settings.ts'
+export type { MessageState } from '../wire/model/queued-message.ts'
 export type { Quota, QuotaChanges, QuotaUsage, UserQuotas } from '../wire/model/quotas.ts'
 export type { DeniedPatterns, PatternRight, Permissions, PlainRight, UserRights } from '../wire/model/rights.ts'
+export type { MissedPolicy, ScheduleProblemKind } from '../wire/model/schedule.ts'
 export type { Admin, QueueOverride } from './admin/admin.ts'
 export type { ClusterMember, ClusterStatus } from './admin/cluster-status.ts'
 export type { LocatedDeadLetterCount } from './admin/dead-letter-counts.ts'
@@ -35,6 +37,7 @@ export type {
   ConnectionOrder,
   ConnectionPage,
   ConnectionPageOptions,
+  HistoryOptions,
   HistoryPoint,
   QueueOrder,
   QueuePage,
@@ -59,6 +62,7 @@ export type { PubAck } from './publish/pending-items.ts'
 export type { MessageOptions, PublishOptions } from './publish/publish-options.ts'
 export type { MessageCopy, MessageWhereabouts } from './queue/find.ts'
 export type { HeldMessage, InFlightOptions } from './queue/in-flight.ts'
+export type { LastError, ListedMessage, ListOptions, MessagePage } from './queue/list.ts'
 export type { PeekOptions, StoredMessage } from './queue/peek.ts'
 export type {
   DeadLetterCount,
@@ -70,9 +74,11 @@ export type {
   StatsOptions,
 } from './queue/queue.ts'
 export type { MoveOptions, RedriveOptions } from './queue/redrive.ts'
+export type { MessageSelector, SingleMessageOptions } from './queue/single-messages.ts'
 export type { QueueFigures, QueueStats, RedriveStats } from './queue/stats.ts'
 export { Reply, type ReplyOptions, type RequestHandler, reply } from './request/reply.ts'
 export type { RequestOptions } from './request/requester.ts'
+export type { CronRule, IntervalRule, Schedule, ScheduleMessage, ScheduleRule } from './schedule/schedule.ts'
 export type { ConsumeOptions, SubscribeOptions } from './subscribe/subscribe-options.ts'
 export type { CloseOptions, Handler, MessageIterator, Subscription } from './subscribe/subscription.ts'
 export type {

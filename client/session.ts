@@ -18,6 +18,7 @@ import {
   type Hello,
   type OutcomeNotice,
   type ReceivedNotice,
+  type RemovedNotice,
   type RepliedItem,
   type RequestedItem,
   type Resumed,
@@ -223,6 +224,7 @@ export class Session implements ConnectionCallbacks {
       version: PROTOCOL_VERSION,
       connection: ++this.#identity.connection,
       frameBytesMax: CLIENT_FRAME_BYTES_MAX,
+      acceptsRemoved: true,
       ...(name === undefined ? {} : { name }),
       ...(token === undefined ? {} : { token }),
       ...(user === undefined ? {} : { user, password, ...(this.#ticket !== undefined && { ticket: this.#ticket }) }),
@@ -312,6 +314,10 @@ export class Session implements ConnectionCallbacks {
       }
       case FrameKind.suspended:
         return this.#consumers.get((decodeSessionFrame(frame) as SuspendedNotice).consumer)?.suspended()
+      case FrameKind.removed: {
+        const { consumer, delivery } = decodeSessionFrame(frame) as RemovedNotice
+        return this.#consumers.get(consumer)?.removed(delivery)
+      }
       case FrameKind.settled:
         return this.settles.settled(decodeSessionFrame(frame) as SettledNotice)
       case FrameKind.replied:

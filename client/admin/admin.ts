@@ -3,7 +3,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { BackupCursor, BackupPart, HistoryRow, Query, UserInfo } from '../../wire/frames/session.ts'
-import { checkPattern } from '../../wire/model/name-checks.ts'
+import { checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
 import {
   type ChangeableSettings,
   type QueueSettingName,
@@ -11,7 +11,7 @@ import {
   type SettingChanges,
 } from '../../wire/model/queue-settings.ts'
 import { type CallOptions, signalOf } from '../base/abort.ts'
-import { deeplyDefined, rejectUnknown, type Settings } from '../base/options.ts'
+import { deeplyDefined, defined, rejectUnknown, type Settings } from '../base/options.ts'
 import { partsOf, type Topic } from '../message/topic.ts'
 import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
 import { checkSetting } from '../queue/settings-diff.ts'
@@ -25,6 +25,7 @@ import { importDefinitions } from './import-definitions.ts'
 import {
   type ConnectionPage,
   type ConnectionPageOptions,
+  type HistoryOptions,
   type HistoryPoint,
   historyPoint,
   type QueuePage,
@@ -44,6 +45,7 @@ import {
 const OVERRIDE_VERSION = 4
 const ROUTE_VERSION = 4
 const BACKUP_VERSION = 4
+const QUEUE_HISTORY_VERSION = 5
 /** The maximum number of attempts to fetch one part of a backup. */
 const BACKUP_TRIES_MAX = 5
 
@@ -106,17 +108,19 @@ export class Admin {
   }
 
   /**
-   * Returns the rates and queue depths of the whole cluster over the last 15 minutes, the oldest first. There is one
-   * point for every five seconds, and fewer while the cluster is idle. Each node records its own history, so a node
-   * that has just started has few points.
+   * Returns the rates and queue depths of the whole cluster, or of one `queue`, over the last 15 minutes, the oldest
+   * first. There is one point for every five seconds, and fewer while the cluster is idle. Each node records its own
+   * history, so a node that has just started has few points.
    */
-  async history(options?: CallOptions): Promise<HistoryPoint[]> {
-    const rows = (await optionalQuery(
-      this.#session.requests,
-      'history',
-      {},
-      signalOf(options),
-    )) as readonly HistoryRow[]
+  async history(options?: HistoryOptions): Promise<HistoryPoint[]> {
+    const signal = signalOf(options)
+    const name = options?.queue
+    if (name !== undefined) {
+      checkQueueName(name)
+      // An older node would ignore the name.
+      await this.#untilInForce(QUEUE_HISTORY_VERSION, 'history of single queues', signal)
+    }
+    const rows = (await optionalQuery(this.#session.requests, 'history', defined({ name }), signal)) as HistoryRow[]
     return rows.map(historyPoint)
   }
 
@@ -189,9 +193,9 @@ export class Admin {
   }
 
   /**
-   * Adds a virtual host for AMQP clients, unless it exists. Its queues and exchanges have full names that begin with its
-   * name and a dot. Rejects with `Precondition` if that prefix is in use, unless `adopt` is set. Requires the permission
-   * `admin`.
+   * Adds a virtual host for AMQP clients, unless it exists. Its queues and exchanges have full names that begin with
+   * its name and a dot. Rejects with `Precondition` if that prefix is in use, unless `adopt` is set. Requires the
+   * permission `admin`.
    */
   addVirtualHost(name: string, options?: AddVirtualHostOptions): Promise<void> {
     return new VirtualHosts(this.#session, this.#settings).add(name, options)

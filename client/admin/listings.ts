@@ -87,7 +87,17 @@ export interface ConnectionPage {
   readonly connections: readonly Connection[]
 }
 
-/** The stats of the whole cluster over an interval of a few seconds. Rates are messages per second. */
+/** Options of `admin.history`. */
+export interface HistoryOptions {
+  /** Only the history of this queue. Default: that of the whole cluster. */
+  readonly queue?: string | undefined
+  /** Aborts the call with `Aborted`. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/**
+ * The stats of the whole cluster, or of one queue, over an interval of a few seconds. Rates are messages per second.
+ */
 export interface HistoryPoint extends Omit<HistoryRow, 'atMs'> {
   /** The end of the interval. */
   readonly at: Date

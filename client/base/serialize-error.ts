@@ -2,6 +2,7 @@
  * Serializes the error of a handler, for the requester or for the record of a failed message. An application may throw
  * anything, even a value that throws when it is read. The functions here never throw.
  */
+import type { HandlerError } from '../../wire/frames/error-table.ts'
 import { type ErrorDetails, readErrorDetails } from '../../wire/frames/session.ts'
 import { truncate } from '../../wire/values/truncate.ts'
 
@@ -24,6 +25,13 @@ export function readThrown(thrown: unknown): Thrown {
     text: truncate(textOf(thrown), TEXT_CHARS_MAX),
     info: readErrorDetails({ name: isSpecific ? name : undefined, code }),
   }
+}
+
+/** The name and the stack trace of an error, as far as it has them. */
+export function nameAndStackOf(thrown: unknown): Omit<HandlerError, 'error'> {
+  const errorName = attempt(() => property(thrown, 'name'))
+  const errorStack = attempt(() => property(thrown, 'stack'))
+  return { ...(typeof errorName === 'string' && { errorName }), ...(typeof errorStack === 'string' && { errorStack }) }
 }
 
 /** Rebuilds the error for the requester, which gets it as `cause`. */

@@ -352,6 +352,15 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#afterSettle()
   }
 
+  /** Handles the notice that the message of this delivery was removed from its queue. */
+  removed(number: number): void {
+    const delivery = this.#open.get(number)
+    if (delivery === undefined) return
+    this.#release(delivery)
+    delivery.removed()
+    this.#afterSettle()
+  }
+
   /** Ends the incarnation. All its open deliveries are lost. */
   end(error: MeshError): void {
     for (const delivery of this.#open.values()) this.#lose(delivery, error)
@@ -410,7 +419,9 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#callbacks.ready()
   }
 
-  #settleOf({ number }: Delivery, { outcome, ms, error }: Settlement): Settle {
+  #settleOf({ number }: Delivery, settlement: Settlement): Settle {
+    const { outcome, ms, error } = settlement
+    if (error !== undefined) return { ...settlement, consumer: this.#incarnation!, delivery: number }
     return { consumer: this.#incarnation!, delivery: number, outcome, ms, error }
   }
 

@@ -6,6 +6,7 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
+import { errorBytesMax } from '../../wire/frames/error-table.ts'
 import type { SettledNotice } from '../../wire/frames/session.ts'
 import { encodeSettleFrame, type SettleItem, SettleOutcome, staysOpen } from '../../wire/frames/settle.ts'
 import { splitIntoFrames } from '../../wire/frames/split.ts'
@@ -24,6 +25,8 @@ export interface Settle extends Settlement {
 
 /** The machine version that introduced the outcomes `failed` and `postponed`, and error texts in settles. */
 const FAILURES_VERSION = 4
+/** The machine version that introduced the name and the stack of an error. */
+const ERROR_DETAILS_VERSION = 5
 
 export interface SettleCallbacks {
   /** Reports deliveries that were no longer open when their settles reached the cluster. */
@@ -94,6 +97,7 @@ export class SettleSender {
   /** Adds a settle whose confirmation no caller awaits. */
   add(settle: Settle): void {
     const { consumer, delivery, outcome, ms, error } = this.#downgrade(settle)
+    if (error !== undefined) return this.#addWithError(settle)
     const last = this.#items[this.#items.length - 1]
     // Deliveries are mostly settled in order.
     if (
@@ -102,13 +106,20 @@ export class SettleSender {
       last.firstDelivery + last.count === delivery &&
       last.outcome === outcome &&
       last.ms === ms &&
-      last.error === error
+      last.error === undefined
     ) {
       last.count++
       return
     }
     if (last === undefined) this.#context.scheduleFlush()
     this.#items.push({ consumer, firstDelivery: delivery, count: 1, outcome, ms, error })
+  }
+
+  /** The flush merges neighbors with the same error. */
+  #addWithError({ consumer, delivery, outcome, ms, error, errorName, errorStack }: Settle): void {
+    if (this.#items.length === 0) this.#context.scheduleFlush()
+    const details = this.#context.machineVersion.isUsable(ERROR_DETAILS_VERSION) && { errorName, errorStack }
+    this.#items.push({ consumer, firstDelivery: delivery, count: 1, outcome, ms, error, ...details })
   }
 
   /** Resumes a suspended consumer. */
@@ -322,6 +333,7 @@ function merge(items: Mutable<SettleItem>[]): SettleItem[] {
       last.outcome === item.outcome &&
       last.ms === item.ms &&
       last.error === item.error &&
+      (item.error === undefined || (last.errorName === item.errorName && last.errorStack === item.errorStack)) &&
       last.firstDelivery + last.count === item.firstDelivery
     ) {
       last.count += item.count
@@ -334,7 +346,7 @@ function sortKey(outcome: SettleOutcome): number {
   return staysOpen(outcome) ? 0 : outcome
 }
 
-/** The maximum number of bytes that an item takes in a frame. One character takes at most three bytes in UTF-8. */
-function itemBytes({ error }: SettleItem): number {
-  return ITEM_BYTES + (error === undefined ? 0 : 3 * error.length)
+/** The maximum number of bytes that an item takes in a frame. */
+function itemBytes(item: SettleItem): number {
+  return item.error === undefined ? ITEM_BYTES : ITEM_BYTES + errorBytesMax(item)
 }

@@ -77,6 +77,11 @@ export abstract class LazyContent {
     return this.#read().properties?.replyTo ?? undefined
   }
 
+  get scheduledFor(): Date | undefined {
+    const ms = this.#read().properties?.scheduledFor
+    return typeof ms === 'number' ? new Date(ms) : undefined
+  }
+
   /** The decoding or validation error of the message, if any. Reading this decodes the whole message. */
   get problem(): MeshError | undefined {
     try {
@@ -120,15 +125,22 @@ export abstract class LazyContent {
     return depth < 0 ? '[Message]' : `Message ${inspect(this.#shown(), options)}`
   }
 
+  /** Further fields of a subclass for `toJSON` and `console.log`. */
+  protected shownFields(): object {
+    return {}
+  }
+
   #shown() {
     const { id, topic, attempt, problem } = this
-    if (problem !== undefined) return { id, topic, attempt, body: `(${problem.message})` }
-    const { headers, correlationId, replyTo, contentType, body } = this
+    if (problem !== undefined) return { id, topic, attempt, ...this.shownFields(), body: `(${problem.message})` }
+    const { headers, correlationId, replyTo, contentType, scheduledFor, body } = this
     return {
       ...{ id, topic, attempt, headers },
       ...(correlationId === undefined ? {} : { correlationId }),
       ...(replyTo === undefined ? {} : { replyTo }),
       ...(contentType === undefined ? {} : { contentType }),
+      ...(scheduledFor === undefined ? {} : { scheduledFor }),
+      ...this.shownFields(),
       body,
     }
   }

@@ -8,7 +8,7 @@ import { defaults } from '../../wire/limits.ts'
 import type { Headers } from '../../wire/message/message.ts'
 import { abortable, type CallOptions, signalOf } from '../base/abort.ts'
 import { bindOnAccess } from '../base/bound-methods.ts'
-import { delay } from '../base/options.ts'
+import { defined, delay } from '../base/options.ts'
 import { LazyContent } from './lazy-content.ts'
 import type { RetrySettings } from './settlement.ts'
 import {
@@ -48,6 +48,10 @@ export interface DeadLetter {
   readonly timestamp: Date
   /** The text of the last error, if a handler gave one. */
   readonly error?: string
+  /** The name of that error, such as `TypeError`. */
+  readonly errorName?: string
+  /** The stack trace of that error, up to 4,096 characters. */
+  readonly errorStack?: string
 }
 
 /**
@@ -95,6 +99,8 @@ export interface Message<T = unknown> {
   readonly fencingToken: number | undefined
   /** When the cluster accepted the message. Timestamps go back if the cluster's clock is set back by more than 2 s. */
   readonly timestamp: Date
+  /** Only for the message of a schedule: the due time of its run. */
+  readonly scheduledFor?: Date | undefined
   /** The `correlationId` that the message was published with. */
   readonly correlationId: string | undefined
   /** The `replyTo` that the message was published with. */
@@ -112,7 +118,8 @@ export interface Message<T = unknown> {
    * - It rejects with `LeaseLost` if the lease has ended, with `SessionLost` if the session has, and with `NoQuorum` or
    *   `Connection` after the client's `publishTimeoutMs`.
    * - A message can be settled only once. A further call rejects with a `TypeError`.
-   * - For requests and replies the call does nothing and resolves at once.
+   * - For requests and replies the call does nothing and resolves at once. Nor does settling a message whose `signal`
+   *   was aborted by `queue.remove`.
    */
   ack(): Promise<void>
   /** The same with a `signal`, which stops the waiting. The message stays settled. */
@@ -179,6 +186,13 @@ export interface DeliveryHolder {
 
 /** `rejection` is the reason why the message was not acknowledged. */
 type AfterTransaction = (rejection: MeshError | undefined) => void
+
+/** The reason for the abort of a message's signal after `queue.remove`. */
+class RemovedError extends MeshError {
+  constructor() {
+    super('LeaseLost', 'the message was removed from its queue', { outcome: 'not-applied' })
+  }
+}
 
 const nothing = new Uint8Array(0)
 
@@ -373,6 +387,15 @@ export class Delivery extends LazyContent implements Message {
     this.#notifyDecided(error)
   }
 
+  /** Records that the message was removed from its queue, and aborts its signal. */
+  removed(): void {
+    this.lose(new RemovedError())
+  }
+
+  get isRemoved(): boolean {
+    return this.#state instanceof RemovedError
+  }
+
   /** Aborts the message's signal, and leaves the message open. A settle may still arrive in time. */
   abortSignal(error: MeshError): void {
     this.#controller ??= new AbortController()
@@ -381,6 +404,7 @@ export class Delivery extends LazyContent implements Message {
 
   /** `readSettlement` throws if the application passed an invalid option. The message then stays open. */
   #settle(what: string, readSettlement: () => Settlement, signal: AbortSignal | undefined): Promise<void> {
+    if (this.#state !== 'open' && this.isRemoved) return Promise.resolve()
     const settle = () => {
       const settlement = readSettlement()
       this.#state = 'settled'
@@ -413,8 +437,8 @@ export class Delivery extends LazyContent implements Message {
 
 /** Converts dead-letter records from their wire form, with times in milliseconds, to the public form with dates. */
 export function deadLettersOf(deaths: readonly DeadLetterNotice[] = []): DeadLetter[] {
-  return deaths.map(({ queue, reason, attempts, count, wallMs, error }) => {
-    return { queue, reason, attempts, count, timestamp: new Date(wallMs), ...(error !== undefined && { error }) }
+  return deaths.map(({ queue, reason, attempts, count, wallMs, error, errorName, errorStack }) => {
+    return { queue, reason, attempts, count, timestamp: new Date(wallMs), ...defined({ error, errorName, errorStack }) }
   })
 }
 

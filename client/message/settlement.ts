@@ -4,10 +4,11 @@
  * message if that becomes a dead letter.
  */
 import { MeshError } from '../../wire/errors.ts'
+import type { HandlerError } from '../../wire/frames/error-table.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
 import { truncate } from '../../wire/values/truncate.ts'
 import { delay, isOptions, rejectUnknown } from '../base/options.ts'
-import { textOf } from '../base/serialize-error.ts'
+import { nameAndStackOf, textOf } from '../base/serialize-error.ts'
 
 /** The longest error text that is stored with a message, characters. */
 const ERROR_CHARS_MAX = 1_000
@@ -37,11 +38,10 @@ export class RetryAfterError extends Error {
   }
 }
 
-export interface Settlement {
+export interface Settlement extends HandlerError {
   readonly outcome: SettleOutcome
   /** The delay before the redelivery, milliseconds. */
   readonly ms: number
-  readonly error?: string | undefined
 }
 
 /** Options of `message.nack`. */
@@ -56,7 +56,10 @@ export interface NackOptions {
   readonly delayMs?: number | undefined
   /** With `false` the attempt does not count towards the queue's `maxAttempts`. Default `true`. */
   readonly failed?: boolean | undefined
-  /** The reason for the failure. If the message becomes a dead letter, up to 1,000 characters are stored with it. */
+  /**
+   * The reason for the failure. If the message becomes a dead letter, up to 1,000 characters are stored with it, and
+   * the name and stack of an `Error`.
+   */
   readonly error?: string | Error | undefined
   /** Aborts the call with `Aborted`. The message stays settled. */
   readonly signal?: AbortSignal | undefined
@@ -64,7 +67,10 @@ export interface NackOptions {
 
 /** Options of `message.reject`. */
 export interface RejectOptions {
-  /** The reason for the rejection. Up to 1,000 characters are stored with the dead letter. */
+  /**
+   * The reason for the rejection. Up to 1,000 characters are stored with the dead letter, and the name and stack of an
+   * `Error`.
+   */
   readonly error?: string | Error | undefined
   /** Aborts the call with `Aborted`. The message stays settled. */
   readonly signal?: AbortSignal | undefined
@@ -86,12 +92,12 @@ export function exemptFromFailure(error: MeshError): void {
 
 /** The settlement for a handler that threw this value. */
 export function thrownSettlement(thrown: unknown, attempt: number, retry: RetrySettings): Settlement {
-  if (thrown instanceof PermanentError) return { outcome: SettleOutcome.rejected, ms: 0, error: truncatedError(thrown) }
+  if (thrown instanceof PermanentError) return { outcome: SettleOutcome.rejected, ms: 0, ...handlerError(thrown) }
   if (thrown instanceof RetryAfterError) return { outcome: SettleOutcome.postponed, ms: thrown.ms }
   if (thrown instanceof MeshError && exempt.has(thrown)) {
     return { outcome: SettleOutcome.postponed, ms: backoffMs(attempt, retry) }
   }
-  return failure(attempt, retry, truncatedError(thrown))
+  return failure(attempt, retry, handlerError(thrown))
 }
 
 /** Throws MeshError Validation. */
@@ -100,29 +106,28 @@ export function nackSettlement(options: NackOptions | undefined, attempt: number
   const { delayMs, failed, error } = options ?? {}
   const ms = delayMs === undefined ? backoffMs(attempt, retry) : delay('delayMs', delayMs)
   if (failed === false) return { outcome: SettleOutcome.postponed, ms }
-  const text = error === undefined ? undefined : truncatedError(error)
-  return delayMs === undefined
-    ? failure(attempt, retry, text)
-    : withError({ outcome: SettleOutcome.released, ms }, text)
+  const cause = error === undefined ? {} : handlerError(error)
+  return delayMs === undefined ? failure(attempt, retry, cause) : { outcome: SettleOutcome.released, ms, ...cause }
 }
 
 /** Ignores an argument that is not an options object, as in `stored.then(message.reject.bind(message))`. */
 export function rejectSettlement(options: unknown): Settlement {
   const error = isOptions(options) ? options.error : undefined
-  return withError({ outcome: SettleOutcome.rejected, ms: 0 }, error === undefined ? undefined : truncatedError(error))
+  return { outcome: SettleOutcome.rejected, ms: 0, ...(error !== undefined && handlerError(error)) }
 }
 
 /**
  * Requeues the message with the queue's backoff. The client's backoff applies instead if the queue has no rule, or if
  * the subscription has its own `retry`.
  */
-function failure(attempt: number, retry: RetrySettings, error: string | undefined): Settlement {
+function failure(attempt: number, retry: RetrySettings, error: HandlerError): Settlement {
   const outcome = retry.isOwnRetry ? SettleOutcome.released : SettleOutcome.failed
-  return withError({ outcome, ms: backoffMs(attempt, retry) }, error)
+  return { outcome, ms: backoffMs(attempt, retry), ...error }
 }
 
-function withError(settlement: Settlement, error: string | undefined): Settlement {
-  return error === undefined ? settlement : { ...settlement, error }
+/** What the cluster stores of a thrown value. */
+export function handlerError(thrown: unknown): HandlerError {
+  return { error: truncatedError(thrown), ...nameAndStackOf(thrown) }
 }
 
 /** The text of a thrown value, truncated for storage. */

@@ -29,6 +29,8 @@ export interface TransactionContent {
   readonly messages: number
   /** The keys of those messages. */
   readonly keys: readonly string[]
+  /** Whether it rejects any delivery. */
+  readonly hasRejects: boolean
   /**
    * Called once, when the cluster has applied the transaction, or when it is certain that it never will. `rejection` is
    * the reason in that case.
@@ -55,7 +57,13 @@ export function contentOf(
     throw new MeshError('PayloadTooLarge', `the transaction has more than ${most}`)
   }
   const keys = messages.flatMap(({ attributes }) => attributes?.key ?? [])
-  return { builder, messages: messages.length, keys, decided }
+  return {
+    builder,
+    messages: messages.length,
+    keys,
+    hasRejects: acks.some(({ rejected }) => rejected !== undefined),
+    decided,
+  }
 }
 
 export class PendingTransaction implements Outgoing {

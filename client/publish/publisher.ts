@@ -42,6 +42,8 @@ const ATTRIBUTES_VERSION = 4
 const LARGE_MESSAGES_VERSION = 4
 const SEND_VERSION = 4
 const TRANSACTIONS_VERSION = 4
+/** The machine version that introduced `reject` in transactions. */
+const REJECTS_VERSION = 5
 
 type Item = PublishItem | CommandItem | PendingTransaction
 
@@ -146,7 +148,9 @@ export class Publisher {
     const timeoutMs = positive('timeoutMs', options?.timeoutMs, this.#settings.publishTimeoutMs)
     const signal = options?.signal
     const charge = content.builder.length + MESSAGE_OVERHEAD_BYTES * content.builder.count
-    const untilSupported = this.#untilInForce(TRANSACTIONS_VERSION, 'transactions')
+    const untilSupported = content.hasRejects
+      ? this.#untilInForce(REJECTS_VERSION, "'reject' in transactions")
+      : this.#untilInForce(TRANSACTIONS_VERSION, 'transactions')
     const enqueue = (leftMs: number, isAdmitted: boolean) =>
       this.#enqueueTransaction(content, charge, leftMs, signal, isAdmitted)
     const isBlocked = content.keys.some((key) => this.#keyOrder.isBlocked(key))

@@ -67,7 +67,8 @@ export async function findMessage(
   }
 }
 
-function readId(id: unknown, prefix: string): { session: number; sequence: number } {
+/** Throws MeshError Validation. */
+export function readId(id: unknown, prefix: string): { session: number; sequence: number } {
   const [, before, session, sequence] = /^(.*?)(\d{1,16})-(\d{1,16})$/.exec(String(id)) ?? []
   if (before === undefined) throw new MeshError('Validation', `'${id}' is not the id of a message`)
   if (before !== prefix) {

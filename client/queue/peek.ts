@@ -42,6 +42,7 @@ export type StoredMessage<T = unknown> = Pick<
   | 'key'
   | 'priority'
   | 'timestamp'
+  | 'scheduledFor'
   | 'attempt'
   | 'deadLetters'
 >

@@ -31,9 +31,11 @@ import { IterableSubscription } from '../subscribe/iterable-subscription.ts'
 import { type ConsumeOptions, readConsumeOptions } from '../subscribe/subscribe-options.ts'
 import type { Handler, MessageIterator, Subscription } from '../subscribe/subscription.ts'
 import { type HeldMessage, heldMessage, type InFlightOptions, readInFlightOptions } from './in-flight.ts'
+import type { ListedMessage, ListOptions, MessagePage } from './list.ts'
 import { type IncomingStored, type PeekOptions, readPeekOptions, Stored, type StoredMessage } from './peek.ts'
 import { type MoveOptions, move, type RedriveOptions, redrive } from './redrive.ts'
 import { checkSetting, withDifferences } from './settings-diff.ts'
+import { type MessageSelector, SingleMessageCall, type SingleMessageOptions } from './single-messages.ts'
 import type { QueueStats } from './stats.ts'
 
 /** The settings of a queue. */
@@ -273,6 +275,41 @@ export class Queue<T = Body, Given = T> {
   }
 
   /**
+   * Returns one page of the queue's ready, delayed or in-flight messages, without removing them. Each page is a
+   * linearizable read. Rejects with `NotFound` if there is no such queue.
+   */
+  async list(options?: ListOptions): Promise<MessagePage<T>> {
+    const { messages, next } = await this.#singleMessages().list(options)
+    return { messages: (await validated(messages, this.#schema)) as ListedMessage<Body>[], next }
+  }
+
+  /**
+   * Returns one message in whatever state, without removing it, or undefined if the queue does not have it. Rejects
+   * with `NotFound` if there is no such queue.
+   */
+  async get(id: MessageSelector, options?: SingleMessageOptions): Promise<ListedMessage<T> | undefined> {
+    const [message] = await validated(await this.#singleMessages().get(id, options), this.#schema)
+    return message as ListedMessage<Body> | undefined
+  }
+
+  /**
+   * Cancels a message: deletes it from this queue in whatever state, without a dead letter. If a handler has the
+   * message, its `signal` is aborted. Resolves with whether the message was there, and rejects with `NotFound` if there
+   * is no such queue.
+   */
+  remove(id: MessageSelector, options?: SingleMessageOptions): Promise<boolean> {
+    return this.#singleMessages().remove(id, options)
+  }
+
+  /**
+   * Makes a delayed message due now, also one that waits for a retry. Resolves with whether the queue had it as a
+   * delayed message, and rejects with `NotFound` if there is no such queue.
+   */
+  promote(id: MessageSelector, options?: SingleMessageOptions): Promise<boolean> {
+    return this.#singleMessages().promote(id, options)
+  }
+
+  /**
    * Lists the messages in flight with their consumers and leases, the oldest delivery first. Rejects with `NotFound` if
    * there is no such queue.
    */
@@ -302,8 +339,8 @@ export class Queue<T = Body, Given = T> {
    * Moves the dead letters that are now in this queue back to the queues that they came from, or to the queue `to`.
    * Resolves with the number of moved messages. Dead letters whose queue no longer exists stay.
    *
-   * The redrive runs in the cluster, so it continues when this client disconnects or is closed. Abort the `signal` to
-   * stop it; messages that are already moved stay moved.
+   * Without `ids`, the redrive runs in the cluster, so it continues when this client disconnects or is closed. Abort
+   * the `signal` to stop it; messages that are already moved stay moved.
    *
    * Rejects with `NotFound` if there is no such queue. If a target queue is full or is deleted meanwhile, the call
    * rejects with `QueueFull` or `NotFound`, and `error.moved` is the number of moved messages.
@@ -319,6 +356,10 @@ export class Queue<T = Body, Given = T> {
    */
   move(options: MoveOptions): Promise<number> {
     return move(this.name, options, this.#session, this.#settings.publishTimeoutMs)
+  }
+
+  #singleMessages(): SingleMessageCall {
+    return new SingleMessageCall(this.name, this.#session, this.#settings.publishTimeoutMs)
   }
 
   async #consume(handler: Handler, options: ConsumeOptions): Promise<Subscription> {

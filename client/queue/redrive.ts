@@ -12,6 +12,7 @@ import { integer, rejectUnknown } from '../base/options.ts'
 import type { OnResult } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
 import { type DeadLetterFilter, readFilter } from './peek.ts'
+import { SingleMessageCall } from './single-messages.ts'
 import type { QueueStats, RedriveStats } from './stats.ts'
 
 interface TransferOptions {
@@ -25,6 +26,11 @@ interface TransferOptions {
 
 /** Options of `queue.redrive`. */
 export interface RedriveOptions extends DeadLetterFilter, TransferOptions {
+  /**
+   * Only the dead letters with these ids. Ids that the queue does not have are skipped, and an empty list moves
+   * nothing. Excludes `perSecond`. Default: all dead letters.
+   */
+  readonly ids?: readonly string[] | undefined
   /** The target queue. Default: the queue that each dead letter came from. */
   readonly to?: string | undefined
 }
@@ -48,6 +54,7 @@ const PER_SECOND_MAX = 1_000_000
 const MOVED_MAX = 1_000_000_000
 
 const REDRIVE_OPTIONS: readonly (keyof RedriveOptions)[] = [
+  'ids',
   'to',
   'origin',
   'reason',
@@ -67,6 +74,10 @@ export async function redrive(
   checkQueueName(queue)
   const { to } = options
   if (to !== undefined) checkQueueName(to)
+  if (options.ids !== undefined) {
+    if (options.perSecond !== undefined) throw new MeshError('Validation', 'redrive takes ids or perSecond, not both')
+    return await new SingleMessageCall(queue, session, timeoutMs).redrive(options)
+  }
   const fields = { ...readFilter(options), ...(to !== undefined && { to }), ...rateOf(options) }
   return await transfer({ type: 'redrive', queue, ...fields, mayStop: true }, options, session, timeoutMs)
 }

@@ -14,6 +14,7 @@ import { isThenable } from '../base/timeouts.ts'
 import { encodeChecked } from '../message/encode.ts'
 import { type Body, Delivery, type Message } from '../message/message.ts'
 import { type StandardSchema, type ValidationResult, validateOutgoing } from '../message/schema.ts'
+import { handlerError, type RejectOptions } from '../message/settlement.ts'
 import { type Exactly, partsOf, type Topic } from '../message/topic.ts'
 import type { Packed } from '../publish/pending-items.ts'
 import { contentOf, type TransactionOptions, type TransactionResult } from '../publish/pending-transaction.ts'
@@ -31,6 +32,8 @@ export interface Transaction {
    * `LeaseLost` if its lease has ended.
    */
   ack(message: Message): void
+  /** Makes such a message a dead letter, as `message.reject` does. Throws like `ack`. */
+  reject(message: Message, options?: Pick<RejectOptions, 'error'>): void
   /** Publishes a message to all queues that are bound to the topic, as `client.publish` does. */
   publish<Given = unknown>(topic: string | Topic<Body, Given>, body: Exactly<Given>, options?: MessageOptions): void
   /**
@@ -77,7 +80,7 @@ class Collector implements Transaction {
   #isClosed = false
 
   static {
-    bindOnAccess(Collector.prototype, ['ack', 'publish', 'send'])
+    bindOnAccess(Collector.prototype, ['ack', 'reject', 'publish', 'send'])
   }
 
   constructor(session: Session, settings: Settings) {
@@ -86,12 +89,13 @@ class Collector implements Transaction {
   }
 
   ack(message: Message): void {
-    this.#checkOpen()
-    if (!(message instanceof Delivery) || !message.holder.isOf(this.#session.settles)) {
-      throw new MeshError('Validation', 'a transaction acknowledges only messages that this client got from a queue')
-    }
-    this.#acks.push(message.enlist())
-    this.#deliveries.push(message)
+    this.#acks.push(this.#enlist(message, 'acknowledges'))
+  }
+
+  reject(message: Message, options?: Pick<RejectOptions, 'error'>): void {
+    rejectUnknown('reject', options, ['error'], 'second')
+    const rejected = options?.error === undefined ? {} : handlerError(options.error)
+    this.#acks.push({ ...this.#enlist(message, 'rejects'), rejected })
   }
 
   publish(topic: string | Topic, body: unknown, options?: MessageOptions): void {
@@ -119,6 +123,16 @@ class Collector implements Transaction {
   /** Passes the outcome on to the acknowledged messages. After a rejection they are open again. */
   decided(rejection: MeshError | undefined): void {
     for (const delivery of this.#deliveries) delivery.decided(rejection)
+  }
+
+  #enlist(message: Message, verb: string): DeliveryAck {
+    this.#checkOpen()
+    if (!(message instanceof Delivery) || !message.holder.isOf(this.#session.settles)) {
+      throw new MeshError('Validation', `a transaction ${verb} only messages that this client got from a queue`)
+    }
+    const ack = message.enlist()
+    this.#deliveries.push(message)
+    return ack
   }
 
   #add(

@@ -75,6 +75,7 @@ export class HandlerSubscription extends BaseSubscription {
     const fields = { error, pattern, queue, id: delivery.id }
     try {
       if (error instanceof RetryAfterError) this.context.logger.debug('a handler postponed a message', fields)
+      else if (delivery.isRemoved) this.context.logger.debug('the handler of a removed message has stopped', fields)
       else this.context.logger.error('a handler failed', fields)
     } finally {
       this.#finish(delivery, task, () => this.#settlementOf(delivery, error))

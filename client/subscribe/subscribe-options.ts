@@ -51,8 +51,8 @@ export interface SubscribeOptions {
   readonly retry?: { readonly initialMs?: number | undefined; readonly maxMs?: number | undefined } | undefined
   /**
    * How long a handler may take for one message, in milliseconds, up to a day. After that the message's `signal` is
-   * aborted with `Timeout`, and the attempt fails as if the handler had thrown that error. The subscription goes on with
-   * the next message, and ignores the late handler. Not for `for await` loops. Default: no limit.
+   * aborted with `Timeout`, and the attempt fails as if the handler had thrown that error. The subscription goes on
+   * with the next message, and ignores the late handler. Not for `for await` loops. Default: no limit.
    */
   readonly timeoutMs?: number | undefined
   /** Aborts the call with `Aborted` while the subscription is being set up, and closes the subscription afterwards. */

@@ -1,12 +1,18 @@
 /** The entry point for the unit tests of applications: `import { TestMesh } from 'meshmq/testing'`. */
 
-import { positive, rejectUnknown } from '../../client/base/options.ts'
+import { isOptions, positive, rejectUnknown, time } from '../../client/base/options.ts'
 import type { Client, ConnectOptions } from '../../client/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { nextTick } from '../base/clock.ts'
 import { Handlers } from './handlers.ts'
 import { MemoryNode } from './memory-node.ts'
 import { TestClock } from './test-clock.ts'
+
+/** Options of {@link TestMesh.start}. */
+export interface TestMeshOptions {
+  /** The time at which the virtual clock begins: a date, or milliseconds since 1970. Default: the real time. */
+  readonly now?: Date | number | undefined
+}
 
 /** Options of {@link TestMesh.settled}. */
 export interface SettledOptions {
@@ -63,8 +69,11 @@ export class TestMesh implements AsyncDisposable {
    * Starts a mesh with one empty node. Rejects with Precondition if `process.nextTick` was already a fake when
    * `meshmq/testing` was imported.
    */
-  static async start(): Promise<TestMesh> {
-    const clock = new TestClock()
+  static async start(options?: TestMeshOptions): Promise<TestMesh> {
+    // If this method is used as a test hook, its argument is the runner's context, whose other fields mean nothing
+    // here.
+    const now = isOptions(options) ? (options as TestMeshOptions).now : undefined
+    const clock = new TestClock(now === undefined ? undefined : time('now', now))
     let isTicking = false
     nextTick(() => {
       isTicking = true
@@ -75,7 +84,7 @@ export class TestMesh implements AsyncDisposable {
     return new TestMesh(clock, node)
   }
 
-  /** The virtual time of the mesh. It begins at the time of {@link TestMesh.start}. */
+  /** The virtual time of the mesh. It begins at the option `now`, or else at the time of {@link TestMesh.start}. */
   get now(): Date {
     return new Date(this.#clock.wallMs())
   }
@@ -93,9 +102,10 @@ export class TestMesh implements AsyncDisposable {
   }
 
   /**
-   * Moves the time of the mesh forward. Everything that is due meanwhile happens in order: delayed messages, retries,
-   * visibility timeouts and other timeouts. Handlers that await only promises and the mesh have finished when this call
-   * resolves. If a handler waits for anything else, such as a database, call {@link TestMesh.settled} before and after.
+   * Moves the time of the mesh forward. Everything that is due meanwhile happens in order: schedules, delayed messages,
+   * retries, visibility timeouts and other timeouts. Handlers that await only promises and the mesh have finished when
+   * this call resolves. If a handler waits for anything else, such as a database, call {@link TestMesh.settled} before
+   * and after.
    *
    * Idle time is cheap: a year passes in about a second. A message in flight costs more, since its client keeps renewing
    * its lease.

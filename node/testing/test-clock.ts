@@ -37,13 +37,17 @@ export class TestClock implements Clock {
   /** The last time at which the test ran, or a timer fired that is not periodic. */
   #activeMs = 0
   /** The wall clock shows this time until `startWall`, and runs from there. */
-  readonly #wallStartMs = Date.now()
+  readonly #wallStartMs: number
   /** The virtual time at which `startWall` was called. */
   #wallSinceMs = Number.POSITIVE_INFINITY
   /** In the order in which they fire. */
   readonly #timers: Timer[] = []
   #deferred = 0
   #isStopped = false
+
+  constructor(wallStartMs: number = Date.now()) {
+    this.#wallStartMs = wallStartMs
+  }
 
   now(): number {
     return this.#nowMs
@@ -53,7 +57,7 @@ export class TestClock implements Clock {
     return this.#wallStartMs + Math.floor(Math.max(0, this.#nowMs - this.#wallSinceMs))
   }
 
-  /** Starts the wall clock, so that the test begins at the real time at which this clock was created. */
+  /** Starts the wall clock, so that the test begins at the time that it has chosen. */
   startWall(): void {
     this.#wallSinceMs = this.#nowMs
   }

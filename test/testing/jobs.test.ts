@@ -1,4 +1,6 @@
-/** Batches, handler timeouts, typed transactions and replies, and backoff: real clients on a node with a virtual clock. */
+/**
+ * Batches, handler timeouts, typed transactions and replies, and backoff: real clients on a node with a virtual clock.
+ */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import {

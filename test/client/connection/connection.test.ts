@@ -43,7 +43,14 @@ describe('connect', () => {
     await clock.settle()
     expect(outcome.isSettled).toBe(true)
     expect(node.hellos).toEqual([
-      { version: 1, connection: 1, name: 'billing', token: 'secret', frameBytesMax: CLIENT_FRAME_BYTES_MAX },
+      {
+        version: 1,
+        connection: 1,
+        name: 'billing',
+        token: 'secret',
+        acceptsRemoved: true,
+        frameBytesMax: CLIENT_FRAME_BYTES_MAX,
+      },
     ])
   })
 

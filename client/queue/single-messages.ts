@@ -1,0 +1,173 @@
+/**
+ * Reads and changes single messages of a queue. A change takes two steps: a node locates the message, which may need
+ * its disk, and a command then names the place that it found. If the message has left that place meanwhile, the command
+ * skips it.
+ */
+import { MeshError } from '../../wire/errors.ts'
+import type { ControlCommand } from '../../wire/frames/control.ts'
+import type { Query } from '../../wire/frames/session.ts'
+import { limits } from '../../wire/limits.ts'
+import { checkQueueName, checkText } from '../../wire/model/name-checks.ts'
+import type { MessagePage, MessageRef, QueuedMessage } from '../../wire/model/queued-message.ts'
+import { defined, isOptions, rejectUnknown } from '../base/options.ts'
+import type { Result } from '../publish/pending-items.ts'
+import type { Session } from '../session.ts'
+import { readId } from './find.ts'
+import { Listed, type ListOptions, readListOptions } from './list.ts'
+import { type DeadLetterFilter, readFilter } from './peek.ts'
+
+/** Names a message: by its id, or by the `dedupId` that it was published with, while the cluster remembers that. */
+export type MessageSelector = string | { readonly dedupId: string }
+
+/**
+ * Options of `queue.get`, `queue.remove` and `queue.promote`. A dead-letter queue has several copies of a message that
+ * failed in several queues, and the filters choose among them.
+ */
+export interface SingleMessageOptions extends DeadLetterFilter {
+  /** Aborts the call with `Aborted`. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** The machine version that introduced these calls. */
+const SINGLE_MESSAGES_VERSION = 5
+/** How often `remove` follows a message that changes its state between the two steps. */
+const REMOVE_TRIES_MAX = 100
+
+/** The options of `redrive` that apply to single messages. */
+interface ChosenDeadLetters extends SingleMessageOptions {
+  readonly ids?: readonly string[] | undefined
+  readonly to?: string | undefined
+  readonly onProgress?: ((moved: number) => void) | undefined
+}
+
+type Change = Extract<ControlCommand, { type: 'removeMessages' | 'promoteMessages' | 'redriveMessages' }>
+type Fields = Omit<Query, 'id' | 'what'>
+
+/** One call of the queue's handle. */
+export class SingleMessageCall {
+  readonly #queue: string
+  readonly #session: Session
+  readonly #timeoutMs: number
+  #signal: AbortSignal | undefined
+
+  constructor(queue: string, session: Session, timeoutMs: number) {
+    this.#queue = queue
+    this.#session = session
+    this.#timeoutMs = timeoutMs
+  }
+
+  async list(options: ListOptions | undefined): Promise<{ messages: Listed[]; next: string | undefined }> {
+    const fields = readListOptions(options)
+    await this.#begin("'list' of messages", options)
+    const { messages, next } = await this.#query('list', fields)
+    return { messages: messages.map((row) => new Listed(row, this.#session.settles.idPrefix)), next }
+  }
+
+  async get(selector: MessageSelector, options: SingleMessageOptions | undefined): Promise<Listed[]> {
+    const rows = await this.#locate({ ...(await this.#beginWith('get', selector, options)), withBodies: true })
+    return rows.slice(0, 1).map((row) => new Listed(row, this.#session.settles.idPrefix))
+  }
+
+  async remove(selector: MessageSelector, options: SingleMessageOptions | undefined): Promise<boolean> {
+    const fields = await this.#beginWith('remove', selector, options)
+    let removed = 0
+    for (let tries = 0; tries < REMOVE_TRIES_MAX; tries++) {
+      const rows = await this.#locate(fields)
+      const { count } = await this.#change({ type: 'removeMessages' }, rows)
+      removed += count
+      if (count === rows.length) return removed > 0
+    }
+    const problem = `the message changed its state in each of ${REMOVE_TRIES_MAX} tries: pause the queue to remove it`
+    throw new MeshError('Timeout', problem, { outcome: removed > 0 ? 'unknown' : 'not-applied' })
+  }
+
+  /** A message that has left its place was not delayed at some moment of the call, so one try is enough. */
+  async promote(selector: MessageSelector, options: SingleMessageOptions | undefined): Promise<boolean> {
+    const rows = await this.#locate(await this.#beginWith('promote', selector, options))
+    const delayed = rows.filter(({ state }) => state === 'delayed')
+    return (await this.#change({ type: 'promoteMessages' }, delayed)).count > 0
+  }
+
+  /** There is one try for each message, since a second one could move a message that has failed again meanwhile. */
+  async redrive(options: ChosenDeadLetters): Promise<number> {
+    const { ids, to, onProgress } = options
+    if (!Array.isArray(ids)) throw new MeshError('Validation', 'ids must be a list of message ids')
+    const filter = readFilter(options)
+    const refs = [...new Set(ids)].map((id) => readId(id, this.#session.settles.idPrefix))
+    await this.#begin("'redrive' of single messages", options)
+    let moved = 0
+    let left = 0
+    for (const messages of chunksOf(refs)) {
+      const rows = await this.#locate({ messages, ...filter })
+      const dead = rows.filter(({ isDead, state }) => isDead && state === 'ready')
+      const { count, full } = await this.#change({ type: 'redriveMessages', ...defined({ to }) }, dead)
+      moved += count
+      left += full
+      if (count > 0) onProgress?.(moved)
+    }
+    if (left === 0) return moved
+    const problem = `a target queue is full: ${moved} messages were moved, and ${left} stay where they are`
+    throw new MeshError('QueueFull', problem, { outcome: moved > 0 ? 'applied' : 'not-applied', moved })
+  }
+
+  async #begin(feature: string, options: SingleMessageOptions | undefined): Promise<void> {
+    checkQueueName(this.#queue)
+    this.#signal = options?.signal
+    await this.#session.machineVersion.until(SINGLE_MESSAGES_VERSION, feature, this.#timeoutMs, this.#signal)
+  }
+
+  /** Returns the fields of the query that locates the message. */
+  async #beginWith(
+    call: string,
+    selector: MessageSelector,
+    options: SingleMessageOptions | undefined,
+  ): Promise<Fields> {
+    rejectUnknown(call, options, ['origin', 'reason', 'signal'], 'second')
+    const fields = { messages: [this.#refOf(call, selector)], ...readFilter(options || {}) }
+    await this.#begin(`'${call}' of single messages`, options)
+    return fields
+  }
+
+  #refOf(call: string, selector: MessageSelector): MessageRef {
+    if (typeof selector === 'string') return readId(selector, this.#session.settles.idPrefix)
+    if (isOptions(selector) && selector.dedupId !== undefined)
+      return { dedupId: checkText('dedupId', selector.dedupId) }
+    throw new MeshError('Validation', `${call} takes the id of a message, or { dedupId }`)
+  }
+
+  async #locate(fields: Fields): Promise<QueuedMessage[]> {
+    const rows: QueuedMessage[] = []
+    let after: string | undefined
+    do {
+      const page = await this.#query('locate', { ...fields, ...defined({ after }) })
+      rows.push(...page.messages)
+      after = page.next
+    } while (after !== undefined)
+    return rows
+  }
+
+  #query(what: 'list' | 'locate', fields: Fields): Promise<MessagePage> {
+    const query = { ...fields, name: this.#queue, consistent: true }
+    return this.#session.requests.query(what, query, { signal: this.#signal }) as Promise<MessagePage>
+  }
+
+  /** Resolves with the numbers of changed messages, and of those whose target queue was full. */
+  async #change(
+    change: Pick<Change, 'type'>,
+    rows: readonly QueuedMessage[],
+  ): Promise<{ count: number; full: number }> {
+    const sums = { count: 0, full: 0 }
+    for (const messages of chunksOf(rows.map(({ handle }) => handle))) {
+      const command = { ...change, queue: this.#queue, messages }
+      const result: Result = await this.#session.publisher.command(command, this.#timeoutMs, undefined, this.#signal)
+      sums.count += Number(result.count)
+      sums.full += Number(result.full ?? 0)
+    }
+    return sums
+  }
+}
+
+/** Splits a list into parts that one query or command can name. */
+function* chunksOf<T>(items: readonly T[]): Generator<T[]> {
+  for (let at = 0; at < items.length; at += limits.namedMessagesMax) yield items.slice(at, at + limits.namedMessagesMax)
+}

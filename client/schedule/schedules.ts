@@ -1,0 +1,83 @@
+/** Sends the commands and queries of schedules. Only nodes evaluate cron expressions. */
+import { MeshError } from '../../wire/errors.ts'
+import type { Query } from '../../wire/frames/session.ts'
+import { type SchedulePage, scheduleIdProblem } from '../../wire/model/schedule.ts'
+import { defined } from '../base/options.ts'
+import { awaitValidation } from '../message/schema.ts'
+import type { PubAck, Result } from '../publish/pending-items.ts'
+import type { Session } from '../session.ts'
+import { readSchedule, type Schedule, type ScheduleMessage, type ScheduleRule, scheduleOf } from './schedule.ts'
+
+/** The machine version that introduced schedules. */
+const SCHEDULES_VERSION = 5
+
+type Signal = AbortSignal | undefined
+
+export class Schedules {
+  readonly #session: Session
+  readonly #timeoutMs: number
+
+  constructor(session: Session, timeoutMs: number) {
+    this.#session = session
+    this.#timeoutMs = timeoutMs
+  }
+
+  async set(id: string, rule: ScheduleRule, message: ScheduleMessage, signal: Signal): Promise<void> {
+    const { clock, publisher, requests } = this.#session
+    const { definition, validation } = readSchedule(id, rule, message)
+    const deadlineMs = clock.now() + this.#timeoutMs
+    if (validation !== undefined) await awaitValidation(validation, clock, this.#timeoutMs, signal)
+    await this.#untilSupported(signal, deadlineMs - clock.now())
+    const { cron, timeZone } = definition
+    // The state machine would store any expression. This query rejects one that is invalid or never due.
+    if (cron !== undefined) await requests.query('nextRuns', { rule: defined({ cron, timeZone }), max: 1 }, { signal })
+    await publisher.command({ type: 'setSchedule', ...definition }, deadlineMs - clock.now(), undefined, signal)
+  }
+
+  async remove(id: string, signal: Signal): Promise<boolean> {
+    return (await this.#command('removeSchedule', id, signal)).count === 1
+  }
+
+  async run(id: string, signal: Signal): Promise<PubAck> {
+    const { session, sequence } = await this.#command('runSchedule', id, signal)
+    return { id: `${this.#session.settles.idPrefix}${session}-${sequence}` }
+  }
+
+  async get(id: string, signal: Signal): Promise<Schedule | undefined> {
+    checkId(id)
+    return (await this.#list({ name: id }, signal))[0]
+  }
+
+  list(signal: Signal): Promise<Schedule[]> {
+    return this.#list({}, signal)
+  }
+
+  async #list(fields: Pick<Query, 'name'>, signal: Signal): Promise<Schedule[]> {
+    await this.#untilSupported(signal)
+    const { requests, settles } = this.#session
+    const all: Schedule[] = []
+    let after: string | undefined
+    do {
+      const query = { ...fields, ...defined({ after }), consistent: true }
+      const page = (await requests.query('schedules', query, { signal })) as SchedulePage
+      for (const info of page.schedules) all.push(scheduleOf(info, settles.idPrefix))
+      after = page.next
+    } while (after !== undefined)
+    return all
+  }
+
+  async #command(type: 'removeSchedule' | 'runSchedule', id: string, signal: Signal): Promise<Result> {
+    checkId(id)
+    const leftMs = await this.#untilSupported(signal)
+    return await this.#session.publisher.command({ type, schedule: id }, leftMs, undefined, signal)
+  }
+
+  #untilSupported(signal: Signal, timeoutMs = this.#timeoutMs): Promise<number> {
+    return this.#session.machineVersion.until(SCHEDULES_VERSION, 'schedules', timeoutMs, signal)
+  }
+}
+
+function checkId(id: string): void {
+  const problem = scheduleIdProblem(id)
+  if (problem !== undefined) throw new MeshError('Validation', problem)
+}
