@@ -2,6 +2,9 @@
 import type { ServerResponse } from 'node:http'
 import type { ErrorCode, MeshError, Outcome } from '../../wire/errors.ts'
 
+/** The headers of every response. */
+export const commonHeaders = { 'Cache-Control': 'no-store', 'X-Content-Type-Options': 'nosniff' }
+
 /** The HTTP status for each error code. */
 const statuses: Partial<Record<ErrorCode, number>> = {
   Validation: 400,
@@ -54,8 +57,7 @@ export function send(
     ...headers,
     'Content-Type': contentType,
     'Content-Length': Buffer.byteLength(body),
-    'Cache-Control': 'no-store',
-    'X-Content-Type-Options': 'nosniff',
+    ...commonHeaders,
   })
   response.end(body)
 }

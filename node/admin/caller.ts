@@ -30,7 +30,8 @@ export function setChallenge(response: ServerResponse, access: Access): void {
   )
 }
 
-function credentialsOf(authorization = ''): Credentials {
+/** Parses an `Authorization` header. */
+export function credentialsOf(authorization = ''): Credentials {
   const token = /^Bearer +(\S+)$/i.exec(authorization)?.[1]
   const basic = /^Basic +([\w+/=-]+)$/i.exec(authorization)?.[1]
   if (basic === undefined) return { token }

@@ -8,6 +8,7 @@
  *     GET /readyz   200 while the node serves clients, else 503 with the reason
  *     GET /status   the status as JSON; ?stateHash=0 omits the hash, which reads the whole state
  *     GET /metrics  Prometheus' text format
+ *     GET /api/…    a part of RabbitMQ's management API, with its own login and errors (management/api.ts)
  *
  * If the cluster requires authentication, so do all routes that reveal or change queues and members (caller.ts). The
  * probes need none, since orchestrators have no credentials. The page at `/` shows the node's id and version only to
@@ -23,6 +24,8 @@ import { send, sendError, sendJson, sendMeshError } from './answers.ts'
 import { callerOf, rejectionFor, setChallenge } from './caller.ts'
 import { type ClusterControl, changeCluster, isClusterPath } from './cluster.ts'
 import type { Dashboard } from './dashboard.ts'
+import { isManagementPath, ManagementApi } from './management/api.ts'
+import type { ManagementSource } from './management/source.ts'
 import { NodeMetrics } from './metrics.ts'
 import { acceptsHtml, renderPage } from './page.ts'
 import { isPublishPath, type MessagePublisher, publishMessage } from './publish.ts'
@@ -42,6 +45,8 @@ export interface AdminOptions {
   readonly publisher?: MessagePublisher
   /** Default: browsers get a static page at `/`. */
   readonly dashboard?: Dashboard
+  /** Default: the routes below `/api/` do not exist. */
+  readonly management?: ManagementSource
 }
 
 export type AdminHandler = (request: IncomingMessage, response: ServerResponse) => void
@@ -61,6 +66,7 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
   const { access = new Access([]), logger, cluster, dashboard, publisher } = options
   const open = openRoutes(source, access, dashboard)
   const guarded = guardedRoutes(source, options.metrics ?? new NodeMetrics())
+  const management = options.management && new ManagementApi({ source: options.management, report: source, access })
   return (request, response) => {
     const url = parseTarget(request.url)
     const path = url?.pathname ?? request.url ?? ''
@@ -69,6 +75,10 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
     // The dashboard's files contain no cluster data, so they need no authentication.
     if (dashboard?.serves(path) && readMethods.includes(request.method ?? '')) {
       return dashboard.send(path, request, response)
+    }
+    if (management !== undefined && url !== undefined && isManagementPath(path)) {
+      if (request.method === 'OPTIONS') return sendMethods(response, readMethods)
+      return void management.serve(url, request, response)
     }
     const route = Object.hasOwn(open, path) ? open[path] : Object.hasOwn(guarded, path) ? guarded[path] : undefined
     const changes = cluster !== undefined && isClusterPath(path)

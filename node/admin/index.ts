@@ -2,6 +2,7 @@
 export type { ClusterControl } from './cluster.ts'
 export { Dashboard } from './dashboard.ts'
 export { type AdminHandler, type AdminOptions, createAdminHandler } from './http.ts'
+export type { ManagementSource } from './management/source.ts'
 export { NodeMetrics } from './metrics.ts'
 export type { MessagePublisher } from './publish.ts'
 export type {

@@ -1,0 +1,108 @@
+/** The routes that describe the cluster: `/api/overview`, `/api/vhosts`, `/api/nodes` and `/api/whoami`. */
+import { parseHostPort } from '../../config/address.ts'
+import type { Machine } from '../../machine/index.ts'
+import { notFound, notPermitted } from './errors.ts'
+import { visitAll } from './slices.ts'
+import type { Call } from './source.ts'
+import { depthFields, messageStats, QueueTotals } from './stats.ts'
+import { View } from './view.ts'
+
+/** The version that the AMQP port reports too. Tools parse it to choose the routes and fields that they use. */
+export const RABBITMQ_VERSION = '3.13.0'
+
+interface Listener {
+  readonly node: string
+  readonly protocol: string
+  readonly ip_address: string
+  readonly port: number
+  readonly tls: boolean
+}
+
+/** A user without `observe` gets the totals of its own queues, and nothing about connections and nodes. */
+export async function overview(call: Call): Promise<object> {
+  const { report, source } = call
+  const view = new View(call)
+  const totals = new QueueTotals()
+  await view.visitQueues(({ summary }) => totals.add(summary, source))
+  const { clusterName, node, version } = report.status()
+  const objects = { queues: totals.queues, consumers: totals.sums.consumers }
+  const common = {
+    product_name: 'meshmq',
+    product_version: version,
+    rabbitmq_version: RABBITMQ_VERSION,
+    management_version: RABBITMQ_VERSION,
+    cluster_name: clusterName,
+    rates_mode: 'basic',
+    default_queue_type: 'classic',
+    queue_totals: depthFields(totals.sums),
+  }
+  if (!view.observes)
+    return { ...common, object_totals: objects, message_stats: messageStats(totals.sums, totals.rates) }
+  const { machine } = source.group
+  // The cluster's counters count a message once however many queues it reaches, and outlive deleted queues.
+  const { published, delivered, redelivered, acked, rejected } = machine.totals
+  const counters = { published, delivered, redelivered, settled: acked + rejected }
+  return {
+    ...common,
+    object_totals: { ...objects, exchanges: machine.exchangeCount, connections: await countConnections(machine) },
+    message_stats: messageStats(counters, source.rates.rows.at(-1)),
+    node,
+    listeners: listenersOf(call),
+  }
+}
+
+async function countConnections(machine: Machine): Promise<number> {
+  let count = 0
+  for (const { node } of machine.bootsOf()) await visitAll(machine.sessionsOf(node), () => count++)
+  return count
+}
+
+/** The ports of this node, under RabbitMQ's names for their protocols. */
+export function listenersOf({ local, report, source: { hasTls: tls } }: Call): Listener[] {
+  const { adapters = {}, node } = report.status()
+  const ports = Object.entries(adapters).map(([name, { address }]) => {
+    return { protocol: tls ? `${name}/ssl` : name, ...parseHostPort(address)! }
+  })
+  const all = [...ports, { protocol: 'clustering', ...local }, { protocol: tls ? 'https' : 'http', ...local }]
+  return all.map(({ protocol, host, port }) => ({ node, protocol, ip_address: host, port, tls }))
+}
+
+/** The user's virtual hosts, or only the named one. */
+export async function virtualHosts(call: Call, only?: string): Promise<object[]> {
+  const view = new View(call)
+  if (only !== undefined) view.checkHost(only)
+  const hosts = new Map((only === undefined ? await view.hosts() : [only]).map((name) => [name, new QueueTotals()]))
+  await view.visitQueues(({ vhost, summary }) => hosts.get(vhost)?.add(summary, call.source), only)
+  const states = membersOf(call).map(({ id, connected }) => [id, connected ? 'running' : 'nodedown'])
+  const common = {
+    description: '',
+    tags: [],
+    default_queue_type: 'classic',
+    tracing: false,
+    cluster_state: Object.fromEntries(states),
+  }
+  return [...hosts].map(([name, { sums, rates }]) => {
+    return { name, ...common, ...depthFields(sums), message_stats: messageStats(sums, rates) }
+  })
+}
+
+/** The members, or only the named one. A node knows the memory and the disk of no other node. */
+export function nodes(call: Call, only?: string): object[] {
+  if (!call.access.may(call.user, 'observe')) throw notPermitted('Not monitor user')
+  const { diskFreeBytes, diskFull, memoryBytes, node } = call.report.status()
+  const own = { mem_used: memoryBytes, disk_free: diskFreeBytes, disk_free_alarm: diskFull }
+  const members = membersOf(call).filter(({ id }) => only === undefined || id === only)
+  if (only !== undefined && members.length === 0) throw notFound()
+  // Raft lets no part of a split cluster diverge, and memory use never blocks publishers.
+  const common = { type: 'disc', partitions: [], mem_alarm: false }
+  return members.map(({ id, connected }) => ({ name: id, running: connected, ...common, ...(id === node && own) }))
+}
+
+export function whoami({ access, user }: Call): object {
+  const tag = access.may(user, 'admin') ? 'administrator' : access.may(user, 'observe') ? 'monitoring' : 'management'
+  return { name: user.name || (user.kind === 'anybody' ? 'guest' : user.kind), tags: [tag] }
+}
+
+function membersOf({ report }: Call) {
+  return report.status().members.filter(({ role }) => role !== 'none')
+}

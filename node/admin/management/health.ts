@@ -1,0 +1,109 @@
+/** RabbitMQ's health checks. Each returns the body of a passed check, or throws ApiError. */
+import { listenersOf } from './cluster.ts'
+import { badRequest, checkFailed, notFound } from './errors.ts'
+import type { Call } from './source.ts'
+import { View } from './view.ts'
+
+const ok = { status: 'ok' }
+const DAY_MS = 86_400_000
+const daysOf: Readonly<Record<string, number>> = { days: 1, weeks: 7, months: 30, years: 365 }
+const protocolAliases: Readonly<Record<string, string>> = {
+  amqp091: 'amqp',
+  'amqp0-9-1': 'amqp',
+  amqp0_9_1: 'amqp',
+  'amqp0.9.1': 'amqp',
+  amqps: 'amqp/ssl',
+  'amqp/tls': 'amqp/ssl',
+  http_api: 'http',
+  management: 'http',
+}
+
+/** The node is a member, knows a leader and has caught up with it. */
+export function inService({ report }: Call): object {
+  const { reason } = report.ready()
+  if (reason !== undefined) throw checkFailed(reason)
+  return ok
+}
+
+export function belowConnectionLimit({ source }: Call): object {
+  if (!source.hasCapacity()) throw checkFailed('node connection limit is reached')
+  return ok
+}
+
+export function readyForClients(call: Call): object {
+  inService(call)
+  return belowConnectionLimit(call)
+}
+
+export function localAlarms({ report }: Call): object {
+  const { diskFull, node } = report.status()
+  if (diskFull) throw checkFailed('There are alarms in effect on the node', { alarms: [diskAlarm(node)] })
+  return ok
+}
+
+/** A node that is not in service cannot vouch for the cluster. */
+export function alarms(call: Call): object {
+  const { diskFull, node } = call.report.status()
+  if (!diskFull && !call.source.isDiskShort()) return inService(call)
+  throw checkFailed('There are alarms in effect in the cluster', { alarms: [diskAlarm(diskFull ? node : undefined)] })
+}
+
+/** For another member, it also checks that this node is connected to it. */
+export function nodeHealth(call: Call, id: string): object {
+  const member = call.report.status().members.find((each) => each.id === id)
+  if (member === undefined) throw notFound()
+  if (!member.connected) throw checkFailed(`${id} is not reachable`)
+  return alarms(call)
+}
+
+function diskAlarm(node: string | undefined): object {
+  return { node, resource: 'disk space' }
+}
+
+/** RabbitMQ once sent a message through a queue for this. This check changes nothing. */
+export function aliveness(call: Call, vhost: string): object {
+  inService(call)
+  new View(call).checkHost(vhost)
+  if (call.source.isDiskShort()) throw checkFailed('publishers are blocked, because disks are nearly full')
+  return ok
+}
+
+/** Fails if the cluster would lose its majority without this node. Only the leader knows which peers are in doubt. */
+export function quorumCritical(call: Call): object {
+  inService(call)
+  const { member, members, node } = call.report.status()
+  if (member !== 'voter') return ok
+  const voters = members.filter(({ role }) => role === 'voter')
+  if (voters.length === 1) return { ...ok, reason: 'single node cluster' }
+  const others = voters.filter(({ id, connected, progress }) => id !== node && connected && !progress?.doubt)
+  if (2 * others.length > voters.length) return ok
+  throw checkFailed(`without this node, only ${others.length} of ${voters.length} voters would be left`, { queues: [] })
+}
+
+export function portListener(call: Call, text: string): object {
+  if (!/^\d{1,5}$/.test(text)) throw badRequest('Invalid port')
+  const port = Number(text)
+  const ports = [...new Set(listenersOf(call).map((listener) => listener.port))]
+  if (!ports.includes(port)) throw checkFailed('No active listener', { missing: port, ports })
+  return { ...ok, port }
+}
+
+/** `names` is separated by commas. */
+export function protocolListener(call: Call, names: string): object {
+  const protocols = listenersOf(call).map(({ protocol }) => protocol)
+  const wanted = names.toLowerCase().split(',')
+  const missing = wanted.filter((name) => !protocols.includes(protocolAliases[name] ?? name))
+  if (missing.length > 0) throw checkFailed('No active listener', { missing, protocols })
+  return { ...ok, protocols }
+}
+
+export function certificateExpiration({ report }: Call, count: string, unit: string): object {
+  if (!/^\d{1,9}$/.test(count)) throw badRequest('Invalid expiration value.')
+  if (!Object.hasOwn(daysOf, unit)) {
+    throw badRequest('Time unit not recognised. Supported units: days, weeks, months, years.')
+  }
+  const ends = report.metrics().certificateEnds
+  if (ends === undefined || ends.getTime() > Date.now() + Number(count) * daysOf[unit]! * DAY_MS) return ok
+  const expired = [{ node: report.status().node, certificate_expires_on: [ends.toISOString()] }]
+  throw checkFailed('Certificates expiring', { expired })
+}

@@ -1,0 +1,47 @@
+/** Authenticates a request to the management API: `Basic` by the rules of an AMQP login, or `Bearer` with a token. */
+import type { IncomingMessage } from 'node:http'
+import { MeshError } from '../../../wire/errors.ts'
+import type { User } from '../../auth/access.ts'
+import { credentialsOf, rejectionFor } from '../caller.ts'
+import { ApiError, notAuthenticated, unavailable } from './errors.ts'
+import type { ManagedNode } from './source.ts'
+
+const GUEST = 'guest'
+
+/** Rejects with ApiError. */
+export async function logIn(node: ManagedNode, request: IncomingMessage): Promise<User> {
+  const { access, report, source } = node
+  checkOrigin(node, request)
+  const { token, user, password = '' } = credentialsOf(request.headers.authorization)
+  if (token === undefined && user === undefined) throw notAuthenticated()
+  const address = request.socket.remoteAddress
+  // Readiness is read first, because the node may catch up while the password is checked against outdated users.
+  const readiness = report.knowsUsers()
+  try {
+    const isAnonymous = user === GUEST && password === GUEST
+    const credentials = user === undefined ? { token } : source.credentialsOf({ user, password, isAnonymous }, address)
+    return await access.authenticate(credentials, address)
+  } catch (thrown) {
+    const error = rejectionFor(thrown, readiness)
+    if (!(error instanceof MeshError)) throw error
+    throw error.code === 'Unauthorized' ? notAuthenticated() : unavailable(error.message)
+  }
+}
+
+/**
+ * Every web page knows `guest`, and a page whose domain resolves to this node (DNS rebinding) sends no `Origin`. So
+ * while there is no authentication, a domain in `Host` must be acceptable as an origin too. No public domain lacks a dot.
+ */
+function checkOrigin({ access, source: { origins } }: ManagedNode, { headers }: IncomingMessage): void {
+  const { origin, host = '' } = headers
+  if (origin !== undefined && !origins.accepts(origin, host)) {
+    throw forbidden('web pages of this origin may not use the management API')
+  }
+  if (access.isOpen && host.includes('.') && !origins.accepts(`http://${host}`, host)) {
+    throw forbidden(`without users and tokens, use the node's address, or add http://${host} to its origins`)
+  }
+}
+
+function forbidden(reason: string): ApiError {
+  return new ApiError(403, { error: 'forbidden', reason })
+}

@@ -1,0 +1,57 @@
+/** A queue as RabbitMQ's management API describes it. */
+import type { QueueSettings } from '../../../wire/model/queue-settings.ts'
+import type { Call } from './source.ts'
+import { depthFields, messageStats } from './stats.ts'
+import type { HostedQueue } from './view.ts'
+
+/** The settings that monitoring tools compare a queue with, and their keys in a policy. An argument has `x-` in front. */
+const policyKeys = {
+  ttlMs: 'message-ttl',
+  expiresMs: 'expires',
+  maxLength: 'max-length',
+  maxBytes: 'max-length-bytes',
+} as const
+
+/** Returns a function that describes a queue, or returns undefined if the queue has been deleted meanwhile. */
+export function queueRows({ report, source }: Call): (queue: HostedQueue) => object | undefined {
+  const { node, leader = node, members } = report.status()
+  const voters = members.filter(({ role }) => role === 'voter')
+  const replicas = {
+    leader,
+    members: voters.map(({ id }) => id),
+    online: voters.filter(({ connected }) => connected).map(({ id }) => id),
+  }
+  return ({ vhost, name, summary }) => {
+    const figures = source.group.machine.queueFigures(summary.name)
+    if (figures === undefined) return undefined
+    const { amqp, exclusive } = figures as Pick<QueueSettings, 'amqp' | 'exclusive'>
+    // The cluster deletes a queue that is not durable with its last consumer, which AMQP calls auto-delete.
+    const { durable = figures.durable && !exclusive, autoDelete = !figures.durable, ...rest } = amqp ?? {}
+    const type = rest['x-queue-type'] ?? 'classic'
+    const declared: Record<string, unknown> = { ...rest, 'x-queue-type': type }
+    const policy: Record<string, number> = {}
+    for (const setting of Object.keys(policyKeys) as (keyof typeof policyKeys)[]) {
+      const value = figures[setting]
+      if (value === undefined) continue
+      if (figures.overridden?.includes(setting)) policy[policyKeys[setting]] = value
+      else declared[`x-${policyKeys[setting]}`] ??= value
+    }
+    return {
+      name,
+      vhost,
+      type,
+      node: leader,
+      state: 'running',
+      paused: figures.paused,
+      durable,
+      auto_delete: autoDelete,
+      exclusive,
+      arguments: declared,
+      effective_policy_definition: policy,
+      consumers: figures.consumers,
+      message_stats: messageStats(figures, source.rates.ratesOf(summary.id)),
+      ...depthFields(figures),
+      ...(type === 'quorum' && replicas),
+    }
+  }
+}

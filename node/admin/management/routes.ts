@@ -1,0 +1,81 @@
+/** The routes of the management API, as paths below `/api/`. A `*` matches one segment, which the handler gets. */
+import { nodes, overview, RABBITMQ_VERSION, virtualHosts, whoami } from './cluster.ts'
+import { badRequest, notFound } from './errors.ts'
+import * as health from './health.ts'
+import { listQueues, showQueue } from './queues.ts'
+import { RegexFilter } from './regex-filter.ts'
+import { RowList } from './response.ts'
+import type { Call } from './source.ts'
+
+/** What a route reads: only this node's status, a part of the replicated state, or all queues. */
+export type Reads = 'node' | 'state' | 'all queues'
+
+type Handler = (call: Call, ...segments: string[]) => object | string | Promise<object>
+
+export interface Route {
+  readonly reads: Reads
+  /** Throws or rejects with ApiError. */
+  readonly handle: (call: Call) => ReturnType<Handler>
+}
+
+/** The first match wins. */
+function routeTable(regexes: RegexFilter): readonly (readonly [path: string, reads: Reads, handler: Handler])[] {
+  return [
+    ['overview', 'all queues', overview],
+    ['queues', 'all queues', (call) => listQueues(call, regexes)],
+    ['queues/detailed', 'all queues', (call) => listQueues(call, regexes)],
+    ['queues/*', 'all queues', (call, vhost) => listQueues(call, regexes, vhost)],
+    ['queues/*/*', 'state', showQueue],
+    ['vhosts', 'all queues', async (call) => new RowList(await virtualHosts(call))],
+    ['vhosts/*', 'all queues', async (call, vhost) => (await virtualHosts(call, vhost))[0]!],
+    ['nodes', 'node', (call) => new RowList(nodes(call))],
+    ['nodes/*', 'node', (call, id) => nodes(call, id)[0]!],
+    ['whoami', 'node', whoami],
+    ['cluster-name', 'node', ({ report }) => ({ name: report.status().clusterName })],
+    ['version', 'node', () => RABBITMQ_VERSION],
+    ['aliveness-test/*', 'node', health.aliveness],
+    ['healthchecks/node', 'node', health.alarms],
+    ['healthchecks/node/*', 'node', health.nodeHealth],
+    ['health/checks/alarms', 'node', health.alarms],
+    ['health/checks/local-alarms', 'node', health.localAlarms],
+    ['health/checks/is-in-service', 'node', health.inService],
+    ['health/checks/virtual-hosts', 'node', health.inService],
+    ['health/checks/metadata-store/initialized', 'node', health.inService],
+    ['health/checks/metadata-store/initialized/with-data', 'node', health.inService],
+    ['health/checks/quorum-queues-without-elected-leaders/all-vhosts', 'node', health.inService],
+    ['health/checks/ready-to-serve-clients', 'node', health.readyForClients],
+    ['health/checks/below-node-connection-limit', 'node', health.belowConnectionLimit],
+    ['health/checks/node-is-quorum-critical', 'node', health.quorumCritical],
+    ['health/checks/node-is-mirror-sync-critical', 'node', health.quorumCritical],
+    ['health/checks/port-listener/*', 'node', health.portListener],
+    ['health/checks/protocol-listener/*', 'node', health.protocolListener],
+    ['health/checks/certificate-expiration/*/*', 'node', health.certificateExpiration],
+  ]
+}
+
+export class Routes {
+  readonly #table = routeTable(new RegexFilter()).map(([path, reads, handler]) => {
+    return { words: path.split('/'), reads, handler }
+  })
+
+  /** `path` begins with `/api`. Throws ApiError. */
+  find(path: string): Route {
+    const segments = path.split('/').slice(2).map(decodeSegment)
+    const route = this.#table.find(
+      ({ words }) => words.length === segments.length && words.every((word, i) => word === '*' || word === segments[i]),
+    )
+    if (route === undefined) {
+      throw notFound(`meshmq does not serve ${path}; it serves overview, queues, vhosts, nodes and the health checks`)
+    }
+    const parameters = segments.filter((_, i) => route.words[i] === '*')
+    return { reads: route.reads, handle: (call) => route.handler(call, ...parameters) }
+  }
+}
+
+function decodeSegment(segment: string): string {
+  try {
+    return decodeURIComponent(segment)
+  } catch {
+    throw badRequest(`'${segment}' is not percent-encoded UTF-8`)
+  }
+}

@@ -1,0 +1,43 @@
+/** Visits and sorts long lists in time slices. */
+import { systemClock } from '../../base/clock.ts'
+import { nextTurn, TimeSlice } from '../../base/time-slice.ts'
+
+/** The length of the runs that are sorted without yielding. */
+const RUN = 500
+/** The clock is read after this many items. */
+const CHECK_EVERY = 16
+
+/** Slices by time, since the cost of an item depends on the user's permission patterns. */
+export async function visitAll<T>(items: Iterable<T>, visit: (item: T) => void): Promise<void> {
+  const slice = new TimeSlice(systemClock)
+  let count = 0
+  for (const item of items) {
+    visit(item)
+    if (++count % CHECK_EVERY !== 0 || !slice.isOver) continue
+    await nextTurn(systemClock)
+    slice.begin()
+  }
+}
+
+/** A merge sort. */
+export async function sortAll<T>(items: readonly T[], compare: (a: T, b: T) => number): Promise<T[]> {
+  const sorted: T[] = []
+  await visitAll(items.length <= RUN ? items.toSorted(compare) : await mergedHalves(items, compare), (item) => {
+    sorted.push(item)
+  })
+  return sorted
+}
+
+async function mergedHalves<T>(items: readonly T[], compare: (a: T, b: T) => number): Promise<Iterable<T>> {
+  const middle = items.length >> 1
+  const left = await sortAll(items.slice(0, middle), compare)
+  await nextTurn(systemClock)
+  return merge(left, await sortAll(items.slice(middle), compare), compare)
+}
+
+function* merge<T>(left: readonly T[], right: readonly T[], compare: (a: T, b: T) => number): Iterable<T> {
+  for (let l = 0, r = 0; l < left.length || r < right.length; ) {
+    const isLeft = r === right.length || (l < left.length && compare(left[l]!, right[r]!) <= 0)
+    yield isLeft ? left[l++]! : right[r++]!
+  }
+}

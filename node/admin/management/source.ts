@@ -1,0 +1,39 @@
+/** What the management API reads from its node, and what a route knows about a request. */
+import type { Access, Credentials, User } from '../../auth/access.ts'
+import type { RateHistory } from '../../gateway/queries/rate-history.ts'
+import type { Machine } from '../../machine/index.ts'
+import type { AdminSource } from '../source.ts'
+
+export interface ManagementSource {
+  /** The node's replica of the state. The API only reads it. */
+  readonly group: { readonly machine: Machine }
+  readonly rates: Pick<RateHistory, 'ratesOf' | 'rows'>
+  /** Decides which web pages may use the node. */
+  readonly origins: { accepts(origin: string, host?: string): boolean }
+  /** Whether the node's ports use TLS. */
+  readonly hasTls: boolean
+  /** The rule by which adapters accept a user name with a password or token. Throws MeshError `Unauthorized`. */
+  credentialsOf(
+    login: { readonly user: string; readonly password: string; readonly isAnonymous: boolean },
+    address: string | undefined,
+  ): Credentials
+  /** Whether publishers are blocked because disks are nearly full. */
+  isDiskShort(): boolean
+  /** Whether the node can take one more client. */
+  hasCapacity(): boolean
+}
+
+/** The node, as the routes see it. */
+export interface ManagedNode {
+  readonly source: ManagementSource
+  readonly report: AdminSource
+  readonly access: Access
+}
+
+/** An authenticated request. */
+export interface Call extends ManagedNode {
+  readonly user: User
+  readonly query: URLSearchParams
+  /** The address and port at which the request arrived. */
+  readonly local: { readonly host: string; readonly port: number }
+}

@@ -1,0 +1,60 @@
+/** Message counts and rates under RabbitMQ's field names, for one queue or summed over several. */
+import type { QueueRates } from '../../../wire/frames/session.ts'
+import type { QueueSummary } from '../../machine/index.ts'
+import type { ManagementSource } from './source.ts'
+
+type Depth = Pick<QueueSummary, 'ready' | 'unsettled' | 'delayed'>
+type Counters = Pick<QueueSummary, 'published' | 'delivered' | 'redelivered' | 'settled'>
+
+/** `messages` omits delayed messages, which no consumer can get yet. An autoscaler would keep idle workers for them. */
+export function depthFields({ ready, unsettled, delayed }: Depth): object {
+  return {
+    messages: ready + unsettled,
+    messages_ready: ready,
+    messages_unacknowledged: unsettled,
+    messages_delayed: delayed,
+  }
+}
+
+/** `rates` is undefined until the node has measured them. */
+export function messageStats(counters: Counters, rates: QueueRates | undefined): object {
+  const { published, delivered, redelivered, settled } = counters
+  const details = (rate: keyof QueueRates) => rates && { rate: Math.round(10 * rates[rate]) / 10 }
+  return {
+    publish: published,
+    publish_details: details('published'),
+    deliver: delivered,
+    deliver_details: details('delivered'),
+    deliver_get: delivered,
+    deliver_get_details: details('delivered'),
+    ack: settled,
+    ack_details: details('settled'),
+    redeliver: redelivered,
+  }
+}
+
+const summed = [
+  'ready',
+  'unsettled',
+  'delayed',
+  'published',
+  'delivered',
+  'redelivered',
+  'settled',
+  'consumers',
+] as const
+
+export class QueueTotals {
+  queues = 0
+  readonly sums = Object.fromEntries(summed.map((field) => [field, 0])) as Record<(typeof summed)[number], number>
+  /** Undefined if the rates of a queue are unknown. */
+  rates: Record<keyof QueueRates, number> | undefined = { published: 0, delivered: 0, settled: 0 }
+
+  add(queue: QueueSummary, source: ManagementSource): void {
+    this.queues++
+    for (const field of summed) this.sums[field] += queue[field]
+    const rates = source.rates.ratesOf(queue.id)
+    if (rates === undefined || this.rates === undefined) this.rates = undefined
+    else for (const field of ['published', 'delivered', 'settled'] as const) this.rates[field] += rates[field]
+  }
+}

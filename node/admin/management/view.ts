@@ -1,0 +1,104 @@
+/** The virtual hosts and queues that the user of a request may see. */
+import { decodeName } from '../../../wire/model/name-escape.ts'
+import { covers, missingRight, overlaps, type Permissions } from '../../../wire/model/rights.ts'
+import { Namespace, prefixIn, prefixOf, ROOT_HOST } from '../../../wire/model/virtual-host.ts'
+import type { Machine, QueueSummary } from '../../machine/index.ts'
+import { notFound, notPermitted } from './errors.ts'
+import { visitAll } from './slices.ts'
+import type { Call } from './source.ts'
+
+/** A queue, with the names that AMQP clients use. */
+export interface HostedQueue {
+  readonly vhost: string
+  readonly name: string
+  readonly summary: QueueSummary
+}
+
+export class View {
+  readonly #call: Call
+  readonly #machine: Machine
+  readonly #prefixes: ReadonlySet<string>
+  /** By the name of the virtual host. Filled on first use. */
+  readonly #namespaces = new Map<string, Namespace>()
+
+  constructor(call: Call) {
+    this.#call = call
+    this.#machine = call.source.group.machine
+    this.#prefixes = this.#machine.prefixes
+  }
+
+  /** Whether the user sees everything. */
+  get observes(): boolean {
+    return this.#call.access.may(this.#call.user, 'observe')
+  }
+
+  /** The names of the user's virtual hosts, sorted. */
+  async hosts(): Promise<string[]> {
+    const hosts: string[] = []
+    await visitAll([ROOT_HOST, ...[...this.#prefixes].map(decodeName)], (vhost) => {
+      if (this.#seesHost(vhost)) hosts.push(vhost)
+    })
+    return hosts.sort()
+  }
+
+  /** Throws ApiError unless the virtual host exists and the user has a permission in it. */
+  checkHost(vhost: string): void {
+    if (!this.#namespaceOf(vhost).exists) throw notFound()
+    if (!this.#seesHost(vhost)) throw notPermitted('User not authorised to access virtual host')
+  }
+
+  /** Throws ApiError. The error does not reveal whether a queue exists that the user may not see. */
+  queue(vhost: string, name: string): HostedQueue {
+    this.checkHost(vhost)
+    const { access, user } = this.#call
+    const fullName = this.#namespaceOf(vhost).fullName(name)
+    if (!this.observes && !access.may(user, 'queues', fullName)) {
+      throw notPermitted(missingRight(user.name, 'queues', fullName))
+    }
+    const summary = this.#machine.queueSummary(fullName)
+    if (summary === undefined || !this.#seesQueue(fullName)) throw notFound()
+    return { vhost, name, summary }
+  }
+
+  /** Visits the user's queues in time slices: all of them, or those of one virtual host. */
+  visitQueues(visit: (queue: HostedQueue) => void, only?: string): Promise<void> {
+    return visitAll(this.#machine.queueSummaries(), (summary) => {
+      const vhost = this.#hostOf(summary.name)
+      if ((only !== undefined && vhost !== only) || !this.#seesQueue(summary.name)) return
+      visit({ vhost, name: this.#namespaceOf(vhost).localName(summary.name), summary })
+    })
+  }
+
+  /** An exclusive queue belongs to another connection, so its name matching a pattern is not enough. */
+  #seesQueue(fullName: string): boolean {
+    const { access, user } = this.#call
+    return this.observes || (this.#machine.ownerOf(fullName) === undefined && access.may(user, 'queues', fullName))
+  }
+
+  /** The rule is that of AMQP connections. */
+  #seesHost(vhost: string): boolean {
+    if (vhost === ROOT_HOST || this.observes) return true
+    const permissions = this.#machine.user(this.#call.user.name)
+    return permissions !== undefined && hasAnyRight(permissions, `${prefixOf(vhost)}.*.#`)
+  }
+
+  #hostOf(fullName: string): string {
+    const prefix = prefixIn(fullName, this.#prefixes)
+    return prefix === undefined ? ROOT_HOST : decodeName(prefix)
+  }
+
+  #namespaceOf(vhost: string): Namespace {
+    const namespace = this.#namespaces.get(vhost) ?? new Namespace(vhost, this.#prefixes)
+    this.#namespaces.set(vhost, namespace)
+    return namespace
+  }
+}
+
+function hasAnyRight({ rights, denied }: Permissions, names: string): boolean {
+  return (['queues', 'publish'] as const).some((right) => {
+    return (
+      rights[right]?.some((pattern) => overlaps(pattern, names)) &&
+      !denied?.[right]?.some((pattern) => covers(pattern, names))
+    )
+  })
+}
