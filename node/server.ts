@@ -7,10 +7,12 @@ import { type Client, type ConnectOptions, connectWith } from '../client/index.t
 import { adapters as builtInAdapters } from './adapters/list.ts'
 import type { AdapterList, OptionsOfAdapters } from './adapters/shared/adapter.ts'
 import { createAdapterServers } from './adapters/shared/host.ts'
+import { credentialsOf } from './adapters/shared/login.ts'
 import type { TcpServer } from './adapters/shared/tcp-server.ts'
 import {
   type AdapterStatus,
   type ClusterControl,
+  type ManagementSource,
   type MessagePublisher,
   NodeMetrics,
   type NodeStatus,
@@ -225,6 +227,7 @@ export class Node {
         logger: config.logger,
         cluster: this.#clusterControl(),
         publisher: this.#messagePublisher(),
+        management: this.#managementSource(),
       }),
       new ClientListener(config, this.#core.gateway, () => this.#descriptors.hasCapacity()),
       new PeerListener(this.#mesh, { clocks: this.#clocks, tls: this.#certificates }),
@@ -291,9 +294,27 @@ export class Node {
         return connectWith(inProcessSockets(gateway, systemClock.defer, remote), { servers: this.url, ...options })
       },
       ready: () => readiness.ready(),
-      hasCapacity: () => gateway.connections < this.config.connectionsMax && this.#descriptors.hasCapacity(),
+      hasCapacity: () => this.#hasCapacity(),
       isDiskFull: () => space.isShort,
     })
+  }
+
+  /** Whether the node can take one more client. */
+  #hasCapacity(): boolean {
+    return this.#core.gateway.connections < this.config.connectionsMax && this.#descriptors.hasCapacity()
+  }
+
+  #managementSource(): ManagementSource {
+    const { access, gateway, group, space } = this.#core
+    return {
+      group,
+      rates: gateway.listings.rates,
+      origins: new OriginGuard(this.config),
+      hasTls: this.config.tls !== undefined,
+      credentialsOf: (login, address) => credentialsOf(access, login, address),
+      isDiskShort: () => space.isShort,
+      hasCapacity: () => this.#hasCapacity(),
+    }
   }
 
   #adapterStatus(): Record<string, AdapterStatus> {

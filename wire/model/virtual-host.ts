@@ -5,6 +5,7 @@
  */
 import { DEFAULT_EXCHANGE } from './exchange.ts'
 import { decodeName, encodeName } from './name-escape.ts'
+import { covers, overlaps, type Permissions } from './rights.ts'
 
 /** The virtual host that always exists. Its names have no prefix. */
 export const ROOT_HOST = '/'
@@ -106,4 +107,15 @@ export class Namespace {
   contains(fullName: string): boolean {
     return prefixIn(fullName, this.#prefixes) === this.prefix
   }
+}
+
+/** Whether the user has a permission for any name in the virtual host. */
+export function mayUseHost({ rights, denied }: Permissions, prefix: string): boolean {
+  const names = `${prefix}.*.#`
+  return (['queues', 'publish'] as const).some((right) => {
+    return (
+      rights[right]?.some((pattern) => overlaps(pattern, names)) &&
+      !denied?.[right]?.some((pattern) => covers(pattern, names))
+    )
+  })
 }

@@ -1,6 +1,5 @@
 /** Opens the virtual host that a connection asks for. */
-import { covers, overlaps, type Permissions } from '../../../wire/model/rights.ts'
-import { Namespace, ROOT_HOST } from '../../../wire/model/virtual-host.ts'
+import { mayUseHost, Namespace, ROOT_HOST } from '../../../wire/model/virtual-host.ts'
 import type { Replica } from '../shared/adapter.ts'
 import { AmqpError } from './codec/errors.ts'
 
@@ -15,7 +14,7 @@ export function openVirtualHost(replica: Replica, name: string, user: string): N
   const host = new Namespace(name === '' ? ROOT_HOST : name, prefixes)
   if (!host.exists) throw new AmqpError(530, `vhost ${name} not found`)
   const permissions = replica.user(user)
-  if (host.prefix !== undefined && permissions !== undefined && !hasAnyRight(permissions, `${host.prefix}.*.#`)) {
+  if (host.prefix !== undefined && permissions !== undefined && !mayUseHost(permissions, host.prefix)) {
     throw new AmqpError(530, `access to vhost '${name}' refused for user '${user}'`)
   }
   return host
@@ -24,13 +23,4 @@ export function openVirtualHost(replica: Replica, name: string, user: string): N
 /** The error that closes the connections of a removed virtual host. */
 export function hostRemoved({ name }: Namespace): AmqpError {
   return new AmqpError(320, `broker forced connection closure with reason 'vhost '${name}' is deleted'`)
-}
-
-function hasAnyRight({ rights, denied }: Permissions, names: string): boolean {
-  return (['queues', 'publish'] as const).some((right) => {
-    return (
-      rights[right]?.some((pattern) => overlaps(pattern, names)) &&
-      !denied?.[right]?.some((pattern) => covers(pattern, names))
-    )
-  })
 }

@@ -1,7 +1,7 @@
 /** The virtual hosts and queues that the user of a request may see. */
 import { decodeName } from '../../../wire/model/name-escape.ts'
-import { covers, missingRight, overlaps, type Permissions } from '../../../wire/model/rights.ts'
-import { Namespace, prefixIn, prefixOf, ROOT_HOST } from '../../../wire/model/virtual-host.ts'
+import { missingRight } from '../../../wire/model/rights.ts'
+import { mayUseHost, Namespace, prefixIn, prefixOf, ROOT_HOST } from '../../../wire/model/virtual-host.ts'
 import type { Machine, QueueSummary } from '../../machine/index.ts'
 import { notFound, notPermitted } from './errors.ts'
 import { visitAll } from './slices.ts'
@@ -79,7 +79,7 @@ export class View {
   #seesHost(vhost: string): boolean {
     if (vhost === ROOT_HOST || this.observes) return true
     const permissions = this.#machine.user(this.#call.user.name)
-    return permissions !== undefined && hasAnyRight(permissions, `${prefixOf(vhost)}.*.#`)
+    return permissions !== undefined && mayUseHost(permissions, prefixOf(vhost))
   }
 
   #hostOf(fullName: string): string {
@@ -92,13 +92,4 @@ export class View {
     this.#namespaces.set(vhost, namespace)
     return namespace
   }
-}
-
-function hasAnyRight({ rights, denied }: Permissions, names: string): boolean {
-  return (['queues', 'publish'] as const).some((right) => {
-    return (
-      rights[right]?.some((pattern) => overlaps(pattern, names)) &&
-      !denied?.[right]?.some((pattern) => covers(pattern, names))
-    )
-  })
 }

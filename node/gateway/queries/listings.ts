@@ -77,6 +77,11 @@ export class Listings {
     this.#rateHistory.stop()
   }
 
+  /** The measured message rates. */
+  get rates(): Pick<RateHistory, 'ratesOf' | 'rows'> {
+    return this.#rateHistory
+  }
+
   /** Stats of the last minutes, oldest first: of the queue, or else of the cluster. Throws MeshError NotFound. */
   history(name = ''): unknown {
     if (name === '') return this.#rateHistory.rows
