@@ -15,6 +15,7 @@ export type {
   AmqpDeclaration,
   ChangeableSettings,
   DeadLetterRoute,
+  FixedSettingName,
   FixedSettings,
   PerKeyRule,
   ProtocolSettings,

@@ -6,12 +6,15 @@ import type { NodeStatus } from './admin/index.ts'
 import type { BaseNodeOptions } from './config/config.ts'
 import { Node } from './server.ts'
 
+export type { Role } from '../raft/index.ts'
 export type { AdapterStatus, MemberProgress, MemberStatus, NodeStatus } from './admin/index.ts'
+export type { RestoreReport } from './backup/restore.ts'
 export type { AdapterOptions, TlsOptions } from './config/config.ts'
-export type { Logger, LogLevel } from './logging/logger.ts'
+export type { LogFields, Logger, LogLevel } from './logging/logger.ts'
 export { type BackupVerification, backupNode, verifyBackup } from './offline/backups.ts'
 export { repairNode } from './offline/repair.ts'
-export { restoreNode } from './offline/restore.ts'
+export { type RestoreNodeOptions, restoreNode } from './offline/restore.ts'
+export type { RepairReport } from './storage/repair.ts'
 
 /**
  * The options of `startNode`, and the keys of the JSON file of `meshmq start --config`. The end of a name gives the
@@ -19,7 +22,9 @@ export { restoreNode } from './offline/restore.ts'
  *
  * The limits of messages, queues and clients are the same on all nodes and cannot be configured.
  */
-export interface NodeOptions extends BaseNodeOptions, OptionsOfAdapters<typeof adapters> {}
+export interface NodeOptions extends BaseNodeOptions, OrUndefined<OptionsOfAdapters<typeof adapters>> {}
+
+type OrUndefined<Options> = { [Name in keyof Options]: Options[Name] | undefined }
 
 /** A node that runs in this process. */
 export interface MeshNode {

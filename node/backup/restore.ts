@@ -45,6 +45,7 @@ export interface RestoreOptions extends Pick<StorageOptions, 'files' | 'openStor
   readonly dataDir: string
 }
 
+/** The result of `restoreNode`. */
 export interface RestoreReport {
   /** The id of the restored member. */
   readonly node: string

@@ -27,12 +27,12 @@ export interface TlsOptions {
    * in `cluster` (mutual TLS). Flag: `--tls-ca`. Default: the CAs that Node trusts, and members authenticate only with
    * `secret`.
    */
-  readonly ca?: string
+  readonly ca?: string | undefined
   /**
    * `allow` also accepts connections without TLS, for migrating a running cluster to TLS. Flag: `--tls-plain`. Default:
    * `refuse`.
    */
-  readonly plain?: 'refuse' | 'allow'
+  readonly plain?: 'refuse' | 'allow' | undefined
 }
 
 /** The option that enables a protocol adapter. Its port uses TLS if the node has the option `tls`. */
@@ -62,128 +62,128 @@ export interface BaseNodeOptions {
    */
   readonly cluster: Readonly<Record<string, string>>
   /** Peers and clients with another cluster name are rejected. Flag: `--cluster-name`. Default: `meshmq`. */
-  readonly clusterName?: string
+  readonly clusterName?: string | undefined
   /**
    * The shared secret with which members authenticate each other. Required beyond loopback, unless members present
    * certificates (`tls.ca`). Flags: `--secret`, `--secret-file`. Default: none; members then use a publicly known
    * value.
    */
-  readonly secret?: string
+  readonly secret?: string | undefined
   /**
    * The tokens with which clients authenticate: printable ASCII without spaces. Required beyond loopback. Flag:
    * `--token`. Default: none, so clients need no token.
    */
-  readonly tokens?: readonly string[]
+  readonly tokens?: readonly string[] | undefined
   /**
    * The origins of web pages that may connect, in addition to pages served from loopback. Write them as browsers send
    * them: `https://app.example.com`, `chrome-extension://<id>`, `capacitor://localhost`, or `null` and `file://` for
    * pages opened from a file. Sandboxed frames of any site also send `null`. Flag: `--origin`. Default: none.
    */
-  readonly origins?: readonly string[]
+  readonly origins?: readonly string[] | undefined
   /**
    * Enables TLS for clients, peers, HTTP and adapters. Members are then dialed with TLS, even if `cluster` says
    * `ws://`. Flags: `--tls-cert`, `--tls-key`, `--tls-ca`, `--tls-plain`. Default: no TLS.
    */
-  readonly tls?: TlsOptions
+  readonly tls?: TlsOptions | undefined
   /**
    * A logger object, the lowest level to log as JSON on standard output, or `false` for no logging. Flag:
    * `--log-level`. Default: `warn`, and `info` for `meshmq start`.
    */
-  readonly logger?: Logger | LogLevel | false
+  readonly logger?: Logger | LogLevel | false | undefined
 
   /**
    * The interval of the leader's heartbeats, at most half of `electionTimeoutMs`. Default: 200, or half of
    * `electionTimeoutMs` if that is less.
    */
-  readonly heartbeatMs?: number
+  readonly heartbeatMs?: number | undefined
   /**
    * Followers start an election when they have not heard from the leader for a random time between this value and twice
    * this value. A crashed process is detected at once regardless. A lower value detects a failed machine sooner, but
    * may mistake a stall for a failure. Default: 600.
    */
-  readonly electionTimeoutMs?: number
+  readonly electionTimeoutMs?: number | undefined
   /** The resolution of `heartbeatMs` and `electionTimeoutMs`, at most `heartbeatMs`. Default: 10. */
-  readonly tickMs?: number
+  readonly tickMs?: number | undefined
   /**
    * How long a node may be unreachable before its sessions are detached and their in-flight messages go to other
    * consumers. If the node's address refuses connections, the sessions of its adapters and embedded clients are
    * detached at once. Default: 10,000.
    */
-  readonly nodeGraceMs?: number
+  readonly nodeGraceMs?: number | undefined
   /** How long the cluster keeps the session of a disconnected client. Default: 60,000. */
-  readonly sessionLeaseMs?: number
+  readonly sessionLeaseMs?: number | undefined
   /**
    * How long in-flight messages stay with a disconnected client before they return to their queues. Default: 1,000.
    */
-  readonly detachGraceMs?: number
+  readonly detachGraceMs?: number | undefined
   /**
    * The heartbeat interval between node and client, in both directions. A socket that is idle for three intervals is
    * closed. Default: 5,000.
    */
-  readonly clientHeartbeatMs?: number
+  readonly clientHeartbeatMs?: number | undefined
   /**
    * How long a stopping node waits for its clients to move to other nodes before it closes their sockets. Default:
    * 5,000.
    */
-  readonly drainMs?: number
+  readonly drainMs?: number | undefined
   /**
    * How long a node without a leader keeps its clients. It then closes their sockets, so that they try other nodes.
    * Default: 5,000.
    */
-  readonly leaderlessCloseMs?: number
+  readonly leaderlessCloseMs?: number | undefined
 
   /** How long a new connection may take for its handshake. Default: 5,000. */
-  readonly handshakeTimeoutMs?: number
+  readonly handshakeTimeoutMs?: number | undefined
   /** The maximum number of concurrent client connections. Default: 10,000. */
-  readonly connectionsMax?: number
+  readonly connectionsMax?: number | undefined
   /**
    * The limit of unsent bytes for one client. Above it, the client gets no messages until it reads. Default: 16 MiB.
    */
-  readonly clientBufferBytesMax?: number
+  readonly clientBufferBytesMax?: number | undefined
   /**
    * The limit of bytes from clients that the cluster has not confirmed yet. Above it, the node stops reading from
    * clients. Default: 64 MiB.
    */
-  readonly gatewayPendingBytesMax?: number
+  readonly gatewayPendingBytesMax?: number | undefined
   /** The limit of unsent bytes for one peer. Above it, Raft messages are dropped and resent later. Default: 64 MiB. */
-  readonly peerBufferBytesMax?: number
+  readonly peerBufferBytesMax?: number | undefined
   /**
    * The size of the in-memory cache of recent log entries. A smaller cache means more disk reads for lagging consumers
    * and followers. Default: 64 MiB.
    */
-  readonly entryCacheBytes?: number
+  readonly entryCacheBytes?: number | undefined
 
   /**
    * The minimum amount of log between two checkpoints (snapshots). A lower value gives faster restarts and a smaller
    * log; a higher value gives fewer disk writes. Default: 64 MiB.
    */
-  readonly checkpointBytes?: number
+  readonly checkpointBytes?: number | undefined
   /**
    * The maximum amount of log that a leader retains for lagging followers. A follower that lags further gets a
    * checkpoint. Default: 256 MiB.
    */
-  readonly trailingLogBytesMax?: number
+  readonly trailingLogBytesMax?: number | undefined
   /**
    * The size of one log file, from 2 MiB to 1 GiB. A message that does not fit gets a larger file. The value may change
    * between restarts. Default: 32 MiB.
    */
-  readonly segmentBytes?: number
+  readonly segmentBytes?: number | undefined
   /**
    * How many queues get their own metric series. The queues with the most messages are chosen, and the others are
    * summed. Default: 1,000.
    */
-  readonly queueSeriesMax?: number
+  readonly queueSeriesMax?: number | undefined
   /**
    * The highest state machine version that this node accepts. A lower value holds back the upgrade of the whole
    * cluster, which keeps a rollback to the previous release possible. Default: the highest version of this release.
    */
-  readonly machineVersionMax?: number
+  readonly machineVersionMax?: number | undefined
   /**
    * With less free disk space than this, publishes are rejected with `DiskFull`. 0 disables the check. Any other value
    * must be at least two segments plus 8 MiB, which a node still writes while it rejects publishes. The node raises the
    * reserve by itself for a large checkpoint. Default: 256 MiB, or four segments if that is more.
    */
-  readonly diskReserveBytes?: number
+  readonly diskReserveBytes?: number | undefined
 }
 
 export type TlsConfig = TlsOptions & Required<Pick<TlsOptions, 'plain'>>

@@ -5,6 +5,7 @@ import { GROUP } from '../core/core.ts'
 import { nodeFiles } from '../storage/files/node-files.ts'
 import { LevelStore } from '../storage/store/level-store.ts'
 
+/** Options of `restoreNode`. */
 export interface RestoreNodeOptions {
   /** The file that `meshmq backup` or `client.admin.backup` has made: its path, or a stream of its bytes. */
   readonly file: string | AsyncIterable<Uint8Array>

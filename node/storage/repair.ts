@@ -38,6 +38,7 @@ export interface RepairOptions
   readonly whyUnreadable?: (checkpoints: Checkpoints) => Promise<string | undefined>
 }
 
+/** The result of `repairNode`. */
 export interface RepairReport {
   /** Undefined if the directory's node id cannot be determined. */
   readonly nodeId: string | undefined

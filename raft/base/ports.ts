@@ -71,6 +71,7 @@ export interface Clock {
   defer(callback: () => void): void
 }
 
+/** The role of a node in Raft. A pre-candidate asks whether it could win before it starts an election. */
 export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader'
 
 /** The state of the group's leadership. The driver reports it each time it changes. */

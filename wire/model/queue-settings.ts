@@ -11,89 +11,89 @@ import { exchangeNameProblem, queueNameProblem, routingKeyProblem, topicProblem 
 
 export interface QueueSettings {
   /** False: the queue is deleted with its last consumer. Default true. Cannot change. */
-  readonly durable?: boolean
+  readonly durable?: boolean | undefined
   /**
    * True: only this client can consume from the queue, and it is deleted when the client closes. If the process is
    * killed, the next client with the same `name` that declares the queue takes it over, with its messages. Clients
    * without a name count as having the same one. Default false. Cannot change.
    */
-  readonly exclusive?: boolean
+  readonly exclusive?: boolean | undefined
   /**
    * A message in flight that is neither settled nor extended for this long is redelivered, unless its consumer sets
    * another timeout. Milliseconds, from 1 to a day; default 30,000.
    */
-  readonly visibilityTimeoutMs?: number
+  readonly visibilityTimeoutMs?: number | undefined
   /**
    * A message that has failed this often is dead-lettered. From 1 to 10,000; default: it is retried without limit. A
    * failure is a handler that throws, a `nack`, or an expired visibility timeout.
    */
-  readonly maxAttempts?: number
+  readonly maxAttempts?: number | undefined
   /**
    * The backoff before a failed message is redelivered. Default: the client's own backoff, and with `maxAttempts` 1 s,
    * doubling up to 1 hour.
    */
-  readonly retry?: RetryRule
+  readonly retry?: RetryRule | undefined
   /**
    * The destination of messages that were rejected, have failed too often, have expired or exceed a length limit. A
    * string names a queue, which must exist; default: `meshmq.dead-letters`. With false these messages are deleted,
    * except for failed ones if an operator has set `maxAttempts`. A `DeadLetterRoute` republishes them, or deletes all
    * of them.
    */
-  readonly deadLetter?: string | false | DeadLetterRoute
+  readonly deadLetter?: string | false | DeadLetterRoute | undefined
   /**
    * A message that has been in the queue for this long expires and is dead-lettered. A message in flight expires only
    * when it is requeued. A change also applies to queued messages. Milliseconds, up to ten years; default: no expiry.
    * With 0, a message is dead-lettered unless it can be delivered at once.
    */
-  readonly ttlMs?: number
+  readonly ttlMs?: number | undefined
   /**
    * The most ready messages in the queue. Messages in flight and delayed ones do not count. From 0 to 20,000,000;
    * default: no limit.
    */
-  readonly maxLength?: number
+  readonly maxLength?: number | undefined
   /**
    * The maximum number of bytes of ready messages. Only messages that were published while any queue had this setting count.
    * Default: no limit.
    */
-  readonly maxBytes?: number
+  readonly maxBytes?: number | undefined
   /**
    * What happens above `maxLength` or `maxBytes`, which need this setting; it has no default. `reject`: publishes fail
    * with `QueueFull`. `drop-oldest`: the oldest ready messages become dead letters. `reject-dead-letter`: publishes
    * fail as with `reject`, and their messages become dead letters.
    */
-  readonly overflow?: 'reject' | 'drop-oldest' | 'reject-dead-letter'
+  readonly overflow?: 'reject' | 'drop-oldest' | 'reject-dead-letter' | undefined
   /**
    * The limits for each message key. Default `{ concurrency: 1 }`: the messages with the same key are delivered one at
    * a time and in order, and keys are served round robin.
    */
-  readonly perKey?: PerKeyRule
+  readonly perKey?: PerKeyRule | undefined
   /** The rate limit for deliveries from the queue. Default: no limit. */
-  readonly rate?: Rate
+  readonly rate?: Rate | undefined
   /**
    * True: a single active consumer gets all messages. Another one takes over when the first is gone and its unsettled
    * messages are requeued. Default false.
    */
-  readonly singleActive?: boolean
+  readonly singleActive?: boolean | undefined
   /**
    * The highest priority in this queue, from 0 to 255. Higher priorities are capped at it, and messages without a
    * priority have the lowest, 0. So with 0 all messages are equal. Default: priorities are not capped. Cannot change.
    */
-  readonly maxPriority?: number
+  readonly maxPriority?: number | undefined
   /**
    * The queue is deleted, with its messages, when it was unused for this long: no consumer, no receive and no
    * declaration. Milliseconds, up to ten years; default: it never expires.
    */
-  readonly expiresMs?: number
+  readonly expiresMs?: number | undefined
   /**
    * Settings of another protocol that have no equivalent here. The adapter of that protocol writes and reads them; the
    * cluster only stores them. Default: none.
    */
-  readonly protocol?: ProtocolSettings
+  readonly protocol?: ProtocolSettings | undefined
   /**
    * The arguments of an AMQP declaration, which later AMQP declarations of the queue must repeat. Opaque like
    * `protocol`, but it cannot change. Default: none.
    */
-  readonly amqp?: AmqpDeclaration
+  readonly amqp?: AmqpDeclaration | undefined
 }
 
 /**
@@ -102,7 +102,7 @@ export interface QueueSettings {
  * Either way, a message that reaches no queue is deleted. `drop`: all of them are deleted.
  */
 export type DeadLetterRoute =
-  | { readonly exchange: string; readonly key?: string }
+  | { readonly exchange: string; readonly key?: string | undefined }
   | { readonly topic: string }
   | { readonly drop: true }
 
@@ -127,9 +127,9 @@ export interface PerKeyRule {
   /**
    * How many messages of a key may be in flight or wait for their retry at the same time. From 1 to 1,000; default 1.
    */
-  readonly concurrency?: number
+  readonly concurrency?: number | undefined
   /** The rate limit for the deliveries of each key. Default: no limit. */
-  readonly rate?: Rate
+  readonly rate?: Rate | undefined
 }
 
 export type Overflow = NonNullable<QueueSettings['overflow']>
@@ -140,11 +140,11 @@ export interface RetryRule {
   /**
    * Milliseconds, from 0 to a day; default 1,000. Jitter makes each backoff between half and all of its nominal time.
    */
-  readonly initialMs?: number
+  readonly initialMs?: number | undefined
   /** An integer from 1 to 100; default 2. */
-  readonly factor?: number
+  readonly factor?: number | undefined
   /** Milliseconds, from 1 to a day; default 1 hour. */
-  readonly maxMs?: number
+  readonly maxMs?: number | undefined
 }
 
 export const defaultRetryRule: Required<RetryRule> = { initialMs: 1000, factor: 2, maxMs: 60 * 60 * 1000 }
@@ -193,7 +193,8 @@ export const queueSettings = {
 
 export type QueueSettingName = keyof QueueSettings
 
-type FixedSettingName = {
+/** The names of the settings that cannot change. */
+export type FixedSettingName = {
   [K in QueueSettingName]: (typeof queueSettings)[K]['isFixed'] extends true ? K : never
 }[QueueSettingName]
 
@@ -207,7 +208,7 @@ export type ChangeableSettings = Omit<QueueSettings, FixedSettingName>
 export type StoredQueueSettings = Omit<QueueSettings, 'durable' | 'exclusive'>
 
 /** Changes of settings. Null unsets a setting, so that its default applies again. */
-export type SettingChanges = { readonly [K in keyof ChangeableSettings]?: ChangeableSettings[K] | null }
+export type SettingChanges = { readonly [K in keyof ChangeableSettings]?: ChangeableSettings[K] | null | undefined }
 
 const COUNT_MAX = 10_000
 const FACTOR_MAX = 100

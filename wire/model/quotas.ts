@@ -16,7 +16,7 @@ export const QUOTAS = Object.keys(quotaNouns) as readonly Quota[]
 /** A quota that is absent does not apply. */
 export type UserQuotas = { readonly [Q in Quota]?: number }
 /** Null removes a quota. */
-export type QuotaChanges = { readonly [Q in Quota]?: number | null }
+export type QuotaChanges = { readonly [Q in Quota]?: number | null | undefined }
 /** The current usage of a user. */
 export type QuotaUsage = { readonly [Q in Quota]: number }
 
