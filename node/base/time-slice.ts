@@ -24,6 +24,15 @@ export async function inSlices<T>(
   }
 }
 
+/** Runs a generator to its result, yielding to the event loop after each step. */
+export async function runInSlices<T>(clock: Pick<Clock, 'defer'>, work: Generator<undefined, T>): Promise<T> {
+  for (;;) {
+    const step = work.next()
+    if (step.done) return step.value
+    await nextTurn(clock)
+  }
+}
+
 /** How long background work may block the event loop at a time, milliseconds. */
 export const SLICE_MS = 3
 

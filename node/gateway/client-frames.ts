@@ -17,6 +17,7 @@ import {
   type RequestItem,
   readErrorDetails,
 } from '../../wire/frames/session.ts'
+import type { MessageRef, MessageState } from '../../wire/model/queued-message.ts'
 import { truncate } from '../../wire/values/truncate.ts'
 
 /** Longest name of a query, characters. All names that exist are shorter. */
@@ -33,12 +34,23 @@ export function readQuery(frame: Uint8Array): Query {
   const fields = query as Readonly<Record<string, unknown>>
   const { id, what, name, max, origin, reason, message, place, consistent, search, sort, descending, offset, secret } =
     fields
-  const { exchange, headers, commands } = fields
+  const { exchange, headers, commands, state, after, messages, withBodies, rule } = fields
   if (!isCount(id)) throw new MeshError('Protocol', 'the query has no valid id')
   if (typeof what !== 'string' || what.length > WHAT_CHARS_MAX) {
     throw new MeshError('Protocol', "the query has no valid field 'what'")
   }
-  for (const [field, value] of Object.entries({ name, origin, reason, search, sort, secret, exchange, headers })) {
+  for (const [field, value] of Object.entries({
+    name,
+    origin,
+    reason,
+    search,
+    sort,
+    secret,
+    exchange,
+    headers,
+    state,
+    after,
+  })) {
     if (value !== undefined && value !== null && typeof value !== 'string') {
       throw new MeshError('Protocol', `the query's ${field} is not a string`)
     }
@@ -61,8 +73,23 @@ export function readQuery(frame: Uint8Array): Query {
     ...(typeof headers === 'string' && { headers }),
     ...(Array.isArray(commands) && commands.every((each) => each instanceof Uint8Array) && { commands }),
     ...(message !== undefined && { message: readSought(message) }),
+    ...(typeof state === 'string' && { state: state as MessageState }),
+    ...(typeof after === 'string' && { after }),
+    ...(messages !== undefined && { messages: readRefs(messages) }),
+    ...(withBodies === true && { withBodies }),
+    // The query checks the fields of the rule, and answers with Validation.
+    ...(typeof rule === 'object' && rule !== null && { rule }),
     ...(place !== undefined && { place: readPlace(place) }),
   }
+}
+
+function readRefs(value: unknown): MessageRef[] {
+  if (!Array.isArray(value)) throw new MeshError('Protocol', "the query's messages are not a list")
+  return value.map((ref: { readonly dedupId?: unknown } | null) => {
+    if (typeof ref?.dedupId === 'string') return { dedupId: ref.dedupId }
+    const { session, sequence } = readSought(ref)
+    return { session, sequence }
+  })
 }
 
 function readPlace(value: unknown): BackupCursor {

@@ -73,6 +73,8 @@ export interface SessionOptions {
   readonly machineVersion: () => number
   /** The largest frame that the client accepts. */
   readonly clientFrameBytesMax: number
+  /** Whether the client accepts `removed` frames. Others learn of a removal when they settle the delivery. */
+  readonly acceptsRemoved?: boolean
 }
 
 export class ClientSession {
@@ -199,6 +201,9 @@ export class ClientSession {
       }
       case 'suspended':
         return this.send(encodeSessionFrame(FrameKind.suspended, { consumer: effect.consumer }))
+      case 'removed':
+        if (this.#options.acceptsRemoved) this.#pump.removed(effect.consumer, effect.delivery)
+        return
       case 'cancelled': {
         const { consumer, reason } = effect
         this.#pump.cancel(consumer)

@@ -1,21 +1,27 @@
 /** The dead-letter records of a message in the form that clients receive, and the topic that it was republished to. */
 import type { OutgoingDelivery, DeadLetterNotice as ToldDeath } from '../../wire/frames/deliver.ts'
+import { errorBytesMax, type HandlerError } from '../../wire/frames/error-table.ts'
 import { deliveredDestination } from '../../wire/model/destination.ts'
 import type { DeadLetterRecord } from '../machine/index.ts'
 
-/** `error` is the error message of the record. `published`: the message as its publisher sent it, if known. */
+/** `error` is the error of the record. `published`: the message as its publisher sent it, if known. */
 export function deadLetterInfo(
   { error: _error, from, to: _to, origin: _origin, owner: _owner, ...death }: DeadLetterRecord,
-  error: string | undefined,
+  error: HandlerError | undefined,
   published?: Pick<OutgoingDelivery, 'topic' | 'exchange'>,
 ): ToldDeath {
   const { topic, exchange } = from === undefined ? (published ?? {}) : deliveredDestination(from)
   return {
     ...death,
-    ...(error !== undefined && { error }),
+    ...(error as Pick<ToldDeath, keyof HandlerError> | undefined),
     ...(topic !== undefined && { topic }),
     ...(exchange !== undefined && { exchange }),
   }
+}
+
+/** The maximum number of bytes that the errors of these records add to a frame. */
+export function deathBytes(deaths: readonly HandlerError[]): number {
+  return deaths.reduce((sum, death) => sum + errorBytesMax(death), 0)
 }
 
 /** The message as it arrived in its queue: a republished dead letter has a new topic. */

@@ -9,17 +9,21 @@
  *
  * The backlog here is bounded, since the machine limits a consumer's in-flight deliveries to its prefetch.
  */
+
+import { FrameKind } from '../../wire/frame.ts'
 import {
   encodeDeliverFrame,
   type OutgoingDelivery,
   type DeadLetterNotice as ToldDeath,
 } from '../../wire/frames/deliver.ts'
+import type { HandlerError } from '../../wire/frames/error-table.ts'
+import { encodeSessionFrame } from '../../wire/frames/session.ts'
 import { limits } from '../../wire/limits.ts'
 import { type BodyReader, MessageReader } from '../group/body-reader.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { DeadLetterRecord, Effect } from '../machine/index.ts'
 import type { FrameSocket } from '../net/frame-socket.ts'
-import { deadLetterInfo, withDeaths } from './dead-letter-info.ts'
+import { deadLetterInfo, deathBytes, withDeaths } from './dead-letter-info.ts'
 import { type Bindings, withDispatchTopic } from './dispatch-topic.ts'
 
 type Deliver = Extract<Effect, { type: 'deliver' }>
@@ -44,7 +48,13 @@ interface Outbox {
   /** Number of rows of the first effect that are sent already. */
   sent: number
   /** The errors of dead letters that are about to be sent, by their positions in the log. */
-  readonly errors: Map<string, string | undefined>
+  readonly errors: Map<string, HandlerError | undefined>
+  /** Deliveries whose messages were removed. Each is reported once all earlier deliveries and itself are sent. */
+  readonly removed: number[]
+}
+
+function isUnsent({ effects: [first], sent }: Outbox, delivery: number): boolean {
+  return first !== undefined && delivery >= first.firstDelivery + sent
 }
 
 function keyOf({ index, position }: NonNullable<DeadLetterRecord['error']>): string {
@@ -91,10 +101,17 @@ export class DeliveryPump {
       known.effects.push(effect)
       return
     }
-    const outbox: Outbox = { effects: [effect], sent: 0, errors: new Map() }
+    const outbox: Outbox = { effects: [effect], sent: 0, errors: new Map(), removed: [] }
     this.#outboxes.set(effect.consumer, outbox)
     this.#ready.push(outbox)
     this.#pump()
+  }
+
+  /** Tells the client that the message of a delivery was removed, but not before the client has the delivery. */
+  removed(consumer: number, delivery: number): void {
+    const outbox = this.#outboxes.get(consumer)
+    if (outbox !== undefined && isUnsent(outbox, delivery)) outbox.removed.push(delivery)
+    else this.#socket.send(encodeSessionFrame(FrameKind.removed, { consumer, delivery }))
   }
 
   /** Drops the unsent deliveries of a cancelled consumer, which the client would ignore. */
@@ -147,6 +164,7 @@ export class DeliveryPump {
         deaths === undefined ? delivery : withDeaths(delivery, deaths, deadLetterInfos(outbox, deaths, delivery))
       deliveries.push(effect.transferred?.[row] ? withDispatchTopic(bindings, effect.consumer, whole) : whole)
       bytes += delivery.message.length
+      if (whole.deaths !== undefined) bytes += deathBytes(whole.deaths)
       row++
     }
     if (row > first) {
@@ -200,8 +218,11 @@ export class DeliveryPump {
   #passed(outbox: Outbox, row: number): void {
     outbox.sent = row
     outbox.errors.clear()
-    if (row < outbox.effects[0]!.indexes.length) return
-    outbox.effects.shift()
-    outbox.sent = 0
+    const { consumer, indexes } = outbox.effects[0]!
+    if (row >= indexes.length) {
+      outbox.effects.shift()
+      outbox.sent = 0
+    }
+    if (outbox.removed.length > 0) for (const delivery of outbox.removed.splice(0)) this.removed(consumer, delivery)
   }
 }

@@ -415,6 +415,7 @@ export class Gateway implements ClientEffects {
       logger: config.logger,
       machineVersion: () => group.machine.version,
       clientFrameBytesMax: hello.frameBytesMax ?? FIRST_CLIENT_FRAME_BYTES_MAX,
+      acceptsRemoved: hello.acceptsRemoved === true,
     })
   }
 

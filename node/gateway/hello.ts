@@ -14,6 +14,7 @@ const hello = z.object({
   session: z.int().nonnegative().optional(),
   connection: z.int().nonnegative(),
   frameBytesMax: z.int().positive().optional(),
+  acceptsRemoved: z.boolean().optional(),
 })
 
 /** Everything in a hello but the credentials. */

@@ -4,11 +4,12 @@
  * of docs/ARCHITECTURE.md). Messages are views of entries, so no body is copied.
  */
 import type { Entry } from '../../raft/index.ts'
-import { logHeader, viewOf } from '../../wire/frame.ts'
+import { FrameKind, logHeader, viewOf } from '../../wire/frame.ts'
 import type { OutgoingDelivery } from '../../wire/frames/deliver.ts'
-import { settleError } from '../../wire/frames/settle.ts'
+import type { HandlerError } from '../../wire/frames/error-table.ts'
+import { settleFailure } from '../../wire/frames/settle.ts'
 import { deliveredDestination } from '../../wire/model/destination.ts'
-import { entryWallMs, positionFrame, positionMessage, StoredFrame } from '../machine/index.ts'
+import { entryWallMs, positionFrame, positionMessage, StoredFrame, TRANSACTION_ERRORS_AT } from '../machine/index.ts'
 import { READ_BYTES_MAX, ReadAhead } from './read-ahead.ts'
 
 /** The maximum number of bytes of entries that are cached after a read, for consumers that follow close behind. */
@@ -151,10 +152,14 @@ export class MessageReader {
   #frame: StoredFrame | undefined
 
   /** Returns the error at `position` of an entry. Undefined if the entry has no such error. */
-  readError(entry: Entry, position: number): string | undefined {
+  readError(entry: Entry, position: number): HandlerError | undefined {
     const view = viewOf(entry.data)
     const frame = StoredFrame.find(entry.data, view, positionFrame(position))
-    return frame && settleError(entry.data, view, frame.at, positionMessage(position))
+    if (frame === undefined) return undefined
+    const number = positionMessage(position)
+    return logHeader.kind(view, frame.at) === FrameKind.publish
+      ? frame.messages.error(number - TRANSACTION_ERRORS_AT)
+      : settleFailure(entry.data, view, frame.at, number)
   }
 
   /**

@@ -1,6 +1,6 @@
 /** The public interface of the state machine. Other folders import only this file. */
 export { refusePublishFrame } from '../../wire/frames/refused-publish.ts'
-export type { DeadLetterRecord } from './backlog/message-metadata.ts'
+export type { DeadLetterRecord, ErrorLocation } from './backlog/message-metadata.ts'
 export { IndexSet } from './base/index-set.ts'
 export { normalizeRuns, type Run } from './base/ranges.ts'
 export { rulesOf } from './base/rules.ts'
@@ -18,6 +18,7 @@ export {
   messagePosition,
   positionFrame,
   positionMessage,
+  TRANSACTION_ERRORS_AT,
 } from './entry/entry.ts'
 export { StoredFrame } from './entry/entry-reader.ts'
 export { LiveMessages } from './entry/live-messages.ts'
@@ -27,7 +28,9 @@ export { type Listener, Machine, type QueueStats, type SessionSummary } from './
 export type { Destinations, ExchangeMessage } from './queries/explain-route.ts'
 export type { MessageCopy } from './queries/find.ts'
 export type { InFlightMessage } from './queries/in-flight.ts'
+export type { ListCursor } from './queries/list.ts'
 export type { DeadLetterFilter, PeekedMessages } from './queries/peek.ts'
 export type { QueueSummary } from './queries/queue-summary.ts'
+export type { QueuedCopy } from './queries/queued-messages.ts'
 export type { QueueFigures } from './queries/stats.ts'
 export type { Attachment, Effect } from './state/effect.ts'

@@ -17,6 +17,7 @@ import type {
   VirtualHostRow,
 } from '../../wire/frames/session.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
+import type { MessageState } from '../../wire/model/queued-message.ts'
 import type { QuotaUsage } from '../../wire/model/quotas.ts'
 import { applyControl } from './apply/control.ts'
 import { continueWork } from './apply/deferred-work.ts'
@@ -48,8 +49,10 @@ import { exchangeRows, exchangeState, infoOf } from './queries/exchanges.ts'
 import { type Destinations, destinationsOf, type ExchangeMessage } from './queries/explain-route.ts'
 import { findCopies, type MessageCopy } from './queries/find.ts'
 import { holdingsOf, type InFlightMessage } from './queries/in-flight.ts'
+import { type ListCursor, type ListedCopy, listCopies } from './queries/list.ts'
 import { type DeadLetterFilter, type PeekedMessages, peek } from './queries/peek.ts'
 import { QueueSummary } from './queries/queue-summary.ts'
+import { type LogPositions, locateCopies, type QueuedCopy, ROWS_PER_SLICE } from './queries/queued-messages.ts'
 import {
   briefOf,
   figuresOf,
@@ -64,6 +67,7 @@ import { mayHaveDeadLettersOf } from './routing/authorize.ts'
 import { detachedListenersOf, listenersOf } from './routing/responders.ts'
 import { route } from './routing/route.ts'
 import { ApplyContext, type EntryWork } from './state/apply-context.ts'
+import type { FirstMessage } from './state/dedup-ids.ts'
 import type { Attachment, Effect } from './state/effect.ts'
 import { rejectFrame } from './state/outcomes.ts'
 import type { Override } from './state/overrides.ts'
@@ -321,6 +325,33 @@ export class Machine {
    */
   find(index: number, position: number): Generator<undefined, MessageCopy[]> {
     return findCopies(this.#state, index, position)
+  }
+
+  /** Lists the first `most` messages after the cursor. Each call of `next` scans a few thousand messages at most. */
+  list(
+    name: string,
+    which: MessageState,
+    after: ListCursor | undefined,
+    most: number,
+    filter: DeadLetterFilter = {},
+  ): Generator<undefined, ListedCopy[]> | undefined {
+    const queue = this.#state.queues.get(name)
+    return queue && listCopies(this.#state, queue, which, after, most, filter)
+  }
+
+  /** Finds the copies that the queue has of the messages at these positions of the log. It scans like `find`. */
+  locate(
+    name: string,
+    wanted: LogPositions,
+    filter: DeadLetterFilter = {},
+  ): Generator<undefined, QueuedCopy[]> | undefined {
+    const queue = this.#state.queues.get(name)
+    return queue && locateCopies(this.#state, queue, wanted, filter)
+  }
+
+  /** Finds the messages whose `dedupId` this is, whatever their destinations. It scans like `find`. */
+  withDedupId(id: string): Generator<undefined, FirstMessage[]> {
+    return this.#state.dedup.findEverywhere(new TextEncoder().encode(id), this.#state.timeMs, ROWS_PER_SLICE)
   }
 
   /** Returns the consumers of the queue, at most `most`. Calls of `receive` are among them. */

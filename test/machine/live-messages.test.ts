@@ -138,7 +138,7 @@ describe('a compacted entry', () => {
     const data = compactEntry(whole.data, [[messagePosition(2, 1), 1]])
     const reader = new MessageReader()
     expect(data.length).toBeLessThan(whole.data.length - 500)
-    expect(reader.readError({ ...whole, data }, messagePosition(2, 1))).toBe('two')
+    expect(reader.readError({ ...whole, data }, messagePosition(2, 1))).toEqual({ error: 'two' })
     expect(reader.readError({ ...whole, data }, messagePosition(0, 1))).toBeUndefined()
   })
 

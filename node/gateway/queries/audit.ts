@@ -31,8 +31,9 @@ export class QueryAudit {
   /** Dashboards repeat their queries every few seconds, so a connection gets one line for each kind. */
   forbidden(session: ClientSession, { what, name }: Query): void {
     const isCopy = Object.hasOwn(actions, what)
-    if (!isCopy && what !== 'peek' && what !== 'users') return
-    const subject = what === 'peek' ? (name ?? '') : 'cluster'
+    const readsMessages = what === 'peek' || what === 'list' || what === 'locate'
+    if (!isCopy && !readsMessages && what !== 'users') return
+    const subject = readsMessages ? (name ?? '') : 'cluster'
     if (isCopy || this.#isNew(session, what)) this.#write(session, what, subject, 'Forbidden')
   }
 

@@ -5,16 +5,19 @@
 import { type Clock, type Entry, EntryType } from '../../../raft/index.ts'
 import { FrameKind, logHeader, viewOf } from '../../../wire/frame.ts'
 import type { FoundCopy, FoundMessage, MessageSearch } from '../../../wire/frames/session.ts'
-import { nextTurn } from '../../base/time-slice.ts'
+import { runInSlices } from '../../base/time-slice.ts'
 import { type BodyReader, MessageReader } from '../../group/body-reader.ts'
 import { entryIndexOf, type Machine, type MessageCopy, messagePosition, StoredFrame } from '../../machine/index.ts'
 import { readDeaths } from './peek.ts'
 
 /** The time budget of one query, milliseconds. */
-const SEARCH_MS = 1_000
+export const SEARCH_MS = 1_000
 
 /** A copy of the publisher's frame in the log. */
-interface SentFrame {
+export interface SentFrame {
+  readonly session: number
+  /** The publisher knew the outcomes up to this sequence. */
+  readonly seen: number
   readonly entry: Entry
   /** Its number in the entry. */
   readonly frame: number
@@ -46,7 +49,7 @@ export async function findMessage(
     isKnown = true
     const message = reader.read(entry, position, 1)
     if (message !== undefined) published = { topic: message.topic, wallMs: message.wallMs }
-    const copies = await runInSlices(machine.find(entry.index, position), clock)
+    const copies = await runInSlices(clock, machine.find(entry.index, position))
     return await withErrors(bodies, isVisible === undefined ? copies : copies.filter(isVisible))
   }
   const answer = (rest: Pick<FoundMessage, 'copies'> & Partial<FoundMessage>): FoundMessage => {
@@ -54,15 +57,17 @@ export async function findMessage(
     return { ...(published && isShown && { published }), ...rest }
   }
   if (isKnown === false) return answer({ copies: [], isKnown })
-  const likely = sought.from === undefined ? await bisect(bodies, { session, sequence, from, to }) : undefined
+  const near = sought.from === undefined ? await bisect(bodies, { session, sequence, from, to }) : []
+  const likely = near.find((sent) => has(sent, sequence))
   const found = likely === undefined ? [] : await copiesOf(likely)
   if (found.length > 0) return answer({ copies: found })
+  const sessions = new Set([session])
   const endMs = clock.now() + SEARCH_MS
   for (let next = from; next <= to; ) {
     if (next > from && clock.now() >= endMs) return answer({ rest: { from: next, to }, copies: [] })
     const entries = await bodies.read(next)
     if (entries.length === 0) break
-    for (const sent of entries.flatMap((entry) => framesOf(entry, session))) {
+    for (const sent of entries.flatMap((entry) => framesOf(entry, sessions))) {
       const copies = has(sent, sequence) ? await copiesOf(sent) : []
       if (copies.length > 0) return answer({ copies })
     }
@@ -72,56 +77,50 @@ export async function findMessage(
 }
 
 /** Whether the cluster has applied a message with this sequence. Undefined if unknown. */
-function wasApplied(machine: Machine, session: number, sequence: number): boolean | undefined {
+export function wasApplied(machine: Machine, session: number, sequence: number): boolean | undefined {
   const summary = machine.session(session)
   if (summary !== undefined) return sequence <= summary.lastSequence
   return entryIndexOf(session) > machine.appliedIndex ? false : undefined
 }
 
 /**
- * Finds a frame with the message by binary search, since a session's sequences increase along the log. Returns
- * undefined if a probed range has no frame of the session, or if frames were resent. A full scan is needed then.
+ * Finds a frame with the message by binary search, since a session's sequences increase along the log. Returns it
+ * with the session's frames near it. It may miss the frame if a probed range has none of the session, or if frames were
+ * resent. A full scan is needed then.
  */
-async function bisect(
+export async function bisect(
   bodies: BodyReader,
   { session, sequence, from, to }: Required<MessageSearch>,
-): Promise<SentFrame | undefined> {
+): Promise<SentFrame[]> {
+  const sessions = new Set([session])
   let [low, high] = [from, to]
   while (low <= high) {
     const entries = await bodies.read(Math.floor((low + high) / 2))
-    const frames = entries.flatMap((entry) => framesOf(entry, session))
-    const found = frames.find((sent) => has(sent, sequence))
-    if (found !== undefined || frames.length === 0) return found
+    const frames = entries.flatMap((entry) => framesOf(entry, sessions))
+    if (frames.length === 0 || frames.some((sent) => has(sent, sequence))) return frames
     if (sequence < frames[0]!.first) high = Math.floor((low + high) / 2) - 1
     else low = entries.at(-1)!.index + 1
   }
-  return undefined
+  return []
 }
 
-function has({ first, count }: SentFrame, sequence: number): boolean {
+export function has({ first, count }: SentFrame, sequence: number): boolean {
   return sequence >= first && sequence < first + count
 }
 
-/** Returns the frames in which the session has published. */
-function framesOf(entry: Entry, session: number): SentFrame[] {
+/** Returns the frames in which these sessions or schedules have published. */
+export function framesOf(entry: Entry, sessions: ReadonlySet<number>): SentFrame[] {
   const frames: SentFrame[] = []
   if (entry.type !== EntryType.command) return frames
   const view = viewOf(entry.data)
   for (const frame of StoredFrame.all(entry.data, view)) {
     const { at, number } = frame
-    if (logHeader.kind(view, at) !== FrameKind.publish || logHeader.session(view, at) !== session) continue
-    frames.push({ entry, frame: number, first: logHeader.sequence(view, at), count: frame.numbersEnd })
+    const [kind, session] = [logHeader.kind(view, at), logHeader.session(view, at)]
+    if ((kind !== FrameKind.publish && kind !== FrameKind.fire) || !sessions.has(session)) continue
+    const [first, seen] = [logHeader.sequence(view, at), logHeader.seen(view, at)]
+    frames.push({ session, seen, entry, frame: number, first, count: frame.numbersEnd })
   }
   return frames
-}
-
-/** Runs a generator to its result, yielding to the event loop after each step. */
-async function runInSlices<T>(work: Generator<undefined, T>, clock: Clock): Promise<T> {
-  for (;;) {
-    const step = work.next()
-    if (step.done) return step.value
-    await nextTurn(clock)
-  }
 }
 
 async function withErrors(bodies: BodyReader, copies: readonly MessageCopy[]): Promise<FoundCopy[]> {

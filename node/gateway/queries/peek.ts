@@ -5,12 +5,12 @@
 import type { OutgoingDelivery, DeadLetterNotice as ToldDeath } from '../../../wire/frames/deliver.ts'
 import { type BodyReader, MessageReader } from '../../group/body-reader.ts'
 import type { DeadLetterRecord, PeekedMessages } from '../../machine/index.ts'
-import { deadLetterInfo, withDeaths } from '../dead-letter-info.ts'
+import { deadLetterInfo, deathBytes, withDeaths } from '../dead-letter-info.ts'
 
 /** The maximum number of messages of one answer. */
 export const PEEK_MESSAGES_MAX = 100
 /** The maximum number of bytes of messages in one answer. A larger message is alone in its answer. */
-const PEEK_BYTES_MAX = 1024 * 1024
+export const PEEK_BYTES_MAX = 1024 * 1024
 
 /** A message that left the queue meanwhile may be missing. */
 export async function readPeeked(bodies: BodyReader, peeked: PeekedMessages): Promise<OutgoingDelivery[]> {
@@ -22,12 +22,12 @@ export async function readPeeked(bodies: BodyReader, peeked: PeekedMessages): Pr
     if (entry === undefined) continue
     const found = reader.read(entry, peeked.positions[row]!, peeked.attempts[row]! + 1)
     if (found === undefined) continue
-    bytes += found.message.length
-    if (messages.length > 0 && bytes > PEEK_BYTES_MAX) break
     const message = { ...found, message: found.message.slice() }
-    const deaths = peeked.deaths[row]
-    const isPlain = deaths === undefined || deaths.length === 0
-    messages.push(isPlain ? message : withDeaths(message, deaths, await readDeaths(bodies, deaths, message)))
+    const deaths = peeked.deaths[row] ?? []
+    const infos = await readDeaths(bodies, deaths, message)
+    bytes += found.message.length + deathBytes(infos)
+    if (messages.length > 0 && bytes > PEEK_BYTES_MAX) break
+    messages.push(deaths.length === 0 ? message : withDeaths(message, deaths, infos))
   }
   return messages
 }

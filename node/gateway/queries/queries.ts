@@ -21,7 +21,7 @@ import { Access, type User } from '../../auth/access.ts'
 import type { BodyReader } from '../../group/body-reader.ts'
 import type { Group } from '../../group/group.ts'
 import type {
-  DeadLetterRecord,
+  DeadLetterFilter,
   Destinations,
   ExchangeMessage,
   Machine,
@@ -33,7 +33,9 @@ import { QueryAudit } from './audit.ts'
 import { DryRuns } from './dry-runs.ts'
 import { findMessage } from './find.ts'
 import { HELD_MESSAGES_MAX, readHeld } from './held-messages.ts'
+import { listMessages } from './list.ts'
 import type { Listings } from './listings.ts'
+import { locateMessages } from './locate.ts'
 import { PEEK_MESSAGES_MAX, readPeeked } from './peek.ts'
 import { QueryRights } from './rights.ts'
 import { userQuery } from './users.ts'
@@ -134,23 +136,40 @@ export class Queries implements QueryHandler {
     return rights
   }
 
+  /** Selects the messages that the query asks for and that its user may read. Throws as `#rightsFor` does. */
+  #filterFor(session: ClientSession, query: Query): DeadLetterFilter {
+    const { name = '', origin, reason } = query
+    const rights = this.#rightsFor(session, query)
+    if (rights.reads(name)) return { origin, reason }
+    return { origin, reason, isVisible: ({ queue, owner }) => rights.seesOrigin(queue, owner) }
+  }
+
   /**
    * Returns the function that answers a query about messages in the log, or about long lists. Undefined if the query
    * can be answered synchronously from the state.
    */
   #reading(query: Query, session: ClientSession): (() => Promise<unknown>) | undefined {
     const { user } = session
-    const { what, name = '', max = 1, origin, reason, message, place } = query
+    const { what, name = '', max = 1, message, place } = query
     switch (what) {
       case 'peek':
         return async () => {
-          const rights = this.#rightsFor(session, query)
-          const isVisible = rights.reads(name)
-            ? undefined
-            : ({ queue, owner }: DeadLetterRecord) => rights.seesOrigin(queue, owner)
-          const peeked = this.#group.machine.peek(name, Math.min(max, PEEK_MESSAGES_MAX), { origin, reason, isVisible })
+          const filter = this.#filterFor(session, query)
+          const peeked = this.#group.machine.peek(name, Math.min(max, PEEK_MESSAGES_MAX), filter)
           if (peeked === undefined) throw noQueue(name)
           return await readPeeked(this.#bodies, peeked)
+        }
+      case 'list':
+      case 'locate':
+        return async () => {
+          const source = { machine: this.#group.machine, bodies: this.#bodies, clock: this.#clock }
+          const page = await (what === 'list' ? listMessages : locateMessages)(
+            source,
+            query,
+            this.#filterFor(session, query),
+          )
+          if (page === undefined) throw noQueue(name)
+          return page
         }
       case 'inFlight':
         return async () => {

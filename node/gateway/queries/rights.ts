@@ -41,6 +41,8 @@ export class QueryRights {
         if (!session.may('publish', name) && !this.seesExchange(name)) session.require('queues', name)
         return
       case 'peek':
+      case 'list':
+      case 'locate':
         if (this.reads(name)) return
         if (!this.#hasDeadLettersIn(name)) return this.#refuseMessages(name)
         if (origin !== undefined && !this.seesOrigin(origin)) this.#refuseMessages(origin)

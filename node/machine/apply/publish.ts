@@ -53,7 +53,8 @@ export function applyPublish(
   length: number,
 ): void {
   const isFirstVersion = !context.state.rules.hasAttributes
-  const frame = readPublishFrame(bytes, view, at, length, isFirstVersion, ttlMsMaxOf(context.state.rules))
+  const read = readPublishFrame(bytes, view, at, length, isFirstVersion, ttlMsMaxOf(context.state.rules))
+  const frame = context.state.rules.rejectsInTransactions || !read?.hasRejects ? read : undefined
   if (!context.state.rules.keepsByteOrderMarks) frame?.dropByteOrderMarks()
   if (!context.state.rules.countsSizesByFlag) frame?.countSizesAsVersion4()
   processFrame(context, session, to, view, at, frame?.count, (from) => {

@@ -16,6 +16,7 @@ import { enqueueDelayed } from '../delivery/enqueue.ts'
 import { dropFrom, isOverLimit } from '../delivery/overflow.ts'
 import { resumeQueue } from '../delivery/pause.ts'
 import { continueRedrive } from '../delivery/redrive.ts'
+import { endRetryDelay } from '../delivery/single-messages.ts'
 import { endConsumer, expireDeliveries } from '../lifecycle/consumers.ts'
 import { countUse } from '../lifecycle/queue-expiry.ts'
 import { deleteQueue, isWanted } from '../lifecycle/queues.ts'
@@ -114,11 +115,7 @@ function releaseDelayed(context: ApplyContext, queue: Queue, most: number): numb
   const { timeMs } = state
   let released = 0
   for (; released < most && backlog.returnsMs <= timeMs; released++) {
-    const run = backlog.takeReturned()
-    if (backlog.expiresMsOf(run.metadata) <= timeMs) {
-      backlog.release(run.metadata, run.count)
-      expire(context, queue, run)
-    } else backlog.requeue(run)
+    endRetryDelay(context, queue, backlog.takeReturned())
   }
   while (released < most) {
     // This entry has routed enough dead letters, so the timer's run is used up.

@@ -1,11 +1,11 @@
 /**
- * Applies transactions: publish frames that also acknowledge deliveries. The whole transaction is validated first,
+ * Applies transactions: publish frames that also acknowledge or reject deliveries. The whole transaction is validated first,
  * counting its own additions. Then it is applied atomically in this entry. A rejected transaction has one outcome, at
  * its first sequence, and uses up all of its sequences.
  */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
-import { SettleOutcome } from '../../../wire/frames/settle.ts'
+import { type ReadSettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import type { ReadDeliveryAck } from '../../../wire/frames/transaction-acks.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
@@ -14,6 +14,7 @@ import { ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
 import { isLater, rejectionOf, store } from '../delivery/admit.ts'
 import { dedupPrefix, dedupProblem, duplicateOf, remember } from '../delivery/dedup.ts'
 import { type Ahead, findFull, mayReject } from '../delivery/overflow.ts'
+import { TRANSACTION_ERRORS_AT, TRANSACTION_ERRORS_MAX } from '../entry/entry.ts'
 import { publishAuthorizer } from '../routing/authorize.ts'
 import type { RoutingRejection } from '../routing/exchanges.ts'
 import { route } from '../routing/route.ts'
@@ -51,10 +52,7 @@ export function applyTransaction(
   if ('code' in messages) return rejectTransaction(context, session, to, from, count, messages)
   const duplicates = messages.filter((message) => message?.former !== undefined).length
   if (!canRetainOutcome(state, session, duplicates)) return from
-  for (const { consumer, delivery } of acks) {
-    const item = { consumer, firstDelivery: delivery, count: 1, outcome: SettleOutcome.accepted, ms: 0, error: 0 }
-    settleRun(context, session.consumers.get(consumer)!, item, [])
-  }
+  for (const ack of acks) settleRun(context, session.consumers.get(ack.consumer)!, itemOf(ack), [])
   for (const [i, message] of messages.entries()) {
     const sequence = ++session.lastSequence
     if (message === undefined) continue
@@ -68,6 +66,13 @@ export function applyTransaction(
     }
   }
   return count
+}
+
+function itemOf({ consumer, delivery, rejected }: ReadDeliveryAck): ReadSettleItem {
+  const outcome = rejected === undefined ? SettleOutcome.accepted : SettleOutcome.rejected
+  const error =
+    rejected !== undefined && rejected > 0 && rejected <= TRANSACTION_ERRORS_MAX ? TRANSACTION_ERRORS_AT + rejected : 0
+  return { consumer, firstDelivery: delivery, count: 1, outcome, ms: 0, error }
 }
 
 /** A client that sends a part of its transaction again has changed it. */

@@ -14,24 +14,32 @@
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import { defaults } from '../../../wire/limits.ts'
 import type { PerKeyRule } from '../../../wire/model/queue-settings.ts'
+import type { MessageHandle } from '../../../wire/model/queued-message.ts'
+import { SINGLE_MESSAGE_SCAN_MAX } from '../base/constants.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
 import type { DeadLetterLists } from './dead-letter-lists.ts'
 import type { KeyGroup } from './key-group.ts'
 import { type CapturedKeyed, hasKey, KeyedMessages } from './keyed-messages.ts'
 import { expiresMs, isSuspect, type MessageMetadata, MOMENT_MS } from './message-metadata.ts'
 import { byOrder, type MessageRun } from './order-key.ts'
-import { PriorityLevel } from './priority-level.ts'
+import { listKey, PriorityLevel } from './priority-level.ts'
 import { PriorityLevelOrder } from './priority-level-order.ts'
 import type { CapturedList } from './ready-list.ts'
+import { afterRemoval, type Found } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
 /** A copy of a backlog, made by `capture`. An undefined list has no messages. The lists can be read only once. */
-export interface CapturedBacklog {
+export interface CapturedBacklog extends CapturedDelayed {
   /** The list of ordinary messages, then the other lists. */
   readonly lists: readonly CapturedList[]
   readonly keyed: CapturedKeyed | undefined
   /** Suspected poison messages (`isSuspect`), which are delivered in isolation. */
   readonly suspects: readonly SortedMessages[]
+}
+
+/** A copy of the delayed messages of a backlog. */
+export interface CapturedDelayed {
+  /** Messages that were requeued with a delay. */
   readonly delayed: SortedMessages | undefined
   /** Messages that were published with a delay and are not enqueued yet. */
   readonly pending: SortedMessages | undefined
@@ -403,10 +411,38 @@ export class Backlog {
       keyed: this.#keyed?.capture(),
       // All of them were delivered before.
       suspects: this.#suspects.capture().flatMap(({ returned }) => returned ?? []),
-      delayed: this.#delayed.capture(),
-      pending: this.#pending.capture(),
-      scheduled: this.#scheduled?.capture(),
+      ...this.captureDelayed(),
     }
+  }
+
+  captureDelayed(): CapturedDelayed {
+    return { delayed: this.#delayed.capture(), pending: this.#pending.capture(), scheduled: this.#scheduled?.capture() }
+  }
+
+  /**
+   * Finds a message in the lists that its handle names. A suspect or a message that waits for a retry keeps its key busy
+   * after its removal, until `release` or `requeue`.
+   */
+  find(
+    wanted: MessageRun,
+    handle: MessageHandle,
+  ): ({ readonly is: 'ready' | 'suspect' | 'retrying' | 'pending' } & Found) | undefined {
+    const ready = afterRemoval(this.#findReady(wanted, handle), (run) => this.#countBytes(run, -1))
+    if (ready !== undefined) return { is: 'ready', ...ready }
+    const suspect = this.#suspects.find(handle.list, wanted)
+    if (suspect !== undefined) return { is: 'suspect', ...suspect }
+    const { dueMs = 0 } = handle
+    const retrying = this.#delayed.find(wanted, this.#delayed.length <= SINGLE_MESSAGE_SCAN_MAX ? undefined : dueMs)
+    if (retrying !== undefined) return { is: 'retrying', ...retrying }
+    const pending = this.#pending.find(wanted, dueMs) ?? this.#scheduled?.find(wanted, dueMs)
+    // Dead letters that wait to be routed only pass through.
+    return pending === undefined || pending.run.metadata?.isDead ? undefined : { is: 'pending', ...pending }
+  }
+
+  #findReady(wanted: MessageRun, { key, level: priority = defaults.priority, list }: MessageHandle): Found | undefined {
+    if (key !== undefined) return this.#keyed?.find(key, wanted)
+    const level = priority === defaults.priority ? this.#defaultLevel : this.#byPriority[priority]
+    return afterRemoval(level?.find(list, wanted), (run) => this.#count(level!, run, -1))
   }
 
   /** Returns ready messages with a key. The result includes the `most` oldest ones. */
@@ -493,6 +529,24 @@ export class Backlog {
     const level = (this.#levels.length === 1 ? undefined : this.#sortedLevels.expiresFirst) ?? this.#defaultLevel
     const first = this.#keyed !== undefined && this.#keyed.expiresMs < level.expiresMs ? this.#keyed : level
     return this.#suspects.expiresMs < first.expiresMs ? this.#suspects : first
+  }
+}
+
+/** The priority level by which a ready message is delivered. */
+export function levelOf(metadata: MessageMetadata | undefined): number {
+  return metadata === undefined || metadata.isDead ? defaults.priority : metadata.priority
+}
+
+/** Returns what `Backlog.find` needs to find the first message of the run while it is ready. */
+export function handleOf(run: MessageRun): MessageHandle {
+  const { index, position, orderIndex, orderNumber, metadata } = run
+  const [level, list] = [levelOf(metadata), listKey(run)]
+  return {
+    index,
+    position,
+    ...(orderIndex !== 0 && { orderIndex, orderNumber }),
+    ...(hasKey(metadata) ? { key: metadata!.key! } : level !== defaults.priority && { level }),
+    ...(list !== undefined && { list }),
   }
 }
 

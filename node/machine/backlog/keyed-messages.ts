@@ -14,6 +14,10 @@ import { KeyRoundRobin } from './key-round-robin.ts'
 import { expiresMs, isSameMetadata, type MessageMetadata } from './message-metadata.ts'
 import { MessagePool, type PoolView } from './message-pool.ts'
 import { afterFirst, byOrder, isBehind, type MessageRun, partOf, withMetadata } from './order-key.ts'
+import { type Found, messageIn, runsAround } from './single-message.ts'
+
+/** `find` samples one of this many rows of the pool. */
+const SAMPLED_ROWS = 1024
 
 /** A copy of the messages with keys, key by key. It can be read once. */
 export class CapturedKeyed {
@@ -41,6 +45,18 @@ export class CapturedKeyed {
     if (this.#row === 0) this.#key++
     this.left -= run.count
     return run
+  }
+
+  /** Visits all runs in the order of their storage, which is faster than `next`. Yields after each `slice` rows. */
+  *visitAll(visit: (run: MessageRun) => void, slice: number): Generator<undefined> {
+    const [heads, pool] = [this.#heads, this.#pool]
+    for (let first = 0; first < Math.max(heads.length, pool.end); first += slice) {
+      for (let i = first; i < Math.min(first + slice, heads.length); i++) visit(heads[i]!)
+      for (let row = Math.max(first, 1); row < Math.min(first + slice, pool.end); row++) {
+        if (pool.isUsed(row)) visit(pool.runAt(row))
+      }
+      yield
+    }
   }
 }
 
@@ -216,6 +232,44 @@ export class KeyedMessages {
     const count = Math.min(run!.count, most)
     this.#removeRow(this.#known(run!.metadata), row!, run!, count)
     return partOf(run!, 0, count)
+  }
+
+  /** Finds a ready message of the key. */
+  find(key: string, wanted: MessageRun): Found | undefined {
+    const group = this.#keys.get(key)
+    if (group === undefined || group.length === 0) return undefined
+    const row = isBehind(wanted, group.head) ? this.#rowAt(group, wanted) : 0
+    const whole = row === 0 ? group.head : this.#pool.runAt(row)
+    const run = messageIn(whole, wanted)
+    return run && { run, remove: () => this.#removeInside(group, row, whole, run) }
+  }
+
+  /**
+   * Returns the first row of the key that the message is not behind, or 0. A key may have millions of rows and has no
+   * index. So the walk begins at the nearest of its rows in a sample of the pool, and passes about `SAMPLED_ROWS` rows.
+   * Replicas sample different rows, and get the same result.
+   */
+  #rowAt(group: KeyGroup, wanted: MessageRun): number {
+    const pool = this.#pool
+    let row = group.firstRow
+    for (let first = 1; group.length > SAMPLED_ROWS && first + SAMPLED_ROWS <= pool.end; first += SAMPLED_ROWS) {
+      // The offset varies, so that keys which take turns are all sampled.
+      const sample = first + ((Math.imul(first, 0x9e3779b1) >>> 16) % SAMPLED_ROWS)
+      const run = pool.runAt(sample)
+      if (run.metadata?.key === group.key && isBehind(wanted, run) && isBehind(run, pool.runAt(row))) row = sample
+    }
+    while (row !== 0 && isBehind(wanted, pool.runAt(row))) row = pool.next(row)
+    return row
+  }
+
+  /** Removes a message of the run `whole`, which is in the row, or is the first run if `row` is 0. */
+  #removeInside(group: KeyGroup, row: number, whole: MessageRun, message: MessageRun): void {
+    const rest = runsAround(whole, message)
+    // The parts go behind the run, which is then removed as a whole.
+    for (const part of rest.toReversed()) this.#insert(group, part, row)
+    this.#count(group, whole.count - 1)
+    if (row === 0) this.#removeHead(group, whole.count)
+    else this.#removeRow(group, row, whole, whole.count)
   }
 
   /** Counts messages that are outside the key's list, such as those in flight, as keeping the key busy. */

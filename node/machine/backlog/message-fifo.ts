@@ -4,16 +4,19 @@
  * hundred messages is one row, and a backlog of millions costs the garbage collector nothing.
  *
  * A block is written from its first row to its last, and a capture shares it. Only a small block can be used again from
- * its first row, when all its messages are gone and no capture may still read it.
+ * its first row, when all its messages are gone and no capture may still read it. A block that loses a message in its
+ * middle is replaced by a copy. All blocks but the last one are full.
  *
  * Two invariants hold:
  *
  * 1. Order keys rise from head to tail.
  * 2. Two neighbouring runs that follow each other directly are stored as one run. So equal lists have equal runs.
  */
+import { partitionPoint } from '../base/binary-search.ts'
 import { isSameButForTimes, isSameMetadata, type MessageMetadata, withTimes } from './message-metadata.ts'
 import { needsOptionalColumns, OptionalColumns } from './optional-columns.ts'
-import type { MessageRun } from './order-key.ts'
+import { isBehind, type MessageRun } from './order-key.ts'
+import { type Found, messageIn, runsAround } from './single-message.ts'
 
 /**
  * Each new block has twice as many rows as the one before, up to the largest size. So a quiet queue costs little, and a
@@ -76,13 +79,7 @@ export class MessageFifo {
         return
       }
     }
-    const block = this.#writable()
-    const row = block.tail++
-    block.indexes[row] = index
-    block.positions[row] = position
-    block.counts[row] = count
-    if (needsOptionalColumns(run)) block.optional ??= new OptionalColumns(block.indexes.length)
-    if (block.optional !== undefined) setOptional(block, row, run)
+    writeRow(this.#writable(), run)
   }
 
   /** Takes at least one and at most `most` messages of the first run. The list must not be empty. */
@@ -95,6 +92,46 @@ export class MessageFifo {
     return run
   }
 
+  /** Finds the message by its order key. */
+  find(wanted: MessageRun): Found | undefined {
+    if (this.#length === 0) return undefined
+    const blocks = this.#blocks()
+    const [slot, row] = seek(blocks, this.#head, (run) => isBehind(wanted, run))
+    const block = blocks[slot]
+    const run = block && messageIn(this.#runAt(block, row), wanted)
+    return run && { run, remove: () => this.#remove(blocks[slot - 1], block!, row, run) }
+  }
+
+  /** The messages of the row that are not gone. */
+  #runAt(block: Block, row: number): MessageRun {
+    const taken = block === this.#first && row === this.#head ? this.#taken : 0
+    return runAt(block, row, taken, Number.POSITIVE_INFINITY)
+  }
+
+  #remove(before: Block | undefined, block: Block, row: number, message: MessageRun): void {
+    const runs: MessageRun[] = []
+    for (let each = before === undefined ? this.#head : 0; each < block.tail; each++) {
+      if (each === row) runs.push(...runsAround(this.#runAt(block, each), message))
+      else runs.push(this.#runAt(block, each))
+    }
+    const half = runs.length > BLOCK_ROWS_MAX ? runs.length >> 1 : 0
+    const copies = [runs.slice(0, half), runs.slice(half)].filter(({ length }) => length > 0).map(blockOf)
+    for (const [i, copy] of copies.entries()) copy.next = copies[i + 1] ?? block.next
+    if (block === this.#last) this.#last = copies.at(-1) ?? before
+    if (before === undefined) {
+      this.#first = copies[0] ?? block.next
+      this.#head = 0
+      this.#taken = 0
+    } else before.next = copies[0] ?? block.next
+    this.#length--
+  }
+
+  #blocks(): Block[] {
+    const blocks: Block[] = []
+    for (let block = this.#first; block !== undefined; block = block.next) blocks.push(block)
+    return blocks
+  }
+
   clear(): void {
     this.#first = undefined
     this.#last = undefined
@@ -104,14 +141,14 @@ export class MessageFifo {
   }
 
   /**
-   * Returns the messages that are in the list now. The copy can be read later, whatever happens to the list. A long
-   * list takes no more time than a short one.
+   * Returns the messages that are in the list now. The copy can be read later, whatever happens to the list. No message
+   * is copied.
    */
   capture(): CapturedMessages | undefined {
     if (this.#length === 0) return undefined
-    // Only the last block can be reused for the next frame, so only that one needs the flag.
-    this.#last!.captured = true
-    return new CapturedMessages(this.#first!, this.#head, this.#taken, this.#length)
+    const blocks = this.#blocks()
+    for (const block of blocks) block.captured = true
+    return new CapturedMessages(blocks, this.#head, this.#taken, this.#length)
   }
 
   /** Goes on to the next run, because all messages of the first one are gone. */
@@ -132,21 +169,56 @@ export class MessageFifo {
     const last = this.#last
     if (last !== undefined && last.tail < last.indexes.length) return last
     const rows = last === undefined ? BLOCK_ROWS_MIN : Math.min(2 * last.indexes.length, BLOCK_ROWS_MAX)
-    const block: Block = {
-      indexes: new Float64Array(rows),
-      positions: new Uint32Array(rows),
-      counts: new Uint32Array(rows),
-      optional: undefined,
-      times: undefined,
-      tail: 0,
-      next: undefined,
-      captured: false,
-    }
+    const block = emptyBlock(rows)
     if (last === undefined) this.#first = block
     else last.next = block
     this.#last = block
     return block
   }
+}
+
+function emptyBlock(rows: number): Block {
+  return {
+    indexes: new Float64Array(rows),
+    positions: new Uint32Array(rows),
+    counts: new Uint32Array(rows),
+    optional: undefined,
+    times: undefined,
+    tail: 0,
+    next: undefined,
+    captured: false,
+  }
+}
+
+/** Returns a full block with these runs. */
+function blockOf(runs: readonly MessageRun[]): Block {
+  const block = emptyBlock(runs.length)
+  for (const run of runs) writeRow(block, run)
+  return block
+}
+
+function writeRow(block: Block, run: MessageRun): void {
+  const row = block.tail++
+  block.indexes[row] = run.index
+  block.positions[row] = run.position
+  block.counts[row] = run.count
+  if (needsOptionalColumns(run)) block.optional ??= new OptionalColumns(block.indexes.length)
+  if (block.optional !== undefined) setOptional(block, row, run)
+}
+
+/**
+ * Returns the block and the row of the first run that is not passed, from row `head` of the first block on. If all are
+ * passed, the block is one after the last.
+ */
+function seek(blocks: readonly Block[], head: number, isPassed: (run: MessageRun) => boolean): [number, number] {
+  const isRowPassed = (block: Block, row: number) => isPassed(runAt(block, row, 0, Number.POSITIVE_INFINITY))
+  const slot = partitionPoint(blocks.length, (i) => isRowPassed(blocks[i]!, blocks[i]!.tail - 1))
+  const block = blocks[slot]
+  const first = slot === 0 ? head : 0
+  return [
+    slot,
+    block === undefined ? 0 : first + partitionPoint(block.tail - first, (i) => isRowPassed(block, first + i)),
+  ]
 }
 
 function setOptional(block: Block, row: number, run: MessageRun): void {
@@ -197,7 +269,8 @@ function runAt(block: Block, row: number, taken: number, most: number): MessageR
 
 /** A captured list. It can be read once, from its first run to its last. */
 export class CapturedMessages {
-  #block: Block | undefined
+  readonly #blocks: readonly Block[]
+  #slot = 0
   #row: number
   #taken: number
   /**
@@ -206,8 +279,8 @@ export class CapturedMessages {
    */
   #left: number
 
-  constructor(first: Block, head: number, taken: number, length: number) {
-    this.#block = first
+  constructor(blocks: readonly Block[], head: number, taken: number, length: number) {
+    this.#blocks = blocks
     this.#row = head
     this.#taken = taken
     this.#left = length
@@ -217,14 +290,30 @@ export class CapturedMessages {
     return this.#left
   }
 
+  /** Skips the runs at the front for which `isPassed` is true. Call it before `next`. */
+  skipWhile(isPassed: (run: MessageRun) => boolean): void {
+    const [slot, row] = seek(this.#blocks, this.#row, isPassed)
+    if (slot === 0 && row === this.#row) return
+    this.#left += this.#taken
+    for (const [i, { counts, tail }] of this.#blocks.slice(0, slot + 1).entries()) {
+      const end = i === slot ? row : tail
+      for (let each = i === 0 ? this.#row : 0; each < end; each++) this.#left -= counts[each]!
+    }
+    // The last block may have got more messages since the capture.
+    this.#left = Math.max(0, this.#left)
+    this.#slot = slot
+    this.#row = row
+    this.#taken = 0
+  }
+
   /** Returns the next run. There must be one. */
   next(): MessageRun {
-    const block = this.#block!
+    const block = this.#blocks[this.#slot]!
     const run = runAt(block, this.#row, this.#taken, this.#left)
     this.#left -= run.count
     this.#taken = 0
     if (++this.#row === block.indexes.length) {
-      this.#block = block.next
+      this.#slot++
       this.#row = 0
     }
     return run

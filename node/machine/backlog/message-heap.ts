@@ -10,6 +10,7 @@
 
 import { needsOptionalColumns, OptionalColumns } from './optional-columns.ts'
 import { byOrder, type MessageRun, publishedNumber } from './order-key.ts'
+import { messageIn } from './single-message.ts'
 
 /** The columns begin small, since most heaps have few messages or none. */
 const ROWS_MIN = 16
@@ -105,6 +106,27 @@ export class MessageHeap {
     if (most < (this.#words[COUNTS]! & COUNT_MASK)) this.#write(0, this.dueAt(0), this.runAt(0), most)
     else this.#removeFirstRow()
     return first
+  }
+
+  /** Returns the row that has the message, or -1. */
+  rowOf(wanted: MessageRun): number {
+    for (let row = 0; row < this.#rowCount; row++) {
+      if (this.#numbers[ROW_NUMBERS * row + INDEX] !== wanted.index) continue
+      const from = wanted.position - this.#words[ROW_WORDS * row + POSITION]!
+      const isNear = from >= 0 && from < (this.#words[ROW_WORDS * row + COUNTS]! & COUNT_MASK)
+      if (isNear && messageIn(this.runAt(row), wanted) !== undefined) return row
+    }
+    return -1
+  }
+
+  /** Removes all messages of the row. */
+  removeRow(row: number): void {
+    this.#own(this.#rowCount)
+    // Moving its ancestors down keeps the order below the first row, which is then free.
+    for (let below = row; below > 0; below = Math.floor((below - 1) / ARITY)) {
+      this.#move(Math.floor((below - 1) / ARITY), below)
+    }
+    this.#removeFirstRow()
   }
 
   /** Takes the first `rows` rows out, and returns them as a new heap. */

@@ -9,7 +9,7 @@ import { defaults } from '../../../wire/limits.ts'
 import { DEAD_LETTER_RECORDS_MAX } from '../base/constants.ts'
 
 /**
- * The location of an error text in the log: the entry, and the number of the error in the settle frame
+ * The location of an error text in the log: the entry, and the number of the error in its frame
  * (entry/entry.ts).
  */
 export interface ErrorLocation {
@@ -44,6 +44,8 @@ export const NO_HOPS: Transfer = { hops: 0, copies: 1 }
 export interface MessageMetadata {
   /** Number of failures since the message was enqueued. */
   readonly failures: number
+  /** The error of the last of these failures. Undefined if it had none, and before machine version 5. */
+  readonly lastError: ErrorLocation | undefined
   /** Number of consumers that crashed while they held the message, at most `CRASH_COUNT_MAX`. */
   readonly crashCount: number
   /** The dead-letter records, newest first. */
@@ -82,6 +84,7 @@ const noDeaths: readonly DeadLetterRecord[] = []
 const forEver = { ttlMs: Number.POSITIVE_INFINITY, expiresMs: Number.POSITIVE_INFINITY }
 const none: MessageMetadata = {
   failures: 0,
+  lastError: undefined,
   crashCount: 0,
   deaths: noDeaths,
   isDead: false,
@@ -102,8 +105,8 @@ const sized = new Map<number, MessageMetadata>()
 /** Sizes up to this one are exact. Larger ones are rounded up to as many significant bits. */
 const SIZES = 2 ** 7
 
-export function withFailure(metadata = none): MessageMetadata {
-  return internMetadata({ ...metadata, failures: metadata.failures + 1 })
+export function withFailure(metadata = none, lastError?: ErrorLocation): MessageMetadata {
+  return internMetadata({ ...metadata, failures: metadata.failures + 1, lastError })
 }
 
 export function withCrash(metadata = none): MessageMetadata {
@@ -273,9 +276,10 @@ export function withTimes(
   expiresMs: number,
   enqueuedMs: number,
 ): MessageMetadata {
-  const { failures, crashCount, deaths, isDead, bytes, key, priority, given, sent, transfer } = metadata
+  const { failures, lastError, crashCount, deaths, isDead, bytes, key, priority, given, sent, transfer } = metadata
   return {
     failures,
+    lastError,
     crashCount,
     deaths,
     isDead,
@@ -305,7 +309,7 @@ export function internMetadata(metadata: MessageMetadata): MessageMetadata {
   const { failures, crashCount, deaths, isDead, ttlMs, bytes, key, priority, given, sent } = metadata
   if (deaths.length > 0 || isDead || ttlMs !== forEver.ttlMs || failures > KNOWN_FAILURES_MAX) return metadata
   if (key !== undefined || priority !== none.priority || given !== undefined || sent !== undefined) return metadata
-  if (metadata.enqueuedMs !== 0 || metadata.transfer !== undefined) return metadata
+  if (metadata.enqueuedMs !== 0 || metadata.transfer !== undefined || metadata.lastError !== undefined) return metadata
   if (bytes > 0) return failures === 0 && crashCount === 0 ? withSize(undefined, bytes)! : metadata
   const number = failures * (CRASH_COUNT_MAX + 1) + crashCount
   const shared = known[number] ?? { ...none, failures, crashCount }
@@ -324,7 +328,7 @@ export function isSameMetadata(a: MessageMetadata | undefined, b: MessageMetadat
 export function isSameButForTimes(a: MessageMetadata, b: MessageMetadata): boolean {
   if (a.failures !== b.failures || a.crashCount !== b.crashCount || a.isDead !== b.isDead) return false
   if (a.bytes !== b.bytes || a.key !== b.key || a.priority !== b.priority) return false
-  if (a.given !== b.given || a.sent !== b.sent) return false
+  if (a.given !== b.given || a.sent !== b.sent || !isSameError(a.lastError, b.lastError)) return false
   if (a.transfer?.hops !== b.transfer?.hops || a.transfer?.copies !== b.transfer?.copies) return false
   if (a.deaths === b.deaths) return true
   return a.deaths.length === b.deaths.length && a.deaths.every((record, i) => isSameRecord(record, b.deaths[i]!))
@@ -335,5 +339,9 @@ export function isSameRecord(a: DeadLetterRecord, b: DeadLetterRecord): boolean 
   if (a.queue !== b.queue || a.reason !== b.reason || a.attempts !== b.attempts || a.wallMs !== b.wallMs) return false
   if (a.count !== b.count || a.firstWallMs !== b.firstWallMs || a.isFirst !== b.isFirst) return false
   if (a.from !== b.from || a.to !== b.to || a.origin !== b.origin || a.owner !== b.owner) return false
-  return a.error?.index === b.error?.index && a.error?.position === b.error?.position
+  return isSameError(a.error, b.error)
+}
+
+function isSameError(a: ErrorLocation | undefined, b: ErrorLocation | undefined): boolean {
+  return a === b || (a?.index === b?.index && a?.position === b?.position)
 }

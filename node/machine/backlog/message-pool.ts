@@ -42,6 +42,10 @@ class Page {
 export interface PoolView {
   runAt(row: number): MessageRun
   next(row: number): number
+  /** All rows that are in use come before this one. */
+  readonly end: number
+  /** Whether the row has messages, which must then have metadata. */
+  isUsed(row: number): boolean
 }
 
 export class MessagePool implements PoolView {
@@ -49,10 +53,19 @@ export class MessagePool implements PoolView {
   /** Rows that were used before and are free. Each links to the next one. */
   #free = 0
   /** The first row that was never used. */
-  #end = 1
+  #end: number
 
-  constructor(pages: Page[] = []) {
+  constructor(pages: Page[] = [], end = 1) {
     this.#pages = pages
+    this.#end = end
+  }
+
+  get end(): number {
+    return this.#end
+  }
+
+  isUsed(row: number): boolean {
+    return this.#pages[row >>> PAGE_BITS]!.optional.metadataAt(row & AT_MASK) !== undefined
   }
 
   runAt(row: number): MessageRun {
@@ -116,7 +129,7 @@ export class MessagePool implements PoolView {
   /** Returns the rows as they are now, whatever happens to them later. */
   capture(): PoolView {
     for (const page of this.#pages) page.isShared = true
-    return new MessagePool([...this.#pages])
+    return new MessagePool([...this.#pages], this.#end)
   }
 
   #writable(row: number): Page {

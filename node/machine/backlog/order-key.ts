@@ -81,10 +81,12 @@ export function isBefore(run: MessageRun, key: { readonly endIndex: number; read
   return enqueuedAt(run) < key.endIndex || (enqueuedAt(run) === key.endIndex && numberOf(run) < key.endNumber)
 }
 
-function enqueuedAt({ index, orderIndex }: MessageRun): number {
+/** The index in the order key of the run. */
+export function enqueuedAt({ index, orderIndex }: MessageRun): number {
   return orderIndex === 0 ? index : orderIndex
 }
 
-function numberOf({ position, orderIndex, orderNumber }: MessageRun): number {
+/** The number in the order key of the run's first message. */
+export function numberOf({ position, orderIndex, orderNumber }: MessageRun): number {
   return orderIndex === 0 ? publishedNumber(position) : orderNumber
 }

@@ -4,6 +4,7 @@ import { expiresMs } from './message-metadata.ts'
 import { byOrder, type MessageRun } from './order-key.ts'
 import { type CapturedList, ReadyList } from './ready-list.ts'
 import { ReadyLists } from './ready-lists.ts'
+import type { Found } from './single-message.ts'
 
 export class PriorityLevel {
   readonly priority: number
@@ -59,6 +60,11 @@ export class PriorityLevel {
     return this.#lists!.takeExpiring(most)
   }
 
+  /** Finds the message in the list with this key, which is from `listKey`. */
+  find(key: string | undefined, wanted: MessageRun): Found | undefined {
+    return key === undefined ? this.#list.find(wanted) : this.#lists?.find(key, wanted)
+  }
+
   clear(): void {
     this.#list.clear()
     this.#lists = undefined
@@ -84,7 +90,7 @@ export class PriorityLevel {
 }
 
 /** The key of the list that a message belongs to. Undefined for ordinary messages without a TTL. */
-function listKey({ metadata }: MessageRun): string | undefined {
+export function listKey({ metadata }: MessageRun): string | undefined {
   if (metadata === undefined) return undefined
   if (metadata.isDead) return deadLetterKey(metadata)
   return metadata.ttlMs === Number.POSITIVE_INFINITY ? undefined : ttlKey(metadata.ttlMs)

@@ -5,6 +5,7 @@
 
 import { type CapturedMessages, MessageFifo } from './message-fifo.ts'
 import type { MessageRun } from './order-key.ts'
+import type { Found } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
 /** A copy of a ready list, made by `capture`. An undefined part has no messages. The parts can be read only once. */
@@ -38,6 +39,10 @@ export class ReadyList {
   /** Takes the first message, and those that follow it directly, at most `most` in all. The list must not be empty. */
   take(most: number): MessageRun {
     return this.#returned.length > 0 ? this.#returned.take() : this.#ready.take(most)
+  }
+
+  find(wanted: MessageRun): Found | undefined {
+    return this.#returned.find(wanted, 0) ?? this.#ready.find(wanted)
   }
 
   clear(): void {

@@ -9,6 +9,7 @@ import { Heap, type Slots, slotsAt } from '../base/heap.ts'
 import { expiresMs } from './message-metadata.ts'
 import { byOrder, type MessageRun } from './order-key.ts'
 import { type CapturedList, ReadyList } from './ready-list.ts'
+import { afterRemoval, type Found } from './single-message.ts'
 
 /** A list that is not empty. */
 class KeyedList extends ReadyList implements Slots {
@@ -82,6 +83,12 @@ export class ReadyLists {
   /** Takes the message that expires first, and those that follow it directly. */
   takeExpiring(most: number): MessageRun {
     return this.#takeFrom(this.#byExpiry.first!, most)
+  }
+
+  /** Finds the message in the list with this key. */
+  find(key: string, wanted: MessageRun): Found | undefined {
+    const list = this.#byKey.get(key)
+    return afterRemoval(list?.find(wanted), () => this.#changed(list!, -1))
   }
 
   /** Returns the next key in their order. */

@@ -11,8 +11,10 @@
  * 1. All messages of a heap come before all messages of the next heap.
  * 2. A heap is empty only if it is the only one.
  */
+import { partitionPoint } from '../base/binary-search.ts'
 import { MessageHeap } from './message-heap.ts'
 import type { MessageRun } from './order-key.ts'
+import { type Found, messageIn, runsAround } from './single-message.ts'
 
 /** With the spare row of a heap, this is a power of two. The columns then take 24 KiB. */
 const HEAP_ROWS_MAX = 1023
@@ -21,8 +23,8 @@ export class SortedMessages {
   readonly #heapRowsMax: number
   #heaps: MessageHeap[] = []
   /**
-   * The first due time of each heap behind the first one, so that a search need not touch the heaps. Messages leave
-   * only the first heap, and go to the last heap that begins before them. So these times never change.
+   * The first due time of each heap behind the first one, so that a search need not touch the heaps. Messages are
+   * taken from the first heap, and go to the last heap that begins before them. So only `find` changes these times.
    */
   #beginnings: number[] = []
   #length = 0
@@ -68,6 +70,43 @@ export class SortedMessages {
       this.#beginnings.shift()
     }
     return run
+  }
+
+  /** Finds the message if it has this due time. Without a due time the whole list is scanned. */
+  find(wanted: MessageRun, dueMs: number | undefined): Found | undefined {
+    const first = dueMs === undefined ? 0 : this.#indexOf(dueMs, wanted)
+    // A message that begins its heap is in the one after `first`.
+    const end = dueMs === undefined ? this.#heaps.length : Math.min(first + 2, this.#heaps.length)
+    for (let slot = first; slot < end; slot++) {
+      const heap = this.#heaps[slot]!
+      const row = heap.rowOf(wanted)
+      if (row < 0 || (dueMs !== undefined && heap.dueAt(row) !== dueMs)) continue
+      const run = messageIn(heap.runAt(row), wanted)!
+      return { run, remove: () => this.#remove(slot, row, run) }
+    }
+    return undefined
+  }
+
+  #remove(slot: number, row: number, message: MessageRun): void {
+    const heap = this.#heaps[slot]!
+    const [dueMs, run] = [heap.dueAt(row), heap.runAt(row)]
+    heap.removeRow(row)
+    this.#length -= run.count
+    if (heap.rowCount === 0) {
+      this.#heaps.splice(slot, 1)
+      this.#beginnings.splice(Math.max(0, slot - 1), 1)
+    } else if (slot > 0) this.#beginnings[slot - 1] = heap.dueAt(0)
+    for (const rest of runsAround(run, message)) this.push(dueMs, rest)
+  }
+
+  /**
+   * Returns the heaps in their order, without those at the front in which `isPassed` is true for all runs. The list
+   * must not change meanwhile, so this is for captures.
+   */
+  heapsFrom(isPassed: (run: MessageRun, dueMs: number) => boolean): readonly MessageHeap[] {
+    const heaps = this.#heaps
+    const passed = partitionPoint(heaps.length, (i) => isPassed(heaps[i]!.runAt(0), heaps[i]!.dueAt(0)))
+    return heaps.slice(Math.max(0, passed - 1))
   }
 
   clear(): void {

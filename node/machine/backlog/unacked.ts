@@ -93,6 +93,11 @@ export class UnackedDeliveries {
     return this.#attempts[row]! > 0
   }
 
+  /** Whether the row is open, and its message has this position in the log. */
+  hasAt(row: number, { index, position }: MessageRun): boolean {
+    return this.#positions[row] === position && this.#indexes[row] === index && this.isOpen(row)
+  }
+
   attemptAt(row: number): number {
     return this.#attempts[row]!
   }

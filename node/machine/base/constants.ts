@@ -91,3 +91,12 @@ export const DEAD_LETTER_COPIES_MAX = 256
 
 /** Maximum number of redrives, running or finished, that the state retains. */
 export const REDRIVES_MAX = 100
+
+/**
+ * A message whose handle is stale is still searched for among the deliveries of its queue, and among the messages that
+ * wait for a retry, if there are at most this many.
+ */
+export const SINGLE_MESSAGE_SCAN_MAX = 16_384
+
+/** The cost of finding and taking out one message, in the unit of COMMAND_WORK_PER_ENTRY_MAX. */
+export const SINGLE_MESSAGE_WORK = 1024

@@ -93,6 +93,10 @@ const firstVersions = {
   convertsDeadLetterKeys: 5,
   /** A session may have more consumers and exclusive queues, a queue more bindings, and a consumer a larger prefetch. */
   hasHigherLimits: 5,
+  /** A message that waits for another attempt has the error of its last failure. */
+  keepsLastErrors: 5,
+  /** A transaction may reject deliveries. */
+  rejectsInTransactions: 5,
 } as const satisfies Record<string, number>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }

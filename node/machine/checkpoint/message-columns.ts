@@ -9,9 +9,10 @@
  * The metadata is 0 if it is the same as the last one in the piece, and otherwise:
  *
  *     1 + 4 × crashCount + flags | failures | ttlMs | expiresMs | bytes | number of dead-letter records | records |
- *     priority and key | destination | published priority, if the level does not imply it | enqueuedMs | hops, copies
+ *     priority and key | destination | published priority, if the level does not imply it | enqueuedMs | hops, copies |
+ *     index and position of the last error
  *
- * The last five are there if the flags say so: 2, 16, 32, 64 and 128. Flag 1 is for a dead letter.
+ * The last six are there if the flags say so: 2, 16, 32, 64, 128 and 256. Flag 1 is for a dead letter.
  * Priority and key are 2 × priority level + 1 if a key follows, key. A dead-letter record is:
  *
  *     reason + flags | queue, before it | attempts | wallMs | error index | error position | count, firstWallMs |
@@ -44,7 +45,7 @@ import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from './for
 export type MessageColumns = Pick<MessageRun, 'index' | 'position' | 'orderIndex' | 'orderNumber' | 'metadata'>
 
 /** Flags of metadata, beside 1 for a dead letter and 2 for an order. */
-const [SENT, GIVEN, JOINED, TRANSFER] = [16, 32, 64, 128]
+const [SENT, GIVEN, JOINED, TRANSFER, LAST_ERROR] = [16, 32, 64, 128, 256]
 /** Flags of a dead-letter record. */
 const [AGAIN, FROM, TO, FIRST, ORIGIN, OWNER] = [8, 16, 32, 64, 128, 256]
 
@@ -108,7 +109,8 @@ export class MessageColumnWriter {
 
   #writeMetadata(out: ChunkWriter, metadata: MessageMetadata): void {
     const { failures, crashCount, deaths, isDead, ttlMs, expiresMs, bytes, key, priority, given, sent } = metadata
-    const { enqueuedMs, transfer } = metadata
+    const { enqueuedMs, transfer, lastError } = metadata
+    if (lastError !== undefined) this.#references.add(lastError.index, lastError.position)
     for (const { error } of deaths) if (error !== undefined) this.#references.add(error.index, error.position)
     if (isSameMetadata(this.#metadata, metadata)) {
       out.number(0)
@@ -117,7 +119,11 @@ export class MessageColumnWriter {
     this.#metadata = metadata
     const hasOrder = key !== undefined || priority !== defaults.priority
     const flags =
-      flag(isDead, 1) + flag(hasOrder, 2) + flag(sent !== undefined, SENT) + flag(given !== undefined, GIVEN)
+      flag(isDead, 1) +
+      flag(hasOrder, 2) +
+      flag(sent !== undefined, SENT) +
+      flag(given !== undefined, GIVEN) +
+      flag(lastError !== undefined, LAST_ERROR)
     out.number(1 + 4 * crashCount + flags + flag(enqueuedMs !== 0, JOINED) + flag(transfer !== undefined, TRANSFER))
     out.number(failures)
     out.number(ttlMs)
@@ -133,6 +139,10 @@ export class MessageColumnWriter {
     if (transfer !== undefined) {
       out.number(transfer.hops)
       out.number(transfer.copies)
+    }
+    if (lastError !== undefined) {
+      out.number(lastError.index)
+      out.number(lastError.position)
     }
   }
 }
@@ -221,7 +231,7 @@ export class MessageColumnReader {
     const isDead = hasFlag(flags, 1)
     if (
       crashCount > CRASH_COUNT_MAX ||
-      flags >= 2 * TRANSFER ||
+      flags >= 2 * LAST_ERROR ||
       count > DEAD_LETTER_RECORDS_MAX ||
       (isDead && count === 0)
     ) {
@@ -233,7 +243,21 @@ export class MessageColumnReader {
     const given = hasFlag(flags, GIVEN) ? from.integer() : undefined
     const times = { ttlMs, expiresMs, enqueuedMs: hasFlag(flags, JOINED) ? from.number() : 0 }
     const transfer = hasFlag(flags, TRANSFER) ? { hops: from.integer(), copies: from.integer() } : undefined
-    return internMetadata({ failures, crashCount, deaths, isDead, ...times, bytes, ...order, given, sent, transfer })
+    const lastError = hasFlag(flags, LAST_ERROR) ? { index: from.integer(), position: from.uint32() } : undefined
+    if (lastError !== undefined) this.#references.add(lastError.index)
+    return internMetadata({
+      failures,
+      lastError,
+      crashCount,
+      deaths,
+      isDead,
+      ...times,
+      bytes,
+      ...order,
+      given,
+      sent,
+      transfer,
+    })
   }
 
   #readRecord(from: ChunkReader): DeadLetterRecord {

@@ -36,6 +36,8 @@ const removals: readonly CommandType[] = [
   'addVirtualHost',
   'removeVirtualHost',
 ]
+/** Changes that exist since machine version 5. */
+const laterChanges: readonly CommandType[] = ['removeMessages', 'promoteMessages', 'redriveMessages']
 /** The field that names what a command is about, where this is not `queue`. */
 const subjects: ReadonlyMap<unknown, string> = new Map<CommandType, string>([
   ['overrideSettings', 'queues'],
@@ -87,7 +89,7 @@ function reportRule(state: State, session: Session, fields: Fields): ReportRule 
   const action = fields.type as CommandType
   const isAboutQueue = action === 'unbindExchange' || !subjects.has(action)
   const queue = isAboutQueue && typeof fields.queue === 'string' ? fields.queue : ''
-  const isListed = changes.includes(action) || removals.includes(action)
+  const isListed = changes.includes(action) || removals.includes(action) || laterChanges.includes(action)
   if (!isListed || isTemporary(state, session, queue)) return (code) => code === 'Forbidden'
   // Applications declare their queues and remove old bindings at each start. Only a change or a rejection is reported.
   if (action === 'configureQueue') {

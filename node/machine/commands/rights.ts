@@ -59,9 +59,11 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
     const isItsOwn = typeof fields.redrive === 'number' && state.redrives.get(fields.redrive)?.user === session.user
     return isItsOwn ? undefined : useQueue(state, session, fields)
   },
-  removeMessages: nothing,
-  promoteMessages: nothing,
-  redriveMessages: nothing,
+  // A user without the right to the queue may name the dead letters of its own queues. The commands check that.
+  removeMessages: lackOfOwnLetters,
+  promoteMessages: lackOfOwnLetters,
+  redriveMessages: (state, session, fields) =>
+    lackOfOwnLetters(state, session, fields) ?? useOf(state, session, fields.to),
   setSchedule: nothing,
   removeSchedule: nothing,
   runSchedule: nothing,
@@ -119,12 +121,18 @@ function lackOfFullRedrive(state: State, session: Session, fields: Fields): Reje
 
 /** The same for a redrive that takes only the dead letters of the user's queues. */
 function lackOfOwnRedrive(state: State, session: Session, fields: Fields): Rejection | undefined {
-  const { queue, to, origin } = fields
-  const isOpen = typeof queue === 'string' && keepsDeadLetters(state, queue) && !lack(state, session, 'queues')
-  const rejection = (isOpen ? undefined : useQueue(state, session, fields)) ?? useOf(state, session, to)
+  const { to, origin } = fields
+  const rejection = lackOfOwnLetters(state, session, fields) ?? useOf(state, session, to)
   if (rejection !== undefined || typeof origin !== 'string' || queueNameProblem(origin) !== undefined) return rejection
   if (mayHaveDeadLettersOf(state, session.user, origin)) return undefined
   return lack(state, session, 'queues', origin) ?? exclusiveMessages(origin)
+}
+
+/** Says which right the session lacks to reach the dead letters of its user's queues in this queue. */
+function lackOfOwnLetters(state: State, session: Session, fields: Fields): Rejection | undefined {
+  const { queue } = fields
+  const isOpen = typeof queue === 'string' && keepsDeadLetters(state, queue) && !lack(state, session, 'queues')
+  return isOpen ? undefined : useQueue(state, session, fields)
 }
 
 function exclusiveMessages(queue: string): Rejection {

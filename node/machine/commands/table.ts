@@ -11,6 +11,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import type { Session } from '../state/state.ts'
 import { cancel, consume, limitChannel, receive } from './consumers.ts'
 import { bindExchange, declareExchange, deleteExchange, unbindExchange } from './exchanges.ts'
+import { promoteMessages, redriveMessages, removeMessages } from './messages.ts'
 import { overrideSettings } from './overrides.ts'
 import {
   addBinding,
@@ -49,9 +50,9 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   redrive: { apply: redrive, machineVersion: 4 },
   move: { apply: move, machineVersion: 4 },
   endRedrive: { apply: stopRedrive, machineVersion: 4 },
-  removeMessages: { apply: () => invalid('no such command'), machineVersion: 5 },
-  promoteMessages: { apply: () => invalid('no such command'), machineVersion: 5 },
-  redriveMessages: { apply: () => invalid('no such command'), machineVersion: 5 },
+  removeMessages: { apply: removeMessages, machineVersion: 5 },
+  promoteMessages: { apply: promoteMessages, machineVersion: 5 },
+  redriveMessages: { apply: redriveMessages, machineVersion: 5 },
   setSchedule: { apply: () => invalid('no such command'), machineVersion: 5 },
   removeSchedule: { apply: () => invalid('no such command'), machineVersion: 5 },
   runSchedule: { apply: () => invalid('no such command'), machineVersion: 5 },

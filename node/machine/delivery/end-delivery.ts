@@ -34,7 +34,7 @@ export interface Return {
 }
 
 /** Why messages leave the queue. */
-type Departure = 'acked' | 'rejected'
+type Departure = 'acked' | 'rejected' | 'dropped'
 
 /** Ends the deliveries in these rows, which must all be open, and requeues their messages. */
 export function requeueDelivered(
@@ -77,7 +77,7 @@ export function removeDelivered(
   if (!isRejected && queue.backlog.hasKeys) {
     for (let row = firstRow; row < endRow; row++) queue.backlog.release(open.metadataAt(row), 1)
   }
-  queue.settled += endRow - firstRow
+  if (why !== 'dropped') queue.settled += endRow - firstRow
   end(context, consumer, firstRow, endRow, why)
 }
 
@@ -102,7 +102,7 @@ function applyFault(context: ApplyContext, queue: Queue, run: MessageRun, how: R
 
 function fail(context: ApplyContext, queue: Queue, run: MessageRun, how: Return, rule: RetryRule | undefined): void {
   const { state } = context
-  const metadata = withFailure(run.metadata)
+  const metadata = withFailure(run.metadata, state.rules.keepsLastErrors ? how.error : undefined)
   const { failures } = metadata
   state.totals.failed += run.count
   if (failures >= maxAttemptsOf(state, queue)) {

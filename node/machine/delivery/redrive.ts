@@ -114,18 +114,28 @@ function moveNext(context: ApplyContext, redrive: Redrive, target: Queue, first:
     : most
   if (fitting <= 0) return 0
   const run = isMove ? takeWaiting(state, redrive, first, fitting) : queue.backlog.takeDeadLetters(at, reason, fitting)
+  transfer(context, redrive, target, run)
+  return run.count
+}
+
+/** Where messages come from: the queue that they leave and, for dead letters, their queue of origin. */
+type Source = Pick<Redrive, 'queue' | 'isMove' | 'at'>
+
+/** Enqueues messages that were taken from their queue in the target. */
+export function transfer(context: ApplyContext, source: Source, target: Queue, run: MessageRun): void {
+  const { state } = context
+  const { isMove, queue } = source
   const { index, position, count } = run
   state.totals[isMove ? 'moved' : 'redriven'] += count
   state.totals.joined += count
-  const moved = movedMetadata(state, redrive, target, withEstimatedSize(queue, run.metadata))
+  const moved = movedMetadata(state, source, target, withEstimatedSize(queue, run.metadata))
   const metadata = moved && reordered(state, queue, target, moved)
   enqueue(context, target, { index, position, count, attempts: 0, ...context.nextOrderKey(count), metadata })
-  return count
 }
 
 function movedMetadata(
   { rules }: State,
-  { isMove, at }: Redrive,
+  { isMove, at }: Source,
   target: Queue,
   metadata: MessageMetadata | undefined,
 ): MessageMetadata | undefined {

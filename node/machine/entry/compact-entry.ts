@@ -8,7 +8,7 @@
 import { FrameKind, logHeader, viewOf } from '../../../wire/frame.ts'
 import { PublishFrameBuilder } from '../../../wire/frames/publish.ts'
 import type { Run, Runs } from '../base/ranges.ts'
-import { encodeEntry, markAsCut, positionFrame, positionMessage, readStamp } from './entry.ts'
+import { encodeEntry, markAsCut, positionFrame, positionMessage, readStamp, TRANSACTION_ERRORS_AT } from './entry.ts'
 import { NUMBER_BYTES, StoredFrame } from './entry-reader.ts'
 
 /**
@@ -23,7 +23,11 @@ export function compactEntry(data: Uint8Array, needed: Runs): Uint8Array {
     if (frame === undefined) continue
     const { at } = frame
     const bytes = data.subarray(at, at + logHeader.length(view, at))
-    if (logHeader.kind(view, at) !== FrameKind.publish) {
+    // A copy of a transaction would lack its errors.
+    if (
+      logHeader.kind(view, at) !== FrameKind.publish ||
+      runs.some(([first, count]) => first + count > TRANSACTION_ERRORS_AT + 1)
+    ) {
       frames.push(withNumbers(bytes, [number]))
       continue
     }

@@ -154,6 +154,11 @@ export function entryIndexOf(id: number): number {
 /** Number of positions that each frame has for its messages. No frame may have as many messages. */
 export const POSITIONS_PER_FRAME = 2 ** 20
 
+/** In a transaction, error n has the number of a message that no frame can have: this one plus n. */
+export const TRANSACTION_ERRORS_AT = limits.frameMessagesMax
+/** Errors with higher numbers have no position, and are not kept. */
+export const TRANSACTION_ERRORS_MAX = POSITIONS_PER_FRAME - 1 - TRANSACTION_ERRORS_AT
+
 /** The position of a message in its entry, as one u32: the frame's number, and the message's number in the frame. */
 export function messagePosition(frame: number, message: number): number {
   return frame * POSITIONS_PER_FRAME + message

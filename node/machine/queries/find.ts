@@ -9,10 +9,8 @@ import type { MessageRun } from '../backlog/order-key.ts'
 import type { UnackedDeliveries } from '../backlog/unacked.ts'
 import { holdsRun, type Runs } from '../base/ranges.ts'
 import { type Consumer, currentAttachment, type Queue, type State } from '../state/state.ts'
+import { ROWS_PER_SLICE } from './queued-messages.ts'
 import { wallOf } from './stats.ts'
-
-/** Rows that are scanned in one time slice: one or two milliseconds. */
-const ROWS_PER_SLICE = 16 * 1024
 
 /** A message in one queue. */
 export interface MessageCopy extends Omit<FoundCopy, 'deaths'> {

@@ -48,7 +48,7 @@ export function peek({ backlog }: Queue, most: number, filter: DeadLetterFilter 
   return rowsOf(runs.sort(byOrder), most)
 }
 
-function fits({ metadata }: MessageRun, { origin, reason, isVisible }: DeadLetterFilter): boolean {
+export function fits({ metadata }: MessageRun, { origin, reason, isVisible }: DeadLetterFilter): boolean {
   const record = metadata?.isDead ? metadata.deaths[0] : undefined
   if (isVisible !== undefined && (record === undefined || !isVisible(record))) return false
   return (origin === undefined || record?.queue === origin) && (reason === undefined || record?.reason === reason)

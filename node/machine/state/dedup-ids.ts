@@ -14,7 +14,7 @@
  */
 import { partitionPoint } from '../base/binary-search.ts'
 import { type DedupAccount, DedupAccounts, isReleased } from './dedup-accounts.ts'
-import { type DedupKey, nameText } from './dedup-key.ts'
+import { type DedupKey, hasId, nameText } from './dedup-key.ts'
 
 /** The first message with an id. */
 export interface FirstMessage {
@@ -197,6 +197,23 @@ export class DedupIds {
     if (row === undefined) return undefined
     const page = this.#pages[row >>> PAGE_BITS]!
     return isValid(page, row & AT_MASK, nowMs) ? firstMessage(page, row & AT_MASK) : undefined
+  }
+
+  /**
+   * Returns the first messages that have this id, in UTF-8, whatever their destinations. Yields after each `slice` rows,
+   * and the table may change meanwhile.
+   */
+  *findEverywhere(id: Uint8Array, nowMs: number, slice: number): Generator<undefined, FirstMessage[]> {
+    const found: FirstMessage[] = []
+    for (const [number, page] of [...this.#pages].entries()) {
+      for (let at = 0; page !== undefined && at < page.rows; at++) {
+        if (isValid(page, at, nowMs) && hasId(page.names, page.nameStart(at), page.nameEnd(at), id)) {
+          found.push(firstMessage(page, at))
+        }
+      }
+      if (number % (slice / PAGE_ROWS) === 0) yield
+    }
+    return found
   }
 
   /** Releases the ids of messages that were sent to this queue by name. */

@@ -67,3 +67,14 @@ export class DedupKey {
 export function nameText(bytes: Uint8Array, length = bytes.length): string {
   return decoder.decode(bytes.subarray(0, length))
 }
+
+const SPACE = 0x20
+const EXCHANGE_MARK = 0x2a
+
+/** Whether the key from `start` to `end` has this id after its destination (`dedupPrefix`). */
+export function hasId(bytes: Uint8Array, start: number, end: number, id: Uint8Array): boolean {
+  const idAt = end - id.length
+  if (idAt < start + 2 || bytes[idAt - 1] !== SPACE) return false
+  for (let i = id.length - 1; i >= 0; i--) if (bytes[idAt + i] !== id[i]) return false
+  return bytes[start] === EXCHANGE_MARK ? bytes[idAt - 2] === 0 : bytes.indexOf(SPACE, start) === idAt - 1
+}

@@ -65,6 +65,8 @@ export type Effect =
   | { readonly type: 'received'; readonly to: Attachment; readonly consumer: number; readonly count: number }
   /** The consumer gets no more messages until its client resumes it (delivery/suspension.ts). */
   | { readonly type: 'suspended'; readonly to: Attachment; readonly consumer: number }
+  /** The message of this delivery was removed from its queue, so the delivery has ended. */
+  | { readonly type: 'removed'; readonly to: Attachment; readonly consumer: number; readonly delivery: number }
   /** The machine ended a consumer, because its queue was deleted. */
   | { readonly type: 'cancelled'; readonly to: Attachment; readonly consumer: number; readonly reason: string }
   /** The answer to `openSession` and `attach`. */

@@ -454,7 +454,7 @@ export interface Totals {
   expired: number
   /** Deliveries requeued because their consumer ended. */
   returned: number
-  /** Copies deleted with their queue. */
+  /** Copies deleted with their queue, by a purge, or one by one. */
   dropped: number
   /** Copies enqueued other than by a publish: dead letters, and redriven or moved messages. */
   joined: number

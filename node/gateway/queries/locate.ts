@@ -1,0 +1,141 @@
+/**
+ * Answers `locate`: finds messages in one queue by their ids. Like `find`, it looks for their positions in the log, and
+ * then scans the queue for them, for all messages at once.
+ *
+ * A publisher's frame may be in the log more than once, and the queue refers to the one that took effect. A binary
+ * search usually finds that one. Otherwise the log is scanned, a part in each query. The search for a message ends at a
+ * frame in which its publisher says that it has seen the outcome.
+ */
+import { MeshError } from '../../../wire/errors.ts'
+import type { Query } from '../../../wire/frames/session.ts'
+import { limits } from '../../../wire/limits.ts'
+import type { MessagePage, MessageRef } from '../../../wire/model/queued-message.ts'
+import { runInSlices } from '../../base/time-slice.ts'
+import { type DeadLetterFilter, entryIndexOf, messagePosition, type QueuedCopy } from '../../machine/index.ts'
+import { bisect, framesOf, has, SEARCH_MS, type SentFrame, wasApplied } from './find.ts'
+import { cursorText, type MessageSource, readCopies, readCursor } from './list.ts'
+
+interface MessageId {
+  readonly session: number
+  readonly sequence: number
+}
+
+/** A position in the log at which a sought message is. */
+interface Candidate {
+  readonly id: MessageId
+  readonly index: number
+  readonly position: number
+}
+
+/** The state of a search between two queries. */
+interface Progress {
+  /** The range of the log that is left to scan. 0: the binary search comes first. */
+  readonly from: number
+  readonly to: number
+  /** How many of the copies that this step finds are in earlier answers, which had no room for more. */
+  readonly skipped: number
+  readonly ids: readonly MessageId[]
+}
+
+/** Undefined: there is no such queue. Throws MeshError Validation or LimitExceeded. */
+export async function locateMessages(
+  source: MessageSource,
+  { name = '', messages: refs = [], withBodies = false, after }: Query,
+  filter: DeadLetterFilter,
+): Promise<MessagePage | undefined> {
+  if (refs.length === 0 || refs.length > limits.namedMessagesMax) {
+    throw new MeshError('Validation', `a query locates 1 to ${limits.namedMessagesMax} messages`)
+  }
+  const { machine, bodies } = source
+  const progress = after === undefined ? await begin(source, refs) : progressOf(after)
+  const { candidates, from, ids } = await (progress.from === 0 ? search(source, progress) : scan(source, progress))
+  const positions = new Map<number, number[]>()
+  for (const { index, position } of candidates) positions.set(index, [...(positions.get(index) ?? []), position])
+  const locating = machine.locate(name, positions, filter)
+  if (locating === undefined) return undefined
+  const copies = candidates.length === 0 ? [] : await runInSlices(source.clock, locating)
+  const { messages, read } = await readCopies(bodies, copies.slice(progress.skipped), withBodies)
+  const skipped = progress.skipped + read
+  if (skipped < copies.length) return { messages, next: textOf({ ...progress, skipped }) }
+  const found = new Set(candidates.filter((each) => copies.some((copy) => isAt(copy, each))).map(({ id }) => id))
+  const left = ids.filter((id) => !found.has(id))
+  if (left.length === 0 || from > progress.to) return { messages }
+  return { messages, next: textOf({ from, to: progress.to, skipped: 0, ids: left }) }
+}
+
+function isAt({ handle }: QueuedCopy, { index, position }: Candidate): boolean {
+  return handle.index === index && handle.position === position
+}
+
+/** Resolves the references to distinct ids of messages that the cluster may have. */
+async function begin({ machine, clock }: MessageSource, refs: readonly MessageRef[]): Promise<Progress> {
+  const ids = new Map<string, MessageId>()
+  for (const ref of refs) {
+    for (const id of 'dedupId' in ref ? await runInSlices(clock, machine.withDedupId(ref.dedupId)) : [ref]) {
+      if (wasApplied(machine, id.session, id.sequence) !== false) ids.set(`${id.session} ${id.sequence}`, id)
+    }
+    if (ids.size > limits.namedMessagesMax) {
+      const message = `more than ${limits.namedMessagesMax} messages have these dedup ids; name the messages by their ids`
+      throw new MeshError('LimitExceeded', message)
+    }
+  }
+  return { from: 0, to: machine.appliedIndex, skipped: 0, ids: [...ids.values()] }
+}
+
+/** The candidates of one step, where the scan goes on, and the messages that may still be further on in the log. */
+type Step = Pick<Progress, 'from' | 'ids'> & { readonly candidates: readonly Candidate[] }
+
+async function search({ bodies }: MessageSource, { ids, to }: Progress): Promise<Step> {
+  const candidates: Candidate[] = []
+  /** Messages that are sought together were often published together. */
+  let frames: readonly SentFrame[] = []
+  for (const id of ids.toSorted((a, b) => a.session - b.session || a.sequence - b.sequence)) {
+    const isIt = (sent: SentFrame) => sent.session === id.session && has(sent, id.sequence)
+    if (!frames.some(isIt)) frames = await bisect(bodies, { ...id, from: entryIndexOf(id.session), to })
+    const sent = frames.find(isIt)
+    if (sent !== undefined) candidates.push(candidateOf(id, sent))
+  }
+  return { candidates, from: firstIndexOf(ids), ids }
+}
+
+async function scan({ bodies, clock }: MessageSource, progress: Progress): Promise<Step> {
+  const endMs = clock.now() + SEARCH_MS
+  const candidates: Candidate[] = []
+  const sessions = new Set(progress.ids.map(({ session }) => session))
+  let { ids } = progress
+  let from = Math.max(progress.from, firstIndexOf(ids))
+  const hasAll = () => ids.every((id) => candidates.some((each) => each.id === id))
+  do {
+    const entries = await bodies.read(from)
+    for (const sent of entries.flatMap((entry) => framesOf(entry, sessions))) {
+      for (const id of ids) {
+        if (id.session !== sent.session) continue
+        if (has(sent, id.sequence)) candidates.push(candidateOf(id, sent))
+        else if (sent.seen >= id.sequence) ids = ids.filter((each) => each !== id)
+      }
+    }
+    from = (entries.at(-1)?.index ?? progress.to) + 1
+  } while (from <= progress.to && !hasAll() && clock.now() < endMs)
+  return { candidates, from, ids }
+}
+
+/** No message is older than its session. */
+function firstIndexOf(ids: readonly MessageId[]): number {
+  return Math.max(1, Math.min(...ids.map(({ session }) => entryIndexOf(session))))
+}
+
+function candidateOf(id: MessageId, { entry, frame, first }: SentFrame): Candidate {
+  return { id, index: entry.index, position: messagePosition(frame, id.sequence - first) }
+}
+
+function textOf({ from, to, skipped, ids }: Progress): string {
+  return cursorText('located', [from, to, skipped, ...ids.flatMap(({ session, sequence }) => [session, sequence])])
+}
+
+function progressOf(text: string): Progress {
+  const [from = 0, to = 0, skipped = 0, ...rest] = readCursor(text, 'located', 5).map((each) =>
+    Math.abs(Math.trunc(each)),
+  )
+  const ids = rest.flatMap((session, i) => (i % 2 === 0 ? [{ session, sequence: rest[i + 1] ?? 0 }] : []))
+  return { from, to, skipped, ids }
+}

@@ -1,0 +1,123 @@
+/** Commands on single messages: remove, promote and redrive. */
+import { limits } from '../../../wire/limits.ts'
+import { queueNameProblem } from '../../../wire/model/names.ts'
+import type { MessageHandle } from '../../../wire/model/queued-message.ts'
+import { SINGLE_MESSAGE_WORK } from '../base/constants.ts'
+import { watchRemoval } from '../delivery/dispatch.ts'
+import { capacityOf } from '../delivery/overflow.ts'
+import { transfer } from '../delivery/redrive.ts'
+import { type Located, locate, promoteMessage, removeMessage } from '../delivery/single-messages.ts'
+import { isFields, type Value } from '../entry/msgpack-reader.ts'
+import { lackOfQueue, mayHaveDeadLettersOf } from '../routing/authorize.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import { withEstimatedSize } from '../state/size-estimate.ts'
+import type { Queue, Session, State } from '../state/state.ts'
+import { invalid, noSuchQueue, notYours, onQueue } from './result.ts'
+import { redriveUser } from './rights.ts'
+
+export const removeMessages = onQueue((context, queue, session, { messages }) => {
+  let count = 0
+  const rejection = forEachNamed(
+    context.state,
+    queue,
+    messages,
+    restrictedUser(context.state, session, queue),
+    (each) => {
+      removeMessage(context, queue, each)
+      count++
+    },
+  )
+  return rejection ?? { result: { count } }
+})
+
+export const promoteMessages = onQueue((context, queue, session, { messages }) => {
+  let count = 0
+  const rejection = forEachNamed(
+    context.state,
+    queue,
+    messages,
+    restrictedUser(context.state, session, queue),
+    (each) => {
+      if (promoteMessage(context, queue, each)) count++
+    },
+  )
+  return rejection ?? { result: { count } }
+})
+
+export const redriveMessages = onQueue((context, queue, session, { messages, to: name }) => {
+  const { state } = context
+  if (name !== undefined && typeof name !== 'string') return invalid('the name of a queue is not a string')
+  const to = name === undefined ? undefined : state.queues.get(name)
+  if (name !== undefined && (to === undefined || queueNameProblem(name) !== undefined)) return noSuchQueue(name)
+  if (to?.owner !== undefined && to.owner !== session) return notYours(to)
+  if (to === queue) return { code: 'Precondition', message: `the messages are in the queue '${queue.name}' already` }
+  const user = session.user === '' ? '' : redriveUser(state, session, { queue: queue.name, to: name })
+  const result = { count: 0, full: 0, orphaned: 0 }
+  const rejection = forEachNamed(state, queue, messages, user, (each) => {
+    const { metadata } = each.run
+    if (each.is !== 'ready' || !metadata?.isDead || queue.backlog.expiresMsOf(metadata) <= state.timeMs) return
+    const origin = metadata.deaths[0]!.queue
+    const target = to ?? state.queues.get(origin)
+    if (target === undefined || target === queue) result.orphaned++
+    else if (capacityOf(state, target, withEstimatedSize(queue, metadata)!.bytes) <= 0) result.full++
+    else {
+      each.remove()
+      transfer(context, { queue, isMove: false, at: origin }, target, each.run)
+      watchRemoval(state, queue)
+      result.count++
+    }
+  })
+  return rejection ?? { result }
+})
+
+/** The user to whose dead letters a command on the queue is restricted. Empty: it may name any message. */
+function restrictedUser(state: State, session: Session, queue: Queue): string {
+  return lackOfQueue(state, session, queue.name) === undefined ? '' : session.user
+}
+
+/**
+ * Calls `visit` for each handle that names a message. Visits none if one is invalid, or if `user` is not empty and one
+ * names a message other than a dead letter of that user's queues.
+ */
+function forEachNamed(
+  state: State,
+  queue: Queue,
+  handles: Value,
+  user: string,
+  visit: (message: Located) => void,
+): Rejection | undefined {
+  if (!areHandles(handles)) return invalid(`messages is not a list of 1 to ${limits.namedMessagesMax} handles`)
+  state.walked += SINGLE_MESSAGE_WORK * handles.length
+  if (user !== '' && handles.some((handle) => isBarred(state, user, locate(queue, handle)))) {
+    return { code: 'Forbidden', message: `a message is not a dead letter of a queue of the user '${user}'` }
+  }
+  for (const handle of handles) {
+    const message = locate(queue, handle)
+    if (message !== undefined) visit(message)
+  }
+  return undefined
+}
+
+function isBarred(state: State, user: string, message: Located | undefined): boolean {
+  if (message === undefined) return false
+  const record = message.run.metadata?.isDead ? message.run.metadata.deaths[0] : undefined
+  return record === undefined || !mayHaveDeadLettersOf(state, user, record.queue, record.owner)
+}
+
+function areHandles(value: Value): value is readonly (Value & MessageHandle)[] {
+  return Array.isArray(value) && value.length >= 1 && value.length <= limits.namedMessagesMax && value.every(isHandle)
+}
+
+function isHandle(value: Value): boolean {
+  if (!isFields(value)) return false
+  const { index, position, orderIndex = 0, orderNumber = 0, level = 0, consumer = 0, dueMs = 0, key, list } = value
+  return (
+    [index, position, orderIndex, orderNumber, level, consumer].every(isCount) &&
+    Number.isFinite(dueMs) &&
+    [key, list].every((text) => text === undefined || typeof text === 'string')
+  )
+}
+
+function isCount(value: Value): boolean {
+  return Number.isSafeInteger(value) && (value as number) >= 0
+}

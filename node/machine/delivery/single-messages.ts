@@ -1,0 +1,94 @@
+/**
+ * Removes, promotes and redrives single messages. A handle says where its message was when a node looked it up, so no
+ * queue is scanned here. A message that has changed its state since is still found if that takes little work. Otherwise
+ * its client looks it up again.
+ */
+import type { MessageHandle } from '../../../wire/model/queued-message.ts'
+import type { MessageRun } from '../backlog/order-key.ts'
+import { type Found, messageIn } from '../backlog/single-message.ts'
+import { SINGLE_MESSAGE_SCAN_MAX } from '../base/constants.ts'
+import { holdsRun } from '../base/ranges.ts'
+import { updateCredit } from '../lifecycle/consumers.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import { type Consumer, currentAttachment, type Queue, type State } from '../state/state.ts'
+import { expire } from './dead-letters.ts'
+import { endReservation, watchRemoval } from './dispatch.ts'
+import { removeDelivered } from './end-delivery.ts'
+import { enqueueDelayed } from './enqueue.ts'
+
+/** A message in a queue. It is valid until the queue changes. */
+export type Located =
+  /** `retrying`: it was requeued with a delay. `pending`: it was published for later, and is not enqueued yet. */
+  | ({ readonly is: 'ready' | 'suspect' | 'retrying' | 'pending' } & Found)
+  | { readonly is: 'in-flight'; readonly run: MessageRun; readonly consumer: Consumer; readonly row: number }
+
+export function locate(queue: Queue, handle: MessageHandle): Located | undefined {
+  const { index, position, orderIndex = 0, orderNumber = 0 } = handle
+  const wanted = { index, position, count: 1, attempts: 0, orderIndex, orderNumber, metadata: undefined }
+  const waiting = queue.backlog.find(wanted, handle)
+  if (waiting !== undefined) return waiting
+  const isSmall = queue.consumers.size + queue.unsettled <= SINGLE_MESSAGE_SCAN_MAX
+  for (const consumer of isSmall ? queue.consumers.values() : [queue.consumers.get(handle.consumer ?? 0)]) {
+    const held = consumer && heldBy(consumer, wanted)
+    if (held !== undefined) return held
+  }
+  return undefined
+}
+
+/** Deliveries that are being requeued count neither as in flight nor as ready. */
+function heldBy(consumer: Consumer, wanted: MessageRun): Located | undefined {
+  const { open, held } = consumer
+  for (let row = open.startRow; row < open.endRow; row++) {
+    if (!open.hasAt(row, wanted) || (held !== undefined && !holdsRun(held, open.deliveryAt(row)))) continue
+    const run = messageIn(open.runAt(row, row + 1), wanted)
+    if (run !== undefined) return { is: 'in-flight', run, consumer, row }
+  }
+  return undefined
+}
+
+/** Deletes the message. Its key is free at once, as after a visibility timeout. */
+export function removeMessage(context: ApplyContext, queue: Queue, message: Located): void {
+  const { state } = context
+  if (message.is === 'in-flight') {
+    const { consumer, row } = message
+    const to = currentAttachment(consumer.session)
+    const delivery = consumer.open.deliveryAt(row)
+    if (to !== undefined) context.effects.push({ type: 'removed', to, consumer: consumer.id, delivery })
+    removeDelivered(context, consumer, row, row + 1, 'dropped')
+    updateCredit(state, consumer)
+  } else {
+    message.remove()
+    if (message.is === 'suspect' || message.is === 'retrying') queue.backlog.release(message.run.metadata, 1)
+    state.totals.dropped++
+  }
+  afterChange(state, queue)
+}
+
+/** Ends the delay of the message, as its timer would. Returns false if it is not delayed. */
+export function promoteMessage(context: ApplyContext, queue: Queue, message: Located): boolean {
+  if (message.is !== 'pending' && message.is !== 'retrying') return false
+  message.remove()
+  if (message.is === 'pending') enqueueDelayed(context, queue, message.run)
+  else endRetryDelay(context, queue, message.run)
+  afterChange(context.state, queue)
+  return true
+}
+
+/** Requeues messages that have waited for their retry, unless they have expired meanwhile. */
+export function endRetryDelay(context: ApplyContext, queue: Queue, run: MessageRun): void {
+  const { backlog } = queue
+  if (backlog.expiresMsOf(run.metadata) <= context.state.timeMs) {
+    backlog.release(run.metadata, run.count)
+    expire(context, queue, run)
+  } else backlog.requeue(run)
+}
+
+/** Updates the timers of the queue, whose first messages may be others now. */
+function afterChange(state: State, queue: Queue): void {
+  const { backlog, release, schedule } = queue
+  if (backlog.suspects === 0) endReservation(state, queue)
+  if (backlog.dueMs === Number.POSITIVE_INFINITY) state.timers.stop(release)
+  else state.timers.set(release, backlog.dueMs)
+  if (backlog.scheduledMs === Number.POSITIVE_INFINITY) state.clockTimers.stop(schedule)
+  watchRemoval(state, queue)
+}

@@ -1,0 +1,188 @@
+/**
+ * Lists the messages of a queue in pages. A cursor is the sort key of the last message, so it stays valid while
+ * messages come and go, and on every node. Sorted lists are entered by binary search. Only messages with keys, suspects
+ * and deliveries are scanned, in time slices.
+ */
+import type { MessageState } from '../../../wire/model/queued-message.ts'
+import { levelOf } from '../backlog/backlog.ts'
+import { enqueuedAt, type MessageRun, numberOf, partOf } from '../backlog/order-key.ts'
+import type { SortedMessages } from '../backlog/sorted-messages.ts'
+import { holdsRun } from '../base/ranges.ts'
+import type { Queue, State } from '../state/state.ts'
+import { type DeadLetterFilter, fits } from './peek.ts'
+import { delayedCopy, delayedLists, heldCopy, type QueuedCopy, ROWS_PER_SLICE, readyCopy } from './queued-messages.ts'
+import { wallOf } from './stats.ts'
+
+/**
+ * Messages are sorted by the first three numbers. Ready ones: negated priority and order key. Delayed ones: machine
+ * time at which they are due, and order key. Those in flight: machine time of the delivery, consumer and delivery.
+ * `offsetMs` converts wall-clock times to machine times. It is that of the first page, so all pages sort alike.
+ */
+export type ListCursor = readonly [rank: number, major: number, minor: number, offsetMs: number]
+
+export interface ListedCopy {
+  readonly copy: QueuedCopy
+  /** The cursor of the page that begins after this message. */
+  readonly cursor: ListCursor
+}
+
+/** Returns the first `most` messages after the cursor. Yields after each time slice. */
+export function* listCopies(
+  state: State,
+  queue: Queue,
+  which: MessageState,
+  after: ListCursor | undefined,
+  most: number,
+  filter: DeadLetterFilter,
+): Generator<undefined, ListedCopy[]> {
+  const page = new Page(after ?? [Number.NEGATIVE_INFINITY, 0, 0, wallOf(state, 0)], most)
+  yield* { ready: listReady, delayed: listDelayed, 'in-flight': listHeld }[which](state, queue, page, filter)
+  return page.take()
+}
+
+function* listReady(_state: State, { backlog }: Queue, page: Page, filter: DeadLetterFilter): Generator<undefined> {
+  const { lists, suspects, keyed } = backlog.capture()
+  const rankOf = (run: MessageRun) => -levelOf(run.metadata)
+  const offer = (run: MessageRun) => (fits(run, filter) ? page.offerRun(rankOf(run), run, readyCopy) : 0)
+  for (const { returned, ready } of lists) {
+    if (returned !== undefined) yield* listSorted(returned, page, rankOf, offer)
+    ready?.skipWhile((run) => page.isPassed(rankOf(run), run))
+    for (let offered = 0; ready !== undefined && ready.left > 0 && offered < page.most; ) {
+      const run = ready.next()
+      // Within one list, the filter gives the same result for all messages that were never delivered.
+      if (!fits(run, filter)) break
+      offered += offer(run)
+      if (page.isSliceOver()) yield
+    }
+  }
+  for (const messages of suspects) {
+    for (const { run } of messages.rows()) {
+      offer(run)
+      if (page.isSliceOver()) yield
+    }
+  }
+  if (keyed !== undefined) yield* keyed.visitAll(offer, ROWS_PER_SLICE)
+}
+
+function* listDelayed(state: State, { backlog }: Queue, page: Page, filter: DeadLetterFilter): Generator<undefined> {
+  for (const { messages, isByClock, isOwn } of delayedLists(backlog.captureDelayed())) {
+    const rankOf = (_run: MessageRun, dueMs: number) => (isByClock ? dueMs - page.offsetMs : dueMs)
+    yield* listSorted(messages, page, rankOf, (run, dueMs) => {
+      if (!isOwn(run) || !fits(run, filter)) return 0
+      const untilMs = isByClock ? dueMs : wallOf(state, dueMs)
+      return page.offerRun(rankOf(run, dueMs), run, (message) => delayedCopy(message, dueMs, untilMs))
+    })
+  }
+}
+
+/** `offer` returns the number of messages that come after the cursor. */
+function* listSorted(
+  messages: SortedMessages,
+  page: Page,
+  rankOf: (run: MessageRun, dueMs: number) => number,
+  offer: (run: MessageRun, dueMs: number) => number,
+): Generator<undefined> {
+  let offered = 0
+  for (const heap of messages.heapsFrom((run, dueMs) => page.isPassed(rankOf(run, dueMs), run))) {
+    for (let row = 0; row < heap.rowCount; row++) offered += offer(heap.runAt(row), heap.dueAt(row))
+    if (page.isSliceOver(heap.rowCount)) yield
+    if (offered >= page.most) return
+  }
+}
+
+function* listHeld(state: State, queue: Queue, page: Page, filter: DeadLetterFilter): Generator<undefined> {
+  for (const consumer of [...queue.consumers.values()]) {
+    const { id, open, held } = consumer
+    // The deliveries of a consumer are in the order of their starts.
+    for (let row = open.startRow, offered = 0; row < open.endRow && offered < page.most; row++) {
+      const [startMs, delivery] = [open.startAt(row), open.deliveryAt(row)]
+      if (!open.isOpen(row) || (held !== undefined && !holdsRun(held, delivery))) continue
+      if (!page.isAfterCursor(startMs, id, delivery) || !fits(open.runAt(row, row + 1), filter)) continue
+      if (page.admits(startMs, id, delivery)) page.add(startMs, id, delivery, heldCopy(state, consumer, open, row))
+      offered++
+    }
+    if (page.isSliceOver(1 + open.size)) yield
+  }
+}
+
+interface Row {
+  readonly cursor: ListCursor
+  readonly describe: () => QueuedCopy
+}
+
+/** Collects the first messages after a cursor, from lists in any order. */
+class Page {
+  readonly most: number
+  readonly #after: ListCursor
+  readonly #rows: Row[] = []
+  /** No message after this one can be on the page. */
+  #last: ListCursor = [Number.POSITIVE_INFINITY, 0, 0, 0]
+  #scanned = 0
+
+  constructor(after: ListCursor, most: number) {
+    this.#after = after
+    this.most = most
+  }
+
+  get offsetMs(): number {
+    return this.#after[3]
+  }
+
+  /** Counts scanned rows. Returns true if the caller should yield. */
+  isSliceOver(rows = 1): boolean {
+    this.#scanned += rows
+    if (this.#scanned < ROWS_PER_SLICE) return false
+    this.#scanned = 0
+    return true
+  }
+
+  isAfterCursor(rank: number, major: number, minor: number): boolean {
+    return compare(rank, major, minor, this.#after) > 0
+  }
+
+  /** Whether no message of the run comes after the cursor. */
+  isPassed(rank: number, run: MessageRun): boolean {
+    return !this.isAfterCursor(rank, enqueuedAt(run), numberOf(run) + run.count - 1)
+  }
+
+  /** Whether a message after the cursor may be on the page, as far as is known yet. */
+  admits(rank: number, major: number, minor: number): boolean {
+    return compare(rank, major, minor, this.#last) < 0
+  }
+
+  /** Adds the messages of the run that may be on the page. Returns the number of those that come after the cursor. */
+  offerRun(rank: number, run: MessageRun, describe: (message: MessageRun) => QueuedCopy): number {
+    if (this.isPassed(rank, run)) return 0
+    const major = enqueuedAt(run)
+    const first = numberOf(run)
+    const from = this.isAfterCursor(rank, major, first) ? 0 : this.#after[2] - first + 1
+    for (let i = from; i < run.count && this.admits(rank, major, first + i); i++) {
+      this.#push({ cursor: [rank, major, first + i, this.offsetMs], describe: () => describe(partOf(run, i, 1)) })
+    }
+    return run.count - from
+  }
+
+  add(rank: number, major: number, minor: number, copy: QueuedCopy): void {
+    this.#push({ cursor: [rank, major, minor, this.offsetMs], describe: () => copy })
+  }
+
+  take(): ListedCopy[] {
+    this.#cut()
+    return this.#rows.map(({ cursor, describe }) => ({ cursor, copy: describe() }))
+  }
+
+  #push(row: Row): void {
+    if (this.#rows.push(row) >= 2 * this.most) this.#cut()
+  }
+
+  #cut(): void {
+    const rows = this.#rows.sort(({ cursor: a }, { cursor: b }) => compare(a[0], a[1], a[2], b))
+    if (rows.length < this.most) return
+    rows.length = this.most
+    this.#last = rows.at(-1)!.cursor
+  }
+}
+
+function compare(rank: number, major: number, minor: number, cursor: ListCursor): number {
+  return rank - cursor[0] || major - cursor[1] || minor - cursor[2]
+}

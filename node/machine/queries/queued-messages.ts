@@ -1,0 +1,134 @@
+/** Describes single messages of a queue, and finds those at given positions of the log. */
+import type { QueuedMessage } from '../../../wire/model/queued-message.ts'
+import { type CapturedBacklog, type CapturedDelayed, handleOf } from '../backlog/backlog.ts'
+import type { DeadLetterRecord, ErrorLocation } from '../backlog/message-metadata.ts'
+import { type MessageRun, partOf } from '../backlog/order-key.ts'
+import type { SortedMessages } from '../backlog/sorted-messages.ts'
+import type { UnackedDeliveries } from '../backlog/unacked.ts'
+import { holdsRun } from '../base/ranges.ts'
+import { type Consumer, currentAttachment, type Queue, type State } from '../state/state.ts'
+import { type DeadLetterFilter, fits } from './peek.ts'
+import { wallOf } from './stats.ts'
+
+/** Rows that are scanned in one time slice: one or two milliseconds. */
+export const ROWS_PER_SLICE = 16 * 1024
+
+type StateFields = 'state' | 'untilMs' | 'sinceMs' | 'consumer' | 'client' | 'node'
+
+/** A message in a queue, without what only the log has. */
+export interface QueuedCopy extends Pick<QueuedMessage, StateFields | 'handle' | 'attempt' | 'isDead' | 'failures'> {
+  readonly deaths: readonly DeadLetterRecord[]
+  readonly lastError: ErrorLocation | undefined
+}
+
+/** Describes the first message of the run. */
+export function readyCopy(run: MessageRun): QueuedCopy {
+  const { attempts, metadata } = run
+  const { isDead = false, failures = 0, deaths = [], lastError } = metadata ?? {}
+  return { state: 'ready', handle: handleOf(run), attempt: attempts + 1, isDead, failures, deaths, lastError }
+}
+
+/** `dueMs` is the time by which its list is sorted, and `untilMs` the same by the wall clock. */
+export function delayedCopy(run: MessageRun, dueMs: number, untilMs: number): QueuedCopy {
+  const copy = readyCopy(run)
+  return { ...copy, state: 'delayed', handle: { ...copy.handle, dueMs }, untilMs: Math.round(untilMs) }
+}
+
+/** `open` has the consumer's deliveries, or is a capture of them. */
+export function heldCopy(state: State, { id, session }: Consumer, open: UnackedDeliveries, row: number): QueuedCopy {
+  const copy = readyCopy(open.runAt(row, row + 1))
+  const node = currentAttachment(session)?.node
+  const startMs = open.startAt(row)
+  return {
+    ...copy,
+    state: 'in-flight',
+    handle: { ...copy.handle, consumer: id },
+    attempt: open.attemptAt(row),
+    consumer: id,
+    client: session.name,
+    ...(node !== undefined && { node }),
+    ...(startMs > 0 && { sinceMs: Math.round(wallOf(state, startMs)) }),
+    untilMs: Math.round(wallOf(state, open.deadlineAt(row))),
+  }
+}
+
+/** A list of delayed messages. */
+export interface DelayedList {
+  readonly messages: SortedMessages
+  /** True: its due times are those of the wall clock. False: machine times. */
+  readonly isByClock: boolean
+  /** Whether the run is a message of the queue. Dead letters that wait to be routed only pass through. */
+  readonly isOwn: (run: MessageRun) => boolean
+}
+
+export function delayedLists({ delayed, pending, scheduled }: CapturedDelayed): DelayedList[] {
+  const lists: DelayedList[] = []
+  if (delayed !== undefined) lists.push({ messages: delayed, isByClock: false, isOwn: () => true })
+  if (pending !== undefined) lists.push({ messages: pending, isByClock: false, isOwn: (run) => !run.metadata?.isDead })
+  if (scheduled !== undefined) lists.push({ messages: scheduled, isByClock: true, isOwn: () => true })
+  return lists
+}
+
+/** Positions of messages, by the index of their entry. */
+export type LogPositions = ReadonlyMap<number, readonly number[]>
+
+/** Calls `describe` for the messages of the run that are wanted. */
+type Visitor = (run: MessageRun, describe: (message: MessageRun) => QueuedCopy) => void
+
+/** Finds the copies of these messages in the queue, as of the first call of `next`. Yields after each time slice. */
+export function* locateCopies(
+  state: State,
+  queue: Queue,
+  wanted: LogPositions,
+  filter: DeadLetterFilter,
+): Generator<undefined, QueuedCopy[]> {
+  const copies: QueuedCopy[] = []
+  const visit: Visitor = (run, describe) => {
+    const positions = wanted.get(run.index)
+    if (positions === undefined) return
+    for (const position of positions) {
+      const from = position - run.position
+      if (from >= 0 && from < run.count && fits(run, filter)) copies.push(describe(partOf(run, from, 1)))
+    }
+  }
+  const ended = [...state.work].flatMap((work) => (work.type === 'return' && work.about.ended ? [work.about] : []))
+  const holders = [...queue.consumers.values(), ...ended.filter((consumer) => consumer.queue === queue)].flatMap(
+    (consumer) => (consumer.open.size === 0 ? [] : [{ consumer, open: consumer.open.capture()!, held: consumer.held }]),
+  )
+  yield* visitWaiting(state, queue.backlog.capture(), visit)
+  let scanned = 0
+  for (const { consumer, open, held } of holders) {
+    for (let row = open.startRow; row < open.endRow; row++) {
+      if (!open.isOpen(row)) continue
+      const isHeld = held === undefined || holdsRun(held, open.deliveryAt(row))
+      visit(open.runAt(row, row + 1), isHeld ? () => heldCopy(state, consumer, open, row) : readyCopy)
+      if (++scanned % ROWS_PER_SLICE === 0) yield
+    }
+  }
+  return copies
+}
+
+function* visitWaiting(state: State, backlog: CapturedBacklog, visit: Visitor): Generator<undefined> {
+  const { lists, suspects, keyed } = backlog
+  const offsetMs = wallOf(state, 0)
+  let scanned = 0
+  for (const { ready } of lists) {
+    while (ready !== undefined && ready.left > 0) {
+      visit(ready.next(), readyCopy)
+      if (++scanned % ROWS_PER_SLICE === 0) yield
+    }
+  }
+  if (keyed !== undefined) yield* keyed.visitAll((run) => visit(run, readyCopy), ROWS_PER_SLICE)
+  for (const messages of [...lists.map(({ returned }) => returned), ...suspects]) {
+    for (const { run } of messages?.rows() ?? []) {
+      visit(run, readyCopy)
+      if (++scanned % ROWS_PER_SLICE === 0) yield
+    }
+  }
+  for (const { messages, isByClock, isOwn } of delayedLists(backlog)) {
+    for (const { run, dueMs } of messages.rows()) {
+      if (isOwn(run)) visit(run, (message) => delayedCopy(message, dueMs, isByClock ? dueMs : dueMs + offsetMs))
+      if (++scanned % ROWS_PER_SLICE === 0) yield
+    }
+  }
+}
