@@ -282,13 +282,13 @@ export interface HistoryRow extends QueueRates {
   readonly atMs: number
   /** Messages per second that became dead letters. */
   readonly deadLettered: number
-  /** Ready messages in all queues. */
+  /** Ready messages in the queue, or in all queues. */
   readonly ready: number
-  /** Messages in flight in all queues. */
+  /** Messages in flight in the queue, or in all queues. */
   readonly unsettled: number
-  /** Delayed messages in all queues. */
+  /** Delayed messages in the queue, or in all queues. */
   readonly delayed: number
-  /** Clients of the node that served the query. */
+  /** Clients of the node that served the query. 0 in the history of a queue. */
   readonly connections: number
 }
 

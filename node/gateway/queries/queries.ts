@@ -43,7 +43,7 @@ import { userQuery } from './users.ts'
 /** The maximum number of bytes of any other answer than LARGE_ANSWERS. */
 const ANSWER_BYTES_MAX = 3 * 1024 * 1024
 /** Queries whose answers contain messages, or all bindings of a queue. Such an answer may be as large as one message of any size. */
-const LARGE_ANSWERS: readonly Query['what'][] = ['peek', 'backup', 'queue', 'definitions']
+const LARGE_ANSWERS: readonly Query['what'][] = ['peek', 'list', 'locate', 'backup', 'queue', 'definitions']
 /** The maximum number of consumers of one answer. */
 const CONSUMERS_MAX = 1_000
 /** Fewest bytes that the names of the fields take in the row of each queue. */
@@ -179,7 +179,10 @@ export class Queries implements QueryHandler {
           return await readHeld(this.#bodies, holdings)
         }
       case 'queuePage':
-        return () => this.#listings.queuePage(query)
+        return async () => {
+          const rights = this.#rightsFor(session, query)
+          return await this.#listings.queuePage(query, (queue) => rights.seesQueue(queue))
+        }
       case 'connections':
         return () => this.#listings.connections(query)
       case 'find':
@@ -270,7 +273,7 @@ export class Queries implements QueryHandler {
         return consumers
       }
       case 'history':
-        return this.#listings.history()
+        return this.#listings.history(name)
       case 'cluster':
         return rights.status(this.#node.report.status())
       default:

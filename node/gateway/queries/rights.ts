@@ -32,6 +32,7 @@ export class QueryRights {
         return
       // The answer is filtered by the user's rights.
       case 'queues':
+      case 'queuePage':
       case 'exchanges':
       case 'find':
         if (!session.may('queues')) session.require('observe')
@@ -54,6 +55,10 @@ export class QueryRights {
       case 'inFlight':
       case 'consumers':
         if (!this.seesQueue(name)) this.#refuseStats(name)
+        return
+      case 'history':
+        if (name === '') session.require('observe')
+        else if (!this.seesQueue(name)) this.#refuseStats(name)
         return
       case 'hashPassword':
         // Each user may change its own password.
@@ -122,11 +127,14 @@ export class QueryRights {
     return this.seesQueue(queue) ? counts : counts.filter((count) => this.seesOrigin(count.queue))
   }
 
-  /** What the user may see of the node's status. */
+  /** What the user may see of the node's status, and the user's own permissions. */
   status(status: unknown): unknown {
-    if (this.#session.may('observe')) return status
+    const { kind, name } = this.#session.user
+    const user = kind === 'user' ? this.#machine.user(name) : undefined
+    const own = user && { permissions: { rights: user.rights, denied: user.denied } }
+    if (this.#session.may('observe')) return { ...(status as object), ...own }
     const { node, version, machine } = status as Readonly<Record<string, unknown>>
-    return { node, version, machine }
+    return { node, version, machine, ...own }
   }
 
   /** Whether dead letters of the user's queues are in this queue, or may be routed to it. */

@@ -97,6 +97,8 @@ const firstVersions = {
   keepsLastErrors: 5,
   /** A transaction may reject deliveries. */
   rejectsInTransactions: 5,
+  /** A password may be stored as a salted SHA-2 digest inside scrypt. */
+  acceptsWrappedPasswords: 5,
 } as const satisfies Record<string, number>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }

@@ -12,6 +12,7 @@ import {
   rightProblem,
   TOKEN_DIGEST,
   type UserRights,
+  WRAPPED_PASSWORD_HASH,
 } from '../../../wire/model/rights.ts'
 import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
 import { endForbidden } from '../lifecycle/revocation.ts'
@@ -78,7 +79,7 @@ function readChanges({ rules }: State, fields: Fields): Changes | string {
   const { password, tokens = {}, rights = {} } = fields
   const { denied = {} } = rules.hasDeniedPatterns ? fields : {}
   const { quotas = {} } = rules.hasQuotas ? fields : {}
-  if (password !== undefined && password !== null && !isText(password, PASSWORD_HASH)) {
+  if (password !== undefined && password !== null && !isPasswordHash(rules, password)) {
     return 'the password is not a hash that the cluster knows'
   }
   if (!isFields(tokens) || !isFields(rights)) return 'the tokens or the rights are not a map'
@@ -148,4 +149,8 @@ function staysAdmin(user: StoredUser, changes: Changes): boolean {
 
 function lastAdmin(name: string): CommandResult {
   return { code: 'Precondition', message: `the user '${name}' is the last one with the right 'admin'` }
+}
+
+function isPasswordHash(rules: State['rules'], value: Value): value is string {
+  return isText(value, PASSWORD_HASH) || (rules.acceptsWrappedPasswords && isText(value, WRAPPED_PASSWORD_HASH))
 }

@@ -16,6 +16,7 @@ import {
   purge,
   use,
 } from './queues.ts'
+import { applyToMessages } from './single-messages.ts'
 import { ANY_TEXT, type ModelQueue, type ModelSession, type ModelState } from './state.ts'
 import { mayCommand, mayRedriveAll, removeUser, setUser } from './users.ts'
 import { applyHostCommand } from './virtual-hosts.ts'
@@ -49,6 +50,7 @@ export function applyCommand(
 ): CommandResult | undefined {
   if (model.machineVersion < 4 && sinceVersion4.includes(command.type)) return invalid('no such command')
   if (model.machineVersion < 5 && 'virtualHost' in command) return invalid('no such command')
+  if (model.machineVersion < 5 && /(Messages|Schedule)$/.test(command.type)) return invalid('no such command')
   if (!mayCommand(model, session, command)) return { code: 'Forbidden', message: ANY_TEXT }
   if (isExchangeCommand(command)) return applyExchangeCommand(model, session, command)
   switch (command.type) {
@@ -163,7 +165,7 @@ function applyOnQueue(
     case 'removeMessages':
     case 'promoteMessages':
     case 'redriveMessages':
-      return invalid('no such command')
+      return applyToMessages(model, session, queue, command)
     case 'endRedrive': {
       const known = model.redrives.find((each) => each.queue === queue && each.id === command.redrive)
       if (known === undefined) return { code: 'NotFound', message: ANY_TEXT }

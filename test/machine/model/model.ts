@@ -245,7 +245,8 @@ export class Model extends ModelState {
       this.expected.push({ type: 'staleFrame', session: frame.session, epoch: frame.epoch })
       return
     }
-    if (this.machineVersion < 4 && needsVersion4(frame)) {
+    const needsVersion5 = frame.kind === 'publish' && frame.acks?.some(({ rejected }) => rejected !== undefined)
+    if ((this.machineVersion < 4 && needsVersion4(frame)) || (this.machineVersion < 5 && needsVersion5)) {
       const sequence = frame.kind === 'settle' ? 0 : frame.sequence
       const outcome = { sequence, code: 'Protocol', message: `a ${frame.kind} frame that does not decode` } as const
       this.expected.push({ type: 'outcome', to, outcome })
@@ -321,11 +322,16 @@ export class Model extends ModelState {
       this.keep(session, to, { sequence: frame.sequence, ...rejection })
       return
     }
-    for (const { consumer, delivery } of acks) {
+    const errors = errorsOf(acks.map(({ rejected = {} }) => rejected))
+    for (const { consumer, delivery, rejected } of acks) {
       const message = this.openOfSession(session).find(({ state }) => {
         return state.consumer.id === consumer && state.delivery === delivery
       })
-      settle(this, message!, { consumer, firstDelivery: delivery, count: 1, outcome: SettleOutcome.accepted, ms: 0 })
+      const outcome = rejected === undefined ? SettleOutcome.accepted : SettleOutcome.rejected
+      // The errors of a transaction have their positions after those of 8,192 messages.
+      const position = this.frame * 2 ** 20 + 8192 + errors.indexOf(rejected?.error ?? '') + 1
+      const error = rejected?.error === undefined ? undefined : { index: this.index, position }
+      settle(this, message!, { consumer, firstDelivery: delivery, count: 1, outcome, ms: 0 }, error)
     }
     for (const i of frame.topics.keys()) this.publishOne(session, to, frame, i)
   }

@@ -16,7 +16,7 @@ export function groupOf(message: ModelMessage): string {
 }
 
 /** With `maxPriority`, messages without a priority have the lowest one. */
-function priorityOf({ isDead, priority, queue: { settings } }: ModelMessage): number {
+export function priorityOf({ isDead, priority, queue: { settings } }: ModelMessage): number {
   const { maxPriority } = settings
   if (isDead) return maxPriority === undefined ? DEFAULT_PRIORITY : 0
   return maxPriority === undefined ? (priority ?? DEFAULT_PRIORITY) : Math.min(priority ?? 0, maxPriority)

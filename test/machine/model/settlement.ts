@@ -106,6 +106,7 @@ export function requeue(model: ModelState, message: ModelMessage, why: Return, m
     return
   }
   message.failures++
+  if (model.machineVersion >= 5) message.lastError = error
   model.totals.failed++
   const maxAttempts = model.settingOf(message.queue, 'maxAttempts')
   const retry = model.settingOf(message.queue, 'retry')
@@ -138,7 +139,7 @@ function pause(model: ModelState, message: ModelMessage): void {
   wait(model, message, backoffMs(model.settingOf(queue, 'retry'), failures, index, position))
 }
 
-function remove(model: ModelState, message: ModelMessage): void {
+export function remove(model: ModelState, message: ModelMessage): void {
   model.messages = model.messages.filter((each) => each !== message)
 }
 
@@ -308,7 +309,12 @@ function nextToMove(model: ModelState, redrive: ModelRedrive): ModelMessage | un
 }
 
 /** A message that returns to a queue in which it was a dead letter is one again. */
-function moveBack(model: ModelState, { isMove }: ModelRedrive, letter: ModelMessage, target: ModelQueue): void {
+export function moveBack(
+  model: ModelState,
+  { isMove }: Pick<ModelRedrive, 'isMove'>,
+  letter: ModelMessage,
+  target: ModelQueue,
+): void {
   remove(model, letter)
   model.totals[isMove ? 'moved' : 'redriven']++
   const isBack = !isMove && target.name === originOf(letter)

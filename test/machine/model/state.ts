@@ -8,6 +8,7 @@ import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
 import type { ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
+import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import type { UserQuotas } from '../../../wire/model/quotas.ts'
 import type { DeniedPatterns, UserRights } from '../../../wire/model/rights.ts'
 
@@ -25,6 +26,8 @@ export interface ModelMessage {
   /** How often a handler may have had it. */
   attempts: number
   failures: number
+  /** The error of the last failure, from version 5 on. */
+  lastError?: ErrorLocation | undefined
   /** How many of its consumers crashed while they held it, up to 2. A message with 2 is a suspect. */
   crashCount: number
   /** The newest one first. */
@@ -294,6 +297,10 @@ export class ModelState {
     failedOften: 0,
     failed: 0,
   }
+  /** The messages that the handles in commands name. Only the machine can make a handle. */
+  readonly named = new WeakMap<MessageHandle, ModelMessage>()
+  /** Returns the handle that the message had after the last entry. Undefined: it had none. */
+  handleOf: (message: ModelMessage) => MessageHandle | undefined = () => undefined
   expected: Effect[] = []
   /** Queues in which a message has failed for the twentieth time in this entry. */
   failing = new Set<string>()

@@ -24,6 +24,8 @@ type CommandOf<T extends ControlCommand['type']> = Extract<ControlCommand, { rea
 const TOPICS = 'amq.topic'
 /** The valid password hashes of random commands. */
 export const HASHES = ['p', 'q'].map((letter) => `$scrypt$ln=14,r=8,p=5$${'s'.repeat(22)}$${letter.repeat(43)}`)
+/** Valid from version 5 on. */
+export const WRAPPED_HASH = `$scrypt-sha256$ln=14,r=8,p=5$${'s'.repeat(22)}$${'w'.repeat(43)}`
 
 function rejected(code: NonNullable<CommandResult['code']>): CommandResult {
   return { code, message: ANY_TEXT }
@@ -70,7 +72,7 @@ function owns(model: ModelState, session: ModelSession, name: string): boolean {
   return model.users.some((each) => each.name === session.user) && model.queueNamed(name)?.owner === session
 }
 
-function mayUse(model: ModelState, session: ModelSession, name: string): boolean {
+export function mayUse(model: ModelState, session: ModelSession, name: string): boolean {
   return owns(model, session, name) || has(model, session, 'queues', name)
 }
 
@@ -130,6 +132,11 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Co
       return owns(model, session, command.queue) || isFree(command.queue) || has(model, session, 'manage')
     case 'redrive':
       return mayRedriveAll(model, session, command) || mayRedriveOwn(model, session, command)
+    case 'removeMessages':
+    case 'promoteMessages':
+      return mayRedriveOwn(model, session, { type: 'redrive', queue: command.queue })
+    case 'redriveMessages':
+      return mayRedriveOwn(model, session, { ...command, type: 'redrive' })
     case 'endRedrive':
       return (
         uses(command.queue) || model.redrives.some(({ id, user }) => id === command.redrive && user === session.user)
@@ -214,7 +221,11 @@ export function setUser(
 ): CommandResult | undefined {
   const { denied = {}, quotas = {} } = model.machineVersion < 5 ? {} : newer
   if (Object.values(quotas).some((most) => most !== null && most < 0)) return rejected('Validation')
-  const isHash = password === undefined || password === null || HASHES.includes(password)
+  const isHash =
+    password === undefined ||
+    password === null ||
+    HASHES.includes(password) ||
+    (password === WRAPPED_HASH && model.machineVersion >= 5)
   const areRights = Object.entries(rights).every(([right, value]) => isRight(right, value))
   if (!isLoginName(name) || !isHash || !areRights) return rejected('Validation')
   const known = model.users.find((each) => each.name === name)

@@ -1,6 +1,7 @@
 /** The commands of clients in random logs: a row for each, which draws its fields. */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { deathReasons } from '../../../wire/frames/deliver.ts'
+import type { ModelMessage } from '../model/state.ts'
 import { consumerOf, type Draw, PATTERNS, QUEUES, queueOf, type Rows, withoutUndefined } from './draws.ts'
 import { exchangeRows } from './exchanges.ts'
 import { drawSettings } from './settings.ts'
@@ -8,106 +9,122 @@ import { userRows } from './users.ts'
 
 const NAME_PATTERNS = ['a', 'a', '#', '*', 'b.*', 'b.#', 'b.c', '*.c', 'e', 'no good']
 
-export const commandRows: Rows<Exclude<ControlCommand, { readonly type: `${string}Messages` | `${string}Schedule` }>> =
-  {
-    ...exchangeRows,
-    ...userRows,
-    declareQueue: ({ random }) => {
-      // Subscriptions make such queues for themselves.
-      const own = random.maybe(0.15, 'sub.1', 'sub.2')
-      const exclusive = own === undefined ? random.maybe(0.3, true, false) : true
-      return { queue: own ?? random.pick(QUEUES), durable: random.maybe(0.4, true, false), exclusive }
-    },
-    configureQueue: (draw) => {
-      const { random, model } = draw
-      const queue = queueOf(draw)
-      const known = model.queueNamed(queue)
-      const mustMatch = random.maybe(0.15, true, true, false)
-      const same = mustMatch && random.chance(0.6) ? known?.settings : undefined
-      return { queue, settings: same ?? drawSettings(random, known === undefined ? 1 : 0.7), mustMatch }
-    },
-    overrideSettings: ({ random }) => ({
-      queues: random.pick(NAME_PATTERNS),
-      settings: random.chance(0.2) ? null : drawSettings(random, 0.1),
-    }),
-    deleteQueue: (draw) => ({
+export const commandRows: Rows<Exclude<ControlCommand, { readonly type: `${string}Schedule` }>> = {
+  ...exchangeRows,
+  ...userRows,
+  declareQueue: ({ random }) => {
+    // Subscriptions make such queues for themselves.
+    const own = random.maybe(0.15, 'sub.1', 'sub.2')
+    const exclusive = own === undefined ? random.maybe(0.3, true, false) : true
+    return { queue: own ?? random.pick(QUEUES), durable: random.maybe(0.4, true, false), exclusive }
+  },
+  configureQueue: (draw) => {
+    const { random, model } = draw
+    const queue = queueOf(draw)
+    const known = model.queueNamed(queue)
+    const mustMatch = random.maybe(0.15, true, true, false)
+    const same = mustMatch && random.chance(0.6) ? known?.settings : undefined
+    return { queue, settings: same ?? drawSettings(random, known === undefined ? 1 : 0.7), mustMatch }
+  },
+  overrideSettings: ({ random }) => ({
+    queues: random.pick(NAME_PATTERNS),
+    settings: random.chance(0.2) ? null : drawSettings(random, 0.1),
+  }),
+  deleteQueue: (draw) => ({
+    queue: queueOf(draw),
+    ifUnused: draw.random.maybe(0.6, true, false),
+    ifEmpty: draw.random.maybe(0.6, true, false),
+  }),
+  countQueue: (draw) => ({ queue: queueOf(draw) }),
+  purgeQueue: (draw) => ({ queue: queueOf(draw) }),
+  pauseQueue: (draw) => ({ queue: queueOf(draw), forMs: draw.random.maybe(0.8, 41, 101, 281) }),
+  resumeQueue: (draw) => {
+    const paused = draw.model.queues.filter(({ pausedUntilMs }) => pausedUntilMs !== undefined)
+    return { queue: draw.random.pick(paused)?.name ?? queueOf(draw) }
+  },
+  redrive: (draw) => {
+    const { random, model } = draw
+    const letter = random.pick(model.messages.filter(({ isDead, state }) => isDead && state.is === 'ready'))
+    const latest = random.maybe(0.8, letter?.deaths[0])
+    return {
+      queue: letter?.queue.name ?? queueOf(draw),
+      to: random.maybe(0.4, queueOf(draw)),
+      mayStop: random.maybe(0.8, true),
+      origin: random.maybe(0.3, latest?.queue ?? 'b.c'),
+      reason: random.maybe(0.3, latest?.reason ?? random.pick(deathReasons)),
+      perSecond: random.maybe(0.5, 3, 40),
+    }
+  },
+  move: (draw) => {
+    const { random, model } = draw
+    return {
+      queue: random.maybe(0.7, ...model.messages)?.queue.name ?? queueOf(draw),
+      to: queueOf(draw),
+      perSecond: random.maybe(0.5, 3, 40),
+      max: random.maybe(0.4, 1, 3),
+      mayStop: random.maybe(0.8, true),
+    }
+  },
+  endRedrive: (draw) => {
+    const redrive = draw.random.maybe(0.9, ...draw.model.redrives)
+    return { queue: redrive?.queue.name ?? queueOf(draw), redrive: redrive?.id ?? 5 }
+  },
+  removeMessages: (draw) => drawMessages(draw, () => true),
+  promoteMessages: (draw) => drawMessages(draw, ({ state }) => state.is !== 'ready' && state.is !== 'open'),
+  redriveMessages: (draw) => ({
+    ...drawMessages(draw, ({ isDead }) => isDead),
+    to: draw.random.maybe(0.3, queueOf(draw)),
+  }),
+  bind: (draw) => ({ queue: queueOf(draw), pattern: draw.random.pick(PATTERNS) }),
+  unbind: (draw) => ({ queue: queueOf(draw), pattern: draw.random.pick(PATTERNS) }),
+  consume: (draw) => {
+    const { random } = draw
+    return {
       queue: queueOf(draw),
-      ifUnused: draw.random.maybe(0.6, true, false),
-      ifEmpty: draw.random.maybe(0.6, true, false),
-    }),
-    countQueue: (draw) => ({ queue: queueOf(draw) }),
-    purgeQueue: (draw) => ({ queue: queueOf(draw) }),
-    pauseQueue: (draw) => ({ queue: queueOf(draw), forMs: draw.random.maybe(0.8, 41, 101, 281) }),
-    resumeQueue: (draw) => {
-      const paused = draw.model.queues.filter(({ pausedUntilMs }) => pausedUntilMs !== undefined)
-      return { queue: draw.random.pick(paused)?.name ?? queueOf(draw) }
-    },
-    redrive: (draw) => {
-      const { random, model } = draw
-      const letter = random.pick(model.messages.filter(({ isDead, state }) => isDead && state.is === 'ready'))
-      const latest = random.maybe(0.8, letter?.deaths[0])
-      return {
-        queue: letter?.queue.name ?? queueOf(draw),
-        to: random.maybe(0.4, queueOf(draw)),
-        mayStop: random.maybe(0.8, true),
-        origin: random.maybe(0.3, latest?.queue ?? 'b.c'),
-        reason: random.maybe(0.3, latest?.reason ?? random.pick(deathReasons)),
-        perSecond: random.maybe(0.5, 3, 40),
-      }
-    },
-    move: (draw) => {
-      const { random, model } = draw
-      return {
-        queue: random.maybe(0.7, ...model.messages)?.queue.name ?? queueOf(draw),
-        to: queueOf(draw),
-        perSecond: random.maybe(0.5, 3, 40),
-        max: random.maybe(0.4, 1, 3),
-        mayStop: random.maybe(0.8, true),
-      }
-    },
-    endRedrive: (draw) => {
-      const redrive = draw.random.maybe(0.9, ...draw.model.redrives)
-      return { queue: redrive?.queue.name ?? queueOf(draw), redrive: redrive?.id ?? 5 }
-    },
-    bind: (draw) => ({ queue: queueOf(draw), pattern: draw.random.pick(PATTERNS) }),
-    unbind: (draw) => ({ queue: queueOf(draw), pattern: draw.random.pick(PATTERNS) }),
-    consume: (draw) => {
-      const { random } = draw
-      return {
-        queue: queueOf(draw),
-        prefetch: random.oneOf(1, 2, 3, 50),
-        ...drawTimeout(draw),
-        channel: random.maybe(0.4, 0, 1),
-        exclusive: random.maybe(0.2, true, true, false),
-        priority: random.maybe(0.3, -1, 0, 2),
-        reportsStarts: random.maybe(0.7, true, true, true, false),
-      }
-    },
-    limitChannel: ({ random }) => ({ channel: random.below(2), prefetch: random.below(4) }),
-    receive: (draw) => ({
-      queue: queueOf(draw),
-      max: draw.random.oneOf(1, 2, 3),
-      waitMs: draw.random.oneOf(0, 0, 50, 400),
+      prefetch: random.oneOf(1, 2, 3, 50),
       ...drawTimeout(draw),
-    }),
-    cancel: (draw) => {
-      const { random, model } = draw
-      const consumer = consumerOf(draw)
-      const open = consumer === undefined ? [] : model.openOf(consumer)
-      const touched = open.filter(() => random.chance(0.6)).map(({ state }) => [state.delivery, 1] as const)
-      return {
-        consumer: consumer?.id ?? 5,
-        keeps: random.maybe(0.3, true, true, false),
-        touched: random.maybe(0.7, touched),
-      }
-    },
-    listen: ({ random }) => ({ pattern: random.pick(PATTERNS) }),
-    unlisten: ({ random, model, session }) => {
-      const own = model.listeners.filter((each) => each.session === session)
-      return { listener: random.pick(own.length > 0 ? own : model.listeners)?.id ?? 5 }
-    },
-    closeSession: () => ({}),
-  }
+      channel: random.maybe(0.4, 0, 1),
+      exclusive: random.maybe(0.2, true, true, false),
+      priority: random.maybe(0.3, -1, 0, 2),
+      reportsStarts: random.maybe(0.7, true, true, true, false),
+    }
+  },
+  limitChannel: ({ random }) => ({ channel: random.below(2), prefetch: random.below(4) }),
+  receive: (draw) => ({
+    queue: queueOf(draw),
+    max: draw.random.oneOf(1, 2, 3),
+    waitMs: draw.random.oneOf(0, 0, 50, 400),
+    ...drawTimeout(draw),
+  }),
+  cancel: (draw) => {
+    const { random, model } = draw
+    const consumer = consumerOf(draw)
+    const open = consumer === undefined ? [] : model.openOf(consumer)
+    const touched = open.filter(() => random.chance(0.6)).map(({ state }) => [state.delivery, 1] as const)
+    return {
+      consumer: consumer?.id ?? 5,
+      keeps: random.maybe(0.3, true, true, false),
+      touched: random.maybe(0.7, touched),
+    }
+  },
+  listen: ({ random }) => ({ pattern: random.pick(PATTERNS) }),
+  unlisten: ({ random, model, session }) => {
+    const own = model.listeners.filter((each) => each.session === session)
+    return { listener: random.pick(own.length > 0 ? own : model.listeners)?.id ?? 5 }
+  },
+  closeSession: () => ({}),
+}
+
+/** Mostly messages of one queue that fit. The frames before may have changed their states since the last entry. */
+function drawMessages(draw: Draw, fits: (message: ModelMessage) => boolean) {
+  const { random, model } = draw
+  const all = random.chance(0.9) ? model.messages.filter(fits) : model.messages
+  const queue = random.maybe(0.95, ...all)?.queue
+  const own = all.filter((each) => each.queue === queue || random.chance(0.05))
+  const chosen = own.length === 0 ? [] : Array.from({ length: random.oneOf(1, 1, 2, 4) }, () => random.pick(own))
+  const messages = chosen.map((message) => model.handleOf(message) ?? { index: 2 ** 30, position: 0 })
+  return { queue: queue?.name ?? queueOf(draw), messages }
+}
 
 function drawTimeout({ random }: Draw) {
   return { visibilityTimeoutMs: random.oneOf(100, 170, 1000), isDefaultTimeout: random.maybe(0.4, true, true, false) }
@@ -121,6 +138,9 @@ const weights = {
   overrideSettings: 4,
   redrive: 3,
   move: 2,
+  removeMessages: 4,
+  promoteMessages: 2,
+  redriveMessages: 2,
   declareQueue: 2,
   bind: 2,
   bindExchange: 3,

@@ -32,6 +32,8 @@ const messageStates: Readonly<Record<string, (message: ModelMessage) => boolean>
   'a queue was too long': ({ deaths }) => deaths[0]?.reason === 'length',
   'a message was rejected': ({ deaths }) => deaths[0]?.reason === 'rejected',
   'a dead-letter record has an error': ({ deaths }) => deaths[0]?.error !== undefined,
+  'a retry has the error of its last failure': ({ lastError }) => lastError !== undefined,
+  'a transaction rejected a message with an error': ({ deaths }) => (deaths[0]?.error?.position ?? 0) % 2 ** 20 > 8192,
   'a dead letter was published again': ({ deaths }) => deaths[0]?.to !== undefined,
   'a dead letter was dead-lettered again': ({ deaths }) => deaths.length > 1,
 }
@@ -50,7 +52,18 @@ const queueStates: Readonly<Record<string, (queue: ModelQueue, model: Model) => 
 const EFFECTS = [
   ...['attached', 'attachRefused Precondition', 'attachRefused SessionLost', 'bootRefused', 'staleFrame', 'gap'],
   ...['closed', 'moved', 'nodeLost', 'socketClosed'].map((reason) => `detached ${reason}`),
-  ...['confirm', 'deliver', 'received', 'settled', 'suspended', 'cancelled', 'audited', 'deadLettered', 'userChanged'],
+  ...[
+    'confirm',
+    'deliver',
+    'received',
+    'settled',
+    'suspended',
+    'removed',
+    'cancelled',
+    'audited',
+    'deadLettered',
+    'userChanged',
+  ],
   ...['DiskFull', 'Forbidden', 'HeadersNeeded', 'LeaseLost', 'NotFound'].map((code) => `outcome ${code}`),
   ...['Precondition', 'Protocol', 'QueueFull', 'Unroutable', 'Validation'].map((code) => `outcome ${code}`),
 ]
@@ -66,6 +79,7 @@ export class Coverage {
     ...Object.keys(messageStates),
     ...Object.keys(queueStates),
     ...texts('a rejection by the quota for', Object.values(quotaNouns)),
+    ...countsOf({ count: 1, full: 1, orphaned: 1 }),
     ...EFFECTS.map((effect) => `effect ${effect}`),
     // No message of these logs fails as often as that.
     ...Object.keys(new Machine().totals).flatMap((name) => (name === 'failedOften' ? [] : [`total ${name}`])),
@@ -89,6 +103,7 @@ export class Coverage {
       const { code, reason, message }: { code?: string; reason?: string; message?: string } =
         effect.type === 'outcome' ? effect.outcome : { code: undefined!, ...effect }
       this.#see([`effect ${effect.type}`, `effect ${effect.type} ${code ?? reason}`])
+      if (effect.type === 'outcome') this.#see(countsOf(effect.outcome.result))
       if (code === 'LimitExceeded') this.missing.delete(`a rejection by the quota for ${message?.split(' for ')[1]}`)
     }
     this.#see(Object.entries(machine.totals).flatMap(([name, total]) => (total > 0 ? [`total ${name}`] : [])))
@@ -106,6 +121,14 @@ export class Coverage {
   #see(texts: readonly string[]): void {
     for (const text of texts) this.missing.delete(text)
   }
+}
+
+/** The counts of a result that are above 0. */
+function countsOf(result: Readonly<Record<string, unknown>> = {}): string[] {
+  return texts(
+    'a result with',
+    Object.keys(result).filter((name) => result[name] !== 0),
+  )
 }
 
 function versionsText(from: number, to: number): string {

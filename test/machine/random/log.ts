@@ -151,7 +151,10 @@ function publishFrame(draw: Draw): TestFrame {
 
 function acksOf({ random, model, session }: Draw): DeliveryAck[] {
   const open = random.shuffled(model.openOfSession(session)).slice(0, random.below(3))
-  const acks = open.map(({ state }) => ({ consumer: state.consumer.id, delivery: state.delivery }))
+  const acks = open.map(({ state }) => {
+    const rejected = random.maybe(model.machineVersion < 5 ? 0.03 : 0.4, {}, { error: 'boom' }, { error: 'bang' })
+    return { consumer: state.consumer.id, delivery: state.delivery, ...(rejected && { rejected }) }
+  })
   return random.maybe(0.15, [...acks, ...acks], [{ consumer: 5, delivery: 5 }]) ?? acks
 }
 

@@ -2,7 +2,7 @@
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { QUOTAS, type QuotaChanges } from '../../../wire/model/quotas.ts'
 import type { DeniedPatterns, UserRights } from '../../../wire/model/rights.ts'
-import { HASHES } from '../model/users.ts'
+import { HASHES, WRAPPED_HASH } from '../model/users.ts'
 import { type Chooser, type Rows, withoutUndefined } from './draws.ts'
 
 /** Who opens sessions. Repeated names are more likely. */
@@ -47,7 +47,7 @@ export const userRows: Rows<Extract<ControlCommand, { readonly type: 'setUser' |
     const share = isOwn ? 0.1 : 1
     return {
       user: isOwn ? session.user : random.pick(NAMES),
-      password: random.maybe(isOwn ? 1 : 0.4, ...HASHES, null, 'no hash'),
+      password: random.maybe(isOwn ? 1 : 0.4, ...HASHES, WRAPPED_HASH, null, 'no hash'),
       tokens: random.maybe(0.4 * share, { [random.oneOf('main', 'next')]: random.oneOf(null, ...DIGESTS) }),
       rights: random.maybe(0.9 * share, ALL, drawRights(random), drawRights(random)),
       denied: random.maybe(0.3 * share, ...DENIED),

@@ -17,6 +17,7 @@ import { mayRespond } from '../model/users.ts'
 import { frameOf, type LogEntry, type Operation, randomOf } from '../random/log.ts'
 import { opening, openingOfVersion4 } from '../random/opening.ts'
 import { encodeFrame, entryOf, partsOf, type TestFrame, WALL_AHEAD_MS } from './frames.ts'
+import { compareListings, handleIn } from './listings.ts'
 
 const changeable = (Object.keys(queueSettings) as QueueSettingName[]).filter(
   (name): name is keyof ChangeableSettings => !queueSettings[name].isFixed,
@@ -81,6 +82,13 @@ function write(log: readonly LogEntry[], upgrades: Upgrades, after: Observer): A
   const effects: Effect[][] = []
   const sent: SentFrame[] = []
   let clockAheadMs = WALL_AHEAD_MS
+  /** The messages that the machine has, since it has not applied the entry that is being written. */
+  let applied: readonly ModelMessage[] = []
+  model.handleOf = (message) => {
+    const handle = applied.includes(message) ? handleIn(machine, message) : undefined
+    if (handle !== undefined) model.named.set(handle, message)
+    return handle
+  }
   const applyEntry = (elapsedMs: number, nextFrames: Iterable<TestFrame>) => {
     const untilMs = model.timeMs + elapsedMs
     // Like a leader, propose an entry whenever a timer is due. So events happen in the order of their times.
@@ -118,6 +126,7 @@ function write(log: readonly LogEntry[], upgrades: Upgrades, after: Observer): A
       effects.push(machine.apply(entries.length, 1, entry))
       compareEffects(model, effects.at(-1)!)
       followDeaths(machine, model, effects.at(-1)!)
+      applied = [...model.messages]
       after(machine, model, entries.length)
     }
     begin()
@@ -258,6 +267,7 @@ function compareQueues(machine: Machine, model: Model): void {
       bindings: [...queue.patterns].sort(),
     })
     if (model.machineVersion >= 4) compareNewStats(machine, model, queue)
+    if (model.index % COMPARE_EVERY === 0) compareListings(machine, model, queue)
   }
 }
 

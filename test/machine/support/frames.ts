@@ -1,6 +1,7 @@
 /** Frames as plain objects for tests, and their encoding. */
 import { encodeEntry, encodeNodeCommand, type NodeCommand } from '../../../node/machine/index.ts'
 import { type ControlCommand, encodeControlFrame } from '../../../wire/frames/control.ts'
+import type { HandlerError } from '../../../wire/frames/error-table.ts'
 import { PublishFrameBuilder } from '../../../wire/frames/publish.ts'
 import { refusePublishFrame } from '../../../wire/frames/refused-publish.ts'
 import { encodeSettleFrame, type SettleItem } from '../../../wire/frames/settle.ts'
@@ -46,8 +47,8 @@ export type TestFrame =
     } & Sender)
   | { readonly kind: 'node'; readonly command: NodeCommand }
 
-/** The errors of a settle frame, in the order in which its table has them. */
-export function errorsOf(items: readonly SettleItem[]): string[] {
+/** The errors of a settle frame or a transaction, in the order in which its table has them. */
+export function errorsOf(items: readonly HandlerError[]): string[] {
   return [...new Set(items.flatMap(({ error }) => (error === undefined ? [] : [error])))]
 }
 

@@ -5,7 +5,9 @@
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
+import type { MessageState } from '../../../wire/model/queued-message.ts'
 import { encodeFrame, entryOf, type TestFrame } from './frames.ts'
+import { finish } from './listings.ts'
 import { DEAD_LETTERS, scene } from './scene.ts'
 import { resultOf, World } from './world.ts'
 
@@ -65,11 +67,13 @@ export function largeState(size: number) {
     client.control({ type: 'consume', queue: 'held', prefetch: size, visibilityTimeoutMs: DAY_MS }),
   ).consumer as number
 
+  const handles = (queue: string, state: MessageState) =>
+    finish(world.machine.list(queue, state, undefined, 5)!).map(({ copy }) => copy.handle)
   const commands: {
-    readonly [T in Exclude<
-      ControlCommand,
-      { readonly type: `${string}Messages` | `${string}Schedule` }
-    >['type']]: readonly Omit<CommandOf<T>, 'type'>[]
+    readonly [T in Exclude<ControlCommand, { readonly type: `${string}Schedule` }>['type']]: readonly Omit<
+      CommandOf<T>,
+      'type'
+    >[]
   } = {
     countQueue: [{ queue: 'busy' }],
     consume: [{ queue: 'busy', priority: -1, ...consuming }],
@@ -104,6 +108,9 @@ export function largeState(size: number) {
       { queues: '#.none', settings: { maxAttempts: 3 } },
     ],
     redrive: [{ queue: DEAD_LETTERS, to: 'target' }],
+    removeMessages: [{ queue: 'held', messages: handles('held', 'in-flight') }],
+    promoteMessages: [{ queue: 'keys', messages: handles('keys', 'ready') }],
+    redriveMessages: [{ queue: 'priorities', messages: handles('priorities', 'ready') }],
     endRedrive: [{ queue: DEAD_LETTERS, redrive: 1 }],
     purgeQueue: [{ queue: 'keys' }],
     deleteExchange: [{ exchange: 'fan' }],

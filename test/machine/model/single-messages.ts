@@ -1,0 +1,77 @@
+/** Commands on single messages in the reference model. In its small states a handle always finds its message. */
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { isFull, sizeOnLeaving } from './capacity.ts'
+import { queueNameProblem } from './names.ts'
+import { type CommandResult, foreign } from './queues.ts'
+import { mayHaveLettersOf } from './rights.ts'
+import { arrive, expire, moveBack, remove } from './settlement.ts'
+import { ANY_TEXT, type ModelMessage, type ModelQueue, type ModelSession, type ModelState } from './state.ts'
+import { mayRedriveAll, mayUse } from './users.ts'
+
+type Command = Extract<ControlCommand, { readonly type: `${string}Messages` }>
+
+export function applyToMessages(
+  model: ModelState,
+  session: ModelSession,
+  queue: ModelQueue,
+  command: Command,
+): CommandResult {
+  const name = command.type === 'redriveMessages' ? command.to : undefined
+  const to = name === undefined ? undefined : model.queueNamed(name)
+  if (name !== undefined && to === undefined) {
+    return { code: queueNameProblem(name) === undefined ? 'NotFound' : 'Validation', message: ANY_TEXT }
+  }
+  if (to?.owner !== undefined && to.owner !== session) return foreign(to.name)
+  if (to === queue) return { code: 'Precondition', message: ANY_TEXT }
+  if (command.messages.length === 0) return { code: 'Validation', message: ANY_TEXT }
+  const isThere = (each: ModelMessage | undefined): each is ModelMessage =>
+    each?.queue === queue && model.messages.includes(each)
+  const named = command.messages.map((handle) => model.named.get(handle)).filter(isThere)
+  const isFree =
+    command.type === 'redriveMessages'
+      ? mayRedriveAll(model, session, { ...command, type: 'redrive' })
+      : mayUse(model, session, queue.name)
+  const isOwn = ({ isDead, deaths: [last] }: ModelMessage) =>
+    isDead && mayHaveLettersOf(model, session.user, last!.queue, last!.owner)
+  if (session.user !== '' && !isFree && !named.every(isOwn)) return { code: 'Forbidden', message: ANY_TEXT }
+  const result = { count: 0, full: 0, orphaned: 0 }
+  for (const message of named) {
+    if (!isThere(message)) continue
+    const act = { removeMessages: drop, promoteMessages: promote, redriveMessages: redrive }[command.type]
+    const counted = act(model, message, to)
+    if (counted !== undefined) result[counted]++
+  }
+  return { result: command.type === 'redriveMessages' ? result : { count: result.count } }
+}
+
+/** Returns the field of the result that counts the message. */
+type Action = (model: ModelState, message: ModelMessage, to?: ModelQueue) => 'count' | 'full' | 'orphaned' | undefined
+
+const drop: Action = (model, message) => {
+  const { state } = message
+  const to = state.is === 'open' ? state.consumer.session.to : undefined
+  if (state.is === 'open' && to !== undefined) {
+    model.expected.push({ type: 'removed', to, consumer: state.consumer.id, delivery: state.delivery })
+  }
+  remove(model, message)
+  model.totals.dropped++
+  return 'count'
+}
+
+const promote: Action = (model, message) => {
+  const { state } = message
+  if (state.is === 'ready' || state.is === 'open') return undefined
+  if (state.is !== 'delayed') arrive(model, message, state.ttlMs)
+  else if (model.expiryOf(message) <= model.timeMs) expire(model, message)
+  else message.state = { is: 'ready' }
+  return 'count'
+}
+
+const redrive: Action = (model, message, to) => {
+  if (message.state.is !== 'ready' || !message.isDead || model.expiryOf(message) <= model.timeMs) return undefined
+  const target = to ?? model.queueNamed(message.deaths[0]!.queue)
+  if (target === undefined || target === message.queue) return 'orphaned'
+  if (isFull(model, target, sizeOnLeaving(message))) return 'full'
+  moveBack(model, { isMove: false }, message, target)
+  return 'count'
+}
