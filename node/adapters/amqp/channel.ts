@@ -30,6 +30,16 @@ export interface ChannelServices {
   readonly localReplies: LocalReplies
 }
 
+/** These methods may delete an exchange, also by auto-delete, or connect it to a headers exchange. */
+const changingRoutes: ReadonlySet<Method['name']> = new Set([
+  'exchange.delete',
+  'exchange.bind',
+  'exchange.unbind',
+  'queue.delete',
+  'queue.unbind',
+  'basic.cancel',
+])
+
 export class Channel implements ReceivingChannel {
   readonly #context: ChannelContext
   readonly #raw: RawClient
@@ -124,9 +134,9 @@ export class Channel implements ReceivingChannel {
     if (this.#publisher.isKnown(method.exchange)) return this.#send(method, content)
     // The first publish to an exchange is synchronous: if the exchange does not exist, later methods must have no
     // effect. The replica must have the exchange first, since its type decides how the message is encoded.
-    const sent = this.#exchanges.isInReplica(method.exchange)
+    const sent = this.#exchanges.isPublishable(method.exchange)
       ? this.#send(method, content)
-      : this.#exchanges.find(method.exchange).then(() => this.#send(method, content))
+      : this.#exchanges.checkPublishable(method.exchange).then(() => this.#send(method, content))
     return sent && this.#synchronously(sent)
   }
 
@@ -148,6 +158,7 @@ export class Channel implements ReceivingChannel {
     // A name with the prefix of a removed virtual host would belong to `/`.
     if (!this.#context.host.exists) throw hostRemoved(this.#context.host)
     const reply = await this.#execute(method)
+    if (changingRoutes.has(method.name)) this.#publisher.forgetExchanges()
     if (reply !== undefined && !('noWait' in method && method.noWait)) this.#context.send(reply)
   }
 

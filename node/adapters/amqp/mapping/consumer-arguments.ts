@@ -7,7 +7,8 @@ const PRIORITY_MAX = 2 ** 31
 
 /** Throws AmqpError 406. */
 export function priorityIn(table: Table): number {
-  const priority = Number(table['x-priority'] ?? 0)
+  const { 'x-priority': given = 0 } = table
+  const priority = typeof given === 'number' || typeof given === 'bigint' ? Number(given) : Number.NaN
   if (Number.isInteger(priority) && Math.abs(priority) <= PRIORITY_MAX) return priority
   throw new AmqpError(406, `invalid arg 'x-priority' for a consumer: it must be a whole number of 32 bits`)
 }

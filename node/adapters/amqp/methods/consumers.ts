@@ -5,7 +5,6 @@ import {
   type RawClient,
   type RawConsumer,
   type RawDelivery,
-  requeued,
   type Settlement,
 } from '../../../../client/raw/index.ts'
 import type { MeshError } from '../../../../wire/errors.ts'
@@ -16,7 +15,7 @@ import type { Replica } from '../../shared/adapter.ts'
 import type { ChannelContext } from '../channel-context.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
-import { ofQueue } from '../errors.ts'
+import { named, ofQueue } from '../errors.ts'
 import { ackTimeoutOf, priorityIn } from '../mapping/consumer-arguments.ts'
 import { deliveredContent, hasDeliveryCount, originOf } from '../mapping/delivery.ts'
 import { generatedName } from '../mapping/generated-name.ts'
@@ -79,8 +78,9 @@ export class Consumers {
 
   async limit({ prefetchSize, prefetchCount, global }: Methods['basic.qos']): Promise<Method> {
     if (prefetchSize !== 0) throw new AmqpError(540, `prefetch_size!=0 (${prefetchSize})`)
-    if (global) await this.#limitChannel(prefetchCount)
-    else this.#prefetch = prefetchCount
+    if (!global) this.#prefetch = prefetchCount
+    // As in RabbitMQ, a limit for each consumer lifts an earlier limit of the channel.
+    if (global || this.#isLimited) await this.#limitChannel(global ? prefetchCount : 0)
     return { name: 'basic.qos-ok' }
   }
 
@@ -89,12 +89,16 @@ export class Consumers {
     const consumerTag = method.consumerTag === '' ? generatedName('amq.ctag') : method.consumerTag
     if (this.#consumers.has(consumerTag)) throw new AmqpError(530, `attempt to reuse consumer tag '${consumerTag}'`)
     const { noAck, arguments: table } = method
-    const priority = priorityIn(table)
     const source = queue === REPLY_TO ? await this.#openReplies(noAck) : queue
     const most = this.#replica.version < VIRTUAL_HOSTS_VERSION ? limits.prefetchMax : limits.consumerPrefetchMax
     const prefetch = noAck ? NO_ACK_PREFETCH : Math.min(this.#prefetch || most, most)
     const name = this.#context.host.fullName(source)
     const settings = this.#replica.queueBrief(name) ?? (await this.#awaitQueue(source))
+    if (method.exclusive && settings.singleActive === true) {
+      const what = named(this.#context.host, 'queue', source)
+      throw new AmqpError(403, `${what} has x-single-active-consumer, so no consumer can be exclusive`)
+    }
+    const priority = priorityIn(table)
     const ackTimeoutMs = ackTimeoutOf(settings, table)
     const deliverySettings = { consumerTag, noAck, queue: name, withCount: hasDeliveryCount(settings), ackTimeoutMs }
     const callbacks = {
@@ -134,8 +138,8 @@ export class Consumers {
     if (delivery === undefined) return { name: 'basic.get-empty' }
     // The queue may have been deleted since.
     const found = this.#replica.queueBrief(name) ?? { ready: 0 }
-    if (!this.#context.isConnected) return void delivery.end(requeued)
-    const taken = this.#take(delivery, noAck, ackTimeoutOf(found))
+    // The message of a disconnected client stays in flight until the close, so that its later methods do not find it.
+    const taken = this.#take(delivery, noAck && this.#context.isConnected, ackTimeoutOf(found))
     const fields = { ...taken, ...originOf(this.#context.host, delivery, name), messageCount: found.ready }
     this.#passOn({ name: 'basic.get-ok', ...fields }, delivery, hasDeliveryCount(found))
     return undefined

@@ -22,15 +22,22 @@ export class Exchanges {
     this.#replica = replica
   }
 
-  /** False also for an exchange that another node has just declared. `find` waits for that. */
-  isInReplica(exchange: string): boolean {
-    return this.#replica.exchangeSettings(this.#host.fullName(exchange)) !== undefined
+  /** False also for an exchange that another node has just declared. `checkPublishable` waits for that. */
+  isPublishable(exchange: string): boolean {
+    const settings = this.#replica.exchangeSettings(this.#host.fullName(exchange))
+    return settings !== undefined && !settings.internal
+  }
+
+  /** Throws AmqpError 404 if there is no such exchange, and 403 if it is internal. */
+  async checkPublishable(exchange: string): Promise<void> {
+    if (!(await this.#find(exchange)).internal) return
+    throw new AmqpError(403, `cannot publish to internal ${named(this.#host, 'exchange', exchange)}`)
   }
 
   async declare(method: Methods['exchange.declare']): Promise<Method> {
     const exchange = method.exchange.replaceAll(/[\r\n]/g, '')
     checkNotDefault(exchange)
-    if (method.passive) await this.find(exchange)
+    if (method.passive) await this.#find(exchange)
     else await this.#make(exchange, method)
     return { name: 'exchange.declare-ok' }
   }
@@ -54,7 +61,7 @@ export class Exchanges {
       .command({ type: 'bindExchange', ...bindingOf(this.#host, method) })
       .catch(async (error: unknown) => {
         if (!hasCode(error, 'NotFound')) throw error
-        await this.find(source)
+        await this.#find(source)
         throw notFound(this.#host, 'exchange', destination)
       })
     return { name: 'exchange.bind-ok' }
@@ -77,12 +84,12 @@ export class Exchanges {
     await this.#raw.command(command).catch(async (error: unknown) => {
       if (hasCode(error, 'Forbidden') && exchange.startsWith('amq.')) throw reserved('exchange', exchange)
       if (!hasCode(error, 'Precondition')) throw error
-      throw differenceOf(this.#host, exchange, await this.find(exchange), settings) ?? error
+      throw differenceOf(this.#host, exchange, await this.#find(exchange), settings) ?? error
     })
   }
 
   /** Throws AmqpError 404 if there is no such exchange. */
-  async find(exchange: string): Promise<ExchangeSettings> {
+  async #find(exchange: string): Promise<ExchangeSettings> {
     return (await this.#raw
       .query('exchange', { name: this.#host.fullName(exchange), consistent: true })
       .catch((error: unknown) => {

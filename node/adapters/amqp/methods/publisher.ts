@@ -49,7 +49,7 @@ export class Publisher {
   readonly #localReplies: LocalReplies
   #confirms: Confirms | undefined
   /** Exchanges that have accepted a message from this channel. True: routing needs the message's headers. */
-  readonly #known = new Map<string, boolean>([['', false]])
+  #known = new Map<string, boolean>([['', false]])
   /** The first failure of a publish outside confirm mode, which the client has not been notified of. */
   #loss: MeshError | undefined
 
@@ -77,6 +77,11 @@ export class Publisher {
 
   isKnown(exchange: string): boolean {
     return this.#known.has(exchange)
+  }
+
+  /** Call it when exchanges or bindings may have changed. The next publish to each exchange is a first one again. */
+  forgetExchanges(): void {
+    if (this.#known.size > 1) this.#known = new Map([['', false]])
   }
 
   /** Checks and encodes a message. Throws AmqpError. */
@@ -148,9 +153,9 @@ export class Publisher {
   }
 
   /** Returns an unroutable message to its publisher. */
-  return({ method: { exchange, routingKey }, content }: Publication): void {
+  return({ method: { exchange, routingKey }, forwarded }: Publication): void {
     const fields = { replyCode: 312, replyText: 'NO_ROUTE', exchange, routingKey }
-    this.#context.send({ name: 'basic.return', ...fields }, content)
+    this.#context.send({ name: 'basic.return', ...fields }, forwarded)
   }
 
   /** Whether the destination of a message to this exchange must include its headers. */
