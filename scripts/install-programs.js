@@ -1,9 +1,14 @@
 /**
- * Installs the programs that `npm run test:programs` and `npm run test:dashboard` need and npm does not have: Debian's
- * packages, by apt-get. Installed programs are skipped. Only CI runs this script automatically.
+ * Installs the programs that tests need and npm does not have. Installed programs are skipped. Only `npm run check` and
+ * `npm run check:full` run this script automatically.
+ *
+ * | Argument   | For                                        | Installs                                                |
+ * |------------|--------------------------------------------|---------------------------------------------------------|
+ * | none       | `npm run test:programs`, `test:dashboard`  | Debian's packages, by apt-get                           |
+ * | `rabbitmq` | `npm run test:differential`                | RabbitMQ 4 from conda-forge, by micromamba              |
  */
 import { spawnSync } from 'node:child_process'
-import { accessSync, constants } from 'node:fs'
+import { accessSync, constants, existsSync, readdirSync, realpathSync } from 'node:fs'
 import path from 'node:path'
 import process from 'node:process'
 
@@ -24,23 +29,59 @@ const needs = [
   ...Object.entries(modules).map(([name, debian]) => ({ name, debian, isInstalled: () => hasModule(name) })),
 ]
 
-const packages = needs.flatMap(({ debian, isInstalled }) => (isInstalled() ? [] : [debian]))
-if (packages.length > 0) {
-  aptGet('update')
-  aptGet('install', '--yes', '--no-install-recommends', ...packages)
+/** test/differential/rabbitmq.ts looks here before it searches the PATH. */
+const RABBITMQ_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/rabbitmq')
+const pathFolders = (process.env.PATH ?? '').split(path.delimiter)
+
+const wanted = process.argv.slice(2).join(' ')
+if (wanted === '') installDebianPackages()
+else if (wanted === 'rabbitmq') installRabbitmq()
+else exit(`The only argument is \`rabbitmq\`, not: ${wanted}`)
+
+function installDebianPackages() {
+  const packages = needs.flatMap(({ debian, isInstalled }) => (isInstalled() ? [] : [debian]))
+  if (packages.length > 0) {
+    aptGet('update')
+    aptGet('install', '--yes', '--no-install-recommends', ...packages)
+  }
+  const missing = needs.filter(({ isInstalled }) => !isInstalled())
+  if (missing.length > 0) fail(`apt-get has installed no ${missing.map(({ name }) => name).join(', ')}`)
 }
-const missing = needs.filter(({ isInstalled }) => !isInstalled())
-if (missing.length > 0) fail(`apt-get has installed no ${missing.map(({ name }) => name).join(', ')}`)
+
+/** The version is fixed, so that the test only fails because of a change in this repository. */
+function installRabbitmq() {
+  if (hasRabbitmq4()) return
+  const source = ['--override-channels', '--channel', 'conda-forge', 'rabbitmq-server=4.2.5']
+  const args = ['create', '--yes', '--quiet', '--prefix', RABBITMQ_FOLDER, ...source]
+  const { status, error } = spawnSync('micromamba', args, { stdio: ['ignore', 'ignore', 'inherit'] })
+  if (status === 0 && hasRabbitmq4()) return
+  const reason = error?.message ?? `exit code ${status}`
+  exit(`micromamba has not installed RabbitMQ: ${reason}. Install micromamba, or put RabbitMQ 4 on the PATH.`)
+}
+
+/** RabbitMQ's folder `plugins` shows its version. */
+function hasRabbitmq4() {
+  const program = findProgram('rabbitmq-server', [path.join(RABBITMQ_FOLDER, 'bin'), ...pathFolders])
+  if (program === undefined) return false
+  const plugins = path.join(realpathSync(program), '../../plugins')
+  return existsSync(plugins) && readdirSync(plugins).some((name) => name.startsWith('rabbit-4.'))
+}
 
 function hasProgram(name) {
-  return (process.env.PATH ?? '').split(path.delimiter).some((folder) => {
-    try {
-      accessSync(path.join(folder, name), constants.X_OK)
-      return true
-    } catch {
-      return false
-    }
-  })
+  return findProgram(name, pathFolders) !== undefined
+}
+
+function findProgram(name, folders) {
+  return folders
+    .map((folder) => path.join(folder, name))
+    .find((program) => {
+      try {
+        accessSync(program, constants.X_OK)
+        return true
+      } catch {
+        return false
+      }
+    })
 }
 
 function hasModule(name) {
@@ -57,6 +98,10 @@ function aptGet(...args) {
 }
 
 function fail(reason) {
-  console.error(`${reason}. Install ${needs.map(({ debian }) => debian).join(', ')} by hand.`)
+  exit(`${reason}. Install ${needs.map(({ debian }) => debian).join(', ')} by hand.`)
+}
+
+function exit(message) {
+  console.error(message)
   process.exit(1)
 }
