@@ -1,10 +1,46 @@
 /** Long lists and many requests leave the node free for its other work. */
-import { expect, it } from 'vitest'
+import { once } from 'node:events'
+import { createServer, type ServerResponse } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { expect, it, onTestFinished } from 'vitest'
+import { RowList, sendList } from '../../../node/admin/management/response.ts'
 import { RUNNING_MAX, ScanLimiter, WAITING_MAX } from '../../../node/admin/management/scan-limiter.ts'
-import { sortAll } from '../../../node/admin/management/slices.ts'
+import { sortAll, visitAll } from '../../../node/admin/management/slices.ts'
 import { TestMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { callApi, namesOf, openApi } from './api-client.ts'
+
+/** Far more rows than fit into a time slice or into the buffers of a socket. */
+const ROWS_MAX = 5_000_000
+
+function* rowsWhile(goesOn: () => boolean, made: { count: number }): Iterable<object> {
+  while (goesOn() && ++made.count < ROWS_MAX) yield { name: 'x'.repeat(100) }
+}
+
+it('lets other work run during a scan', async () => {
+  let hasYielded = false
+  setImmediate(() => (hasYielded = true))
+  const made = { count: 0 }
+  await visitAll(
+    rowsWhile(() => !hasYielded, made),
+    () => {},
+  )
+  expect(made.count).toBeLessThan(ROWS_MAX)
+})
+
+it('computes a list only as fast as the client reads, and disconnects a client that stalls', async () => {
+  const server = createServer().listen(0, '127.0.0.1')
+  onTestFinished(() => void server.close())
+  await once(server, 'listening')
+  const opening = openApi(`ws://127.0.0.1:${(server.address() as AddressInfo).port}`, 'queues')
+  const [, response] = (await once(server, 'request')) as [unknown, ServerResponse]
+  const made = { count: 0 }
+  await sendList(response, new RowList(rowsWhile(() => true, made)), (row) => row)
+  const isDisconnected = response.req.socket.destroyed
+  ;(await opening).destroy()
+  expect(made.count).toBeLessThan(ROWS_MAX / 5)
+  expect(isDisconnected).toBe(true)
+})
 
 it('sorts over many event-loop turns', async () => {
   const numbers = Array.from({ length: 20_011 }, (_, i) => (i * 7_919) % 20_011)
