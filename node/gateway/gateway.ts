@@ -336,7 +336,9 @@ export class Gateway implements ClientEffects {
       if (this.#takeHandshake(nonce) !== undefined) group.router.done(`nonce ${nonce}`)
       this.#checkPending()
     })
-    const { sessionLeaseMs: leaseMs, detachGraceMs } = config
+    const { sessionLeaseMs, detachGraceMs } = config
+    // A lease would only keep the exclusive queues of such a session from the client's next connection.
+    const leaseMs = handshake.socket.isFinal === true ? 0 : sessionLeaseMs
     const of = handshake.user.name === '' ? {} : { user: handshake.user.name }
     const local = handshake.socket.isLocal === true && { isLocal: true }
     const command: NodeCommand =

@@ -71,6 +71,11 @@ export class InProcessSocket implements FrameSocket {
     return [one, other]
   }
 
+  /** The session of an adapter ends with the connection of its remote client. */
+  get isFinal(): boolean {
+    return this.#remote !== undefined
+  }
+
   private constructor(defer: Defer) {
     this.#defer = defer
   }

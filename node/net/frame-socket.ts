@@ -32,6 +32,8 @@ export interface FrameSocket {
   readonly address?: string | undefined
   /** True if the other end is in this process. */
   readonly isLocal?: boolean
+  /** True if the other end never resumes its session on another socket. */
+  readonly isFinal?: boolean
   /** Bytes that are buffered in this process for the other end. */
   readonly bufferedBytes: number
   /**
