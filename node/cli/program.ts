@@ -34,8 +34,10 @@ import { nameSources, nameSourcesOfUncaught } from './process/stack-traces.ts'
 import { addDefinitionCommands } from './queues/definitions.ts'
 import { addDlqCommands } from './queues/dlq.ts'
 import { addExchangeCommands } from './queues/exchange.ts'
+import { addMessageCommands } from './queues/message.ts'
 import { addQueueCommands } from './queues/queue.ts'
 import { addRouteCommand } from './queues/route.ts'
+import { addScheduleCommands } from './queues/schedule.ts'
 import { withSettingHint } from './queues/settings.ts'
 import { addTopCommand } from './queues/top.ts'
 import { addVhostCommands } from './queues/vhost.ts'
@@ -67,7 +69,9 @@ function createProgram(): Command {
   addRequestCommand(program)
   addReplyCommand(program)
   addQueueCommands(program)
+  addMessageCommands(program)
   addDlqCommands(program)
+  addScheduleCommands(program)
   addExchangeCommands(program)
   addVhostCommands(program)
   addRouteCommand(program)

@@ -22,7 +22,7 @@ export function addPrintOptions(command: Command): Command {
   return command
     .option(
       '--json',
-      'one JSON object a line: id, topic, attempt, timestamp, headers, priority, body, and key, contentType and deadLetters if there are any',
+      'one JSON object a line: id, topic, attempt, timestamp, headers, priority, body, and key, contentType, scheduledFor and deadLetters if there are any',
     )
     .addOption(new Option('--raw', 'the body alone, as it was published, without a line feed').conflicts('json'))
 }
@@ -62,11 +62,16 @@ export function describeDetails(
 }
 
 function printAsJson(message: StoredMessage): Promise<void> {
+  return printJson(messageAsJson(message))
+}
+
+/** The fields that `--json` prints. */
+export function messageAsJson(message: StoredMessage): object {
   const { id, topic, attempt, timestamp, headers, contentType, correlationId, key, priority } = message
   const body = bodyOf(message)
   const deadLetters = message.deadLetters.length > 0 && { deadLetters: message.deadLetters }
   const fields = { id, topic, attempt, timestamp, headers, contentType, correlationId, key, priority, body }
-  return printJson({ ...fields, ...deadLetters })
+  return { ...fields, ...deadLetters, scheduledFor: message.scheduledFor }
 }
 
 /** Prints bytes as they are, also those with a content type, text in UTF-8, and any other value as JSON. */
@@ -77,7 +82,7 @@ export function printRaw(message: Pick<StoredMessage, 'body' | 'contentType' | '
 }
 
 /** Returns the body, or its raw bytes if it cannot be decoded (bad JSON), so that operators can inspect the message. */
-function bodyOf(message: Pick<StoredMessage, 'body' | 'raw'>): unknown {
+export function bodyOf(message: Pick<StoredMessage, 'body' | 'raw'>): unknown {
   try {
     return message.body
   } catch {

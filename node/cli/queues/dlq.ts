@@ -8,13 +8,15 @@ import type {
   LocatedDeadLetterCount,
   StoredMessage,
 } from '../../../client/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
 import { deathReasons } from '../../../wire/frames/deliver.ts'
 import { addSessionOptions, type SessionOptions, withClient, withStoppableClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
 import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
-import { parseInteger } from '../io/parse.ts'
+import { collectList, parseInteger } from '../io/parse.ts'
 import { addPrintOptions, type PrintOptions, printerOf } from '../io/print-message.ts'
 import { PEEKED_MAX } from '../messages/peek.ts'
+import { describeDeadLetter, errorIn, stackLines } from './message-format.ts'
 import { addMovingOptions, withProgress } from './move.ts'
 
 interface DlqOptions extends SessionOptions {
@@ -22,12 +24,19 @@ interface DlqOptions extends SessionOptions {
   readonly json?: boolean
 }
 
-interface Filter {
+export interface Filter {
   readonly origin?: string
   readonly reason?: DeathReason
 }
 
-const aboutRedrive = `Without --origin and --queue it moves only those in ${DEFAULT_DEAD_LETTER_QUEUE}.
+interface RedriveOptions extends DlqOptions, Filter {
+  readonly id?: readonly string[]
+  readonly to?: string
+  readonly rate?: number
+  readonly yes?: boolean
+}
+
+const aboutRedrive = `Without --id, --origin and --queue it moves only those in ${DEFAULT_DEAD_LETTER_QUEUE}.
 Ctrl-C ends the redrive.`
 
 export function addDlqCommands(program: Command): void {
@@ -43,14 +52,22 @@ export function addDlqCommands(program: Command): void {
     .command('show')
     .description('print dead letters with their errors, without consuming them')
     .option('--max <n>', 'maximum number of messages', parseInteger(1, PEEKED_MAX), 10)
+    .option('--stack', 'also print the name and the stack trace of each error')
     .addHelpText('after', example('meshmq dlq show --origin billing --max 3'))
   addFilter(addQueueOption(addPrintOptions(show))).action(showDeadLetters)
   const redrive = dlq
     .command('redrive')
     .description('move dead letters back to the queues that they came from')
     .option('--to <queue>', 'move them to this queue instead')
+    .addOption(
+      new Option('--id <id>', 'only the message with this id, without a confirmation; repeatable')
+        .argParser(collectList)
+        .conflicts('rate'),
+    )
     .addHelpText('after', example('meshmq dlq redrive --origin billing --rate 100', aboutRedrive))
-  addFilter(addQueueOption(addMovingOptions(redrive))).action(redriveDeadLetters)
+  addFilter(addQueueOption(addMovingOptions(redrive))).action((options: RedriveOptions) =>
+    options.id === undefined ? redriveDeadLetters(options) : redriveByIds(options.id, options),
+  )
   dlq.addHelpText(
     'after',
     `
@@ -65,10 +82,10 @@ function addQueueOption(command: Command): Command {
   return addSessionOptions(command.option('-q, --queue <name>', 'only the dead letters in this queue'))
 }
 
-function addFilter(command: Command): Command {
+export function addFilter(command: Command): Command {
   return command
-    .option('--origin <queue>', 'only those that came from this queue')
-    .addOption(new Option('--reason <reason>', 'only those that left it for this reason').choices(deathReasons))
+    .option('--origin <queue>', 'only dead letters that came from this queue')
+    .addOption(new Option('--reason <reason>', 'only dead letters with this reason').choices(deathReasons))
 }
 
 /** Counts the dead letters in one queue, or in all. */
@@ -95,7 +112,9 @@ async function listDeadLetters({ queue, json, ...options }: DlqOptions): Promise
   await printTable(['ORIGIN', 'REASON', 'MESSAGES', 'QUEUE'], rows)
 }
 
-async function showDeadLetters(options: DlqOptions & Filter & PrintOptions & { readonly max: number }): Promise<void> {
+async function showDeadLetters(
+  options: DlqOptions & Filter & PrintOptions & { readonly max: number; readonly stack?: boolean },
+): Promise<void> {
   const messages: StoredMessage[] = []
   await withClient(options, async (client) => {
     for (const [queue, filter] of await sourcesOf(client, options)) {
@@ -106,7 +125,7 @@ async function showDeadLetters(options: DlqOptions & Filter & PrintOptions & { r
   const print = printerOf(options)
   for (const message of messages) {
     await print(message)
-    if (!options.json && !options.raw) await printDeadLetterRecords(message)
+    if (!options.json && !options.raw) await printDeadLetterRecords(message, options.stack === true)
   }
   if (messages.length === 0 && !options.json) printNote('no such dead letters')
 }
@@ -126,17 +145,15 @@ async function sourcesOf(client: Client, options: DlqOptions & Filter): Promise<
   return others.length === counts.length ? sources : [[DEFAULT_DEAD_LETTER_QUEUE, filterOf(options)], ...sources]
 }
 
-async function printDeadLetterRecords({ deadLetters }: StoredMessage): Promise<void> {
-  for (const { queue, reason, attempts, timestamp, error } of deadLetters) {
-    const times = attempts === 1 ? 'once' : `${attempts} times`
-    const why = error === undefined ? '' : `: ${error.replace(/\s*\n\s*/g, ' ')}`
-    await printLine(`  ${timestamp.toISOString()} ${reason} in '${queue}', delivered ${times}${why}`)
+async function printDeadLetterRecords({ deadLetters }: StoredMessage, withStack: boolean): Promise<void> {
+  for (const record of deadLetters) {
+    // In a pipe the line stays as scripts know it, without the error's name.
+    const line = `  ${describeDeadLetter(record, withStack || process.stdout.isTTY === true)}`
+    await printLine([line, ...(withStack ? stackLines(errorIn(record)) : [])].join('\n'))
   }
 }
 
-async function redriveDeadLetters(
-  options: DlqOptions & Filter & { readonly to?: string; readonly rate?: number; readonly yes?: boolean },
-): Promise<void> {
+async function redriveDeadLetters(options: RedriveOptions): Promise<void> {
   const { to, rate } = options
   await withStoppableClient(options, async (client, stop) => {
     const counts = (await countIn(client, options.queue, stop)).filter((each) => matches(each, options))
@@ -168,7 +185,27 @@ async function redriveDeadLetters(
   })
 }
 
-function filterOf({ origin, reason }: Filter): Filter {
+/** Looks in all queues that have dead letters, unless `--queue` names one. Moving none is an error. */
+async function redriveByIds(ids: readonly string[], options: RedriveOptions): Promise<void> {
+  const moved = await withClient(options, async (client) => {
+    const queues =
+      options.queue === undefined
+        ? queuesOf((await client.deadLetterCounts()).filter((each) => matches(each, options)))
+        : [options.queue]
+    let total = 0
+    for (const queue of queues)
+      total += await client.queue(queue).redrive({ ids, to: options.to, ...filterOf(options) })
+    return total
+  })
+  const why = 'no ready dead letter has such an id, or the queue that it came from is gone'
+  if (moved === 0) throw new MeshError('NotFound', `nothing was moved: ${why}`)
+  if (options.json) return printJson({ moved })
+  await printLine(`moved ${moved} messages`)
+  const left = new Set(ids).size - moved
+  if (left > 0) printNote(`${left} messages were not moved: ${why}`)
+}
+
+export function filterOf({ origin, reason }: Filter): Filter {
   return { ...(origin !== undefined && { origin }), ...(reason !== undefined && { reason }) }
 }
 

@@ -63,7 +63,10 @@ export function addQueueCommands(program: Command): void {
     .option('-y, --yes', 'do not ask for confirmation')
     .addHelpText(
       'after',
-      example('meshmq queue delete billing', 'On a terminal it asks first if the queue has messages.'),
+      example(
+        'meshmq queue delete billing',
+        "On a terminal it asks first if the queue has messages. 'meshmq message rm' deletes single messages.",
+      ),
     )
   addSessionOptions(remove).action(deleteQueue)
   addSendCommand(queue)

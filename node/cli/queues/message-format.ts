@@ -1,0 +1,90 @@
+/** Formats messages with their state in a queue, and their errors, for `meshmq message` and `meshmq dlq show`. */
+import type { DeadLetter, LastError, ListedMessage, MessageState } from '../../../client/index.ts'
+import { formatBody } from '../io/output.ts'
+import { bodyOf, describeBody, messageAsJson } from '../io/print-message.ts'
+import { type Rows, tableLines } from '../io/table.ts'
+import { escapeControls, shorten } from '../io/terminal-text.ts'
+
+/** The width of bodies and errors in a list. */
+const PREVIEW_WIDTH = 60
+
+/** The header of the column with the time, by state. */
+const timeHeaders = { ready: 'PUBLISHED', delayed: 'DUE', 'in-flight': 'SINCE' } as const
+
+/** The table of a page. Each message is one line, also in a pipe. */
+export function listedTable(
+  state: MessageState,
+  messages: readonly ListedMessage[],
+): { headers: string[]; rows: Rows } {
+  const isInFlight = state === 'in-flight'
+  const rows = messages.map((message) => {
+    const { id, dueAt, since, timestamp, attempt, client } = message
+    const about = isInFlight ? client || '(no name)' : headline(errorOf(message)) || '-'
+    const time = (dueAt ?? since ?? timestamp).toISOString()
+    return [id, time, attempt, preview(about), preview(describeBody(bodyOf(message)))]
+  })
+  return { headers: ['ID', timeHeaders[state], 'ATTEMPT', isInFlight ? 'CLIENT' : 'ERROR', 'BODY'], rows }
+}
+
+export function listedAsJson(message: ListedMessage): object {
+  const { state, isDeadLetter, failures, lastError, dueAt, since, until, client, node } = message
+  return { ...messageAsJson(message), state, isDeadLetter, failures, lastError, dueAt, since, until, client, node }
+}
+
+/** All that is known about a message, in several lines. */
+export function describeListed(message: ListedMessage): string {
+  const { id, state, topic, timestamp, dueAt, since, until, client, node, attempt, failures, lastError } = message
+  const { key, priority, correlationId, contentType, scheduledFor, headers, deadLetters } = message
+  const fields = Object.entries({
+    ...{ state, topic, published: timestamp, scheduledFor, dueAt, since, until, client, node },
+    ...{ attempt, failures, key, priority, correlationId, contentType },
+  })
+  const rows = [
+    ...fields.flatMap(([name, value]) => {
+      return value === undefined ? [] : [[name, value instanceof Date ? value.toISOString() : String(value)]]
+    }),
+    ...Object.entries(headers).map(([name, value]) => ['header', `${name}: ${formatBody(value)}`]),
+    ['body', describeBody(bodyOf(message))],
+  ]
+  const lines = tableLines(['MESSAGE', id], rows)
+  if (lastError !== undefined) lines.push('', `last error: ${headline(lastError)}`, ...stackLines(lastError))
+  for (const record of deadLetters) lines.push('', describeDeadLetter(record), ...stackLines(errorIn(record)))
+  return lines.join('\n')
+}
+
+/** One line about a dead letter's origin and error. */
+export function describeDeadLetter(record: DeadLetter, withName = true): string {
+  const { queue, reason, attempts, timestamp } = record
+  const times = attempts === 1 ? 'once' : `${attempts} times`
+  const error = errorIn(record)
+  const why = error === undefined ? '' : `: ${headline(withName ? error : { message: error.message })}`
+  return `${timestamp.toISOString()} ${reason} in '${queue}', delivered ${times}${why}`
+}
+
+export function errorIn({ error, errorName, errorStack }: DeadLetter): LastError | undefined {
+  if (error === undefined) return undefined
+  return { message: error, ...(errorName && { name: errorName }), ...(errorStack && { stack: errorStack }) }
+}
+
+/** The indented lines of the stack, without a first line that only repeats the error. */
+export function stackLines(error: LastError | undefined): string[] {
+  const lines = error?.stack?.split('\n') ?? []
+  return lines.slice(lines[0] === headline(error) ? 1 : 0).map((line) => `    ${line.trim()}`)
+}
+
+function errorOf({ lastError, isDeadLetter, deadLetters: [record] }: ListedMessage): LastError | undefined {
+  if (lastError !== undefined || !isDeadLetter || record === undefined) return lastError
+  return errorIn(record) ?? { message: record.reason }
+}
+
+function headline(error: LastError | undefined): string {
+  if (error === undefined) return ''
+  return `${error.name === undefined ? '' : `${error.name}: `}${error.message.replace(/\s*\n\s*/g, ' ')}`
+}
+
+function preview(text: string): string {
+  // Only the two ends of a large body can be shown, so the rest is not examined.
+  const ends =
+    text.length > 4 * PREVIEW_WIDTH ? text.slice(0, 2 * PREVIEW_WIDTH) + text.slice(-2 * PREVIEW_WIDTH) : text
+  return shorten(escapeControls(ends), PREVIEW_WIDTH)
+}
