@@ -51,6 +51,7 @@ export function stagesOf(isFull) {
     ...onlyFull(
       faults('faults-kill', 'queue', 'kill'),
       faults('faults-amqp', 'amqp', 'kill'),
+      faults('faults-schedules', 'schedules', 'kill,partition,clock'),
       { name: 'faults-selftest', command: 'npm run jepsen:selftest -- --quick' },
       { name: 'tools', command: 'npm run test:full', hasTests: true },
       // This takes a minute if each mutation's recorded seed still finds it, and much longer otherwise.

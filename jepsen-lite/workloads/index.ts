@@ -10,6 +10,7 @@ import { journey } from './journey.ts'
 import { linearizable } from './linearizable.ts'
 import { queue } from './queue.ts'
 import { requestReply } from './request-reply.ts'
+import { schedules } from './schedules.ts'
 
 export const workloads: readonly Workload[] = [
   queue,
@@ -18,6 +19,7 @@ export const workloads: readonly Workload[] = [
   consumers,
   deadLetters,
   journey,
+  schedules,
   exactlyOnce,
   requestReply,
   linearizable,

@@ -144,7 +144,8 @@ export class RecordingConsumer {
       message.signal.addEventListener('abort', () => resolve(this.#record(consumer, 'lost', which)))
     })
     const corrupt = corruptionOf(message.body as Json)
-    await this.#record(consumer, 'deliver', { ...which, id: id ?? null, topic: message.topic, ...corrupt })
+    const run = message.scheduledFor && { scheduledForMs: message.scheduledFor.getTime(), wallMs: Date.now() }
+    await this.#record(consumer, 'deliver', { ...which, id: id ?? null, topic: message.topic, ...corrupt, ...run })
     const disposition = decide(message, id ?? null)
     // The handler must not return now, since that would ack the message.
     if (disposition.as === 'keep') return isLost
