@@ -31,6 +31,7 @@ export function stagesOf(isFull) {
   const onlyFull = (...stages) => (isFull ? stages : [])
   const seeds = (few, all) => (isFull ? `--seeds ${all} --floors` : `--seeds ${few}`)
   const withPrograms = (command) => `node scripts/install-programs.js && ${command}`
+  const schedules = faults('faults-schedules', 'schedules', 'kill,partition,clock')
   return [
     { name: 'install', command: INSTALL, budgetSeconds: 40, isRequired: true, isAlone: true },
     { name: 'lint', command: 'npm run lint', budgetSeconds: 15, isRequired: true, isAlone: true },
@@ -51,7 +52,8 @@ export function stagesOf(isFull) {
     ...onlyFull(
       faults('faults-kill', 'queue', 'kill'),
       faults('faults-amqp', 'amqp', 'kill'),
-      faults('faults-schedules', 'schedules', 'kill,partition,clock'),
+      // The nemesis `clock` needs libfaketime.
+      { ...schedules, command: withPrograms(schedules.command) },
       { name: 'faults-selftest', command: 'npm run jepsen:selftest -- --quick' },
       { name: 'tools', command: 'npm run test:full', hasTests: true },
       // This takes a minute if each mutation's recorded seed still finds it, and much longer otherwise.
