@@ -1,41 +1,63 @@
 /** The layout of all pages: the name of the node, the navigation, and the login. */
 import type { ComponentType } from 'preact'
 import { useState } from 'preact/hooks'
+import type { Right } from '../wire/model/rights.ts'
 import { Down } from './down.tsx'
 import { Login } from './login.tsx'
+import { FindMessage } from './messages/find-message.tsx'
 import type { PageProps } from './page.ts'
 import { Connections } from './pages/connections.tsx'
 import { DeadLetters } from './pages/dead-letters.tsx'
+import { ExchangePage } from './pages/exchange.tsx'
+import { Exchanges } from './pages/exchanges.tsx'
+import { MessagePage } from './pages/message.tsx'
 import { Nodes } from './pages/nodes.tsx'
 import { Overview } from './pages/overview.tsx'
 import { QueuePage } from './pages/queue.tsx'
 import { Queues } from './pages/queues.tsx'
+import { SchedulePage } from './pages/schedule.tsx'
+import { Schedules } from './pages/schedules.tsx'
 import { UserPage } from './pages/user.tsx'
 import { Users } from './pages/users.tsx'
+import { VirtualHosts } from './pages/virtual-hosts.tsx'
 import { ActionDialog, type ActionProps, DialogContext } from './parts/action.tsx'
 import { MissingMembers, missingMembers } from './parts/missing-members.tsx'
 import { Alerts, Failure } from './parts/notice.tsx'
 import { OwnPassword } from './parts/own-password.tsx'
+import { MayContext, mayOf } from './permissions.ts'
 import { SECOND, usePoll } from './poll.ts'
 import { linkTo, useRoute } from './route.ts'
 import { ClientContext, type Session, useClient, useSession } from './session.ts'
 import { type NodeStatus, statusOf } from './status.ts'
+import { useTitle } from './title.ts'
 
 interface Page {
   readonly path: string
   readonly title: string
+  /** The navigation shows the page only to users with one of these permissions. */
+  readonly needs: readonly Right[]
   readonly View: ComponentType<PageProps>
   /** The detail page of one item of the list. */
   readonly One?: ComponentType<PageProps>
 }
 
 const pages: readonly Page[] = [
-  { path: '', title: 'Overview', View: Overview },
-  { path: 'queues', title: 'Queues', View: Queues, One: QueuePage },
-  { path: 'dead-letters', title: 'Dead letters', View: DeadLetters },
-  { path: 'connections', title: 'Connections', View: Connections },
-  { path: 'nodes', title: 'Nodes', View: Nodes },
-  { path: 'users', title: 'Users', View: Users, One: UserPage },
+  { path: '', title: 'Overview', needs: ['observe'], View: Overview },
+  { path: 'queues', title: 'Queues', needs: ['observe', 'queues'], View: Queues, One: QueuePage },
+  { path: 'dead-letters', title: 'Dead letters', needs: ['observe', 'queues'], View: DeadLetters },
+  {
+    path: 'schedules',
+    title: 'Schedules',
+    needs: ['observe', 'queues', 'publish'],
+    View: Schedules,
+    One: SchedulePage,
+  },
+  { path: 'exchanges', title: 'Exchanges', needs: ['observe', 'queues'], View: Exchanges, One: ExchangePage },
+  { path: 'virtual-hosts', title: 'Virtual hosts', needs: ['observe'], View: VirtualHosts },
+  { path: 'connections', title: 'Connections', needs: ['observe'], View: Connections },
+  { path: 'nodes', title: 'Nodes', needs: ['observe'], View: Nodes },
+  { path: 'users', title: 'Users', needs: ['admin'], View: Users, One: UserPage },
+  { path: 'messages', title: 'Message', needs: [], View: MessagePage },
 ]
 
 export function App() {
@@ -73,21 +95,26 @@ function Layout({ session, disconnection }: { readonly session: Session; readonl
   const route = useRoute()
   const { value: answer, error } = usePoll(() => client.admin.cluster(), 2 * SECOND)
   const status = answer === undefined ? undefined : statusOf(answer)
-  const page = pages.find(({ path }) => path === route.page) ?? pages[0]!
-  const View = (route.name !== undefined && page.One) || page.View
+  const may = mayOf(answer?.permissions)
+  const offered = answer === undefined ? [] : pages.filter(({ needs }) => needs.some((right) => may(right)))
+  // The first page is the first one that the user may see.
+  const page = pages.find(({ path }) => path !== '' && path === route.page) ?? offered[0]
+  const View = (route.name !== undefined && page?.One) || page?.View
+  useTitle(route.name, page?.title, status?.clusterName ?? 'meshmq')
   return (
-    <>
+    <div class="layout">
+      <a class="brand" href="#/">
+        meshmq
+      </a>
+      <nav class="pages" aria-label="Main">
+        {offered.map((each) => (
+          <a key={each.path} href={linkTo(each.path)} aria-current={each === page ? 'page' : undefined}>
+            {each.title}
+          </a>
+        ))}
+      </nav>
       <header>
-        <a class="brand" href="#/">
-          meshmq
-        </a>
-        <nav aria-label="Main">
-          {pages.map(({ path, title }) => (
-            <a key={path} href={linkTo(path)} aria-current={path === page.path ? 'page' : undefined}>
-              {title}
-            </a>
-          ))}
-        </nav>
+        {(may('observe') || may('queues')) && <FindMessage />}
         <span class="node">
           {status !== undefined && (
             <>
@@ -111,19 +138,21 @@ function Layout({ session, disconnection }: { readonly session: Session; readonl
         )}
         {disconnection === undefined && <Failure error={error} />}
         {answer === undefined && <p class="nothing">Loading…</p>}
-        {answer !== undefined && status === undefined && (
-          <p class="notice bad">This user may not see the cluster: the permission ‘observe’ is missing.</p>
+        {status !== undefined && <Alerts alarms={status.alarms} />}
+        {status !== undefined && <MissingMembers status={status} />}
+        {answer !== undefined && View === undefined && (
+          <p class="notice">
+            This user has nothing to see here: that takes the permission ‘queues’, ‘publish’ or ‘observe’.
+          </p>
         )}
-        {status !== undefined && (
-          <>
-            <Alerts alarms={status.alarms} />
-            <MissingMembers status={status} />
-            {/* The key resets the state of the view when another queue or user is opened. */}
-            <View key={`${page.path}/${route.name}`} route={route} status={status} />
-          </>
+        {answer !== undefined && View !== undefined && (
+          <MayContext.Provider value={may}>
+            {/* The key resets the state of the view when another item is opened. */}
+            <View key={`${page!.path}/${route.name}`} route={route} status={status} />
+          </MayContext.Provider>
         )}
       </main>
-    </>
+    </div>
   )
 }
 

@@ -8,8 +8,10 @@ import { Alerts } from './parts/notice.tsx'
 import { SECOND, usePoll } from './poll.ts'
 import { fetchStatus, type Session } from './session.ts'
 import type { NodeStatus } from './status.ts'
+import { useTitle } from './title.ts'
 
 export function Down({ error, session }: { readonly error: Error; readonly session: Session }) {
+  useTitle('No session', 'meshmq')
   const { value: status, error: statusError } = usePoll(() => loadStatus(session), 2 * SECOND)
   return (
     <main>

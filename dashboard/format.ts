@@ -3,6 +3,7 @@
 const whole = new Intl.NumberFormat('en', { maximumFractionDigits: 0 })
 const tenths = new Intl.NumberFormat('en', { minimumFractionDigits: 1, maximumFractionDigits: 1 })
 const time = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium', timeStyle: 'medium' })
+const timeOfDay = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' })
 
 const SECOND = 1_000
 const MINUTE = 60 * SECOND
@@ -48,6 +49,18 @@ export function bytes(value: number | undefined): string {
 
 export function moment(at: Date): string {
   return time.format(at)
+}
+
+/** `14:05:09`. */
+export function clock(at: Date): string {
+  return timeOfDay.format(at)
+}
+
+/** `5 min ago`, `in 2 h`. */
+export function relative(at: Date): string {
+  const ms = at.getTime() - Date.now()
+  if (Math.abs(ms) < SECOND) return 'now'
+  return ms < 0 ? `${duration(-ms)} ago` : `in ${duration(ms)}`
 }
 
 /** `1 message`, `2 messages`. */

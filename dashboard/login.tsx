@@ -1,6 +1,7 @@
 /** The login form. */
 import { useState } from 'preact/hooks'
 import type { Credentials } from './session.ts'
+import { useTitle } from './title.ts'
 
 interface LoginProps {
   /** Why the last login failed. */
@@ -9,6 +10,7 @@ interface LoginProps {
 }
 
 export function Login({ rejection, logIn }: LoginProps) {
+  useTitle('Log in', 'meshmq')
   const [user, setUser] = useState('')
   const [secret, setSecret] = useState('')
   const submit = (event: Event) => {

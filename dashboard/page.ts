@@ -4,5 +4,6 @@ import type { NodeStatus } from './status.ts'
 
 export interface PageProps {
   readonly route: Route
-  readonly status: NodeStatus
+  /** Undefined if the user lacks the permission `observe`. */
+  readonly status: NodeStatus | undefined
 }

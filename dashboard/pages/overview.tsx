@@ -1,100 +1,93 @@
-/** The throughput and the backlog of the cluster. */
-import type { HistoryPoint } from '../../client/browser.ts'
-import { count, duration, rate } from '../format.ts'
+/** The throughput and the backlog of the cluster, or the first steps if it has no queues yet. */
+import { count, duration } from '../format.ts'
+import { PublishOnTopic } from '../messages/publish.tsx'
 import type { PageProps } from '../page.ts'
-import { Chart } from '../parts/chart.tsx'
-import { Failure, Nothing } from '../parts/notice.tsx'
+import { HistoryCharts } from '../parts/history-charts.tsx'
+import { type Column, Table } from '../parts/list.tsx'
+import { Failure } from '../parts/notice.tsx'
 import { Stats } from '../parts/stats.tsx'
 import { SECOND, usePoll } from '../poll.ts'
+import { DeclareQueue } from '../queues/declare-queue.tsx'
+import { DEFAULT_DEAD_LETTERS } from '../queues/settings.tsx'
 import { linkTo } from '../route.ts'
 import { useClient } from '../session.ts'
 
 const LONGEST = 8
 
+const columns: readonly Column[] = [
+  { label: 'Queue' },
+  { label: 'Ready', isNumber: true },
+  { label: 'In flight', isNumber: true, isMinor: true },
+  { label: 'Delayed', isNumber: true },
+  { label: 'Consumers', isNumber: true, isMinor: true },
+  { label: 'Oldest', isNumber: true },
+]
+
 export function Overview({ status }: PageProps) {
-  const client = useClient()
-  const { value: history = [], error } = usePoll(() => client.admin.history(), 3 * SECOND)
+  const { admin } = useClient()
+  const { value: history = [], error } = usePoll(() => admin.history(), 3 * SECOND)
+  const { value: page, error: unlisted } = usePoll(
+    () => admin.queuePage({ sort: 'ready', descending: true, limit: LONGEST }),
+    3 * SECOND,
+  )
+  const isEmpty = page?.queues.every(({ queue, ready }) => queue === DEFAULT_DEAD_LETTERS && ready === 0)
   const now = history.at(-1)
-  const valuesOf = (stat: Exclude<keyof HistoryPoint, 'at'>) => history.map((point) => point[stat])
-  const times = history.map(({ at }) => at)
   return (
     <>
-      <h1>Overview</h1>
-      <Failure error={error} />
+      <div class="title">
+        <h1>Overview</h1>
+        <p class="buttons">{isEmpty === false && <PublishOnTopic />}</p>
+      </div>
+      <Failure error={error ?? unlisted} />
+      {isEmpty && <FirstSteps />}
       <Stats
         stats={[
           { label: 'Ready', value: now === undefined ? '–' : count(now.ready) },
           { label: 'In flight', value: now === undefined ? '–' : count(now.unsettled) },
           { label: 'Delayed', value: now === undefined ? '–' : count(now.delayed) },
-          { label: 'Queues', value: count(status.queues) },
+          { label: 'Queues', value: status === undefined ? '–' : count(status.queues) },
           { label: 'Clients here', value: now === undefined ? '–' : count(now.connections) },
-          { label: 'Leader', value: status.leader ?? 'none' },
+          { label: 'Leader', value: status?.leader ?? 'none' },
         ]}
       />
-      <div class="charts">
-        <Chart
-          title="Messages per second"
-          times={times}
-          format={rate}
-          lines={[
-            { label: 'Published', values: valuesOf('published') },
-            { label: 'Delivered', values: valuesOf('delivered') },
-            { label: 'Settled', values: valuesOf('settled') },
-            { label: 'Dead letters', values: valuesOf('deadLettered') },
-          ]}
-        />
-        <Chart
-          title="Messages in queues"
-          times={times}
-          format={count}
-          lines={[
-            { label: 'Ready', values: valuesOf('ready') },
-            { label: 'In flight', values: valuesOf('unsettled') },
-            { label: 'Delayed', values: valuesOf('delayed') },
-          ]}
-        />
-      </div>
-      <LongestQueues />
-    </>
-  )
-}
-
-function LongestQueues() {
-  const client = useClient()
-  const { value, error } = usePoll(
-    () => client.admin.queuePage({ sort: 'ready', descending: true, limit: LONGEST }),
-    3 * SECOND,
-  )
-  const queues = value?.queues.filter(({ ready }) => ready > 0)
-  return (
-    <section>
-      <h2>Longest queues</h2>
-      <Failure error={error} />
-      {queues?.length === 0 && <Nothing>No messages are ready.</Nothing>}
-      {queues !== undefined && queues.length > 0 && (
-        <table class="list">
-          <thead>
-            <tr>
-              <th>Queue</th>
-              <th class="number">Ready</th>
-              <th class="number">Consumers</th>
-              <th class="number">Oldest</th>
-            </tr>
-          </thead>
-          <tbody>
-            {queues.map(({ queue, ready, consumers, oldestAgeMs }) => (
+      <HistoryCharts history={history} />
+      {isEmpty === false && (
+        <section>
+          <h2>Longest queues</h2>
+          <Table columns={columns}>
+            {page!.queues.map(({ queue, ready, unsettled, delayed, consumers, oldestAgeMs }) => (
               <tr key={queue}>
                 <td class="name">
                   <a href={linkTo('queues', queue)}>{queue}</a>
                 </td>
                 <td class="number">{count(ready)}</td>
-                <td class="number">{count(consumers)}</td>
+                <td class="number minor">{count(unsettled)}</td>
+                <td class="number">{count(delayed)}</td>
+                <td class="number minor">{count(consumers)}</td>
                 <td class="number">{duration(oldestAgeMs)}</td>
               </tr>
             ))}
-          </tbody>
-        </table>
+          </Table>
+        </section>
       )}
+    </>
+  )
+}
+
+function FirstSteps() {
+  const server = `${location.protocol.replace('http', 'ws')}//${location.host}`
+  return (
+    <section class="first-steps">
+      <h2>The cluster is running. Next, create a queue</h2>
+      <p>Declare a queue here and send it a message:</p>
+      <p class="buttons">
+        <DeclareQueue />
+      </p>
+      <p>Or start a consumer in one terminal, and publish in another:</p>
+      <pre>
+        {`npx meshmq sub 'orders.*' --queue billing -s ${server}\n`}
+        {`npx meshmq pub orders.created hello -s ${server}`}
+      </pre>
     </section>
   )
 }

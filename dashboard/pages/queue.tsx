@@ -1,157 +1,134 @@
-/** One queue: its stats, settings, consumers and messages, and the operator's actions. */
-import type { QueueConsumer, QueueStats } from '../../client/browser.ts'
-import { bytes, count, duration, rate } from '../format.ts'
+/** One queue: its stats and charts, tabs for its messages, consumers, bindings and settings, and the actions on it. */
+import type { QueueStats } from '../../client/browser.ts'
+import { count, duration, rate } from '../format.ts'
+import { DeadLetterList, deadLettersFrom } from '../messages/dead-letter-list.tsx'
+import { MessageList } from '../messages/message-list.tsx'
+import { isNotFound } from '../not-found.ts'
 import type { PageProps } from '../page.ts'
-import { Badges } from '../parts/badges.tsx'
-import { DeadLetterList } from '../parts/dead-letter-list.tsx'
-import { MessageList } from '../parts/message-list.tsx'
+import { HistoryCharts } from '../parts/history-charts.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
-import { QueueActions } from '../parts/queue-actions.tsx'
 import { Stats } from '../parts/stats.tsx'
+import { openTab, Tabs } from '../parts/tabs.tsx'
+import { VirtualHostBadge } from '../parts/virtual-host.tsx'
 import { SECOND, usePoll } from '../poll.ts'
+import { Badges } from '../queues/badges.tsx'
+import { Bindings } from '../queues/bindings.tsx'
+import { Consumers } from '../queues/consumers.tsx'
+import { QueueActions } from '../queues/queue-actions.tsx'
+import { deadLetterText, SettingsTable } from '../queues/settings.tsx'
+import type { Route } from '../route.ts'
 import { useClient } from '../session.ts'
-
-const SHOWN = 50
-/** The fields of `QueueStats` that are not settings. */
-const statNames = new Set([
-  ...['queue', 'bindings', 'ready', 'unsettled', 'delayed', 'consumers', 'paused', 'resumesAtMs', 'overridden'],
-  ...['published', 'delivered', 'settled', 'redelivered', 'deadLettered', 'redrives'],
-])
 
 export function QueuePage({ route }: PageProps) {
   const client = useClient()
   const name = route.name!
-  const queue = client.queue(name)
-  const { value: stats, error, refresh } = usePoll(() => queue.stats(), SECOND)
-  const { value: page } = usePoll(() => client.admin.queuePage({ queue: name }), 3 * SECOND)
-  const { value: consumers = [] } = usePoll(() => queue.consumers(), 2 * SECOND)
-  const { value: messages, error: unread } = usePoll(() => queue.peek({ max: SHOWN }), 3 * SECOND)
-  const { value: deadLetters = [] } = usePoll(() => queue.deadLetterCounts(), 3 * SECOND)
-  const row = page?.queues[0]
+  const { value, error, refresh } = usePoll(() => client.queue(name).stats(), SECOND)
+  const stats = isNotFound(error) ? undefined : value
   return (
     <>
       <div class="title">
         <h1>{name}</h1>
+        <VirtualHostBadge name={name} />
         {stats !== undefined && <Badges queue={stats} />}
+        {stats !== undefined && <QueueActions queue={stats} refresh={refresh} />}
       </div>
-      <Failure error={error} />
+      {isNotFound(error) ? <Nothing>There is no such queue.</Nothing> : <Failure error={error} />}
       {stats !== undefined && (
         <>
-          <QueueActions queue={stats} refresh={refresh} />
-          <Stats
-            stats={[
-              { label: 'Ready', value: count(stats.ready) },
-              { label: 'In flight', value: count(stats.unsettled) },
-              { label: 'Delayed', value: count(stats.delayed) },
-              { label: 'Oldest', value: duration(row?.oldestAgeMs) },
-              { label: 'In/s', value: rate(row?.rates?.published) },
-              { label: 'Out/s', value: rate(row?.rates?.delivered) },
-              { label: 'Settled/s', value: rate(row?.rates?.settled) },
-            ]}
-          />
-          <div class="halves">
-            <Settings queue={stats} />
-            <Bindings
-              patterns={[...stats.bindings, ...(stats.boundTo ?? []).map(({ exchange, key }) => `${exchange}:${key}`)]}
-            />
-          </div>
-          <Consumers consumers={consumers} />
+          <Activity queue={stats} />
+          <QueueTabs route={route} queue={stats} refresh={refresh} />
         </>
-      )}
-      {deadLetters.length > 0 ? (
-        <section>
-          <h2>Dead letters</h2>
-          <DeadLetterList queue={name} route={route} />
-        </section>
-      ) : (
-        <section>
-          <h2>Ready messages</h2>
-          <Failure error={unread} />
-          {messages?.length === 0 && <Nothing>No messages are ready.</Nothing>}
-          <MessageList messages={messages ?? []} />
-        </section>
       )}
     </>
   )
 }
 
-function Settings({ queue }: { readonly queue: QueueStats }) {
-  const settings = Object.entries(queue).filter(([name]) => !statNames.has(name))
-  const overridden = (queue.overridden as readonly string[] | undefined) ?? []
+function Activity({ queue: { queue, ready, unsettled, delayed } }: { readonly queue: QueueStats }) {
+  const { admin } = useClient()
+  const { value: page } = usePoll(() => admin.queuePage({ queue }), 3 * SECOND)
+  const { value: history = [] } = usePoll(() => admin.history({ queue }), 3 * SECOND)
+  const row = page?.queues[0]
   return (
-    <section>
-      <h2>Settings</h2>
-      <dl class="details">
-        {settings.map(([name, value]) => (
-          <div key={name}>
-            <dt>{name}</dt>
-            <dd>
-              {shown(name, value)}
-              {overridden.includes(name) && <span class="badge">set by an operator</span>}
-            </dd>
-          </div>
-        ))}
-      </dl>
-    </section>
+    <>
+      <Stats
+        stats={[
+          { label: 'Ready', value: count(ready) },
+          { label: 'In flight', value: count(unsettled) },
+          { label: 'Delayed', value: count(delayed) },
+          { label: 'Oldest', value: duration(row?.oldestAgeMs) },
+          { label: 'In/s', value: rate(row?.rates?.published) },
+          { label: 'Settled/s', value: rate(row?.rates?.settled) },
+        ]}
+      />
+      <HistoryCharts history={history} />
+    </>
   )
 }
 
-function shown(name: string, value: unknown): string {
-  if (typeof value === 'string') return value
-  if (typeof value !== 'number') return JSON.stringify(value)
-  return name.endsWith('Ms') ? duration(value) : name.endsWith('Bytes') ? bytes(value) : count(value)
+interface QueueTabsProps {
+  readonly route: Route
+  readonly queue: QueueStats
+  readonly refresh: () => void
 }
 
-function Bindings({ patterns }: { readonly patterns: readonly string[] }) {
+function QueueTabs({ route, queue: stats, refresh }: QueueTabsProps) {
+  const client = useClient()
+  const { queue, ready, delayed, unsettled, consumers, bindings, boundTo = [] } = stats
+  const own = usePoll(() => deadLettersFrom(client, stats), 2 * SECOND)
+  const held = usePoll(() => client.queue(queue).deadLetterCounts(), 2 * SECOND)
+  const refreshAll = () => {
+    for (const each of [refresh, own.refresh, held.refresh]) each()
+  }
+  const messages = { route, queue, refresh: refreshAll }
+  const heldHere = (held.value ?? []).map((row) => ({ ...row, deadLetterQueue: queue }))
+  const tabs = [
+    {
+      id: 'ready',
+      label: 'Ready',
+      count: ready,
+      view:
+        heldHere.length > 0 ? (
+          <DeadLetterList route={route} counts={heldHere} refresh={refreshAll} />
+        ) : (
+          <MessageList {...messages} state="ready" />
+        ),
+    },
+    { id: 'delayed', label: 'Delayed', count: delayed, view: <MessageList {...messages} state="delayed" /> },
+    { id: 'in-flight', label: 'In flight', count: unsettled, view: <MessageList {...messages} state="in-flight" /> },
+    {
+      id: 'dead',
+      label: 'Dead',
+      count: own.value?.reduce((sum, row) => sum + row.messages, 0),
+      isWarning: true,
+      view: (
+        <>
+          <Failure error={own.error} />
+          {own.value?.length === 0 && <Nothing>{noDeadLetters(stats)}</Nothing>}
+          <DeadLetterList route={route} counts={own.value ?? []} origin={queue} refresh={refreshAll} />
+        </>
+      ),
+    },
+    { id: 'consumers', label: 'Consumers', count: consumers, view: <Consumers queue={queue} /> },
+    {
+      id: 'bindings',
+      label: 'Bindings',
+      count: bindings.length + boundTo.length,
+      view: <Bindings queue={stats} refresh={refresh} />,
+    },
+    { id: 'settings', label: 'Settings', view: <SettingsTable queue={stats} refresh={refresh} /> },
+  ]
+  const { id, label, view } = openTab(route, tabs)
   return (
-    <section>
-      <h2>Bindings</h2>
-      {patterns.length === 0 && <Nothing>No bindings: the queue gets only messages sent to it directly.</Nothing>}
-      <ul class="patterns">
-        {patterns.map((pattern) => (
-          <li key={pattern}>
-            <code>{pattern}</code>
-          </li>
-        ))}
-      </ul>
-    </section>
+    <>
+      <Tabs route={route} tabs={tabs} />
+      <section key={id} class="tab" aria-label={label}>
+        {view}
+      </section>
+    </>
   )
 }
 
-function Consumers({ consumers }: { readonly consumers: readonly QueueConsumer[] }) {
-  return (
-    <section>
-      <h2>Consumers</h2>
-      {consumers.length === 0 ? (
-        <Nothing>This queue has no consumers.</Nothing>
-      ) : (
-        <div class="scroll">
-          <table class="list">
-            <thead>
-              <tr>
-                <th>Client</th>
-                <th>Node</th>
-                <th class="minor">Kind</th>
-                <th class="number" title="Messages delivered and not settled yet, of the consumer's prefetch">
-                  In flight
-                </th>
-              </tr>
-            </thead>
-            <tbody>
-              {consumers.map(({ consumer, client, node, isReceive, unsettled, prefetch }) => (
-                <tr key={consumer}>
-                  <td class="name">{client === '' ? <span class="quiet">without a name</span> : client}</td>
-                  <td class="name">{node ?? <span class="quiet">not connected</span>}</td>
-                  <td class="minor">{isReceive ? 'receive' : 'subscription'}</td>
-                  <td class="number">
-                    {count(unsettled)} of {count(prefetch)}
-                  </td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </div>
-      )}
-    </section>
-  )
+function noDeadLetters({ deadLetter }: QueueStats): string {
+  if (deadLetter === undefined || typeof deadLetter === 'string') return 'There are no dead letters.'
+  return `The dead letters of this queue go to ${deadLetterText(deadLetter)}.`
 }

@@ -1,11 +1,13 @@
 /** The list of all queues. */
 import type { QueueRow } from '../../client/browser.ts'
 import { count, duration, rate } from '../format.ts'
+import { PublishOnTopic } from '../messages/publish.tsx'
 import type { PageProps } from '../page.ts'
-import { Badges } from '../parts/badges.tsx'
 import { type Column, List, listOptions, Pager, Search } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
 import { SECOND, usePoll } from '../poll.ts'
+import { Badges } from '../queues/badges.tsx'
+import { DeclareQueue } from '../queues/declare-queue.tsx'
 import { linkTo } from '../route.ts'
 import { useClient } from '../session.ts'
 
@@ -42,6 +44,10 @@ export function Queues({ route }: PageProps) {
       <div class="title">
         <h1>Queues</h1>
         <Search route={route} label="Search queues" />
+        <p class="buttons">
+          <PublishOnTopic />
+          <DeclareQueue />
+        </p>
       </div>
       <Failure error={error} />
       {value !== undefined && (

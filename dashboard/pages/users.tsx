@@ -3,7 +3,7 @@ import type { UserInfo } from '../../client/browser.ts'
 import { count } from '../format.ts'
 import type { PageProps } from '../page.ts'
 import { Action } from '../parts/action.tsx'
-import { type Column, List, listOptions, Pager, Search } from '../parts/list.tsx'
+import { type Column, listOptions, Pager, Search, Table } from '../parts/list.tsx'
 import { LoginFields, NewToken, secretsFrom } from '../parts/login-fields.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
 import { changedRights, RightFields } from '../parts/right-fields.tsx'
@@ -30,13 +30,13 @@ export function Users({ route }: PageProps) {
       <div class="title">
         <h1>Users</h1>
         <Search route={route} label="Search users" />
-        {users !== undefined && <AddUser isFirst={users.length === 0} refresh={refresh} />}
+        <p class="buttons">{users !== undefined && <AddUser isFirst={users.length === 0} refresh={refresh} />}</p>
       </div>
       <Failure error={error} />
       {users?.length === 0 && <Nothing>There are no users. Every client that can connect has all permissions.</Nothing>}
       {users !== undefined && users.length > 0 && (
         <>
-          <List route={route} columns={columns} sort="" descending={false}>
+          <Table columns={columns}>
             {found.slice(offset, offset + limit).map((user) => (
               <tr key={user.user}>
                 <td class="name">
@@ -46,7 +46,7 @@ export function Users({ route }: PageProps) {
                 <td class="name">{rightsOf(user)}</td>
               </tr>
             ))}
-          </List>
+          </Table>
           {found.length === 0 && <Nothing>No user matches.</Nothing>}
           <Pager route={route} offset={offset} total={found.length} />
         </>
@@ -73,6 +73,7 @@ function AddUser({ isFirst, refresh }: { readonly isFirst: boolean; readonly ref
   return (
     <Action
       label="Add user"
+      isMain
       question={
         isFirst
           ? 'If the cluster has no tokens, all clients have to log in from now on. The first user then needs the permission admin.'

@@ -11,6 +11,8 @@ export interface ActionProps {
   /** The form fields for the arguments of the action. */
   readonly fields?: ComponentChildren
   readonly isDangerous?: boolean
+  /** The button is the main one of its page. */
+  readonly isMain?: boolean
   /** Runs the action with the values of the fields. Resolves with a sentence that describes the result. */
   readonly run: (values: FormData) => Promise<ComponentChildren>
 }
@@ -21,7 +23,11 @@ export const DialogContext = createContext<(action: ActionProps) => void>(() => 
 export function Action(action: ActionProps) {
   const openDialog = useContext(DialogContext)
   return (
-    <button type="button" class={action.isDangerous ? 'danger' : ''} onClick={() => openDialog(action)}>
+    <button
+      type="button"
+      class={action.isDangerous ? 'danger' : action.isMain ? 'main' : ''}
+      onClick={() => openDialog(action)}
+    >
       {action.label}
     </button>
   )
@@ -40,6 +46,11 @@ export function ActionDialog({ action, close }: { readonly action: ActionProps; 
     dialog.current!.showModal()
     // Enter alone must change nothing. A field keeps the focus only if the form is invalid until it is filled in.
     if (dialog.current!.querySelector(':invalid') === null) cancel.current!.focus()
+  }, [])
+  useLayoutEffect(() => {
+    // The result may have a link to another page, which the dialog must not cover.
+    const onClick = ({ target }: Event) => (target as Element).closest('a') && dialog.current!.close()
+    dialog.current!.addEventListener('click', onClick)
   }, [])
   const start = async (form: HTMLFormElement) => {
     setState('running')

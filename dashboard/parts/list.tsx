@@ -1,5 +1,5 @@
 /** Lists with a search, sortable columns and pages. The node searches, sorts and pages, so a list may have any length. */
-import type { ComponentChildren } from 'preact'
+import { type ComponentChildren, toChildArray } from 'preact'
 import { count } from '../format.ts'
 import { changeParams, linkTo, type Route } from '../route.ts'
 
@@ -45,26 +45,41 @@ interface ListProps {
 }
 
 export function List({ route, columns, sort, descending, children }: ListProps) {
+  const heading = (column: Column) => (
+    <th
+      key={column.label}
+      class={classOf(column)}
+      title={column.title}
+      aria-sort={column.sort !== sort ? undefined : descending ? 'descending' : 'ascending'}
+    >
+      {column.sort === undefined ? (
+        column.label
+      ) : (
+        <a href={sortLink(route, column, sort, descending)}>{column.label}</a>
+      )}
+    </th>
+  )
+  return <Rows headings={columns.map(heading)}>{children}</Rows>
+}
+
+/** A list in a fixed order. */
+export function Table({ columns, children }: Pick<ListProps, 'columns' | 'children'>) {
+  const heading = (column: Column) => (
+    <th key={column.label} class={classOf(column)} title={column.title}>
+      {column.label}
+    </th>
+  )
+  return <Rows headings={columns.map(heading)}>{children}</Rows>
+}
+
+/** Shows nothing if there are no rows. */
+function Rows({ headings, children }: { readonly headings: ComponentChildren; readonly children: ComponentChildren }) {
+  if (toChildArray(children).length === 0) return null
   return (
     <div class="scroll">
       <table class="list">
         <thead>
-          <tr>
-            {columns.map((column) => (
-              <th
-                key={column.label}
-                class={classOf(column)}
-                title={column.title}
-                aria-sort={column.sort !== sort ? undefined : descending ? 'descending' : 'ascending'}
-              >
-                {column.sort === undefined ? (
-                  column.label
-                ) : (
-                  <a href={sortLink(route, column, sort, descending)}>{column.label}</a>
-                )}
-              </th>
-            ))}
-          </tr>
+          <tr>{headings}</tr>
         </thead>
         <tbody>{children}</tbody>
       </table>
@@ -78,8 +93,7 @@ function classOf({ isNumber = false, isMinor = false }: Pick<Column, 'isNumber' 
 
 function sortLink({ page, name, params }: Route, column: Column, sort: string, descending: boolean): string {
   const isDescending = column.sort === sort ? !descending : column.isNumber === true
-  const search = params.get('search') ?? ''
-  return linkTo(page, name, { search, sort: column.sort, descending: isDescending })
+  return linkTo(page, name, { ...Object.fromEntries(params), offset: 0, sort: column.sort, descending: isDescending })
 }
 
 export function Pager({
@@ -96,15 +110,37 @@ export function Pager({
   const last = Math.min(offset + PAGE_ROWS, total)
   return (
     <nav class="pager" aria-label="Pages">
-      {offset > 0 ? (
-        <a href={to(Math.max(0, offset - PAGE_ROWS))}>← Previous</a>
-      ) : (
-        <span class="quiet">← Previous</span>
-      )}
+      <PageLink href={offset > 0 ? to(Math.max(0, offset - PAGE_ROWS)) : undefined}>← Previous</PageLink>
       <span>
         {count(Math.min(offset + 1, total))}–{count(last)} of {count(total)}
       </span>
-      {last < total ? <a href={to(last)}>Next →</a> : <span class="quiet">Next →</span>}
+      <PageLink href={last < total ? to(last) : undefined}>Next →</PageLink>
     </nav>
   )
+}
+
+const PAGES_REMEMBERED_MAX = 1_000
+/** The page before each page that this tab has shown a link to, both by their URLs. A cursor only leads forward. */
+const previousPages = new Map<string, string>()
+
+/** Pages through a list by the URL's parameter `after`. `next` is its value for the next page, if there is one. */
+export function CursorPager({ route, next }: { readonly route: Route; readonly next: string | undefined }) {
+  const after = route.params.get('after') ?? undefined
+  if (after === undefined && next === undefined) return null
+  const to = (cursor?: string) => linkTo(route.page, route.name, { ...Object.fromEntries(route.params), after: cursor })
+  if (next !== undefined) {
+    previousPages.set(to(next), to(after))
+    if (previousPages.size > PAGES_REMEMBERED_MAX) previousPages.delete(previousPages.keys().next().value!)
+  }
+  return (
+    <nav class="pager" aria-label="Pages of messages">
+      <PageLink href={after && to()}>First</PageLink>
+      <PageLink href={previousPages.get(to(after))}>← Previous</PageLink>
+      <PageLink href={next && to(next)}>Next →</PageLink>
+    </nav>
+  )
+}
+
+function PageLink({ href, children }: { readonly href: string | undefined; readonly children: ComponentChildren }) {
+  return href === undefined ? <span class="quiet">{children}</span> : <a href={href}>{children}</a>
 }

@@ -1,6 +1,9 @@
 /** The members of the cluster, and the state of the node that serves the page. */
+
+import type { ClusterMember } from '../../client/browser.ts'
 import { bytes, count } from '../format.ts'
-import type { Member, NodeStatus } from '../status.ts'
+import type { NodeStatus } from '../status.ts'
+import { Detail } from './details.tsx'
 
 export function NodeDetails({ status }: { readonly status: NodeStatus }) {
   const { machine } = status
@@ -32,30 +35,26 @@ export function NodeDetails({ status }: { readonly status: NodeStatus }) {
       )}
       <h2>This node: {status.node}</h2>
       <dl class="details columns">
-        <Detail label="Role" value={status.role} />
-        <Detail label="Leader" value={status.leader ?? 'none'} isBad={status.leader === undefined} />
-        <Detail label="Term" value={count(status.term)} />
-        <Detail
-          label="Applied"
-          value={`${count(status.appliedIndex)} of ${count(status.commitIndex)} committed entries`}
-        />
-        <Detail label="Log" value={`entries ${count(status.firstIndex)} to ${count(status.lastIndex)}`} />
-        <Detail
-          label="Checkpoint"
-          value={status.checkpointIndex === 0 ? 'none' : `at ${count(status.checkpointIndex)}`}
-        />
-        <Detail label="Free disk" value={bytes(status.diskFreeBytes)} />
-        <Detail label="Memory" value={bytes(status.memoryBytes)} />
-        <Detail label="Sessions" value={count(status.sessions)} />
-        <Detail label="Release" value={status.version} />
-        <Detail label="Machine version" value={`${machine.version} of ${machine.known}`} />
-        {machine.waitsFor.length > 0 && <Detail label="Upgrade waits for" value={machine.waitsFor.join(', ')} />}
+        <Detail label="Role">{status.role}</Detail>
+        <Detail label="Leader">{status.leader ?? <span class="bad">none</span>}</Detail>
+        <Detail label="Term">{count(status.term)}</Detail>
+        <Detail label="Applied">{`${count(status.appliedIndex)} of ${count(status.commitIndex)} committed entries`}</Detail>
+        <Detail label="Log">{`entries ${count(status.firstIndex)} to ${count(status.lastIndex)}`}</Detail>
+        <Detail label="Checkpoint">
+          {status.checkpointIndex === 0 ? 'none' : `at ${count(status.checkpointIndex)}`}
+        </Detail>
+        <Detail label="Free disk">{bytes(status.diskFreeBytes)}</Detail>
+        <Detail label="Memory">{bytes(status.memoryBytes)}</Detail>
+        <Detail label="Sessions">{count(status.sessions)}</Detail>
+        <Detail label="Release">{status.version}</Detail>
+        <Detail label="Machine version">{`${machine.version} of ${machine.known}`}</Detail>
+        {machine.waitsFor.length > 0 && <Detail label="Upgrade waits for">{machine.waitsFor.join(', ')}</Detail>}
       </dl>
     </>
   )
 }
 
-function MemberRow({ member, status }: { readonly member: Member; readonly status: NodeStatus }) {
+function MemberRow({ member, status }: { readonly member: ClusterMember; readonly status: NodeStatus }) {
   const { id, connected, down, progress, role, url } = member
   const isLeader = id === status.leader
   return (
@@ -79,20 +78,5 @@ function MemberRow({ member, status }: { readonly member: Member; readonly statu
         )}
       </td>
     </tr>
-  )
-}
-
-interface DetailProps {
-  readonly label: string
-  readonly value: string
-  readonly isBad?: boolean
-}
-
-function Detail({ label, value, isBad = false }: DetailProps) {
-  return (
-    <div>
-      <dt>{label}</dt>
-      <dd class={isBad ? 'bad' : ''}>{value}</dd>
-    </div>
   )
 }

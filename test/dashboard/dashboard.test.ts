@@ -1,13 +1,14 @@
 /** Tests the dashboard in Chromium, on real nodes, as an operator uses it. */
-import type { Page } from 'playwright-core'
+import type { Locator } from 'playwright-core'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Client, connect, PermanentError } from '../../client/index.ts'
+import { RawClient } from '../../client/raw/index.ts'
 import { TestMesh } from '../integration/mesh.ts'
 import { eventually } from '../support/eventually.ts'
+import { go, sees } from './actions.ts'
 import { openDashboard } from './browser.ts'
 
 const LONG = 'a-word-that-does-not-end-'.repeat(8)
-const pages = ['', 'queues', 'dead-letters', 'connections', 'nodes', 'users']
 
 let mesh: TestMesh
 let url: string
@@ -18,8 +19,6 @@ beforeAll(async () => {
 })
 
 afterAll(() => mesh.close())
-
-const sees = (page: Page, text: string | RegExp) => page.getByText(text).first().waitFor()
 
 it('An operator finds a failed message among the dead letters, and redrives it', async () => {
   const client = await mesh.clientOf([url], { logger: false })
@@ -36,8 +35,8 @@ it('An operator finds a failed message among the dead letters, and redrives it',
 
   const page = await openDashboard(url)
   await page.getByRole('link', { name: 'Dead letters' }).click()
-  await page.getByText('the printer is on fire').first().click()
-  await sees(page, '"order": 4711')
+  await sees(page, 'the printer is on fire')
+  await sees(page, '{"order":4711}')
   isBroken = false
   await page.getByRole('button', { name: 'Redrive', exact: true }).click()
   await sees(page, 'Moves 1 dead letter (rejected) back to the queue mail.')
@@ -77,15 +76,23 @@ it('Names, bodies and errors that look like HTML stay text', async () => {
   await client.queue(`from.${html}`).send(html, { headers: { [html]: html } })
   const [message] = await client.queue(`from.${html}`).receive()
   await message!.reject({ error: html })
+  await client.schedule(html, { cron: '@yearly' }, { queue: html, body: html })
 
   const page = await openDashboard(url, 'queues')
   await page.getByRole('link', { name: html, exact: true }).click()
   await page.getByRole('heading', { name: html }).waitFor()
-  await page.locator('summary').first().click()
-  await sees(page, html)
-  await page.getByRole('link', { name: 'Connections' }).click()
-  await page.getByRole('cell', { name: html }).first().waitFor()
-  expect(await page.locator('img').count()).toBe(0)
+  const isText = async (shown: Locator) => {
+    await shown.first().waitFor()
+    expect(await page.locator('img').count()).toBe(0)
+  }
+  await isText(page.locator('.excerpt', { hasText: html }))
+  await page.getByRole('link', { name: message!.id }).click()
+  await isText(page.locator('pre.error', { hasText: html }))
+  for (const name of ['Connections', 'Schedules']) {
+    await go(page, name)
+    await page.getByRole('heading', { name }).waitFor()
+    await isText(page.getByRole('cell', { name: html }))
+  }
 })
 
 it('A queue is purged only after a confirmation, and the keyboard is enough for that', async () => {
@@ -157,6 +164,7 @@ it('The list of queues is searched and sorted by the node, and its URL can be sh
 
 describe('The layout of the pages', () => {
   let client: Client
+  let id: string
 
   beforeAll(async () => {
     client = await connect(url, { name: LONG })
@@ -166,21 +174,49 @@ describe('The layout of the pages', () => {
     await client.queue(LONG).send(LONG)
     const [message] = await client.queue(LONG).receive()
     await message!.reject({ error: LONG })
+    id = message!.id
     await client.queue(LONG).send(LONG)
+    await client.queue(LONG).send(LONG, { delayMs: 3_600_000 })
+    await client.queue(LONG).bind(LONG)
+    await client.schedule(LONG, { cron: '@yearly' }, { queue: LONG, body: LONG })
+    await client.admin.addVirtualHost(LONG.slice(0, 100))
+    await RawClient.of(client).command({ type: 'declareExchange', exchange: LONG, kind: 'direct' })
+    await RawClient.of(client).command({ type: 'bindExchange', exchange: LONG, queue: LONG, key: LONG })
   })
 
   afterAll(() => client.close())
 
-  it.each([...pages, `queues/${LONG}`])('fits a phone without sideways scrolling: #/%s', async (place) => {
-    const page = await openDashboard(url, place, { viewport: { width: 360, height: 700 }, hasTouch: true })
-    await page.getByRole('heading', { level: 1 }).waitFor()
-    // The lists arrive a moment after the headings.
-    if (place !== 'nodes')
-      await page
-        .getByText(/a-word-that|No messages|There are no/)
-        .first()
-        .waitFor()
-    expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(360)
+  it('has a title for each page, and fits a phone without sideways scrolling', async () => {
+    const page = await openDashboard(url, '', { viewport: { width: 360, height: 700 }, hasTouch: true })
+    const long = /a-word-that/
+    const tab = (name: string) => page.getByRole('region', { name }).getByRole('cell').getByText(long)
+    const cell = page.getByRole('cell').getByText(long)
+    // Each page with its title, and with a part of it that arrives last.
+    const pages: readonly (readonly [route: string, title: string, content: Locator])[] = [
+      ['', 'Overview', cell],
+      [`queues?search=${LONG}`, 'Queues', cell],
+      [`queues/${LONG}`, `${LONG} · Queues`, tab('Ready')],
+      ...['Delayed', 'Dead', 'Bindings'].map(
+        (name) => [`queues/${LONG}?tab=${name.toLowerCase()}`, `${LONG} · Queues`, tab(name)] as const,
+      ),
+      [`queues/${LONG}?tab=settings`, `${LONG} · Queues`, page.getByRole('rowheader')],
+      [`messages/${id}`, `${id} · Message`, page.locator('pre')],
+      ['dead-letters', 'Dead letters', page.locator('.excerpt')],
+      ['schedules', 'Schedules', cell],
+      [`schedules/${LONG}`, `${LONG} · Schedules`, page.locator('pre')],
+      ['exchanges', 'Exchanges', cell],
+      [`exchanges/${LONG}`, `${LONG} · Exchanges`, cell],
+      ['virtual-hosts', 'Virtual hosts', cell],
+      ['connections', 'Connections', cell],
+      ['nodes', 'Nodes', page.getByRole('cell')],
+      ['users', 'Users', page.getByText('There are no users.')],
+    ]
+    for (const [route, title, content] of pages) {
+      await page.evaluate((hash) => location.assign(hash), `#/${route}`)
+      await expect.poll(() => page.title(), { timeout: 15_000 }).toBe(`${title} · meshmq`)
+      await content.first().waitFor()
+      expect(await page.evaluate(() => document.documentElement.scrollWidth), route).toBe(360)
+    }
   })
 
   it.each([

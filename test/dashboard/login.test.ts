@@ -3,6 +3,7 @@ import { expect, it } from 'vitest'
 import { TestMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
+import { go, runAction, sees } from './actions.ts'
 import { logIn, openDashboard } from './browser.ts'
 
 const TOKEN = 'a-token-that-nobody-guesses-in-time'
@@ -61,8 +62,13 @@ it('A user logs in with a password, and sees what the user may see', async () =>
   const client = await mesh.clientOf(mesh.urls, { token: TOKEN })
   await client.admin.setUser('watcher', { password: 'a long password', rights: { observe: true } })
   await client.admin.setUser('worker', { password: 'another password', rights: { queues: ['jobs'] } })
-  const openAs = async (user: string, password: string) => {
-    const page = await openDashboard(mesh.url('n1'), 'users')
+  for (const name of ['jobs', 'payroll']) {
+    await client.queue(name).declare()
+    await client.queue(name).send(name)
+    await (await client.queue(name).receive())[0]!.reject({ error: `${name} failed` })
+  }
+  const openAs = async (user: string, password: string, route = 'users') => {
+    const page = await openDashboard(mesh.url('n1'), route)
     await logIn(page, user, password)
     return page
   }
@@ -70,6 +76,21 @@ it('A user logs in with a password, and sees what the user may see', async () =>
   await watcher.getByText("lacks the right 'admin'").waitFor()
   await watcher.getByRole('link', { name: 'Queues' }).click()
   await watcher.getByRole('link', { name: 'meshmq.dead-letters' }).waitFor()
-  const worker = await openAs('worker', 'another password')
-  await worker.getByText('This user may not see the cluster').waitFor()
+  await watcher.getByRole('link', { name: 'jobs' }).click()
+  await sees(watcher, "lacks the right 'queues' for 'jobs'")
+  expect(await watcher.getByRole('main').getByRole('button').count()).toBe(0)
+
+  const worker = await openAs('worker', 'another password', '')
+  await worker.getByRole('link', { name: 'jobs' }).waitFor()
+  expect(await worker.getByRole('main').getByRole('cell').getByRole('link').allInnerTexts()).toEqual(['jobs'])
+  const pages = await worker.getByRole('navigation').getByRole('link').allInnerTexts()
+  expect(pages).toEqual(['Queues', 'Dead letters', 'Schedules', 'Exchanges'])
+  await worker.getByRole('link', { name: 'jobs' }).click()
+  await sees(worker.getByRole('figure', { name: 'Messages', exact: true }), /\d\d:\d\d/)
+  await go(worker, 'Dead 1')
+  await sees(worker, 'jobs failed')
+  expect(await worker.getByRole('button', { name: 'Delete queue' }).count()).toBe(0)
+  expect(await worker.getByText('payroll').count()).toBe(0)
+  expect(await runAction(worker, 'Retry')).toBe('The message is back in jobs.')
+  expect(await worker.getByRole('alert').count()).toBe(0)
 })

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
 import { TestMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
+import { runAction, sees } from './actions.ts'
 import { logIn, openDashboard } from './browser.ts'
 
 const TOKEN = 'a-token-that-nobody-guesses-in-time'
@@ -32,27 +33,11 @@ afterAll(async () => {
   await mesh?.close()
 })
 
-const sees = (page: Page, text: string | RegExp) => page.getByText(text).first().waitFor()
-
 /** Opens the dashboard as the operator. */
 async function openAsOperator(route: string): Promise<Page> {
   const page = await openDashboard(url, route, phone)
   await logIn(page, '', TOKEN)
   return page
-}
-
-/** Opens the dialog of a button, fills in its fields, and confirms. Resolves with the text of the result. */
-async function runAction(page: Page, button: string, texts: Readonly<Record<string, string>> = {}): Promise<string> {
-  await page.getByRole('button', { name: button, exact: true }).click()
-  const dialog = page.getByRole('dialog')
-  for (const [label, text] of Object.entries(texts)) await dialog.getByLabel(new RegExp(`^${label}`)).fill(text)
-  const widths = await dialog.evaluate(({ scrollWidth, clientWidth }) => [scrollWidth, clientWidth])
-  expect(widths[0]).toBe(widths[1])
-  await dialog.getByRole('button', { name: button, exact: true }).click()
-  await dialog.locator('[type=submit]').waitFor({ state: 'detached' })
-  const done = await dialog.getByRole('status').innerText()
-  await dialog.getByRole('button', { name: 'Close' }).click()
-  return done
 }
 
 const twice = (password: string) => ({ 'New password': password, 'Repeat the password': password })

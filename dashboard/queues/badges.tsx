@@ -1,20 +1,9 @@
 /** Badges that summarize the settings of a queue. */
 import type { DeadLetterRoute, QueueFigures } from '../../client/browser.ts'
+import type { Rate } from '../../wire/model/queue-settings.ts'
 import { bytes, count, counted, duration } from '../format.ts'
-
-interface Badge {
-  readonly text: string
-  /** The tooltip. */
-  readonly title: string
-  readonly isWarning?: boolean
-}
-
-interface Rate {
-  readonly count: number
-  readonly perMs: number
-}
-
-const rateText = ({ count: messages, perMs }: Rate) => `${count(messages)} / ${duration(perMs)}`
+import { type Badge, BadgeList } from '../parts/badge-list.tsx'
+import { deadLetterText, rateText } from './settings.tsx'
 
 /** The settings that have a badge, in display order. */
 const badgeFor: Readonly<Record<string, (value: never) => Badge | undefined>> = {
@@ -34,8 +23,7 @@ const badgeFor: Readonly<Record<string, (value: never) => Badge | undefined>> = 
       return { text: 'no dead letters', title: 'Rejected messages are deleted' }
     }
     if (typeof to === 'string') return { text: `DLQ ${to}`, title: `Dead letters go to the queue ${to}` }
-    const route = 'topic' in to ? `the topic ${to.topic}` : `the exchange '${to.exchange}'`
-    return { text: 'DLX', title: `Dead letters are published again, to ${route}` }
+    return { text: 'DLX', title: `Dead letters are published again, to ${deadLetterText(to)}` }
   },
   maxLength: (length: number) => ({ text: `max ${count(length)}`, title: 'Maximum length of the queue' }),
   maxBytes: (size: number) => ({ text: `max ${bytes(size)}`, title: 'Maximum size of the queue' }),
@@ -51,13 +39,5 @@ export function Badges({ queue }: { readonly queue: QueueFigures }) {
     const badge = value === undefined ? undefined : make(value as never)
     return badge === undefined ? [] : [badge]
   })
-  return (
-    <span class="badges">
-      {badges.map(({ text, title, isWarning }) => (
-        <span key={text} class={`badge ${isWarning ? 'warning' : ''}`} title={title}>
-          {text}
-        </span>
-      ))}
-    </span>
-  )
+  return <BadgeList badges={badges} />
 }

@@ -1,0 +1,53 @@
+/** Formats the body and the headers of a message as text. */
+import type { StoredMessage } from '../../client/browser.ts'
+
+/** Longer texts would make the page slow. */
+const CHARS_MAX = 20_000
+const BYTES_SHOWN = 256
+/** A row of a list shows this much of a body. */
+const PREVIEW_CHARS = 200
+
+type Content = Pick<StoredMessage, 'body' | 'raw' | 'contentType'>
+
+export function bodyText(message: Content): string {
+  const text = textOf(message, 2)
+  return text.length <= CHARS_MAX ? text : `${text.slice(0, CHARS_MAX)}\n… ${text.length - CHARS_MAX} more characters`
+}
+
+/** The start of the body, on one line. */
+export function bodyPreview(message: Content): string {
+  return textOf(message, 0).slice(0, PREVIEW_CHARS).replace(/\s+/g, ' ')
+}
+
+export function valueText(value: unknown, indent = 0): string {
+  if (typeof value === 'string') return value
+  if (value instanceof Uint8Array) return bytesText(value)
+  return JSON.stringify(value, plain, indent) ?? 'undefined'
+}
+
+function textOf(message: Content, indent: number): string {
+  try {
+    // `JSON.parse` rounds long numbers, such as 64-bit ids. Such a body is shown as it was sent.
+    const sent = message.contentType?.includes('json') ? bytesText(message.raw) : ''
+    return /\d{16}/.test(sent) ? sent : valueText(message.body, indent)
+  } catch (error) {
+    return `${(error as Error).message}\n${bytesText(message.raw)}`
+  }
+}
+
+/** Replaces values that JSON does not have. */
+function plain(_: string, value: unknown): unknown {
+  if (typeof value === 'bigint') return `${value}n`
+  if (value instanceof Uint8Array) return bytesText(value)
+  if (value instanceof Map) return Object.fromEntries(value)
+  if (value instanceof Set) return [...value]
+  return value
+}
+
+/** Bytes that are printable UTF-8 are shown as text, since many AMQP clients name no content type. */
+function bytesText(bytes: Uint8Array): string {
+  const text = new TextDecoder().decode(bytes)
+  if (!/\uFFFD|[^\P{Control}\t\r\n]/u.test(text)) return text
+  const shown = [...bytes.subarray(0, BYTES_SHOWN)].map((byte) => byte.toString(16).padStart(2, '0')).join(' ')
+  return `${bytes.length} bytes: ${shown}${bytes.length > BYTES_SHOWN ? ' …' : ''}`
+}

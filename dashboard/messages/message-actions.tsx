@@ -1,0 +1,65 @@
+/** The operator's actions on one message: retry, promote and remove. */
+import type { ListedMessage } from '../../client/browser.ts'
+import { Action } from '../parts/action.tsx'
+import { useMay } from '../permissions.ts'
+import { useClient } from '../session.ts'
+
+interface MessageActionsProps {
+  /** The queue that has the message. */
+  readonly queue: string
+  readonly message: Pick<ListedMessage, 'id' | 'state' | 'isDeadLetter' | 'deadLetters'>
+  readonly refresh: () => void
+}
+
+/** The queue that a dead letter came from. Undefined for other messages. */
+export function originOf({ isDeadLetter, deadLetters }: Pick<ListedMessage, 'isDeadLetter' | 'deadLetters'>) {
+  return isDeadLetter ? deadLetters[0]?.queue : undefined
+}
+
+export function MessageActions({ queue: name, message, refresh }: MessageActionsProps) {
+  const queue = useClient().queue(name)
+  const may = useMay()
+  const { id, state } = message
+  // A queue can hold dead letters with the same id from several queues. Their origins tell them apart.
+  const origin = originOf(message)
+  // The message may have moved on since the page showed it.
+  const report = async (call: Promise<boolean | number>, done: string, missed: string) => {
+    const wasThere = await call
+    refresh()
+    return wasThere ? done : `Nothing has changed: ${missed}.`
+  }
+  return (
+    <>
+      {origin !== undefined && state === 'ready' && may('queues', origin) && (
+        <Action
+          label="Retry"
+          question={`Moves the message ${id} back to the end of the queue ${origin}.`}
+          run={() =>
+            report(
+              queue.redrive({ ids: [id], origin }),
+              `The message is back in ${origin}.`,
+              `the message is no longer in ${name}, or the queue ${origin} does not exist`,
+            )
+          }
+        />
+      )}
+      {state === 'delayed' && may('queues', name) && (
+        <Action
+          label="Promote"
+          question={`The message ${id} becomes due now.`}
+          run={() => report(queue.promote(id), 'The message is due.', 'the message is no longer delayed')}
+        />
+      )}
+      {(may('queues', name) || (origin !== undefined && may('queues', origin))) && (
+        <Action
+          label="Remove"
+          isDangerous
+          question={`Permanently deletes the message ${id} from ${name}.${state === 'in-flight' ? ' Its handler is told to stop.' : ''}`}
+          run={() =>
+            report(queue.remove(id, { origin }), 'The message is removed.', `the message is no longer in ${name}`)
+          }
+        />
+      )}
+    </>
+  )
+}

@@ -1,0 +1,110 @@
+/** The messages of a queue in one state, a page at a time, each with its actions. */
+import type { DeathReason, ListedMessage } from '../../client/browser.ts'
+import { count } from '../format.ts'
+import { type Column, CursorPager, Table } from '../parts/list.tsx'
+import { Failure, Nothing } from '../parts/notice.tsx'
+import { Time } from '../parts/time.tsx'
+import { SECOND, usePoll } from '../poll.ts'
+import { linkTo, type Route } from '../route.ts'
+import { useClient } from '../session.ts'
+import { bodyPreview } from './body-text.ts'
+import { MessageActions, originOf } from './message-actions.tsx'
+
+const PAGE_ROWS = 20
+
+interface MessageListProps {
+  /** Its parameter `after` is the position of the page. */
+  readonly route: Route
+  readonly queue: string
+  readonly state: ListedMessage['state']
+  /** These select dead letters. */
+  readonly origin?: string | undefined
+  readonly reason?: DeathReason | undefined
+  /** Called after a change of a message. */
+  readonly refresh: () => void
+}
+
+/** The time that orders each list. */
+const times = {
+  ready: { label: 'Published', of: (message: ListedMessage) => message.timestamp },
+  dead: { label: 'Dead-lettered', of: (message: ListedMessage) => deathOf(message)?.timestamp ?? message.timestamp },
+  delayed: { label: 'Due', of: (message: ListedMessage) => message.dueAt },
+  'in-flight': { label: 'Delivered', of: (message: ListedMessage) => message.since },
+}
+
+const deathOf = ({ isDeadLetter, deadLetters }: ListedMessage) => (isDeadLetter ? deadLetters[0] : undefined)
+
+export function MessageList({ route, queue, state, origin, reason, refresh }: MessageListProps) {
+  const client = useClient()
+  const after = route.params.get('after') ?? undefined
+  const options = { state, origin, reason, after, max: PAGE_ROWS }
+  const key = JSON.stringify([queue, options])
+  const poll = usePoll(async () => ({ key, ...(await client.queue(queue).list(options)) }), 2 * SECOND, key)
+  // The rows of another list stay only until this one arrives, and must not offer actions on this queue.
+  const isCurrent = poll.value?.key === key
+  const { messages, next } = poll.value ?? {}
+  const time = times[state === 'ready' && messages?.some(({ isDeadLetter }) => isDeadLetter) ? 'dead' : state]
+  const columns: readonly Column[] = [
+    { label: 'Id' },
+    { label: 'Message' },
+    { label: 'Attempt', isNumber: true, isMinor: true },
+    { label: time.label, isNumber: true },
+    { label: '', isNumber: true },
+  ]
+  const changed = () => {
+    poll.refresh()
+    refresh()
+  }
+  return (
+    <div class="messages" aria-busy={!isCurrent}>
+      <Failure error={poll.error} />
+      {messages?.length === 0 && (
+        <Nothing>{`No ${after === undefined ? '' : 'further '}messages are ${state.replace('-', ' ')}.`}</Nothing>
+      )}
+      <Table columns={columns}>
+        {messages?.map((message) => (
+          <tr key={`${message.id} ${originOf(message)}`}>
+            <td class="name">
+              <a href={linkTo('messages', message.id, { queue, origin: originOf(message) })}>
+                <code>{message.id}</code>
+              </a>
+            </td>
+            <td class="content">
+              <Excerpt message={message} queue={origin ?? queue} />
+            </td>
+            <td class="number minor">{count(deathOf(message)?.attempts ?? message.attempt)}</td>
+            <td class="number">
+              <Time at={time.of(message)} />
+            </td>
+            <td class="number">{isCurrent && <MessageActions queue={queue} message={message} refresh={changed} />}</td>
+          </tr>
+        ))}
+      </Table>
+      <CursorPager route={route} next={isCurrent ? next : undefined} />
+    </div>
+  )
+}
+
+function Excerpt({ message, queue }: { readonly message: ListedMessage; readonly queue: string }) {
+  const { topic, client, node } = message
+  const death = deathOf(message)
+  const error = death === undefined ? message.lastError?.message : (death.error ?? death.reason)
+  return (
+    <>
+      <div class="excerpt">
+        {topic !== queue && topic !== '' && <span class="badge">{topic}</span>} <code>{bodyPreview(message)}</code>
+      </div>
+      {error !== undefined && (
+        <div class="excerpt bad">
+          {death !== undefined && death.queue !== queue && <span class="quiet">{death.queue}: </span>}
+          {error}
+        </div>
+      )}
+      {client !== undefined && <div class="excerpt quiet">with {consumerText(client, node)}</div>}
+    </>
+  )
+}
+
+export function consumerText(client: string, node: string | undefined): string {
+  return `${client || 'a client without a name'}${node === undefined ? ', not connected' : ` on ${node}`}`
+}

@@ -1,0 +1,134 @@
+/** One message, found by its id: the queues that have it, its body, headers and history, and the actions on it. */
+import type { Client, ListedMessage, MessageCopy, MessageWhereabouts } from '../../client/browser.ts'
+import { MeshError } from '../../client/browser.ts'
+import { bytes, count, moment } from '../format.ts'
+import { bodyText, valueText } from '../messages/body-text.ts'
+import { History } from '../messages/history.tsx'
+import { MessageActions, originOf } from '../messages/message-actions.tsx'
+import type { PageProps } from '../page.ts'
+import { Detail } from '../parts/details.tsx'
+import { Failure, Nothing } from '../parts/notice.tsx'
+import { SECOND, usePoll } from '../poll.ts'
+import { linkTo } from '../route.ts'
+import { useClient } from '../session.ts'
+
+/** Why no queue has a message. */
+const absences: Readonly<Record<MessageWhereabouts['state'], string>> = {
+  queued: 'The message has just left its queue.',
+  gone: 'No queue has this message any more. It was acknowledged or removed, has expired, or was routed to no queue.',
+  unpublished: 'The cluster never got a message with this id.',
+  unknown: 'No queue has a message with this id.',
+}
+
+const states = { waiting: 'ready', delayed: 'delayed', held: 'in flight' } as const
+
+export function MessagePage({ route }: PageProps) {
+  const client = useClient()
+  const id = route.name ?? ''
+  const wanted = Object.fromEntries(route.params)
+  const { value, error, refresh } = usePoll(() => load(client, id, wanted), 2 * SECOND, JSON.stringify(wanted))
+  const { found, copy, message, refusal } = value ?? {}
+  return (
+    <>
+      <div class="title">
+        <h1>Message {id}</h1>
+        <p class="buttons">
+          {copy !== undefined && message !== undefined && (
+            <MessageActions queue={copy.queue} message={message} refresh={refresh} />
+          )}
+        </p>
+      </div>
+      <Failure error={error ?? refusal} />
+      {value === undefined && error === undefined && <Nothing>Searching…</Nothing>}
+      {found !== undefined && message === undefined && refusal === undefined && (
+        <Nothing>{absences[found.state]}</Nothing>
+      )}
+      {copy !== undefined && (
+        <dl class="details">
+          <Detail label="State">
+            <State copy={copy} /> in <a href={linkTo('queues', copy.queue)}>{copy.queue}</a>
+          </Detail>
+          <Detail label="Other copies">
+            {found!.copies.length > 1 &&
+              found!.copies
+                .filter((other) => other !== copy)
+                .map((other) => (
+                  <div key={`${other.queue} ${originOf(other)}`}>
+                    <State copy={other} /> in{' '}
+                    <a href={linkTo('messages', id, { queue: other.queue, origin: originOf(other) })}>{other.queue}</a>
+                  </div>
+                ))}
+          </Detail>
+        </dl>
+      )}
+      {message !== undefined && <Content message={message} />}
+    </>
+  )
+}
+
+/** Finds all copies, and reads the one that the URL names, or else a dead letter, or else the first. */
+async function load(client: Client, id: string, wanted: { readonly queue?: string; readonly origin?: string }) {
+  const found = await client.find(id)
+  const { copies } = found
+  const isWanted = (each: MessageCopy) => each.queue === wanted.queue && originOf(each) === wanted.origin
+  // After a retry the message is in its queue of origin.
+  const copy =
+    copies.find(isWanted) ??
+    copies.find(({ queue }) => queue === wanted.origin) ??
+    copies.find((each) => each.isDeadLetter) ??
+    copies[0]
+  try {
+    return { found, copy, message: copy && (await client.queue(copy.queue).get(id, { origin: originOf(copy) })) }
+  } catch (error) {
+    // The permission `observe` is enough to see where a message is, but not to read it.
+    if (error instanceof MeshError && error.code === 'Forbidden') return { found, copy, refusal: error }
+    throw error
+  }
+}
+
+function State({ copy }: { readonly copy: MessageCopy }) {
+  const origin = originOf(copy)
+  if (origin === undefined) return <span class="badge">{states[copy.state]}</span>
+  return <span class="badge warning">dead letter of {origin}</span>
+}
+
+function Content({ message }: { readonly message: ListedMessage }) {
+  const { topic, exchange, timestamp, attempt, key, priority } = message
+  return (
+    <>
+      <h2>History</h2>
+      <History message={message} />
+      <h2>Body</h2>
+      <pre>{bodyText(message)}</pre>
+      <div class="halves">
+        <section>
+          <h2>Properties</h2>
+          <dl class="details">
+            <Detail label="Exchange">{exchange === '' ? 'the default exchange' : exchange}</Detail>
+            <Detail label={exchange === undefined ? 'Topic' : 'Routing key'}>{topic}</Detail>
+            <Detail label="Published">{moment(timestamp)}</Detail>
+            <Detail label="Scheduled for">{message.scheduledFor && moment(message.scheduledFor)}</Detail>
+            <Detail label="Attempt">{!message.isDeadLetter && count(attempt)}</Detail>
+            <Detail label="Ordering key">{key}</Detail>
+            <Detail label="Priority">{priority}</Detail>
+            <Detail label="Size of the body">{bytes(message.raw.length)}</Detail>
+            <Detail label="Content type">{message.contentType}</Detail>
+            <Detail label="Correlation id">{message.correlationId}</Detail>
+            <Detail label="Reply to">{message.replyTo}</Detail>
+          </dl>
+        </section>
+        <section>
+          <h2>Headers</h2>
+          {Object.keys(message.headers).length === 0 && <span class="quiet">None.</span>}
+          <dl class="details">
+            {Object.entries(message.headers).map(([name, value]) => (
+              <Detail key={name} label={name}>
+                {valueText(value)}
+              </Detail>
+            ))}
+          </dl>
+        </section>
+      </div>
+    </>
+  )
+}

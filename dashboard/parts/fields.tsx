@@ -1,0 +1,147 @@
+/** Form fields for dialogs, and the functions that read their values. */
+import type { ComponentChildren } from 'preact'
+
+interface FieldProps {
+  readonly label: string
+  readonly name: string
+  /** Shown while the field is empty. */
+  readonly placeholder?: string | undefined
+  readonly isRequired?: boolean
+}
+
+const verbatim = { autocomplete: 'off', autocapitalize: 'none', spellcheck: false } as const
+
+export function TextField({ label, name, placeholder, isRequired, value }: FieldProps & { readonly value?: string }) {
+  return (
+    <label>
+      {label}
+      <input name={name} placeholder={placeholder} required={isRequired} defaultValue={value} {...verbatim} />
+    </label>
+  )
+}
+
+export function LinesField({ label, name, placeholder, isRequired, rows }: FieldProps & { readonly rows: number }) {
+  return (
+    <label>
+      {label}
+      <textarea name={name} placeholder={placeholder} required={isRequired} rows={rows} {...verbatim} />
+    </label>
+  )
+}
+
+export function NumberField({ label, name, placeholder, value }: FieldProps & { readonly value?: number | undefined }) {
+  return (
+    <label>
+      {label}
+      <input type="number" min={0} name={name} placeholder={placeholder} defaultValue={value} />
+    </label>
+  )
+}
+
+/** Milliseconds by unit, the largest first. */
+const units = { days: 86_400_000, hours: 3_600_000, minutes: 60_000, seconds: 1_000, ms: 1 }
+
+/** A number with a choice of units. `value` is in milliseconds. */
+export function DurationField(props: FieldProps & { readonly value?: number | undefined }) {
+  const { label, name, placeholder, isRequired, value } = props
+  const unitMs = value ? Object.values(units).find((ms) => value % ms === 0)! : units.seconds
+  return (
+    <div class="duration">
+      <label>
+        {label}
+        <input
+          type="number"
+          min={0}
+          step="any"
+          name={name}
+          placeholder={placeholder}
+          required={isRequired}
+          defaultValue={value === undefined ? undefined : value / unitMs}
+        />
+      </label>
+      <select name={`${name}.unit`} aria-label={`Unit of ${label}`}>
+        {Object.entries(units).map(([unit, ms]) => (
+          <option key={unit} value={ms} selected={ms === unitMs}>
+            {unit}
+          </option>
+        ))}
+      </select>
+    </div>
+  )
+}
+
+interface SelectProps extends Pick<FieldProps, 'label' | 'name'> {
+  /** The labels by value. Without `value` the first one is selected. */
+  readonly options: readonly (readonly [value: string, label: string])[]
+  readonly value?: string | undefined
+  readonly onChange?: (value: string) => void
+}
+
+export function SelectField({ label, name, options, value, onChange }: SelectProps) {
+  return (
+    <label>
+      {label}
+      <select name={name} onChange={({ currentTarget }) => onChange?.(currentTarget.value)}>
+        {options.map(([each, text]) => (
+          <option key={each} value={each} selected={each === value}>
+            {text}
+          </option>
+        ))}
+      </select>
+    </label>
+  )
+}
+
+export function CheckField({ name, children }: { readonly name: string; readonly children: ComponentChildren }) {
+  return (
+    <label class="choice">
+      <input type="checkbox" name={name} />
+      <span>{children}</span>
+    </label>
+  )
+}
+
+/** Fields that most users leave alone. They are folded away. */
+export function MoreFields({ label, children }: { readonly label: string; readonly children: ComponentChildren }) {
+  return (
+    <details class="more">
+      <summary>{label}</summary>
+      {children}
+    </details>
+  )
+}
+
+/** Undefined if the field is empty. */
+export function textIn(values: FormData, name: string): string | undefined {
+  return String(values.get(name) ?? '') || undefined
+}
+
+/** Undefined if the field is empty. The number of a `DurationField` is in milliseconds. */
+export function numberIn(values: FormData, name: string): number | undefined {
+  const text = textIn(values, name)
+  return text === undefined ? undefined : Math.round(Number(text) * Number(values.get(`${name}.unit`) ?? 1))
+}
+
+/** Reads lines of the form `name: value`, whose values are strings, or else one JSON object. Undefined if empty. */
+export function pairsIn(values: FormData, name: string): Record<string, unknown> | undefined {
+  const text = textIn(values, name)?.trim()
+  if (!text) return undefined
+  if (text.startsWith('{')) return parseJson(text, `The ${name} are`) as Record<string, unknown>
+  const lines = text.split(/\r?\n/).filter((line) => line.trim() !== '')
+  return Object.fromEntries(
+    lines.map((line) => {
+      const [, key, value] = /^\s*([^:\s][^:]*):(.*)$/.exec(line) ?? []
+      if (key === undefined) throw new Error(`Each line of the ${name} must be 'name: value', and '${line}' is not.`)
+      return [key.trim(), value!.trim()]
+    }),
+  )
+}
+
+/** `subject` begins the error message, such as `The body is`. */
+export function parseJson(text: string, subject: string): unknown {
+  try {
+    return JSON.parse(text)
+  } catch (error) {
+    throw new Error(`${subject} not valid JSON: ${(error as Error).message}`)
+  }
+}

@@ -1,0 +1,40 @@
+/** Virtual hosts on the pages of queues and exchanges, which show full names. */
+import type { VirtualHost } from '../../client/browser.ts'
+import { Namespace, ROOT_HOST } from '../../wire/model/virtual-host.ts'
+import { useMay } from '../permissions.ts'
+import { SECOND, usePoll } from '../poll.ts'
+import { useClient } from '../session.ts'
+import { BadgeList } from './badge-list.tsx'
+import { SelectField, TextField } from './fields.tsx'
+
+/** The virtual hosts other than `/`. Empty if the user may not list them. */
+export function useVirtualHosts(): readonly VirtualHost[] {
+  const { admin } = useClient()
+  const mayList = useMay()('observe')
+  return usePoll(async () => (mayList ? await admin.virtualHosts() : []), 10 * SECOND).value ?? []
+}
+
+/** Names the virtual host of a queue or exchange, unless that is `/`. */
+export function VirtualHostBadge({ name }: { readonly name: string }) {
+  const namespace = Namespace.of(name, new Set(useVirtualHosts().map(({ prefix }) => prefix)))
+  if (namespace.name === ROOT_HOST) return null
+  const title = `AMQP clients of this virtual host know it as ${namespace.localName(name)}`
+  return <BadgeList badges={[{ text: `virtual host ${namespace.name}`, title }]} />
+}
+
+/** The name of a new queue or exchange, and its virtual host if there is a choice. */
+export function NameFields({ hosts }: { readonly hosts: readonly VirtualHost[] }) {
+  const options = [ROOT_HOST, ...hosts.map(({ name }) => name)].map((name) => [name, name] as const)
+  return (
+    <div class="fields">
+      <TextField label="Name" name="name" isRequired />
+      {hosts.length > 0 && <SelectField label="Virtual host" name="virtualHost" options={options} />}
+    </div>
+  )
+}
+
+/** The full name of a name in the virtual host that `NameFields` have. Names in `/` are taken as they are typed. */
+export function fullNameIn(values: FormData, name = String(values.get('name'))): string {
+  const host = String(values.get('virtualHost') ?? ROOT_HOST)
+  return host === ROOT_HOST ? name : new Namespace(host, new Set()).fullName(name)
+}

@@ -1,0 +1,18 @@
+/** The permissions of the logged-in user. They only decide what the pages offer: the cluster checks every call. */
+import { createContext } from 'preact'
+import { useContext } from 'preact/hooks'
+import { isAllowed, type Permissions, type Right } from '../wire/model/rights.ts'
+
+/** Whether the user has the permission for the topic or queue. Without a subject: for any. */
+export type May = (right: Right, subject?: string) => boolean
+
+export const MayContext = createContext<May>(() => true)
+
+export function useMay(): May {
+  return useContext(MayContext)
+}
+
+/** A client without a user has all permissions. */
+export function mayOf(permissions: Permissions | undefined): May {
+  return (right, subject) => permissions === undefined || isAllowed(permissions, right, subject)
+}

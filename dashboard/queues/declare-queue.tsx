@@ -1,0 +1,50 @@
+/** The action that declares a queue. */
+import { checkPattern } from '../../wire/model/name-checks.ts'
+import { unlessNotFound } from '../not-found.ts'
+import { Action } from '../parts/action.tsx'
+import { MoreFields, TextField, textIn } from '../parts/fields.tsx'
+import { fullNameIn, NameFields, useVirtualHosts } from '../parts/virtual-host.tsx'
+import { useMay } from '../permissions.ts'
+import { linkTo } from '../route.ts'
+import { useClient } from '../session.ts'
+import { SettingFields, settingsIn } from './settings.tsx'
+
+export function DeclareQueue() {
+  const client = useClient()
+  const hosts = useVirtualHosts()
+  const may = useMay()
+  const declare = async (values: FormData) => {
+    const queue = client.queue(fullNameIn(values))
+    const pattern = textIn(values, 'pattern')
+    // These are checked first, so that a failure leaves no queue behind.
+    if (pattern !== undefined) {
+      checkPattern(pattern)
+      if (!may('subscribe', pattern)) throw new Error(`You lack the permission ‘subscribe’ for ${pattern}.`)
+    }
+    // `declare` would change the settings of an existing queue.
+    if (await unlessNotFound(queue.stats({ consistent: true })))
+      throw new Error(`The queue ${queue.name} exists already.`)
+    await queue.declare(settingsIn(values))
+    if (pattern !== undefined) await queue.bind(pattern)
+    location.hash = linkTo('queues', queue.name)
+    return `The queue ${queue.name} is declared.`
+  }
+  if (!may('queues')) return null
+  return (
+    <Action
+      label="Declare queue"
+      isMain
+      question="The queue is durable, and keeps its messages until a consumer acknowledges them."
+      fields={
+        <>
+          <NameFields hosts={hosts} />
+          <TextField label="Bind to topics (optional)" name="pattern" placeholder="orders.*" />
+          <MoreFields label="Settings">
+            <SettingFields />
+          </MoreFields>
+        </>
+      }
+      run={declare}
+    />
+  )
+}

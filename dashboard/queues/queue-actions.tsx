@@ -1,0 +1,86 @@
+/** The operator's actions on a queue: send, pause, resume, move, purge and delete. */
+import type { QueueStats } from '../../client/browser.ts'
+import { counted } from '../format.ts'
+import { SendToQueue } from '../messages/publish.tsx'
+import { Action } from '../parts/action.tsx'
+import { TextField } from '../parts/fields.tsx'
+import { useMay } from '../permissions.ts'
+import { linkTo } from '../route.ts'
+import { useClient } from '../session.ts'
+import { DEFAULT_DEAD_LETTERS } from './settings.tsx'
+
+interface QueueActionsProps {
+  readonly queue: QueueStats
+  readonly refresh: () => void
+}
+
+export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
+  const { queue: name, ready, delayed, unsettled, consumers } = stats
+  const may = useMay()
+  const queue = useClient().queue(name)
+  const resume = async () => {
+    await queue.resume()
+    refresh()
+    return 'The queue is resumed.'
+  }
+  const pause = async () => {
+    await queue.pause()
+    refresh()
+    return 'The queue is paused.'
+  }
+  const move = async (values: FormData) => {
+    const to = String(values.get('to'))
+    const moved = await queue.move({ to })
+    refresh()
+    return `${counted(moved, 'message')} moved to ${to}.`
+  }
+  const purge = async () => {
+    const purged = await queue.purge()
+    refresh()
+    return `${counted(purged.ready + purged.delayed, 'message')} deleted.`
+  }
+  const remove = async () => {
+    await queue.delete()
+    location.hash = linkTo('queues')
+    return `The queue ${name} is deleted.`
+  }
+  return (
+    <p class="buttons">
+      <SendToQueue queue={name} />
+      {may('manage') && stats.paused && (
+        <Action label="Resume" question="The queue delivers messages again." run={resume} />
+      )}
+      {may('manage') && !stats.paused && (
+        <Action
+          label="Pause"
+          question="The queue delivers no messages until it is resumed. It still accepts new ones."
+          run={pause}
+        />
+      )}
+      {may('queues', name) && (
+        <Action
+          label="Move messages"
+          question={`Moves ${counted(ready, 'ready message')} of ${name} to the end of another queue.`}
+          fields={<TextField label="Queue to move to" name="to" isRequired />}
+          run={move}
+        />
+      )}
+      {(may('manage') || may('queues', name)) && (
+        <Action
+          label="Purge"
+          isDangerous
+          question={`Permanently deletes ${counted(ready + delayed, 'message')} in ${name}. Messages in flight stay.`}
+          run={purge}
+        />
+      )}
+      {may('manage') && name !== DEFAULT_DEAD_LETTERS && (
+        <Action
+          label="Delete queue"
+          isDangerous
+          question={`Permanently deletes ${name} with ${counted(ready + delayed + unsettled, 'message')}, and cancels ${counted(consumers, 'consumer')}.`}
+          run={remove}
+        />
+      )}
+    </p>
+  )
+}

@@ -1,0 +1,180 @@
+/** The settings of a queue: as a table, and as the fields of dialogs. */
+import type { QueueChanges, QueueFigures, QueueOptions } from '../../client/browser.ts'
+import { defaults } from '../../wire/limits.ts'
+import { defaultRetryRule, type QueueSettingName, type Rate } from '../../wire/model/queue-settings.ts'
+import { bytes, count, duration } from '../format.ts'
+import { Action } from '../parts/action.tsx'
+import { DurationField, NumberField, numberIn, SelectField, TextField, textIn } from '../parts/fields.tsx'
+import { Table } from '../parts/list.tsx'
+import { useMay } from '../permissions.ts'
+import { useClient } from '../session.ts'
+
+/** The queue that gets the dead letters of all queues that name no other destination. */
+export const DEFAULT_DEAD_LETTERS = 'meshmq.dead-letters'
+
+interface Setting<Value> {
+  readonly label: string
+  /** What applies while it is not set. Without it the table shows the setting only if it is set. */
+  readonly unset?: string
+  readonly text: (value: Value) => string
+  /** The field that changes it. An array lists the choices. Without it only the SDK and the CLI can. */
+  readonly field?: 'number' | 'duration' | 'text' | readonly string[]
+}
+
+const yesOrNo = (value: boolean) => (value ? 'yes' : 'no')
+const pairs = (values: object) =>
+  Object.entries(values)
+    .map(([name, value]) => `${name}: ${value}`)
+    .join(', ') || 'none'
+
+export const rateText = ({ count: messages, perMs }: Rate) => `${count(messages)} / ${duration(perMs)}`
+
+const settings: { readonly [Name in QueueSettingName]: Setting<NonNullable<QueueOptions[Name]>> } = {
+  maxAttempts: { label: 'Maximum attempts', unset: 'no limit', text: count, field: 'number' },
+  retry: {
+    label: 'Backoff',
+    unset: `the client’s; with maximum attempts ${retryText({})}`,
+    text: retryText,
+  },
+  visibilityTimeoutMs: {
+    label: 'Visibility timeout',
+    unset: duration(defaults.visibilityTimeoutMs),
+    text: duration,
+    field: 'duration',
+  },
+  ttlMs: { label: 'Message TTL', unset: 'none', text: duration, field: 'duration' },
+  deadLetter: { label: 'Dead letters go to', unset: DEFAULT_DEAD_LETTERS, text: deadLetterText, field: 'text' },
+  overflow: { label: 'Overflow', unset: 'none', text: String, field: ['reject', 'drop-oldest', 'reject-dead-letter'] },
+  maxLength: { label: 'Maximum length', unset: 'no limit', text: count, field: 'number' },
+  maxBytes: { label: 'Maximum bytes', unset: 'no limit', text: bytes, field: 'number' },
+  rate: { label: 'Rate limit', unset: 'no limit', text: rateText },
+  perKey: {
+    label: 'For each key',
+    unset: '1 at a time',
+    text: ({ concurrency = 1, rate }) => `${count(concurrency)} at a time${rate ? `, ${rateText(rate)}` : ''}`,
+  },
+  singleActive: { label: 'Single active consumer', unset: 'no', text: yesOrNo },
+  maxPriority: { label: 'Maximum priority', unset: 'no limit', text: count },
+  expiresMs: { label: 'Expires when unused for', unset: 'never', text: duration, field: 'duration' },
+  durable: { label: 'Durable', text: yesOrNo },
+  exclusive: { label: 'Exclusive', text: yesOrNo },
+  amqp: { label: 'AMQP declaration', text: pairs },
+  protocol: { label: 'Protocol settings', text: ({ name, values }) => `${name} (${pairs(values)})` },
+}
+
+const entries = Object.entries(settings) as [QueueSettingName, Setting<unknown>][]
+
+function retryText(rule: NonNullable<QueueOptions['retry']>): string {
+  const { initialMs, factor, maxMs } = { ...defaultRetryRule, ...rule }
+  return `${duration(initialMs)}, × ${factor} up to ${duration(maxMs)}`
+}
+
+export function deadLetterText(to: NonNullable<QueueOptions['deadLetter']>): string {
+  if (typeof to === 'string') return to
+  if (to === false || 'drop' in to) return 'nowhere: they are deleted'
+  if ('topic' in to) return `the topic ${to.topic}`
+  const exchange = to.exchange === '' ? 'the default exchange' : `the exchange ${to.exchange}`
+  return to.key === undefined ? exchange : `${exchange}, with the key ${to.key}`
+}
+
+interface SettingsProps {
+  readonly queue: QueueFigures
+  readonly refresh: () => void
+}
+
+export function SettingsTable({ queue, refresh }: SettingsProps) {
+  const may = useMay()
+  const columns = [{ label: 'Setting' }, { label: 'Value' }, { label: 'Set by' }, { label: 'Option', isMinor: true }]
+  return (
+    <>
+      <Table columns={columns}>
+        {entries.map(([name, { label, unset, text }]) => {
+          const value = queue[name]
+          if (value === undefined && unset === undefined) return null
+          return (
+            <tr key={name} class={value === undefined ? 'quiet' : ''}>
+              <th scope="row">{label}</th>
+              <td class="name">{value === undefined ? unset : text(value)}</td>
+              <td>{isOverridden(queue, name) ? 'operator' : value === undefined ? 'default' : 'declaration'}</td>
+              <td class="minor">
+                <code>{name}</code>
+              </td>
+            </tr>
+          )
+        })}
+      </Table>
+      {may('manage') && (
+        <p class="buttons">
+          <OverrideSettings queue={queue} refresh={refresh} />
+        </p>
+      )}
+    </>
+  )
+}
+
+function isOverridden({ overridden }: QueueFigures, name: string): boolean {
+  return overridden?.includes(name) ?? false
+}
+
+function OverrideSettings({ queue, refresh }: SettingsProps) {
+  const { admin } = useClient()
+  const before = Object.fromEntries(
+    entries.flatMap(([name, { field }]) => {
+      const value = queue[name]
+      // A field cannot show a dead-letter route, so it leaves it alone.
+      const isShown = field !== undefined && isOverridden(queue, name) && ['number', 'string'].includes(typeof value)
+      return isShown ? [[name, value]] : []
+    }),
+  )
+  const override = async (values: FormData) => {
+    const after: Readonly<Record<string, unknown>> = settingsIn(values)
+    const changed = entries.filter(([name]) => after[name] !== before[name])
+    if (changed.length === 0) return 'Nothing has changed.'
+    await admin.setQueues(queue.queue, Object.fromEntries(changed.map(([name]) => [name, after[name] ?? null])))
+    refresh()
+    return 'The settings are changed.'
+  }
+  return (
+    <Action
+      label="Override settings"
+      question="These values take precedence over what applications declare. Empty a field to remove its override."
+      fields={<SettingFields values={before} current={queue} />}
+      run={override}
+    />
+  )
+}
+
+interface SettingFieldsProps {
+  readonly values?: Readonly<Record<string, unknown>>
+  /** The settings in effect, which empty fields show in gray. */
+  readonly current?: Readonly<Record<string, unknown>>
+}
+
+export function SettingFields({ values = {}, current = {} }: SettingFieldsProps) {
+  return (
+    <div class="fields">
+      {entries.map(([name, { label, unset, text, field }]) => {
+        const value = values[name]
+        const placeholder = value !== undefined ? '' : current[name] === undefined ? unset! : text(current[name])
+        const props = { label, name, placeholder, value: value as never }
+        if (field === undefined) return null
+        if (field === 'number') return <NumberField key={name} {...props} />
+        if (field === 'duration') return <DurationField key={name} {...props} />
+        if (field === 'text') return <TextField key={name} {...props} />
+        const choices = field.map((choice) => [choice, choice] as const)
+        return <SelectField key={name} {...props} options={[['', placeholder && `(${placeholder})`], ...choices]} />
+      })}
+    </div>
+  )
+}
+
+/** The settings whose `SettingFields` are filled in. */
+export function settingsIn(values: FormData): QueueChanges {
+  return Object.fromEntries(
+    entries.flatMap(([name, { field }]) => {
+      if (field === undefined) return []
+      const value = field === 'number' || field === 'duration' ? numberIn(values, name) : textIn(values, name)
+      return value === undefined ? [] : [[name, value]]
+    }),
+  )
+}
