@@ -56,6 +56,11 @@ export function stagesOf(isFull) {
       { ...schedules, command: withPrograms(schedules.command) },
       { name: 'faults-selftest', command: 'npm run jepsen:selftest -- --quick' },
       { name: 'tools', command: 'npm run test:full', hasTests: true },
+      {
+        name: 'differential',
+        command: 'node scripts/install-programs.js rabbitmq && npm run test:differential',
+        hasTests: true,
+      },
       // This takes a minute if each mutation's recorded seed still finds it, and much longer otherwise.
       { name: 'sim-selftest', command: 'npm run sim:selftest', isBackground: true },
     ),
