@@ -80,6 +80,8 @@ export class TestMesh implements AsyncDisposable {
     })
     const node = await clock.passUntil(MemoryNode.start(clock))
     if (!isTicking) throw new MeshError('Precondition', FAKE_TICKS)
+    // The state machine takes the time 0 for "unknown", as in the delivery time of a message.
+    await clock.advance(1)
     clock.startWall()
     return new TestMesh(clock, node)
   }
