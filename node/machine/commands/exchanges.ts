@@ -47,7 +47,7 @@ export function declareExchange({ state }: ApplyContext, _session: Session, fiel
   const existing = state.exchanges.get(name)
   if (existing !== undefined) return differenceOf(existing, declared)
   if (name.startsWith(reservedStart(state, name))) return reserved(state, name)
-  if (state.exchanges.declared >= limits.exchangesMax) {
+  if (state.exchanges.declared.size >= limits.exchangesMax) {
     return limitExceeded(`there are ${limits.exchangesMax} exchanges already`)
   }
   state.exchanges.add(declared)

@@ -68,18 +68,18 @@ function queueWith(state: State, start: string, onlyShared = false): string | un
 
 /** Names a declared exchange whose name has this start. */
 function exchangeWith(state: State, start: string): string | undefined {
-  state.walked += state.exchanges.size
+  state.walked += state.exchanges.declared.size
   return firstOf(
     'exchange',
-    [...state.exchanges].filter(({ name, isBuiltIn }) => !isBuiltIn && name.startsWith(start)),
+    [...state.exchanges.declared].filter(({ name }) => name.startsWith(start)),
   )
 }
 
 /** Names a queue or exchange that would route messages to a name with this start, once that exists. */
 function referrerTo(state: State, start: string): string | undefined {
-  state.walked += state.queues.size + state.exchanges.size
+  state.walked += state.queues.size + state.exchanges.declared.size
   const queues = [...state.queues.values()].filter(({ settings }) => deadLetterTarget(settings)?.startsWith(start))
-  const exchanges = [...state.exchanges].filter(({ alternate }) => alternate.startsWith(start))
+  const exchanges = [...state.exchanges.declared].filter(({ alternate }) => alternate.startsWith(start))
   return firstOf('dead-letter route of the queue', queues) ?? firstOf('alternate of the exchange', exchanges)
 }
 

@@ -17,8 +17,7 @@ export function virtualHostRows(state: State): VirtualHostRow[] {
   const { virtualHosts } = state.exchanges
   const [queues, exchanges] = [new Tally(), new Tally()]
   for (const name of state.queues.keys()) queues.add(prefixIn(name, virtualHosts) ?? '', 1)
-  for (const { name, isBuiltIn } of state.exchanges)
-    exchanges.add(prefixIn(name, virtualHosts) ?? '', Number(!isBuiltIn))
+  for (const { name } of state.exchanges.declared) exchanges.add(prefixIn(name, virtualHosts) ?? '', 1)
   return virtualHostNames(state).map((name) => {
     const prefix = prefixOf(name)
     return { name, prefix, queues: queues.of(prefix), exchanges: exchanges.of(prefix) }
@@ -33,7 +32,7 @@ export function contentsOf(state: State, name: string): VirtualHostContents | un
   const queues = [...state.queues.values()].filter((each) => each.owner === undefined && isInside(each))
   // A queue can be deleted only after those whose dead letters it gets.
   queues.sort((a, b) => a.deadLetterOf - b.deadLetterOf)
-  const exchanges = [...state.exchanges].filter((each) => !each.isBuiltIn && isInside(each))
+  const exchanges = [...state.exchanges.declared].filter(isInside)
   const names = (all: readonly { readonly name: string }[]) => all.slice(0, NAMES_MAX).map((each) => each.name)
   return { queues: names(queues), exchanges: names(exchanges), total: queues.length + exchanges.length }
 }

@@ -134,6 +134,8 @@ export class Exchange<Q extends Named> {
 export class Exchanges<Q extends Named> {
   /** The prefixes of the virtual hosts other than `/`, in the order in which they were added. */
   readonly virtualHosts = new Set<string>()
+  /** The exchanges that are not built in, in no particular order. */
+  readonly declared = new Set<Exchange<Q>>()
   /** The number of exchanges that hash each header. */
   readonly hashedHeaders = new Tally()
   readonly #byName = new Map<string, Exchange<Q>>()
@@ -163,11 +165,6 @@ export class Exchanges<Q extends Named> {
     if (this.virtualHosts.size === 0 || !name.endsWith(DEFAULT_EXCHANGE_NAME)) return undefined
     const host = Namespace.of(name, this.virtualHosts)
     return host.defaultExchange === name ? host : undefined
-  }
-
-  /** Number of exchanges that are not built in. */
-  get declared(): number {
-    return this.size - (1 + this.virtualHosts.size) * Object.keys(builtInExchanges).length
   }
 
   get size(): number {
@@ -253,9 +250,12 @@ export class Exchanges<Q extends Named> {
     for (const binding of this.leadingTo(queue)) this.unbind(binding)
   }
 
-  #count({ readsHeaders, isBuiltIn, hashHeader }: Exchange<Q>, change: 1 | -1): void {
-    if (readsHeaders && !isBuiltIn) this.#headersUses += change
-    this.hashedHeaders.add(hashHeader, change)
+  #count(exchange: Exchange<Q>, change: 1 | -1): void {
+    if (exchange.isBuiltIn) return
+    if (change > 0) this.declared.add(exchange)
+    else this.declared.delete(exchange)
+    if (exchange.readsHeaders) this.#headersUses += change
+    this.hashedHeaders.add(exchange.hashHeader, change)
   }
 
   /** Returns whether the binding's source is an auto-delete exchange that must be deleted now. */
