@@ -23,12 +23,15 @@ import { rejectUnknown } from '../base/options.ts'
 import { checkSetting } from '../queue/settings-diff.ts'
 import type { Session } from '../session.ts'
 import { checkPermissions } from './users.ts'
+import { checkVirtualHost } from './virtual-hosts.ts'
 
 /**
  * The configuration of a cluster, without messages: the result of `exportDefinitions`, and the input of
  * `importDefinitions`.
  */
 export interface Definitions {
+  /** The names of the virtual hosts, without `/`. Their queues and exchanges appear under their full names. */
+  readonly virtualHosts?: readonly string[]
   /** The queues, except exclusive ones. */
   readonly queues?: readonly {
     /** The name of the queue. */
@@ -71,7 +74,17 @@ export interface ImportOptions extends CallOptions {
   readonly dryRun?: boolean | undefined
 }
 
-const EXCHANGE_FIELDS = ['exchange', 'kind', 'durable', 'autoDelete', 'internal', 'alternate', 'boundTo']
+const EXCHANGE_FIELDS = [
+  'exchange',
+  'kind',
+  'durable',
+  'autoDelete',
+  'internal',
+  'alternate',
+  'hashHeader',
+  'delayed',
+  'boundTo',
+]
 
 const USER_FIELDS = ['user', 'password', 'tokens', 'rights', 'denied', 'quotas']
 
@@ -84,14 +97,15 @@ export async function exportDefinitions({ requests }: Session, signal: AbortSign
     queues.push(...part.queues)
     after = part.after
   }
-  const { exchanges = [], settings = [], users = [] } = first ?? {}
-  return { queues, ...(exchanges.length > 0 && { exchanges }), settings, users }
+  const { virtualHosts, exchanges = [], settings = [], users = [] } = first ?? {}
+  return { ...(virtualHosts && { virtualHosts }), queues, ...(exchanges.length > 0 && { exchanges }), settings, users }
 }
 
 /** Throws MeshError Validation if the value is not valid definitions. */
 export function readDefinitions(value: unknown): Definitions {
-  const known = ['queues', 'exchanges', 'settings', 'users']
-  const { queues, exchanges, settings, users } = fieldsOf('the definitions', value, known)
+  const known = ['virtualHosts', 'queues', 'exchanges', 'settings', 'users']
+  const { virtualHosts, queues, exchanges, settings, users } = fieldsOf('the definitions', value, known)
+  for (const name of listOf('virtualHosts', virtualHosts)) checkVirtualHost(name)
   for (const each of listOf('queues', queues)) {
     const {
       queue,

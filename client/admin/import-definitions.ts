@@ -26,8 +26,8 @@ interface Part {
   readonly command: ControlCommand
 }
 
-/** The machine version that introduced `WRAPPED_PASSWORD_HASH`. */
-const WRAPPED_VERSION = 5
+/** The machine version that introduced virtual hosts, the options of exchanges and imported passwords. */
+const VIRTUAL_HOSTS_VERSION = 5
 /** The maximum number of commands in flight at a time. */
 const COMMANDS_MAX = 100
 /** A query of the dry run takes no further command beyond this many bytes. */
@@ -104,7 +104,7 @@ function* groupsOf<T>(all: readonly T[], bytesOf: (each: T) => number): Generato
 }
 
 async function untilSupported(
-  { queues = [], settings: overrides = [], users = [] }: Definitions,
+  { virtualHosts = [], queues = [], exchanges = [], settings: overrides = [], users = [] }: Definitions,
   session: Session,
   settings: Settings,
   signal: AbortSignal | undefined,
@@ -114,16 +114,24 @@ async function untilSupported(
     await session.machineVersion.until(machineVersion, `setting '${name}'`, settings.publishTimeoutMs, signal)
   }
   for (const user of users) await untilLimitsApply(session, settings, user, signal)
-  if (users.some(({ password = '' }) => WRAPPED_PASSWORD_HASH.test(password))) {
-    await session.machineVersion.until(WRAPPED_VERSION, 'imported passwords', settings.publishTimeoutMs, signal)
+  const features = {
+    'virtual hosts': virtualHosts.length > 0,
+    'delayed and consistent-hash exchanges': exchanges.some(
+      ({ kind, delayed }) => delayed || kind === 'consistent-hash',
+    ),
+    'imported passwords': users.some(({ password = '' }) => WRAPPED_PASSWORD_HASH.test(password)),
+  }
+  for (const [feature, isUsed] of Object.entries(features)) {
+    if (isUsed) await session.machineVersion.until(VIRTUAL_HOSTS_VERSION, feature, settings.publishTimeoutMs, signal)
   }
 }
 
 /** The commands for everything but the users, in dependency order. */
-function setupParts({ queues = [], exchanges = [], settings: overrides = [] }: Definitions): Part[] {
+function setupParts({ virtualHosts = [], queues = [], exchanges = [], settings: overrides = [] }: Definitions): Part[] {
   const parts: Part[] = []
   const add = (noun: string, name: string, command: ControlCommand) =>
     parts.push({ about: `the ${noun} '${name}'`, command })
+  for (const virtualHost of virtualHosts) add('virtual host', virtualHost, { type: 'addVirtualHost', virtualHost })
   for (const { boundTo, kind, ...rest } of exchanges) {
     if (Object.hasOwn(builtInExchanges, rest.exchange)) continue
     add('exchange', rest.exchange, { type: 'declareExchange', ...rest, kind: kind! })

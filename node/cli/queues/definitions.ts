@@ -1,8 +1,18 @@
-/** `meshmq definitions`: exports queues, bindings, settings and users as JSON, and imports them into a cluster. */
+/** `meshmq definitions`: exports a cluster's configuration as JSON, and imports that or RabbitMQ's export. */
 import type { Command } from 'commander'
+import type { Client, Definitions } from '../../../client/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import type { Omission } from '../../adapters/amqp/definitions/translate.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { readJsonFile } from '../io/config-file.ts'
-import { printLine } from '../io/output.ts'
+import { printJson, printLine } from '../io/output.ts'
+
+interface ImportOptions extends SessionOptions {
+  readonly vhost?: string
+  readonly dryRun?: boolean
+  readonly requireLogin?: boolean
+  readonly json?: boolean
+}
 
 export function addDefinitionCommands(program: Command): void {
   const definitions = program
@@ -18,18 +28,92 @@ export function addDefinitionCommands(program: Command): void {
     definitions
       .command('import')
       .description('create or update the definitions in a file; everything else stays as it is')
-      .argument('<file>', 'JSON that export has printed'),
-  ).action((file: string, options: SessionOptions) => {
-    const value = readJsonFile(file)
-    return withClient(options, (client) => client.admin.importDefinitions(value))
-  })
+      .argument('<file>', "JSON that export has printed, or RabbitMQ's definitions.json")
+      .option('--dry-run', 'check the file against the cluster, and change nothing')
+      .option('--vhost <name>', "virtual host for RabbitMQ's export of a single one")
+      .option('--require-login', "import RabbitMQ's users into a cluster that needs no login yet")
+      .option('--json', 'print the result as JSON'),
+  ).action(importFile)
   definitions.addHelpText(
     'after',
     `
 Examples:
   $ meshmq definitions export > cluster.json
   $ meshmq definitions import cluster.json
+  $ meshmq definitions import rabbitmq-definitions.json --dry-run
 
 If the cluster has users, the file has the hashes of their passwords and tokens, so treat it as a secret.`,
   )
+}
+
+async function importFile(file: string, options: ImportOptions): Promise<void> {
+  const { vhost, dryRun = false, requireLogin = false } = options
+  const json = readJsonFile(file)
+  const { isRabbitFile, readRabbitFile, translate } = await import('../../adapters/amqp/definitions/translate.ts')
+  if (!isRabbitFile(json)) {
+    if (vhost !== undefined)
+      throw new MeshError('Validation', `--vhost is for RabbitMQ's definitions, and ${file} has none`)
+    await withClient(options, (client) => client.admin.importDefinitions(json, { dryRun }))
+    if (dryRun || options.json) await printResult(json, [], options)
+    return
+  }
+  const rabbitFile = readRabbitFile(json, vhost)
+  await withClient(options, async (client) => {
+    const current = await client.admin.exportDefinitions()
+    const isOpen = await isOpenCluster(client)
+    const { definitions, omissions } = await translate(rabbitFile, current, isOpen && !requireLogin)
+    // Existing users lose access to a new virtual host before it exists, in case the import is interrupted.
+    const others = new Set(current.users?.filter(({ rights }) => !rights?.admin).map(({ user }) => user))
+    const users = definitions.users.filter(({ user }) => others.has(user))
+    if (dryRun || users.length > 0) await client.admin.importDefinitions(definitions, { dryRun: true })
+    if (!dryRun && users.length > 0) await client.admin.importDefinitions({ users })
+    if (!dryRun) await client.admin.importDefinitions(definitions)
+    await printResult(definitions, omissions, options)
+    if (isOpen && definitions.users.length > 0 && !options.json) {
+      const admins = definitions.users
+        .filter(({ rights, password }) => rights?.admin && password)
+        .map(({ user }) => user)
+      await printLine(
+        printable(`The cluster ${dryRun ? 'would require' : 'now requires'} a login. Admins: ${admins.join(', ')}`),
+      )
+    }
+  })
+}
+
+/** Whether the cluster has neither users nor tokens. */
+async function isOpenCluster(client: Client): Promise<boolean> {
+  const { Client } = await import('../../../client/client.ts')
+  const answer = await Client.sessionOf(client).requests.query('users', { consistent: true })
+  return (answer as { readonly isOpen: boolean }).isOpen
+}
+
+async function printResult(
+  definitions: Definitions,
+  omissions: readonly Omission[],
+  options: ImportOptions,
+): Promise<void> {
+  const { virtualHosts = [], exchanges = [], queues = [], settings = [], users = [] } = definitions
+  const bindings = [
+    ...exchanges.flatMap((each) => each.boundTo ?? []),
+    ...queues.flatMap(({ bindings = [], boundTo = [] }) => [...bindings, ...boundTo]),
+  ]
+  const lists = Object.entries({ virtualHosts, exchanges, queues, bindings, overrides: settings, users })
+  if (options.json) {
+    const imported = Object.fromEntries(lists.map(([name, { length }]) => [name, length]))
+    return await printJson({ dryRun: options.dryRun === true, imported, omissions })
+  }
+  const counts = lists.map(
+    ([name, { length }]) => `${length} ${name.replace('Hosts', ' hosts').slice(0, length === 1 ? -1 : undefined)}`,
+  )
+  const lines = [`${options.dryRun ? 'Would import' : 'Imported'} ${counts.join(', ')}.`]
+  if (omissions.length > 0) lines.push('Not imported, or only in part:')
+  for (const { kind, name, vhost, reason } of omissions) {
+    lines.push(`  ${kind} '${name}'${vhost === undefined ? '' : ` in '${vhost}'`}: ${reason}`)
+  }
+  await printLine(lines.map(printable).join('\n'))
+}
+
+/** Names in the file may have control characters. */
+function printable(line: string): string {
+  return line.replace(/\p{Control}/gu, encodeURIComponent)
 }

@@ -1,0 +1,144 @@
+/**
+ * The regular expressions of RabbitMQ's policies and permissions. An expression is evaluated for known names. For names
+ * that do not exist yet it is converted to word patterns, which never match more than the expression does.
+ */
+import { createContext, Script } from 'node:vm'
+import { encodeName } from '../../../../wire/model/name-escape.ts'
+import { patternProblem } from '../../../../wire/model/names.ts'
+
+// An expression is expanded into alternatives: strings of literal characters and of these markers.
+const START = '\u0001'
+const END = '\u0002'
+const ANY_CHAR = '\u0003'
+const ANY_TEXT = '\u0004'
+const SOME_TEXT = '\u0005'
+/** Anything that patterns cannot express. */
+const OTHER = '\u0006'
+
+const ALTERNATIVES_MAX = 200
+const SOURCE_CHARS_MAX = 4096
+/** Ends an expression that backtracks exponentially. */
+const TIMEOUT_MS = 5000
+
+const tokens = /\\.|\[(?:\\.|[^\]])*\]|\(\?(?:[:=!]|<[=!]?)|(?:[*+?]|\{\d+,?\d*\})\??|./gsu
+/** Syntax that JavaScript accepts with another meaning than PCRE. */
+const foreignSyntax = /\\[^\W_dDwWsSbB]|\[:|\[\^?\]|\{,|\p{Control}/u
+const wildcards = new RegExp(`([${ANY_TEXT}${SOME_TEXT}]+)`)
+const markers: Readonly<Record<string, string>> = { '^': START, $: END, '.': ANY_CHAR }
+
+const filtering = new Script('subjects.map((subject) => regExp.test(subject))')
+const scope = createContext()
+
+export class Expression {
+  readonly source: string
+  /** Word patterns that match only what the expression matches. */
+  readonly patterns: readonly string[]
+  /** Whether the patterns match all that the expression matches. */
+  readonly isExact: boolean
+  /** Each match begins with one of these. */
+  readonly #prefixes: readonly string[]
+  #regExp: RegExp | undefined
+
+  constructor(source: string) {
+    this.source = source
+    this.#regExp = compile(source)
+    const all = this.#regExp === undefined ? [OTHER] : expand(source.match(tokens)?.reverse() ?? [])
+    const alternatives = all.filter((each) => each !== START + END)
+    const converted = alternatives.map(patternOf)
+    this.patterns = [...new Set(converted.flatMap((each) => each?.pattern ?? []))]
+    this.isExact = this.patterns.includes('#') || converted.every((each) => each?.isExact)
+    this.#prefixes = alternatives.map((each) => (each[0] === START ? /^\P{Control}*/u.exec(each.slice(1))![0] : ''))
+  }
+
+  /** False: it is invalid, has syntax that only PCRE knows, or has taken too long. */
+  get isUsable(): boolean {
+    return this.#regExp !== undefined
+  }
+
+  /** Returns the names that match, or none if the expression is not usable. */
+  filter(names: readonly string[]): string[] {
+    if (this.#regExp === undefined) return []
+    if (this.patterns.includes('#')) return [...names]
+    Object.assign(scope, { regExp: this.#regExp, subjects: names.map(bytesOf) })
+    try {
+      const matches = filtering.runInContext(scope, { timeout: TIMEOUT_MS }) as boolean[]
+      return names.filter((_, index) => matches[index])
+    } catch {
+      this.#regExp = undefined
+      return []
+    }
+  }
+
+  /** False if no name can match both expressions. */
+  mayOverlap(other: Expression): boolean {
+    return this.#prefixes.some((a) => other.#prefixes.some((b) => a.startsWith(b) || b.startsWith(a)))
+  }
+}
+
+/** RabbitMQ matches bytes, not characters. */
+function bytesOf(text: string): string {
+  return Buffer.from(text).toString('latin1')
+}
+
+function compile(source: string): RegExp | undefined {
+  if (source.length > SOURCE_CHARS_MAX || foreignSyntax.test(source.replaceAll('\\\\', '/'))) return undefined
+  try {
+    return new RegExp(bytesOf(source))
+  } catch {
+    return undefined
+  }
+}
+
+/** Takes the tokens up to the end of the current group from the stack, and returns the group's alternatives. */
+function expand(stack: string[]): string[] {
+  const done: string[] = []
+  let open = ['']
+  for (let token = stack.pop(); token !== undefined && token !== ')'; token = stack.pop()) {
+    if (token === '|') {
+      done.push(...open)
+      open = ['']
+      continue
+    }
+    let atoms = atomsOf(token, stack)
+    // After a character of several bytes, a quantifier applies only to the last byte.
+    if (/^(?:[*+?]|\{\d.)/.test(stack.at(-1) ?? ''))
+      atoms = repeated(/\P{ASCII}/u.test(token) ? [OTHER] : atoms, stack.pop()!)
+    if (open.length * atoms.length > ALTERNATIVES_MAX) atoms = [OTHER]
+    open = open.flatMap((head) => atoms.map((atom) => head + atom))
+  }
+  return [...done, ...open]
+}
+
+function atomsOf(token: string, stack: string[]): string[] {
+  if (token[0] === '(') {
+    const group = expand(stack)
+    return token === '(' || token === '(?:' ? group : [OTHER]
+  }
+  if (token === '[.]') return ['.']
+  if (token[0] === '[' || /^\\[a-z]/i.test(token)) return [OTHER]
+  return [token[0] === '\\' ? token.slice(1) : (markers[token] ?? token)]
+}
+
+function repeated(atoms: string[], [quantifier]: string): string[] {
+  if (quantifier === '?' && !atoms.includes(OTHER)) return ['', ...atoms]
+  if (atoms.join() !== ANY_CHAR || quantifier === '{') return [OTHER]
+  return [quantifier === '*' ? ANY_TEXT : SOME_TEXT]
+}
+
+/** A wildcard within a word becomes whole words, and `.` becomes a dot. Both match less, and so are not exact. */
+function patternOf(alternative: string): { readonly pattern: string; readonly isExact: boolean } | undefined {
+  const head = alternative[0] === START ? alternative.slice(1) : ANY_TEXT + alternative
+  const text = head.at(-1) === END ? head.slice(0, -1) : head + ANY_TEXT
+  if ([START, END, OTHER].some((marker) => text.includes(marker))) return undefined
+  const words = text.replaceAll(ANY_CHAR, '.').split('.')
+  const parts = words.map((word) => word.split(wildcards).filter(Boolean))
+  if (parts.some((each) => each.length === 0 || each.some((part) => part.split(SOME_TEXT).length > 2))) return undefined
+  const convert = (part: string, isWord: boolean) => {
+    if (!wildcards.test(part)) return encodeName(part)
+    return isWord || part.includes(SOME_TEXT) ? '*.#' : '#'
+  }
+  const pattern = parts.flatMap((each) => each.map((part) => convert(part, each.length === 1))).join('.')
+  if (patternProblem(pattern) !== undefined) return undefined
+  const isExact = !text.includes(ANY_CHAR) && parts.every((each) => each.length === 1)
+  return { pattern: pattern === '*.#' ? '#' : pattern, isExact }
+}

@@ -1,0 +1,176 @@
+/** Recognizes and validates RabbitMQ's `definitions.json`, as versions 3 and 4 export it and as people write it. */
+import * as z from 'zod'
+import { MeshError } from '../../../../wire/errors.ts'
+import { ROOT_HOST } from '../../../../wire/model/virtual-host.ts'
+import type { Table } from '../codec/types.ts'
+
+const flag = (usual: boolean) => z.preprocess(booleanOf, z.boolean().default(usual))
+/** Older versions write an empty map as an empty list. */
+const table = z.preprocess(
+  (value) => (value == null || (Array.isArray(value) && value.length === 0) ? {} : value),
+  z.record(z.string(), z.unknown()),
+) as z.ZodType<Table>
+const list = <T extends z.ZodType>(item: T) => z.array(item).default([])
+const name = z.string().min(1)
+const vhost = z.string().default('')
+
+const queueType = z.string().nullish()
+const metadata = z.object({ default_queue_type: queueType }).nullish().catch(undefined)
+const policyFields = {
+  pattern: z.string(),
+  definition: table,
+  priority: z.number().default(0),
+  'apply-to': z.string().default('all'),
+}
+const policy = z.object({ name, vhost, ...policyFields })
+const parameter = z.object({ name, vhost, component: z.string(), value: z.unknown() })
+
+const schema = z.object({
+  vhosts: list(z.object({ name, default_queue_type: queueType, metadata })),
+  users: list(
+    z.object({
+      name,
+      password: z.string().nullish(),
+      password_hash: z.string().nullish(),
+      hashing_algorithm: z.string().nullish(),
+      tags: z.preprocess(
+        (tags) => (typeof tags === 'string' ? (tags.match(/[^,\s]+/g) ?? []) : tags),
+        list(z.string()),
+      ),
+      limits: table,
+    }),
+  ),
+  permissions: list(z.object({ user: name, vhost, configure: z.string(), write: z.string(), read: z.string() })),
+  topic_permissions: list(z.object({ user: name, vhost, exchange: z.string(), write: z.string(), read: z.string() })),
+  exchanges: list(
+    z.object({
+      name: z.string(),
+      vhost,
+      type: z.string().default('direct'),
+      durable: flag(true),
+      auto_delete: flag(false),
+      internal: flag(false),
+      arguments: table,
+    }),
+  ),
+  queues: list(
+    z.object({ name, vhost, type: queueType, durable: flag(true), auto_delete: flag(false), arguments: table }),
+  ),
+  bindings: list(
+    z.object({
+      vhost,
+      source: z.string(),
+      destination: name,
+      destination_type: z.enum(['queue', 'exchange']),
+      routing_key: z.string().default(''),
+      arguments: table,
+    }),
+  ),
+  policies: list(policy),
+  parameters: list(parameter),
+  global_parameters: list(z.object({ name, value: z.unknown() })),
+  // The export of a single virtual host has these.
+  original_vhost_name: z.string().optional(),
+  default_queue_type: queueType,
+  metadata,
+})
+
+/** The sections whose items belong to a virtual host. */
+const HOST_SECTIONS = [
+  'exchanges',
+  'queues',
+  'bindings',
+  'policies',
+  'parameters',
+  'permissions',
+  'topic_permissions',
+] as const
+/** The sections that definitions of meshmq have too. Their items have no `name` there. */
+const SHARED_SECTIONS = ['queues', 'exchanges', 'users']
+const VERSION_FIELDS = ['rabbit_version', 'rabbitmq_version']
+
+type Parsed = z.infer<typeof schema>
+export type FilePolicy = z.infer<typeof policy>
+export type FileUser = Parsed['users'][number]
+
+/** The items of one virtual host. */
+export type FileHost = Pick<Parsed, (typeof HOST_SECTIONS)[number]> & {
+  readonly name: string
+  /** False: only its items name it. */
+  readonly isListed: boolean
+  readonly defaultQueueType: string | undefined
+  readonly operatorPolicies: FilePolicy[]
+}
+
+export interface RabbitFile {
+  readonly hosts: readonly FileHost[]
+  readonly users: readonly FileUser[]
+  readonly globalParameters: Parsed['global_parameters']
+  /** The names of lists that RabbitMQ's format does not have. */
+  readonly unknownSections: readonly string[]
+}
+
+/** Whether the JSON is in RabbitMQ's format rather than in that of `exportDefinitions`. */
+export function isRabbitFile(json: Readonly<Record<string, unknown>>): boolean {
+  return Object.entries(json).some(([section, items]) =>
+    SHARED_SECTIONS.includes(section)
+      ? Array.isArray(items) && items.length > 0 && items.every((item) => item?.name !== undefined)
+      : VERSION_FIELDS.includes(section) || (Object.hasOwn(schema.shape, section) && Array.isArray(items)),
+  )
+}
+
+/** `target` is the virtual host for the export of a single one. Throws MeshError Validation, which names the field. */
+export function readRabbitFile(json: Readonly<Record<string, unknown>>, target?: string): RabbitFile {
+  const file = parse(schema, json, [])
+  const hosts = new Map<string, FileHost>()
+  const addHost = (name: string, isListed: boolean, from: Pick<Parsed, 'metadata' | 'default_queue_type'> = {}) => {
+    const defaultQueueType = from.default_queue_type ?? from.metadata?.default_queue_type ?? undefined
+    const sections = Object.fromEntries(HOST_SECTIONS.map((section) => [section, []]))
+    hosts.set(name, { ...sections, name, isListed, defaultQueueType, operatorPolicies: [] } as unknown as FileHost)
+    return hosts.get(name)!
+  }
+  for (const host of file.vhosts) addHost(host.name, true, host)
+  if (target !== undefined) {
+    const named = new Set(HOST_SECTIONS.flatMap((section) => file[section].map((item) => item.vhost)).filter(Boolean))
+    if (hosts.size > 0 || named.size > 1) {
+      throw invalid('--vhost is for the export of a single virtual host, but this file names its virtual hosts')
+    }
+    addHost(target, true, file)
+  }
+  for (const section of HOST_SECTIONS) {
+    for (const [index, item] of file[section].entries()) {
+      const name = target ?? item.vhost
+      if (name === '') {
+        const example = `--vhost '${file.original_vhost_name ?? ROOT_HOST}'`
+        throw invalid(`${section}[${index}] names no virtual host. Say where to import it, such as with ${example}`)
+      }
+      const host = hosts.get(name) ?? addHost(name, false)
+      if ('component' in item && item.component === 'operator_policy') {
+        const fields = parse(z.object(policyFields), item.value, [section, index, 'value'])
+        host.operatorPolicies.push({ name: item.name, vhost: name, ...fields })
+      } else (host[section] as unknown[]).push(item)
+    }
+  }
+  const isUnknown = (section: string) => Array.isArray(json[section]) && !Object.hasOwn(schema.shape, section)
+  return {
+    hosts: [...hosts.values()],
+    users: file.users,
+    globalParameters: file.global_parameters,
+    unknownSections: Object.keys(json).filter((section) => section !== 'limits' && isUnknown(section)),
+  }
+}
+
+function parse<T>(type: z.ZodType<T>, value: unknown, at: readonly PropertyKey[]): T {
+  const { data, error } = type.safeParse(value)
+  if (error === undefined) return data
+  const { path, message } = error.issues[0]!
+  throw invalid(`${z.core.toDotPath([...at, ...path])}: ${message.replace(/^Invalid \w+: /, '')}`)
+}
+
+function booleanOf(value: unknown): unknown {
+  return value === 'true' || value === 'false' ? value === 'true' : value
+}
+
+function invalid(problem: string): MeshError {
+  return new MeshError('Validation', `nothing was imported: ${problem}`)
+}

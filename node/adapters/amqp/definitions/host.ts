@@ -1,0 +1,65 @@
+/** A virtual host while it is translated: its items in the file, its names in the cluster, and what was left out. */
+import { overlaps } from '../../../../wire/model/rights.ts'
+import { Namespace } from '../../../../wire/model/virtual-host.ts'
+import { Expression } from './expression.ts'
+import type { FileHost } from './file.ts'
+
+/** The dead letters of all virtual hosts may end in this queue. */
+export const DEAD_LETTERS = 'meshmq.dead-letters'
+
+/** An item of the file that is not imported, or only in part. */
+export interface Omission {
+  /** Such as `queue` or `policy`. */
+  readonly kind: string
+  readonly name: string
+  /** Absent for items of the whole broker. */
+  readonly vhost?: string
+  readonly reason: string
+}
+
+export class Host {
+  readonly file: FileHost
+  readonly namespace: Namespace
+  /** Undefined for `/`. */
+  readonly prefix: string | undefined
+  /** The prefixes of all virtual hosts, in the file and in the cluster. */
+  readonly #prefixes: ReadonlySet<string>
+  readonly #omissions: Omission[]
+  readonly #expressions = new Map<string, Expression>()
+
+  constructor(file: FileHost, prefixes: ReadonlySet<string>, omissions: Omission[]) {
+    this.file = file
+    this.namespace = new Namespace(file.name, prefixes)
+    this.prefix = this.namespace.prefix
+    this.#prefixes = prefixes
+    this.#omissions = omissions
+  }
+
+  omit(kind: string, name: string, reason: string): void {
+    this.#omissions.push({ kind, name, ...(kind !== 'virtual host' && { vhost: this.file.name }), reason })
+  }
+
+  expression(source: string): Expression {
+    if (!this.#expressions.has(source)) this.#expressions.set(source, new Expression(source))
+    return this.#expressions.get(source)!
+  }
+
+  /**
+   * Returns the pattern for the full names, or undefined if it would name another virtual host. In `/`, a pattern that
+   * begins with a wildcard still matches the names of all others.
+   */
+  fullPattern(pattern: string): string | undefined {
+    if (this.prefix !== undefined) return pattern === '#' ? allOf(this.prefix) : `${this.prefix}.${pattern}`
+    const [first = ''] = pattern.split('.')
+    return this.#prefixes.has(first) && overlaps(pattern, allOf(first)) ? undefined : pattern
+  }
+}
+
+/** The pattern for all names of a virtual host. `PREFIX.#` would also match the queue `PREFIX` of `/`. */
+export function allOf(prefix: string): string {
+  return `${prefix}.*.#`
+}
+
+export function beginsWithWildcard(pattern: string): boolean {
+  return pattern[0] === '*' || pattern[0] === '#'
+}

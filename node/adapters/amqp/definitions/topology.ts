@@ -1,0 +1,140 @@
+/**
+ * Translates the exchanges, queues and bindings of a virtual host, with the mapping that the adapter applies to AMQP
+ * declarations. So applications can redeclare them.
+ */
+import { isDeepStrictEqual } from 'node:util'
+import type { Definitions } from '../../../../client/index.ts'
+import { limits } from '../../../../wire/limits.ts'
+import { builtInExchanges, type ExchangeSource, RESERVED_EXCHANGES } from '../../../../wire/model/exchange.ts'
+import { exchangeNameProblem, queueNameProblem, routingKeyProblem } from '../../../../wire/model/names.ts'
+import {
+  type QueueSettingName,
+  type QueueSettings,
+  queueSettingProblem,
+} from '../../../../wire/model/queue-settings.ts'
+import { AmqpError } from '../codec/errors.ts'
+import { readExchange } from '../mapping/exchange-arguments.ts'
+import { readDeclaration, unknownArguments } from '../mapping/queue-arguments.ts'
+import { sourceOf } from '../methods/bindings.ts'
+import type { FileHost } from './file.ts'
+import type { Host } from './host.ts'
+
+type FileQueue = FileHost['queues'][number]
+type Exchange = NonNullable<Definitions['exchanges']>[number]
+
+/** The queues and exchanges of a cluster, and the bindings that the file adds. All by full names. */
+export class Topology {
+  readonly queues = new Map<string, QueueSettings>()
+  readonly exchanges = new Map<string, Omit<Exchange, 'exchange' | 'boundTo'>>()
+  /** The queues and exchanges to import, with their bindings. */
+  readonly imported = { queue: new Map<string, ExchangeSource[]>(), exchange: new Map<string, ExchangeSource[]>() }
+
+  constructor({ queues = [], exchanges = [] }: Definitions) {
+    for (const { queue, durable = true, settings } of queues) this.queues.set(queue, { durable, ...settings })
+    for (const { exchange, boundTo: _, ...settings } of exchanges) this.exchanges.set(exchange, settings)
+  }
+
+  /** Adds the items of the virtual host. A queue or exchange that exists keeps its settings, as in RabbitMQ. */
+  add(host: Host): void {
+    const { exchanges, queues, bindings, defaultQueueType = 'classic' } = host.file
+    for (const name of Object.keys(builtInExchanges)) {
+      this.exchanges.set(host.namespace.fullName(name), { kind: builtInExchanges[name]! })
+    }
+    for (const each of exchanges) reporting(host, 'exchange', each.name, () => this.#addExchange(host, each))
+    for (const each of queues) reporting(host, 'queue', each.name, () => this.#addQueue(host, each))
+    for (const each of bindings) {
+      const name = `${each.source} -> ${each.destination}${each.routing_key && ` (${each.routing_key})`}`
+      reporting(host, 'binding', name, () => this.#addBinding(host, each))
+    }
+    if (defaultQueueType !== 'classic' && defaultQueueType !== 'undefined') {
+      const reason = `its default queue type '${defaultQueueType}' applies to the imported queues, but not to later ones`
+      host.omit('virtual host', host.file.name, reason)
+    }
+  }
+
+  #addExchange(host: Host, exchange: FileHost['exchanges'][number]): string | undefined {
+    const { name, auto_delete: autoDelete } = exchange
+    if (name === '' || Object.hasOwn(builtInExchanges, name)) return undefined
+    const full = host.namespace.fullName(name)
+    const problem = reservedProblem(name) ?? exchangeNameProblem(full)
+    if (problem !== undefined) return problem
+    const settings = readExchange(host.namespace, name, { ...exchange, autoDelete })
+    const existing = this.exchanges.get(full)
+    if (existing === undefined) this.exchanges.set(full, settings)
+    this.#bindingsOf('exchange', full)
+    const usual = { durable: true, autoDelete: false, internal: false, delayed: false }
+    return existing && !isDeepStrictEqual({ ...usual, ...existing }, { ...usual, ...settings }) ? DIFFERS : undefined
+  }
+
+  #addQueue(host: Host, queue: FileQueue): string | undefined {
+    const { defaultQueueType } = host.file
+    const full = host.namespace.fullName(queue.name)
+    const canBeDefault = queue.durable && !queue.auto_delete && ['quorum', 'stream'].includes(defaultQueueType ?? '')
+    const given = [queue.arguments['x-queue-type'], queue.type?.replace(/^rabbit_(.*)_queue$/, '$1')]
+    const type =
+      given.find((each) => each != null && each !== 'undefined') ?? (canBeDefault ? defaultQueueType : undefined)
+    if (type === 'stream') return 'streams are not supported'
+    const { 'x-queue-type': _, ...others } = queue.arguments
+    const declared = settingsOf(host, {
+      ...queue,
+      arguments: type === undefined ? others : { ...others, 'x-queue-type': type },
+    })
+    const hasDefaultType = type === 'quorum' && defaultQueueType === 'quorum'
+    const settings = { ...declared, amqp: { ...declared.amqp, ...(hasDefaultType && { hasDefaultType }) } }
+    const problems = Object.entries(settings).map(([name, value]) =>
+      queueSettingProblem(name as QueueSettingName, value),
+    )
+    const problem = reservedProblem(queue.name) ?? queueNameProblem(full) ?? problems.find(Boolean)
+    if (problem !== undefined) return problem
+    for (const name of unknownArguments(others)) host.omit('queue', queue.name, `the argument '${name}' has no effect`)
+    const existing = this.queues.get(full)
+    if (existing === undefined) this.queues.set(full, settings)
+    this.#bindingsOf('queue', full)
+    return existing && !isDeepStrictEqual(existing.amqp, settings.amqp) ? DIFFERS : undefined
+  }
+
+  #addBinding({ namespace }: Host, binding: FileHost['bindings'][number]): string | undefined {
+    const { source, destination, destination_type: type, routing_key: key } = binding
+    // Each queue is bound to the default exchange by its name.
+    if (source === '')
+      return type === 'queue' && key === destination ? undefined : 'the default exchange has no bindings'
+    const from = sourceOf(namespace, source, key, binding.arguments)
+    const to = namespace.fullName(destination)
+    if (!this.exchanges.has(from.exchange)) return `there is no exchange '${source}'`
+    if (!(type === 'queue' ? this.queues : this.exchanges).has(to)) return `there is no ${type} '${destination}'`
+    if ((from.arguments?.length ?? 0) > limits.bindingArgumentCharsMax) return 'its arguments are too long'
+    const problem = routingKeyProblem(from.key)
+    if (problem === undefined) this.#bindingsOf(type, to).push(from)
+    return problem
+  }
+
+  #bindingsOf(type: 'queue' | 'exchange', name: string): ExchangeSource[] {
+    if (!this.imported[type].has(name)) this.imported[type].set(name, [])
+    return this.imported[type].get(name)!
+  }
+}
+
+const DIFFERS = 'it exists already with other settings, and keeps them'
+
+/** The settings that a declaration over AMQP gives the queue. Throws AmqpError. */
+export function settingsOf(host: Host, queue: Omit<FileQueue, 'vhost'>): QueueSettings {
+  const { name, durable, auto_delete: autoDelete } = queue
+  const method = { queue: name, durable, autoDelete, exclusive: false, passive: false, noWait: false }
+  const { exclusive: _, ...settings } = readDeclaration(host.namespace, name, { ...method, arguments: queue.arguments })
+  return settings
+}
+
+function reservedProblem(name: string): string | undefined {
+  return name.startsWith(RESERVED_EXCHANGES) ? `names that begin with '${RESERVED_EXCHANGES}' are reserved` : undefined
+}
+
+/** Reports the problem that `add` returns, or with which the adapter would reject the declaration. */
+function reporting(host: Host, kind: string, name: string, add: () => string | undefined): void {
+  try {
+    const problem = add()
+    if (problem !== undefined) host.omit(kind, name, problem)
+  } catch (error) {
+    if (!(error instanceof AmqpError)) throw error
+    host.omit(kind, name, error.message)
+  }
+}

@@ -1,0 +1,104 @@
+/** Translates RabbitMQ's `definitions.json` to the cluster's definitions, and lists what does not carry over. */
+import { isDeepStrictEqual } from 'node:util'
+import type { Definitions } from '../../../../client/index.ts'
+import { MeshError } from '../../../../wire/errors.ts'
+import { limits } from '../../../../wire/limits.ts'
+import type { ChangeableSettings, QueueSettings, SettingChanges } from '../../../../wire/model/queue-settings.ts'
+import { covers } from '../../../../wire/model/rights.ts'
+import { prefixOf, ROOT_HOST, virtualHostProblem } from '../../../../wire/model/virtual-host.ts'
+import { isReplyAddress } from '../methods/reply-address.ts'
+import type { FileHost, RabbitFile } from './file.ts'
+import { Host, type Omission } from './host.ts'
+import { type Overrides, translatePolicies } from './policies.ts'
+import { Topology } from './topology.ts'
+import { translateUsers } from './users.ts'
+
+export { isRabbitFile, readRabbitFile } from './file.ts'
+export type { Omission } from './host.ts'
+
+/** Global parameters that only describe the old cluster. */
+const CLUSTER_LABELS = ['cluster_name', 'cluster_tags', 'internal_cluster_id', 'imported_definition_hash_value']
+
+export interface Translation {
+  readonly definitions: Required<Pick<Definitions, 'virtualHosts' | 'exchanges' | 'queues' | 'settings' | 'users'>>
+  readonly omissions: readonly Omission[]
+}
+
+/**
+ * `current` has the definitions of the cluster that is to import the result. With `keepsOpen`, no user is created.
+ * Throws MeshError Validation.
+ */
+export async function translate(file: RabbitFile, current: Definitions, keepsOpen: boolean): Promise<Translation> {
+  const omissions: Omission[] = []
+  const existing = current.virtualHosts ?? []
+  const accepted = file.hosts.filter((host) => isAccepted(host, existing, omissions))
+  const virtualHosts = accepted.map(({ name }) => name).filter((name) => name !== ROOT_HOST)
+  const prefixes = new Set([...existing, ...virtualHosts].map(prefixOf))
+  const hosts = accepted.map((host) => new Host(host, prefixes, omissions))
+  const topology = new Topology(current)
+  for (const host of hosts) topology.add(host)
+  const overrides = hosts.map((host) => {
+    const { namespace } = host
+    const isOwn = (name: string) => namespace.contains(name) && !isReplyAddress(namespace.localName(name))
+    const queues = [...topology.queues].filter(([name]) => isOwn(name))
+    return translatePolicies(host, new Map(queues))
+  })
+  const { settings, ownChanges } = fitOverrides(overrides, current)
+  for (const name of ownChanges.keys()) if (!topology.imported.queue.has(name)) topology.imported.queue.set(name, [])
+  const queues = [...topology.imported.queue].map(([queue, boundTo]) => {
+    const { durable = true, ...own }: QueueSettings = topology.queues.get(queue)!
+    return { queue, durable, settings: { ...own, ...ownChanges.get(queue) } as ChangeableSettings, boundTo }
+  })
+  const exchanges = [...topology.imported.exchange].map(([exchange, boundTo]) => {
+    return { exchange, ...topology.exchanges.get(exchange), boundTo }
+  })
+  const newPrefixes = virtualHosts.filter((name) => !existing.includes(name)).map(prefixOf)
+  const context = { hosts, prefixes, newPrefixes, existing: current.users ?? [], keepsOpen, omissions }
+  const users = await translateUsers(file.users, context)
+  for (const host of hosts) {
+    for (const { component, name } of host.file.parameters)
+      host.omit('parameter', name, `'${component}' is not supported`)
+  }
+  for (const { name } of file.globalParameters) {
+    if (!CLUSTER_LABELS.includes(name))
+      omissions.push({ kind: 'global parameter', name, reason: 'it is not supported' })
+  }
+  for (const name of file.unknownSections) omissions.push({ kind: 'section', name, reason: 'it is not known' })
+  return { definitions: { virtualHosts, exchanges, queues, settings, users }, omissions }
+}
+
+function isAccepted({ name, isListed }: FileHost, existing: readonly string[], omissions: Omission[]): boolean {
+  if (name === ROOT_HOST || existing.includes(name)) return true
+  if (!isListed) {
+    const problem = `the file uses the virtual host '${name}', which is neither in its 'vhosts' nor in the cluster`
+    throw new MeshError('Validation', `nothing was imported: ${problem}`)
+  }
+  const problem = virtualHostProblem(name)
+  if (problem !== undefined)
+    omissions.push({ kind: 'virtual host', name, reason: `it is left out with all its items: ${problem}` })
+  return problem === undefined
+}
+
+/**
+ * If the cluster has no room for an override for each queue that needs one, these queues get the settings as their own.
+ * That has the same effect, except under a pattern.
+ */
+function fitOverrides(all: readonly Overrides[], { settings: present = [] }: Definitions) {
+  const byPattern = all.flatMap((each) => [...each.byPattern])
+  const byName = all.flatMap((each) => [...each.byName])
+  const needed = new Set([...present.map(({ queues }) => queues), ...[...byPattern, ...byName].map(([name]) => name)])
+  const overrides = new Map(byPattern)
+  const ownChanges = new Map<string, SettingChanges>()
+  for (const [name, settings] of byName) {
+    const isOverride = needed.size <= limits.overridesMax || byPattern.some(([pattern]) => covers(pattern, name))
+    if (isOverride) overrides.set(name, { ...overrides.get(name), ...settings })
+    else ownChanges.set(name, settings)
+  }
+  for (const name of all.flatMap(({ unlimited }) => unlimited))
+    ownChanges.set(name, { ...ownChanges.get(name), maxAttempts: null })
+  // Setting an override again would move it ahead of those that were set since.
+  for (const { queues, settings } of present) {
+    if (isDeepStrictEqual({ ...settings, ...overrides.get(queues) }, settings)) overrides.delete(queues)
+  }
+  return { settings: [...overrides].map(([queues, settings]) => ({ queues, settings })), ownChanges }
+}

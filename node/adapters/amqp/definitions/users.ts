@@ -1,0 +1,167 @@
+/** Translates users with their passwords, tags and limits. A user that the cluster has already keeps what it has. */
+import { createHash, randomBytes } from 'node:crypto'
+import { setImmediate } from 'node:timers/promises'
+import type { Definitions } from '../../../../client/index.ts'
+import { quotaProblem } from '../../../../wire/model/quotas.ts'
+import { covers, isAllowed, loginNameProblem, overlaps, WRAPPED_PASSWORD_HASH } from '../../../../wire/model/rights.ts'
+import { DIGEST_SALT_BYTES, type SaltedDigest, wrapDigest } from '../../../auth/passwords.ts'
+import type { FileUser } from './file.ts'
+import { allOf, beginsWithWildcard, DEAD_LETTERS, type Host, type Omission } from './host.ts'
+import { type PatternPermissions, translatePermissions } from './permissions.ts'
+
+type User = NonNullable<Definitions['users']>[number]
+
+const DIGEST_BYTES = { sha256: 32, sha512: 64 } as const
+const RIGHTS = ['queues', 'publish', 'subscribe'] as const
+/** Every user may log in to the dashboard, which is what `management` allows. */
+const KNOWN_TAGS = ['administrator', 'monitoring', 'management']
+
+export interface UserContext {
+  readonly hosts: readonly Host[]
+  /** The prefixes of all virtual hosts, in the file and in the cluster. */
+  readonly prefixes: ReadonlySet<string>
+  /** The prefixes of the virtual hosts that the import adds. */
+  readonly newPrefixes: readonly string[]
+  /** The users of the cluster. */
+  readonly existing: readonly User[]
+  /** True: no user is imported, since the first one would end anonymous access. */
+  readonly keepsOpen: boolean
+  readonly omissions: Omission[]
+}
+
+/** Returns the users to create or change. */
+export async function translateUsers(users: readonly FileUser[], context: UserContext): Promise<User[]> {
+  const { hosts, prefixes, omissions } = context
+  const inFile = new Map(users.map((user) => [user.name, user]))
+  const existing = new Map(context.existing.map((user) => [user.user, user]))
+  const permitted = hosts.flatMap(({ file }) => file.permissions.map(({ user }) => user))
+  const translated: Promise<User>[] = []
+  for (const name of new Set([...inFile.keys(), ...permitted, ...existing.keys()])) {
+    const omit = (reason: string) => void omissions.push({ kind: 'user', name, reason })
+    const [user, known] = [inFile.get(name), existing.get(name)]
+    const problem = known === undefined ? userProblem(name, user, context.keepsOpen) : undefined
+    if (problem !== undefined) {
+      omit(problem)
+      continue
+    }
+    // The client must keep answering heartbeats while a large file is translated.
+    await setImmediate()
+    const permissions = translatePermissions(name, hosts, prefixes)
+    if (known === undefined) {
+      translated.push(newUser(user!, permissions, omit))
+      continue
+    }
+    if (user !== undefined)
+      omit('it exists already, and keeps its password and its permissions in existing virtual hosts')
+    const changes = changesForNewHosts(known, permissions, context.newPrefixes, omit)
+    if (changes !== undefined) translated.push(Promise.resolve(changes))
+  }
+  return await Promise.all(translated)
+}
+
+function userProblem(name: string, user: FileUser | undefined, keepsOpen: boolean): string | undefined {
+  if (user === undefined) return 'the file has permissions for it, but no such user'
+  if (name === 'guest')
+    return 'RabbitMQ accepts it only from localhost by default, which meshmq cannot enforce for a user'
+  if (keepsOpen)
+    return 'the cluster needs no login yet, and the first user would end that. Pass --require-login to do so'
+  return loginNameProblem('user', name)
+}
+
+async function newUser(user: FileUser, permissions: PatternPermissions, omit: (reason: string) => void): Promise<User> {
+  const isAdmin = user.tags.includes('administrator')
+  const manage = isAdmin && permissions.isUnrestricted
+  for (const tag of user.tags) if (!KNOWN_TAGS.includes(tag)) omit(`the tag '${tag}' has no equivalent`)
+  if (!manage && permissions.rights.queues.length > 0) {
+    omit(
+      "it cannot delete queues other than its exclusive ones: 'manage' would allow that for all queues of the cluster",
+    )
+  }
+  let quotas: User['quotas']
+  for (const [limit, value] of Object.entries(user.limits)) {
+    if (Number(value) < 0) continue
+    if (limit === 'max-connections' && quotaProblem('connections', value) === undefined)
+      quotas = { connections: value as number }
+    else omit(`the limit '${limit}' has no equivalent`)
+  }
+  const digest = digestOf(user)
+  if (typeof digest === 'string') omit(`${digest}. Set one with 'meshmq user passwd'`)
+  const plain = { admin: isAdmin, manage, observe: user.tags.includes('monitoring') }
+  return {
+    user: user.name,
+    ...(typeof digest !== 'string' && { password: await wrapDigest(user.name, digest) }),
+    rights: withoutEmpty({ ...permissions.rights, ...plain }),
+    denied: withoutEmpty(permissions.denied),
+    ...(quotas && { quotas }),
+  }
+}
+
+/** Returns the user's password as RabbitMQ stores it, or why there is none. */
+function digestOf({ password, password_hash: hash, hashing_algorithm: hashing }: FileUser): SaltedDigest | string {
+  if (!hash) {
+    if (!password) return 'it has no password'
+    const salt = randomBytes(DIGEST_SALT_BYTES)
+    return { algorithm: 'sha256', salt, digest: createHash('sha256').update(salt).update(password).digest() }
+  }
+  const algorithm = /sha(256|512)$/.exec(hashing?.toLowerCase() ?? 'sha256')?.[0] as
+    | SaltedDigest['algorithm']
+    | undefined
+  if (algorithm === undefined) return `its password is left out, since '${hashing}' is not supported`
+  const bytes = Buffer.from(hash, 'base64')
+  const [salt, digest] = [bytes.subarray(0, DIGEST_SALT_BYTES), bytes.subarray(DIGEST_SALT_BYTES)]
+  if (digest.length === DIGEST_BYTES[algorithm]) return { algorithm, salt, digest }
+  return `its password is left out, since 'password_hash' is not a salted ${algorithm} hash`
+}
+
+/**
+ * The wildcards of an existing user also match the names of new virtual hosts. A user from an earlier import gets in
+ * them what the file grants, and no more. Any other user is the operator's, and is only reported.
+ */
+function changesForNewHosts(
+  known: User,
+  wanted: PatternPermissions,
+  newPrefixes: readonly string[],
+  omit: (reason: string) => void,
+): User | undefined {
+  const { rights = {}, denied = {} } = known
+  if (newPrefixes.length === 0) return undefined
+  if (!WRAPPED_PASSWORD_HASH.test(known.password ?? '')) {
+    const reached = newPrefixes
+      .map(allOf)
+      .filter((all) => RIGHTS.some((right) => isAllowed({ rights, denied }, right, all)))
+    if (reached.length > 0 && !rights.admin) {
+      omit(`its patterns also cover new virtual hosts. Use 'meshmq user deny' to exclude ${reached.join(', ')}`)
+    }
+    return undefined
+  }
+  const changed = { rights: { ...rights }, denied: { ...denied } }
+  const isNew = (pattern: string) => pattern.includes('.') && newPrefixes.includes(pattern.split('.')[0]!)
+  for (const right of ['queues', 'publish'] as const) {
+    const [own = [], added] = [rights[right], wanted.rights[right].filter(isNew)]
+    const reaches = (all: string) =>
+      own.some((each) => beginsWithWildcard(each) || (isNew(each) && overlaps(each, all)))
+    const closed = newPrefixes.map(allOf).filter((all) => !added.includes(all) && reaches(all))
+    if (added.some((pattern) => closed.some((all) => covers(all, pattern)))) {
+      omit(`it gets no '${right}' for a part of a new virtual host, since its wildcards would cover the rest`)
+    }
+    const deadLetters = right === 'queues' && closed.length > 0 ? [DEAD_LETTERS] : []
+    changed.rights[right] = [...new Set([...own, ...added])]
+    changed.denied[right] = [
+      ...new Set([
+        ...(denied[right] ?? []),
+        ...closed,
+        ...deadLetters,
+        ...wanted.denied[right].filter((each) => isNew(each) && !each.endsWith('#')),
+      ]),
+    ]
+  }
+  return { user: known.user, rights: withoutEmpty(changed.rights), denied: withoutEmpty(changed.denied) }
+}
+
+function withoutEmpty<T extends Readonly<Record<string, boolean | readonly string[] | undefined>>>(
+  rights: T,
+): Partial<T> {
+  return Object.fromEntries(
+    Object.entries(rights).filter(([, value]) => value === true || (value && value.length > 0)),
+  ) as Partial<T>
+}

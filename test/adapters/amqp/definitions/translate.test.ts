@@ -1,0 +1,233 @@
+import { describe, expect, it } from 'vitest'
+import type { Definitions } from '../../../../client/index.ts'
+import { isRabbitFile, readRabbitFile, translate } from '../../../../node/adapters/amqp/definitions/translate.ts'
+import { limits } from '../../../../wire/limits.ts'
+import { isAllowed, type PatternRight } from '../../../../wire/model/rights.ts'
+
+type Json = Record<string, unknown>
+
+async function translated(json: Json, current: Definitions = {}, vhost?: string) {
+  const { definitions, omissions } = await translate(readRabbitFile(json, vhost), current, false)
+  const overrides = Object.fromEntries(definitions.settings.map(({ queues, settings }) => [queues, settings]))
+  const listed = omissions.map(({ kind, name, reason }) => `${kind} ${name}: ${reason}`).join('\n')
+  return { ...definitions, overrides, listed }
+}
+
+const queue = (name: string, table: Json = {}) => ({ name, arguments: table })
+const policy = (name: string, pattern: string, definition: Json, priority = 0, target = 'queues') => ({
+  name,
+  pattern,
+  definition,
+  priority,
+  'apply-to': target,
+})
+const operatorPolicy = (...args: Parameters<typeof policy>) => ({
+  name: args[0],
+  component: 'operator_policy',
+  value: policy(...args),
+})
+const quorum = { 'x-queue-type': 'quorum' }
+
+describe('the file', () => {
+  it("is told from meshmq's definitions by its content", () => {
+    const theirs = [{ rabbit_version: '3.8.2' }, { policies: [] }, { queues: [{ name: 'a' }] }]
+    const ours = [{}, { queues: [], users: [] }, { queues: [{ queue: 'a' }], settings: [] }, { queues: [null] }]
+    expect([theirs.every(isRabbitFile), ours.some(isRabbitFile)]).toEqual([true, false])
+  })
+
+  it.each([
+    [{ queues: [{ name: 'a', vhost: '/', durable: 'yes' }] }, 'queues[0].durable: expected boolean'],
+    [{ policies: {} }, 'policies: expected array'],
+    [
+      { parameters: [{ name: 'a', vhost: '/', component: 'operator_policy', value: {} }] },
+      'parameters[0].value.pattern',
+    ],
+    [{ original_vhost_name: 'shop', queues: [queue('a')] }, "--vhost 'shop'"],
+    [{ queues: [{ name: 'a', vhost: 'shpo' }] }, "the virtual host 'shpo'"],
+  ])('is rejected with the place of its error: %j', async (json, message) => {
+    await expect(translated(json)).rejects.toMatchObject({
+      code: 'Validation',
+      message: expect.stringContaining(message),
+    })
+  })
+
+  it('takes a target only if it names no virtual hosts', () => {
+    expect(() => readRabbitFile({ vhosts: [{ name: '/' }] }, 'shop')).toThrow('--vhost is for')
+  })
+
+  it('loses only the items that have no equivalent', async () => {
+    const binding = (source: string, destination: string) => ({ source, destination, destination_type: 'queue' })
+    const { queues, exchanges, listed } = await translated(
+      {
+        exchanges: [{ name: 'random', type: 'x-random' }, { name: 'amq.direct' }, { name: 'old', type: 'topic' }],
+        queues: [{ name: 'a', arguments: [] }, { name: 'log', type: 'stream' }, queue('bad', { 'x-expires': '5' })],
+        bindings: [binding('random', 'a'), binding('amq.direct', 'log'), binding('old', 'a')],
+        parameters: [{ name: 'copy', component: 'shovel', value: {} }],
+      },
+      { exchanges: [{ exchange: 'old', kind: 'fanout' }] },
+      '/',
+    )
+    expect(queues).toMatchObject([{ queue: 'a', boundTo: [{ exchange: 'old', key: '' }] }])
+    expect(exchanges).toMatchObject([{ exchange: 'old', kind: 'fanout' }])
+    expect(listed.match(/^[^:]+/gm)).toEqual([
+      'exchange random',
+      'exchange old',
+      'queue log',
+      'queue bad',
+      'binding random -> a',
+      'binding amq.direct -> log',
+      'parameter copy',
+    ])
+  })
+})
+
+describe('policies', () => {
+  it('yield to lower limits and to other arguments of a queue', async () => {
+    const queues = [
+      queue('o.plain'),
+      queue('o.low', { 'x-message-ttl': 5 }),
+      queue('o.high', { 'x-message-ttl': 99, 'x-dead-letter-exchange': 'own' }),
+    ]
+    const policies = [policy('o', '^o\\.', { 'message-ttl': 10, 'dead-letter-exchange': 'dlx', 'ha-mode': 'all' })]
+    const { overrides, listed } = await translated({ queues, policies }, {}, 'shop')
+    expect(overrides).toEqual({
+      'shop.o.*.#': { ttlMs: 10, deadLetter: { exchange: 'shop.dlx' } },
+      'shop.o.low': { ttlMs: 5 },
+      'shop.o.high': { deadLetter: { exchange: 'shop.own' } },
+    })
+    expect(listed).toBe('')
+  })
+
+  it('do not add up: only the highest applies, even if it has no settings here', async () => {
+    const policies = [policy('all', '.*', { 'message-ttl': 10 }), policy('keep', '^keep', { 'ha-mode': 'all' }, 1)]
+    const { overrides, listed } = await translated({ queues: [queue('a'), queue('keeper')], policies }, {}, 'shop')
+    expect(overrides).toEqual({ 'shop.a': { ttlMs: 10 } })
+    expect(listed).toBe("policy all: queues that are declared later do not get it: it overlaps with the policy 'keep'")
+  })
+
+  it.each([
+    ['a tie', policy('other', 'a', { expires: 7 }), 'the same priority'],
+    ['a higher one that cannot be evaluated', policy('other', '(?i)A', { expires: 7 }, 1), 'cannot be evaluated'],
+  ])('are not applied under %s', async (_, other, reason) => {
+    const policies = [policy('a', '^a$', { 'message-ttl': 10 }), other]
+    const { overrides, listed } = await translated({ queues: [queue('a')], policies }, {}, '/')
+    expect(overrides).toEqual({})
+    expect(listed).toContain(reason)
+  })
+
+  it('are capped by operator policies, and treat the queue types as RabbitMQ does', async () => {
+    const rejecting = { 'x-overflow': 'reject-publish' }
+    const queues = [queue('c', rejecting), queue('q', { ...rejecting, ...quorum })]
+    const policies = [policy('p', '', { 'max-length': 5, overflow: 'drop-head', 'delivery-limit': 3 })]
+    const parameters = [operatorPolicy('cap', '', { 'max-length': 2 }, 0, 'quorum_queues')]
+    expect((await translated({ queues, policies, parameters }, {}, 'shop')).overrides).toEqual({
+      'shop.c': { maxLength: 5, overflow: 'reject' },
+      'shop.q': { maxLength: 2, overflow: 'drop-oldest', maxAttempts: 4 },
+    })
+  })
+
+  it('remove the default delivery limit of a quorum queue', async () => {
+    const queues = [queue('q', { ...quorum, 'x-dead-letter-exchange': 'dlx' })]
+    const result = await translated({ queues, policies: [policy('p', '', { 'delivery-limit': -1 })] }, {}, '/')
+    expect(result.queues[0]!.settings).toMatchObject({ maxAttempts: null })
+  })
+
+  it.each(['.*', '^shop\\.', '^sdk\\.', '^meshmq\\.'])(
+    "in / reach no other virtual host's queue, and none of the SDK: %s",
+    async (pattern) => {
+      const current = {
+        virtualHosts: ['shop'],
+        queues: [{ queue: 'sdk.jobs' }, { queue: 'shop.a', settings: { amqp: {} } as object }],
+      }
+      const { overrides } = await translated({ policies: [policy('p', pattern, { expires: 7 })] }, current, '/')
+      expect(overrides).toEqual({})
+    },
+  )
+
+  it('become settings of the queues when the overrides run out', async () => {
+    const settings = Array.from({ length: limits.overridesMax }, (_, i) => ({ queues: `x${i}`, settings: {} }))
+    const result = await translated(
+      { queues: [queue('a')], policies: [policy('p', '', { expires: 7 })] },
+      { settings },
+      '/',
+    )
+    expect(result).toMatchObject({ settings: [], queues: [{ settings: { expiresMs: 7 } }] })
+  })
+})
+
+describe('permissions', () => {
+  const permit = (vhost: string, configure: string, write = configure, read = configure) => ({
+    user: 'ann',
+    vhost,
+    configure,
+    write,
+    read,
+  })
+  const inBoth = (...names: string[]) => ['/', 'shop'].flatMap((vhost) => names.map((name) => ({ name, vhost })))
+  const broker = {
+    vhosts: [{ name: '/' }, { name: 'shop' }],
+    users: [{ name: 'ann' }],
+    queues: inBoth('a.1', 'ab', 'b'),
+    exchanges: inBoth('x'),
+  }
+  const NAMES = ['a.1', 'a.new', 'ab', 'b', 'x', 'shop', 'shop.a.1', 'shop.b', 'shop.x', 'meshmq.dead-letters']
+
+  async function allowed(right: PatternRight, json: Json, current?: Definitions): Promise<string> {
+    const { rights = {}, denied = {} } = (await translated({ ...broker, ...json }, current)).users[0]!
+    return NAMES.filter((name) => isAllowed({ rights, denied }, right, name)).join(' ')
+  }
+
+  it.each([
+    ['all of /', [permit('/', '.*')], 'a.1 a.new ab b x shop'],
+    ['all of another virtual host', [permit('shop', '.*')], 'shop.a.1 shop.b shop.x'],
+    ['all of / and a part of another', [permit('/', '.*'), permit('shop', '^b$')], 'a.1 ab b x shop.b'],
+    ['a prefix', [permit('/', '^a')], 'a.1 a.new ab'],
+    ['names in / that look like those of another', [permit('/', '^shop\\.')], ''],
+    ['only what all three expressions match', [permit('/', '.*', '^[ab]', '^a\\.|x')], 'a.1'],
+    ['the empty expression', [permit('/', '', '.*', '.*')], ''],
+  ])('give queues for %s', async (_, permissions, names) => {
+    expect(await allowed('queues', { permissions })).toBe(names)
+  })
+
+  it('keep the restrictions of routing keys', async () => {
+    const restricted = (vhost: string, exchange: string) => ({
+      permissions: [permit(vhost, '.*')],
+      topic_permissions: [{ user: 'ann', vhost, exchange, write: '^a\\.', read: '^b$' }],
+    })
+    expect(await allowed('publish', restricted('/', 'amq.topic'))).toBe('a.1 a.new x')
+    expect(await allowed('subscribe', restricted('/', 'amq.topic'))).toBe('b')
+    expect(await allowed('publish', restricted('shop', 'x'))).toBe('shop.a.1 shop.b')
+    expect(await allowed('queues', restricted('shop', 'x'))).toBe('shop.a.1 shop.b')
+  })
+
+  it('do not open amq.topic through the name of an exchange', async () => {
+    const permissions = [permit('/', '', '^(x|a\\..*)$', '')]
+    const bindings = [
+      { vhost: '/', source: 'amq.topic', destination: 'b', destination_type: 'queue', routing_key: '#' },
+    ]
+    expect(await allowed('publish', { permissions })).toBe('x')
+    expect(await allowed('publish', { permissions, bindings })).toBe('')
+  })
+
+  it('keep a user of an earlier import out of a new virtual host', async () => {
+    const password = `$scrypt-sha256$ln=14,r=8,p=5$${'s'.repeat(22)}$${'h'.repeat(43)}`
+    const current = { users: [{ user: 'ann', password, rights: { queues: ['#'] } }] }
+    expect(await allowed('queues', { users: [] }, current)).toBe('a.1 a.new ab b x shop')
+    expect(await allowed('queues', { users: [], permissions: [permit('shop', '.*')] }, current)).toBe(NAMES.join(' '))
+  })
+
+  it('come from tags and limits, and never for guest or for a user that exists', async () => {
+    const users = [
+      { name: 'ann', tags: 'administrator, monitoring', limits: { 'max-connections': 5 }, password_hash: 'AAAA' },
+      { name: 'guest', tags: ['administrator'] },
+      { name: 'ops' },
+    ]
+    const result = await translated({ users }, { users: [{ user: 'ops', rights: { admin: true } }] })
+    expect(result.users).toEqual([
+      { user: 'ann', rights: { admin: true, observe: true }, denied: {}, quotas: { connections: 5 } },
+    ])
+    expect(result.listed).toMatch(
+      /^user ann: .*not a salted sha256 hash.*\nuser guest: .*\nuser ops: it exists already/,
+    )
+  })
+})

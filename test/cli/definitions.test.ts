@@ -1,0 +1,115 @@
+/** Tests `meshmq definitions import` with RabbitMQ's format, and AMQP clients that use the result. */
+import { createHash } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
+import path from 'node:path'
+import amqp from 'amqplib'
+import { expect, it } from 'vitest'
+import { TestMesh } from '../integration/mesh.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
+import { runCli } from './run-cli.ts'
+
+const salt = Buffer.from('salt')
+const hash = Buffer.concat([salt, createHash('sha256').update(salt).update('old secret').digest()]).toString('base64')
+const all = { configure: '.*', write: '.*', read: '.*' }
+const delayed = { 'x-delayed-type': 'topic' }
+
+const broker = {
+  rabbit_version: '4.2.0',
+  vhosts: [{ name: '/' }, { name: 'shop', metadata: { default_queue_type: 'quorum' } }],
+  users: [
+    { name: 'ops', password_hash: hash, hashing_algorithm: 'rabbit_password_hashing_sha256', tags: ['administrator'] },
+    { name: 'app', password: 'plain', tags: [] },
+  ],
+  permissions: [
+    { user: 'ops', vhost: '/', ...all },
+    { user: 'ops', vhost: 'shop', ...all },
+    { user: 'app', vhost: '/', ...all },
+  ],
+  exchanges: [
+    { name: 'later', vhost: 'shop', type: 'x-delayed-message', arguments: delayed },
+    { name: 'spread', vhost: 'shop', type: 'x-consistent-hash', arguments: { 'hash-header': 'h' } },
+  ],
+  queues: [
+    { name: 'new orders', vhost: 'shop', arguments: { 'x-queue-type': 'quorum', 'x-max-length': 9 } },
+    { name: 'clicks', vhost: 'shop', arguments: { 'x-queue-type': 'stream' } },
+  ],
+  bindings: [
+    { vhost: 'shop', source: 'later', destination: 'spread', destination_type: 'exchange', routing_key: 'order.*' },
+    { vhost: 'shop', source: 'spread', destination: 'new orders', destination_type: 'queue', routing_key: '1' },
+  ],
+  policies: [{ name: 'short', vhost: 'shop', pattern: 'orders', definition: { 'max-length': 1 } }],
+}
+
+async function start() {
+  const mesh = closeAfterTest(await TestMesh.start({ amqp: { listen: '127.0.0.1:0' } }, 1))
+  const environment: Record<string, string> = { MESHMQ_SERVERS: mesh.url('n1') }
+  const file = path.join(mesh.dataDir('n1'), '..', 'definitions.json')
+  return {
+    environment,
+    run(json: unknown, ...flags: string[]) {
+      writeFileSync(file, JSON.stringify(json))
+      return runCli(['definitions', 'import', file, ...flags], { environment })
+    },
+    exported: async () => JSON.parse((await runCli(['definitions', 'export'], { environment })).stdout),
+    async open(username: string, password: string, vhost: string) {
+      const connection = await amqp.connect({
+        hostname: '127.0.0.1',
+        port: mesh.node('n1').amqpPort,
+        username,
+        password,
+        vhost,
+      })
+      closeAfterTest(connection.on('error', () => {}))
+      return (await connection.createConfirmChannel()).on('error', () => {})
+    },
+  }
+}
+
+it('imports a broker whose users then log in and redeclare, and changes nothing the second time', async () => {
+  const { run, exported, open, environment } = await start()
+  const { stdout } = await run(broker, '--require-login')
+  expect(stdout).toContain('Imported 1 virtual host, 2 exchanges, 1 queue, 2 bindings, 2 overrides, 2 users.')
+  expect(stdout).toContain("queue 'clicks' in 'shop': streams are not supported")
+  expect(stdout).toContain('The cluster now requires a login. Admins: ops')
+
+  const channel = await open('ops', 'old secret', 'shop')
+  await channel.assertExchange('later', 'x-delayed-message', { arguments: delayed })
+  await channel.assertExchange('spread', 'x-consistent-hash', { arguments: { 'hash-header': 'h' } })
+  await channel.assertQueue('new orders', { maxLength: 9, arguments: { 'x-queue-type': 'quorum' } })
+  await channel.assertQueue('new orders', { maxLength: 9 })
+  for (const body of ['1', '2']) channel.publish('later', 'order.new', Buffer.from(body), { headers: { h: body } })
+  await channel.waitForConfirms()
+  expect(await channel.get('new orders')).toMatchObject({ content: Buffer.from('2') })
+
+  await (await open('app', 'plain', '/')).assertQueue('own')
+  await expect(open('app', 'plain', 'shop')).rejects.toThrow('ConnectionClose')
+
+  Object.assign(environment, { MESHMQ_USER: 'ops', MESHMQ_PASSWORD: 'old secret' })
+  const before = await exported()
+  expect(await run(broker)).toMatchObject({ code: 0, stdout: expect.stringContaining('0 overrides, 0 users') })
+  expect(await exported()).toEqual(before)
+})
+
+it('changes nothing in a dry run or for a rejected file, and leaves an open cluster open', async () => {
+  const { run, exported } = await start()
+  const before = await exported()
+  const dry = JSON.parse((await run(broker, '--dry-run', '--json')).stdout)
+  expect(dry).toMatchObject({ dryRun: true, imported: { virtualHosts: 1, queues: 1, users: 0 } })
+  expect(dry.omissions).toContainEqual({
+    kind: 'user',
+    name: 'ops',
+    reason: expect.stringContaining('--require-login'),
+  })
+  const withoutAdmin = await run({ ...broker, users: [{ name: 'app' }] }, '--require-login')
+  expect(withoutAdmin).toMatchObject({ code: 1, stderr: expect.stringContaining('the first user') })
+  expect(await exported()).toEqual(before)
+
+  await run(broker)
+  const own = await exported()
+  expect(own).toMatchObject({ virtualHosts: ['shop'], users: [] })
+  const other = await start()
+  expect((await other.run(own, '--dry-run')).stdout).toContain('Would import 1 virtual host')
+  expect(await other.exported()).toEqual(before)
+  expect(await other.run(own)).toEqual({ code: 0, stdout: '', stderr: '' })
+  expect(await other.exported()).toEqual(own)
+})
