@@ -1,6 +1,6 @@
 /** The layout of all pages: the name of the node, the navigation, and the login. */
 import type { ComponentType } from 'preact'
-import { useState } from 'preact/hooks'
+import { useLayoutEffect, useState } from 'preact/hooks'
 import type { Right } from '../wire/model/rights.ts'
 import { Down } from './down.tsx'
 import { Login } from './login.tsx'
@@ -100,6 +100,7 @@ function Layout({ session, disconnection }: { readonly session: Session; readonl
   // The first page is the first one that the user may see.
   const page = pages.find(({ path }) => path !== '' && path === route.page) ?? offered[0]
   const View = (route.name !== undefined && page?.One) || page?.View
+  useLayoutEffect(() => void scrollTo(0, 0), [route.page, route.name])
   useTitle(route.name, page?.title, status?.clusterName ?? 'meshmq')
   return (
     <div class="layout">

@@ -25,7 +25,19 @@ export function valueText(value: unknown, indent = 0): string {
   return JSON.stringify(value, plain, indent) ?? 'undefined'
 }
 
+/** The error if not even the properties of the message can be decoded. Reading any of its content then throws. */
+export function decodingError(message: Content): Error | undefined {
+  try {
+    void message.raw
+    return undefined
+  } catch (error) {
+    return error as Error
+  }
+}
+
 function textOf(message: Content, indent: number): string {
+  const unreadable = decodingError(message)
+  if (unreadable !== undefined) return unreadable.message
   try {
     // `JSON.parse` rounds long numbers, such as 64-bit ids. Such a body is shown as it was sent.
     const sent = message.contentType?.includes('json') ? bytesText(message.raw) : ''

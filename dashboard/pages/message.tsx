@@ -2,7 +2,7 @@
 import type { Client, ListedMessage, MessageCopy, MessageWhereabouts } from '../../client/browser.ts'
 import { MeshError } from '../../client/browser.ts'
 import { bytes, count, moment } from '../format.ts'
-import { bodyText, valueText } from '../messages/body-text.ts'
+import { bodyText, decodingError, valueText } from '../messages/body-text.ts'
 import { History } from '../messages/history.tsx'
 import { MessageActions, originOf } from '../messages/message-actions.tsx'
 import type { PageProps } from '../page.ts'
@@ -94,6 +94,10 @@ function State({ copy }: { readonly copy: MessageCopy }) {
 
 function Content({ message }: { readonly message: ListedMessage }) {
   const { topic, exchange, timestamp, attempt, key, priority } = message
+  const unreadable = decodingError(message)
+  if (unreadable !== undefined) return <Failure error={unreadable} />
+  // The cluster does not check what publishers put into properties, and Preact would render some objects as elements.
+  const property = (value: unknown) => (value === undefined ? undefined : valueText(value))
   return (
     <>
       <h2>History</h2>
@@ -111,10 +115,10 @@ function Content({ message }: { readonly message: ListedMessage }) {
             <Detail label="Attempt">{!message.isDeadLetter && count(attempt)}</Detail>
             <Detail label="Ordering key">{key}</Detail>
             <Detail label="Priority">{priority}</Detail>
-            <Detail label="Size of the body">{bytes(message.raw.length)}</Detail>
-            <Detail label="Content type">{message.contentType}</Detail>
-            <Detail label="Correlation id">{message.correlationId}</Detail>
-            <Detail label="Reply to">{message.replyTo}</Detail>
+            <Detail label="Body size">{bytes(message.raw.length)}</Detail>
+            <Detail label="Content type">{property(message.contentType)}</Detail>
+            <Detail label="Correlation id">{property(message.correlationId)}</Detail>
+            <Detail label="Reply to">{property(message.replyTo)}</Detail>
           </dl>
         </section>
         <section>

@@ -34,10 +34,10 @@ export function QueuePage({ route }: PageProps) {
       </div>
       {isNotFound(error) ? <Nothing>There is no such queue.</Nothing> : <Failure error={error} />}
       {stats !== undefined && (
-        <>
+        <div class="queue">
           <Activity queue={stats} />
           <QueueTabs route={route} queue={stats} refresh={refresh} />
-        </>
+        </div>
       )}
     </>
   )

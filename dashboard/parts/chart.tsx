@@ -85,7 +85,7 @@ function optionsOf(element: HTMLElement, lines: number, point: (index: number | 
   return {
     width: element.clientWidth,
     height: HEIGHT,
-    padding: [8, 16, 0, 0],
+    padding: [8, 26, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false, y: false } },
     series: [{}, ...Array.from({ length: lines }, (_, at) => line(lines - 1 - at))],

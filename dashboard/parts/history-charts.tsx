@@ -23,7 +23,7 @@ export function HistoryCharts({ history }: { readonly history: readonly HistoryP
           line('Published', 'published'),
           line('Delivered', 'delivered'),
           line('Settled', 'settled'),
-          line('Dead letters', 'deadLettered'),
+          line('Dead', 'deadLettered'),
         ]}
       />
       <Chart

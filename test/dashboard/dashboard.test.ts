@@ -73,7 +73,8 @@ it('Names, bodies and errors that look like HTML stay text', async () => {
   await queue.declare()
   await queue.bind(`pages.${html}`)
   await client.queue(`from.${html}`).declare({ deadLetter: html })
-  await client.queue(`from.${html}`).send(html, { headers: { [html]: html } })
+  const element = { constructor: undefined, type: 'img', props: {} } as unknown as string
+  await client.queue(`from.${html}`).send(html, { headers: { [html]: html, element }, correlationId: element })
   const [message] = await client.queue(`from.${html}`).receive()
   await message!.reject({ error: html })
   await client.schedule(html, { cron: '@yearly' }, { queue: html, body: html })
@@ -93,6 +94,19 @@ it('Names, bodies and errors that look like HTML stay text', async () => {
     await page.getByRole('heading', { name }).waitFor()
     await isText(page.getByRole('cell', { name: html }))
   }
+})
+
+it('A message that cannot be decoded does not hide the others', async () => {
+  const client = await mesh.clientOf([url])
+  await client.queue('mixed').declare()
+  const { id } = await RawClient.of(client).send('#mixed', Uint8Array.of(1, 255, 255, 0, 0))
+  await client.queue('mixed').send(new TextEncoder().encode('bytes that are text'))
+  await client.queue('mixed').send(Uint8Array.of(0, 255))
+
+  const page = await openDashboard(url, 'queues/mixed')
+  for (const text of ['cannot be decoded', 'bytes that are text', '2 bytes: 00 ff']) await sees(page, text)
+  await page.getByRole('link', { name: id }).click()
+  await sees(page.getByRole('alert'), 'cannot be decoded')
 })
 
 it('A queue is purged only after a confirmation, and the keyboard is enough for that', async () => {
