@@ -2,6 +2,7 @@
  * The status, health and metrics that a node reports over HTTP and to clients. Each report is a point-in-time reading.
  */
 import type { Member, PeerStatus, RaftStatus } from '../../raft/index.ts'
+import type { ScheduleProblem } from '../../wire/model/schedule.ts'
 import type {
   AdapterStatus,
   AdminSource,
@@ -132,7 +133,15 @@ export class StatusReporter implements AdminSource, StatusReport {
         `the bodies of messages in ${missingBodiesLong} log entries are missing, and are not restored from a peer yet`,
       )
     }
+    const troubled = group.ready ? this.#scheduleProblems().length : 0
+    if (troubled > 0) warnings.push(`${troubled} of the schedules cannot run as they should: see meshmq schedule ls`)
     return warnings
+  }
+
+  #scheduleProblems(): ScheduleProblem[] {
+    const { group } = this.#options
+    const nowMs = group.wallNow()
+    return group.machine.schedules().flatMap((schedule) => group.machine.scheduleProblem(schedule, nowMs) ?? [])
   }
 
   status({ stateHash = false }: { readonly stateHash?: boolean } = {}): NodeStatus {

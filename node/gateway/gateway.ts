@@ -32,7 +32,7 @@ export interface GatewayOptions {
   readonly clock: Clock
   readonly boot: Boot
   readonly wallNow: () => number
-  readonly group: Pick<Group, 'barrier' | 'id' | 'machine' | 'membership' | 'registered' | 'router'>
+  readonly group: Pick<Group, 'barrier' | 'id' | 'machine' | 'membership' | 'registered' | 'router' | 'wallNow'>
   readonly bodies: BodyReader
   readonly traffic: Traffic
 }
@@ -235,6 +235,7 @@ export class Gateway implements ClientEffects {
       case 'staleFrame':
       case 'bootRefused':
       case 'failsOften':
+      case 'scheduleChanged':
         return
       case 'userChanged':
         // Deferred: the client that made the change may be disconnected, and its result is the next effect.

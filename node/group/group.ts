@@ -31,6 +31,7 @@ import { FailureDetector } from './failure-detector.ts'
 import type { GroupNode, MemberRole } from './ports.ts'
 import { Proposer } from './proposer.ts'
 import { Router } from './router.ts'
+import { ScheduleRunner } from './schedule-runner.ts'
 
 export interface GroupOptions {
   readonly group: GroupId
@@ -82,6 +83,7 @@ export class Group implements StateMachine {
   readonly #node: GroupNode
   readonly #failureDetector: FailureDetector
   readonly #clusterClock: ClusterClock
+  readonly #schedules: ScheduleRunner
   readonly #endChecks: () => void
   #role: RoleChange = { role: 'follower', term: 0, leader: undefined, established: false }
   #registered = false
@@ -119,6 +121,15 @@ export class Group implements StateMachine {
           seconds: Math.round(ms / 1_000),
         }),
     })
+    const propose = (frame: Uint8Array) => this.proposer.gather(frame)
+    this.#schedules = new ScheduleRunner({
+      clock,
+      wallNow: clusterNow,
+      group: group.id,
+      machine: this.machine,
+      space,
+      propose,
+    })
     this.router = new Router({
       own: boot.node,
       pendingBytesMax: config.gatewayPendingBytesMax,
@@ -139,6 +150,7 @@ export class Group implements StateMachine {
       this.router.resendStalled()
       this.#clusterClock.refresh()
       this.proposer.checkClock()
+      this.#schedules.check()
     })
   }
 
@@ -218,6 +230,11 @@ export class Group implements StateMachine {
     return this.driver.readIndex(BARRIER_MS)
   }
 
+  /** The wall clock of the cluster, milliseconds. It may go back. */
+  wallNow(): number {
+    return this.#clusterClock.now()
+  }
+
   start(): void {
     const { recovered } = this.#options
     if (recovered !== undefined) this.#applyMembership(recovered.mark.membership)
@@ -233,6 +250,7 @@ export class Group implements StateMachine {
   stop(): void {
     this.#endChecks()
     this.#failureDetector.stop()
+    this.#schedules.stop()
     this.proposer.end()
     this.driver.stop()
   }
@@ -311,6 +329,8 @@ export class Group implements StateMachine {
       this.#watchTimers()
       this.#failureDetector.start()
     } else if (!change.established) this.#failureDetector.stop()
+    if (change.role !== 'leader' || !change.established) this.#schedules.stop()
+    else if (!former.established) this.#schedules.start()
     this.#node.checkpointing.leaderChanged(change.leader)
     this.#node.readiness.onRole(change)
   }
@@ -335,6 +355,7 @@ export class Group implements StateMachine {
     this.router.settleEffect(effect)
     gateway.perform(effect)
     requests.perform(effect)
+    if (effect.type === 'scheduleChanged') this.#schedules.wake()
     if (effect.type === 'bootRefused') this.#bootRefused(effect)
     // Only the leader logs this, to avoid duplicates.
     if (effect.type === 'failsOften' && this.#role.role === 'leader') this.#logFailures(effect.queue, effect.failures)

@@ -1,5 +1,5 @@
 /**
- * Applies commands to a copy of the definitions: virtual hosts, queues, exchanges, bindings, overrides and users, without any message.
+ * Applies commands to a copy of the definitions: virtual hosts, queues, exchanges, bindings, overrides, schedules and users, without any message.
  * An import of definitions uses it to learn whether the cluster would reject a part, before it changes anything. The
  * real command handlers run, so no rule is written twice.
  */
@@ -25,6 +25,7 @@ const COMMANDS: readonly unknown[] = [
   'bindExchange',
   'overrideSettings',
   'setUser',
+  'setSchedule',
 ] satisfies ControlCommand['type'][]
 
 export class DryRun {
@@ -45,6 +46,7 @@ export class DryRun {
     copy.machineVersion = state.machineVersion
     copy.appliedIndex = state.appliedIndex
     copy.overrides.replaceAll([...state.overrides])
+    for (const schedule of state.schedules) copy.schedules.set(schedule)
     yield* copyUsers(state, copy)
     const stranger = new Session(0, '', 0, 0, 0)
     yield* copyQueues(state, copy, (owner) => (owner === session ? run.#session : stranger))

@@ -21,6 +21,7 @@ export {
   TRANSACTION_ERRORS_AT,
 } from './entry/entry.ts'
 export { StoredFrame } from './entry/entry-reader.ts'
+export { encodeFireFrame } from './entry/fire-frame.ts'
 export { LiveMessages } from './entry/live-messages.ts'
 export type { Boot, NodeCommand } from './entry/node-command.ts'
 export { encodeNodeCommand } from './entry/node-command.ts'
@@ -34,3 +35,4 @@ export type { QueueSummary } from './queries/queue-summary.ts'
 export type { QueuedCopy } from './queries/queued-messages.ts'
 export type { QueueFigures } from './queries/stats.ts'
 export type { Attachment, Effect } from './state/effect.ts'
+export { destinationOf, type Schedule } from './state/schedules.ts'

@@ -15,6 +15,7 @@ import { lackOfQueue, mayRespond } from './routing/authorize.ts'
 import { findRoute } from './routing/route.ts'
 import { ringsOf } from './state/consumer-ring.ts'
 import { DedupKey, nameText } from './state/dedup-key.ts'
+import { bytesOf } from './state/schedules.ts'
 import { type Consumer, currentAttachment, Queue, queuedCopies, type Session, type State } from './state/state.ts'
 
 interface Invariant {
@@ -496,6 +497,20 @@ export const invariants: readonly Invariant[] = [
       let leading = 0
       for (const target of [...queues.values(), ...exchanges]) leading += exchanges.countTo(target)
       if (listed !== exchanges.bindings || leading !== listed) yield `${exchanges.bindings} bindings, not ${listed}`
+    },
+  },
+  {
+    number: 31,
+    sentence: 'a schedule is found by its name and by its generated id, counts its runs, and its bytes are counted',
+    *violations({ schedules }) {
+      let bytes = 0
+      for (const schedule of schedules) {
+        const { id, revision, definition, runs, skipped, requested } = schedule
+        const isFound = schedules.get(definition.schedule) === schedule && schedules.withId(id) === schedule
+        if (!isFound || revision < id || skipped > runs || requested < 0) yield `the schedule '${definition.schedule}'`
+        bytes += bytesOf(schedule)
+      }
+      if (bytes !== schedules.bytes) yield `${schedules.bytes} bytes, not ${bytes}`
     },
   },
 ]

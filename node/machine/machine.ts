@@ -19,8 +19,10 @@ import type {
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { MessageState } from '../../wire/model/queued-message.ts'
 import type { QuotaUsage } from '../../wire/model/quotas.ts'
+import type { ScheduleProblem } from '../../wire/model/schedule.ts'
 import { applyControl } from './apply/control.ts'
 import { continueWork } from './apply/deferred-work.ts'
+import { applyFire } from './apply/fire.ts'
 import { applyNodeCommand } from './apply/node-commands.ts'
 import { applyPublish, applyRefusedPublish } from './apply/publish.ts'
 import { applySettle } from './apply/settle.ts'
@@ -53,6 +55,7 @@ import { type ListCursor, type ListedCopy, listCopies } from './queries/list.ts'
 import { type DeadLetterFilter, type PeekedMessages, peek } from './queries/peek.ts'
 import { QueueSummary } from './queries/queue-summary.ts'
 import { type LogPositions, locateCopies, type QueuedCopy, ROWS_PER_SLICE } from './queries/queued-messages.ts'
+import { problemOf, schedulesAfter } from './queries/schedules.ts'
 import {
   briefOf,
   figuresOf,
@@ -72,6 +75,7 @@ import type { Attachment, Effect } from './state/effect.ts'
 import { rejectFrame } from './state/outcomes.ts'
 import type { Override } from './state/overrides.ts'
 import { usageOf } from './state/quotas.ts'
+import type { Schedule } from './state/schedules.ts'
 import { currentAttachment, type Listener, State, settingOf, type Totals } from './state/state.ts'
 import type { StoredUser } from './state/users.ts'
 
@@ -391,6 +395,29 @@ export class Machine {
     return [...this.#state.queues.keys()].sort()
   }
 
+  get scheduleCount(): number {
+    return this.#state.schedules.size
+  }
+
+  /** In the order in which they were made. */
+  schedules(): Schedule[] {
+    return [...this.#state.schedules]
+  }
+
+  schedule(name: string): Schedule | undefined {
+    return this.#state.schedules.get(name)
+  }
+
+  /** The schedules whose ids come after this one, sorted. */
+  schedulesAfter(name: string): Schedule[] {
+    return schedulesAfter(this.#state, name)
+  }
+
+  /** Why the schedule does not publish as it should, at this time of the wall clock. */
+  scheduleProblem(schedule: Schedule, nowMs: number): ScheduleProblem | undefined {
+    return problemOf(this.#state, schedule, nowMs)
+  }
+
   get userCount(): number {
     return this.#state.users.size
   }
@@ -530,7 +557,9 @@ export class Machine {
     const session = context.state.sessions.get(logHeader.session(view, at))
     const to = session === undefined ? undefined : currentAttachment(session)
     if (session === undefined || to === undefined || to.epoch !== epoch) {
-      context.effects.push({ type: 'staleFrame', session: logHeader.session(view, at), epoch })
+      if (kind === FrameKind.fire && isOurs && context.state.rules.hasSchedules)
+        applyFire(context, data, view, at, length)
+      else context.effects.push({ type: 'staleFrame', session: logHeader.session(view, at), epoch })
       return
     }
     if (!isOurs) rejectFrame(context, to, logHeader.sequence(view, at), 'a frame of another group or version')

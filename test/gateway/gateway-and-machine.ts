@@ -58,6 +58,7 @@ export class GatewayAndMachine {
           router: this.router,
           membership: undefined,
           barrier: () => Promise.resolve(world.entries.length),
+          wallNow: () => 0,
           registered: true,
         },
         traffic: new Traffic(),

@@ -24,7 +24,7 @@ function asking({ barrier = () => Promise.resolve(0), status = () => ({}) as unk
   const source = { entry, appliedIndex: () => 0, readEntries: () => Promise.resolve([]), recover: () => {} }
   const bodies = new BodyReader(source, (error) => expect.fail(String(error)))
   const clock = new ManualClock()
-  const group = { machine: world.machine, barrier, registered: true }
+  const group = { machine: world.machine, barrier, registered: true, wallNow: () => 0 }
   const listings = new Listings({ clock, wallNow: Date.now, group, bodies, connections: () => 1 })
   const backups = { part: () => expect.unreachable(), definitions: () => expect.unreachable() }
   const queries = new Queries(group, bodies, listings, { report: { status }, backups }, clock)

@@ -69,6 +69,17 @@ export function encodeProperties(properties: MessageProperties): Uint8Array {
   }
 }
 
+/** Returns a message with a body from `decodeMessage` and these properties. Throws as `encodeMessage` does. */
+export function withProperties(body: Uint8Array, properties: MessageProperties): Uint8Array {
+  const encoded = encodeProperties(properties)
+  const message = new Uint8Array(PROPERTIES_AT + encoded.length + body.length)
+  message[0] = HAS_PROPERTIES
+  viewOf(message).setUint32(1, encoded.length, true)
+  message.set(encoded, PROPERTIES_AT)
+  message.set(body, PROPERTIES_AT + encoded.length)
+  return message
+}
+
 /** Returns the body, still encoded, and the properties. Throws if the bytes are not a message. */
 export function decodeMessage(message: Uint8Array): { body: Uint8Array; properties: MessageProperties | undefined } {
   if (message.length === 0) throw new RangeError('the message is empty')

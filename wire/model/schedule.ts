@@ -57,7 +57,7 @@ export interface ScheduleProblem {
 
 /** A row of the result of `schedules`. All times are by the wall clock, milliseconds. */
 export interface ScheduleInfo extends Omit<ScheduleDefinition, 'message'> {
-  /** As in the definition. Only in the answer for a single schedule, and only if the user may change it. */
+  /** As in the definition. Only in the answer for a single schedule, and only for its owner or an admin. */
   readonly message?: string
   readonly missed: MissedPolicy
   readonly owner: string

@@ -38,6 +38,7 @@ import type { Listings } from './listings.ts'
 import { locateMessages } from './locate.ts'
 import { PEEK_MESSAGES_MAX, readPeeked } from './peek.ts'
 import { QueryRights } from './rights.ts'
+import { listSchedules, nextRuns } from './schedules.ts'
 import { userQuery } from './users.ts'
 
 /** The maximum number of bytes of any other answer than LARGE_ANSWERS. */
@@ -70,7 +71,7 @@ interface QueriesNode {
 }
 
 export class Queries implements QueryHandler {
-  readonly #group: Pick<Group, 'machine' | 'barrier'>
+  readonly #group: Pick<Group, 'machine' | 'barrier' | 'wallNow'>
   readonly #bodies: BodyReader
   readonly #listings: Listings
   readonly #node: QueriesNode
@@ -85,7 +86,7 @@ export class Queries implements QueryHandler {
   readonly #readings = new WeakMap<ClientSession, Promise<unknown>>()
 
   constructor(
-    group: Pick<Group, 'machine' | 'barrier'>,
+    group: Pick<Group, 'machine' | 'barrier' | 'wallNow'>,
     bodies: BodyReader,
     listings: Listings,
     node: QueriesNode,
@@ -272,6 +273,10 @@ export class Queries implements QueryHandler {
         if (consumers === undefined) throw noQueue(name)
         return consumers
       }
+      case 'schedules':
+        return listSchedules(machine, session, query, this.#group.wallNow())
+      case 'nextRuns':
+        return nextRuns(query, this.#group.wallNow())
       case 'history':
         return this.#listings.history(name)
       case 'cluster':

@@ -25,6 +25,10 @@ export class QueryRights {
       // A publisher learns the same from a publish that requires a queue.
       case 'isRouted':
         return
+      // The first is filtered by the schedules' owners, and the second reads no state.
+      case 'schedules':
+      case 'nextRuns':
+        return
       // Each command of a dry run needs its own right. A user who can declare nothing must not make the node copy its
       // state.
       case 'dryRun':

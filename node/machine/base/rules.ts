@@ -99,6 +99,8 @@ const firstVersions = {
   rejectsInTransactions: 5,
   /** A password may be stored as a salted SHA-2 digest inside scrypt. */
   acceptsWrappedPasswords: 5,
+  /** The cluster may have schedules, and the leader may propose fire frames. */
+  hasSchedules: 5,
 } as const satisfies Record<string, number>
 
 export type Rules = { readonly [Name in keyof typeof firstVersions]: boolean }

@@ -34,6 +34,7 @@ import { captureExchanges } from './exchanges.ts'
 import { CHECKPOINT_VERSION, inSectionOrder, Section } from './format.ts'
 import { MessageColumnWriter } from './message-columns.ts'
 import { HeapRows, KeyedRows, OpenRows, OutcomeRows, ReadyRows, type Rows, TableRows } from './rows.ts'
+import { captureSchedules } from './schedules.ts'
 import { captureUsers } from './users.ts'
 
 /** A capture includes the objects that have left the state's maps but are still the subject of deferred work. */
@@ -81,6 +82,7 @@ export class Capture {
       ...this.#orderRows(),
       ...this.#messageRows(),
       storedOverrides.capture(Section.overrides, [...state.overrides], state),
+      captureSchedules(state),
       ...this.#deliveryRows(),
       storedRedrives.capture(Section.redrives, [...state.redrives.values()], state),
       ...this.#dedupRows(),

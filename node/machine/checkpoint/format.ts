@@ -66,6 +66,7 @@ export const Section = {
   delayed: 17,
   ready: 18,
   overrides: 20,
+  schedules: 73,
   handedOver: 21,
   kept: 22,
   /** Unacked deliveries that a handler has started. */

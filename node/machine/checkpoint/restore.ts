@@ -46,6 +46,7 @@ import { restoreDedupIds } from './dedup-ids.ts'
 import { restoreBinding, restoreExchange, restoreExchangeOptions, restoreVirtualHost } from './exchanges.ts'
 import { CHECKPOINT_VERSION, CheckpointFormatError, type ChunkReader, Section } from './format.ts'
 import { MessageColumnReader, type MessageColumns } from './message-columns.ts'
+import { restoreSchedule } from './schedules.ts'
 import { UserRestoration } from './users.ts'
 
 export class Restoration {
@@ -143,6 +144,8 @@ export class Restoration {
         return this.#dirtyQueue(from)
       case Section.overrides:
         return this.state.overrides.set(storedOverrides.read(from, this.state))
+      case Section.schedules:
+        return restoreSchedule(this.state, from)
       case Section.handedOver:
         return this.#handedOverRun(from)
       case Section.started:

@@ -37,7 +37,14 @@ const removals: readonly CommandType[] = [
   'removeVirtualHost',
 ]
 /** Changes that exist since machine version 5. */
-const laterChanges: readonly CommandType[] = ['removeMessages', 'promoteMessages', 'redriveMessages']
+const laterChanges: readonly CommandType[] = [
+  'removeMessages',
+  'promoteMessages',
+  'redriveMessages',
+  'setSchedule',
+  'removeSchedule',
+  'runSchedule',
+]
 /** The field that names what a command is about, where this is not `queue`. */
 const subjects: ReadonlyMap<unknown, string> = new Map<CommandType, string>([
   ['overrideSettings', 'queues'],
@@ -50,6 +57,9 @@ const subjects: ReadonlyMap<unknown, string> = new Map<CommandType, string>([
   ['addVirtualHost', 'virtualHost'],
   ['removeVirtualHost', 'virtualHost'],
   ['listen', 'pattern'],
+  ['setSchedule', 'schedule'],
+  ['removeSchedule', 'schedule'],
+  ['runSchedule', 'schedule'],
 ])
 /**
  * Call it before the command. Returns the function that reports the result, or undefined if the command is not audited.
@@ -91,10 +101,14 @@ function reportRule(state: State, session: Session, fields: Fields): ReportRule 
   const queue = isAboutQueue && typeof fields.queue === 'string' ? fields.queue : ''
   const isListed = changes.includes(action) || removals.includes(action) || laterChanges.includes(action)
   if (!isListed || isTemporary(state, session, queue)) return (code) => code === 'Forbidden'
-  // Applications declare their queues and remove old bindings at each start. Only a change or a rejection is reported.
+  // Applications declare their queues and schedules, and remove old bindings at each start. Only a change or a rejection is reported.
   if (action === 'configureQueue') {
     const hasChanged = watchSettings(state, queue)
     return (code) => code !== undefined || hasChanged()
+  }
+  if (action === 'setSchedule' || action === 'removeSchedule') {
+    const former = state.schedules.get(fields.schedule as string)
+    return (code) => code !== undefined || state.schedules.get(fields.schedule as string) !== former
   }
   if (action !== 'unbind' && action !== 'unbindExchange') return () => true
   const count = () => state.bindings.size + state.exchanges.bindings

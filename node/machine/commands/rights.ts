@@ -64,6 +64,7 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   promoteMessages: lackOfOwnLetters,
   redriveMessages: (state, session, fields) =>
     lackOfOwnLetters(state, session, fields) ?? useOf(state, session, fields.to),
+  // These depend on the schedule's owner, and are checked in schedules.ts.
   setSchedule: nothing,
   removeSchedule: nothing,
   runSchedule: nothing,

@@ -26,7 +26,8 @@ import {
 } from './queues.ts'
 import { move, redrive, stopRedrive } from './redrive.ts'
 import { listen, unlisten } from './responders.ts'
-import { type Command, invalid } from './result.ts'
+import type { Command } from './result.ts'
+import { removeSchedule, runSchedule, setSchedule } from './schedules.ts'
 import { removeUser, setUser } from './users.ts'
 import { addVirtualHost, removeVirtualHost } from './virtual-hosts.ts'
 
@@ -53,9 +54,9 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   removeMessages: { apply: removeMessages, machineVersion: 5 },
   promoteMessages: { apply: promoteMessages, machineVersion: 5 },
   redriveMessages: { apply: redriveMessages, machineVersion: 5 },
-  setSchedule: { apply: () => invalid('no such command'), machineVersion: 5 },
-  removeSchedule: { apply: () => invalid('no such command'), machineVersion: 5 },
-  runSchedule: { apply: () => invalid('no such command'), machineVersion: 5 },
+  setSchedule: { apply: setSchedule, machineVersion: 5 },
+  removeSchedule: { apply: removeSchedule, machineVersion: 5 },
+  runSchedule: { apply: runSchedule, machineVersion: 5 },
   bind: { apply: addBinding },
   unbind: { apply: removeBinding },
   declareExchange: { apply: declareExchange, machineVersion: 4 },

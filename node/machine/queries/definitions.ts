@@ -1,15 +1,23 @@
-/** Exports the definitions: queues, bindings, settings and users, without any message. */
+/** Exports the definitions: queues, bindings, settings, users and schedules, without any message. */
 
 import type { DefinedQueue, Definitions } from '../../../wire/frames/session.ts'
 import type { State } from '../state/state.ts'
 import { boundTo, definedExchanges } from './exchanges.ts'
+import { definedSchedules } from './schedules.ts'
 import { virtualHostNames } from './virtual-hosts.ts'
+
+/** Begins the cursor of a page of schedules. No queue name does. */
+const SCHEDULES_MARK = '#'
 
 /**
  * Returns the shared queues whose names come after the given one, at most `most`. Exclusive queues belong to their
- * clients. Settings and users come with the first queues.
+ * clients. Settings and users come with the first queues, and schedules on pages of their own after the last ones.
  */
 export function definitionsOf(state: State, after: string, most: number): Definitions {
+  if (after.startsWith(SCHEDULES_MARK)) {
+    const { rows, isLast } = definedSchedules(state, after.slice(SCHEDULES_MARK.length))
+    return { queues: [], schedules: rows, ...(!isLast && { after: SCHEDULES_MARK + rows.at(-1)!.schedule }) }
+  }
   const names = [...state.queues.keys()].filter((name) => name > after).sort()
   const queues: DefinedQueue[] = []
   for (const name of names.slice(0, most)) {
@@ -19,7 +27,7 @@ export function definitionsOf(state: State, after: string, most: number): Defini
     const defined = { queue: name, durable, settings, bindings: [...bindings].sort() }
     queues.push(sources.length === 0 ? defined : { ...defined, boundTo: sources })
   }
-  const rest = names.length > most ? { after: names[most - 1]! } : {}
+  const rest = names.length > most ? { after: names[most - 1]! } : state.schedules.size > 0 && { after: SCHEDULES_MARK }
   if (after !== '') return { queues, ...rest }
   const settings = [...state.overrides].map((each) => ({ queues: each.pattern, settings: each.settings }))
   const users = [...state.users].map(({ name, password, tokens, rights, denied, quotas }) => ({

@@ -17,7 +17,12 @@ import { route } from './route.ts'
 const OWN_QUEUE = /^sub\.[^.]+$/
 
 /** Says which right the session lacks. The subject must be a valid name or pattern. */
-export function lack({ users }: State, session: Session, right: Right, subject?: string): Rejection | undefined {
+export function lack(
+  { users }: State,
+  session: Pick<Session, 'user'>,
+  right: Right,
+  subject?: string,
+): Rejection | undefined {
   if (session.user === '') return undefined
   if (isAllowed(users.get(session.user), right, subject)) return undefined
   return { code: 'Forbidden', message: missingRight(session.user, right, subject) }

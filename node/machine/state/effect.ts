@@ -105,6 +105,8 @@ export type Effect =
       readonly to: Attachment
       readonly reason: 'moved' | 'closed' | 'nodeLost' | 'socketClosed' | 'expired'
     }
+  /** A schedule was set or has run, so the leader may have something to propose. */
+  | { readonly type: 'scheduleChanged' }
   /** A user was created, changed or removed. Some of the user's connections may have to be closed. */
   | { readonly type: 'userChanged'; readonly user: string }
   /** An operator's change, or its rejection with `code`. The session's node writes it to its audit log. */

@@ -24,6 +24,7 @@ import { DedupIds } from './dedup-ids.ts'
 import type { Attachment } from './effect.ts'
 import { type Exchange, Exchanges } from './exchanges.ts'
 import { Overrides } from './overrides.ts'
+import { Schedules } from './schedules.ts'
 import { TopicCache } from './topic-cache.ts'
 import { TopicTrie } from './topic-trie.ts'
 import { Users } from './users.ts'
@@ -532,6 +533,7 @@ export class State {
   /** Settings of queues that an operator has set. */
   readonly overrides = new Overrides()
   readonly users = new Users()
+  readonly schedules = new Schedules()
   readonly dedup = new DedupIds()
   /** Runs when dedup ids can be removed. */
   readonly dedupExpiry = timerFor({ type: 'dedup' }, 0)

@@ -16,6 +16,7 @@ import {
   purge,
   use,
 } from './queues.ts'
+import { applyScheduleCommand } from './schedules.ts'
 import { applyToMessages } from './single-messages.ts'
 import { ANY_TEXT, type ModelQueue, type ModelSession, type ModelState } from './state.ts'
 import { mayCommand, mayRedriveAll, removeUser, setUser } from './users.ts'
@@ -84,7 +85,7 @@ export function applyCommand(
     case 'setSchedule':
     case 'removeSchedule':
     case 'runSchedule':
-      return invalid('no such command')
+      return applyScheduleCommand(model, session, command)
     case 'addVirtualHost':
     case 'removeVirtualHost':
       return applyHostCommand(model, command)

@@ -24,6 +24,7 @@ import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem,
 import { type CommandResult, create, deleteQueue, endConsumer, isTarget, use } from './queues.ts'
 import { excessOf } from './quotas.ts'
 import { expiryOrder, nextThrottleEndMs } from './round-robin.ts'
+import { fire } from './schedules.ts'
 import { applyNodeCommand, close, endGrace, endLease } from './sessions.ts'
 import { arrive, continueRedrive, enqueueLater, expire, join, sendDeadLetter, settle, timeOut } from './settlement.ts'
 import { ANY_TEXT, DEAD_LETTERS, type ErrorLocation, type ModelQueue, type ModelSession, ModelState } from './state.ts'
@@ -92,6 +93,7 @@ export class Model extends ModelState {
   apply(frame: TestFrame): void {
     this.frame++
     if (frame.kind === 'node') applyNodeCommand(this, frame.command)
+    else if (frame.kind === 'fire') this.fire(frame)
     else this.applyClientFrame(frame)
     this.finish()
   }
@@ -154,8 +156,10 @@ export class Model extends ModelState {
   needsOwnEntry(frame: TestFrame): boolean {
     // A command comes after the effects of all that was published before.
     if (frame.kind === 'control' && hasArrivals(this)) return true
-    if (frame.kind !== 'publish' || this.machineVersion < 4) return false
-    return frame.topics.flatMap((topic) => this.queuesOf(topic)).some((queue) => rejects(overflowOf(this, queue)))
+    const topics =
+      frame.kind === 'publish' ? frame.topics : frame.kind === 'fire' ? [frame.message?.destination ?? 'none'] : []
+    if (this.machineVersion < 4) return false
+    return topics.flatMap((topic) => this.queuesOf(topic)).some((queue) => rejects(overflowOf(this, queue)))
   }
 
   /** The next timed event. */
@@ -238,7 +242,14 @@ export class Model extends ModelState {
     }
   }
 
-  private applyClientFrame(frame: Exclude<TestFrame, { kind: 'node' }>): void {
+  private fire(frame: Extract<TestFrame, { kind: 'fire' }>): void {
+    fire(this, frame, (queues, { definition: { ttlMs } }) => {
+      const { destination, attributes, bytes } = frame.message!
+      this.route(queues, destination, this.frame * 2 ** 20, { ...attributes, ttlMs }, bytes.length, bytes.length)
+    })
+  }
+
+  private applyClientFrame(frame: Exclude<TestFrame, { kind: 'node' | 'fire' }>): void {
     const session = this.sessions.find((each) => each.id === frame.session)
     const to = session?.to
     if (session === undefined || to === undefined || to.epoch !== frame.epoch) {

@@ -11,6 +11,7 @@ import type { ChangeableSettings, StoredQueueSettings } from '../../../wire/mode
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import type { UserQuotas } from '../../../wire/model/quotas.ts'
 import type { DeniedPatterns, UserRights } from '../../../wire/model/rights.ts'
+import type { ScheduleDefinition } from '../../../wire/model/schedule.ts'
 
 export interface ModelMessage {
   /** Where its body is in the log. */
@@ -219,6 +220,20 @@ export interface ModelRedrive {
   isDone: boolean
 }
 
+export interface ModelSchedule {
+  readonly id: number
+  revision: number
+  definition: Omit<ScheduleDefinition, 'owner'>
+  owner: string
+  isPlanned: boolean
+  dueMs: number
+  runs: number
+  skipped: number
+  requested: number
+  lastDueMs: number
+  lastRunMs: number
+}
+
 export interface ModelOverride {
   readonly pattern: string
   readonly settings: ChangeableSettings
@@ -266,6 +281,7 @@ export class ModelState {
   /** All copies that are in queues, in the order in which they were enqueued. */
   messages: ModelMessage[] = []
   redrives: ModelRedrive[] = []
+  schedules: ModelSchedule[] = []
   virtualHosts: string[] = []
   exchanges: ModelExchange[] = [
     ...(['direct', 'fanout', 'topic', 'headers'] as const).map((kind) => ({ name: `amq.${kind}`, kind })),

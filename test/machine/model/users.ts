@@ -164,6 +164,7 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Co
       const passed = isFiltered && patternProblem(key) === undefined ? key : '#'
       return mayTake(model, session, command) && uses(queue) && mayLead(model, session, toExchange, passed)
     }
+    // These check their own rights.
     case 'setSchedule':
     case 'removeSchedule':
     case 'runSchedule':

@@ -4,14 +4,16 @@ import { deathReasons } from '../../../wire/frames/deliver.ts'
 import type { ModelMessage } from '../model/state.ts'
 import { consumerOf, type Draw, PATTERNS, QUEUES, queueOf, type Rows, withoutUndefined } from './draws.ts'
 import { exchangeRows } from './exchanges.ts'
+import { scheduleRows } from './schedules.ts'
 import { drawSettings } from './settings.ts'
 import { userRows } from './users.ts'
 
 const NAME_PATTERNS = ['a', 'a', '#', '*', 'b.*', 'b.#', 'b.c', '*.c', 'e', 'no good']
 
-export const commandRows: Rows<Exclude<ControlCommand, { readonly type: `${string}Schedule` }>> = {
+export const commandRows: Rows<ControlCommand> = {
   ...exchangeRows,
   ...userRows,
+  ...scheduleRows,
   declareQueue: ({ random }) => {
     // Subscriptions make such queues for themselves.
     const own = random.maybe(0.15, 'sub.1', 'sub.2')
@@ -138,6 +140,8 @@ const weights = {
   overrideSettings: 4,
   redrive: 3,
   move: 2,
+  setSchedule: 3,
+  runSchedule: 1.5,
   removeMessages: 4,
   promoteMessages: 2,
   redriveMessages: 2,

@@ -9,7 +9,7 @@ import { quotaNouns } from '../../../wire/model/quotas.ts'
 import { patternRights, plainRights } from '../../../wire/model/rights.ts'
 import { Model } from '../model/model.ts'
 import { nextOf, nextThrottleEndMs } from '../model/round-robin.ts'
-import type { ModelMessage, ModelQueue } from '../model/state.ts'
+import type { ModelMessage, ModelQueue, ModelSchedule } from '../model/state.ts'
 import type { Applied, SentFrame } from '../support/beside-model.ts'
 import { attributesOf } from '../support/frames.ts'
 import { commandRows } from './commands.ts'
@@ -49,6 +49,13 @@ const queueStates: Readonly<Record<string, (queue: ModelQueue, model: Model) => 
     model.redrives.some((each) => each.queue === queue && each.moved > 0 && !each.isDone),
 }
 
+const scheduleStates: Readonly<Record<string, (schedule: ModelSchedule) => boolean>> = {
+  'a schedule has published': ({ runs, skipped }) => runs > skipped,
+  'a schedule has skipped a run': ({ skipped }) => skipped > 0,
+  'a schedule has run late': ({ lastDueMs, lastRunMs }) => lastRunMs > lastDueMs,
+  'a run on request waits': ({ requested }) => requested > 0,
+}
+
 const EFFECTS = [
   ...['attached', 'attachRefused Precondition', 'attachRefused SessionLost', 'bootRefused', 'staleFrame', 'gap'],
   ...['closed', 'moved', 'nodeLost', 'socketClosed'].map((reason) => `detached ${reason}`),
@@ -78,6 +85,7 @@ export class Coverage {
     ...pairsOf([...sectionNames.keys()]),
     ...Object.keys(messageStates),
     ...Object.keys(queueStates),
+    ...Object.keys(scheduleStates),
     ...texts('a rejection by the quota for', Object.values(quotaNouns)),
     ...countsOf({ count: 1, full: 1, orphaned: 1 }),
     ...EFFECTS.map((effect) => `effect ${effect}`),
@@ -89,6 +97,8 @@ export class Coverage {
     for (const [state, holds] of Object.entries(messageStates)) {
       if (this.missing.has(state) && model.messages.some(holds)) this.missing.delete(state)
     }
+    for (const [state, holds] of Object.entries(scheduleStates))
+      if (model.schedules.some(holds)) this.missing.delete(state)
     for (const [state, holds] of Object.entries(queueStates)) {
       if (this.missing.has(state) && model.queues.some((queue) => holds(queue, model))) this.missing.delete(state)
     }
@@ -181,6 +191,7 @@ function rowsOf({ frame }: SentFrame): string[] {
     const attributes = frame.topics.flatMap((_, i) => Object.keys(attributesOf(frame, i)))
     return [...texts('attribute', attributes), ...('acks' in frame && frame.acks?.length ? ['transaction'] : [])]
   }
+  if (frame.kind === 'fire') return []
   const { command } = frame
   const settings = Object.entries(('settings' in command && command.settings) || {})
   return [

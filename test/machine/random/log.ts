@@ -14,6 +14,7 @@ import { drawCommand } from './commands.ts'
 import { Chooser, consumerOf, type Draw, type Fields, queueOf, withoutUndefined } from './draws.ts'
 import { drawExchangeDestination } from './exchanges.ts'
 import { latestBoot } from './opening.ts'
+import { fireFrame } from './schedules.ts'
 import { drawAttributes } from './settings.ts'
 import { USERS } from './users.ts'
 
@@ -87,7 +88,7 @@ export function randomOf(log: readonly LogEntry[]): Chooser {
 /** The frame that an operation means in this state; undefined if it means nothing. */
 export function frameOf(model: Model, { type, seed }: Operation): TestFrame | undefined {
   const random = new Chooser(seed)
-  if (type === 'node') return nodeFrame(model, random)
+  if (type === 'node') return (random.chance(0.35) ? fireFrame(model, random) : undefined) ?? nodeFrame(model, random)
   const session = sessionOf(model, random, (each) => {
     return (
       each.to !== undefined && (type !== 'settle' || model.openOfSession(each).length > 0 || hasSuspended(model, each))

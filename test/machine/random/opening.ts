@@ -8,6 +8,7 @@ import type { Model } from '../model/model.ts'
 import type { ModelSession } from '../model/state.ts'
 import type { TestFrame } from '../support/frames.ts'
 import type { Chooser } from './draws.ts'
+import { MESSAGES } from './schedules.ts'
 import { drawSettings } from './settings.ts'
 import { firstUsers } from './users.ts'
 
@@ -75,6 +76,7 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
     ),
     ...mostly({ type: 'overrideSettings', queues: 'b.*', settings: { visibilityTimeoutMs: 230 } }),
     ...mostly({ type: 'overrideSettings', queues: random.oneOf('b.c', 'd', 'f'), settings: drawSettings(random, 0) }),
+    ...mostly({ type: 'setSchedule', schedule: 's', everyMs: 100, topic: 'x.y', message: MESSAGES[0]! }),
     ...users,
   ])
   if (users.length === 0) return

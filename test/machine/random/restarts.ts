@@ -92,6 +92,7 @@ function outsideOf(machine: Machine): unknown[] {
     machine.nextTimerMs(),
     machine.nextScheduleMs(),
     machine.totals,
+    machine.schedules(),
     [...machine.bootsOf()],
     ['x.y', 'w'].map((topic) => machine.listeners(topic)),
     machine.queueNames().map((name) => machine.queueStats(name)),

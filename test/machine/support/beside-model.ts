@@ -228,6 +228,7 @@ function compareStates(machine: Machine, model: Model): void {
   compareQueues(machine, model)
   compareUsers(machine, model)
   compareSessions(machine, model)
+  expectEqual(machine.schedules(), model.schedules)
   expectConservation(machine, model)
   const [timerMs, dueMs] = [machine.nextTimerMs(), model.dueMs()].map((each) => each ?? Number.POSITIVE_INFINITY)
   if (timerMs! > dueMs!) expect(timerMs).toBeLessThanOrEqual(dueMs!)
@@ -267,7 +268,7 @@ function compareQueues(machine: Machine, model: Model): void {
       bindings: [...queue.patterns].sort(),
     })
     if (model.machineVersion >= 4) compareNewStats(machine, model, queue)
-    if (model.index % COMPARE_EVERY === 0) compareListings(machine, model, queue)
+    if (model.machineVersion >= 4 && model.index % COMPARE_EVERY === 0) compareListings(machine, model, queue)
   }
 }
 

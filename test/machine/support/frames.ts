@@ -1,4 +1,5 @@
 /** Frames as plain objects for tests, and their encoding. */
+import { encodeFireFrame, type FiredMessage, type Firing } from '../../../node/machine/entry/fire-frame.ts'
 import { encodeEntry, encodeNodeCommand, type NodeCommand } from '../../../node/machine/index.ts'
 import { type ControlCommand, encodeControlFrame } from '../../../wire/frames/control.ts'
 import type { HandlerError } from '../../../wire/frames/error-table.ts'
@@ -45,6 +46,9 @@ export type TestFrame =
       readonly seen: number
       readonly items: readonly SettleItem[]
     } & Sender)
+  /** A leader's proposal for a schedule, whose generated id and revision stand for session and epoch. */
+  | ({ readonly kind: 'fire'; readonly sequence: number; readonly message?: FiredMessage | undefined } & Sender &
+      Pick<Firing, 'dueMs' | 'nextMs' | 'scheduledForMs'>)
   | { readonly kind: 'node'; readonly command: NodeCommand }
 
 /** The errors of a settle frame or a transaction, in the order in which its table has them. */
@@ -78,6 +82,13 @@ export function messageOf({ sizes, protocol }: Published, i: number): Uint8Array
 
 export function encodeFrame(frame: TestFrame, group = 0): Uint8Array {
   if (frame.kind === 'node') return encodeNodeCommand(group, frame.command)
+  if (frame.kind === 'fire') {
+    return encodeFireFrame(
+      group,
+      { ...frame, id: frame.session, revision: frame.epoch, run: frame.sequence },
+      frame.message,
+    )
+  }
   const { session, epoch, seen } = frame
   switch (frame.kind) {
     case 'publish':

@@ -70,10 +70,7 @@ export function largeState(size: number) {
   const handles = (queue: string, state: MessageState) =>
     finish(world.machine.list(queue, state, undefined, 5)!).map(({ copy }) => copy.handle)
   const commands: {
-    readonly [T in Exclude<ControlCommand, { readonly type: `${string}Schedule` }>['type']]: readonly Omit<
-      CommandOf<T>,
-      'type'
-    >[]
+    readonly [T in ControlCommand['type']]: readonly Omit<CommandOf<T>, 'type'>[]
   } = {
     countQueue: [{ queue: 'busy' }],
     consume: [{ queue: 'busy', priority: -1, ...consuming }],
@@ -108,6 +105,9 @@ export function largeState(size: number) {
       { queues: '#.none', settings: { maxAttempts: 3 } },
     ],
     redrive: [{ queue: DEAD_LETTERS, to: 'target' }],
+    setSchedule: [{ schedule: 's', everyMs: 100, topic: 'wide', message: 'AAEC' }],
+    runSchedule: [{ schedule: 's' }],
+    removeSchedule: [{ schedule: 's' }],
     removeMessages: [{ queue: 'held', messages: handles('held', 'in-flight') }],
     promoteMessages: [{ queue: 'keys', messages: handles('keys', 'ready') }],
     redriveMessages: [{ queue: 'priorities', messages: handles('priorities', 'ready') }],

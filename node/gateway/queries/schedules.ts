@@ -1,0 +1,63 @@
+/** Answers `schedules` and `nextRuns`. */
+import { MeshError } from '../../../wire/errors.ts'
+import type { Query } from '../../../wire/frames/session.ts'
+import type { ScheduleInfo, SchedulePage } from '../../../wire/model/schedule.ts'
+import { Calendar } from '../../group/calendar.ts'
+import type { Machine, Schedule } from '../../machine/index.ts'
+import type { ClientSession } from '../client-session.ts'
+
+/** The maximum number of schedules in one answer. */
+const SCHEDULES_MAX = 500
+/** The maximum number of due times in one answer. */
+const NEXT_RUNS_MAX = 20
+
+/** A user sees its own schedules, and all with the right `observe`. */
+export function listSchedules(machine: Machine, session: ClientSession, query: Query, nowMs: number): SchedulePage {
+  const { name = '', after = '', max = SCHEDULES_MAX } = query
+  const isOwn = ({ owner }: Schedule) => session.user.kind === 'user' && owner === session.user.name
+  const seesAll = session.may('observe') || session.may('manage')
+  const all =
+    name === '' ? machine.schedulesAfter(after) : [machine.schedule(name)].filter((each) => each !== undefined)
+  const visible = seesAll ? all : all.filter(isOwn)
+  const page = visible.slice(0, Math.max(1, Math.min(max, SCHEDULES_MAX)))
+  const schedules = page.map((schedule) => {
+    const showsMessage = name !== '' && (isOwn(schedule) || session.may('admin'))
+    return { ...infoOf(machine, schedule, nowMs), ...(showsMessage && { message: schedule.definition.message }) }
+  })
+  return page.length < visible.length ? { schedules, next: schedules.at(-1)!.schedule } : { schedules }
+}
+
+function infoOf(machine: Machine, schedule: Schedule, nowMs: number): ScheduleInfo {
+  const { id, owner, runs, skipped, lastDueMs, lastRunMs } = schedule
+  const { message: _message, ...definition } = schedule.definition
+  const nextMs = nextOf(schedule)
+  const problem = machine.scheduleProblem(schedule, nowMs)
+  return {
+    ...definition,
+    owner,
+    session: id,
+    runs,
+    skipped,
+    ...(Number.isFinite(nextMs) && { nextMs }),
+    ...(runs > 0 && { last: { scheduledForMs: lastDueMs, atMs: lastRunMs } }),
+    ...(problem && { problem }),
+  }
+}
+
+/** The leader plans a new rule a moment after it was set. Its client may ask sooner. */
+function nextOf({ isPlanned, dueMs, definition }: Schedule): number {
+  return isPlanned ? dueMs : (Calendar.of(definition)?.next(dueMs) ?? Number.POSITIVE_INFINITY)
+}
+
+/** Throws MeshError Validation if the rule is invalid or never due. */
+export function nextRuns({ rule = {}, max = 1 }: Query, nowMs: number): number[] {
+  const calendar = new Calendar(rule)
+  const times = [calendar.next(nowMs)]
+  if (!Number.isFinite(times[0])) throw new MeshError('Validation', `the cron expression '${rule.cron}' is never due`)
+  while (times.length < Math.min(max, NEXT_RUNS_MAX)) {
+    const nextMs = calendar.next(times.at(-1)!)
+    if (!Number.isFinite(nextMs)) break
+    times.push(nextMs)
+  }
+  return times
+}

@@ -1,0 +1,146 @@
+/**
+ * Runs the schedules while this node leads: proposes a fire frame for each one that is due (node/machine/apply/fire.ts).
+ * What to propose follows from the replicated state alone, so a new leader goes on where the old one stopped. A run that
+ * did not take effect is proposed again within a second.
+ */
+import { decodeMessage, withProperties } from '../../wire/message/message.ts'
+import { fromBase64 } from '../../wire/model/schedule.ts'
+import type { NodeClock } from '../base/clock.ts'
+import { TimeSlice } from '../base/time-slice.ts'
+import type { FreeSpace } from '../disk/free-space.ts'
+import { destinationOf, encodeFireFrame, type Machine, type Schedule } from '../machine/index.ts'
+import { Calendar, MISSED_AFTER_MS } from './calendar.ts'
+import { TimerWatch } from './timer-watch.ts'
+
+export interface ScheduleRunnerOptions {
+  readonly clock: NodeClock
+  /** The wall clock of the cluster, which may go back. */
+  readonly wallNow: () => number
+  readonly group: number
+  readonly machine: Pick<Machine, 'schedules' | 'scheduleCount' | 'scheduleProblem'>
+  readonly space: Pick<FreeSpace, 'isShortFor'>
+  readonly propose: (frame: Uint8Array) => void
+}
+
+/** A backlog that was not worked off in this time may have grown, and is counted again. Milliseconds. */
+const RECOUNT_MS = 60_000
+
+export class ScheduleRunner {
+  readonly #options: ScheduleRunnerOptions
+  readonly #timer: TimerWatch
+  #isLeading = false
+  /** The pass over all schedules that is under way. */
+  #pass: Generator<undefined> | undefined
+  /** Something has changed since that pass began. */
+  #isStale = false
+  /** The rows that were handled since the last `check`. A frame that takes effect replaces its row. */
+  #handled = new WeakSet<Schedule>()
+  /** For the definitions that catch up on all missed runs: when these were counted, and the first one to run. */
+  readonly #backlogs = new WeakMap<Schedule['definition'], { readonly atMs: number; readonly startMs: number }>()
+
+  constructor(options: ScheduleRunnerOptions) {
+    this.#options = options
+    this.#timer = new TimerWatch(options.clock, options.wallNow, () => this.wake())
+  }
+
+  /** This node leads, and its machine has caught up. */
+  start(): void {
+    this.#isLeading = true
+    this.check()
+  }
+
+  stop(): void {
+    this.#isLeading = false
+    this.#pass = undefined
+    this.#timer.stop()
+  }
+
+  /** Tries again what has had no effect, and notices a jump of the clock. Call about once a second. */
+  check(): void {
+    if (!this.#isLeading || this.#options.machine.scheduleCount === 0) return
+    this.#handled = new WeakSet()
+    this.wake()
+  }
+
+  /** A schedule has changed or is due. */
+  wake(): void {
+    this.#isStale = true
+    if (!this.#isLeading || this.#pass !== undefined) return
+    const pass = this.#runDue()
+    this.#pass = pass
+    this.#options.clock.defer(() => this.#continue(pass))
+  }
+
+  #continue(pass: Generator<undefined>): void {
+    if (this.#pass !== pass) return
+    const slice = new TimeSlice(this.#options.clock)
+    while (!pass.next().done) {
+      if (slice.isOver) return this.#options.clock.defer(() => this.#continue(pass))
+    }
+    this.#pass = undefined
+    if (this.#isStale) this.wake()
+  }
+
+  *#runDue(): Generator<undefined> {
+    const { machine, propose, wallNow } = this.#options
+    this.#isStale = false
+    const nowMs = wallNow()
+    let firstMs = Number.POSITIVE_INFINITY
+    for (const schedule of machine.schedules()) {
+      const { isPlanned, dueMs, requested } = schedule
+      if (isPlanned && dueMs > nowMs && requested === 0) firstMs = Math.min(firstMs, dueMs)
+      else if (!this.#handled.has(schedule)) {
+        this.#handled.add(schedule)
+        const frame = yield* this.#frameFor(schedule, nowMs)
+        if (frame !== undefined) propose(frame)
+        yield
+      }
+    }
+    this.#timer.stop()
+    if (Number.isFinite(firstMs)) this.#timer.watch(firstMs)
+  }
+
+  /** Undefined: the run must wait for room in a queue or on the disks. */
+  *#frameFor(schedule: Schedule, nowMs: number): Generator<undefined, Uint8Array | undefined> {
+    const { group, machine, space } = this.#options
+    const { id, revision, runs, dueMs, definition, isPlanned, requested } = schedule
+    const firing = { id, revision, run: runs + 1, dueMs }
+    const moveTo = (nextMs: number) => encodeFireFrame(group, { ...firing, nextMs, scheduledForMs: 0 })
+    const fire = (scheduledForMs: number, nextMs: number) => {
+      const bytes = stamped(fromBase64(definition.message), scheduledForMs)
+      const attributes = { key: definition.schedule, priority: definition.priority }
+      const message = { destination: destinationOf(definition), bytes, attributes }
+      return encodeFireFrame(group, { ...firing, nextMs, scheduledForMs }, message)
+    }
+    const mustWait =
+      space.isShortFor(definition.message.length) || machine.scheduleProblem(schedule, nowMs)?.kind === 'full'
+    if (requested > 0) return mustWait ? undefined : fire(nowMs, dueMs)
+    if (isPlanned && mustWait) return undefined
+    const calendar = Calendar.of(definition)
+    // A rule that this node cannot read waits for another leader if an earlier one could.
+    if (calendar === undefined) return isPlanned ? undefined : moveTo(Number.POSITIVE_INFINITY)
+    if (!isPlanned) return moveTo(calendar.next(dueMs))
+    const runMs = yield* this.#runFor(schedule, calendar, nowMs)
+    return runMs > nowMs ? moveTo(runMs) : fire(runMs, calendar.next(runMs))
+  }
+
+  /** Counts the runs of a backlog once, and not again for each of them. */
+  *#runFor({ definition, dueMs }: Schedule, calendar: Calendar, nowMs: number): Generator<undefined, number> {
+    const counted = this.#backlogs.get(definition)
+    if (counted !== undefined && nowMs - counted.atMs <= RECOUNT_MS) return Math.max(dueMs, counted.startMs)
+    const startMs = yield* calendar.runFor(dueMs, nowMs, definition.missed)
+    if (definition.missed === 'all' && nowMs - dueMs > MISSED_AFTER_MS)
+      this.#backlogs.set(definition, { atMs: nowMs, startMs })
+    return startMs
+  }
+}
+
+/** Adds the due time to the properties. Bytes that are no message stay as they are, like those of any publisher. */
+function stamped(message: Uint8Array, scheduledFor: number): Uint8Array {
+  try {
+    const { body, properties } = decodeMessage(message)
+    return withProperties(body, { ...properties, scheduledFor })
+  } catch {
+    return message
+  }
+}

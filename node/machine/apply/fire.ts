@@ -1,0 +1,54 @@
+/**
+ * Applies fire frames (entry/fire-frame.ts). A frame publishes its message and moves the due time in one step, and only
+ * if the schedule is still as the leader saw it. So a run happens once, however many leaders propose it. A frame that
+ * cannot take effect now is ignored, and the leader proposes the run again.
+ */
+import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import { capacityIn, store } from '../delivery/admit.ts'
+import { findFull } from '../delivery/overflow.ts'
+import { type Firing, readFireFrame } from '../entry/fire-frame.ts'
+import { routeOfSchedule } from '../routing/schedules.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Schedule } from '../state/schedules.ts'
+
+export function applyFire(context: ApplyContext, bytes: Uint8Array, view: DataView, at: number, length: number): void {
+  const { schedules } = context.state
+  const firing = readFireFrame(bytes, view, at, length)
+  const schedule = firing && schedules.withId(firing.id)
+  if (firing === undefined || schedule === undefined || !isCurrent(firing, schedule)) return
+  const { published, nextMs } = firing
+  const moved = nextMs > schedule.dueMs ? { ...schedule, isPlanned: true, dueMs: nextMs } : undefined
+  const changed = published === undefined ? moved : run(context, schedule, firing, published)
+  if (changed === undefined) return
+  schedules.set(changed)
+  context.effects.push({ type: 'scheduleChanged' })
+}
+
+function isCurrent({ revision, run, dueMs, scheduledForMs }: Firing, schedule: Schedule): boolean {
+  const isSameRow = revision === schedule.revision && run === schedule.runs + 1 && dueMs === schedule.dueMs
+  return isSameRow && Number.isFinite(scheduledForMs)
+}
+
+/** Returns the schedule after the run. Undefined: the run is not due, or must wait. */
+function run(context: ApplyContext, schedule: Schedule, firing: Firing, published: PublishFrame): Schedule | undefined {
+  const { state } = context
+  const { scheduledForMs, nextMs } = firing
+  const isRequested = schedule.requested > 0
+  const isDue = schedule.isPlanned && schedule.dueMs <= scheduledForMs && scheduledForMs <= state.clockMs
+  if (!(isRequested || (isDue && nextMs > scheduledForMs)) || context.routing <= 0) return undefined
+  const routed = routeOfSchedule(state, schedule)
+  context.routing -= routed.cost ?? 0
+  if (!('code' in routed)) {
+    const { queues } = routed
+    if (capacityIn(state, queues) === 0 || findFull(context, queues, published.countedSize(0))) return undefined
+    context.routing -= store(context, queues, published, 0, 1, { ttlMs: schedule.definition.ttlMs })
+  }
+  return {
+    ...schedule,
+    ...(isRequested ? { requested: schedule.requested - 1 } : { dueMs: nextMs }),
+    runs: schedule.runs + 1,
+    skipped: schedule.skipped + Number('code' in routed),
+    lastDueMs: scheduledForMs,
+    lastRunMs: state.clockMs,
+  }
+}

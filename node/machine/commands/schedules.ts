@@ -1,0 +1,95 @@
+/** Commands that set, remove and run schedules. They check their own rights, which depend on the schedule's owner. */
+import { limits } from '../../../wire/limits.ts'
+import { loginNameProblem } from '../../../wire/model/rights.ts'
+import { type ScheduleDefinition, scheduleDefinitionProblem, scheduleIdProblem } from '../../../wire/model/schedule.ts'
+import type { Fields } from '../entry/msgpack-reader.ts'
+import { obstacleTo } from '../queries/schedules.ts'
+import { lack } from '../routing/authorize.ts'
+import { lackOfOwner } from '../routing/schedules.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import { bytesOf, type Schedule, type StoredDefinition, storedDefinition } from '../state/schedules.ts'
+import type { Session, State } from '../state/state.ts'
+import { type CommandResult, invalid, limitExceeded } from './result.ts'
+
+export function setSchedule(context: ApplyContext, session: Session, fields: Fields): CommandResult {
+  const { state } = context
+  const { owner = session.user } = fields
+  if (typeof owner !== 'string') return invalid('the owner is not a string')
+  const problem = scheduleDefinitionProblem(fields) ?? (owner === '' ? undefined : loginNameProblem('user', owner))
+  if (problem !== undefined) return invalid(problem)
+  const definition = storedDefinition(fields as unknown as ScheduleDefinition)
+  // An admin may name a user who does not exist yet, as an import of definitions does.
+  const forbidden = owner === session.user ? lackOfOwner(state, { definition, owner }) : lack(state, session, 'admin')
+  if (forbidden !== undefined) return forbidden
+  const known = state.schedules.get(definition.schedule)
+  const isSame = known !== undefined && JSON.stringify(known.definition) === JSON.stringify(definition)
+  // Every instance of a service may make the same call, as whatever user. It takes over only from an owner who has lost
+  // the right.
+  if (isSame && (known.owner === owner || (fields.owner === undefined && !lackOfOwner(state, known)))) return undefined
+  const rejection = (isSame ? undefined : lackOfSchedule(state, session, known)) ?? excessOf(state, definition, known)
+  if (rejection !== undefined) return rejection
+  const revision = context.generateId()
+  const counts = known ?? { id: revision, runs: 0, skipped: 0, requested: 0, lastDueMs: 0, lastRunMs: 0 }
+  const { isPlanned, dueMs } =
+    known !== undefined && isSameRule(known.definition, definition) ? known : { isPlanned: false, dueMs: state.clockMs }
+  replace(context, { ...counts, revision, definition, owner, isPlanned, dueMs })
+  return undefined
+}
+
+export function removeSchedule({ state }: ApplyContext, session: Session, { schedule: name }: Fields): CommandResult {
+  const problem = scheduleIdProblem(name)
+  if (problem !== undefined) return invalid(problem)
+  const known = state.schedules.get(name as string)
+  const rejection = lackOfSchedule(state, session, known)
+  if (rejection !== undefined) return rejection
+  if (known !== undefined) state.schedules.delete(known)
+  return { result: { count: Number(known !== undefined) } }
+}
+
+export function runSchedule(context: ApplyContext, session: Session, { schedule: name }: Fields): CommandResult {
+  const { state } = context
+  const problem = scheduleIdProblem(name)
+  if (problem !== undefined) return invalid(problem)
+  const known = state.schedules.get(name as string)
+  if (known === undefined) return { code: 'NotFound', message: `there is no schedule '${name}'` }
+  const rejection = lackOfSchedule(state, session, known) ?? obstacleTo(state, known, (cost) => (state.walked += cost))
+  if (rejection !== undefined) return rejection
+  if (known.requested >= limits.scheduleBacklogMax) {
+    return limitExceeded(`${limits.scheduleBacklogMax} runs of the schedule '${name}' wait to be published already`)
+  }
+  const requested = known.requested + 1
+  replace(context, { ...known, revision: context.generateId(), requested })
+  return { result: { session: known.id, sequence: known.runs + requested } }
+}
+
+function replace({ state, effects }: ApplyContext, schedule: Schedule): void {
+  state.schedules.set(schedule)
+  effects.push({ type: 'scheduleChanged' })
+}
+
+/** Says which right the session lacks to change the schedule, if there is one. */
+function lackOfSchedule(state: State, session: Session, known: Schedule | undefined): Rejection | undefined {
+  const rejection = known === undefined || known.owner === session.user ? undefined : lack(state, session, 'manage')
+  if (rejection === undefined) return undefined
+  return {
+    ...rejection,
+    message: `the schedule '${known!.definition.schedule}' has another owner, and ${rejection.message}`,
+  }
+}
+
+function excessOf(
+  { schedules }: State,
+  definition: StoredDefinition,
+  known: Schedule | undefined,
+): Rejection | undefined {
+  if (known === undefined && schedules.size >= limits.schedulesMax) {
+    return limitExceeded(`there are ${limits.schedulesMax} schedules already`)
+  }
+  if (schedules.bytes - bytesOf(known) + bytesOf({ definition }) <= limits.schedulesBytesMax) return undefined
+  return limitExceeded(`the messages of all schedules would have more than ${limits.schedulesBytesMax} bytes`)
+}
+
+function isSameRule(a: StoredDefinition, b: StoredDefinition): boolean {
+  return a.cron === b.cron && a.everyMs === b.everyMs && (a.timeZone ?? 'UTC') === (b.timeZone ?? 'UTC')
+}

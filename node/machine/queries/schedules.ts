@@ -1,0 +1,58 @@
+/** What keeps schedules from publishing, and their rows in definitions. */
+import type { ScheduleDefinition, ScheduleProblem } from '../../../wire/model/schedule.ts'
+import { roundedSize } from '../backlog/message-metadata.ts'
+import { capacityIn, queueFull } from '../delivery/admit.ts'
+import { capacityOf } from '../delivery/overflow.ts'
+import { routeOfSchedule } from '../routing/schedules.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import { bytesOf, type Schedule } from '../state/schedules.ts'
+import type { State } from '../state/state.ts'
+
+/** A run is overdue, or the last one lies in the future, if the difference is more than this. Milliseconds. */
+const TOLERANCE_MS = 10_000
+/** A page of definitions ends after this many characters of schedules. */
+const PAGE_CHARS = 1024 * 1024
+/** More than the characters of a definition beside its message. */
+const ROW_CHARS = 1_500
+
+/** Says why a run would reach no queue now. `charge` is told the work of routing. */
+export function obstacleTo(state: State, schedule: Schedule, charge?: (cost: number) => void): Rejection | undefined {
+  const routed = routeOfSchedule(state, schedule)
+  charge?.(routed.cost ?? 0)
+  if ('code' in routed) return { code: routed.code, message: routed.message }
+  if (capacityIn(state, routed.queues) === 0) return queueFull(routed.queues)
+  const full = routed.queues.find((queue) => capacityOf(state, queue, roundedSize(bytesOf(schedule))) <= 0)
+  return full && { code: 'QueueFull', message: `the queue '${full.name}' is full` }
+}
+
+/** `nowMs` is the wall clock of the cluster, since that of the state stands still while no entry is applied. */
+export function problemOf(state: State, schedule: Schedule, nowMs: number): ScheduleProblem | undefined {
+  const { dueMs, lastDueMs, requested } = schedule
+  const { code, message = '' } = obstacleTo(state, schedule) ?? {}
+  if (code === 'Forbidden') return { kind: 'forbidden', message }
+  if (code !== undefined && code !== 'QueueFull') return { kind: 'unroutable', message }
+  if (code !== undefined && (dueMs <= nowMs || requested > 0)) return { kind: 'full', message }
+  if (dueMs === Number.POSITIVE_INFINITY) return { kind: 'never', message: 'its rule has no further due time' }
+  if (lastDueMs > nowMs + TOLERANCE_MS) {
+    return { kind: 'clock', message: 'its last run lies in the future, since the clock was set back' }
+  }
+  return dueMs < nowMs - TOLERANCE_MS ? { kind: 'late', message: 'a run is overdue' } : undefined
+}
+
+/** Returns the schedules whose ids come after this one, in their order. */
+export function schedulesAfter({ schedules }: State, after: string): Schedule[] {
+  const all = [...schedules].filter(({ definition }) => definition.schedule > after)
+  return all.sort((a, b) => (a.definition.schedule < b.definition.schedule ? -1 : 1))
+}
+
+/** Returns a page of the definitions after this id, and whether it is the last one. */
+export function definedSchedules(state: State, after: string): { rows: ScheduleDefinition[]; isLast: boolean } {
+  const rows: ScheduleDefinition[] = []
+  let characters = 0
+  for (const { definition, owner } of schedulesAfter(state, after)) {
+    if (characters >= PAGE_CHARS) return { rows, isLast: false }
+    characters += ROW_CHARS + definition.message.length
+    rows.push({ ...definition, owner })
+  }
+  return { rows, isLast: true }
+}

@@ -1,0 +1,92 @@
+/**
+ * The schedules of the cluster. The machine knows no calendar, since time zone data differs between nodes: a row has
+ * its next due time, and the leader proposes the one after it with each run (apply/fire.ts).
+ */
+import { queueDestination } from '../../../wire/model/destination.ts'
+import { base64Bytes, type MissedPolicy, type ScheduleDefinition } from '../../../wire/model/schedule.ts'
+
+/** A definition with its defaults filled in, without the owner and without absent fields. */
+export type StoredDefinition = Omit<ScheduleDefinition, 'owner'> & { readonly missed: MissedPolicy }
+
+/** A row is never changed, but replaced. So captures and the leader may keep it. */
+export interface Schedule {
+  /** A generated id. It stands for the session in the ids of the schedule's messages. */
+  readonly id: number
+  /** The generated id of the last command that changed the row. */
+  readonly revision: number
+  readonly definition: StoredDefinition
+  /** The user with whose rights the messages are published. Empty: they may go anywhere. */
+  readonly owner: string
+  /** False until the leader has computed the first due time of the rule. */
+  readonly isPlanned: boolean
+  /** The next due time by the wall clock, or infinity. Before it is planned: the time at which the rule was set. */
+  readonly dueMs: number
+  /** The number of runs so far, which is the sequence of the last message. */
+  readonly runs: number
+  /** The runs whose message reached no queue. */
+  readonly skipped: number
+  /** The runs that `runSchedule` has added and that have not happened yet. They come first. */
+  readonly requested: number
+  /** The due time of the last run, and the wall-clock time at which it happened. 0 before the first run. */
+  readonly lastDueMs: number
+  readonly lastRunMs: number
+}
+
+export class Schedules {
+  /** In the order of their generated ids. */
+  readonly #byId = new Map<number, Schedule>()
+  readonly #ids = new Map<string, number>()
+  #bytes = 0
+
+  get size(): number {
+    return this.#byId.size
+  }
+
+  /** The size of all their messages. */
+  get bytes(): number {
+    return this.#bytes
+  }
+
+  [Symbol.iterator](): IterableIterator<Schedule> {
+    return this.#byId.values()
+  }
+
+  get(name: string): Schedule | undefined {
+    return this.#byId.get(this.#ids.get(name) ?? 0)
+  }
+
+  withId(id: number): Schedule | undefined {
+    return this.#byId.get(id)
+  }
+
+  /** Adds the row, or replaces the one with its id and name. */
+  set(schedule: Schedule): void {
+    this.#bytes += bytesOf(schedule) - bytesOf(this.#byId.get(schedule.id))
+    this.#byId.set(schedule.id, schedule)
+    this.#ids.set(schedule.definition.schedule, schedule.id)
+  }
+
+  delete(schedule: Schedule): void {
+    this.#bytes -= bytesOf(schedule)
+    this.#byId.delete(schedule.id)
+    this.#ids.delete(schedule.definition.schedule)
+  }
+}
+
+/** The size of the schedule's message, or 0. */
+export function bytesOf(schedule: Pick<Schedule, 'definition'> | undefined): number {
+  return schedule === undefined ? 0 : base64Bytes(schedule.definition.message)
+}
+
+export function destinationOf({ topic, queue }: StoredDefinition): string {
+  return topic ?? queueDestination(queue!)
+}
+
+/** Returns the known fields of a valid definition, always in the same order. */
+export function storedDefinition(
+  fields: { [K in keyof ScheduleDefinition]: ScheduleDefinition[K] | undefined },
+): StoredDefinition {
+  const { schedule, cron, timeZone, everyMs, topic, queue, message, missed = 'last', priority, ttlMs } = fields
+  const all = { schedule, cron, timeZone, everyMs, topic, queue, message, missed, priority, ttlMs }
+  return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined)) as StoredDefinition
+}

@@ -1,0 +1,116 @@
+/** Schedules in the reference model. The random logs choose the due times, as a leader does with its calendar. */
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import type { TestFrame } from '../support/frames.ts'
+import { isFull } from './capacity.ts'
+import { queuesReached } from './exchanges.ts'
+import { queueNameProblem, topicProblem } from './names.ts'
+import type { CommandResult } from './queues.ts'
+import { has } from './rights.ts'
+import { ANY_TEXT, type ModelQueue, type ModelSchedule, type ModelSession, type ModelState } from './state.ts'
+
+type Command = Extract<ControlCommand, { readonly type: `${string}Schedule` }>
+type Sender = Pick<ModelSchedule, 'definition' | 'owner'>
+type Code = NonNullable<CommandResult['code']>
+
+function rejected(code: Code): CommandResult {
+  return { code, message: ANY_TEXT }
+}
+
+function mayPublish(model: ModelState, { definition: { topic, queue }, owner: user }: Sender): boolean {
+  return topic === undefined ? has(model, { user }, 'queues', queue) : has(model, { user }, 'publish', topic)
+}
+
+/** The queues that get a run, or why there are none. */
+export function queuesOfSchedule(model: ModelState, schedule: Sender): ModelQueue[] | Code {
+  const { topic, queue } = schedule.definition
+  if (!mayPublish(model, schedule)) return 'Forbidden'
+  if (topic === undefined) return model.queueNamed(queue!) === undefined ? 'NotFound' : [model.queueNamed(queue!)!]
+  const queues = queuesReached(model, { exchange: 'amq.topic', keys: [topic] })
+  return queues.length === 0 ? 'Unroutable' : queues
+}
+
+export function applyScheduleCommand(
+  model: ModelState,
+  session: ModelSession,
+  command: Command,
+): CommandResult | undefined {
+  if (queueNameProblem(command.schedule) !== undefined) return rejected('Validation')
+  const known = model.schedules.find(({ definition }) => definition.schedule === command.schedule)
+  const mayChange = known === undefined || known.owner === session.user || has(model, session, 'manage')
+  if (command.type === 'setSchedule') return set(model, session, command, known, mayChange)
+  if (!mayChange) return rejected('Forbidden')
+  if (command.type === 'removeSchedule') {
+    model.schedules = model.schedules.filter((each) => each !== known)
+    return { result: { count: known === undefined ? 0 : 1 } }
+  }
+  if (known === undefined) return rejected('NotFound')
+  const queues = queuesOfSchedule(model, known)
+  if (typeof queues === 'string') return rejected(queues)
+  if (queues.some((queue) => isFull(model, queue, atob(known.definition.message).length))) return rejected('QueueFull')
+  change(model, known, { revision: model.generatedId(), requested: known.requested + 1 })
+  return { result: { session: known.id, sequence: known.runs + known.requested } }
+}
+
+function set(
+  model: ModelState,
+  session: ModelSession,
+  { type: _type, owner: named, ...given }: Extract<Command, { type: 'setSchedule' }>,
+  known: ModelSchedule | undefined,
+  mayChange: boolean,
+): CommandResult | undefined {
+  const definition = { missed: 'last', ...given } as const
+  const { cron, timeZone, everyMs, topic, queue } = definition
+  const hasRule = cron === undefined ? everyMs !== undefined && everyMs >= 100 && !timeZone : everyMs === undefined
+  const isBad = topic === undefined ? queueNameProblem(queue ?? '') : queue !== undefined || topicProblem(topic)
+  if (!hasRule || isBad) return rejected('Validation')
+  const owner = named ?? session.user
+  if (!(owner === session.user ? mayPublish(model, { definition, owner }) : has(model, session, 'admin'))) {
+    return rejected('Forbidden')
+  }
+  const textOf = (fields: object) => JSON.stringify(Object.entries(fields).sort())
+  const isSame = known !== undefined && textOf(known.definition) === textOf(definition)
+  if (isSame && (known.owner === owner || (named === undefined && mayPublish(model, known)))) return undefined
+  if (!isSame && !mayChange) return rejected('Forbidden')
+  const revision = model.generatedId()
+  const unplanned = { isPlanned: false, dueMs: model.clockMs }
+  const counts = { runs: 0, skipped: 0, requested: 0, lastDueMs: 0, lastRunMs: 0 }
+  const row = known ?? { id: revision, revision, definition, owner, ...unplanned, ...counts }
+  if (known === undefined) model.schedules.push(row)
+  const ruleOf = (each: ModelSchedule['definition']) => `${each.cron} ${each.timeZone ?? 'UTC'} ${each.everyMs}`
+  change(model, row, { revision, definition, owner, ...(ruleOf(row.definition) !== ruleOf(definition) && unplanned) })
+  return undefined
+}
+
+function change(model: ModelState, schedule: ModelSchedule, changes: Partial<ModelSchedule>): void {
+  Object.assign(schedule, changes)
+  model.expected.push({ type: 'scheduleChanged' })
+}
+
+/** `publish` stores the message of the frame in these queues. */
+export function fire(
+  model: ModelState,
+  frame: Extract<TestFrame, { kind: 'fire' }>,
+  publish: (queues: readonly ModelQueue[], schedule: ModelSchedule) => void,
+): void {
+  const { session: id, epoch, sequence, dueMs, nextMs, scheduledForMs, message } = frame
+  const schedule = model.schedules.find((each) => each.id === id && each.revision === epoch)
+  if (schedule === undefined || schedule.runs + 1 !== sequence || schedule.dueMs !== dueMs) return
+  if (message === undefined) {
+    if (nextMs > dueMs) change(model, schedule, { isPlanned: true, dueMs: nextMs })
+    return
+  }
+  const { isPlanned, requested, runs, skipped } = schedule
+  const isDue = isPlanned && dueMs <= scheduledForMs && scheduledForMs <= model.clockMs && scheduledForMs < nextMs
+  if (requested === 0 && !isDue) return
+  const queues = queuesOfSchedule(model, schedule)
+  const isSkipped = typeof queues === 'string'
+  if (!isSkipped && queues.some((queue) => isFull(model, queue, message.bytes.length))) return
+  if (!isSkipped) publish(queues, schedule)
+  change(model, schedule, {
+    ...(requested > 0 ? { requested: requested - 1 } : { dueMs: nextMs }),
+    runs: runs + 1,
+    skipped: skipped + Number(isSkipped),
+    lastDueMs: scheduledForMs,
+    lastRunMs: model.clockMs,
+  })
+}
