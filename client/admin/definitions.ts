@@ -18,6 +18,7 @@ import {
   type UserRights,
   WRAPPED_PASSWORD_HASH,
 } from '../../wire/model/rights.ts'
+import { type ScheduleDefinition, scheduleDefinitionProblem } from '../../wire/model/schedule.ts'
 import type { CallOptions } from '../base/abort.ts'
 import { rejectUnknown } from '../base/options.ts'
 import { checkSetting } from '../queue/settings-diff.ts'
@@ -66,6 +67,8 @@ export interface Definitions {
     readonly denied?: DeniedPatterns
     readonly quotas?: QuotaChanges
   }[]
+  /** The schedules, with their encoded messages. Past runs are not part of them. */
+  readonly schedules?: readonly ScheduleDefinition[]
 }
 
 /** The options of `importDefinitions`. */
@@ -86,25 +89,48 @@ const EXCHANGE_FIELDS = [
   'boundTo',
 ]
 
+const SCHEDULE_FIELDS = [
+  'schedule',
+  'cron',
+  'timeZone',
+  'everyMs',
+  'topic',
+  'queue',
+  'message',
+  'missed',
+  'priority',
+  'ttlMs',
+  'owner',
+]
+
 const USER_FIELDS = ['user', 'password', 'tokens', 'rights', 'denied', 'quotas']
 
 export async function exportDefinitions({ requests }: Session, signal: AbortSignal | undefined): Promise<Definitions> {
   const queues: DefinedQueue[] = []
+  const schedules: ScheduleDefinition[] = []
   let first: Part | undefined
   for (let after: string | undefined = ''; after !== undefined; ) {
     const part = (await requests.query('definitions', { name: after, consistent: true }, { signal })) as Part
     first ??= part
     queues.push(...part.queues)
+    schedules.push(...(part.schedules ?? []))
     after = part.after
   }
   const { virtualHosts, exchanges = [], settings = [], users = [] } = first ?? {}
-  return { ...(virtualHosts && { virtualHosts }), queues, ...(exchanges.length > 0 && { exchanges }), settings, users }
+  return {
+    ...(virtualHosts && { virtualHosts }),
+    queues,
+    ...(exchanges.length > 0 && { exchanges }),
+    settings,
+    users,
+    ...(schedules.length > 0 && { schedules }),
+  }
 }
 
 /** Throws MeshError Validation if the value is not valid definitions. */
 export function readDefinitions(value: unknown): Definitions {
-  const known = ['virtualHosts', 'queues', 'exchanges', 'settings', 'users']
-  const { virtualHosts, queues, exchanges, settings, users } = fieldsOf('the definitions', value, known)
+  const known = ['virtualHosts', 'queues', 'exchanges', 'settings', 'users', 'schedules']
+  const { virtualHosts, queues, exchanges, settings, users, schedules } = fieldsOf('the definitions', value, known)
   for (const name of listOf('virtualHosts', virtualHosts)) checkVirtualHost(name)
   for (const each of listOf('queues', queues)) {
     const {
@@ -142,6 +168,11 @@ export function readDefinitions(value: unknown): Definitions {
       if (!(error instanceof MeshError)) throw error
       throw new MeshError(error.code, `the user '${fields.user}': ${error.message}`)
     }
+  }
+  for (const each of listOf('schedules', schedules)) {
+    const fields = fieldsOf('a schedule', each, SCHEDULE_FIELDS)
+    const problem = scheduleDefinitionProblem(fields)
+    if (problem !== undefined) throw new MeshError('Validation', `the schedule '${fields.schedule}': ${problem}`)
   }
   return value as Definitions
 }

@@ -26,7 +26,7 @@ interface Part {
   readonly command: ControlCommand
 }
 
-/** The machine version that introduced virtual hosts, the options of exchanges and imported passwords. */
+/** The machine version that introduced virtual hosts, the options of exchanges, imported passwords and schedules. */
 const VIRTUAL_HOSTS_VERSION = 5
 /** The maximum number of commands in flight at a time. */
 const COMMANDS_MAX = 100
@@ -45,6 +45,7 @@ export async function importDefinitions(
   const users = (definitions.users ?? []).toSorted((a, b) => Number(isAdmin(b)) - Number(isAdmin(a)))
   if (users[0] !== undefined) await preventLockout(session, users[0], signal)
   await untilSupported(definitions, session, settings, signal)
+  await checkCronRules(definitions, session, signal)
   const dryRunQuery: DryRunQuery = (query) =>
     optionalQuery(session.requests, 'dryRun', query, signal) as Promise<DryRunResult>
   const begun = await dryRunQuery({ consistent: true }).catch((error: unknown) => {
@@ -104,7 +105,7 @@ function* groupsOf<T>(all: readonly T[], bytesOf: (each: T) => number): Generato
 }
 
 async function untilSupported(
-  { virtualHosts = [], queues = [], exchanges = [], settings: overrides = [], users = [] }: Definitions,
+  { virtualHosts = [], queues = [], exchanges = [], settings: overrides = [], users = [], schedules = [] }: Definitions,
   session: Session,
   settings: Settings,
   signal: AbortSignal | undefined,
@@ -115,6 +116,7 @@ async function untilSupported(
   }
   for (const user of users) await untilLimitsApply(session, settings, user, signal)
   const features = {
+    schedules: schedules.length > 0,
     'virtual hosts': virtualHosts.length > 0,
     'delayed and consistent-hash exchanges': exchanges.some(
       ({ kind, delayed }) => delayed || kind === 'consistent-hash',
@@ -126,8 +128,31 @@ async function untilSupported(
   }
 }
 
+/** The state machine would store any expression, so the dry run does not reject an invalid one. */
+async function checkCronRules(
+  { schedules = [] }: Definitions,
+  { requests }: Session,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  for (const { schedule, cron, timeZone } of schedules) {
+    if (cron === undefined) continue
+    await requests
+      .query('nextRuns', { rule: defined({ cron, timeZone }), max: 1 }, { signal })
+      .catch((error: unknown) => {
+        if (!(error instanceof MeshError)) throw error
+        throw new MeshError(error.code, `nothing was imported: the schedule '${schedule}': ${error.message}`)
+      })
+  }
+}
+
 /** The commands for everything but the users, in dependency order. */
-function setupParts({ virtualHosts = [], queues = [], exchanges = [], settings: overrides = [] }: Definitions): Part[] {
+function setupParts({
+  virtualHosts = [],
+  queues = [],
+  exchanges = [],
+  settings: overrides = [],
+  schedules = [],
+}: Definitions): Part[] {
   const parts: Part[] = []
   const add = (noun: string, name: string, command: ControlCommand) =>
     parts.push({ about: `the ${noun} '${name}'`, command })
@@ -151,6 +176,7 @@ function setupParts({ virtualHosts = [], queues = [], exchanges = [], settings: 
     for (const pattern of bindings) add('queue', queue, { type: 'bind', queue, pattern })
     for (const source of boundTo) add('queue', queue, { type: 'bindExchange', queue, ...source })
   }
+  for (const each of schedules) add('schedule', each.schedule, { type: 'setSchedule', ...each })
   return parts
 }
 

@@ -4,6 +4,7 @@ import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import amqp from 'amqplib'
 import { expect, it } from 'vitest'
+import { digestToken } from '../../node/auth/passwords.ts'
 import { TestMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { runCli } from './run-cli.ts'
@@ -45,6 +46,7 @@ async function start() {
   const environment: Record<string, string> = { MESHMQ_SERVERS: mesh.url('n1') }
   const file = path.join(mesh.dataDir('n1'), '..', 'definitions.json')
   return {
+    mesh,
     environment,
     run(json: unknown, ...flags: string[]) {
       writeFileSync(file, JSON.stringify(json))
@@ -112,4 +114,37 @@ it('changes nothing in a dry run or for a rejected file, and leaves an open clus
   expect(await other.exported()).toEqual(before)
   expect(await other.run(own)).toEqual({ code: 0, stdout: '', stderr: '' })
   expect(await other.exported()).toEqual(own)
+})
+
+it('carries schedules with their owners to another cluster, and imports nothing if a rule is invalid', async () => {
+  const [first, second] = [await start(), await start()]
+  const client = await first.mesh.client('n1')
+  await client.queue('reports').declare()
+  await client.schedule(
+    'nightly',
+    { cron: '0 3 1 1 *', timeZone: 'Europe/Berlin' },
+    { queue: 'reports', body: { n: 1 } },
+  )
+  const exported = await first.exported()
+  const users = [
+    { user: 'ops', tokens: { main: digestToken('the token of ops') }, rights: { admin: true, queues: ['#'] } },
+  ]
+  const withSchedule = (changes: object) => ({
+    ...exported,
+    users,
+    schedules: [{ ...exported.schedules[0], ...changes }],
+  })
+
+  const before = await second.exported()
+  for (const changes of [{ cron: '61 * * * *' }, { everyMs: 1000 }]) {
+    expect(await second.run(withSchedule(changes))).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining("the schedule 'nightly'"),
+    })
+  }
+  expect(await second.exported()).toEqual(before)
+
+  expect(await second.run(withSchedule({ owner: 'ops' }))).toMatchObject({ code: 0 })
+  const ops = await second.mesh.client('n1', { token: 'the token of ops' })
+  expect((await ops.admin.exportDefinitions()).schedules).toEqual(withSchedule({ owner: 'ops' }).schedules)
 })

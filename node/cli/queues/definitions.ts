@@ -92,12 +92,20 @@ async function printResult(
   omissions: readonly Omission[],
   options: ImportOptions,
 ): Promise<void> {
-  const { virtualHosts = [], exchanges = [], queues = [], settings = [], users = [] } = definitions
+  const { virtualHosts = [], exchanges = [], queues = [], settings = [], users = [], schedules } = definitions
   const bindings = [
     ...exchanges.flatMap((each) => each.boundTo ?? []),
     ...queues.flatMap(({ bindings = [], boundTo = [] }) => [...bindings, ...boundTo]),
   ]
-  const lists = Object.entries({ virtualHosts, exchanges, queues, bindings, overrides: settings, users })
+  const lists = Object.entries({
+    virtualHosts,
+    exchanges,
+    queues,
+    bindings,
+    overrides: settings,
+    users,
+    ...(schedules && { schedules }),
+  })
   if (options.json) {
     const imported = Object.fromEntries(lists.map(([name, { length }]) => [name, length]))
     return await printJson({ dryRun: options.dryRun === true, imported, omissions })
