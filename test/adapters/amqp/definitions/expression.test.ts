@@ -56,5 +56,5 @@ it('never has patterns that match more than the expression, or an overlap that i
     expect(covered).toEqual(first.isExact ? matched : covered.filter((name) => matched.includes(name)))
     if (!first.mayOverlap(second)) expect(second.filter(matched)).toEqual([])
   })
-  fc.assert(property, { numRuns: 300 })
+  fc.assert(property, { numRuns: runs(1000) })
 })
