@@ -168,3 +168,14 @@ it('JSON that was sent as bytes is shown as a value, --raw prints its bytes, and
   expect(await receive()).toBe('documents {"type":"Buffer","data":[123]}\n')
   expect(await receive('--raw')).toBe('{')
 })
+
+it('adds, lists and removes virtual hosts', async () => {
+  await mesh('queue', 'declare', 'shop.orders')
+  expect(await mesh('vhost', 'add', 'shop')).toMatchObject({ code: 1, stderr: expect.stringContaining('shop.orders') })
+  await mesh('vhost', 'add', 'shop', '--adopt')
+  expect((await mesh('vhost', 'ls')).stdout).toMatch(/^shop +shop\. +1 +0$/m)
+  expect((await mesh('vhost', 'rm', 'shop')).code).toBe(1)
+  await mesh('vhost', 'rm', 'shop', '--force')
+  expect(JSON.parse((await mesh('vhost', 'ls', '--json')).stdout)).toEqual([])
+  expect((await mesh('queue', 'ls')).stdout).not.toContain('shop.orders')
+})
