@@ -76,6 +76,7 @@ const projects = [
       '{auth,checkpointing,core,disk,gateway,group,listeners,members,net,peers,requests}/**/*',
       'tidy',
       'adapters/amqp/{ack-timeouts,codec,errors,large-bodies,local-replies,login,message,queue-arguments,unknown-arguments}',
+      'adapters/amqp/definitions/*',
       'cli/{body,config-file,parse}',
       // The one file with three real nodes.
       'integration/messaging',

@@ -244,6 +244,11 @@ export class Machine {
     return exchange && infoOf(exchange)
   }
 
+  /** Whether some message to the exchange may reach one that reads headers. */
+  mayReachHeaders(name: string): boolean {
+    return this.#state.exchanges.mayReachHeaders(name)
+  }
+
   /** Whether any exchange hashes the header of this name. */
   hashesHeader(name: string): boolean {
     return this.#state.exchanges.hashedHeaders.of(name) > 0

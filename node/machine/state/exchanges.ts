@@ -17,6 +17,9 @@ interface Named {
   readonly name: string
 }
 
+/** The most exchanges and bindings that `mayReachHeaders` visits. */
+const SEARCH_VISITS_MAX = 10_000
+
 /** A binding that leads from an exchange to a queue or to another exchange. */
 export interface Binding<Q extends Named> {
   readonly from: Exchange<Q>
@@ -179,6 +182,22 @@ export class Exchanges<Q extends Named> {
   /** Whether a message may come to a headers exchange, now or after the next binding. */
   get useHeaders(): boolean {
     return this.#headersUses > 0
+  }
+
+  /** Whether some message to the exchange may reach one that reads headers. Also true if the search is too long. */
+  mayReachHeaders(name: string): boolean {
+    if (!this.useHeaders) return false
+    let visits = 0
+    // The set is a worklist: the loop also visits the exchanges that it adds.
+    const reached = new Set([this.get(name)])
+    for (const each of reached) {
+      if (each === undefined) continue
+      visits += 1 + each.bindings.size
+      if (each.readsHeaders || visits > SEARCH_VISITS_MAX) return true
+      for (const { to } of each.bindings) if (to instanceof Exchange) reached.add(to)
+      reached.add(this.get(each.alternate))
+    }
+    return false
   }
 
   /** In the order in which they were made. */
