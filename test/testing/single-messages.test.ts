@@ -1,7 +1,9 @@
 /** Listing, removing, promoting and redriving single messages, together with keys, priorities, TTL and dead letters. */
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { type Client, type ListOptions, type Message, PermanentError, type Queue } from '../../client/index.ts'
+import { SINGLE_MESSAGE_SCAN_MAX } from '../../node/machine/base/constants.ts'
 import { TestMesh } from '../../node/testing/index.ts'
 import { Held } from '../support/held.ts'
 
@@ -147,13 +149,17 @@ describe('remove', () => {
     expect((await jobs.receive())[0]!.body).toBe(4)
   })
 
-  it('catches a message that keeps changing its state', async () => {
-    let attempts = 0
-    const { id } = await jobs.send(1)
-    await jobs.consume((message) => (++attempts < 20 ? message.nack({ delayMs: 0 }) : message.nack({ delayMs: 1_000 })))
-    expect(await jobs.remove(id)).toBe(true)
-    await mesh.settled()
-    expect(await stats()).toMatchObject(empty)
+  it('catches a message that is delivered at any moment of the call', async () => {
+    // With so many in flight the machine does not search for a message that has left its place.
+    await jobs.sendBatch(Array.from({ length: SINGLE_MESSAGE_SCAN_MAX }, (_, body) => ({ body })))
+    while ((await jobs.receive({ max: 1_000 })).length > 0);
+    for (let turns = 0; turns < 20; turns++) {
+      const { id } = await jobs.send(turns)
+      const removing = jobs.remove(id)
+      for (let i = 0; i < turns; i++) await nextTurn()
+      await jobs.receive()
+      expect([turns, await removing, await jobs.get(id)]).toEqual([turns, true, undefined])
+    }
   })
 })
 
