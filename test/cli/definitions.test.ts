@@ -138,7 +138,7 @@ it('carries schedules with their owners to another cluster, and imports nothing 
   const before = await second.exported()
   for (const changes of [{ cron: '61 * * * *' }, { everyMs: 1000 }]) {
     expect(await second.run(withSchedule(changes))).toMatchObject({
-      code: 1,
+      code: 2,
       stderr: expect.stringContaining("the schedule 'nightly'"),
     })
   }
