@@ -3,11 +3,10 @@ import type { Page } from 'playwright-core'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { TestMesh } from '../integration/mesh.ts'
 import { eventually } from '../support/eventually.ts'
-import { runs } from '../support/property.ts'
 import { failAction, go, runAction, sees } from './actions.ts'
 import { openDashboard } from './browser.ts'
 
-const JOBS = runs(1_000_000)
+const JOBS = 1_000_000
 const BATCH = 5_000
 const HOUR = 3_600_000
 
@@ -28,7 +27,7 @@ async function find(page: Page, id: string): Promise<void> {
   await page.keyboard.press('Enter')
 }
 
-it(`An operator finds one failed job among ${JOBS}, reads its error, retries it, and cancels a delayed one`, async () => {
+it('An operator finds one failed job among a million, reads its error, retries it, and cancels a delayed one', async () => {
   const client = await mesh.clientOf([url], { logger: false })
   const jobs = client.queue('jobs')
   await jobs.declare({ maxAttempts: 1 })
