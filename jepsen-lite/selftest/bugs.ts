@@ -277,6 +277,36 @@ export const plantedBugs: readonly PlantedBug[] = [
     quick: true,
   },
   {
+    name: 'schedule fired twice',
+    rule: 'a run that is proposed again has no effect',
+    edits: [
+      {
+        file: 'node/machine/apply/fire.js',
+        find: ' && run === schedule.runs + 1 && dueMs === schedule.dueMs;',
+        replace: ';',
+      },
+      { file: 'node/machine/apply/fire.js', find: ' && schedule.dueMs <= scheduledForMs', replace: '' },
+    ],
+    // The leader proposes a run again if it was not applied within a second.
+    finder: { workload: 'schedules', nemesis: 'slow-sync', seconds: 20, seed: 1 },
+    anomalies: ['duplicated'],
+    quick: false,
+  },
+  {
+    name: 'schedule counted from now',
+    rule: 'the next run follows from the due time of the last one, so a failover leaves none out',
+    edits: [
+      {
+        file: 'node/group/schedule-runner.js',
+        find: 'fire(runMs, calendar.next(runMs))',
+        replace: 'fire(runMs, calendar.next(nowMs))',
+      },
+    ],
+    finder: { workload: 'schedules', nemesis: 'kill', seconds: 20, seed: 1 },
+    anomalies: ['skipped', 'untimely'],
+    quick: false,
+  },
+  {
     name: 'half a fan-out',
     rule: 'a publish is in all bound queues or in none',
     edits: [
