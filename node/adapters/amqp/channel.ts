@@ -32,6 +32,7 @@ export interface ChannelServices {
 
 /** These methods may delete an exchange, also by auto-delete, or connect it to a headers exchange. */
 const changingRoutes: ReadonlySet<Method['name']> = new Set([
+  'exchange.declare',
   'exchange.delete',
   'exchange.bind',
   'exchange.unbind',

@@ -53,6 +53,8 @@ export interface Replica {
   /** The prefixes of the virtual hosts. */
   readonly prefixes: ReadonlySet<string>
   exchangeSettings(name: string): ExchangeSettings | undefined
+  /** Whether some message to the exchange may reach one that reads headers. */
+  mayReachHeaders(name: string): boolean
   /** Whether any exchange hashes the header of this name. */
   hashesHeader(name: string): boolean
   /** Undefined: there is no such user. */

@@ -31,6 +31,25 @@ describe('publishing', () => {
     },
   )
 
+  it.each(['a binding', 'an alternate exchange'])(
+    'the first message that reaches a headers exchange through %s keeps its place',
+    async (path) => {
+      const [channel, client] = [await openChannel(), await openRaw()]
+      const [exchange, headers, queue] = [newName(), newName(), newName()]
+      await channel.assertExchange(exchange, 'direct', path === 'a binding' ? {} : { alternateExchange: headers })
+      await channel.assertExchange(headers, 'headers')
+      await channel.assertQueue(queue)
+      await channel.bindQueue(queue, exchange, 'direct')
+      await channel.bindQueue(queue, headers, '')
+      if (path === 'a binding') await channel.bindExchange(headers, exchange, 'indirect')
+      client.send(1, publish(exchange, 'direct'), message('a'))
+      client.send(1, publish(exchange, 'indirect'), message('b'))
+      client.send(1, publish(exchange, 'direct'), message('c'))
+      await eventually(async () => (await channel.checkQueue(queue)).messageCount === 3)
+      expect(await bodiesOf(channel, queue)).toEqual(['a', 'b', 'c'])
+    },
+  )
+
   it('in a transaction, a publish to an internal exchange fails at once with 403', async () => {
     const [channel, client, exchange] = [await openChannel(), await openRaw(), newName()]
     await channel.assertExchange(exchange, 'fanout', { internal: true })
@@ -86,7 +105,7 @@ describe('consuming', () => {
     expect(await codeOf((channel) => channel.consume(queue, () => {}, { exclusive: true }))).toBe(403)
   })
 
-  it.each([true, '5'])('x-priority %o is refused with 406, but a missing queue with 404', async (priority) => {
+  it.each([true, '5', null])('x-priority %o is refused with 406, but a missing queue with 404', async (priority) => {
     const [queue, options] = [newName(), { arguments: { 'x-priority': priority } }]
     expect(await codeOf((channel) => channel.consume(queue, () => {}, options))).toBe(404)
     await (await openChannel()).assertQueue(queue)

@@ -107,7 +107,7 @@ export class Publisher {
     const number = this.#confirms?.next()
     try {
       if (!this.#replyLocally(publication)) {
-        await this.#store(publication, this.needsHeaders(publication.method.exchange))
+        await this.#store(publication, this.#needsHeaders(publication.method.exchange))
       }
       if (number !== undefined) this.#confirms!.store(number)
     } catch (error) {
@@ -129,7 +129,7 @@ export class Publisher {
       const messages = publications.map((each) => this.#packed(each, withHeaders(each.method.exchange)))
       return this.#raw.transaction(acknowledged, messages)
     }
-    await commit((exchange) => this.needsHeaders(exchange)).catch(async (error: unknown) => {
+    await commit((exchange) => this.#known.get(exchange) === true).catch(async (error: unknown) => {
       if (!hasCode(error, 'HeadersNeeded')) throw error
       await commit(() => true)
     })
@@ -158,9 +158,12 @@ export class Publisher {
     this.#context.send({ name: 'basic.return', ...fields }, forwarded)
   }
 
-  /** Whether the destination of a message to this exchange must include its headers. */
-  needsHeaders(exchange: string): boolean {
-    return this.#known.get(exchange) === true
+  /**
+   * Whether the destination of a message to this exchange must include its headers. If they are missing, the message is
+   * sent again, and later methods overtake it. That is left to the case that another channel has changed the route.
+   */
+  #needsHeaders(exchange: string): boolean {
+    return this.#known.get(exchange) ?? this.#replica.mayReachHeaders(this.#context.host.fullName(exchange))
   }
 
   /** Passes a direct reply to a requester on this node. Returns false if the message must go through the log. */
@@ -189,7 +192,7 @@ export class Publisher {
       if (!isUnroutable) throw error
       if (method.mandatory) this.return(publication)
     }
-    if (!this.#known.has(exchange)) this.#learn(exchange, false)
+    if (!this.#known.has(exchange)) this.#learn(exchange, withHeaders)
   }
 
   #learn(exchange: string, needsHeaders: boolean): void {
