@@ -4,7 +4,7 @@
  *
  * | Argument   | For                                        | Installs                                                |
  * |------------|--------------------------------------------|---------------------------------------------------------|
- * | none       | `npm run test:programs`, `test:dashboard`  | Debian's packages, by apt-get                           |
+ * | none       | `test:programs`, `test:dashboard`, jepsen  | Debian's packages, by apt-get                           |
  * | `rabbitmq` | `npm run test:differential`                | RabbitMQ 4 from conda-forge, by micromamba              |
  */
 import { spawnSync } from 'node:child_process'
@@ -16,6 +16,7 @@ import process from 'node:process'
 const programs = {
   'amqp-publish': 'amqp-tools',
   chromium: 'chromium',
+  faketime: 'faketime',
   fish: 'fish',
   promtool: 'prometheus',
   'systemd-analyze': 'systemd',

@@ -12,6 +12,7 @@ export interface Context {
   /** The arguments of the script's queues, by name. */
   readonly queues: ReadonlyMap<string, Table>
   readonly consumers: number
+  readonly unacknowledged: number
 }
 
 interface Difference {
@@ -65,6 +66,21 @@ export const differences: readonly Difference[] = [
       some(queues, (table) => 'x-dead-letter-routing-key' in table),
   },
   {
+    title: 'A consumer in no-ack mode ignores the prefetch of its channel',
+    excludes: (action, { history }) => [isNoAckConsume, isGlobalQos].every((test) => [...history, action].some(test)),
+  },
+  {
+    // Quorum queues return them in the order of the requeues.
+    title: 'Requeued messages',
+    excludes: (action, { queues, unacknowledged }) =>
+      isMethod(action, 'basic.get') && unacknowledged > 0 && some(queues, isQuorum),
+  },
+  {
+    title: 'Priorities in quorum queues are strict',
+    excludes: (action, { queues }) =>
+      isMethod(action, 'basic.publish') && action.message!.properties.priority !== undefined && some(queues, isQuorum),
+  },
+  {
     title: 'A `basic.get` in no-ack mode keeps the message',
     needsClient: (action) => isMethod(action, 'basic.get') && action.method.noAck,
   },
@@ -86,8 +102,20 @@ function some(queues: Context['queues'], test: (table: Table) => boolean): boole
   return [...queues.values()].some(test)
 }
 
+function isQuorum(table: Table): boolean {
+  return table['x-queue-type'] === 'quorum'
+}
+
 function hasOneActive(table: Table): boolean {
   return table['x-single-active-consumer'] === true
+}
+
+function isNoAckConsume(action: Action): boolean {
+  return isMethod(action, 'basic.consume') && action.method.noAck
+}
+
+function isGlobalQos(action: Action): boolean {
+  return isMethod(action, 'basic.qos') && action.method.global
 }
 
 function hasUncommitted(history: readonly Action[]): boolean {

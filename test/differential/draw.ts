@@ -10,7 +10,8 @@
  * | two consumers of a queue with the same priority | no order of their turns is promised |
  * | a channel-wide prefetch with several queues | the queues race for it |
  * | a dead-letter queue with a second source | dead letters are forwarded asynchronously |
- * | priorities with a TTL of 0 | messages that expire together have no promised order |
+ * | a TTL of 0 with priorities or a length limit | no order of expiry is promised, nor which reason comes first |
+ * | consumers and counts of quorum queues | only confirms and `basic.get` are ordered with earlier methods |
  * | a consistent-hash exchange with two destinations | the hash function is not specified |
  */
 import type { Method, Methods, Properties, Table } from '../../node/adapters/amqp/codec/types.ts'
@@ -37,8 +38,13 @@ const exchangeDefaults = { passive: false, durable: false, autoDelete: false, in
 
 export function drawScenario(seed: number): Scenario {
   const random = new Random(seed)
-  const scripts = Array.from({ length: 1 + random.below(4) }, () => new ScriptDraw(random.fork()).script())
+  const scripts = Array.from({ length: 1 + random.below(4) }, () => drawScript(random.fork()))
   return { virtualHost: random.pick(VIRTUAL_HOSTS), scripts, ending: drawEnding(random) }
+}
+
+function drawScript(random: Random): Script {
+  const draw = new ScriptDraw(random)
+  return random.fork().chance(0.1) ? draw.quorumScript() : draw.script()
 }
 
 function drawEnding(random: Random): Ending {
@@ -124,18 +130,48 @@ class ScriptDraw {
     return { steps, deadLetters: this.#deadLetters, endsEarly: this.#isPlain }
   }
 
+  quorumScript(): Script {
+    const random = this.#random
+    const queue = QUEUES[0]!
+    const table = {
+      'x-queue-type': 'quorum',
+      ...this.#maybe(0.7, { 'x-delivery-limit': random.below(3) }),
+      ...this.#maybe(0.7, { 'x-dead-letter-exchange': '', 'x-dead-letter-routing-key': DEAD }),
+    }
+    const confirm = send({ name: 'confirm.select', noWait: false })
+    const get = () => send({ name: 'basic.get', queue, noAck: random.chance(0.1) })
+    const draws: (() => Step[])[] = [
+      () => [this.#publish({}, '')],
+      () => [this.#publish({ priority: undefined }, '')],
+      () => [get(), this.#settle()],
+      () => [get(), { kind: 'settle', name: 'basic.nack', which: 'one', requeue: true, position: 0 }],
+      () => [
+        get(),
+        ...random.pick<Step[]>([[{ kind: 'reopen' }, confirm], [send({ name: 'basic.recover', requeue: true })]]),
+      ],
+    ]
+    const steps: Step[] = [
+      send(declareQueue(DEAD)),
+      send(declareQueue(queue, { durable: true, arguments: table })),
+      confirm,
+    ]
+    for (let count = random.below(20); count > 0; count--) steps.push(...random.pick(draws)())
+    return { steps, deadLetters: 'forward', endsEarly: false }
+  }
+
   #newQueue(name: string) {
     const random = this.#random
     const isSource = name === QUEUES[0] && this.#deadLetters !== 'none'
     // In a loop, a limit would send messages around by itself.
     const limits = this.#isPlain || (isSource && this.#deadLetters === 'loop') ? 0 : 1
     const ttl = this.#maybe(0.2 * limits, { 'x-message-ttl': random.pick([0, HOUR_MS]) })
+    const stays = ttl['x-message-ttl'] === 0 ? 0 : 1
     const table = {
       ...ttl,
-      ...this.#maybe(0.3 * limits, { 'x-max-length': random.below(4) }),
-      ...this.#maybe(0.15 * limits, { 'x-max-length-bytes': random.pick([0, 10, 25, 60]) }),
+      ...this.#maybe(0.3 * limits * stays, { 'x-max-length': random.below(4) }),
+      ...this.#maybe(0.15 * limits * stays, { 'x-max-length-bytes': random.pick([0, 10, 25, 60]) }),
       ...this.#maybe(0.3, { 'x-overflow': random.pick(['drop-head', 'reject-publish', 'reject-publish-dlx']) }),
-      ...this.#maybe(ttl['x-message-ttl'] === 0 ? 0 : 0.25, { 'x-max-priority': random.pick([1, 2, 5]) }),
+      ...this.#maybe(0.25 * stays, { 'x-max-priority': random.pick([1, 2, 5]) }),
       ...this.#maybe(0.15, { 'x-single-active-consumer': random.chance(0.8) }),
       ...this.#maybe(0.1, { 'x-expires': HOUR_MS }),
       ...this.#maybe(0.1, { 'x-queue-type': 'classic' }),

@@ -79,7 +79,8 @@ class StepwiseRun {
     const action = step.kind === 'settle' ? this.#choose(step) : step
     // A consumer tag that is in use would close the connection.
     const isReused = isMethod(step, 'basic.consume') && this.channel.consumers.has(step.method.consumerTag)
-    const context = { history: this.#history, queues: this.#arguments, consumers: this.channel.consumers.size }
+    const counts = { consumers: this.channel.consumers.size, unacknowledged: this.#unacknowledged.length }
+    const context = { history: this.#history, queues: this.#arguments, ...counts }
     if (action !== undefined && !isReused && !isExcluded(action, context)) await this.#perform(action, steps)
     // One step follows each error, and must have no effect.
     if (!wasOpen && !this.channel.isOpen) await this.#perform({ kind: 'reopen' }, steps)
@@ -110,7 +111,7 @@ class StepwiseRun {
 
   async #perform(action: Action, steps: number): Promise<void> {
     const { channel } = this
-    const barrier = this.barrierBefore(action)
+    let barrier = this.barrierBefore(action)
     const { pushed, isOpen } = channel
     const received = channel.received.length
     const deadBefore = this.#counts[DEAD]
@@ -123,6 +124,8 @@ class StepwiseRun {
       ...channel.received.slice(received).sort((a, b) => a.localeCompare(b, 'en', { numeric: true })),
     )
     if (!channel.isOpen) this.#unacknowledged = []
+    // A publish that closes the channel races with the deliveries of earlier ones.
+    if (!channel.isOpen && this.#delivering.splice(0).length > 0) barrier = { pushed, counts: {} }
     if (channel.pushed > pushed) this.#delivering.push(action)
     const mayLoop = this.#script.deadLetters === 'loop' && (action.kind === 'settle' || isMethod(action, 'tx.commit'))
     if (mayLoop || (this.#counts[DEAD] !== deadBefore && !show(action).includes(DEAD))) this.#deadLettering.push(action)
@@ -152,6 +155,10 @@ class StepwiseRun {
     if (candidates.length === 0) return undefined
     const index = step.position % candidates.length
     const keys = step.which === 'all' ? [...open] : candidates.slice(step.which === 'up-to' ? 0 : index, index + 1)
+    // No order is promised in which two consumers get their credit back, or a priority queue dead-letters messages.
+    const freesTwo = this.channel.consumers.size > 1 && new Set(keys.map((key) => key.split('#')[0])).size > 1
+    const rejectsTwo = step.name === 'basic.nack' && !step.requeue && keys.length > 1 && hasPriorities(this.#arguments)
+    if (freesTwo || rejectsTwo) return this.#choose({ ...step, which: 'one' })
     return { ...step, keys, others: open.filter((key) => !keys.includes(key)) }
   }
 
