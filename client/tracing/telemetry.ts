@@ -31,6 +31,7 @@ export interface TracedMessage {
 
 /** `publish` goes to a topic, and `send` to one queue. */
 export type SendOperation = 'publish' | 'send' | 'request'
+/** How a message was settled. */
 export type SettleOperation = 'ack' | 'nack' | 'reject'
 
 /** The tracing of one handler call. */

@@ -9,6 +9,7 @@ import { limits } from '../limits.ts'
 import { MACHINE_VERSION } from '../machine-version.ts'
 import { exchangeNameProblem, queueNameProblem, routingKeyProblem, topicProblem } from './names.ts'
 
+/** The settings of a queue. */
 export interface QueueSettings {
   /** False: the queue is deleted with its last consumer. Default true. Cannot change. */
   readonly durable?: boolean | undefined
@@ -106,8 +107,10 @@ export type DeadLetterRoute =
   | { readonly topic: string }
   | { readonly drop: true }
 
+/** The arguments with which an AMQP client has declared a queue. */
 export type AmqpDeclaration = Readonly<Record<string, string | number | boolean>>
 
+/** The settings that a protocol's adapter stores with a queue. */
 export interface ProtocolSettings {
   /** The protocol's tag: 1 to 31 lower-case letters and digits. */
   readonly name: string
@@ -123,6 +126,7 @@ export interface Rate {
   readonly perMs: number
 }
 
+/** The limits for the messages of one key. */
 export interface PerKeyRule {
   /**
    * How many messages of a key may be in flight or wait for their retry at the same time. From 1 to 1,000; default 1.

@@ -10,6 +10,7 @@ export const quotaNouns = {
   connections: 'connections',
 } as const
 
+/** The name of a quota. */
 export type Quota = keyof typeof quotaNouns
 export const QUOTAS = Object.keys(quotaNouns) as readonly Quota[]
 
