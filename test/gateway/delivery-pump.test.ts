@@ -6,9 +6,10 @@ import { encodeEntry, messagePosition } from '../../node/machine/entry/entry.ts'
 import { compactEntry, Machine } from '../../node/machine/index.ts'
 import type { FrameSocket } from '../../node/net/frame-socket.ts'
 import { type Entry, EntryType } from '../../raft/index.ts'
+import { FrameKind } from '../../wire/frame.ts'
 import { decodeDeliverFrame } from '../../wire/frames/deliver.ts'
 import { PublishFrameBuilder } from '../../wire/frames/publish.ts'
-import { CLIENT_FRAME_BYTES_MAX, FIRST_CLIENT_FRAME_BYTES_MAX } from '../../wire/frames/session.ts'
+import { CLIENT_FRAME_BYTES_MAX, decodeSessionFrame, FIRST_CLIENT_FRAME_BYTES_MAX } from '../../wire/frames/session.ts'
 
 const BUFFER_MAX = 1_000
 const MESSAGES_PER_ENTRY = 10
@@ -241,5 +242,21 @@ describe('the delivery pump', () => {
       ...Array.from({ length: 10 }, (_, i) => i + 1),
       ...Array.from({ length: 10 }, (_, i) => i + 21),
     ])
+  })
+})
+
+describe('the notice that a message was removed', () => {
+  it('does not overtake the delivery of that message', () => {
+    const socket = new SlowSocket()
+    const { pump } = pumpOf(socket, [1, 2], BUFFER_MAX)
+    const sent = () =>
+      socket.sent.map((frame) => (frame[0] === FrameKind.removed ? decodeSessionFrame(frame) : 'deliver'))
+    pump.push(deliver(1, 1))
+    pump.push(deliver(2, 11))
+    pump.removed(5, 11)
+    pump.removed(5, 10)
+    expect(sent()).toEqual(['deliver', { consumer: 5, delivery: 10 }])
+    socket.read()
+    expect(sent().slice(2)).toEqual(['deliver', { consumer: 5, delivery: 11 }])
   })
 })

@@ -189,7 +189,7 @@ export interface Query {
   readonly after?: string
   /** Only for `locate`: up to 100 messages. The answer has every copy of them that is in the queue `name`. */
   readonly messages?: readonly MessageRef[]
-  /** Only for `locate`. True: the rows have their bodies. Otherwise `message` is empty in each. */
+  /** Only for `locate`. True: the rows have their bodies and errors. Otherwise `message` is empty in each. */
   readonly withBodies?: boolean
   /** Only for `nextRuns`, which answers with the next `max` due times of the rule, or with Validation. */
   readonly rule?: ScheduleRule

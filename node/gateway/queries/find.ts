@@ -13,6 +13,9 @@ import { readDeaths } from './peek.ts'
 /** The time budget of one query, milliseconds. */
 export const SEARCH_MS = 1_000
 
+/** The maximum number of reads of one binary search. */
+const PROBES_MAX = 48
+
 /** A copy of the publisher's frame in the log. */
 export interface SentFrame {
   readonly session: number
@@ -84,22 +87,27 @@ export function wasApplied(machine: Machine, session: number, sequence: number):
 }
 
 /**
- * Finds a frame with the message by binary search, since a session's sequences increase along the log. Returns it
- * with the session's frames near it. It may miss the frame if a probed range has none of the session, or if frames were
- * resent. A full scan is needed then.
+ * Finds a frame with the message by binary search, since a session's sequences increase along the log. Returns it with
+ * the session's frames near it. Where a probe finds no frame of the session, the earlier half is searched first. The
+ * search may fail if the session seldom publishes, or if frames were resent. A full scan is needed then.
  */
 export async function bisect(
   bodies: BodyReader,
   { session, sequence, from, to }: Required<MessageSearch>,
 ): Promise<SentFrame[]> {
   const sessions = new Set([session])
-  let [low, high] = [from, to]
-  while (low <= high) {
-    const entries = await bodies.read(Math.floor((low + high) / 2))
+  /** The ranges of the log that are left, the earliest last. */
+  let ranges: [low: number, high: number][] = [[from, to]]
+  for (let probes = 0; probes < PROBES_MAX && ranges.length > 0; probes++) {
+    const [low, high] = ranges.pop()!
+    const middle = Math.floor((low + high) / 2)
+    const entries = await bodies.read(middle)
     const frames = entries.flatMap((entry) => framesOf(entry, sessions))
-    if (frames.length === 0 || frames.some((sent) => has(sent, sequence))) return frames
-    if (sequence < frames[0]!.first) high = Math.floor((low + high) / 2) - 1
-    else low = entries.at(-1)!.index + 1
+    if (frames.some((sent) => has(sent, sequence))) return frames
+    const next = (entries.at(-1)?.index ?? high) + 1
+    if (frames.some(({ first }) => sequence < first)) ranges = []
+    else if (next <= high) ranges.push([next, high])
+    if (low < middle && !frames.some(({ first }) => first < sequence)) ranges.push([low, middle - 1])
   }
   return []
 }

@@ -7,7 +7,7 @@ import { type MessagePage, messageStates, type QueuedMessage } from '../../../wi
 import { runInSlices } from '../../base/time-slice.ts'
 import { type BodyReader, MessageReader } from '../../group/body-reader.ts'
 import type { DeadLetterFilter, ListCursor, Machine, QueuedCopy } from '../../machine/index.ts'
-import { deathBytes, withDeaths } from '../dead-letter-info.ts'
+import { deadLetterInfo, deathBytes, withDeaths } from '../dead-letter-info.ts'
 import { PEEK_BYTES_MAX, readDeaths } from './peek.ts'
 
 /** What the queries about single messages read. */
@@ -67,8 +67,10 @@ export async function readCopies(
     const found = entry && reader.read(entry, copy.handle.position, copy.attempt)
     if (found === undefined) continue
     const published = { ...found, message: withBodies ? found.message.slice() : NO_BODY }
-    const infos = await readDeaths(bodies, deaths, published)
-    const errorEntry = errorAt && (await bodies.entryAt(errorAt.index))
+    const infos = withBodies
+      ? await readDeaths(bodies, deaths, published)
+      : deaths.map((death) => deadLetterInfo(death, undefined, published))
+    const errorEntry = withBodies ? errorAt && (await bodies.entryAt(errorAt.index)) : undefined
     const lastError = errorEntry && reader.readError(errorEntry, errorAt!.position)
     bytes += published.message.length + deathBytes([...infos, lastError ?? {}])
     if (messages.length > 0 && bytes > PEEK_BYTES_MAX) return { messages, read }

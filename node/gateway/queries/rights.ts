@@ -136,7 +136,7 @@ export class QueryRights {
     const { kind, name } = this.#session.user
     const user = kind === 'user' ? this.#machine.user(name) : undefined
     const own = user && { permissions: { rights: user.rights, denied: user.denied } }
-    if (this.#session.may('observe')) return { ...(status as object), ...own }
+    if (this.#session.may('observe')) return own === undefined ? status : { ...(status as object), ...own }
     const { node, version, machine } = status as Readonly<Record<string, unknown>>
     return { node, version, machine, ...own }
   }

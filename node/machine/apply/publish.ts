@@ -10,6 +10,7 @@ import { ttlMsMaxOf } from '../base/rules.ts'
 import {
   append,
   capacityIn,
+  deadLetterRefused,
   enqueueWhereNotFull,
   finishAppend,
   isFastPath,
@@ -62,6 +63,7 @@ export function applyPublish(
     if (acks === undefined) return publishFrom(context, session, to, frame!, from)
     return applyTransaction(context, session, to, frame!, acks, from)
   })
+  if (context.refused !== undefined) deadLetterRefused(context)
 }
 
 /**

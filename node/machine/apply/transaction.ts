@@ -52,7 +52,8 @@ export function applyTransaction(
   if ('code' in messages) return rejectTransaction(context, session, to, from, count, messages)
   const duplicates = messages.filter((message) => message?.former !== undefined).length
   if (!canRetainOutcome(state, session, duplicates)) return from
-  for (const ack of acks) settleRun(context, session.consumers.get(ack.consumer)!, itemOf(ack), [])
+  const settle = (ack: ReadDeliveryAck) => settleRun(context, session.consumers.get(ack.consumer)!, itemOf(ack), [])
+  for (const ack of acks) if (ack.rejected === undefined) settle(ack)
   for (const [i, message] of messages.entries()) {
     const sequence = ++session.lastSequence
     if (message === undefined) continue
@@ -65,6 +66,8 @@ export function applyTransaction(
       retainOutcome(context, session, to, { sequence, result: duplicateOf(former) })
     }
   }
+  // Dead letters come last, since their order keys follow those of the frame's messages (backlog/order-key.ts).
+  for (const ack of acks) if (ack.rejected !== undefined) settle(ack)
   return count
 }
 

@@ -476,7 +476,7 @@ export class Restoration {
     let before: MessageRun | undefined
     for (let row = 0; row < rows; row++) {
       const run = runOf(messageColumns.read(from), from.uint32(), 0)
-      if (run.count === 0 || (before !== undefined && !isBehind(run, before))) {
+      if (run.count === 0 || (before !== undefined && !isBehind(run, before) && !followsRefused(run, before))) {
         throw new CheckpointFormatError('a run of messages is empty or out of order')
       }
       before = run
@@ -503,6 +503,14 @@ export class Restoration {
   #setTimer(timer: Timer<Due>, atMs: number): void {
     if (atMs !== Number.POSITIVE_INFINITY) this.state.timers.set(timer, atMs)
   }
+}
+
+/**
+ * Before the rule `ordersRefusedPublishes`, a publish that a full queue dead-lettered came before the later messages of
+ * its frame, although its order key follows theirs.
+ */
+function followsRefused(run: MessageRun, before: MessageRun): boolean {
+  return run.orderIndex === 0 && before.orderIndex === run.index && before.index === run.index
 }
 
 function readOutcome(from: ChunkReader): OutcomeNotice {

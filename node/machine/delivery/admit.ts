@@ -230,7 +230,16 @@ function deadLetterRejected(context: ApplyContext, queue: Queue, published: Publ
     state.rules.tracksSizesInAllQueues ? roundedSize(published.countedSize(i)) : 0,
   )
   const run = { index, position: messagePosition(frame, i), count: 1, attempts: 0, orderIndex: 0, orderNumber: 0 }
-  makeDeadLetters(context, queue, { ...run, metadata }, 'length', undefined)
+  context.refused ??= []
+  context.refused.push({ queue, run: { ...run, metadata } })
+  if (!state.rules.ordersRefusedPublishes) deadLetterRefused(context)
+}
+
+/** Call it at the end of a publish frame. */
+export function deadLetterRefused(context: ApplyContext): void {
+  const { refused = [] } = context
+  context.refused = undefined
+  for (const { queue, run } of refused) makeDeadLetters(context, queue, run, 'length', undefined)
 }
 
 /** Whether the messages are delayed or scheduled. */

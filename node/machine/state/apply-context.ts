@@ -49,6 +49,8 @@ export class ApplyContext {
   readonly overLimit = new Set<Queue>()
   /** Queues that got messages with a TTL of 0, which expire unless this entry delivers them. Mostly undefined. */
   zeroTtlQueues: Set<Queue> | undefined
+  /** Publishes of this frame that full queues have rejected, and that become dead letters at its end. Mostly undefined. */
+  refused: { readonly queue: Queue; readonly run: MessageRun }[] | undefined
 
   constructor(state: State, index: number) {
     this.state = state

@@ -334,7 +334,7 @@ export class Model extends ModelState {
       return
     }
     const errors = errorsOf(acks.map(({ rejected = {} }) => rejected))
-    for (const { consumer, delivery, rejected } of acks) {
+    const end = ({ consumer, delivery, rejected }: DeliveryAck) => {
       const message = this.openOfSession(session).find(({ state }) => {
         return state.consumer.id === consumer && state.delivery === delivery
       })
@@ -344,7 +344,9 @@ export class Model extends ModelState {
       const error = rejected?.error === undefined ? undefined : { index: this.index, position }
       settle(this, message!, { consumer, firstDelivery: delivery, count: 1, outcome, ms: 0 }, error)
     }
+    for (const ack of acks) if (ack.rejected === undefined) end(ack)
     for (const i of frame.topics.keys()) this.publishOne(session, to, frame, i)
+    for (const ack of acks) if (ack.rejected !== undefined) end(ack)
   }
 
   private rejectionOfAcks(session: ModelSession, acks: readonly DeliveryAck[]): CommandResult | undefined {
