@@ -27,7 +27,7 @@ export type {
 export type { MessageState } from '../wire/model/queued-message.ts'
 export type { Quota, QuotaChanges, QuotaUsage, UserQuotas } from '../wire/model/quotas.ts'
 export type { DeniedPatterns, PatternRight, Permissions, PlainRight, UserRights } from '../wire/model/rights.ts'
-export type { MissedPolicy, ScheduleProblemKind } from '../wire/model/schedule.ts'
+export type { MissedPolicy, ScheduleDefinition, ScheduleProblemKind } from '../wire/model/schedule.ts'
 export type { Admin, QueueOverride } from './admin/admin.ts'
 export type { ClusterMember, ClusterStatus } from './admin/cluster-status.ts'
 export type { LocatedDeadLetterCount } from './admin/dead-letter-counts.ts'
