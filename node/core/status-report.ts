@@ -29,6 +29,10 @@ import type { Mesh } from '../peers/mesh.ts'
 import { clockWarning } from '../peers/peer-clocks.ts'
 import type { Wal } from '../storage/wal.ts'
 
+/** Anybody may probe readiness, so the problems of more schedules than this are looked for only once a second. */
+const SCHEDULES_UNCACHED_MAX = 100
+const PROBLEMS_KEPT_MS = 1_000
+
 /** The expiry date of the node's certificate, and warnings about the certificate. */
 export interface CertificateReport {
   readonly ends: Date
@@ -62,6 +66,7 @@ export interface StatusReporterOptions {
 export class StatusReporter implements AdminSource, StatusReport {
   readonly #options: StatusReporterOptions
   readonly #version = packageVersion()
+  #problems: { readonly atMs: number; readonly all: ScheduleProblem[] } = { atMs: 0, all: [] }
 
   constructor(options: StatusReporterOptions) {
     this.#options = options
@@ -141,7 +146,13 @@ export class StatusReporter implements AdminSource, StatusReport {
   #scheduleProblems(): ScheduleProblem[] {
     const { group } = this.#options
     const nowMs = group.wallNow()
-    return group.machine.schedules().flatMap((schedule) => group.machine.scheduleProblem(schedule, nowMs) ?? [])
+    const { machine } = group
+    const isFresh = Math.abs(nowMs - this.#problems.atMs) < PROBLEMS_KEPT_MS
+    if (!isFresh || machine.scheduleCount <= SCHEDULES_UNCACHED_MAX) {
+      const all = machine.schedules().flatMap((schedule) => machine.scheduleProblem(schedule, nowMs) ?? [])
+      this.#problems = { atMs: nowMs, all }
+    }
+    return this.#problems.all
   }
 
   status({ stateHash = false }: { readonly stateHash?: boolean } = {}): NodeStatus {

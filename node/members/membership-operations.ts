@@ -187,8 +187,8 @@ export class MembershipOperations {
     if (to === own) throw new MeshError('Precondition', `'${to}' leads already`)
     const { term } = driver.status()
     if (!driver.transferLeadership(to)) {
-      const who = to === undefined ? 'no other voter' : `'${to}'`
-      throw new MeshError('Precondition', `${who} cannot take over: it must be a voter that has caught up`)
+      const who = to === undefined ? 'no other voter can' : `'${to}' cannot`
+      throw new MeshError('Precondition', `${who} take over: it must be a voter that has caught up`)
     }
     for (;;) {
       const { leader, term: now } = driver.status()

@@ -13,7 +13,10 @@
  * not read beyond the last message.
  */
 import { FrameKind, PROTOCOL_VERSION, viewOf } from '../frame.ts'
+import type { OutgoingDelivery } from '../model/delivery.ts'
 import { decode, encode } from '../values/msgpack.ts'
+
+export { type DeadLetterNotice, type DeathReason, deathReasons, type OutgoingDelivery } from '../model/delivery.ts'
 
 const HEADER_BYTES = 28
 const ROW_BYTES = 32
@@ -22,60 +25,6 @@ const END_AT = 24
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 const nothing = new Uint8Array(0)
-
-export const deathReasons = ['rejected', 'failed', 'expired', 'length'] as const
-/**
- * Why a message was dead-lettered: a consumer `rejected` it, it `failed` too often, its TTL `expired`, or its queue
- * exceeded a `length` limit.
- */
-export type DeathReason = (typeof deathReasons)[number]
-
-/** A dead-letter record: the times that a message was dead-lettered from one queue for one reason. */
-export interface DeadLetterNotice {
-  /** The queue that the message was in. */
-  readonly queue: string
-  readonly reason: DeathReason
-  /** How often the message was delivered from that queue. */
-  readonly attempts: number
-  readonly wallMs: number
-  /** How often this has happened. The other fields describe the last time, except `firstWallMs` and `isFirst`. */
-  readonly count: number
-  /** When it happened for the first time, if that was not the last time. */
-  readonly firstWallMs?: number
-  /** True: this record includes the first time that the message was dead-lettered at all. */
-  readonly isFirst?: boolean
-  /** The topic or routing key with which the message had reached that queue. */
-  readonly topic?: string
-  /** The exchange that had routed the message there, if any. */
-  readonly exchange?: string
-  /** The error of the handler that failed last or rejected the message, if there was one. */
-  readonly error?: string
-  /** The name of that error's class, and its stack trace, if the handler's client has sent them. */
-  readonly errorName?: string
-  readonly errorStack?: string
-}
-
-export interface OutgoingDelivery {
-  readonly session: number
-  readonly sequence: number
-  readonly wallMs: number
-  /** The routing key if the message was published to an exchange. */
-  readonly topic: string
-  readonly attempt: number
-  readonly message: Uint8Array
-  /** The exchange that the message was published to. Undefined for messages to a topic or directly to a queue. */
-  readonly exchange?: string | undefined
-  /** The dead-letter records, newest first. Undefined for most messages. */
-  readonly deaths?: readonly DeadLetterNotice[] | undefined
-  /** As published. */
-  readonly key?: string | undefined
-  readonly priority?: number | undefined
-  /**
-   * The topic by which a client chooses the subscription, for a message from another queue whose topic matches no
-   * binding of this queue. It is the topic that the message had in this queue before, or else the name of the queue.
-   */
-  readonly dispatchTopic?: string | undefined
-}
 
 export interface IncomingDelivery extends OutgoingDelivery {
   readonly delivery: number

@@ -6,21 +6,14 @@
  *
  * Name and stack are optional, and exist since machine version 5. No UTF-8 contains the byte 0xff.
  */
+import type { HandlerError } from '../model/delivery.ts'
 import { truncate } from '../values/truncate.ts'
 
-/** Why a handler failed or rejected a message. */
-export interface HandlerError {
-  /** The error's message. */
-  readonly error?: string | undefined
-  /** The name of the error's class, such as `TypeError`. Only together with `error`, and since machine version 5. */
-  readonly errorName?: string | undefined
-  /** The error's stack trace. Only together with `error`, and since machine version 5. */
-  readonly errorStack?: string | undefined
-}
+export type { HandlerError }
 
 /** Longer names and stacks are truncated, characters. */
-export const ERROR_NAME_CHARS_MAX = 128
-export const ERROR_STACK_CHARS_MAX = 4_096
+const ERROR_NAME_CHARS_MAX = 128
+const ERROR_STACK_CHARS_MAX = 4_096
 
 const SEPARATOR = 0xff
 const LENGTH_BYTES = 2

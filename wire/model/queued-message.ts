@@ -1,6 +1,5 @@
 /** Single messages in a queue: how queries list and locate them, and how commands name them. */
-import type { OutgoingDelivery } from '../frames/deliver.ts'
-import type { HandlerError } from '../frames/error-table.ts'
+import type { HandlerError, OutgoingDelivery } from './delivery.ts'
 
 export const messageStates = ['ready', 'delayed', 'in-flight'] as const
 /**

@@ -23,13 +23,17 @@ export interface ScheduleRule {
 export interface ScheduleDefinition extends ScheduleRule {
   /** Its id, which has the form of a queue name. It is also the key of its messages. */
   readonly schedule: string
+  /** The topic that its messages are published to. */
   readonly topic?: string
+  /** The queue that its messages are sent to. */
   readonly queue?: string
   /** The encoded message (wire/message/message.ts) in base64, from `toBase64`. */
   readonly message: string
   /** Default `last`. */
   readonly missed?: MissedPolicy
+  /** The priority of its messages. */
   readonly priority?: number
+  /** The time to live of its messages, milliseconds. */
   readonly ttlMs?: number
   /**
    * The user with whose rights the messages are published. Empty: none, so they may go anywhere. Default: the user who
@@ -38,7 +42,6 @@ export interface ScheduleDefinition extends ScheduleRule {
   readonly owner?: string
 }
 
-export const scheduleProblemKinds = ['forbidden', 'unroutable', 'full', 'never', 'clock', 'late'] as const
 /**
  * - `forbidden`: the owner may not publish to the destination, so runs are skipped.
  * - `unroutable`: no queue gets the messages, so runs are skipped.
@@ -47,7 +50,7 @@ export const scheduleProblemKinds = ['forbidden', 'unroutable', 'full', 'never',
  * - `clock`: the last run lies in the future, since the clock was set back. No run is due before then.
  * - `late`: a run is overdue for another reason, such as a full disk.
  */
-export type ScheduleProblemKind = (typeof scheduleProblemKinds)[number]
+export type ScheduleProblemKind = 'forbidden' | 'unroutable' | 'full' | 'never' | 'clock' | 'late'
 
 /** Why a schedule does not publish as it should. */
 export interface ScheduleProblem {

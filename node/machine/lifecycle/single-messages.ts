@@ -8,13 +8,13 @@ import type { MessageRun } from '../backlog/order-key.ts'
 import { type Found, messageIn } from '../backlog/single-message.ts'
 import { SINGLE_MESSAGE_SCAN_MAX } from '../base/constants.ts'
 import { holdsRun } from '../base/ranges.ts'
-import { updateCredit } from '../lifecycle/consumers.ts'
+import { expire } from '../delivery/dead-letters.ts'
+import { endReservation, watchRemoval } from '../delivery/dispatch.ts'
+import { removeDelivered } from '../delivery/end-delivery.ts'
+import { enqueueDelayed } from '../delivery/enqueue.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type Consumer, currentAttachment, type Queue, type State } from '../state/state.ts'
-import { expire } from './dead-letters.ts'
-import { endReservation, watchRemoval } from './dispatch.ts'
-import { removeDelivered } from './end-delivery.ts'
-import { enqueueDelayed } from './enqueue.ts'
+import { updateCredit } from './consumers.ts'
 
 /** A message in a queue. It is valid until the queue changes. */
 export type Located =
