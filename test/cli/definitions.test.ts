@@ -88,6 +88,7 @@ it('imports a broker whose users then log in and redeclare, and changes nothing 
 
   Object.assign(environment, { MESHMQ_USER: 'ops', MESHMQ_PASSWORD: 'old secret' })
   const before = await exported()
+  expect(before.users.map(({ tokens }: { tokens: object }) => tokens)).toEqual([{}, {}])
   expect(await run(broker)).toMatchObject({ code: 0, stdout: expect.stringContaining('0 overrides, 0 users') })
   expect(await exported()).toEqual(before)
 })

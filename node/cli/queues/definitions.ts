@@ -1,11 +1,15 @@
 /** `meshmq definitions`: exports a cluster's configuration as JSON, and imports that or RabbitMQ's export. */
+import { randomBytes } from 'node:crypto'
 import type { Command } from 'commander'
 import type { Client, Definitions } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import type { Omission } from '../../adapters/amqp/definitions/translate.ts'
+import { digestToken } from '../../auth/passwords.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { readJsonFile } from '../io/config-file.ts'
 import { printJson, printLine } from '../io/output.ts'
+
+type User = NonNullable<Definitions['users']>[number]
 
 interface ImportOptions extends SessionOptions {
   readonly vhost?: string
@@ -62,21 +66,40 @@ async function importFile(file: string, options: ImportOptions): Promise<void> {
     const current = await client.admin.exportDefinitions()
     const isOpen = await isOpenCluster(client)
     const { definitions, omissions } = await translate(rabbitFile, current, isOpen && !requireLogin)
-    // Existing users lose access to a new virtual host before it exists, in case the import is interrupted.
-    const others = new Set(current.users?.filter(({ rights }) => !rights?.admin).map(({ user }) => user))
-    const users = definitions.users.filter(({ user }) => others.has(user))
-    if (dryRun || users.length > 0) await client.admin.importDefinitions(definitions, { dryRun: true })
-    if (!dryRun && users.length > 0) await client.admin.importDefinitions({ users })
-    if (!dryRun) await client.admin.importDefinitions(definitions)
-    await printResult(definitions, omissions, options)
-    if (isOpen && definitions.users.length > 0 && !options.json) {
-      const admins = definitions.users
-        .filter(({ rights, password }) => rights?.admin && password)
-        .map(({ user }) => user)
-      await printLine(
-        printable(`The cluster ${dryRun ? 'would require' : 'now requires'} a login. Admins: ${admins.join(', ')}`),
-      )
+    const admins = isOpen ? definitions.users.filter(({ rights, password }) => rights?.admin && password) : []
+    await client.admin.importDefinitions(definitions, { dryRun: true })
+    if (!dryRun && admins[0] !== undefined) await importWithFirstUsers(client, definitions, admins[0], options)
+    else if (!dryRun) {
+      // Existing users lose access to a new virtual host before it exists, in case the import is interrupted.
+      const others = new Set(current.users?.filter(({ rights }) => !rights?.admin).map(({ user }) => user))
+      const users = definitions.users.filter(({ user }) => others.has(user))
+      if (users.length > 0) await client.admin.importDefinitions({ users })
+      await client.admin.importDefinitions(definitions)
     }
+    await printResult(definitions, omissions, options)
+    if (admins.length === 0 || options.json) return
+    const names = admins.map(({ user }) => user).join(', ')
+    await printLine(`The cluster ${dryRun ? 'would require' : 'now requires'} a login. Admins: ${names}`)
+  })
+}
+
+/**
+ * The first user ends the anonymous connection, and with it the commands for further users. The admin's password is not
+ * known here, so the import continues with a temporary token.
+ */
+async function importWithFirstUsers(
+  client: Client,
+  definitions: Definitions,
+  admin: User,
+  options: SessionOptions,
+): Promise<void> {
+  const token = randomBytes(32).toString('base64url')
+  const first = { ...admin, tokens: { import: digestToken(token) } }
+  await client.admin.importDefinitions({ ...definitions, users: [first] })
+  await client.close()
+  await withClient({ ...options, token }, async (own) => {
+    await own.admin.importDefinitions({ users: definitions.users!.filter((user) => user !== admin) })
+    await own.admin.setUser(admin.user, { tokens: { import: null } })
   })
 }
 
