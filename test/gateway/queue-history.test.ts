@@ -30,6 +30,9 @@ it('Each queue has its own rates and depths, also after an idle time, until it i
   expect(await historyOf('other')).toMatchObject([{ published: 1, delivered: 0, ready: 5 }])
 
   await mesh.advance(3_600_000)
+  // A query may wake the sampler, which goes idle again.
+  await historyOf('busy')
+  await mesh.advance(20_000)
   expect((await historyOf('busy')).at(-1)).toMatchObject({ at: mesh.now, published: 0, ready: 9 })
   await send('busy', 10)
   await mesh.advance(5_000)
