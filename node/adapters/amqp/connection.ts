@@ -34,7 +34,7 @@ const PENDING_BYTES_MAX = 16 * 1024 * 1024
 const UNFINISHED_BYTES_MAX = 64 * 1024 * 1024
 /** The limit for messages in open transactions, over all channels. */
 const UNCOMMITTED_BYTES_MAX = 128 * 1024 * 1024
-/** How long the client has to reply to `connection.close`, milliseconds. */
+/** How long the client has to reply to `connection.close`, or to close its socket after `close-ok`, milliseconds. */
 const CLOSE_MS = 2_000
 /** How long the unread frames of a disconnected client are kept while the disks are full, milliseconds. */
 const BLOCKED_MS_MAX = 30_000
@@ -76,7 +76,7 @@ export class AmqpConnection {
   #unfinishedBytes = 0
   /** Reading is paused at a publish, because the cluster's disks are full. */
   #isBlocked = false
-  /** The node has sent `connection.close`, and waits for the reply. */
+  /** The node has sent `connection.close` or `close-ok`, and waits for the client. */
   #isClosing = false
   /** The client has sent `connection.close`. Its later frames are discarded. */
   #isCloseReceived = false
@@ -324,10 +324,14 @@ export class AmqpConnection {
   }
 
   #acceptClose(): void {
+    if (this.#isCloseReceived) return
     this.#isCloseReceived = true
     void this.#release().then(() => {
+      if (!this.#stream.isConnected) return this.#stream.end()
+      this.#heartbeats?.stop()
       this.#stream.send(0, { name: 'connection.close-ok' })
-      this.#stream.end()
+      // The client closes the socket. Go's client reports an error if it reads the end of the socket first.
+      this.#awaitClient()
     })
   }
 
@@ -337,14 +341,19 @@ export class AmqpConnection {
     const error = this.#errorOf(reason)
     const numbers = cause === undefined ? { classId: 0, methodId: 0 } : numbersOf(cause)
     if (frames !== undefined && !error.isHard) return frames.reject(error, numbers)
-    this.#isClosing = true
     const { code: replyCode, replyText } = error
     this.#stream.send(0, { name: 'connection.close', replyCode, replyText, ...numbers })
+    this.#awaitClient()
+    void this.#release()
+  }
+
+  /** Gives the client `CLOSE_MS` to finish the close. */
+  #awaitClient(): void {
+    this.#isClosing = true
     this.#cancelTimer()
     this.#cancelTimer = this.#options.clock.setTimer(CLOSE_MS, () => this.#stream.end())
     // The client's reply may come after frames that are still unread.
     this.#stream.resumeAll()
-    void this.#release()
   }
 
   #errorOf(reason: unknown): AmqpError {

@@ -212,6 +212,15 @@ describe('a close', () => {
     await connections[0]!.ended
   })
 
+  it('by the client leaves the socket open after close-ok, for two seconds', async () => {
+    const client = await open()
+    const fromMs = clock.now()
+    const closed = client.closed().then(() => clock.now())
+    client.send(0, { name: 'connection.close', replyCode: 200, replyText: '', classId: 0, methodId: 0 })
+    expect((await closed) - fromMs).toBeGreaterThan(1_900)
+    expect(client.methods.map(({ name }) => name)).toEqual(['connection.close-ok'])
+  })
+
   it('by the client of one channel frees its number', async () => {
     const client = await open({ channelMax: 1 })
     for (let i = 0; i < 3; i++) {
