@@ -24,12 +24,16 @@ interface Difference {
 
 export const differences: readonly Difference[] = [
   {
-    // RabbitMQ enqueues the messages one by one: a full queue rejects only some, and the first is delivered first.
+    // RabbitMQ applies the parts one by one: a full queue rejects only some, and it delivers between them.
     title: 'Transactions are atomic',
-    excludes: (action, { history, queues, consumers }) =>
-      isMethod(action, 'tx.commit') &&
-      hasUncommitted(history) &&
-      (some(queues, rejectsWhenFull) || (consumers > 0 && hasPriorities(queues))),
+    excludes: (action, { history, queues, consumers }) => {
+      if (!isMethod(action, 'tx.commit')) return false
+      const open = history.slice(history.findLastIndex((each) => isMethod(each, 'tx.commit', 'tx.rollback')) + 1)
+      const settles = open.filter(({ kind }) => kind === 'settle').length
+      if (consumers > 0 && settles > 1) return true
+      const dependsOnOrder = (consumers > 0 && hasPriorities(queues)) || (consumers > 1 && settles > 0)
+      return hasUncommitted(history) && (dependsOnOrder || some(queues, rejectsWhenFull))
+    },
   },
   {
     title: 'The messages of a transaction are routed at the commit',

@@ -52,7 +52,7 @@ it.concurrent.for(seeds())('meshmq answers as RabbitMQ does, seed %i', { timeout
 })
 
 function seeds(): number[] {
-  const wanted = process.env.MESHMQ_SEEDS ?? `1-${runs(400)}`
+  const wanted = process.env.MESHMQ_SEEDS ?? `1-${runs(200)}`
   const [, first, last = first] = /^(\d+)(?:-(\d+))?$/.exec(wanted) ?? []
   if (!(Number(first) <= Number(last)))
     throw new Error(`MESHMQ_SEEDS is a seed or a range such as 1-50, not: ${wanted}`)

@@ -316,7 +316,7 @@ class ScriptDraw {
     return send({ name: 'basic.qos', prefetchSize: 0, prefetchCount: this.#random.below(4), global })
   }
 
-  /** A step that is likely to close the channel. */
+  /** A step that is likely to close the channel. It has one fault, since no order of the checks is promised. */
   #mistake(): Step {
     const random = this.#random
     const queue = random.pick(this.#queues)
@@ -348,7 +348,7 @@ class ScriptDraw {
       { ...queue, arguments: { ...queue.arguments, ...random.pick(otherArguments) } },
       { ...queue, durable: !queue.durable },
       { ...queue, exclusive: !queue.exclusive },
-      declareQueue(queueName, { arguments: invalid, passive: random.chance(0.2) }),
+      declareQueue('~missing', { arguments: invalid, passive: random.chance(0.2) }),
       declareQueue(random.pick(['~missing', '']), { passive: true }),
       declareQueue('amq.~q'),
       { ...exchange, durable: !exchange.durable },
