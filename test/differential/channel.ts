@@ -14,7 +14,7 @@ export interface Settlement extends Settle {
 }
 
 /**
- * Lists of answers, by name: `replies`, `returns`, `publish N` and `consumer TAG`. AMQP fixes the order within each
+ * Lists of answers, by name: `replies`, `returns ROUTE`, `publish N` and `consumer TAG`. AMQP fixes the order within each
  * list, but not between lists.
  */
 export type Answers = Record<string, string[]>
@@ -139,7 +139,10 @@ export class Channel {
         for (const id of this.#unconfirmed?.values() ?? []) {
           if (id === idOf(content!.body)) this.#record(`publish ${id}`, method.name)
         }
-        return this.#record('returns', this.names.show(method, content))
+        return this.#record(
+          `returns ${this.names.show([method.exchange, method.routingKey])}`,
+          this.names.show(method, content),
+        )
       case 'basic.deliver':
       case 'basic.get-ok':
         return this.#delivered(method, content!)
