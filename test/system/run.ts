@@ -24,7 +24,7 @@ import { Oracle } from './oracle.ts'
 import { Pending } from './pending.ts'
 import { type Installations, installations } from './programs.ts'
 import { drawSwarm, type Swarm } from './swarm.ts'
-import { Workload } from './workload.ts'
+import { type ActorClass, Workload } from './workload.ts'
 
 /** The events of a run, summed over many runs to measure coverage. */
 export interface RunCounts extends NemesisCounts {
@@ -69,8 +69,13 @@ const backoffsOverWithinMs = 20_000
 const traceLinesOfFailure = 80
 const checkEveryMs = 500
 
-export async function runSeed(seed: number, options: RunOptions = {}): Promise<RunResult<RunCounts>> {
-  const run = new Run(seed, options, await installations())
+/** `guest` is a further client beside the usual workload. */
+export async function runSeed(
+  seed: number,
+  options: RunOptions = {},
+  guest?: ActorClass,
+): Promise<RunResult<RunCounts>> {
+  const run = new Run(seed, options, await installations(), guest)
   return run.execute()
 }
 
@@ -94,7 +99,7 @@ class Run {
   /** The first error of the run. */
   #error: { readonly error: unknown } | undefined
 
-  constructor(seed: number, { print }: RunOptions, installations: Installations) {
+  constructor(seed: number, { print }: RunOptions, installations: Installations, guest: ActorClass | undefined) {
     const random = new Random(seed)
     this.#seed = seed
     this.#random = random
@@ -162,7 +167,13 @@ class Run {
         }
       },
     }
-    this.#workload = new Workload({ shared: this.#shared, network, random: workloadRandom, clockSkew: swarm.clockSkew })
+    this.#workload = new Workload({
+      shared: this.#shared,
+      network,
+      random: workloadRandom,
+      clockSkew: swarm.clockSkew,
+      guest,
+    })
     const target = { swarm, scheduler, network, trace, random: nemesisRandom, nodes: this.#nodes }
     this.#nemesis = new Nemesis({ ...target, workload: this.#workload, addNode, onFailure: this.#fail })
   }

@@ -20,6 +20,8 @@ import { Limiter, Redriver } from './operators.ts'
 
 type CreateActor = (process: SimulatedClient, random: Random) => Actor
 
+export type ActorClass = new (process: SimulatedClient, shared: ActorContext, random: Random) => Actor
+
 interface Role {
   readonly name: string
   readonly create: CreateActor
@@ -32,6 +34,7 @@ export interface WorkloadOptions {
   readonly network: Network
   readonly random: Random
   readonly clockSkew: number
+  readonly guest?: ActorClass | undefined
 }
 
 export class Workload {
@@ -162,6 +165,8 @@ export class Workload {
     for (const queue of shared.ledger.queues) {
       add(`${queue}r`, work.receiversPerQueue, (process, random) => new Receiver(process, shared, random, queue))
     }
+    const { guest: Guest } = this.#options
+    if (Guest !== undefined) add('guest', 1, (process, random) => new Guest(process, shared, random))
   }
 
   #add(name: string, create: CreateActor): Role {

@@ -12,7 +12,7 @@ import { RateLimiter } from '../base/rate-limiter.ts'
 import { KeyGroup } from './key-group.ts'
 import { KeyRoundRobin } from './key-round-robin.ts'
 import { expiresMs, isSameMetadata, type MessageMetadata } from './message-metadata.ts'
-import { MessagePool, type PoolView } from './message-pool.ts'
+import { MessagePool, type PoolView, type RowTest } from './message-pool.ts'
 import { afterFirst, byOrder, isBehind, type MessageRun, partOf, withMetadata } from './order-key.ts'
 import { type Found, messageIn, runsAround } from './single-message.ts'
 
@@ -47,13 +47,16 @@ export class CapturedKeyed {
     return run
   }
 
-  /** Visits all runs in the order of their storage, which is faster than `next`. Yields after each `slice` rows. */
-  *visitAll(visit: (run: MessageRun) => void, slice: number): Generator<undefined> {
+  /** Visits the runs that pass the test, in the order of their storage. Yields after each `slice` rows. */
+  *visitAll(test: RowTest, visit: (run: MessageRun) => void, slice: number): Generator<undefined> {
     const [heads, pool] = [this.#heads, this.#pool]
     for (let first = 0; first < Math.max(heads.length, pool.end); first += slice) {
-      for (let i = first; i < Math.min(first + slice, heads.length); i++) visit(heads[i]!)
+      for (let i = first; i < Math.min(first + slice, heads.length); i++) {
+        const head = heads[i]!
+        if (test(head.index, head.orderIndex, head.metadata!.priority)) visit(head)
+      }
       for (let row = Math.max(first, 1); row < Math.min(first + slice, pool.end); row++) {
-        if (pool.isUsed(row)) visit(pool.runAt(row))
+        if (pool.passes(row, test)) visit(pool.runAt(row))
       }
       yield
     }

@@ -38,14 +38,17 @@ class Page {
   }
 }
 
+/** A quick test of a run by some of its fields, for scans that would discard most runs. */
+export type RowTest = (index: number, orderIndex: number, priority: number) => boolean
+
 /** Rows that can be read. */
 export interface PoolView {
   runAt(row: number): MessageRun
   next(row: number): number
   /** All rows that are in use come before this one. */
   readonly end: number
-  /** Whether the row has messages, which must then have metadata. */
-  isUsed(row: number): boolean
+  /** Whether the row has messages, which must then have metadata, and they pass the test. */
+  passes(row: number, test: RowTest): boolean
 }
 
 export class MessagePool implements PoolView {
@@ -64,8 +67,11 @@ export class MessagePool implements PoolView {
     return this.#end
   }
 
-  isUsed(row: number): boolean {
-    return this.#pages[row >>> PAGE_BITS]!.optional.metadataAt(row & AT_MASK) !== undefined
+  passes(row: number, test: RowTest): boolean {
+    const { indexes, optional } = this.#pages[row >>> PAGE_BITS]!
+    const at = row & AT_MASK
+    const metadata = optional.metadataAt(at)
+    return metadata !== undefined && test(indexes[at]!, optional.indexAt(at), metadata.priority)
   }
 
   runAt(row: number): MessageRun {

@@ -61,7 +61,12 @@ function* listReady(_state: State, { backlog }: Queue, page: Page, filter: DeadL
       if (page.isSliceOver()) yield
     }
   }
-  if (keyed !== undefined) yield* keyed.visitAll(offer, ROWS_PER_SLICE)
+  if (keyed === undefined) return
+  yield* keyed.visitAll(
+    (index, orderIndex, priority) => page.isNear(-priority, orderIndex || index),
+    offer,
+    ROWS_PER_SLICE,
+  )
 }
 
 function* listDelayed(state: State, { backlog }: Queue, page: Page, filter: DeadLetterFilter): Generator<undefined> {
@@ -138,6 +143,13 @@ class Page {
 
   isAfterCursor(rank: number, major: number, minor: number): boolean {
     return compare(rank, major, minor, this.#after) > 0
+  }
+
+  /** Whether a message whose sort key begins with these numbers may be on the page. */
+  isNear(rank: number, major: number): boolean {
+    const after = this.#after
+    const last = this.#last
+    return (rank - after[0] || major - after[1]) >= 0 && (rank - last[0] || major - last[1]) <= 0
   }
 
   /** Whether no message of the run comes after the cursor. */

@@ -95,7 +95,7 @@ export function* locateCopies(
   const holders = [...queue.consumers.values(), ...ended.filter((consumer) => consumer.queue === queue)].flatMap(
     (consumer) => (consumer.open.size === 0 ? [] : [{ consumer, open: consumer.open.capture()!, held: consumer.held }]),
   )
-  yield* visitWaiting(state, queue.backlog.capture(), visit)
+  yield* visitWaiting(state, queue.backlog.capture(), wanted, visit)
   let scanned = 0
   for (const { consumer, open, held } of holders) {
     for (let row = open.startRow; row < open.endRow; row++) {
@@ -108,7 +108,12 @@ export function* locateCopies(
   return copies
 }
 
-function* visitWaiting(state: State, backlog: CapturedBacklog, visit: Visitor): Generator<undefined> {
+function* visitWaiting(
+  state: State,
+  backlog: CapturedBacklog,
+  wanted: LogPositions,
+  visit: Visitor,
+): Generator<undefined> {
   const { lists, suspects, keyed } = backlog
   const offsetMs = wallOf(state, 0)
   let scanned = 0
@@ -118,7 +123,12 @@ function* visitWaiting(state: State, backlog: CapturedBacklog, visit: Visitor): 
       if (++scanned % ROWS_PER_SLICE === 0) yield
     }
   }
-  if (keyed !== undefined) yield* keyed.visitAll((run) => visit(run, readyCopy), ROWS_PER_SLICE)
+  if (keyed !== undefined)
+    yield* keyed.visitAll(
+      (index) => wanted.has(index),
+      (run) => visit(run, readyCopy),
+      ROWS_PER_SLICE,
+    )
   for (const messages of [...lists.map(({ returned }) => returned), ...suspects]) {
     for (const { run } of messages?.rows() ?? []) {
       visit(run, readyCopy)
