@@ -70,7 +70,7 @@ async function start() {
 it('imports a broker whose users then log in and redeclare, and changes nothing the second time', async () => {
   const { run, exported, open, environment } = await start()
   const { stdout } = await run(broker, '--require-login')
-  expect(stdout).toContain('Imported 1 virtual host, 2 exchanges, 1 queue, 2 bindings, 2 overrides, 2 users.')
+  expect(stdout).toContain('Imported 1 virtual host, 2 exchanges, 1 queue, 2 bindings, 1 override, 2 users.')
   expect(stdout).toContain("queue 'clicks' in 'shop': streams are not supported")
   expect(stdout).toContain('The cluster now requires a login. Admins: ops')
 

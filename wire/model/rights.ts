@@ -28,7 +28,9 @@ export const plainRights = {
   admin: 'to change members and users',
 } as const
 
+/** A permission that applies to the topics or queues that match its patterns. */
 export type PatternRight = keyof typeof patternRights
+/** A permission that applies to the whole cluster. */
 export type PlainRight = keyof typeof plainRights
 export type Right = PatternRight | PlainRight
 
@@ -46,7 +48,9 @@ export type DeniedPatterns = { readonly [R in PatternRight]?: readonly string[] 
 
 /** The rights of a user with their exceptions. */
 export interface Permissions {
+  /** What the user may do. */
   readonly rights: UserRights
+  /** The exceptions from `rights`. */
   readonly denied?: DeniedPatterns
 }
 

@@ -1,6 +1,7 @@
 /**
- * Translates a user's permissions. The result never allows more than RabbitMQ does: `queues` stands for configure,
- * write and read together, so a name gets it only if all three expressions match.
+ * Translates a user's permissions, and narrows what has no equivalent: `queues` stands for configure, write and read
+ * together, so a name gets it only if all three expressions match. One excess remains: `publish` for an exchange also
+ * allows the topic of the same name.
  */
 import { limits } from '../../../../wire/limits.ts'
 import { builtInExchanges, TOPICS_EXCHANGE } from '../../../../wire/model/exchange.ts'
@@ -46,6 +47,15 @@ export function translatePermissions(
       prefixes,
     ),
   ) as [Combined, Combined]
+  for (const { host, patterns, names } of all.map((each) => each.publish)) {
+    const omit = (reason: string) => host.omit('permissions of', user, reason)
+    const closed = publish.denied.filter((each) => each.endsWith('#'))
+    if (host.prefix === undefined) {
+      if (closed.length > 0) omit(`on amq.topic it cannot publish with the routing keys ${listed(closed)}`)
+    } else if (patterns.length + names.length > 0 && !publish.allowed.includes('#')) {
+      omit(`'publish' also allows topics that begin with '${host.prefix}.', which are routing keys on amq.topic of '/'`)
+    }
+  }
   const isUnrestricted = queues.allowed.includes('#') && queues.denied.length === 0
   if (!isUnrestricted && queues.allowed.some((pattern) => covers(pattern, DEAD_LETTERS)))
     queues.denied.push(DEAD_LETTERS)

@@ -20,6 +20,11 @@ const KEYS = [...LIMITS, 'overflow', 'dead-letter-exchange', 'dead-letter-routin
 /** Keys that tune replication and storage, which no client can observe. */
 const IRRELEVANT =
   /^(ha-.*|queue-(mode|version|master-locator|leader-locator)|max-in-memory-.*|(target-group|initial-cluster)-size|dead-letter-strategy)$/
+/**
+ * All that a pattern may set. It would replace a later queue's own `x-overflow` or dead-letter exchange, and so drop
+ * messages that RabbitMQ keeps. A length limit cannot be set without `overflow`.
+ */
+const PATTERN_ARGUMENTS = ['x-message-ttl', 'x-expires']
 const TARGETS = ['all', 'queues', 'classic_queues', 'quorum_queues']
 
 interface Policy extends FilePolicy {
@@ -142,13 +147,9 @@ function merge(declared: Table, policy: Table, operator: Table): Table {
   return merged
 }
 
-/** The settings for a classic queue without arguments. */
 function settingsOfPattern(host: Host, policy: Policy): ChangeableSettings {
-  const changes = changesOf(settingsWith(host, {}), settingsWith(host, merge({}, policy.arguments, {})))
-  const overflow = policy.arguments['x-overflow']
-  if (overflow === undefined) return changes
-  // The limit may come from the arguments of a queue.
-  return { ...changes, overflow: settingsWith(host, { 'x-max-length': 0, 'x-overflow': overflow }).overflow! }
+  const table = Object.entries(policy.arguments).filter(([name]) => PATTERN_ARGUMENTS.includes(name))
+  return changesOf(settingsWith(host, {}), settingsWith(host, Object.fromEntries(table)))
 }
 
 /** Returns the patterns within which the policy always wins, and reports if later queues may miss it. */
@@ -158,8 +159,14 @@ function patternsOf(host: Host, policy: Policy, policies: readonly Policy[], for
   const rival = policies.find((other) => other !== policy && competes(host, policy, other))
   const full = policy.expression.patterns.flatMap((pattern) => host.fullPattern(pattern) ?? [])
   const patterns = full.filter((each) => !beginsWithWildcard(each) && !foreign.some((name) => covers(each, name)))
+  const names = Object.keys(policy.arguments)
+  const keys = (some: readonly string[]) => some.map((name) => `'${name.slice(2)}'`).join(', ')
+  const others = names.filter((name) => !PATTERN_ARGUMENTS.includes(name))
   let obstacle: string | undefined
-  if (policy['apply-to'].endsWith('_queues')) obstacle = 'an override cannot select a queue type'
+  // Without its dead-letter exchange, a TTL would drop the messages that it expires.
+  if (others.length === names.length || hasDeadLetterExchange(policy)) {
+    obstacle = `an override for ${keys(others)} would replace their own arguments`
+  } else if (policy['apply-to'].endsWith('_queues')) obstacle = 'an override cannot select a queue type'
   else if (rival !== undefined) obstacle = `it overlaps with the ${rival.kind} '${rival.name}'`
   else if (policy.expression.patterns.length === 0) obstacle = `'${policy.pattern}' has no equivalent in word patterns`
   else if (patterns.length === 0) obstacle = "a pattern would also match queues that are not this virtual host's"
@@ -170,9 +177,9 @@ function patternsOf(host: Host, policy: Policy, policies: readonly Policy[], for
   if (!policy.expression.isExact || patterns.length < policy.expression.patterns.length) {
     omit(`queues that are declared later get it only if they match ${patterns.join(' or ')}`)
   }
-  if (policy.arguments['x-delivery-limit'] !== undefined) {
-    omit("queues that are declared later do not get its 'delivery-limit', which is only for quorum queues")
-  }
+  if (others.length > 0) omit(`queues that are declared later do not get its ${keys(others)}`)
+  const set = names.filter((name) => !others.includes(name))
+  omit(`queues that are declared later get its ${keys(set)} even if their own argument is lower`)
   return patterns
 }
 
@@ -180,9 +187,14 @@ function patternsOf(host: Host, policy: Policy, policies: readonly Policy[], for
 function competes(host: Host, policy: Policy, other: Policy): boolean {
   if (!policy.expression.mayOverlap(other.expression)) return false
   if (other.kind === policy.kind) return other.priority >= policy.priority
+  if (hasDeadLetterExchange(other)) return true
   const theirs: Readonly<Record<string, unknown>> = settingsOfPattern(host, other)
   const ours = Object.entries(settingsOfPattern(host, policy))
   return ours.some(([name, value]) => name in theirs && !isDeepStrictEqual(value, theirs[name]))
+}
+
+function hasDeadLetterExchange(policy: Policy): boolean {
+  return policy.arguments['x-dead-letter-exchange'] !== undefined
 }
 
 function settingsWith(host: Host, table: Table): QueueSettings {

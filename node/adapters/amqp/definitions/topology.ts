@@ -5,6 +5,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { Definitions } from '../../../../client/index.ts'
 import { limits } from '../../../../wire/limits.ts'
+import { INCOMPARABLE, valueText } from '../../../../wire/message/header-text.ts'
 import { builtInExchanges, type ExchangeSource, RESERVED_EXCHANGES } from '../../../../wire/model/exchange.ts'
 import { exchangeNameProblem, queueNameProblem, routingKeyProblem } from '../../../../wire/model/names.ts'
 import {
@@ -18,6 +19,9 @@ import { readDeclaration, unknownArguments } from '../mapping/queue-arguments.ts
 import { sourceOf } from '../methods/bindings.ts'
 import type { FileHost } from './file.ts'
 import type { Host } from './host.ts'
+
+const MATCH_MODES: readonly unknown[] = ['all', 'any', 'all-with-x', 'any-with-x']
+const WEIGHT_MAX = 1_000_000
 
 type FileQueue = FileHost['queues'][number]
 type Exchange = NonNullable<Definitions['exchanges']>[number]
@@ -58,7 +62,11 @@ export class Topology {
     const full = host.namespace.fullName(name)
     const problem = reservedProblem(name) ?? exchangeNameProblem(full)
     if (problem !== undefined) return problem
-    const settings = readExchange(host.namespace, name, { ...exchange, autoDelete })
+    const { alternate, ...others } = readExchange(host.namespace, name, { ...exchange, autoDelete })
+    if (others.hashHeader === '') return "'hash-header' is empty"
+    const badAlternate = alternate === undefined ? undefined : exchangeNameProblem(alternate)
+    if (badAlternate !== undefined) host.omit('exchange', name, `'alternate-exchange' is left out: ${badAlternate}`)
+    const settings = alternate === undefined || badAlternate !== undefined ? others : { ...others, alternate }
     const existing = this.exchanges.get(full)
     if (existing === undefined) this.exchanges.set(full, settings)
     this.#bindingsOf('exchange', full)
@@ -103,7 +111,7 @@ export class Topology {
     if (!this.exchanges.has(from.exchange)) return `there is no exchange '${source}'`
     if (!(type === 'queue' ? this.queues : this.exchanges).has(to)) return `there is no ${type} '${destination}'`
     if ((from.arguments?.length ?? 0) > limits.bindingArgumentCharsMax) return 'its arguments are too long'
-    const problem = routingKeyProblem(from.key)
+    const problem = routingKeyProblem(from.key) ?? conditionProblem(this.exchanges.get(from.exchange)!.kind, binding)
     if (problem === undefined) this.#bindingsOf(type, to).push(from)
     return problem
   }
@@ -122,6 +130,19 @@ export function settingsOf(host: Host, queue: Omit<FileQueue, 'vhost'>): QueueSe
   const method = { queue: name, durable, autoDelete, exclusive: false, passive: false, noWait: false }
   const { exclusive: _, ...settings } = readDeclaration(host.namespace, name, { ...method, arguments: queue.arguments })
   return settings
+}
+
+/** Returns why the cluster would reject the binding's key or arguments for this kind of exchange. */
+function conditionProblem(
+  kind: Exchange['kind'],
+  { routing_key: key, arguments: table }: FileHost['bindings'][number],
+): string | undefined {
+  if (Object.values(table).some((value) => valueText(value) === INCOMPARABLE))
+    return 'an argument is too long to be compared'
+  const { 'x-match': mode = 'all' } = table
+  if (kind === 'headers' && !MATCH_MODES.includes(mode)) return `'x-match' is none of ${MATCH_MODES.join(', ')}`
+  const isWeight = /^\d+$/.test(key) && Number(key) >= 1 && Number(key) <= WEIGHT_MAX
+  return kind === 'consistent-hash' && !isWeight ? `its key is not a weight from 1 to ${WEIGHT_MAX}` : undefined
 }
 
 function reservedProblem(name: string): string | undefined {

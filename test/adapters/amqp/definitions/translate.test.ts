@@ -79,6 +79,22 @@ describe('the file', () => {
       'parameter copy',
     ])
   })
+
+  it('loses only the arguments and bindings that the cluster would reject', async () => {
+    const to = { destination: 'a', destination_type: 'queue' }
+    const json = {
+      exchanges: [{ name: 'hash', type: 'x-consistent-hash', arguments: { 'alternate-exchange': '' } }],
+      queues: [queue('a')],
+      bindings: [
+        ...['0', '2'].map((key) => ({ ...to, source: 'hash', routing_key: key })),
+        { ...to, source: 'amq.match', arguments: { 'x-match': 'some' } },
+      ],
+    }
+    const { exchanges, queues, listed } = await translated(json, {}, '/')
+    expect(exchanges[0]).not.toHaveProperty('alternate')
+    expect(queues[0]!.boundTo).toEqual([{ exchange: 'hash', key: '2' }])
+    expect(listed).toMatch(/'alternate-exchange' is left out.*\n.*not a weight.*\n.*'x-match' is none/)
+  })
 })
 
 describe('policies', () => {
@@ -91,11 +107,22 @@ describe('policies', () => {
     const policies = [policy('o', '^o\\.', { 'message-ttl': 10, 'dead-letter-exchange': 'dlx', 'ha-mode': 'all' })]
     const { overrides, listed } = await translated({ queues, policies }, {}, 'shop')
     expect(overrides).toEqual({
-      'shop.o.*.#': { ttlMs: 10, deadLetter: { exchange: 'shop.dlx' } },
-      'shop.o.low': { ttlMs: 5 },
-      'shop.o.high': { deadLetter: { exchange: 'shop.own' } },
+      'shop.o.plain': { ttlMs: 10, deadLetter: { exchange: 'shop.dlx' } },
+      'shop.o.low': { deadLetter: { exchange: 'shop.dlx' } },
+      'shop.o.high': { ttlMs: 10 },
     })
-    expect(listed).toBe('')
+    expect(listed).toMatch(/^policy o: queues that are declared later do not get it: .*'dead-letter-exchange'/)
+  })
+
+  it('get a pattern only for what cannot make a later queue drop messages that RabbitMQ keeps', async () => {
+    const queues = [queue('o.low', { 'x-message-ttl': 5 })]
+    const policies = [policy('o', '^o\\.', { 'message-ttl': 10, 'max-length': 2 })]
+    const { overrides, listed } = await translated({ queues, policies }, {}, '/')
+    expect(overrides).toEqual({ 'o.*.#': { ttlMs: 10 }, 'o.low': { ttlMs: 5, maxLength: 2, overflow: 'drop-oldest' } })
+    expect(listed).toMatch(/do not get its 'max-length'\n.*get its 'message-ttl' even if their own argument is lower/)
+    const parameters = [operatorPolicy('ttl', '^o\\.', { 'message-ttl': 10 })]
+    const routed = [policy('dlx', '^o', { 'dead-letter-exchange': 'dlx' })]
+    expect((await translated({ policies: routed, parameters }, {}, '/')).overrides).toEqual({})
   })
 
   it('do not add up: only the highest applies, even if it has no settings here', async () => {
@@ -187,6 +214,13 @@ describe('permissions', () => {
     ['the empty expression', [permit('/', '', '.*', '.*')], ''],
   ])('give queues for %s', async (_, permissions, names) => {
     expect(await allowed('queues', { permissions })).toBe(names)
+  })
+
+  it.each([
+    ['shop', "also allows topics that begin with 'shop.'"],
+    ['/', "cannot publish with the routing keys 'shop.*.#'"],
+  ])('in %s are listed where topics share names with exchanges', async (vhost, reason) => {
+    expect((await translated({ ...broker, permissions: [permit(vhost, '.*')] })).listed).toContain(reason)
   })
 
   it('keep the restrictions of routing keys', async () => {
