@@ -87,6 +87,7 @@ export class NodeMetrics {
     addStorage(scrape, storage)
     if (state !== undefined) {
       addTotals(scrape, state.totals)
+      if (state.schedules !== undefined) addSchedules(scrape, state.schedules)
       await addQueues(scrape, state, queueSeriesMax)
     }
     addTraffic(scrape, traffic)
@@ -142,6 +143,16 @@ function addTotals(registry: Registry, totals: MessageTotals): void {
   counter('duplicate', 'Messages dropped by deduplication', totals.duplicates)
   counter('redriven', 'Dead letters that were redriven', totals.redriven)
   counter('moved', 'Messages that operators moved to another queue', totals.moved)
+}
+
+function addSchedules(registry: Registry, { count, problems }: { count: number; problems: readonly string[] }): void {
+  addGauge(registry, 'meshmq_schedules', 'Schedules of the cluster', count)
+  addGauges(
+    registry,
+    'meshmq_schedules_with_problem',
+    'Schedules that cannot run as they should, by problem',
+    [...new Set(problems)].map((problem): Sample => [{ problem }, problems.filter((each) => each === problem).length]),
+  )
 }
 
 function addTraffic(registry: Registry, traffic: TrafficMetrics): void {

@@ -235,6 +235,8 @@ export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
   /** Returns the age of each queue's oldest message, milliseconds; undefined if unknown. */
   agesOf(queues: readonly Queue[]): Promise<readonly (number | undefined)[]>
   readonly totals: MessageTotals
+  /** The number of schedules, and the kind of problem of each one that has any. */
+  readonly schedules?: { readonly count: number; readonly problems: readonly string[] }
 }
 
 export interface MetricsSnapshot {

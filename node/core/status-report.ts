@@ -233,6 +233,7 @@ export class StatusReporter implements AdminSource, StatusReport {
     const { term, commitIndex, appliedIndex, role, elections, isVoter, firstIndex, checkpointIndex, doubt, peers } =
       raft
     const { bytes, made, installed, missingBodies, repairedBodies } = checkpointing.status
+    const schedules = { count: machine.scheduleCount, problems: this.#scheduleProblems().map(({ kind }) => kind) }
     return {
       raft: [
         {
@@ -260,7 +261,7 @@ export class StatusReporter implements AdminSource, StatusReport {
         diskFreeBytes: disk.freeBytes,
         diskFull: disk.isFull,
       },
-      state: group.registered ? stateMetrics(machine, gateway) : undefined,
+      state: group.registered ? { ...stateMetrics(machine, gateway), schedules } : undefined,
       traffic: trafficMetrics(gateway),
       connections: gateway.connections,
       adapters: this.#options.adapters(),
