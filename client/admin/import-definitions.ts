@@ -10,6 +10,7 @@ import type { DryRunResult, Query } from '../../wire/frames/session.ts'
 import { builtInExchanges } from '../../wire/model/exchange.ts'
 import { type QueueSettingName, queueSettings } from '../../wire/model/queue-settings.ts'
 import { WRAPPED_PASSWORD_HASH } from '../../wire/model/rights.ts'
+import { VIRTUAL_HOSTS_VERSION } from '../../wire/model/virtual-host.ts'
 import { encode } from '../../wire/values/msgpack.ts'
 import { defined, type Settings } from '../base/options.ts'
 import { optionalQuery } from '../request/optional-query.ts'
@@ -26,8 +27,6 @@ interface Part {
   readonly command: ControlCommand
 }
 
-/** The machine version that introduced virtual hosts, the options of exchanges, imported passwords and schedules. */
-const VIRTUAL_HOSTS_VERSION = 5
 /** The maximum number of commands in flight at a time. */
 const COMMANDS_MAX = 100
 /** A query of the dry run takes no further command beyond this many bytes. */

@@ -1,13 +1,11 @@
 /** Lists, adds and removes virtual hosts. */
+
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { VirtualHostContents, VirtualHostRow } from '../../wire/frames/session.ts'
-import { virtualHostProblem } from '../../wire/model/virtual-host.ts'
+import { VIRTUAL_HOSTS_VERSION, virtualHostProblem } from '../../wire/model/virtual-host.ts'
 import { rejectUnknown, type Settings } from '../base/options.ts'
 import type { Session } from '../session.ts'
-
-/** The machine version that introduced virtual hosts. */
-const VIRTUAL_HOSTS_VERSION = 5
 
 /** A virtual host, as `admin.virtualHosts` lists it. */
 export interface VirtualHost extends VirtualHostRow {}

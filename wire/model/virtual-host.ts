@@ -7,6 +7,9 @@ import { DEFAULT_EXCHANGE } from './exchange.ts'
 import { decodeName, encodeName } from './name-escape.ts'
 import { covers, overlaps, type Permissions } from './rights.ts'
 
+/** The machine version that introduced virtual hosts, the further exchange types and the higher limits. */
+export const VIRTUAL_HOSTS_VERSION = 5
+
 /** The virtual host that always exists. Its names have no prefix. */
 export const ROOT_HOST = '/'
 
@@ -118,4 +121,17 @@ export function mayUseHost({ rights, denied }: Permissions, prefix: string): boo
       !denied?.[right]?.some((pattern) => covers(pattern, names))
     )
   })
+}
+
+/** Whether the user has `queues` for some names, and all of its patterns lie in virtual hosts other than `/`. */
+export function isConfinedToHosts({ rights }: Permissions, prefixes: Prefixes): boolean {
+  const { queues = [], publish = [], subscribe = [] } = rights
+  const isInHost = (pattern: string) => prefixIn(pattern, prefixes) !== undefined
+  return queues.length > 0 && [queues, publish, subscribe].every((patterns) => patterns.every(isInHost))
+}
+
+/** Whether the pattern stands for a whole virtual host. */
+export function isHostPattern(pattern: string, prefixes: Prefixes): boolean {
+  const prefix = prefixIn(pattern, prefixes)
+  return prefix !== undefined && (pattern === `${prefix}.*.#` || pattern === `${prefix}.#`)
 }

@@ -1,10 +1,7 @@
 /** Opens the virtual host that a connection asks for. */
-import { mayUseHost, Namespace, ROOT_HOST } from '../../../wire/model/virtual-host.ts'
+import { isConfinedToHosts, mayUseHost, Namespace, ROOT_HOST } from '../../../wire/model/virtual-host.ts'
 import type { Replica } from '../shared/adapter.ts'
 import { AmqpError } from './codec/errors.ts'
-
-/** The machine version that introduced virtual hosts, the further exchange types and the higher limits. */
-export const VIRTUAL_HOSTS_VERSION = 5
 
 /** Throws AmqpError 530 if there is no such virtual host, or the user has no permission in it. */
 export function openVirtualHost(replica: Replica, name: string, user: string): Namespace {
@@ -14,9 +11,10 @@ export function openVirtualHost(replica: Replica, name: string, user: string): N
   const host = new Namespace(name === '' ? ROOT_HOST : name, prefixes)
   if (!host.exists) throw new AmqpError(530, `vhost ${name} not found`)
   const permissions = replica.user(user)
-  if (host.prefix !== undefined && permissions !== undefined && !mayUseHost(permissions, host.prefix)) {
-    throw new AmqpError(530, `access to vhost '${name}' refused for user '${user}'`)
-  }
+  if (permissions === undefined) return host
+  const isRefused =
+    host.prefix === undefined ? isConfinedToHosts(permissions, prefixes) : !mayUseHost(permissions, host.prefix)
+  if (isRefused) throw new AmqpError(530, `access to vhost '${host.name}' refused for user '${user}'`)
   return host
 }
 

@@ -26,7 +26,12 @@ export function queueRows({ report, source }: Call): (queue: HostedQueue) => obj
     if (figures === undefined) return undefined
     const { amqp, exclusive } = figures as Pick<QueueSettings, 'amqp' | 'exclusive'>
     // The cluster deletes a queue that is not durable with its last consumer, which AMQP calls auto-delete.
-    const { durable = figures.durable && !exclusive, autoDelete = !figures.durable, ...rest } = amqp ?? {}
+    const {
+      durable = figures.durable && !exclusive,
+      autoDelete = !figures.durable,
+      hasDefaultType: _,
+      ...rest
+    } = amqp ?? {}
     const type = rest['x-queue-type'] ?? 'classic'
     const declared: Record<string, unknown> = { ...rest, 'x-queue-type': type }
     const policy: Record<string, number> = {}

@@ -10,7 +10,15 @@ import { exclusiveMessagesText } from '../../../wire/model/rights.ts'
 import { DEAD_LETTERS } from '../delivery/dead-letters.ts'
 import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
 import { isWanted } from '../lifecycle/queues.ts'
-import { isOwn, isSubscription, lack, lackOfQueue, lackOfSource, mayHaveDeadLettersOf } from '../routing/authorize.ts'
+import {
+  isOwn,
+  isSubscription,
+  lack,
+  lackInRoot,
+  lackOfQueue,
+  lackOfSource,
+  mayHaveDeadLettersOf,
+} from '../routing/authorize.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Session, State } from '../state/state.ts'
 
@@ -216,12 +224,16 @@ function lackOfDeadLetterTarget(state: State, session: Session, { settings }: Fi
   if (!isFields(to)) return useOf(state, session, to)
   const { exchange, topic, key = '#' } = to
   if (typeof topic === 'string') return lack(state, session, 'publish', topic)
+  // The dead letters of an AMQP queue keep their keys within `/`, so denied virtual hosts are out of their reach.
+  const staysInRoot = key === '#' && isFields(settings) && isFields(settings.amqp)
+  if (staysInRoot && exchange === '') return lackInRoot(state, session, 'queues')
+  if (staysInRoot && exchange === TOPICS_EXCHANGE) return lackInRoot(state, session, 'publish')
   if (exchange === '') return key === '#' ? lack(state, session, 'queues', '#') : useOf(state, session, key)
   if (typeof exchange !== 'string') return undefined
   const host = state.exchanges.hostOfDefault(exchange)
   if (host !== undefined) {
     return key === '#'
-      ? lack(state, session, 'queues', `${host.prefix}.#`)
+      ? lack(state, session, 'queues', `${host.prefix}.*.#`)
       : useOf(state, session, host.fullName(String(key)))
   }
   const isTopic = exchange === TOPICS_EXCHANGE && typeof key === 'string' && patternProblem(key) === undefined

@@ -24,7 +24,9 @@ export function addVirtualHost({ state }: ApplyContext, _session: Session, field
   const reserved = exchangeWith(state, `${prefix}.${RESERVED_EXCHANGES}`)
   if (reserved !== undefined) return precondition(`${reserved} has a name that is reserved in a virtual host`)
   const start = `${prefix}.`
-  const user = adopt ? undefined : (queueWith(state, start) ?? exchangeWith(state, start) ?? referrerTo(state, start))
+  const user = adopt
+    ? undefined
+    : (queueWith(state, start) ?? exchangeWith(state, start) ?? referrerTo(state, start) ?? overrideWith(state, start))
   if (user !== undefined) {
     return precondition(`the prefix '${start}' is in use by ${user}; with adopt, such names move to the virtual host`)
   }
@@ -43,18 +45,36 @@ export function removeVirtualHost({ state }: ApplyContext, _session: Session, fi
   const prefix = prefixOf(name)
   const { exchanges } = state
   if (!exchanges.virtualHosts.has(prefix)) return { code: 'NotFound', message: `there is no virtual host '${name}'` }
+  const obstacle = escapedNameOf(state, prefix)
+  if (obstacle !== undefined) {
+    return precondition(`${obstacle} belongs to '/', whose clients would no longer find it; delete it first`)
+  }
   // Exclusive queues are deleted with their connections, which the removal closes.
   const content = keep ? undefined : (queueWith(state, `${prefix}.`, true) ?? exchangeWith(state, `${prefix}.`))
   if (content !== undefined) return precondition(`the virtual host '${name}' still has ${content}`)
-  const escaped = queueWith(state, `${prefix}%2E`) ?? exchangeWith(state, `${prefix}%2E`)
-  if (escaped !== undefined) {
-    return precondition(`${escaped} belongs to '/', whose clients would no longer find it; delete it first`)
+  const referrer = keep ? referrerTo(state, `${prefix}.${RESERVED_EXCHANGES}`) : undefined
+  if (referrer !== undefined) {
+    return precondition(`${referrer} leads to a built-in exchange of the virtual host, and would drop its messages`)
   }
   const bindings = exchanges.bindings
   exchanges.removeVirtualHost(prefix)
   state.walked += bindings - exchanges.bindings
   state.routes.clear()
   return undefined
+}
+
+/** Names a queue or exchange of `/` whose full name depends on the virtual host. */
+function escapedNameOf(state: State, prefix: string): string | undefined {
+  return queueWith(state, `${prefix}%2E`) ?? exchangeWith(state, `${prefix}%2E`)
+}
+
+/** Names an override that would apply to queues whose names have this start. */
+function overrideWith({ overrides }: State, start: string): string | undefined {
+  const patterns = [...overrides].map(({ pattern }) => ({ name: pattern }))
+  return firstOf(
+    'override for',
+    patterns.filter(({ name }) => name.startsWith(start)),
+  )
 }
 
 /** Names a queue whose name has this start. */
@@ -75,12 +95,20 @@ function exchangeWith(state: State, start: string): string | undefined {
   )
 }
 
-/** Names a queue or exchange that would route messages to a name with this start, once that exists. */
+/** Names a queue, override or exchange that routes messages to a name with this start, which need not exist. */
 function referrerTo(state: State, start: string): string | undefined {
-  state.walked += state.queues.size + state.exchanges.declared.size
+  state.walked += state.queues.size + state.exchanges.declared.size + state.overrides.size
+  const overrides = [...state.overrides].filter(({ settings }) => deadLetterTarget(settings)?.startsWith(start))
   const queues = [...state.queues.values()].filter(({ settings }) => deadLetterTarget(settings)?.startsWith(start))
   const exchanges = [...state.exchanges.declared].filter(({ alternate }) => alternate.startsWith(start))
-  return firstOf('dead-letter route of the queue', queues) ?? firstOf('alternate of the exchange', exchanges)
+  return (
+    firstOf('dead-letter route of the queue', queues) ??
+    firstOf(
+      'dead-letter route of the override for',
+      overrides.map(({ pattern }) => ({ name: pattern })),
+    ) ??
+    firstOf('alternate of the exchange', exchanges)
+  )
 }
 
 function deadLetterTarget({ deadLetter }: StoredQueueSettings): string | undefined {

@@ -78,7 +78,7 @@ export function makeDeadLetters(
   const setting = queue.name === DEAD_LETTERS ? undefined : settingOf(state, queue, 'deadLetter')
   const route = typeof setting === 'object' ? setting : undefined
   if (route !== undefined && 'drop' in route) return
-  const to = route && deadLetterDestination(state, route, run.metadata)
+  const to = route && deadLetterDestination(state, queue, route, run.metadata)
   const origin = state.rules.tracksTransfers && run.metadata?.isDead ? run.metadata.deaths[0]!.queue : undefined
   const record = sharedRecord(context, {
     queue: queue.name,

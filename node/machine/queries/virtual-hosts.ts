@@ -28,6 +28,10 @@ export function virtualHostRows(state: State): VirtualHostRow[] {
 export function contentsOf(state: State, name: string): VirtualHostContents | undefined {
   const prefix = prefixOf(name)
   if (!state.exchanges.virtualHosts.has(prefix)) return undefined
+  // The removal would fail anyway, so nothing is to be deleted for it.
+  const isEscaped = (each: { readonly name: string }) => each.name.startsWith(`${prefix}%2E`)
+  if ([...state.queues.values(), ...state.exchanges.declared].some(isEscaped))
+    return { queues: [], exchanges: [], total: 0 }
   const isInside = (each: { readonly name: string }) => each.name.startsWith(`${prefix}.`)
   const queues = [...state.queues.values()].filter((each) => each.owner === undefined && isInside(each))
   // A queue can be deleted only after those whose dead letters it gets.

@@ -8,6 +8,7 @@ import { destinedExchange, destinedQueue } from '../../../wire/model/destination
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { patternProblem } from '../../../wire/model/names.ts'
 import { isAllowed, missingRight, type Right } from '../../../wire/model/rights.ts'
+import { isHostPattern } from '../../../wire/model/virtual-host.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Session, State } from '../state/state.ts'
 import { namedQueues, type RoutingRejection } from './exchanges.ts'
@@ -26,6 +27,14 @@ export function lack(
   if (session.user === '') return undefined
   if (isAllowed(users.get(session.user), right, subject)) return undefined
   return { code: 'Forbidden', message: missingRight(session.user, right, subject) }
+}
+
+/** Like `lack` for the pattern `#`, except that whole virtual hosts other than `/` may be denied. */
+export function lackInRoot(state: State, session: Session, right: 'queues' | 'publish'): Rejection | undefined {
+  const user = state.users.get(session.user)
+  const denied = user?.denied[right]?.filter((pattern) => !isHostPattern(pattern, state.exchanges.virtualHosts)) ?? []
+  const isGranted = user !== undefined && isAllowed({ rights: user.rights, denied: { [right]: denied } }, right, '#')
+  return isGranted ? undefined : lack(state, session, right, '#')
 }
 
 /** Says which right the session lacks for the use of a queue. It may use those that are exclusive to it. */

@@ -78,6 +78,7 @@ function asExchangeDestination(destination: string): ExchangeDestination {
 /** Returns the destination to which a dead letter is published. Undefined: its key is not known. */
 export function deadLetterDestination(
   state: State,
+  queue: Queue,
   route: Exclude<DeadLetterRoute, { readonly drop: true }>,
   metadata: MessageMetadata | undefined,
 ): string | undefined {
@@ -86,17 +87,23 @@ export function deadLetterDestination(
   if (key !== undefined) return exchangeDestination({ exchange, keys: [key] })
   const sent = destinationOf(metadata)
   if (sent === undefined) return undefined
-  return exchangeDestination({ exchange, keys: keysFor(state, exchange, asExchangeDestination(sent)) })
+  return exchangeDestination({ exchange, keys: keysFor(state, queue, exchange, asExchangeDestination(sent)) })
 }
 
 /**
  * The keys of the exchange '' are the full names of queues. All other exchanges see the names that these queues have
- * in the exchange's virtual host.
+ * in the exchange's virtual host. In `/`, that holds only for AMQP's queues: the clients of others use full names.
  */
-function keysFor({ rules, exchanges }: State, exchange: string, sent: ExchangeDestination): readonly string[] {
+function keysFor(
+  { rules, exchanges }: State,
+  queue: Queue,
+  exchange: string,
+  sent: ExchangeDestination,
+): readonly string[] {
   const needsNames = exchange === DEFAULT_EXCHANGE
   if (!rules.convertsDeadLetterKeys || needsNames === (sent.exchange === DEFAULT_EXCHANGE)) return sent.keys
   const host = Namespace.of(exchange, exchanges.virtualHosts)
+  if (host.prefix === undefined && queue.settings.amqp === undefined) return sent.keys
   return sent.keys.map((key) => {
     const converted = needsNames ? host.fullName(key) : host.localName(key)
     if (routingKeyProblem(converted) === undefined) return converted

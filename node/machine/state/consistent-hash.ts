@@ -5,7 +5,7 @@
  */
 
 /** The highest weight of a binding. */
-export const WEIGHT_MAX = 1_000_000
+const WEIGHT_MAX = 1_000_000
 
 /** A binding's share in the draw. */
 export interface Share {

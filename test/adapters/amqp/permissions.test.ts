@@ -32,3 +32,25 @@ it.each([
   const counts = [await root.checkQueue('ann.q'), await root.checkQueue('bob.q')]
   expect(counts.map(({ messageCount }) => messageCount)).toEqual([0, 1])
 })
+
+it('a user opens only the virtual hosts that it has permissions in, and may dead-letter within them', async () => {
+  const mesh = closeAfterTest(await TestMesh.start({ tokens: ['root-token'], amqp: { listen: '127.0.0.1:0' } }, 1))
+  const { admin } = await mesh.client('n1', { token: 'root-token' })
+  const [shop, all] = [
+    { queues: ['shop.*.#'], publish: ['shop.*.#'] },
+    { queues: ['#'], publish: ['#'] },
+  ]
+  await admin.addVirtualHost('shop')
+  await admin.setUser('ann', { password: 'a-password', rights: shop })
+  await admin.setUser('bob', { password: 'a-password', rights: all, denied: shop })
+  const use = async (user: string, host: string) => {
+    const url = `amqp://${user}:a-password@127.0.0.1:${mesh.node('n1').amqpPort}/${host}`
+    const channel = await (await amqp.connect(url)).on('error', () => {}).createChannel()
+    await channel.assertQueue('by-name', { deadLetterExchange: '' })
+    await channel.assertQueue('by-topic', { deadLetterExchange: 'amq.topic' })
+  }
+  await use('ann', 'shop')
+  await use('bob', '%2F')
+  await expect(use('ann', '%2F')).rejects.toThrow('ConnectionClose')
+  await expect(use('bob', 'shop')).rejects.toThrow('ConnectionClose')
+})

@@ -55,7 +55,8 @@ it('a client of / may use a name with the prefix of a virtual host, and gets a q
   expect((await nextOf(outside, `${host}.jobs`)).fields.routingKey).toBe(`${host}.jobs`)
   expect(String((await nextOf(outside, `${host}.jobs`)).content)).toBe('dead')
   expect(await bodiesOf(inside, 'jobs')).toEqual([])
-  await expect((await sdk()).admin.removeVirtualHost(host, { keep: true })).rejects.toThrow(`${host}%2Ejobs`)
+  await expect((await sdk()).admin.removeVirtualHost(host, { force: true })).rejects.toThrow(`${host}%2Ejobs`)
+  await inside.checkQueue('jobs')
 })
 
 it.each(['AMQP', 'the SDK'])('a dead letter from %s keeps its key, and its history has local names', async (sender) => {
@@ -126,4 +127,22 @@ it('a publish to a removed virtual host is not confirmed', async () => {
   await channel.assertQueue('jobs')
   await (await sdk()).admin.removeVirtualHost(host, { keep: true })
   await expect(fill(channel, 'jobs', 'late')).rejects.toThrow()
+})
+
+it('an override for the prefix counts as a use, and keep does not cut a dead-letter route', async () => {
+  const { admin } = await sdk()
+  await admin.setQueues('ruled.#', { ttlMs: 60_000 })
+  await expect(admin.addVirtualHost('ruled')).rejects.toThrow("the override for 'ruled.#'")
+  const host = await newHost()
+  await (await openChannel(host)).assertQueue('jobs', { deadLetterExchange: '', deadLetterRoutingKey: 'dead' })
+  await expect(admin.removeVirtualHost(host, { keep: true })).rejects.toThrow('would drop its messages')
+})
+
+it('the dead letter of an SDK queue keeps its full name as its key', async () => {
+  const [client, channel] = [await sdk(), await openChannel()]
+  await channel.assertQueue('sdk-dead')
+  await channel.bindQueue('sdk-dead', 'amq.direct', 'a%2Fb')
+  await client.queue('a%2Fb').declare({ ttlMs: 0, deadLetter: { exchange: 'amq.direct' } })
+  await client.queue('a%2Fb').send('job')
+  expect((await nextOf(channel, 'sdk-dead')).fields.routingKey).toBe('a%2Fb')
 })

@@ -4,7 +4,7 @@ import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { DeadLetterRoute, QueueSettings } from '../../../wire/model/queue-settings.ts'
 import { carriesUnauthorizedKey, needsHeaders, queuesReached, reachesTopics, readsHeaders } from './exchanges.ts'
 import { destinedExchange, destinedQueue, exchangeDestination } from './names.ts'
-import { isBuiltIn, localName, rootName } from './namespaces.ts'
+import { hostOf, isBuiltIn, localName, rootName } from './namespaces.ts'
 import { has } from './rights.ts'
 import {
   DEAD_LETTERS,
@@ -85,7 +85,7 @@ function published(
 ): DeadLetterTarget {
   const { queue, deaths, sent } = message
   const last = deaths.find(({ to }) => to !== undefined)?.to ?? sent
-  const lastKeys = last && 'exchange' in route ? keysFor(model, route.exchange, last) : undefined
+  const lastKeys = last && 'exchange' in route ? keysFor(model, queue, route.exchange, last) : undefined
   const keys = 'topic' in route ? [route.topic] : route.key === undefined ? lastKeys : [route.key]
   if (!keys) return { queues: common }
   const exchange = 'topic' in route ? 'amq.topic' : route.exchange
@@ -119,10 +119,11 @@ function published(
 }
 
 /** The keys of the destination `last`. Those of the exchange '' are full names, and others are not. */
-function keysFor(model: ModelState, exchange: string, last: string): readonly string[] {
+function keysFor(model: ModelState, queue: ModelQueue, exchange: string, last: string): readonly string[] {
   const keys = destinedExchange(last)?.keys ?? [destinedQueue(last) ?? last]
   const areNames = destinedQueue(last) !== undefined || destinedExchange(last)?.exchange === ''
   if (model.machineVersion < 5 || areNames === (exchange === '')) return keys
+  if (queue.settings.amqp === undefined && hostOf(model, exchange) === undefined) return keys
   return keys.map((key) => (areNames ? localName(model, exchange, key) : rootName(model, key)))
 }
 

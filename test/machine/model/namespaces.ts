@@ -1,7 +1,7 @@
 /** Full and local names in the reference model, for the few characters that the random logs use. */
 import type { ModelState } from './state.ts'
 
-function hostOf(model: ModelState, name: string): string | undefined {
+export function hostOf(model: ModelState, name: string): string | undefined {
   return model.virtualHosts.find((host) => name.startsWith(`${host}.`))
 }
 

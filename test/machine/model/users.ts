@@ -210,7 +210,7 @@ function mayDeadLetterTo(
   const { exchange, key } = to
   if (exchange === '') return key === undefined ? has(model, session, 'queues', '#') : mayUse(model, session, key)
   const host = hostOfDefault(model, exchange)
-  if (host !== undefined && key === undefined) return has(model, session, 'queues', `${host}.#`)
+  if (host !== undefined && key === undefined) return has(model, session, 'queues', `${host}.*.#`)
   if (host !== undefined) return namedQueues(model, exchange, [key!])!.every((name) => mayUse(model, session, name))
   return has(model, session, 'publish', exchange === TOPICS ? (key ?? '#') : exchange)
 }

@@ -20,20 +20,23 @@ export function applyHostCommand(model: ModelState, command: HostCommand): Comma
   const isInside = (name: string | undefined) => name?.startsWith(`${host}.`) === true
   const exchanges = model.exchanges.filter(({ name }) => isInside(name) && !isBuiltIn(model, name))
   const queues = model.queues.filter(({ name }) => isInside(name))
+  const targets = [
+    ...model.exchanges.map(({ alternate }) => alternate),
+    ...[...model.queues, ...model.overrides].map(({ settings: { deadLetter: to } }) => {
+      return typeof to === 'object' && 'exchange' in to ? to.exchange || to.key : undefined
+    }),
+  ]
   if (command.type === 'removeVirtualHost') {
     if (!model.virtualHosts.includes(host)) return { code: 'NotFound', message: ANY_TEXT }
     const isEmpty = exchanges.length === 0 && queues.every(({ owner }) => owner !== undefined)
-    if (!isEmpty && !command.keep) return { code: 'Precondition', message: ANY_TEXT }
+    const isRoutedTo = targets.some((name) => name?.startsWith(`${host}.amq.`))
+    if (command.keep ? isRoutedTo : !isEmpty) return { code: 'Precondition', message: ANY_TEXT }
     for (const [name] of builtIn) deleteExchange(model, `${host}.amq.${name}`)
     model.virtualHosts = model.virtualHosts.filter((each) => each !== host)
     return undefined
   }
   if (model.virtualHosts.includes(host)) return undefined
-  const isNamed =
-    model.exchanges.some(({ alternate }) => isInside(alternate)) ||
-    model.queues.some(({ settings: { deadLetter: to } }) => {
-      return typeof to === 'object' && 'exchange' in to && isInside(to.exchange === '' ? to.key : to.exchange)
-    })
+  const isNamed = targets.some(isInside) || model.overrides.some(({ pattern }) => isInside(pattern))
   const isInUse = isNamed || exchanges.length + queues.length > 0
   if (exchanges.some(({ name }) => name.startsWith(`${host}.amq.`)) || (isInUse && !command.adopt)) {
     return { code: 'Precondition', message: ANY_TEXT }

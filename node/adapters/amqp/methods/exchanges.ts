@@ -3,12 +3,12 @@
 import type { RawClient } from '../../../../client/raw/index.ts'
 import type { ExchangeSettings } from '../../../../wire/model/exchange.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
+import { VIRTUAL_HOSTS_VERSION } from '../../../../wire/model/virtual-host.ts'
 import type { Replica } from '../../shared/adapter.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
 import { hasCode, named, notFound, reserved } from '../errors.ts'
 import { differenceOf, readExchange } from '../mapping/exchange-arguments.ts'
-import { VIRTUAL_HOSTS_VERSION } from '../virtual-host.ts'
 import { checkNotDefault, sourceOf } from './bindings.ts'
 
 export class Exchanges {
