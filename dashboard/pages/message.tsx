@@ -96,7 +96,7 @@ function Content({ message }: { readonly message: ListedMessage }) {
   const { topic, exchange, timestamp, attempt, key, priority } = message
   const unreadable = decodingError(message)
   if (unreadable !== undefined) return <Failure error={unreadable} />
-  // The cluster does not check what publishers put into properties, and Preact would render some objects as elements.
+  // The cluster does not check what publishers put into properties, so they may be any value.
   const property = (value: unknown) => (value === undefined ? undefined : valueText(value))
   return (
     <>

@@ -73,7 +73,7 @@ it('Names, bodies and errors that look like HTML stay text', async () => {
   await queue.declare()
   await queue.bind(`pages.${html}`)
   await client.queue(`from.${html}`).declare({ deadLetter: html })
-  const element = { constructor: undefined, type: 'img', props: {} } as unknown as string
+  const element = { type: 'img', props: {} } as unknown as string
   await client.queue(`from.${html}`).send(html, { headers: { [html]: html, element }, correlationId: element })
   const [message] = await client.queue(`from.${html}`).receive()
   await message!.reject({ error: html })
@@ -89,6 +89,7 @@ it('Names, bodies and errors that look like HTML stay text', async () => {
   await isText(page.locator('.excerpt', { hasText: html }))
   await page.getByRole('link', { name: message!.id }).click()
   await isText(page.locator('pre.error', { hasText: html }))
+  expect(await page.getByRole('definition').getByText('{"type":"img","props":{}}').count()).toBe(2)
   for (const name of ['Connections', 'Schedules']) {
     await go(page, name)
     await page.getByRole('heading', { name }).waitFor()
