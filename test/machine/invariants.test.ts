@@ -1,12 +1,18 @@
 import { expect, it } from 'vitest'
 import { ordered, withCrash } from '../../node/machine/backlog/message-metadata.ts'
 import type { MessageRun } from '../../node/machine/backlog/order-key.ts'
-import { CheckpointReader, Machine } from '../../node/machine/index.ts'
+import { CheckpointReader, Machine, type Schedule } from '../../node/machine/index.ts'
 import { brokenInvariants, invariants } from '../../node/machine/invariants.ts'
 import { DedupKey } from '../../node/machine/state/dedup-key.ts'
 import type { Consumer, Queue, Session, State } from '../../node/machine/state/state.ts'
 import { isInvariantError } from '../../raft/index.ts'
 import { World } from './support/world.ts'
+
+const schedule: Schedule = {
+  ...{ id: 7, revision: 7, owner: '', isPlanned: true, dueMs: 1 },
+  ...{ runs: 0, skipped: 0, requested: 0, lastDueMs: 0, lastRunMs: 0 },
+  definition: { schedule: 's', everyMs: 100, topic: 'a', message: 'AAE=', missed: 'last' },
+}
 
 interface Scene {
   readonly state: State
@@ -200,6 +206,13 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
     ({ state, queue }) => {
       bindToExchange(state, queue)
       state.exchanges.get('amq.direct')!.bindings.clear()
+    },
+  ],
+  31: [
+    ({ state }) => state.schedules.set({ ...schedule, skipped: 1 }),
+    ({ state }) => {
+      state.schedules.set(schedule)
+      state.schedules.set({ ...schedule, id: 8, revision: 8 })
     },
   ],
 }

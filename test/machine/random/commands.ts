@@ -1,6 +1,7 @@
 /** The commands of clients in random logs: a row for each, which draws its fields. */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { deathReasons } from '../../../wire/frames/deliver.ts'
+import { isFull } from '../model/capacity.ts'
 import type { ModelMessage } from '../model/state.ts'
 import { consumerOf, type Draw, PATTERNS, QUEUES, queueOf, type Rows, withoutUndefined } from './draws.ts'
 import { exchangeRows } from './exchanges.ts'
@@ -73,10 +74,13 @@ export const commandRows: Rows<ControlCommand> = {
   },
   removeMessages: (draw) => drawMessages(draw, () => true),
   promoteMessages: (draw) => drawMessages(draw, ({ state }) => state.is !== 'ready' && state.is !== 'open'),
-  redriveMessages: (draw) => ({
-    ...drawMessages(draw, ({ isDead }) => isDead),
-    to: draw.random.maybe(0.3, queueOf(draw)),
-  }),
+  redriveMessages: (draw) => {
+    const { random, model } = draw
+    const isOrphan = ({ isDead, deaths }: ModelMessage) => isDead && model.queueNamed(deaths[0]!.queue) === undefined
+    const fits = model.messages.some(isOrphan) && random.chance(0.7) ? isOrphan : ({ isDead }: ModelMessage) => isDead
+    const full = random.maybe(0.7, ...model.queues.filter((queue) => isFull(model, queue, 2)))
+    return { ...drawMessages(draw, fits), to: full?.name ?? random.maybe(0.3, queueOf(draw)) }
+  },
   bind: (draw) => ({ queue: queueOf(draw), pattern: draw.random.pick(PATTERNS) }),
   unbind: (draw) => ({ queue: queueOf(draw), pattern: draw.random.pick(PATTERNS) }),
   consume: (draw) => {
@@ -122,10 +126,10 @@ function drawMessages(draw: Draw, fits: (message: ModelMessage) => boolean) {
   const { random, model } = draw
   const all = random.chance(0.9) ? model.messages.filter(fits) : model.messages
   const queue = random.maybe(0.95, ...all)?.queue
-  const own = all.filter((each) => each.queue === queue || random.chance(0.05))
-  const chosen = own.length === 0 ? [] : Array.from({ length: random.oneOf(1, 1, 2, 4) }, () => random.pick(own))
-  const messages = chosen.map((message) => model.handleOf(message) ?? { index: 2 ** 30, position: 0 })
-  return { queue: queue?.name ?? queueOf(draw), messages }
+  const own = all.filter((each) => each.queue === queue)
+  const chosen = Array.from({ length: random.oneOf(1, 1, 2, 4) }, () => random.pick(own))
+  const messages = chosen.map((message) => (message && model.handleOf(message)) ?? { index: 2 ** 30, position: 0 })
+  return { queue: queue?.name ?? queueOf(draw), messages: random.chance(0.03) ? [] : messages }
 }
 
 function drawTimeout({ random }: Draw) {
@@ -144,7 +148,7 @@ const weights = {
   runSchedule: 1.5,
   removeMessages: 4,
   promoteMessages: 2,
-  redriveMessages: 2,
+  redriveMessages: 3,
   declareQueue: 2,
   bind: 2,
   bindExchange: 3,

@@ -76,7 +76,13 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
     ),
     ...mostly({ type: 'overrideSettings', queues: 'b.*', settings: { visibilityTimeoutMs: 230 } }),
     ...mostly({ type: 'overrideSettings', queues: random.oneOf('b.c', 'd', 'f'), settings: drawSettings(random, 0) }),
-    ...mostly({ type: 'setSchedule', schedule: 's', everyMs: 100, topic: 'x.y', message: MESSAGES[0]! }),
+    ...mostly({
+      type: 'setSchedule',
+      schedule: 's',
+      everyMs: 100,
+      ...random.oneOf({ topic: 'x.y' }, { topic: 'x.y' }, { queue: 'f' }, { queue: 'gone' }),
+      message: MESSAGES[0]!,
+    }),
     ...users,
   ])
   if (users.length === 0) return
