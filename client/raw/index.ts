@@ -1,7 +1,7 @@
 /**
  * The SDK's interface for protocol adapters, which pass encoded messages. Adapters import only this file of the folder.
  */
-export { accepted, requeued, type Settlement } from '../message/settlement.ts'
+export { accepted, type Settlement } from '../message/settlement.ts'
 export type { Packed } from '../publish/pending-items.ts'
 export { RawClient } from './raw-client.ts'
 export type { RawConsumer } from './raw-consumer.ts'

@@ -60,6 +60,15 @@ describe('publishing', () => {
     expect(await client.next('channel.close')).toMatchObject({ replyCode: 403, classId: 60, methodId: 40 })
   })
 
+  it('an empty alternate exchange is none', async () => {
+    const [channel, exchange, queue] = [await openChannel(), newName(), newName()]
+    await channel.assertExchange(exchange, 'direct', { arguments: { 'alternate-exchange': '' } })
+    await channel.assertQueue(queue)
+    channel.publish(exchange, queue, Buffer.from('a'))
+    await channel.waitForConfirms()
+    expect(await bodiesOf(channel, queue)).toEqual([])
+  })
+
   it('a returned message has no header BCC', async () => {
     const client = await openRaw()
     const properties = writeProperties({ headers: { BCC: ['hidden'], kept: 1 } })

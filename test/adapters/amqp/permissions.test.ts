@@ -54,3 +54,20 @@ it('a user opens only the virtual hosts that it has permissions in, and may dead
   await expect(use('ann', '%2F')).rejects.toThrow('ConnectionClose')
   await expect(use('bob', 'shop')).rejects.toThrow('ConnectionClose')
 })
+
+it('the errors of basic.consume do not reveal a queue to a user without permission', async () => {
+  const mesh = closeAfterTest(await TestMesh.start({ tokens: ['root-token'], amqp: { listen: '127.0.0.1:0' } }, 1))
+  const root = await mesh.client('n1', { token: 'root-token' })
+  await root.admin.setUser('root', { password: 'root-password', rights: { admin: true } })
+  await root.admin.setUser('ann', { password: 'ann-password', rights: { queues: ['ann.#'] } })
+  await root.queue('secret').declare({ singleActive: true })
+  const connection = await amqp.connect(`amqp://ann:ann-password@127.0.0.1:${mesh.node('n1').amqpPort}`)
+  const errorOf = async (queue: string, options: amqp.Options.Consume) => {
+    const channel = (await connection.on('error', () => {}).createChannel()).on('error', () => {})
+    return await channel.consume(queue, () => {}, options).catch((error: Error) => error.message.replaceAll(queue, 'Q'))
+  }
+  for (const options of [{ exclusive: true }, { arguments: { 'x-priority': 'high' } }]) {
+    expect(await errorOf('secret', options)).toContain('403')
+    expect(await errorOf('secret', options)).toBe(await errorOf('absent', options))
+  }
+})

@@ -1,3 +1,4 @@
+/** The namespace for tests that call the adapter's parts without a node. */
 import { Namespace, ROOT_HOST } from '../../../wire/model/virtual-host.ts'
 
 /** The virtual host `/` of a cluster that has no other. */

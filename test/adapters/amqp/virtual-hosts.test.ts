@@ -104,6 +104,14 @@ it('a prefix that is in use needs adopt, and keep reverses that', async () => {
   expect(await bodiesOf(outside, 'old.jobs')).toEqual(['a', 'b'])
 })
 
+it('an adopted queue can be redeclared with the local name of its dead-letter exchange', async () => {
+  await (await openChannel()).assertQueue('adopted.jobs', { deadLetterExchange: 'adopted.dlx' })
+  await (await sdk()).admin.addVirtualHost('adopted', { adopt: true })
+  const inside = await openChannel('adopted')
+  expect(await inside.assertQueue('jobs', { deadLetterExchange: 'dlx' })).toMatchObject({ queue: 'jobs' })
+  await expect(inside.assertQueue('jobs', { deadLetterExchange: 'other' })).rejects.toThrow('406')
+})
+
 it('a removal needs force while there are queues, and closes the connections', async () => {
   const host = await newHost()
   const [client, connection] = [await sdk(), await connect(host)]

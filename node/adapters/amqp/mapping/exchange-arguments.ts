@@ -46,7 +46,8 @@ export function readExchange(host: Namespace, exchange: string, declaration: Exc
     if (!delayed) throw new AmqpError(406, `unknown exchange type '${type}'`)
     throw new AmqpError(406, "Invalid argument, 'x-delayed-type' must be an existing exchange type")
   }
-  const alternate = text('alternate-exchange')
+  // As in RabbitMQ, the empty name means none, and not the default exchange.
+  const alternate = text('alternate-exchange') || undefined
   const settings = {
     ...{ kind, durable, autoDelete, internal },
     ...(alternate !== undefined && { alternate: host.fullName(alternate) }),
@@ -62,7 +63,7 @@ export function readExchange(host: Namespace, exchange: string, declaration: Exc
 }
 
 /** Reverses `readExchange`. */
-export function declarationOf(host: Namespace, settings: ExchangeSettings): ExchangeDeclaration {
+function declarationOf(host: Namespace, settings: ExchangeSettings): ExchangeDeclaration {
   const { kind, durable = true, autoDelete = false, internal = false, alternate, hashHeader, delayed } = settings
   const type = kind === 'consistent-hash' ? 'x-consistent-hash' : kind
   const hashed = hashedProperties.find(({ header }) => header === hashHeader)

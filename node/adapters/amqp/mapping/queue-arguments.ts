@@ -3,6 +3,7 @@
  * RabbitMQ compares each later declaration with it.
  */
 
+import { isDeepStrictEqual } from 'node:util'
 import { limits } from '../../../../wire/limits.ts'
 import type { AmqpDeclaration, QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
@@ -190,13 +191,17 @@ function deadLetterOf(host: Namespace, declared: AmqpDeclaration): QueueSettings
 export function checkEquivalence(
   host: Namespace,
   queue: string,
-  current: AmqpDeclaration,
-  wanted: AmqpDeclaration,
+  currentSettings: QueueSettings,
+  wantedSettings: QueueSettings,
 ): void {
+  const [current, wanted] = [currentSettings.amqp!, wantedSettings.amqp!]
+  // A queue that a virtual host has adopted has stored the names that its dead-letter target had in `/`.
+  const hasSameTarget = isDeepStrictEqual(currentSettings.deadLetter, wantedSettings.deadLetter)
   // An imported queue of its virtual host's default type may be redeclared without a type.
   const isTypeImplied = current.hasDefaultType === true && wanted['x-queue-type'] === undefined
   const names = ['durable', 'autoDelete', ...comparedArguments].filter(
-    (each) => !(isTypeImplied && each === 'x-queue-type'),
+    (each) =>
+      !(isTypeImplied && each === 'x-queue-type') && !(hasSameTarget && knownArguments[each]?.setting === 'deadLetter'),
   )
   const name = names.find((each) => current[each] !== wanted[each])
   if (name === undefined) return

@@ -88,18 +88,13 @@ export class Consumers {
   async consume(queue: string, method: Methods['basic.consume']): Promise<Method> {
     const consumerTag = method.consumerTag === '' ? generatedName('amq.ctag') : method.consumerTag
     if (this.#consumers.has(consumerTag)) throw new AmqpError(530, `attempt to reuse consumer tag '${consumerTag}'`)
-    const { noAck, arguments: table } = method
+    const { noAck } = method
     const source = queue === REPLY_TO ? await this.#openReplies(noAck) : queue
     const most = this.#replica.version < VIRTUAL_HOSTS_VERSION ? limits.prefetchMax : limits.consumerPrefetchMax
     const prefetch = noAck ? NO_ACK_PREFETCH : Math.min(this.#prefetch || most, most)
     const name = this.#context.host.fullName(source)
     const settings = this.#replica.queueBrief(name) ?? (await this.#awaitQueue(source))
-    if (method.exclusive && settings.singleActive === true) {
-      const what = named(this.#context.host, 'queue', source)
-      throw new AmqpError(403, `${what} has x-single-active-consumer, so no consumer can be exclusive`)
-    }
-    const priority = priorityIn(table)
-    const ackTimeoutMs = ackTimeoutOf(settings, table)
+    const { priority, ackTimeoutMs } = await this.#readOptions(source, settings, method)
     const deliverySettings = { consumerTag, noAck, queue: name, withCount: hasDeliveryCount(settings), ackTimeoutMs }
     const callbacks = {
       isClosing: () => this.#context.isClosing,
@@ -171,6 +166,24 @@ export class Consumers {
       throw ofQueue(host, error, queue)
     })
     return this.#replica.queueBrief(name) ?? {}
+  }
+
+  /** Rejects with AmqpError. A missing permission takes precedence, since any other error reveals the queue. */
+  async #readOptions(
+    queue: string,
+    settings: QueueSettings,
+    { exclusive, arguments: table }: Methods['basic.consume'],
+  ): Promise<{ readonly priority: number; readonly ackTimeoutMs: number }> {
+    try {
+      if (exclusive && settings.singleActive === true) {
+        const what = named(this.#context.host, 'queue', queue)
+        throw new AmqpError(403, `${what} has x-single-active-consumer, so no consumer can be exclusive`)
+      }
+      return { priority: priorityIn(table), ackTimeoutMs: ackTimeoutOf(settings, table) }
+    } catch (error) {
+      await this.#awaitQueue(queue)
+      throw error
+    }
   }
 
   async #limitChannel(prefetch: number): Promise<void> {

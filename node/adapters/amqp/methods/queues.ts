@@ -133,7 +133,7 @@ export class Queues {
     if (current === undefined) throw notFound(this.#host, 'queue', queue)
     if (current.exclusive !== wanted.exclusive) throw locked(this.#host, queue)
     if (current.amqp === undefined) checkCompatible(this.#host, queue, current, wanted)
-    else checkEquivalence(this.#host, queue, current.amqp, wanted.amqp!)
+    else checkEquivalence(this.#host, queue, current, wanted)
   }
 
   async #exists(queue: string): Promise<boolean> {
