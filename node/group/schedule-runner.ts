@@ -25,6 +25,9 @@ export interface ScheduleRunnerOptions {
 /** A backlog that was not worked off in this time may have grown, and is counted again. Milliseconds. */
 const RECOUNT_MS = 60_000
 
+/** The steps of the calendar that one schedule gets in one pass. */
+const STEPS_PER_PASS = 4
+
 export class ScheduleRunner {
   readonly #options: ScheduleRunnerOptions
   readonly #timer: TimerWatch
@@ -35,6 +38,8 @@ export class ScheduleRunner {
   #isStale = false
   /** The rows that were handled since the last `check`. A frame that takes effect replaces its row. */
   #handled = new WeakSet<Schedule>()
+  /** The rows whose frames take more steps than one pass gives them. */
+  #unfinished = new WeakMap<Schedule, Generator<undefined, Uint8Array | undefined>>()
   /** For the definitions that catch up on all missed runs: when these were counted, and the first one to run. */
   readonly #backlogs = new WeakMap<Schedule['definition'], { readonly atMs: number; readonly startMs: number }>()
 
@@ -52,6 +57,7 @@ export class ScheduleRunner {
   stop(): void {
     this.#isLeading = false
     this.#pass = undefined
+    this.#unfinished = new WeakMap()
     this.#timer.stop()
   }
 
@@ -82,22 +88,34 @@ export class ScheduleRunner {
   }
 
   *#runDue(): Generator<undefined> {
-    const { machine, propose, wallNow } = this.#options
+    const { machine, wallNow } = this.#options
     this.#isStale = false
     const nowMs = wallNow()
     let firstMs = Number.POSITIVE_INFINITY
     for (const schedule of machine.schedules()) {
       const { isPlanned, dueMs, requested } = schedule
       if (isPlanned && dueMs > nowMs && requested === 0) firstMs = Math.min(firstMs, dueMs)
-      else if (!this.#handled.has(schedule)) {
-        this.#handled.add(schedule)
-        const frame = yield* this.#frameFor(schedule, nowMs)
-        if (frame !== undefined) propose(frame)
-        yield
-      }
+      else if (!this.#handled.has(schedule)) yield* this.#advance(schedule, nowMs)
     }
     this.#timer.stop()
     if (Number.isFinite(firstMs)) this.#timer.watch(firstMs)
+  }
+
+  /** Works on the schedule's frame for a few steps. A later pass goes on, so that long backlogs delay no other schedule. */
+  *#advance(schedule: Schedule, nowMs: number): Generator<undefined> {
+    const work = this.#unfinished.get(schedule) ?? this.#frameFor(schedule, nowMs)
+    this.#unfinished.set(schedule, work)
+    for (let steps = 0; steps < STEPS_PER_PASS; steps++) {
+      const { done, value: frame } = work.next()
+      if (done) {
+        this.#unfinished.delete(schedule)
+        this.#handled.add(schedule)
+        if (frame !== undefined) this.#options.propose(frame)
+      }
+      yield
+      if (done) return
+    }
+    this.#isStale = true
   }
 
   /** Undefined: the run must wait for room in a queue or on the disks. */
