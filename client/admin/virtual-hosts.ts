@@ -64,7 +64,9 @@ export class VirtualHosts {
   async #empty(name: string, signal: AbortSignal | undefined): Promise<void> {
     for (let before = Number.POSITIVE_INFINITY; ; ) {
       const query = this.#session.requests.query('virtualHosts', { name, consistent: true }, { signal })
-      const { queues, exchanges, total } = (await query) as VirtualHostContents
+      const { queues, exchanges, total, obstacle } = (await query) as VirtualHostContents
+      if (obstacle !== undefined)
+        throw new MeshError('Precondition', `cannot remove the virtual host '${name}': ${obstacle}`)
       if (total === 0 || total >= before) return
       before = total
       const deletions = await Promise.allSettled([

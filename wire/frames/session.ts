@@ -339,6 +339,8 @@ export interface VirtualHostContents {
   readonly exchanges: readonly string[]
   /** The number of all of them. */
   readonly total: number
+  /** Why deleting them would not be enough, or would fail midway. */
+  readonly obstacle?: string
 }
 
 /** A queue as applications have declared it. */

@@ -93,6 +93,8 @@ const firstVersions = {
   convertsDeadLetterKeys: 5,
   /** A session may have more consumers and exclusive queues, a queue more bindings, and a consumer a larger prefetch. */
   hasHigherLimits: 5,
+  /** A queue with delayed messages is not empty, for a deletion with `ifEmpty`. */
+  countsDelayedAsContent: 5,
   /** A message that waits for another attempt has the error of its last failure. */
   keepsLastErrors: 5,
   /** A transaction may reject deliveries. */

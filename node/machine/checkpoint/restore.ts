@@ -336,6 +336,8 @@ export class Restoration {
     const consumer = known(this.#consumers, from.integer())
     consumer.priority = from.number()
     consumer.isExclusive = from.integer() === 1
+    // A consumer that has ended is no longer in its queue.
+    if (consumer.isExclusive && consumer.queue.consumers.has(consumer.id)) consumer.queue.exclusiveConsumers++
   }
 
   #wait({ wait, ended, served }: Consumer, atMs: number): void {

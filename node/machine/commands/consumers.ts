@@ -108,8 +108,9 @@ function optionsOf(state: State, session: Session, queue: Queue, fields: Fields)
   if (!Number.isInteger(priority) || Math.abs(priority as number) > PRIORITY_MAX) {
     return invalid(`priority is not from -${PRIORITY_MAX} to ${PRIORITY_MAX}`)
   }
-  state.walked += queue.consumers.size
-  for (const consumer of queue.consumers.values()) {
+  const mayConflict = exclusive || queue.exclusiveConsumers > 0
+  if (mayConflict) state.walked += queue.consumers.size
+  for (const consumer of mayConflict ? queue.consumers.values() : []) {
     if (consumer.wait !== undefined || !(exclusive || consumer.isExclusive) || !isPresent(consumer)) continue
     const reason = exclusive ? 'has consumers already' : 'has a consumer that shares it with nobody'
     return { code: 'Forbidden', message: `the queue '${queue.name}' ${reason}` }

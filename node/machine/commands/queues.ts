@@ -181,7 +181,9 @@ export const removeQueue = onQueue(({ state }, queue, _session, { ifUnused, ifEm
 function useRejection(state: State, queue: Queue, ifUnused: Value, ifEmpty: Value): Rejection | undefined {
   state.walked += queue.consumers.size
   const { ready, consumers } = countsOf(queue)
-  const use = ifUnused === true && consumers > 0 ? 'consumers' : ifEmpty === true && ready > 0 ? 'messages' : undefined
+  const waiting = ready + (state.rules.countsDelayedAsContent ? queue.backlog.delayed : 0)
+  const use =
+    ifUnused === true && consumers > 0 ? 'consumers' : ifEmpty === true && waiting > 0 ? 'messages' : undefined
   return use && { code: 'Precondition', message: `the queue '${queue.name}' has ${use}` }
 }
 

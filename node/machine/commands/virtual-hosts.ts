@@ -6,7 +6,7 @@ import { prefixOf, virtualHostProblem } from '../../../wire/model/virtual-host.t
 import type { Fields } from '../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
-import type { Session, State } from '../state/state.ts'
+import type { Queue, Session, State } from '../state/state.ts'
 import { type CommandResult, invalid, limitExceeded } from './result.ts'
 
 export function addVirtualHost({ state }: ApplyContext, _session: Session, fields: Fields): CommandResult {
@@ -29,6 +29,15 @@ export function addVirtualHost({ state }: ApplyContext, _session: Session, field
     : (queueWith(state, start) ?? exchangeWith(state, start) ?? referrerTo(state, start) ?? overrideWith(state, start))
   if (user !== undefined) {
     return precondition(`the prefix '${start}' is in use by ${user}; with adopt, such names move to the virtual host`)
+  }
+  const leaving = firstOf(
+    'queue',
+    [...state.queues.values()].filter((queue) => deadLettersLeave(queue, start)),
+  )
+  if (leaving !== undefined) {
+    return precondition(
+      `${leaving} cannot be adopted: its dead letters would go to '/', which its clients could no longer see`,
+    )
   }
   exchanges.addVirtualHost(prefix)
   // Its built-in exchanges may be the alternates of others.
@@ -109,6 +118,13 @@ function referrerTo(state: State, start: string): string | undefined {
     ) ??
     firstOf('alternate of the exchange', exchanges)
   )
+}
+
+/** Whether an AMQP queue whose name has this start republishes its dead letters to a name that has not. */
+function deadLettersLeave({ name, settings }: Queue, start: string): boolean {
+  const { amqp, deadLetter } = settings
+  if (amqp === undefined || typeof deadLetter !== 'object' || !('exchange' in deadLetter)) return false
+  return name.startsWith(start) && deadLetterTarget(settings)?.startsWith(start) !== true
 }
 
 function deadLetterTarget({ deadLetter }: StoredQueueSettings): string | undefined {

@@ -72,6 +72,7 @@ export function startConsumer(
   state.consumers.set(consumer.id, consumer)
   session.consumers.set(consumer.id, consumer)
   queue.consumers.set(consumer.id, consumer)
+  if (isExclusive) queue.exclusiveConsumers++
   grantCredit(state, consumer)
   countUse(state, queue)
   return consumer
@@ -88,7 +89,7 @@ export function endConsumer(state: State, consumer: Consumer, loss: Loss = {}): 
   releaseRole(state, consumer)
   state.consumers.delete(consumer.id)
   session.consumers.delete(consumer.id)
-  queue.consumers.delete(consumer.id)
+  if (queue.consumers.delete(consumer.id) && consumer.isExclusive) queue.exclusiveConsumers--
   state.timers.stop(consumer.visibility)
   if (consumer.wait !== undefined) {
     queue.receives--

@@ -28,15 +28,25 @@ export function virtualHostRows(state: State): VirtualHostRow[] {
 export function contentsOf(state: State, name: string): VirtualHostContents | undefined {
   const prefix = prefixOf(name)
   if (!state.exchanges.virtualHosts.has(prefix)) return undefined
-  // The removal would fail anyway, so nothing is to be deleted for it.
-  const isEscaped = (each: { readonly name: string }) => each.name.startsWith(`${prefix}%2E`)
-  if ([...state.queues.values(), ...state.exchanges.declared].some(isEscaped))
-    return { queues: [], exchanges: [], total: 0 }
   const isInside = (each: { readonly name: string }) => each.name.startsWith(`${prefix}.`)
   const queues = [...state.queues.values()].filter((each) => each.owner === undefined && isInside(each))
   // A queue can be deleted only after those whose dead letters it gets.
   queues.sort((a, b) => a.deadLetterOf - b.deadLetterOf)
   const exchanges = [...state.exchanges.declared].filter(isInside)
   const names = (all: readonly { readonly name: string }[]) => all.slice(0, NAMES_MAX).map((each) => each.name)
-  return { queues: names(queues), exchanges: names(exchanges), total: queues.length + exchanges.length }
+  const obstacle = obstacleOf(state, prefix)
+  const total = queues.length + exchanges.length
+  return { queues: names(queues), exchanges: names(exchanges), total, ...(obstacle !== undefined && { obstacle }) }
+}
+
+function obstacleOf({ queues, exchanges, overrides }: State, prefix: string): string | undefined {
+  const escaped = [...queues.values(), ...exchanges.declared].find(({ name }) => name.startsWith(`${prefix}%2E`))
+  if (escaped !== undefined)
+    return `'${escaped.name}' belongs to '/', whose clients would no longer find it; delete it first`
+  const isInside = (name: unknown) => typeof name === 'string' && name.startsWith(`${prefix}.`)
+  const override = [...overrides].find(({ settings }) => isInside(settings.deadLetter))
+  if (override !== undefined)
+    return `the override for '${override.pattern}' sends dead letters to one of its queues; unset it first`
+  const source = [...queues.values()].find(({ name, settings }) => !isInside(name) && isInside(settings.deadLetter))
+  return source && `the queue '${source.name}' sends its dead letters to one of its queues; change that first`
 }

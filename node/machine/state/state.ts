@@ -273,6 +273,8 @@ export class Queue {
   settings: StoredQueueSettings = {}
   /** How many queues name this one as their `deadLetter`. */
   deadLetterOf = 0
+  /** The number of its consumers that share it with no other. */
+  exclusiveConsumers = 0
   readonly bindings = new Set<string>()
   readonly consumers = new Map<number, Consumer>()
   /** How many of its consumers are receives. */

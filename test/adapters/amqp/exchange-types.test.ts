@@ -27,6 +27,7 @@ describe('x-delayed-message', () => {
     for (let i = 0; i < 4; i++) delays.push((await nextOf(channel, queues[0]!)).properties.headers!['x-delay'])
     expect(delays).toEqual([-5, 'soon', undefined, -1])
     expect(await (await sdk()).queue(queues[0]!).stats()).toMatchObject({ ready: 0, delayed: 2 })
+    expect(await codeOf((other) => other.deleteQueue(queues[0]!, { ifEmpty: true }))).toBe(406)
     expect(await codeOf((other) => other.publish(exchange, '', Buffer.of(), { headers: { 'x-delay': 1e13 } }))).toBe(
       406,
     )
@@ -70,6 +71,7 @@ describe('x-consistent-hash', () => {
       const [key, options] = messageOf(value)
       channel.publish(exchange, key, Buffer.from(value), options)
     }
+    await channel.assertExchange(exchange, 'x-consistent-hash', { arguments: { 'hash-header': 'ignored' } })
     const contents = await contentsOf(channel, queues)
     expect(contents.flat()).toHaveLength(2 * values.length)
     expect(contents.flatMap((bodies) => [...new Set(bodies)]).sort()).toEqual(values.toSorted())

@@ -154,3 +154,30 @@ it('the dead letter of an SDK queue keeps its full name as its key', async () =>
   await client.queue('a%2Fb').send('job')
   expect((await nextOf(channel, 'sdk-dead')).fields.routingKey).toBe('a%2Fb')
 })
+
+it('force deletes nothing if a queue of the virtual host is needed from outside', async () => {
+  const [host, client] = [await newHost(), await sdk()]
+  for (const queue of ['jobs', 'dead']) await client.queue(`${host}.${queue}`).declare()
+  await client.queue(`${host}-outside`).declare({ deadLetter: `${host}.dead` })
+  await expect(client.admin.removeVirtualHost(host, { force: true })).rejects.toThrow(`'${host}-outside'`)
+  await client.queue(`${host}.jobs`).stats()
+})
+
+it('adopt takes dead-letter routes within the prefix along, and refuses those that leave it', async () => {
+  const [{ admin }, outside] = [await sdk(), await openChannel()]
+  await outside.assertQueue('app.work', { deadLetterExchange: '', deadLetterRoutingKey: 'app.dead' })
+  await outside.assertQueue('app.wait', { deadLetterExchange: 'amq.direct' })
+  await expect(admin.addVirtualHost('app', { adopt: true })).rejects.toThrow("'app.wait' cannot be adopted")
+  await outside.deleteQueue('app.wait')
+  await admin.addVirtualHost('app', { adopt: true })
+  await (await openChannel('app')).assertQueue('work', { deadLetterExchange: '', deadLetterRoutingKey: 'dead' })
+})
+
+it('a mandatory reply to a requester that has gone is not returned', async () => {
+  const channel = await openChannel(await newHost())
+  const returned: string[] = []
+  channel.on('return', ({ fields }) => returned.push(fields.routingKey))
+  for (const key of ['amq.rabbitmq.reply-to.g-gone', 'none']) channel.sendToQueue(key, Buffer.of(), { mandatory: true })
+  await channel.waitForConfirms()
+  expect(returned).toEqual(['none'])
+})

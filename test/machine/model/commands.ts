@@ -143,7 +143,8 @@ function applyOnQueue(
       return undefined
     case 'deleteQueue': {
       const { ready, consumers } = countsOf(model, queue)
-      const isInUse = (command.ifUnused && consumers > 0) || (command.ifEmpty && ready > 0)
+      const delayed = model.machineVersion >= 5 ? model.waitingIn(queue, 'delayed').length : 0
+      const isInUse = (command.ifUnused && consumers > 0) || (command.ifEmpty && ready + delayed > 0)
       if (isTarget(model, queue) || (isInUse && model.machineVersion >= 4))
         return { code: 'Precondition', message: ANY_TEXT }
       deleteQueue(model, queue)

@@ -41,6 +41,10 @@ export function applyHostCommand(model: ModelState, command: HostCommand): Comma
   if (exchanges.some(({ name }) => name.startsWith(`${host}.amq.`)) || (isInUse && !command.adopt)) {
     return { code: 'Precondition', message: ANY_TEXT }
   }
+  const leaves = queues.some(({ settings: { amqp, deadLetter: to } }) => {
+    return amqp !== undefined && typeof to === 'object' && 'exchange' in to && !isInside(to.exchange || to.key)
+  })
+  if (leaves) return { code: 'Precondition', message: ANY_TEXT }
   model.virtualHosts.push(host)
   for (const [name, kind] of builtIn) model.exchanges.push({ name: `${host}.amq.${name}`, kind })
   return undefined

@@ -62,15 +62,13 @@ export function readExchange(host: Namespace, exchange: string, declaration: Exc
   return { ...settings, hashHeader: hashed.header }
 }
 
-/** Reverses `readExchange`. */
+/** Reverses `readExchange`, for the arguments that declarations must agree on. */
 function declarationOf(host: Namespace, settings: ExchangeSettings): ExchangeDeclaration {
-  const { kind, durable = true, autoDelete = false, internal = false, alternate, hashHeader, delayed } = settings
+  const { kind, durable = true, autoDelete = false, internal = false, alternate, delayed } = settings
   const type = kind === 'consistent-hash' ? 'x-consistent-hash' : kind
-  const hashed = hashedProperties.find(({ header }) => header === hashHeader)
   const table: Table = {
     ...(alternate !== undefined && { 'alternate-exchange': host.localName(alternate) }),
     ...(delayed && { 'x-delayed-type': type }),
-    ...(hashHeader !== undefined && (hashed ? { 'hash-property': hashed.argument } : { 'hash-header': hashHeader })),
   }
   return { type: delayed ? DELAYED : type, durable, autoDelete, internal, arguments: table }
 }
@@ -90,7 +88,8 @@ export function differenceOf(
     const [received, is] = [wanted, current].map((each) => each[field as 'type' | keyof typeof comparedFlags])
     if (received !== is) return inequivalent(argument, what, `'${received}'`, `'${is}'`)
   }
-  const names = Object.keys({ ...wanted.arguments, ...current.arguments })
+  // RabbitMQ does not compare what an exchange hashes.
+  const names = ['x-delayed-type', 'alternate-exchange']
   const argument = names.find((name) => wanted.arguments[name] !== current.arguments[name])
   if (argument === undefined) return undefined
   const [received, is] = [wanted, current].map(({ arguments: { [argument]: value } }) => {

@@ -196,7 +196,7 @@ export function checkEquivalence(
 ): void {
   const [current, wanted] = [currentSettings.amqp!, wantedSettings.amqp!]
   // A queue that a virtual host has adopted has stored the names that its dead-letter target had in `/`.
-  const hasSameTarget = isDeepStrictEqual(currentSettings.deadLetter, wantedSettings.deadLetter)
+  const hasSameTarget = isDeepStrictEqual(adopted(host, currentSettings.deadLetter), wantedSettings.deadLetter)
   // An imported queue of its virtual host's default type may be redeclared without a type.
   const isTypeImplied = current.hasDefaultType === true && wanted['x-queue-type'] === undefined
   const names = ['durable', 'autoDelete', ...comparedArguments].filter(
@@ -227,6 +227,13 @@ export function checkCompatible(host: Namespace, queue: string, current: QueueSe
     const [is, requested] = [JSON.stringify(current[setting]), JSON.stringify(wanted[setting])]
     if (is !== requested) throw inequivalent(name, named(host, 'queue', queue), shown(value), is ?? 'none')
   }
+}
+
+/** Rewrites a route to a queue's full name as one through the default exchange of its virtual host. */
+function adopted(host: Namespace, route: QueueSettings['deadLetter']): QueueSettings['deadLetter'] {
+  const isByName = typeof route === 'object' && 'exchange' in route && route.exchange === ''
+  if (!isByName || route.key === undefined || host.prefix === undefined || !host.contains(route.key)) return route
+  return { exchange: host.defaultExchange, key: host.localName(route.key) }
 }
 
 function invalid(host: Namespace, queue: string, argument: string, problem: string): AmqpError {

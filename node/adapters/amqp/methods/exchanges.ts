@@ -84,7 +84,8 @@ export class Exchanges {
     await this.#raw.command(command).catch(async (error: unknown) => {
       if (hasCode(error, 'Forbidden') && exchange.startsWith('amq.')) throw reserved('exchange', exchange)
       if (!hasCode(error, 'Precondition')) throw error
-      throw differenceOf(this.#host, exchange, await this.#find(exchange), settings) ?? error
+      const difference = differenceOf(this.#host, exchange, await this.#find(exchange), settings)
+      if (difference !== undefined) throw difference
     })
   }
 

@@ -190,7 +190,8 @@ export class Publisher {
         (hasCode(error, 'NotFound') || hasCode(error, 'Validation'))
       const isUnroutable = isNoQueue || hasCode(error, 'Unroutable')
       if (!isUnroutable) throw error
-      if (method.mandatory) this.return(publication)
+      // RabbitMQ does not return a direct reply whose requester has gone.
+      if (method.mandatory && !(exchange === '' && isReplyAddress(method.routingKey))) this.return(publication)
     }
     if (!this.#known.has(exchange)) this.#learn(exchange, withHeaders)
   }
