@@ -2,21 +2,20 @@
  * The due times of schedules. Cron expressions depend on time zone data, which differs between nodes, so none of this is
  * part of the machine. All times are by the wall clock, milliseconds.
  */
-import { Cron } from 'croner'
 import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import { type MissedPolicy, type ScheduleRule, scheduleRuleProblem } from '../../wire/model/schedule.ts'
+import { CronTimes } from './cron-times.ts'
 
 /** A run that is later than this counts as missed. Failovers and most restarts take less. */
 export const MISSED_AFTER_MS = 10_000
 
-const NEVER = Number.POSITIVE_INFINITY
 /** Cron expressions have whole seconds. */
 const SECOND_MS = 1_000
 
 export class Calendar {
   readonly #everyMs: number
-  readonly #cron: Cron | undefined
+  readonly #cron: CronTimes | undefined
 
   /** Undefined if the rule is invalid, or this node does not know its time zone. */
   static of(rule: ScheduleRule): Calendar | undefined {
@@ -33,24 +32,17 @@ export class Calendar {
     const problem = scheduleRuleProblem(rule)
     if (problem !== undefined) throw new MeshError('Validation', problem)
     this.#everyMs = rule.everyMs ?? 0
-    this.#cron = rule.cron === undefined ? undefined : parseCron(rule.cron, rule.timeZone ?? 'UTC')
+    this.#cron = rule.cron === undefined ? undefined : new CronTimes(rule.cron, rule.timeZone ?? 'UTC')
   }
 
   /** The due time that follows `afterMs`, which is a due time or the time at which the rule was set. Infinity: none. */
   next(afterMs: number): number {
-    if (this.#cron === undefined) return afterMs + this.#everyMs
-    try {
-      const nextMs = this.#cron.nextRun(new Date(afterMs))?.getTime() ?? NEVER
-      return nextMs > afterMs ? nextMs : NEVER
-    } catch {
-      // Expressions come from clients, and none may stop the leader.
-      return NEVER
-    }
+    return this.#cron?.next(afterMs) ?? afterMs + this.#everyMs
   }
 
   /**
    * Returns the due time to run now, for a schedule that has been due since `dueMs`. It is after `nowMs` if all earlier
-   * ones are left out. Yields after each step, since one takes a third of a millisecond in most time zones.
+   * ones are left out. Yields after each step, since a search may take milliseconds.
    */
   *runFor(dueMs: number, nowMs: number, missed: MissedPolicy): Generator<undefined, number> {
     if (nowMs - dueMs <= MISSED_AFTER_MS) return dueMs
@@ -87,34 +79,9 @@ export class Calendar {
 
   /** The due time before `atMs`, which is not before `firstMs`. */
   *#before(atMs: number, firstMs: number): Generator<undefined, number> {
-    const guessMs = previousRun(this.#cron!, atMs) ?? firstMs
+    const guessMs = this.#cron!.guessPrevious(atMs) ?? firstMs
     // Only `next` defines the due times, also around a change of daylight saving time.
     const isRight = guessMs >= firstMs && this.next(guessMs - SECOND_MS) === guessMs && this.next(guessMs) === atMs
     return isRight ? guessMs : yield* this.#latest(firstMs, atMs - 1)
-  }
-}
-
-function previousRun(cron: Cron, atMs: number): number | undefined {
-  try {
-    return cron.previousRuns(1, new Date(atMs))[0]?.getTime()
-  } catch {
-    return undefined
-  }
-}
-
-function parseCron(expression: string, timeZone: string): Cron {
-  const isUtc = timeZone === 'UTC'
-  try {
-    if (!isUtc) new Intl.DateTimeFormat('en', { timeZone })
-  } catch {
-    throw new MeshError('Validation', `'${timeZone}' is not a known time zone, such as 'Europe/Berlin'`)
-  }
-  try {
-    // The library takes a string with a colon for a single date.
-    if (expression.includes(':')) throw new Error('for a single run, publish with deliverAt')
-    return new Cron(expression, isUtc ? { utcOffset: 0 } : { timezone: timeZone })
-  } catch (error) {
-    const reason = (error as Error).message.replace(/^CronPattern: /, '')
-    throw new MeshError('Validation', `'${expression}' is not a valid cron expression: ${reason}`)
   }
 }

@@ -29,6 +29,32 @@ describe('the due times of a cron expression', () => {
     expect(runs).toEqual(['10-31T00:00', '10-31T01:00', '10-31T02:00'])
   })
 
+  it.each([
+    ['30 2,14 * * *', '10-30T23:50', ['10-31T00:30', '10-31T13:30']],
+    ['0,30 2 * * *', '10-30T23:50', ['10-31T00:00', '10-31T00:30', '11-01T01:00']],
+    ['*/30 2 * * *', '10-31T01:10', ['11-01T01:00']],
+    ['0 2,3 * * *', '10-30T23:50', ['10-31T00:00', '10-31T02:00']],
+    ['30 1-3 * * *', '10-30T23:00', ['10-30T23:30', '10-31T00:30', '10-31T02:30']],
+    ['30 2,14 * * *', '03-27T23:00', ['03-28T01:00', '03-28T12:30']],
+    ['0,30 2 * * *', '03-27T23:00', ['03-28T01:00', '03-29T00:00']],
+    ['0 2,3 * * *', '03-27T23:00', ['03-28T01:00', '03-29T00:00']],
+    ['30 1-3 * * *', '03-27T23:00', ['03-28T00:30', '03-28T01:00', '03-28T01:30']],
+    ['30 */2 * * *', '03-27T23:00', ['03-27T23:30', '03-28T02:30']],
+    ['30 */2 31 10 *', '01-01T00:00', ['10-30T22:30', '10-31T00:30', '10-31T01:30', '10-31T03:30']],
+    ['@hourly', '10-30T23:30', ['10-31T00:00', '10-31T01:00', '10-31T02:00']],
+    ['0/5 * * * *', '06-01T00:51', ['06-01T00:55', '06-01T01:00']],
+    ['5/15 * * * *', '06-01T00:36', ['06-01T00:50', '06-01T01:05']],
+  ])('of %s after %s are those of classic cron', (cron, after, runs) => {
+    expect(runsOf({ cron, timeZone }, after, runs.length)).toEqual(runs)
+  })
+
+  it('are found if they are decades apart, and not if they are always skipped', () => {
+    const next = (cron: string, zone: string) => new Calendar({ cron, timeZone: zone }).next(at('01-01T00:00'))
+    expect(next('0 0 29 2 +MON', 'UTC')).toBe(Date.parse('2044-02-29'))
+    expect(next('0 0 0 1 * +1#5', timeZone)).toBe(Number.POSITIVE_INFINITY)
+    expect(next('0 */24 * 3 SUN#2', 'America/Havana')).toBe(Number.POSITIVE_INFINITY)
+  })
+
   it('are those of UTC by default, and may end', () => {
     expect(runsOf({ cron: '@daily' }, '06-01T12:00', 1)).toEqual(['06-02T00:00'])
     expect(new Calendar({ cron: '0 0 30 2 *' }).next(at('01-01T00:00'))).toBe(Number.POSITIVE_INFINITY)
@@ -39,6 +65,7 @@ describe('the due times of a cron expression', () => {
     [{ cron: '2027-01-01T00:00:00' }, 'for a single run, publish with deliverAt'],
     [{ cron: '* * * * *', timeZone: 'Europe/Atlantis' }, "'Europe/Atlantis' is not a known time zone"],
     [{ cron: '* * * * *', everyMs: 1000 }, 'either cron or everyMs'],
+    [{ cron: '0 0 0 1 * +1#5 1-9999' }, 'five fields, or six'],
     [{ everyMs: 99 }, 'everyMs is not a whole number from 100'],
   ])('are refused for %j', (rule, message) => {
     expect(() => new Calendar(rule)).toThrow(message)

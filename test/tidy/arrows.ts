@@ -109,7 +109,7 @@ export const areas: readonly Area[] = [
     },
   }),
   nodeArea('disk', 'peers'),
-  nodeArea('group', 'machine storage peers disk', { packages: { croner: ['node/group/calendar.ts'] } }),
+  nodeArea('group', 'machine storage peers disk', { packages: { croner: ['node/group/cron-times.ts'] } }),
   nodeArea('members', 'peers group'),
   nodeArea('gateway', 'ws machine net group', { packages: { zod: ['node'] } }),
   nodeArea('checkpointing', 'machine storage peers group'),

@@ -25,9 +25,12 @@ export class QueryRights {
       // A publisher learns the same from a publish that requires a queue.
       case 'isRouted':
         return
-      // The first is filtered by the schedules' owners, and the second reads no state.
+      // The answer is filtered by the schedules' owners.
       case 'schedules':
+        return
+      // Only a user who can set a schedule may make the node search the calendar.
       case 'nextRuns':
+        if (!session.may('queues') && !session.may('admin')) session.require('publish')
         return
       // Each command of a dry run needs its own right. A user who can declare nothing must not make the node copy its
       // state.
