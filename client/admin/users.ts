@@ -39,7 +39,7 @@ export interface UserChanges {
    * replaced.
    */
   readonly denied?: DeniedPatterns | undefined
-  /** The maximum number of queues, dedup ids and connections that the user may have. Null removes a quota. Default: no limit. */
+  /** The maximum number of queues, dedup ids, connections and schedules that the user may have. Null removes a quota. Default: no limit. */
   readonly quotas?: QuotaChanges | undefined
 }
 

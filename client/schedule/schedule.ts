@@ -86,13 +86,13 @@ export interface Schedule {
    * The due time of the last run, when that run happened, and the id of its message. Undefined before the first run.
    */
   readonly lastRun?: { readonly scheduledFor: Date; readonly at: Date; readonly id: string }
-  /** The number of runs so far. */
+  /** The number of runs so far, the skipped ones included. */
   readonly runs: number
   /** The number of those runs whose message reached no queue. */
   readonly skipped: number
   /** Why the schedule does not publish as it should. Undefined if all is well. */
   readonly problem?: { readonly kind: ScheduleProblemKind; readonly message: string }
-  /** Its message. Only `client.getSchedule` returns it, and only to a user who may change the schedule. */
+  /** Its message. Only `client.getSchedule` returns it, and only to its owner or an admin. */
   readonly message?: { readonly body: Body; readonly headers: Headers; readonly contentType: string | undefined }
 }
 

@@ -6,6 +6,7 @@ export const quotaLabels: Readonly<Record<keyof UserQuotas, string>> = {
   queues: 'Queues',
   dedupIds: 'Dedup ids',
   connections: 'Connections',
+  schedules: 'Schedules',
 }
 export const QUOTAS = Object.keys(quotaLabels) as readonly (keyof UserQuotas)[]
 

@@ -19,10 +19,21 @@ export class Calendar {
 
   /** Undefined if the rule is invalid, or this node does not know its time zone. */
   static of(rule: ScheduleRule): Calendar | undefined {
+    const read = Calendar.#read(rule)
+    return read instanceof Calendar ? read : undefined
+  }
+
+  /** Says why this node cannot read the rule. */
+  static problemOf(rule: ScheduleRule): string | undefined {
+    const read = Calendar.#read(rule)
+    return read instanceof Calendar ? undefined : read.message
+  }
+
+  static #read(rule: ScheduleRule): Calendar | MeshError {
     try {
       return new Calendar(rule)
     } catch (error) {
-      if (error instanceof MeshError) return undefined
+      if (error instanceof MeshError) return error
       throw error
     }
   }
@@ -38,6 +49,11 @@ export class Calendar {
   /** The due time that follows `afterMs`, which is a due time or the time at which the rule was set. Infinity: none. */
   next(afterMs: number): number {
     return this.#cron?.next(afterMs) ?? afterMs + this.#everyMs
+  }
+
+  /** The first due time after `afterMs`, of a schedule with the later due time `dueMs`. An interval keeps its phase. */
+  rewind(dueMs: number, afterMs: number): number {
+    return this.#cron?.next(afterMs) ?? afterMs + ((dueMs - afterMs) % this.#everyMs || this.#everyMs)
   }
 
   /**

@@ -42,6 +42,7 @@ export class ScheduleRunner {
   #unfinished = new WeakMap<Schedule, Generator<undefined, Uint8Array | undefined>>()
   /** For the definitions that catch up on all missed runs: when these were counted, and the first one to run. */
   readonly #backlogs = new WeakMap<Schedule['definition'], { readonly atMs: number; readonly startMs: number }>()
+  readonly #unreadable = new WeakSet<Schedule['definition']>()
 
   constructor(options: ScheduleRunnerOptions) {
     this.#options = options
@@ -94,7 +95,8 @@ export class ScheduleRunner {
     let firstMs = Number.POSITIVE_INFINITY
     for (const schedule of machine.schedules()) {
       const { isPlanned, dueMs, requested } = schedule
-      if (isPlanned && dueMs > nowMs && requested === 0) firstMs = Math.min(firstMs, dueMs)
+      if (isPlanned && dueMs > nowMs && requested === 0 && !isPlannedAhead(schedule, nowMs))
+        firstMs = Math.min(firstMs, dueMs)
       else if (!this.#handled.has(schedule)) yield* this.#advance(schedule, nowMs)
     }
     this.#timer.stop()
@@ -123,34 +125,50 @@ export class ScheduleRunner {
     const { group, machine, space } = this.#options
     const { id, revision, runs, dueMs, definition, isPlanned, requested } = schedule
     const firing = { id, revision, run: runs + 1, dueMs }
-    const moveTo = (nextMs: number) => encodeFireFrame(group, { ...firing, nextMs, scheduledForMs: 0 })
+    const problem = machine.scheduleProblem(schedule, nowMs)?.kind
+    const moveTo = (nextMs: number, fromMs: number) =>
+      encodeFireFrame(group, { ...firing, nextMs, scheduledForMs: fromMs })
     const fire = (scheduledForMs: number, nextMs: number) => {
-      const bytes = stamped(fromBase64(definition.message), scheduledForMs)
-      const attributes = { key: definition.schedule, priority: definition.priority }
-      const message = { destination: destinationOf(definition), bytes, attributes }
-      return encodeFireFrame(group, { ...firing, nextMs, scheduledForMs }, message)
+      const isSkipped = problem === 'forbidden' || problem === 'unroutable'
+      const message = isSkipped ? undefined : messageOf(definition, scheduledForMs)
+      return encodeFireFrame(group, { ...firing, nextMs, scheduledForMs, isSkipped }, message)
     }
-    const mustWait =
-      space.isShortFor(definition.message.length) || machine.scheduleProblem(schedule, nowMs)?.kind === 'full'
+    const mustWait = space.isShortFor(definition.message.length) || problem === 'full'
     if (requested > 0) return mustWait ? undefined : fire(nowMs, dueMs)
     if (isPlanned && mustWait) return undefined
-    const calendar = Calendar.of(definition)
-    // A rule that this node cannot read waits for another leader if an earlier one could.
-    if (calendar === undefined) return isPlanned ? undefined : moveTo(Number.POSITIVE_INFINITY)
-    if (!isPlanned) return moveTo(calendar.next(dueMs))
+    const calendar = this.#unreadable.has(definition) ? undefined : Calendar.of(definition)
+    // A rule that this node cannot read waits for another leader.
+    if (calendar === undefined) return void this.#unreadable.add(definition)
+    if (!isPlanned) return moveTo(calendar.next(dueMs), dueMs)
+    if (isPlannedAhead(schedule, nowMs)) {
+      const fromMs = Math.max(nowMs, schedule.firedMs)
+      return moveTo(calendar.rewind(dueMs, fromMs), fromMs)
+    }
     const runMs = yield* this.#runFor(schedule, calendar, nowMs)
-    return runMs > nowMs ? moveTo(runMs) : fire(runMs, calendar.next(runMs))
+    return runMs > nowMs ? moveTo(runMs, nowMs) : fire(runMs, calendar.next(runMs))
   }
 
   /** Counts the runs of a backlog once, and not again for each of them. */
   *#runFor({ definition, dueMs }: Schedule, calendar: Calendar, nowMs: number): Generator<undefined, number> {
     const counted = this.#backlogs.get(definition)
-    if (counted !== undefined && nowMs - counted.atMs <= RECOUNT_MS) return Math.max(dueMs, counted.startMs)
+    if (counted !== undefined && counted.atMs <= nowMs && nowMs - counted.atMs <= RECOUNT_MS)
+      return Math.max(dueMs, counted.startMs)
     const startMs = yield* calendar.runFor(dueMs, nowMs, definition.missed)
     if (definition.missed === 'all' && nowMs - dueMs > MISSED_AFTER_MS)
       this.#backlogs.set(definition, { atMs: nowMs, startMs })
     return startMs
   }
+}
+
+/** Whether a clock that was ahead has passed over due times after the last one that had its run. */
+function isPlannedAhead({ fromMs, firedMs }: Schedule, nowMs: number): boolean {
+  return fromMs > Math.max(nowMs + MISSED_AFTER_MS, firedMs)
+}
+
+function messageOf(definition: Schedule['definition'], scheduledForMs: number) {
+  const bytes = stamped(fromBase64(definition.message), scheduledForMs)
+  const attributes = { key: definition.schedule, priority: definition.priority }
+  return { destination: destinationOf(definition), bytes, attributes }
 }
 
 /** Adds the due time to the properties. Bytes that are no message stay as they are, like those of any publisher. */

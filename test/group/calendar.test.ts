@@ -78,14 +78,14 @@ describe('the run after a pause', () => {
     text(finish(new Calendar(rule).runFor(at(due), at(now), missed)))
 
   it.each([{ cron: '* * * * *' }, { everyMs: 60_000 }])('follows the policy for %j', (rule) => {
-    const after = (now: string) =>
+    const runsAt = (now: string) =>
       (['last', 'all', 'none'] as const).map((missed) => runFor(rule, '06-01T00:00', now, missed))
-    expect(after('06-01T00:00:10')).toEqual(Array(3).fill('06-01T00:00:00'))
-    expect(after('06-01T00:00:11')).toEqual(['06-01T00:00:00', '06-01T00:00:00', '06-01T00:01:00'])
-    expect(after('06-01T00:05:30')).toEqual(['06-01T00:05:00', '06-01T00:00:00', '06-01T00:06:00'])
-    expect(after('06-01T00:05:03')).toEqual(['06-01T00:05:00', '06-01T00:00:00', '06-01T00:05:00'])
+    expect(runsAt('06-01T00:00:10')).toEqual(Array(3).fill('06-01T00:00:00'))
+    expect(runsAt('06-01T00:00:11')).toEqual(['06-01T00:00:00', '06-01T00:00:00', '06-01T00:01:00'])
+    expect(runsAt('06-01T00:05:30')).toEqual(['06-01T00:05:00', '06-01T00:00:00', '06-01T00:06:00'])
+    expect(runsAt('06-01T00:05:03')).toEqual(['06-01T00:05:00', '06-01T00:00:00', '06-01T00:05:00'])
     // The latest 1,000 minutes.
-    expect(after('12-01T16:39:30')).toEqual(['12-01T16:39:00', '12-01T00:00:00', '12-01T16:40:00'])
+    expect(runsAt('12-01T16:39:30')).toEqual(['12-01T16:39:00', '12-01T00:00:00', '12-01T16:40:00'])
   })
 
   it('is a due time also when the pause ends in the repeated hour', () => {

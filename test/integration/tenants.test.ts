@@ -246,3 +246,20 @@ it('A user who may declare nothing cannot make the node copy its state for a dry
   const client = await tenant('sender', { rights: { queues: [] } })
   await expect(RawClient.of(client).query('dryRun', {})).rejects.toMatchObject(forbidden)
 })
+
+it('Schedules count towards a quota, are taken over only with manage, and are removed with their owner', async () => {
+  const rights = { queues: ['timed.#'] }
+  const [una, vic] = [await tenant('una', { rights, quotas: { schedules: 1 } }), await tenant('vic', { rights })]
+  const set = (client: Client, id: string, body = 1) =>
+    client.schedule(id, { cron: '@yearly' }, { queue: 'timed.q', body })
+  await set(una, 'first')
+  await set(una, 'first', 2)
+  await expect(set(una, 'second')).rejects.toThrow("the user 'una' would exceed its quota of 1 for schedules")
+  await set(vic, 'other')
+  await root.admin.setUser('una', { rights: { queues: [], publish: [] } })
+  await expect(set(vic, 'first', 2)).rejects.toMatchObject(forbidden)
+  // The node does not even read the expression.
+  await expect(una.schedule('first', { cron: 'no good' }, { queue: 'timed.q' })).rejects.toMatchObject(forbidden)
+  await root.admin.removeUser('una')
+  expect((await root.schedules()).map(({ id }) => id)).toEqual(['other'])
+})

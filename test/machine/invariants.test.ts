@@ -9,7 +9,7 @@ import { isInvariantError } from '../../raft/index.ts'
 import { World } from './support/world.ts'
 
 const schedule: Schedule = {
-  ...{ id: 7, revision: 7, owner: '', isPlanned: true, dueMs: 1 },
+  ...{ id: 7, revision: 7, owner: '', isPlanned: true, dueMs: 1, fromMs: 0, firedMs: 0 },
   ...{ runs: 0, skipped: 0, requested: 0, lastDueMs: 0, lastRunMs: 0 },
   definition: { schedule: 's', everyMs: 100, topic: 'a', message: 'AAE=', missed: 'last' },
 }

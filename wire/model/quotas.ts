@@ -8,6 +8,8 @@ export const quotaNouns = {
   dedupIds: 'dedup ids',
   /** Connections to all nodes together. */
   connections: 'connections',
+  /** Schedules that the user owns. */
+  schedules: 'schedules',
 } as const
 
 /** The name of a quota. */

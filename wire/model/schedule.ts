@@ -47,10 +47,11 @@ export interface ScheduleDefinition extends ScheduleRule {
  * - `unroutable`: no queue gets the messages, so runs are skipped.
  * - `full`: a queue is full. The run stays due, and is tried once a second.
  * - `never`: the rule has no further due time.
- * - `clock`: the last run lies in the future, since the clock was set back. No run is due before then.
+ * - `clock`: the clock was set back, behind a due time that has had its run. No run is due before then.
+ * - `unreadable`: the node cannot read the rule, for example since it does not know the time zone.
  * - `late`: a run is overdue for another reason, such as a full disk.
  */
-export type ScheduleProblemKind = 'forbidden' | 'unroutable' | 'full' | 'never' | 'clock' | 'late'
+export type ScheduleProblemKind = 'forbidden' | 'unroutable' | 'full' | 'never' | 'clock' | 'unreadable' | 'late'
 
 /** Why a schedule does not publish as it should. */
 export interface ScheduleProblem {

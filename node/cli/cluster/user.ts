@@ -28,6 +28,7 @@ const quotaFlags = {
   queues: ['--max-queues', 'maxQueues'],
   dedupIds: ['--max-dedup-ids', 'maxDedupIds'],
   connections: ['--max-connections', 'maxConnections'],
+  schedules: ['--max-schedules', 'maxSchedules'],
 } as const satisfies Record<Quota, readonly [string, keyof QuotaOptions]>
 
 interface SecretOptions {
@@ -69,7 +70,7 @@ export function addUserCommands(program: Command): void {
       changeRights(userName, options, name === 'allow'),
     )
   }
-  const quota = user.command('quota').description('limit the queues, dedup ids and connections of a user')
+  const quota = user.command('quota').description('limit the queues, dedup ids, connections and schedules of a user')
   quota.argument('<name>', 'name of the user')
   quota.addHelpText('after', example('meshmq user quota billing --max-queues 100 --max-connections none'))
   addSessionOptions(addQuotaOptions(quota)).action(changeQuotas)

@@ -1,7 +1,7 @@
 /** Answers `schedules` and `nextRuns`. */
 import { MeshError } from '../../../wire/errors.ts'
 import type { Query } from '../../../wire/frames/session.ts'
-import type { ScheduleInfo, SchedulePage } from '../../../wire/model/schedule.ts'
+import type { ScheduleInfo, SchedulePage, ScheduleProblem } from '../../../wire/model/schedule.ts'
 import { Calendar } from '../../group/calendar.ts'
 import type { Machine, Schedule } from '../../machine/index.ts'
 import type { ClientSession } from '../client-session.ts'
@@ -31,7 +31,7 @@ function infoOf(machine: Machine, schedule: Schedule, nowMs: number): ScheduleIn
   const { id, owner, runs, skipped, lastDueMs, lastRunMs } = schedule
   const { message: _message, ...definition } = schedule.definition
   const nextMs = nextOf(schedule)
-  const problem = machine.scheduleProblem(schedule, nowMs)
+  const problem = problemOf(machine, schedule, nowMs)
   return {
     ...definition,
     owner,
@@ -42,6 +42,13 @@ function infoOf(machine: Machine, schedule: Schedule, nowMs: number): ScheduleIn
     ...(runs > 0 && { last: { scheduledForMs: lastDueMs, atMs: lastRunMs } }),
     ...(problem && { problem }),
   }
+}
+
+/** The machine knows no calendar, so a rule that cannot be read is only late to it. */
+function problemOf(machine: Machine, schedule: Schedule, nowMs: number): ScheduleProblem | undefined {
+  const problem = machine.scheduleProblem(schedule, nowMs)
+  const message = problem?.kind === 'late' || !schedule.isPlanned ? Calendar.problemOf(schedule.definition) : undefined
+  return message === undefined ? problem : { kind: 'unreadable', message }
 }
 
 /** The leader plans a new rule a moment after it was set. Its client may ask sooner. */

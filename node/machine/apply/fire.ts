@@ -16,9 +16,9 @@ export function applyFire(context: ApplyContext, bytes: Uint8Array, view: DataVi
   const firing = readFireFrame(bytes, view, at, length)
   const schedule = firing && schedules.withId(firing.id)
   if (firing === undefined || schedule === undefined || !isCurrent(firing, schedule)) return
-  const { published, nextMs } = firing
-  const moved = nextMs > schedule.dueMs ? { ...schedule, isPlanned: true, dueMs: nextMs } : undefined
-  const changed = published === undefined ? moved : run(context, schedule, firing, published)
+  const { published, isSkipped } = firing
+  const changed =
+    published !== undefined || isSkipped ? run(context, schedule, firing, published) : move(schedule, firing)
   if (changed === undefined) return
   schedules.set(changed)
   context.effects.push({ type: 'scheduleChanged' })
@@ -29,8 +29,19 @@ function isCurrent({ revision, run, dueMs, scheduledForMs }: Firing, schedule: S
   return isSameRow && Number.isFinite(scheduledForMs)
 }
 
+/** The due time goes back only if it is counted from an earlier time, and never to one that has had its run. */
+function move(schedule: Schedule, { nextMs, scheduledForMs: fromMs }: Firing): Schedule | undefined {
+  const isValid = nextMs > schedule.dueMs || (fromMs < schedule.fromMs && nextMs > schedule.firedMs)
+  return isValid ? { ...schedule, isPlanned: true, dueMs: nextMs, fromMs } : undefined
+}
+
 /** Returns the schedule after the run. Undefined: the run is not due, or must wait. */
-function run(context: ApplyContext, schedule: Schedule, firing: Firing, published: PublishFrame): Schedule | undefined {
+function run(
+  context: ApplyContext,
+  schedule: Schedule,
+  firing: Firing,
+  published: PublishFrame | undefined,
+): Schedule | undefined {
   const { state } = context
   const { scheduledForMs, nextMs } = firing
   const isRequested = schedule.requested > 0
@@ -39,13 +50,17 @@ function run(context: ApplyContext, schedule: Schedule, firing: Firing, publishe
   const routed = routeOfSchedule(state, schedule)
   context.routing -= routed.cost ?? 0
   if (!('code' in routed)) {
+    // The leader expected the run to be skipped. It proposes it again with its message.
+    if (published === undefined) return undefined
     const { queues } = routed
     if (capacityIn(state, queues) === 0 || findFull(context, queues, published.countedSize(0))) return undefined
     context.routing -= store(context, queues, published, 0, 1, { ttlMs: schedule.definition.ttlMs })
   }
   return {
     ...schedule,
-    ...(isRequested ? { requested: schedule.requested - 1 } : { dueMs: nextMs }),
+    ...(isRequested
+      ? { requested: schedule.requested - 1 }
+      : { dueMs: nextMs, fromMs: scheduledForMs, firedMs: scheduledForMs }),
     runs: schedule.runs + 1,
     skipped: schedule.skipped + Number('code' in routed),
     lastDueMs: scheduledForMs,

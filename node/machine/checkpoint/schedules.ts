@@ -7,7 +7,18 @@ import { type Rows, TableRows } from './rows.ts'
 
 const TEXTS = ['schedule', 'cron', 'timeZone', 'topic', 'queue', 'message'] as const
 const OPTIONAL_NUMBERS = ['everyMs', 'priority', 'ttlMs'] as const
-const NUMBERS = ['id', 'revision', 'dueMs', 'runs', 'skipped', 'requested', 'lastDueMs', 'lastRunMs'] as const
+const NUMBERS = [
+  'id',
+  'revision',
+  'dueMs',
+  'fromMs',
+  'firedMs',
+  'runs',
+  'skipped',
+  'requested',
+  'lastDueMs',
+  'lastRunMs',
+] as const
 
 export function captureSchedules({ schedules }: State): Rows {
   const width = OPTIONAL_NUMBERS.length + NUMBERS.length + 2

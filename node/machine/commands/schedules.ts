@@ -8,6 +8,7 @@ import { lack } from '../routing/authorize.ts'
 import { lackOfOwner } from '../routing/schedules.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
+import { quotaRejection } from '../state/quotas.ts'
 import { bytesOf, type Schedule, type StoredDefinition, storedDefinition } from '../state/schedules.ts'
 import type { Session, State } from '../state/state.ts'
 import { type CommandResult, invalid, limitExceeded } from './result.ts'
@@ -24,16 +25,20 @@ export function setSchedule(context: ApplyContext, session: Session, fields: Fie
   if (forbidden !== undefined) return forbidden
   const known = state.schedules.get(definition.schedule)
   const isSame = known !== undefined && JSON.stringify(known.definition) === JSON.stringify(definition)
-  // Every instance of a service may make the same call, as whatever user. It takes over only from an owner who has lost
-  // the right.
+  // Every instance of a service may make the same call, as whatever user. That changes nothing while the owner has the
+  // right to publish.
   if (isSame && (known.owner === owner || (fields.owner === undefined && !lackOfOwner(state, known)))) return undefined
-  const rejection = (isSame ? undefined : lackOfSchedule(state, session, known)) ?? excessOf(state, definition, known)
+  const isAdded = owner === session.user && known?.owner !== owner
+  const rejection =
+    lackOfSchedule(state, session, known) ??
+    excessOf(state, definition, known) ??
+    (isAdded ? quotaRejection(state, owner, 'schedules') : undefined)
   if (rejection !== undefined) return rejection
   const revision = context.generateId()
   const counts = known ?? { id: revision, runs: 0, skipped: 0, requested: 0, lastDueMs: 0, lastRunMs: 0 }
-  const { isPlanned, dueMs } =
-    known !== undefined && isSameRule(known.definition, definition) ? known : { isPlanned: false, dueMs: state.clockMs }
-  replace(context, { ...counts, revision, definition, owner, isPlanned, dueMs })
+  const unplanned = { isPlanned: false, dueMs: state.clockMs, fromMs: state.clockMs, firedMs: 0 }
+  const times = known !== undefined && isSameRule(known.definition, definition) ? known : unplanned
+  replace(context, { ...counts, ...times, revision, definition, owner })
   return undefined
 }
 
@@ -45,6 +50,14 @@ export function removeSchedule({ state }: ApplyContext, session: Session, { sche
   if (rejection !== undefined) return rejection
   if (known !== undefined) state.schedules.delete(known)
   return { result: { count: Number(known !== undefined) } }
+}
+
+/** A later user of the same name must not inherit them. */
+export function removeSchedulesOf(state: State, owner: string): void {
+  const { schedules } = state
+  if (schedules.countOf(owner) === 0) return
+  state.walked += schedules.size
+  for (const schedule of schedules) if (schedule.owner === owner) schedules.delete(schedule)
 }
 
 export function runSchedule(context: ApplyContext, session: Session, { schedule: name }: Fields): CommandResult {

@@ -20,6 +20,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import type { Session, State } from '../state/state.ts'
 import { countPatterns, type StoredUser, type Users } from '../state/users.ts'
 import { type CommandResult, invalid, limitExceeded } from './result.ts'
+import { removeSchedulesOf } from './schedules.ts'
 
 /** What a `setUser` changes. Null removes a password or a token. */
 interface Changes {
@@ -60,6 +61,7 @@ export function removeUser(context: ApplyContext, session: Session, { user: name
   if (user === undefined) return { code: 'NotFound', message: 'there is no such user' }
   if (isLastAdmin(users, session, user)) return lastAdmin(user.name)
   users.delete(user)
+  removeSchedulesOf(context.state, user.name)
   changed(context, user.name)
   return undefined
 }

@@ -5,7 +5,7 @@
  *     a publish frame with one message, or a header with the count 0 | f64 dueMs | f64 nextMs | f64 scheduledForMs
  *
  * In the header, the session is the schedule's generated id, the epoch its revision, and the sequence the number of the
- * run. So the message is read, and has an id, like any other.
+ * run. So the message is read, and has an id, like any other. `seen` is 1 for a skipped run, which has no message.
  */
 import { FrameKind, LOG_HEADER_BYTES, logHeader, viewOf, writeLogHeader } from '../../../wire/frame.ts'
 import { PublishFrame, PublishFrameBuilder } from '../../../wire/frames/publish.ts'
@@ -25,8 +25,13 @@ export interface Firing {
   readonly dueMs: number
   /** The due time after this frame. */
   readonly nextMs: number
-  /** The due time that the message is for. It is later than `dueMs` if missed runs are left out. */
+  /**
+   * The due time that the message is for. It is later than `dueMs` if missed runs are left out. In a frame that only
+   * moves the due time: the time from which `nextMs` was counted.
+   */
   readonly scheduledForMs: number
+  /** The run would reach no queue, so the frame has no message. */
+  readonly isSkipped?: boolean
 }
 
 export interface FiredMessage {
@@ -36,7 +41,13 @@ export interface FiredMessage {
 }
 
 export function encodeFireFrame(group: number, firing: Firing, message?: FiredMessage): Uint8Array {
-  const stamp = { group, session: firing.id, epoch: firing.revision, sequence: firing.run, seen: 0 }
+  const stamp = {
+    group,
+    session: firing.id,
+    epoch: firing.revision,
+    sequence: firing.run,
+    seen: firing.isSkipped ? 1 : 0,
+  }
   const builder = new PublishFrameBuilder()
   if (message !== undefined) builder.add(message.destination, message.bytes, message.attributes)
   const published = builder.finish(stamp)
@@ -71,6 +82,7 @@ export function readFireFrame(
     dueMs: view.getFloat64(end, true),
     nextMs: view.getFloat64(end + 8, true),
     scheduledForMs: view.getFloat64(end + 16, true),
+    isSkipped: logHeader.seen(view, at) === 1,
     published,
   }
 }

@@ -8,7 +8,7 @@ import type { Rejection } from '../state/outcomes.ts'
 import { bytesOf, type Schedule } from '../state/schedules.ts'
 import type { State } from '../state/state.ts'
 
-/** A run is overdue, or the last one lies in the future, if the difference is more than this. Milliseconds. */
+/** A run is overdue, or the clock was set back, if the difference is more than this. Milliseconds. */
 const TOLERANCE_MS = 10_000
 /** A page of definitions ends after this many characters of schedules. */
 const PAGE_CHARS = 1024 * 1024
@@ -27,14 +27,18 @@ export function obstacleTo(state: State, schedule: Schedule, charge?: (cost: num
 
 /** `nowMs` is the wall clock of the cluster, since that of the state stands still while no entry is applied. */
 export function problemOf(state: State, schedule: Schedule, nowMs: number): ScheduleProblem | undefined {
-  const { dueMs, lastDueMs, requested } = schedule
+  const { dueMs, fromMs, requested } = schedule
   const { code, message = '' } = obstacleTo(state, schedule) ?? {}
   if (code === 'Forbidden') return { kind: 'forbidden', message }
   if (code !== undefined && code !== 'QueueFull') return { kind: 'unroutable', message }
   if (code !== undefined && (dueMs <= nowMs || requested > 0)) return { kind: 'full', message }
   if (dueMs === Number.POSITIVE_INFINITY) return { kind: 'never', message: 'its rule has no further due time' }
-  if (lastDueMs > nowMs + TOLERANCE_MS) {
-    return { kind: 'clock', message: 'its last run lies in the future, since the clock was set back' }
+  if (fromMs > nowMs + TOLERANCE_MS) {
+    return {
+      kind: 'clock',
+      message:
+        'the clock was set back, and no run is due until it has caught up. To start anew, remove the schedule and set it again',
+    }
   }
   return dueMs < nowMs - TOLERANCE_MS ? { kind: 'late', message: 'a run is overdue' } : undefined
 }

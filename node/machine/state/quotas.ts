@@ -5,11 +5,12 @@
 import { exceededQuota, type Quota, type QuotaUsage } from '../../../wire/model/quotas.ts'
 import type { State } from './state.ts'
 
-export function usageOf({ users, dedup }: State, user: string): QuotaUsage {
+export function usageOf({ users, dedup, schedules }: State, user: string): QuotaUsage {
   return {
     queues: users.queues.of(user),
     dedupIds: dedup.accounts.idsByUser.of(user),
     connections: users.connections.of(user),
+    schedules: schedules.countOf(user),
   }
 }
 

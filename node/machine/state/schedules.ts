@@ -21,6 +21,10 @@ export interface Schedule {
   readonly isPlanned: boolean
   /** The next due time by the wall clock, or infinity. Before it is planned: the time at which the rule was set. */
   readonly dueMs: number
+  /** The time from which `dueMs` was counted. If it lies in the future, the clock was set back. */
+  readonly fromMs: number
+  /** The latest due time of this rule that has had its run, or 0. `dueMs` never goes back to it. */
+  readonly firedMs: number
   /** The number of runs so far, which is the sequence of the last message. */
   readonly runs: number
   /** The runs whose message reached no queue. */
@@ -36,6 +40,7 @@ export class Schedules {
   /** In the order of their generated ids. */
   readonly #byId = new Map<number, Schedule>()
   readonly #ids = new Map<string, number>()
+  readonly #countsByOwner = new Map<string, number>()
   #bytes = 0
 
   get size(): number {
@@ -59,17 +64,30 @@ export class Schedules {
     return this.#byId.get(id)
   }
 
+  countOf(owner: string): number {
+    return this.#countsByOwner.get(owner) ?? 0
+  }
+
   /** Adds the row, or replaces the one with its id and name. */
   set(schedule: Schedule): void {
-    this.#bytes += bytesOf(schedule) - bytesOf(this.#byId.get(schedule.id))
+    const former = this.#byId.get(schedule.id)
+    if (former !== undefined) this.#count(former, -1)
+    this.#count(schedule, 1)
     this.#byId.set(schedule.id, schedule)
     this.#ids.set(schedule.definition.schedule, schedule.id)
   }
 
   delete(schedule: Schedule): void {
-    this.#bytes -= bytesOf(schedule)
+    this.#count(schedule, -1)
     this.#byId.delete(schedule.id)
     this.#ids.delete(schedule.definition.schedule)
+  }
+
+  #count(schedule: Schedule, change: 1 | -1): void {
+    this.#bytes += change * bytesOf(schedule)
+    const count = this.countOf(schedule.owner) + change
+    if (count === 0) this.#countsByOwner.delete(schedule.owner)
+    else this.#countsByOwner.set(schedule.owner, count)
   }
 }
 

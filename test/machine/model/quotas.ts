@@ -14,6 +14,7 @@ export function usageOf(model: ModelState, user: string): QuotaUsage {
     queues: model.queues.filter(({ creator }) => creator === user).length,
     dedupIds: ids.length,
     connections: model.sessions.filter((each) => each.user === user && each.to !== undefined).length,
+    schedules: model.schedules.filter(({ owner }) => owner === user).length,
   }
 }
 

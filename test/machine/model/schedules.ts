@@ -5,6 +5,7 @@ import { isFull } from './capacity.ts'
 import { queuesReached } from './exchanges.ts'
 import { queueNameProblem, topicProblem } from './names.ts'
 import type { CommandResult } from './queues.ts'
+import { excessOf } from './quotas.ts'
 import { has } from './rights.ts'
 import { ANY_TEXT, type ModelQueue, type ModelSchedule, type ModelSession, type ModelState } from './state.ts'
 
@@ -70,9 +71,11 @@ function set(
   const textOf = (fields: object) => JSON.stringify(Object.entries(fields).sort())
   const isSame = known !== undefined && textOf(known.definition) === textOf(definition)
   if (isSame && (known.owner === owner || (named === undefined && mayPublish(model, known)))) return undefined
-  if (!isSame && !mayChange) return rejected('Forbidden')
+  if (!mayChange) return rejected('Forbidden')
+  const excess = owner === session.user && known?.owner !== owner ? excessOf(model, owner, 'schedules') : undefined
+  if (excess !== undefined) return excess
   const revision = model.generatedId()
-  const unplanned = { isPlanned: false, dueMs: model.clockMs }
+  const unplanned = { isPlanned: false, dueMs: model.clockMs, fromMs: model.clockMs, firedMs: 0 }
   const counts = { runs: 0, skipped: 0, requested: 0, lastDueMs: 0, lastRunMs: 0 }
   const row = known ?? { id: revision, revision, definition, owner, ...unplanned, ...counts }
   if (known === undefined) model.schedules.push(row)
@@ -95,8 +98,9 @@ export function fire(
   const { session: id, epoch, sequence, dueMs, nextMs, scheduledForMs, message } = frame
   const schedule = model.schedules.find((each) => each.id === id && each.revision === epoch)
   if (schedule === undefined || schedule.runs + 1 !== sequence || schedule.dueMs !== dueMs) return
-  if (message === undefined) {
-    if (nextMs > dueMs) change(model, schedule, { isPlanned: true, dueMs: nextMs })
+  if (message === undefined && !frame.isSkipped) {
+    const mayGoBack = scheduledForMs < schedule.fromMs && nextMs > schedule.firedMs
+    if (nextMs > dueMs || mayGoBack) change(model, schedule, { isPlanned: true, dueMs: nextMs, fromMs: scheduledForMs })
     return
   }
   const { isPlanned, requested, runs, skipped } = schedule
@@ -104,10 +108,12 @@ export function fire(
   if (requested === 0 && !isDue) return
   const queues = queuesOfSchedule(model, schedule)
   const isSkipped = typeof queues === 'string'
-  if (!isSkipped && queues.some((queue) => isFull(model, queue, message.bytes.length))) return
+  if (!isSkipped && (!message || queues.some((queue) => isFull(model, queue, message.bytes.length)))) return
   if (!isSkipped) publish(queues, schedule)
   change(model, schedule, {
-    ...(requested > 0 ? { requested: requested - 1 } : { dueMs: nextMs }),
+    ...(requested > 0
+      ? { requested: requested - 1 }
+      : { dueMs: nextMs, fromMs: scheduledForMs, firedMs: scheduledForMs }),
     runs: runs + 1,
     skipped: skipped + Number(isSkipped),
     lastDueMs: scheduledForMs,

@@ -227,6 +227,8 @@ export interface ModelSchedule {
   owner: string
   isPlanned: boolean
   dueMs: number
+  fromMs: number
+  firedMs: number
   runs: number
   skipped: number
   requested: number

@@ -261,6 +261,7 @@ export function removeUser(
   if (user === undefined) return rejected('NotFound')
   if (isLastAdmin(model, session, user)) return rejected('Precondition')
   model.users = model.users.filter((each) => each !== user)
+  model.schedules = model.schedules.filter(({ owner }) => owner !== name)
   changed(model, name)
   return undefined
 }

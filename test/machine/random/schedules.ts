@@ -48,7 +48,10 @@ export function fireFrame(model: Model, random: Chooser): TestFrame | undefined 
   const { id, revision, runs, dueMs, isPlanned, requested, definition } = schedule
   const stale = () => Number(random.chance(0.04))
   const startMs = Number.isFinite(dueMs) ? dueMs : model.clockMs
-  const scheduledForMs = requested > 0 ? model.clockMs : startMs + random.oneOf(0, 0, 0, 0, 10, -1)
+  const isRewound = random.chance(0.08)
+  const runMs = requested > 0 ? model.clockMs : startMs + random.oneOf(0, 0, 0, 0, 10, -1)
+  const scheduledForMs = isRewound ? Math.max(0, schedule.fromMs - random.oneOf(0, 1, 50)) : runMs
+  const hasMessage = !isRewound && random.chance(isPlanned || requested > 0 ? 0.85 : 0.1)
   const message = {
     destination: definition.topic ?? `#${definition.queue}`,
     bytes: new Uint8Array(random.oneOf(2, 40)),
@@ -62,6 +65,7 @@ export function fireFrame(model: Model, random: Chooser): TestFrame | undefined 
     dueMs: dueMs - stale(),
     scheduledForMs,
     nextMs: scheduledForMs + (random.maybe(0.03, Number.POSITIVE_INFINITY) ?? random.oneOf(0, 1, 20, 20, 100)),
-    message: random.chance(isPlanned || requested > 0 ? 0.9 : 0.1) ? message : undefined,
+    message: hasMessage ? message : undefined,
+    isSkipped: !hasMessage && !isRewound && isPlanned && random.chance(0.6),
   }
 }

@@ -36,7 +36,7 @@ export const firstUsers: readonly ControlCommand[] = [
     type: 'setUser',
     user: 'bob',
     rights: { queues: ['a', 'b.*', 'd', 'x'], publish: ['x.#'], subscribe: ['x.#'] },
-    quotas: { queues: 1, dedupIds: 1, connections: 2 },
+    quotas: { queues: 1, dedupIds: 1, connections: 2, schedules: 1 },
   },
 ]
 

@@ -48,7 +48,7 @@ export type TestFrame =
     } & Sender)
   /** A leader's proposal for a schedule, whose generated id and revision stand for session and epoch. */
   | ({ readonly kind: 'fire'; readonly sequence: number; readonly message?: FiredMessage | undefined } & Sender &
-      Pick<Firing, 'dueMs' | 'nextMs' | 'scheduledForMs'>)
+      Pick<Firing, 'dueMs' | 'nextMs' | 'scheduledForMs' | 'isSkipped'>)
   | { readonly kind: 'node'; readonly command: NodeCommand }
 
 /** The errors of a settle frame or a transaction, in the order in which its table has them. */
