@@ -126,8 +126,3 @@ export function settleFailure(bytes: Uint8Array, view: DataView, at: number, num
   const start = at + LOG_HEADER_BYTES + SETTLE_ITEM_BYTES * logHeader.count(view, at)
   return readError(bytes, view, start, at + logHeader.length(view, at), number)
 }
-
-/** Returns the message of that error. */
-export function settleError(bytes: Uint8Array, view: DataView, at: number, number: number): string | undefined {
-  return settleFailure(bytes, view, at, number)?.error
-}

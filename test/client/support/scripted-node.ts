@@ -23,7 +23,7 @@ import {
   type SessionFrames,
   type Welcome,
 } from '../../../wire/frames/session.ts'
-import { readSettleItem, type SettleItem, settleError, settleItemCount } from '../../../wire/frames/settle.ts'
+import { readSettleItem, type SettleItem, settleFailure, settleItemCount } from '../../../wire/frames/settle.ts'
 import type { ReadDeliveryAck } from '../../../wire/frames/transaction-acks.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { decodeBody, decodeMessage, encodeMessage } from '../../../wire/message/message.ts'
@@ -294,7 +294,7 @@ export class ScriptedNode {
     if (count === undefined) throw new Error('a settle frame that is not whole')
     const items = Array.from({ length: count }, (_, i) => {
       const { error, ...item } = readSettleItem(view, 0, i)
-      return error === 0 ? item : { ...item, error: settleError(frame, view, 0, error) }
+      return error === 0 ? item : { ...item, error: settleFailure(frame, view, 0, error)?.error }
     })
     const stamp = stampOf(view)
     this.settles.push({ ...stamp, items, bytes: frame.length })

@@ -5,7 +5,7 @@ import {
   readSettleItem,
   type SettleItem,
   SettleOutcome,
-  settleError,
+  settleFailure,
   settleItemCount,
 } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -50,7 +50,7 @@ describe('a settle frame', () => {
         expect(count(frame)).toBe(items.length)
         const read = items.map((_, i) => {
           const { error, ...rest } = readSettleItem(viewOf(frame), 0, i)
-          return { ...rest, error: error === 0 ? undefined : settleError(frame, viewOf(frame), 0, error) }
+          return { ...rest, error: error === 0 ? undefined : settleFailure(frame, viewOf(frame), 0, error)?.error }
         })
         expect(read).toEqual(items)
       }),
