@@ -2,7 +2,7 @@
  * Serializes the error of a handler, for the requester or for the record of a failed message. An application may throw
  * anything, even a value that throws when it is read. The functions here never throw.
  */
-import type { HandlerError } from '../../wire/frames/error-table.ts'
+import { ERROR_STACK_CHARS_MAX, type HandlerError } from '../../wire/frames/error-table.ts'
 import { type ErrorDetails, readErrorDetails } from '../../wire/frames/session.ts'
 import { truncate } from '../../wire/values/truncate.ts'
 
@@ -11,6 +11,9 @@ import { truncate } from '../../wire/values/truncate.ts'
  * prefix.
  */
 const TEXT_CHARS_MAX = 4_000
+
+/** The maximum number of causes that are added to a stack trace. */
+const CAUSES_MAX = 5
 
 export interface Thrown {
   readonly text: string
@@ -27,11 +30,31 @@ export function readThrown(thrown: unknown): Thrown {
   }
 }
 
-/** The name and the stack trace of an error, as far as it has them. */
+/** The name and the stack trace of an error with its causes, as far as it has them. */
 export function nameAndStackOf(thrown: unknown): Omit<HandlerError, 'error'> {
   const errorName = attempt(() => property(thrown, 'name'))
-  const errorStack = attempt(() => property(thrown, 'stack'))
+  const errorStack = stackWithCauses(thrown)
   return { ...(typeof errorName === 'string' && { errorName }), ...(typeof errorStack === 'string' && { errorStack }) }
+}
+
+/** The traces share the limit, so a long one does not push out its causes. */
+function stackWithCauses(thrown: unknown): string | undefined {
+  const chain = [thrown]
+  while (chain.length <= CAUSES_MAX) {
+    const cause = attempt(() => property(chain.at(-1), 'cause'))
+    if (cause === undefined || cause === null || cause === '' || chain.includes(cause)) break
+    chain.push(cause)
+  }
+  if (chain.length === 1) return stackOf(thrown)
+  const traces = chain.map((each, i) => `${i === 0 ? '' : '\nCaused by: '}${stackOf(each) ?? textOf(each)}`)
+  return traces.reduceRight((later, trace, i) => {
+    return truncate(trace, Math.floor((ERROR_STACK_CHARS_MAX - later.length) / (i + 1))) + later
+  }, '')
+}
+
+function stackOf(thrown: unknown): string | undefined {
+  const stack = attempt(() => property(thrown, 'stack'))
+  return typeof stack === 'string' ? stack : undefined
 }
 
 /** Rebuilds the error for the requester, which gets it as `cause`. */

@@ -13,7 +13,7 @@ export type { HandlerError }
 
 /** Longer names and stacks are truncated, characters. */
 const ERROR_NAME_CHARS_MAX = 128
-const ERROR_STACK_CHARS_MAX = 4_096
+export const ERROR_STACK_CHARS_MAX = 4_096
 
 const SEPARATOR = 0xff
 const LENGTH_BYTES = 2
