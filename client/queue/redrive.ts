@@ -12,7 +12,7 @@ import { integer, rejectUnknown } from '../base/options.ts'
 import type { OnResult } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
 import { type DeadLetterFilter, readFilter } from './peek.ts'
-import { SingleMessageCall } from './single-messages.ts'
+import { type MessageSelector, SingleMessageCall } from './single-messages.ts'
 import type { QueueStats, RedriveStats } from './stats.ts'
 
 interface TransferOptions {
@@ -27,10 +27,10 @@ interface TransferOptions {
 /** Options of `queue.redrive`. */
 export interface RedriveOptions extends DeadLetterFilter, TransferOptions {
   /**
-   * Only the dead letters with these ids. Ids that the queue does not have are skipped, and an empty list moves
-   * nothing. Excludes `perSecond`. Default: all dead letters.
+   * Only the dead letters with these ids, or `{ dedupId }`. Ids that the queue does not have are skipped, and an empty
+   * list moves nothing. `undefined` is refused. Excludes `perSecond`. Default: all dead letters.
    */
-  readonly ids?: readonly string[] | undefined
+  readonly ids?: readonly MessageSelector[] | undefined
   /** The target queue. Default: the queue that each dead letter came from. */
   readonly to?: string | undefined
 }
@@ -74,7 +74,8 @@ export async function redrive(
   checkQueueName(queue)
   const { to } = options
   if (to !== undefined) checkQueueName(to)
-  if (options.ids !== undefined) {
+  // A list that is undefined by mistake must not move all dead letters.
+  if ('ids' in options) {
     if (options.perSecond !== undefined) throw new MeshError('Validation', 'redrive takes ids or perSecond, not both')
     return await new SingleMessageCall(queue, session, timeoutMs).redrive(options)
   }

@@ -35,13 +35,14 @@ const REMOVE_TRIES_MAX = 100
 
 /** The options of `redrive` that apply to single messages. */
 interface ChosenDeadLetters extends SingleMessageOptions {
-  readonly ids?: readonly string[] | undefined
+  readonly ids?: readonly MessageSelector[] | undefined
   readonly to?: string | undefined
   readonly onProgress?: ((moved: number) => void) | undefined
 }
 
 type Change = Extract<ControlCommand, { type: 'removeMessages' | 'promoteMessages' | 'redriveMessages' }>
 type Fields = Omit<Query, 'id' | 'what'>
+type MessageId = Pick<QueuedMessage, 'session' | 'sequence'>
 
 /** One call of the queue's handle. */
 export class SingleMessageCall {
@@ -69,11 +70,17 @@ export class SingleMessageCall {
   }
 
   async remove(selector: MessageSelector, options: SingleMessageOptions | undefined): Promise<boolean> {
-    const fields = await this.#beginWith('remove', selector, options)
+    let fields = await this.#beginWith('remove', selector, options)
+    const [ref] = fields.messages as [MessageRef]
     let removed = 0
     for (let tries = 0; tries < REMOVE_TRIES_MAX; tries++) {
       const rows = await this.#locate(fields)
-      const { count } = await this.#change({ type: 'removeMessages' }, rows)
+      if (rows.length === 0) return removed > 0
+      const id = idOf(rows[0]!)
+      // A further try follows this message, even if its dedupId names another one by then.
+      fields = { ...fields, messages: [id] }
+      const release = 'dedupId' in ref ? { ...ref, ...id } : undefined
+      const { count } = await this.#change({ type: 'removeMessages', ...defined({ release }) }, rows)
       removed += count
       if (count === rows.length) return removed > 0
     }
@@ -91,13 +98,20 @@ export class SingleMessageCall {
   /** There is one try for each message, since a second one could move a message that has failed again meanwhile. */
   async redrive(options: ChosenDeadLetters): Promise<number> {
     const { ids, to, onProgress } = options
-    if (!Array.isArray(ids)) throw new MeshError('Validation', 'ids must be a list of message ids')
+    if (!Array.isArray(ids))
+      throw new MeshError('Validation', 'ids must be a list of message ids; omit it to redrive all dead letters')
     const filter = readFilter(options)
-    const refs = [...new Set(ids)].map((id) => readId(id, this.#session.settles.idPrefix))
+    const refs = ids.map((id) => this.#refOf('redrive', id))
     await this.#begin("'redrive' of single messages", options)
+    // Each dedupId is resolved first, so that an ambiguous one fails before anything is moved.
+    const chosen = new Map<string, MessageId>()
+    for (const ref of refs) {
+      const found = 'dedupId' in ref ? await this.#locate({ messages: [ref], ...filter }) : [ref]
+      for (const id of found) chosen.set(this.#textOf(id), idOf(id))
+    }
     let moved = 0
     let left = 0
-    for (const messages of chunksOf(refs)) {
+    for (const messages of chunksOf([...chosen.values()])) {
       const rows = await this.#locate({ messages, ...filter })
       const dead = rows.filter(({ isDead, state }) => isDead && state === 'ready')
       const { count, full } = await this.#change({ type: 'redriveMessages', ...defined({ to }) }, dead)
@@ -135,6 +149,7 @@ export class SingleMessageCall {
     throw new MeshError('Validation', `${call} takes the id of a message, or { dedupId }`)
   }
 
+  /** Throws Precondition if a dedupId, which must be the only reference, names several messages in the queue. */
   async #locate(fields: Fields): Promise<QueuedMessage[]> {
     const rows: QueuedMessage[] = []
     let after: string | undefined
@@ -143,7 +158,16 @@ export class SingleMessageCall {
       rows.push(...page.messages)
       after = page.next
     } while (after !== undefined)
-    return rows
+    const [ref] = fields.messages as [MessageRef]
+    const ids = new Set(rows.map((row) => this.#textOf(row)))
+    if (!('dedupId' in ref) || ids.size <= 1) return rows
+    const problem = `${ids.size} messages in the queue '${this.#queue}' have the dedupId '${ref.dedupId}'`
+    const advice = `name one by its id: ${[...ids].sort().join(', ')}`
+    throw new MeshError('Precondition', `${problem}; ${advice}`, { outcome: 'not-applied' })
+  }
+
+  #textOf({ session, sequence }: MessageId): string {
+    return `${this.#session.settles.idPrefix}${session}-${sequence}`
   }
 
   #query(what: 'list' | 'locate', fields: Fields): Promise<MessagePage> {
@@ -165,6 +189,10 @@ export class SingleMessageCall {
     }
     return sums
   }
+}
+
+function idOf({ session, sequence }: MessageId): MessageId {
+  return { session, sequence }
 }
 
 /** Splits a list into parts that one query or command can name. */

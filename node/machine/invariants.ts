@@ -440,11 +440,12 @@ export const invariants: readonly Invariant[] = [
       let size = 0
       let characters = 0
       for (const ids = dedup.capture(); ids.left > 0; size++) {
-        const { name: bytes, untilMs } = ids.next()
+        const { name: bytes, untilMs, isReleased } = ids.next()
         const name = nameText(bytes)
         const isFound = dedup.find(new DedupKey(name), timeMs) !== undefined
-        if (untilMs > timeMs && (counting.has(name) || !isFound)) yield `the id '${name}'`
-        if (untilMs > timeMs) counting.add(name)
+        const counts = untilMs > timeMs && !isReleased
+        if (counts && (counting.has(name) || !isFound)) yield `the id '${name}'`
+        if (counts) counting.add(name)
         characters += name.length
       }
       if (size !== dedup.size || characters !== dedup.characters) yield `${dedup.size} ids, not ${size}`

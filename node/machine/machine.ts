@@ -46,6 +46,7 @@ import { endConsumer } from './lifecycle/consumers.ts'
 import { owedEffects, resumeEffects } from './lifecycle/resume.ts'
 import { closeSession } from './lifecycle/sessions.ts'
 import { consumersOf } from './queries/consumers.ts'
+import { messagesWithDedupId } from './queries/dedup-id.ts'
 import { definitionsOf } from './queries/definitions.ts'
 import { exchangeRows, exchangeState, infoOf } from './queries/exchanges.ts'
 import { type Destinations, destinationsOf, type ExchangeMessage } from './queries/explain-route.ts'
@@ -54,7 +55,7 @@ import { holdingsOf, type InFlightMessage } from './queries/in-flight.ts'
 import { type ListCursor, type ListedCopy, listCopies } from './queries/list.ts'
 import { type DeadLetterFilter, type PeekedMessages, peek } from './queries/peek.ts'
 import { QueueSummary } from './queries/queue-summary.ts'
-import { type LogPositions, locateCopies, type QueuedCopy, ROWS_PER_SLICE } from './queries/queued-messages.ts'
+import { entriesOf, type LogPositions, locateCopies, type QueuedCopy } from './queries/queued-messages.ts'
 import { problemOf, schedulesAfter } from './queries/schedules.ts'
 import {
   briefOf,
@@ -358,9 +359,16 @@ export class Machine {
     return queue && locateCopies(this.#state, queue, wanted, filter)
   }
 
-  /** Finds the messages whose `dedupId` this is, whatever their destinations. It scans like `find`. */
-  withDedupId(id: string): Generator<undefined, FirstMessage[]> {
-    return this.#state.dedup.findEverywhere(new TextEncoder().encode(id), this.#state.timeMs, ROWS_PER_SLICE)
+  /** Finds the indexes of the entries that have the queue's messages, ascending. It scans like `find`. */
+  entriesOf(name: string): Generator<undefined, Float64Array> | undefined {
+    const queue = this.#state.queues.get(name)
+    return queue && entriesOf(this.#state, queue)
+  }
+
+  /** Finds the messages that this `dedupId` may name in the queue. It scans like `find`. */
+  withDedupId(name: string, id: string, filter: DeadLetterFilter): Generator<undefined, FirstMessage[]> | undefined {
+    const queue = this.#state.queues.get(name)
+    return queue && messagesWithDedupId(this.#state, queue, id, filter)
   }
 
   /** Returns the consumers of the queue, at most `most`. Calls of `receive` are among them. */

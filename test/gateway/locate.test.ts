@@ -67,6 +67,40 @@ describe('locate', () => {
     expect(reads.length).toBeLessThan(world.entries.length / 10)
   })
 
+  it('stops looking for a run of a schedule at a later run', async () => {
+    const { world, client, locate, reads } = withLog()
+    client.control({ type: 'setSchedule', schedule: 'tick', everyMs: 1000, queue: 'q', message: 'AAE=' })
+    const message = { destination: '#q', bytes: Uint8Array.of(0, 1), attributes: {} }
+    for (let i = 0; i < 200; i++) {
+      const { id, revision, runs, dueMs, isPlanned } = world.machine.schedule('tick')!
+      const times = { dueMs, scheduledForMs: dueMs, nextMs: dueMs + 1000 }
+      world.advance(2000)
+      world.apply({
+        kind: 'fire',
+        session: id,
+        epoch: revision,
+        sequence: runs + 1,
+        ...times,
+        ...(isPlanned && { message }),
+      })
+      if (runs === 0) client.control({ type: 'purgeQueue', queue: 'q' })
+    }
+    const session = world.machine.schedule('tick')!.id
+    expect(await locate({ session, sequence: 1 })).toEqual([])
+    expect(reads.length).toBeLessThan(30)
+    expect(await locate({ session, sequence: 2 })).toEqual([2])
+  })
+
+  it.each([0, 1, 60])('skips the entries that a queue of %i messages does not refer to', async (length) => {
+    const { world, client, locate, ref, reads } = withLog()
+    const other = world.open()
+    client.publish('nowhere')
+    for (let i = 0; i < 600; i++) other.publish(i % 10 === 0 && i < 10 * length ? '#q' : 'nowhere')
+    world.advance(0)
+    expect(await locate(ref(3))).toEqual([])
+    expect(reads.length).toBeLessThanOrEqual(2 * length)
+  })
+
   it('finds a dedup id whatever its destination, until the cluster forgets it', async () => {
     const { world, client, locate } = withLog()
     const attributes = ['a b', 'b', 'b', 'c'].map((dedupId) => ({ dedupId, dedupMs: 500 }))

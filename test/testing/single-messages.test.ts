@@ -202,6 +202,51 @@ it('a dedupId names a message that was sent or published, while the cluster reme
   expect([await bodies(), await bodies({ state: 'delayed' })]).toEqual([['forgotten', 'sent'], []])
 })
 
+describe('a dedupId that several messages have', () => {
+  it('changes none of them in one queue, and names their ids', async () => {
+    await jobs.bind('work.*')
+    const sent = await client.publishBatch(['work.a', 'work.b'].map((topic) => ({ topic, body: topic, dedupId: '7' })))
+    const refusal = { code: 'Precondition', message: expect.stringContaining(sent.map(({ id }) => id).join(', ')) }
+    for (const call of ['get', 'remove', 'promote'] as const) {
+      await expect(jobs[call]({ dedupId: '7' })).rejects.toMatchObject(refusal)
+    }
+    await rejectAll(jobs)
+    await expect(dead.redrive({ ids: [sent[0]!.id!, { dedupId: '7' }] })).rejects.toMatchObject(refusal)
+    expect(await bodies({}, dead)).toEqual(['work.a', 'work.b'])
+  })
+
+  it('names the message of this queue or origin, however many other queues use it', async () => {
+    const others = Array.from({ length: 102 }, (_, i) => client.queue(`tenant-${i}`))
+    await Promise.all(others.map((queue) => queue.declare().then(() => queue.send(queue.name, { dedupId: 'daily' }))))
+    await jobs.bind('work')
+    await client.publish('work', 'routed', { dedupId: 'daily' })
+    for (const queue of [jobs, others[0]!]) {
+      expect([await queue.remove({ dedupId: 'daily' }), await queue.remove({ dedupId: 'daily' })]).toEqual([
+        true,
+        false,
+      ])
+    }
+    for (const queue of others.slice(1, 3)) await rejectAll(queue)
+    await expect(dead.remove({ dedupId: 'daily' })).rejects.toMatchObject({ code: 'LimitExceeded' })
+    expect(await dead.redrive({ ids: [{ dedupId: 'daily' }, { dedupId: 'none' }], origin: 'tenant-2' })).toBe(1)
+    expect(await bodies({}, dead)).toEqual(['tenant-1'])
+  })
+})
+
+it('remove by dedupId frees the id of a message that was sent to the queue, and no other id', async () => {
+  const again = async (dedupId: string) => (await jobs.send('again', { dedupId })).duplicate === true
+  await jobs.bind('work')
+  await jobs.send('done', { dedupId: 'topic' })
+  await (await jobs.receive())[0]!.ack()
+  await client.publish('work', 'published', { dedupId: 'topic' })
+  await jobs.send('old', { dedupId: 'sent', delayMs: 60_000 })
+  const { id } = await jobs.send('old', { dedupId: 'by id' })
+  for (const each of [{ dedupId: 'topic' }, { dedupId: 'sent' }, id]) expect(await jobs.remove(each)).toBe(true)
+  expect(await client.publish('work', 'again', { dedupId: 'topic' })).toMatchObject({ duplicate: true })
+  expect(await Promise.all(['topic', 'by id', 'sent', 'sent'].map(again))).toEqual([true, true, false, true])
+  expect((await jobs.get({ dedupId: 'sent' }))!.body).toBe('again')
+})
+
 describe('redrive with ids', () => {
   it('moves only the chosen dead letters, however many', async () => {
     const sent = await jobs.sendBatch(Array.from({ length: 150 }, (_, body) => ({ body })))
@@ -248,6 +293,19 @@ describe("a dead letter's error", () => {
     ])
   })
 
+  it('has its causes in the stack, also behind a long one or in a cycle', async () => {
+    const cause = new Error('ECONNREFUSED')
+    const error = Object.assign(new TypeError('fetch failed', { cause }), { stack: 'x'.repeat(10_000) })
+    cause.cause = new Error('wrapped', { cause: { code: 7 } })
+    const circular = new Error('circular')
+    circular.cause = circular
+    await jobs.sendBatch([{ body: 1 }, { body: 2 }])
+    for (const each of [error, circular]) await (await jobs.receive())[0]!.reject({ error: each })
+    const [long, short] = (await dead.list()).messages.map(({ deadLetters }) => deadLetters[0]!.errorStack)
+    expect(long).toMatch(/^x+….*\nCaused by: Error: ECONNREFUSED\n.*\nCaused by: Error: wrapped\n.*: {"code":7}$/s)
+    expect([long!.length, short]).toEqual([4096, circular.stack])
+  })
+
   it('comes from a transaction too, which rejects all or nothing', async () => {
     await jobs.sendBatch([{ body: 'good' }, { body: 'bad' }])
     const [good, bad] = (await jobs.receive({ max: 2 })) as [Message, Message]
@@ -281,6 +339,8 @@ it('bad arguments get an error that names the cause', async () => {
     [() => jobs.remove({ id } as never), 'Validation', /the id of a message, or/],
     [() => jobs.promote({ dedupId: 7 as never }), 'Validation', /dedupId/],
     [() => jobs.redrive({ ids: id as never }), 'Validation', /list/],
+    [() => jobs.redrive({ ids: undefined }), 'Validation', /list/],
+    [() => jobs.redrive({ ids: [{ id } as never] }), 'Validation', /the id of a message, or/],
     [() => jobs.redrive({ ids: null as never }), 'Validation', /list/],
     [() => jobs.redrive({ ids: [id], perSecond: 1 }), 'Validation', /not both/],
     [() => jobs.remove(id, { signal: AbortSignal.abort() }), 'Aborted', /aborted/],

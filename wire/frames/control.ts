@@ -14,7 +14,7 @@ import {
 } from '../frame.ts'
 import type { ExchangeSettings } from '../model/exchange.ts'
 import type { FixedSettings, SettingChanges } from '../model/queue-settings.ts'
-import type { MessageHandle } from '../model/queued-message.ts'
+import type { MessageHandle, RememberedId } from '../model/queued-message.ts'
 import type { QuotaChanges } from '../model/quotas.ts'
 import type { DeniedPatterns, UserRights } from '../model/rights.ts'
 import type { ScheduleDefinition } from '../model/schedule.ts'
@@ -137,7 +137,13 @@ export type ControlCommand =
    * Deletes up to 100 messages in any state. The holder of one in flight gets a `removed` frame. Result: { count }, the
    * number of handles that named a message. Since machine version 5, like the next five commands.
    */
-  | { readonly type: 'removeMessages'; readonly queue: string; readonly messages: readonly MessageHandle[] }
+  | {
+      readonly type: 'removeMessages'
+      readonly queue: string
+      readonly messages: readonly MessageHandle[]
+      /** If a message is removed, this id is released, provided that its message was sent to the queue by name. */
+      readonly release?: RememberedId
+    }
   /** Makes delayed messages due now. Result: { count }, the number of handles that named a delayed message. */
   | { readonly type: 'promoteMessages'; readonly queue: string; readonly messages: readonly MessageHandle[] }
   /**

@@ -11,6 +11,13 @@ export type MessageState = (typeof messageStates)[number]
 /** A message by its id, or by the `dedupId` that it was published with, while the cluster remembers that. */
 export type MessageRef = { readonly session: number; readonly sequence: number } | { readonly dedupId: string }
 
+/** A `dedupId` with the message that it names. */
+export interface RememberedId {
+  readonly dedupId: string
+  readonly session: number
+  readonly sequence: number
+}
+
 /**
  * Where one copy of a message is in its queue. Clients pass it from an answer to a command unchanged. It may become
  * stale when the message changes its state, and then names no message.

@@ -14,7 +14,7 @@ import { readDeaths } from './peek.ts'
 export const SEARCH_MS = 1_000
 
 /** The maximum number of reads of one binary search. */
-const PROBES_MAX = 48
+export const PROBES_MAX = 48
 
 /** A copy of the publisher's frame in the log. */
 export interface SentFrame {
@@ -125,7 +125,9 @@ export function framesOf(entry: Entry, sessions: ReadonlySet<number>): SentFrame
     const { at, number } = frame
     const [kind, session] = [logHeader.kind(view, at), logHeader.session(view, at)]
     if ((kind !== FrameKind.publish && kind !== FrameKind.fire) || !sessions.has(session)) continue
-    const [first, seen] = [logHeader.sequence(view, at), logHeader.seen(view, at)]
+    const first = logHeader.sequence(view, at)
+    // A leader proposes a schedule's run only after it has applied the previous one.
+    const seen = kind === FrameKind.fire ? first - 1 : logHeader.seen(view, at)
     frames.push({ session, seen, entry, frame: number, first, count: frame.numbersEnd })
   }
   return frames

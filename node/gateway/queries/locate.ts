@@ -3,8 +3,8 @@
  * then scans the queue for them, for all messages at once.
  *
  * A publisher's frame may be in the log more than once, and the queue refers to the one that took effect. A binary
- * search usually finds that one. Otherwise the log is scanned, a part in each query. The search for a message ends at a
- * frame in which its publisher says that it has seen the outcome.
+ * search usually finds that one. Otherwise the entries that the queue refers to are scanned, a part in each query. The
+ * search for a message ends at a frame in which its publisher says that it has seen the outcome.
  */
 import { MeshError } from '../../../wire/errors.ts'
 import type { Query } from '../../../wire/frames/session.ts'
@@ -12,7 +12,7 @@ import { limits } from '../../../wire/limits.ts'
 import type { MessagePage, MessageRef } from '../../../wire/model/queued-message.ts'
 import { runInSlices } from '../../base/time-slice.ts'
 import { type DeadLetterFilter, entryIndexOf, messagePosition, type QueuedCopy } from '../../machine/index.ts'
-import { bisect, framesOf, has, SEARCH_MS, type SentFrame, wasApplied } from './find.ts'
+import { bisect, framesOf, has, PROBES_MAX, SEARCH_MS, type SentFrame, wasApplied } from './find.ts'
 import { cursorText, type MessageSource, readCopies, readCursor } from './list.ts'
 
 interface MessageId {
@@ -47,8 +47,10 @@ export async function locateMessages(
     throw new MeshError('Validation', `a query locates 1 to ${limits.namedMessagesMax} messages`)
   }
   const { machine, bodies } = source
-  const progress = after === undefined ? await begin(source, refs) : progressOf(after)
-  const { candidates, from, ids } = await (progress.from === 0 ? search(source, progress) : scan(source, progress))
+  const progress = after === undefined ? await begin(source, name, refs, filter) : progressOf(after)
+  const { candidates, from, ids } = await (progress.from === 0
+    ? search(source, progress)
+    : scan(source, name, progress))
   const positions = new Map<number, number[]>()
   for (const { index, position } of candidates) positions.set(index, [...(positions.get(index) ?? []), position])
   const locating = machine.locate(name, positions, filter)
@@ -68,18 +70,31 @@ function isAt({ handle }: QueuedCopy, { index, position }: Candidate): boolean {
 }
 
 /** Resolves the references to distinct ids of messages that the cluster may have. */
-async function begin({ machine, clock }: MessageSource, refs: readonly MessageRef[]): Promise<Progress> {
+async function begin(
+  { machine, clock }: MessageSource,
+  name: string,
+  refs: readonly MessageRef[],
+  filter: DeadLetterFilter,
+): Promise<Progress> {
   const ids = new Map<string, MessageId>()
   for (const ref of refs) {
-    for (const id of 'dedupId' in ref ? await runInSlices(clock, machine.withDedupId(ref.dedupId)) : [ref]) {
+    const finding = 'dedupId' in ref ? machine.withDedupId(name, ref.dedupId, filter) : undefined
+    for (const id of 'dedupId' in ref ? (finding ? await runInSlices(clock, finding) : []) : [ref]) {
       if (wasApplied(machine, id.session, id.sequence) !== false) ids.set(`${id.session} ${id.sequence}`, id)
     }
     if (ids.size > limits.namedMessagesMax) {
-      const message = `more than ${limits.namedMessagesMax} messages have these dedup ids; name the messages by their ids`
+      const message = `more than ${limits.namedMessagesMax} messages have these dedup ids; name the messages by their ids, or dead letters by their origin too`
       throw new MeshError('LimitExceeded', message)
     }
   }
-  return { from: 0, to: machine.appliedIndex, skipped: 0, ids: [...ids.values()] }
+  // A short queue refers to fewer entries than a binary search may read.
+  const { ready = 0, delayed = 0, unsettled = 0 } = machine.queueStats(name) ?? {}
+  return {
+    from: ready + delayed + unsettled <= PROBES_MAX ? 1 : 0,
+    to: machine.appliedIndex,
+    skipped: 0,
+    ids: [...ids.values()],
+  }
 }
 
 /** The candidates of one step, where the scan goes on, and the messages that may still be further on in the log. */
@@ -98,14 +113,22 @@ async function search({ bodies }: MessageSource, { ids, to }: Progress): Promise
   return { candidates, from: firstIndexOf(ids), ids }
 }
 
-async function scan({ bodies, clock }: MessageSource, progress: Progress): Promise<Step> {
+async function scan({ machine, bodies, clock }: MessageSource, name: string, progress: Progress): Promise<Step> {
+  const finding = progress.ids.length === 0 ? undefined : machine.entriesOf(name)
+  const indexes = finding === undefined ? [] : await runInSlices(clock, finding)
+  let passed = 0
+  /** The first entry from this one on that the queue refers to. */
+  const nextFrom = (index: number) => {
+    while (passed < indexes.length && indexes[passed]! < index) passed++
+    return indexes[passed] ?? progress.to + 1
+  }
   const endMs = clock.now() + SEARCH_MS
   const candidates: Candidate[] = []
   const sessions = new Set(progress.ids.map(({ session }) => session))
   let { ids } = progress
-  let from = Math.max(progress.from, firstIndexOf(ids))
+  let from = nextFrom(Math.max(progress.from, firstIndexOf(ids)))
   const hasAll = () => ids.every((id) => candidates.some((each) => each.id === id))
-  do {
+  while (from <= progress.to && !hasAll()) {
     const entries = await bodies.read(from)
     for (const sent of entries.flatMap((entry) => framesOf(entry, sessions))) {
       for (const id of ids) {
@@ -114,8 +137,9 @@ async function scan({ bodies, clock }: MessageSource, progress: Progress): Promi
         else if (sent.seen >= id.sequence) ids = ids.filter((each) => each !== id)
       }
     }
-    from = (entries.at(-1)?.index ?? progress.to) + 1
-  } while (from <= progress.to && !hasAll() && clock.now() < endMs)
+    from = nextFrom((entries.at(-1)?.index ?? progress.to) + 1)
+    if (clock.now() >= endMs) break
+  }
   return { candidates, from, ids }
 }
 

@@ -1,8 +1,9 @@
 /** Commands on single messages: remove, promote and redrive. */
 import { limits } from '../../../wire/limits.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
-import type { MessageHandle } from '../../../wire/model/queued-message.ts'
+import type { MessageHandle, RememberedId } from '../../../wire/model/queued-message.ts'
 import { SINGLE_MESSAGE_WORK } from '../base/constants.ts'
+import { releaseDedupId } from '../delivery/dedup.ts'
 import { watchRemoval } from '../delivery/dispatch.ts'
 import { capacityOf } from '../delivery/overflow.ts'
 import { transfer } from '../delivery/redrive.ts'
@@ -15,18 +16,15 @@ import type { Queue, Session, State } from '../state/state.ts'
 import { invalid, noSuchQueue, notYours, onQueue } from './result.ts'
 import { redriveUser } from './rights.ts'
 
-export const removeMessages = onQueue((context, queue, session, { messages }) => {
+export const removeMessages = onQueue((context, queue, session, { messages, release }) => {
+  if (release !== undefined && !isRememberedId(release)) return invalid('release is not a dedupId with its message')
+  const user = restrictedUser(context.state, session, queue)
   let count = 0
-  const rejection = forEachNamed(
-    context.state,
-    queue,
-    messages,
-    restrictedUser(context.state, session, queue),
-    (each) => {
-      removeMessage(context, queue, each)
-      count++
-    },
-  )
+  const rejection = forEachNamed(context.state, queue, messages, user, (each) => {
+    removeMessage(context, queue, each)
+    count++
+  })
+  if (count > 0 && release !== undefined && user === '') releaseDedupId(context.state, queue, release)
   return rejection ?? { result: { count } }
 })
 
@@ -116,6 +114,12 @@ function isHandle(value: Value): boolean {
     Number.isFinite(dueMs) &&
     [key, list].every((text) => text === undefined || typeof text === 'string')
   )
+}
+
+function isRememberedId(value: Value): value is Value & RememberedId {
+  if (!isFields(value)) return false
+  const { dedupId, session, sequence } = value
+  return typeof dedupId === 'string' && dedupId.length <= limits.nameBytesMax && isCount(session) && isCount(sequence)
 }
 
 function isCount(value: Value): boolean {

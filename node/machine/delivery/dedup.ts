@@ -2,15 +2,16 @@
  * Deduplication of publishes. While a `dedupId` is retained, a second message with the same id and destination is
  * confirmed as the first one and not stored. Only the id of a message that reached a queue is retained.
  *
- * No id is dropped early, unless its message was sent by name to a queue that is deleted. When the table is full,
- * messages with a new id are rejected.
+ * No id is dropped early, unless its message was sent by name to a queue, and is removed by that id or the queue is
+ * deleted. When the table is full, messages with a new id are rejected.
  */
 
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
 import { destinedExchange, destinedQueue, exchangeDestination } from '../../../wire/model/destination.ts'
+import type { RememberedId } from '../../../wire/model/queued-message.ts'
 import type { FirstMessage } from '../state/dedup-ids.ts'
-import type { DedupKey } from '../state/dedup-key.ts'
+import { DedupKey } from '../state/dedup-key.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import type { Queue, Route, Session, State } from '../state/state.ts'
@@ -87,6 +88,16 @@ export function remember(state: State, session: Session, name: DedupKey, forMs =
 export function releaseDedupIds({ dedup, dedupExpiry, rules, timers }: State, queue: Queue): void {
   if (!rules.releasesDedupIds || dedup.size === 0) return
   dedup.release(queue.id)
+  timers.setNoLater(dedupExpiry, dedup.dueMs)
+}
+
+/** Releases the id if it is that of this message, which was sent to the queue by name. */
+export function releaseDedupId(state: State, queue: Queue, { dedupId, session, sequence }: RememberedId): void {
+  const { dedup, dedupExpiry, timeMs, timers } = state
+  const name = new DedupKey(`#${queue.id} ${dedupId}`)
+  const first = dedup.find(name, timeMs)
+  if (first?.session !== session || first.sequence !== sequence) return
+  dedup.releaseOne(name, timeMs)
   timers.setNoLater(dedupExpiry, dedup.dueMs)
 }
 

@@ -91,11 +91,33 @@ export function* locateCopies(
       if (from >= 0 && from < run.count && fits(run, filter)) copies.push(describe(partOf(run, from, 1)))
     }
   }
+  yield* visitQueue(state, queue, (index) => wanted.has(index), visit)
+  return copies
+}
+
+/** Returns the indexes of the entries that have the queue's messages, ascending. An index may repeat. */
+export function* entriesOf(state: State, queue: Queue): Generator<undefined, Float64Array> {
+  const indexes: number[] = []
+  const note = (index: number) => {
+    if (index !== indexes.at(-1)) indexes.push(index)
+    return false
+  }
+  yield* visitQueue(state, queue, note, ({ index }) => note(index))
+  return Float64Array.from(indexes).sort()
+}
+
+/** Visits the runs of the queue in all states. It may skip those whose entries fail the test. */
+function* visitQueue(
+  state: State,
+  queue: Queue,
+  test: (index: number) => boolean,
+  visit: Visitor,
+): Generator<undefined> {
   const ended = [...state.work].flatMap((work) => (work.type === 'return' && work.about.ended ? [work.about] : []))
   const holders = [...queue.consumers.values(), ...ended.filter((consumer) => consumer.queue === queue)].flatMap(
     (consumer) => (consumer.open.size === 0 ? [] : [{ consumer, open: consumer.open.capture()!, held: consumer.held }]),
   )
-  yield* visitWaiting(state, queue.backlog.capture(), wanted, visit)
+  yield* visitWaiting(state, queue.backlog.capture(), test, visit)
   let scanned = 0
   for (const { consumer, open, held } of holders) {
     for (let row = open.startRow; row < open.endRow; row++) {
@@ -105,13 +127,12 @@ export function* locateCopies(
       if (++scanned % ROWS_PER_SLICE === 0) yield
     }
   }
-  return copies
 }
 
 function* visitWaiting(
   state: State,
   backlog: CapturedBacklog,
-  wanted: LogPositions,
+  test: (index: number) => boolean,
   visit: Visitor,
 ): Generator<undefined> {
   const { lists, suspects, keyed } = backlog
@@ -123,12 +144,7 @@ function* visitWaiting(
       if (++scanned % ROWS_PER_SLICE === 0) yield
     }
   }
-  if (keyed !== undefined)
-    yield* keyed.visitAll(
-      (index) => wanted.has(index),
-      (run) => visit(run, readyCopy),
-      ROWS_PER_SLICE,
-    )
+  if (keyed !== undefined) yield* keyed.visitAll(test, (run) => visit(run, readyCopy), ROWS_PER_SLICE)
   for (const messages of [...lists.map(({ returned }) => returned), ...suspects]) {
     for (const { run } of messages?.rows() ?? []) {
       visit(run, readyCopy)

@@ -69,6 +69,14 @@ export class DedupAccounts {
       this.count(account, ids, characters)
     }
   }
+
+  /** Releases one id of the account. Returns its new account, in which earlier captures still find the user. */
+  releaseOne(account: DedupAccount, characters: number): DedupAccount {
+    const released = { ...account, ids: 0, characters: 0, releasedAt: ++this.#releases }
+    this.count(account, -1, -characters)
+    this.count(released, 1, characters)
+    return released
+  }
 }
 
 /** The account of ids that were released before a checkpoint. */

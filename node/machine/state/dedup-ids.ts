@@ -6,15 +6,16 @@
  * publish nor a capture depends on the number of ids.
  *
  * There may be a million ids, so they are rows in pages of typed arrays, which the garbage collector does not scan. A
- * row is immutable except for its links, and a page is dropped when all its ids have expired. So a capture can share
+ * row is immutable except for its links and its account, and a page is dropped when all its ids have expired. So a capture can share
  * the pages.
  *
- * The ids of a deleted queue are released: they count for no limit, but their rows stay. When half of all rows are
- * released, an incremental sweep drops them and copies the other rows to new pages.
+ * The ids of a deleted queue, and of messages that were removed by them, are released: they are not found and count for
+ * no limit, but their rows stay. When half of all rows are released, an incremental sweep drops them and
+ * copies the other rows to new pages.
  */
 import { partitionPoint } from '../base/binary-search.ts'
 import { type DedupAccount, DedupAccounts, isReleased } from './dedup-accounts.ts'
-import { type DedupKey, hasId, nameText } from './dedup-key.ts'
+import { type DedupKey, destinationOf, hasId, nameText } from './dedup-key.ts'
 
 /** The first message with an id. */
 export interface FirstMessage {
@@ -22,11 +23,16 @@ export interface FirstMessage {
   readonly sequence: number
 }
 
+/** A first message with its destination, as in its key (dedup-key.ts). */
+export interface AddressedMessage extends FirstMessage {
+  readonly destination: string
+}
+
 /** The user whose quota an id counts against. */
 export interface DedupOwner {
   /** Empty: no user. */
   readonly user: string
-  /** True: its queue was deleted, so it counts against no quota. */
+  /** True: its queue was deleted or its message removed, so it counts against no quota. */
   readonly isReleased: boolean
 }
 
@@ -182,38 +188,49 @@ export class DedupIds {
     return this.sweep === undefined ? (this.#times[0] ?? Number.POSITIVE_INFINITY) : 0
   }
 
-  /** Returns the first message with this name, unless its time is over. */
+  /** Returns the first message with this name, unless its time is over or the id is released. */
   find(name: DedupKey, nowMs: number): FirstMessage | undefined {
+    const row = this.#rowOf(name, nowMs)
+    return row === 0 ? undefined : firstMessage(this.#pages[row >>> PAGE_BITS]!, row & AT_MASK)
+  }
+
+  /** Returns the valid row with this name, or 0. */
+  #rowOf(name: DedupKey, nowMs: number): number {
     const { hash } = name
     for (let row = this.#rowsToSearch(hash); row !== 0; ) {
       const page = this.#pages[row >>> PAGE_BITS]!
       const at = row & AT_MASK
-      if (page.links[ROW_LINKS * at] === hash && isValid(page, at, nowMs) && page.hasName(at, name)) {
-        return firstMessage(page, at)
-      }
+      if (page.links[ROW_LINKS * at] === hash && isValid(page, at, nowMs) && page.hasName(at, name)) return row
       row = page.links[ROW_LINKS * at + NEXT]!
     }
     const row = this.#overflow.size === 0 ? undefined : this.#overflow.get(nameText(name.bytes, name.length))
-    if (row === undefined) return undefined
-    const page = this.#pages[row >>> PAGE_BITS]!
-    return isValid(page, row & AT_MASK, nowMs) ? firstMessage(page, row & AT_MASK) : undefined
+    return row !== undefined && isValid(this.#pages[row >>> PAGE_BITS]!, row & AT_MASK, nowMs) ? row : 0
   }
 
   /**
    * Returns the first messages that have this id, in UTF-8, whatever their destinations. Yields after each `slice` rows,
    * and the table may change meanwhile.
    */
-  *findEverywhere(id: Uint8Array, nowMs: number, slice: number): Generator<undefined, FirstMessage[]> {
-    const found: FirstMessage[] = []
+  *findEverywhere(id: Uint8Array, nowMs: number, slice: number): Generator<undefined, AddressedMessage[]> {
+    const found: AddressedMessage[] = []
     for (const [number, page] of [...this.#pages].entries()) {
       for (let at = 0; page !== undefined && at < page.rows; at++) {
-        if (isValid(page, at, nowMs) && hasId(page.names, page.nameStart(at), page.nameEnd(at), id)) {
-          found.push(firstMessage(page, at))
-        }
+        const start = page.nameStart(at)
+        const end = page.nameEnd(at)
+        if (!hasId(page.names, start, end, id) || !isValid(page, at, nowMs)) continue
+        found.push({ ...firstMessage(page, at), destination: destinationOf(page.names, start, end, id) })
       }
       if (number % (slice / PAGE_ROWS) === 0) yield
     }
     return found
+  }
+
+  /** Releases one id, which `find` must find. Its message must have been sent to a queue by name. */
+  releaseOne(name: DedupKey, nowMs: number): void {
+    const row = this.#rowOf(name, nowMs)
+    const { accounts } = this.#pages[row >>> PAGE_BITS]!
+    accounts[row & AT_MASK] = this.accounts.releaseOne(accounts[row & AT_MASK]!, name.characters)
+    this.#considerSweep()
   }
 
   /** Releases the ids of messages that were sent to this queue by name. */
@@ -223,7 +240,8 @@ export class DedupIds {
   }
 
   /**
-   * The time of an earlier message with the same name must be over. `account` is from `accounts.open`, or `RELEASED`.
+   * The time of an earlier message with the same name must be over, or its id released. `account` is from
+   * `accounts.open`, or `RELEASED`.
    */
   add(name: RowName, first: FirstMessage, untilMs: number, nowMs: number, account?: DedupAccount): void {
     const page = this.#openPage(untilMs - nowMs)
@@ -350,14 +368,14 @@ export class DedupIds {
     else putFirst(this.#buckets, row, page)
   }
 
-  /** A sweep may copy an expired id. That copy must not hide a newer row with the same id. */
+  /** A sweep may copy an expired id, and a checkpoint has released ones. These must not hide a newer row. */
   #addOverflow(name: string, row: number): void {
     const former = this.#overflow.get(name)
     if (former === undefined || this.#untilMsOf(former) <= this.#untilMsOf(row)) this.#overflow.set(name, row)
   }
 
   #untilMsOf(row: number): number {
-    return this.#pages[row >>> PAGE_BITS]!.numbers[ROW_NUMBERS * (row & AT_MASK) + UNTIL_MS]!
+    return validUntilMs(this.#pages[row >>> PAGE_BITS]!, row & AT_MASK)
   }
 
   #hashOf(row: number): number {
@@ -476,8 +494,14 @@ function putFirst(buckets: Int32Array, row: number, { links }: Page): void {
   buckets[bucket + FILTER]! |= filterBitOf(links[at]!)
 }
 
-function isValid({ numbers }: Page, at: number, nowMs: number): boolean {
-  return numbers[ROW_NUMBERS * at + UNTIL_MS]! > nowMs
+/** 0: the id is released. */
+function validUntilMs({ numbers, accounts }: Page, at: number): number {
+  const account = accounts[at]
+  return account !== undefined && isReleased(account) ? 0 : numbers[ROW_NUMBERS * at + UNTIL_MS]!
+}
+
+function isValid(page: Page, at: number, nowMs: number): boolean {
+  return validUntilMs(page, at) > nowMs
 }
 
 function firstMessage({ numbers }: Page, at: number): FirstMessage {

@@ -29,7 +29,7 @@ export class DedupKey {
 
   /** `start` is the whole key, or the prefix to which `read` appends ids. */
   constructor(start: string) {
-    this.queue = start.startsWith('#') ? Number.parseInt(start.slice(1), 10) : 0
+    this.queue = queueIdOf(start)
     const encoded = encoder.encode(start)
     this.bytes = new Uint8Array(encoded.length + limits.nameBytesMax)
     this.bytes.set(encoded)
@@ -64,12 +64,22 @@ export class DedupKey {
   }
 }
 
+/** The id of the queue that a key or its destination names. 0: it names a topic or an exchange. */
+export function queueIdOf(key: string): number {
+  return key.startsWith('#') ? Number.parseInt(key.slice(1), 10) : 0
+}
+
 export function nameText(bytes: Uint8Array, length = bytes.length): string {
   return decoder.decode(bytes.subarray(0, length))
 }
 
 const SPACE = 0x20
 const EXCHANGE_MARK = 0x2a
+
+/** The destination of the key from `start` to `end`, which has this id. */
+export function destinationOf(bytes: Uint8Array, start: number, end: number, id: Uint8Array): string {
+  return nameText(bytes.subarray(start, end - id.length - (bytes[start] === EXCHANGE_MARK ? 2 : 1)))
+}
 
 /** Whether the key from `start` to `end` has this id after its destination (`dedupPrefix`). */
 export function hasId(bytes: Uint8Array, start: number, end: number, id: Uint8Array): boolean {

@@ -137,3 +137,19 @@ it.each([
   client.control({ type: 'deleteQueue', queue: 'greedy' })
   expect(codeOf(publishAttributed(world, client, once('#other', 1)))).toBe(code)
 })
+
+it('An id that is released and used again many times names its last message, also after a restore', () => {
+  const ids = new DedupIds()
+  const name = new DedupKey('#1 a')
+  // More rows than a bucket holds, and each expires before the previous one.
+  for (let sequence = 1; sequence <= 40; sequence++) {
+    ids.add(name, { session: 1, sequence }, 1e6 - 1000 * sequence, 0, ids.accounts.open('ann', 1))
+    for (const each of [ids, restored(ids, 0)]) expect(each.find(name, 0)).toEqual({ session: 1, sequence })
+    const before = ids.capture()
+    ids.releaseOne(name, 0)
+    expect(rowsOf(before).filter(({ isReleased }) => !isReleased)).toMatchObject([{ sequence, user: 'ann' }])
+    expect([ids.find(name, 0), ids.accounts.idsByUser.of('ann')]).toEqual([undefined, 0])
+  }
+  ids.forget(0, 100)
+  expect(ids.size).toBe(0)
+})

@@ -41,6 +41,17 @@ export function applyToMessages(
     const counted = act(model, message, to)
     if (counted !== undefined) result[counted]++
   }
+  if (command.type === 'removeMessages' && result.count > 0 && (session.user === '' || isFree)) {
+    const { dedupId, session: of, sequence } = command.release ?? {}
+    const row = model.published.findIndex(
+      (each) =>
+        each.id === `${queue.id} ${dedupId}` &&
+        each.session === of &&
+        each.sequence === sequence &&
+        each.untilMs > model.timeMs,
+    )
+    if (row >= 0) model.published.splice(row, 1)
+  }
   return { result: command.type === 'redriveMessages' ? result : { count: result.count } }
 }
 

@@ -72,7 +72,15 @@ export const commandRows: Rows<ControlCommand> = {
     const redrive = draw.random.maybe(0.9, ...draw.model.redrives)
     return { queue: redrive?.queue.name ?? queueOf(draw), redrive: redrive?.id ?? 5 }
   },
-  removeMessages: (draw) => drawMessages(draw, () => true),
+  removeMessages: (draw) => {
+    const { random, model } = draw
+    const remembered = model.published.filter(({ queue }) => model.messages.some((each) => each.queue === queue))
+    const first = random.maybe(0.7, ...remembered.slice(-3))
+    if (first === undefined) return { ...drawMessages(draw, () => true), release: undefined }
+    const { id, session, sequence } = first
+    const release = { dedupId: id.slice(id.indexOf(' ') + 1), session, sequence: sequence + random.oneOf(0, 0, 0, 1) }
+    return { ...drawMessages(draw, ({ queue }) => queue === first.queue), release }
+  },
   promoteMessages: (draw) => drawMessages(draw, ({ state }) => state.is !== 'ready' && state.is !== 'open'),
   redriveMessages: (draw) => {
     const { random, model } = draw

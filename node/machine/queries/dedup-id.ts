@@ -1,0 +1,41 @@
+/** Finds the messages that a `dedupId` may name in one queue. Each destination has its own ids. */
+import { limits } from '../../../wire/limits.ts'
+import { findRoute } from '../routing/route.ts'
+import type { FirstMessage } from '../state/dedup-ids.ts'
+import { queueIdOf } from '../state/dedup-key.ts'
+import type { Queue, State } from '../state/state.ts'
+import type { DeadLetterFilter } from './peek.ts'
+import { ROWS_PER_SLICE } from './queued-messages.ts'
+
+/** Destinations that are routed in one time slice. */
+const ROUTES_PER_SLICE = 64
+
+/**
+ * A move or a failure may bring any message to the queue, so all destinations count while they are few. Otherwise only
+ * those count that lead to the queue, or to the origin that the filter names. Yields after each time slice.
+ */
+export function* messagesWithDedupId(
+  state: State,
+  queue: Queue,
+  id: string,
+  { origin }: DeadLetterFilter,
+): Generator<undefined, FirstMessage[]> {
+  const all = yield* state.dedup.findEverywhere(new TextEncoder().encode(id), state.timeMs, ROWS_PER_SLICE)
+  if (all.length <= limits.namedMessagesMax) return all
+  const target = (origin === undefined ? undefined : state.queues.get(origin)) ?? queue
+  const preferred: FirstMessage[] = []
+  for (const [i, message] of all.entries()) {
+    if (mayLeadTo(state, message.destination, target)) preferred.push(message)
+    if (i % ROUTES_PER_SLICE === 0) yield
+  }
+  // Dead letters come from any queue, so an empty result would wrongly say that there is none.
+  return preferred.length === 0 && target.backlog.deadLetters !== undefined ? all : preferred
+}
+
+/** `destination` is as in a dedup key. That has no headers, so a route that needs them may lead anywhere. */
+function mayLeadTo(state: State, destination: string, queue: Queue): boolean {
+  const id = queueIdOf(destination)
+  if (id !== 0) return id === queue.id
+  const route = findRoute(state, destination)
+  return 'code' in route ? route.code !== 'NotFound' : route.queues.includes(queue)
+}
