@@ -5,6 +5,7 @@
  * its name.
  */
 import { isDeepStrictEqual } from 'node:util'
+import { limits } from '../../../../wire/limits.ts'
 import type { ChangeableSettings, QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { covers } from '../../../../wire/model/rights.ts'
 import { AmqpError } from '../codec/errors.ts'
@@ -44,8 +45,11 @@ export interface Overrides {
   readonly unlimited: readonly string[]
 }
 
-/** `queues` has the settings of all queues of the virtual host by their full names, in the cluster and in the file. */
-export function translatePolicies(host: Host, queues: ReadonlyMap<string, QueueSettings>): Overrides {
+/**
+ * `queues` has the settings of all queues of the virtual host by their full names, in the cluster and in the file.
+ * Without `hasRoom`, no policy gets a pattern.
+ */
+export function translatePolicies(host: Host, queues: ReadonlyMap<string, QueueSettings>, hasRoom: boolean): Overrides {
   const names = [...queues.keys()].map((name) => host.namespace.localName(name))
   const policies = [
     ...host.file.policies.flatMap((each) => readPolicy(host, 'policy', each, names)),
@@ -55,7 +59,7 @@ export function translatePolicies(host: Host, queues: ReadonlyMap<string, QueueS
   const byPattern = new Map<string, ChangeableSettings>()
   for (const policy of policies) {
     const settings = settingsOfPattern(host, policy)
-    for (const pattern of patternsOf(host, policy, policies, foreign)) {
+    for (const pattern of patternsOf(host, policy, policies, foreign, hasRoom)) {
       if (Object.keys(settings).length > 0) byPattern.set(pattern, { ...byPattern.get(pattern), ...settings })
     }
   }
@@ -137,8 +141,8 @@ function merge(declared: Table, policy: Table, operator: Table): Table {
   for (const name of LIMITS.map((key) => `x-${key}`)) {
     const values = [declared[name], policy[name], operator[name]].filter((each) => each !== undefined).map(Number)
     // A negative delivery limit means none.
-    const limits = values.filter((each) => each >= 0)
-    if (limits.length > 0) merged[name] = Math.min(...limits)
+    const bounds = values.filter((each) => each >= 0)
+    if (bounds.length > 0) merged[name] = Math.min(...bounds)
   }
   const overflow = operator['x-overflow'] ?? policy['x-overflow']
   if (isQuorum(declared) && overflow !== undefined) merged['x-overflow'] = overflow
@@ -153,7 +157,13 @@ function settingsOfPattern(host: Host, policy: Policy): ChangeableSettings {
 }
 
 /** Returns the patterns within which the policy always wins, and reports if later queues may miss it. */
-function patternsOf(host: Host, policy: Policy, policies: readonly Policy[], foreign: readonly string[]): string[] {
+function patternsOf(
+  host: Host,
+  policy: Policy,
+  policies: readonly Policy[],
+  foreign: readonly string[],
+  hasRoom: boolean,
+): string[] {
   if (Object.keys(policy.arguments).length === 0) return []
   const omit = (reason: string) => host.omit(policy.kind, policy.name, reason)
   const rival = policies.find((other) => other !== policy && competes(host, policy, other))
@@ -170,6 +180,7 @@ function patternsOf(host: Host, policy: Policy, policies: readonly Policy[], for
   else if (rival !== undefined) obstacle = `it overlaps with the ${rival.kind} '${rival.name}'`
   else if (policy.expression.patterns.length === 0) obstacle = `'${policy.pattern}' has no equivalent in word patterns`
   else if (patterns.length === 0) obstacle = "a pattern would also match queues that are not this virtual host's"
+  else if (!hasRoom) obstacle = `the cluster allows only ${limits.overridesMax} overrides`
   if (obstacle !== undefined) {
     omit(`queues that are declared later do not get it: ${obstacle}`)
     return []
@@ -179,7 +190,12 @@ function patternsOf(host: Host, policy: Policy, policies: readonly Policy[], for
   }
   if (others.length > 0) omit(`queues that are declared later do not get its ${keys(others)}`)
   const set = names.filter((name) => !others.includes(name))
-  omit(`queues that are declared later get its ${keys(set)} even if their own argument is lower`)
+  const settings = Object.keys(settingsOfPattern(host, policy)).join(' ')
+  for (const pattern of patterns) {
+    const warning = `queues that are declared later get its ${keys(set)} even if their own argument is lower`
+    const quoted = `'${pattern.replaceAll("'", "'\\''")}'`
+    omit(`${warning}. To remove the pattern, for existing queues too: meshmq queue unset ${quoted} ${settings}`)
+  }
   return patterns
 }
 

@@ -62,7 +62,9 @@ export class Topology {
     const full = host.namespace.fullName(name)
     const problem = reservedProblem(name) ?? exchangeNameProblem(full)
     if (problem !== undefined) return problem
-    const { alternate, ...others } = readExchange(host.namespace, name, { ...exchange, autoDelete })
+    // The first is LavinMQ's name of the type.
+    const type = exchange.type === 'x-delayed-exchange' ? 'x-delayed-message' : exchange.type
+    const { alternate, ...others } = readExchange(host.namespace, name, { ...exchange, type, autoDelete })
     if (others.hashHeader === '') return "'hash-header' is empty"
     const badAlternate = alternate === undefined ? undefined : exchangeNameProblem(alternate)
     if (badAlternate !== undefined) host.omit('exchange', name, `'alternate-exchange' is left out: ${badAlternate}`)
@@ -102,7 +104,10 @@ export class Topology {
   }
 
   #addBinding({ namespace }: Host, binding: FileHost['bindings'][number]): string | undefined {
-    const { source, destination, destination_type: type, routing_key: key } = binding
+    const { source, destination, destination_type: type } = binding
+    const isWeight = this.exchanges.get(namespace.fullName(source))?.kind === 'consistent-hash'
+    // RabbitMQ accepts a weight with a sign.
+    const key = isWeight ? binding.routing_key.replace(/^\+/, '') : binding.routing_key
     // Each queue is bound to the default exchange by its name.
     if (source === '')
       return type === 'queue' && key === destination ? undefined : 'the default exchange has no bindings'
@@ -111,7 +116,9 @@ export class Topology {
     if (!this.exchanges.has(from.exchange)) return `there is no exchange '${source}'`
     if (!(type === 'queue' ? this.queues : this.exchanges).has(to)) return `there is no ${type} '${destination}'`
     if ((from.arguments?.length ?? 0) > limits.bindingArgumentCharsMax) return 'its arguments are too long'
-    const problem = routingKeyProblem(from.key) ?? conditionProblem(this.exchanges.get(from.exchange)!.kind, binding)
+    const problem =
+      routingKeyProblem(from.key) ??
+      conditionProblem(this.exchanges.get(from.exchange)!.kind, { ...binding, routing_key: key })
     if (problem === undefined) this.#bindingsOf(type, to).push(from)
     return problem
   }

@@ -37,11 +37,12 @@ export async function translate(file: RabbitFile, current: Definitions, keepsOpe
   const hosts = accepted.map((host) => new Host(host, prefixes, omissions))
   const topology = new Topology(current)
   for (const host of hosts) topology.add(host)
+  const taken = new Set(current.settings?.map(({ queues }) => queues))
   const overrides = hosts.map((host) => {
     const { namespace } = host
     const isOwn = (name: string) => namespace.contains(name) && !isReplyAddress(namespace.localName(name))
     const queues = [...topology.queues].filter(([name]) => isOwn(name))
-    return translatePolicies(host, new Map(queues))
+    return translateWithin(taken, host, new Map(queues), omissions)
   })
   const { settings, ownChanges } = fitOverrides(overrides, current)
   for (const name of ownChanges.keys()) if (!topology.imported.queue.has(name)) topology.imported.queue.set(name, [])
@@ -77,6 +78,29 @@ function isAccepted({ name, isListed }: FileHost, existing: readonly string[], o
   if (problem !== undefined)
     omissions.push({ kind: 'virtual host', name, reason: `it is left out with all its items: ${problem}` })
   return problem === undefined
+}
+
+/**
+ * Translates the policies without patterns if the cluster has no room for the patterns and for the exceptions from them.
+ * Otherwise adds these overrides to `taken`.
+ */
+function translateWithin(
+  taken: Set<string>,
+  host: Host,
+  queues: ReadonlyMap<string, QueueSettings>,
+  omissions: Omission[],
+): Overrides {
+  const listed = omissions.length
+  const overrides = translatePolicies(host, queues, true)
+  const patterns = [...overrides.byPattern.keys()]
+  const exceptions = [...overrides.byName.keys()].filter((name) => patterns.some((each) => covers(each, name)))
+  const added = new Set([...patterns, ...exceptions].filter((each) => !taken.has(each)))
+  if (taken.size + added.size <= limits.overridesMax) {
+    for (const each of added) taken.add(each)
+    return overrides
+  }
+  omissions.length = listed
+  return translatePolicies(host, queues, false)
 }
 
 /**

@@ -83,7 +83,10 @@ describe('the file', () => {
   it('loses only the arguments and bindings that the cluster would reject', async () => {
     const to = { destination: 'a', destination_type: 'queue' }
     const json = {
-      exchanges: [{ name: 'hash', type: 'x-consistent-hash', arguments: { 'alternate-exchange': '' } }],
+      exchanges: [
+        { name: 'hash', type: 'x-consistent-hash', arguments: { 'alternate-exchange': '' } },
+        { name: 'odd', type: 'direct', arguments: { 'alternate-exchange': 'a'.repeat(2000) } },
+      ],
       queues: [queue('a')],
       bindings: [
         ...['0', '2'].map((key) => ({ ...to, source: 'hash', routing_key: key })),
@@ -91,9 +94,19 @@ describe('the file', () => {
       ],
     }
     const { exchanges, queues, listed } = await translated(json, {}, '/')
-    expect(exchanges[0]).not.toHaveProperty('alternate')
+    expect(exchanges.map(({ alternate }) => alternate)).toEqual([undefined, undefined])
     expect(queues[0]!.boundTo).toEqual([{ exchange: 'hash', key: '2' }])
-    expect(listed).toMatch(/'alternate-exchange' is left out.*\n.*not a weight.*\n.*'x-match' is none/)
+    expect(listed).toMatch(/^exchange odd: 'alternate-exchange' is left out.*\n.*not a weight.*\n.*'x-match' is none/)
+  })
+
+  it("may have a weight with a sign, and LavinMQ's name for a delayed exchange", async () => {
+    const exchanges = [{ name: 'x', type: 'x-delayed-exchange', arguments: { 'x-delayed-type': 'x-consistent-hash' } }]
+    const bindings = [{ source: 'x', destination: 'a', destination_type: 'queue', routing_key: '+2' }]
+    expect(await translated({ exchanges, queues: [queue('a')], bindings }, {}, '/')).toMatchObject({
+      exchanges: [{ kind: 'consistent-hash', delayed: true }],
+      queues: [{ boundTo: [{ exchange: 'x', key: '2' }] }],
+      listed: '',
+    })
   })
 })
 
@@ -170,6 +183,29 @@ describe('policies', () => {
       expect(overrides).toEqual({})
     },
   )
+
+  it('name the command that removes each pattern', async () => {
+    const policies = [policy('p', '^(a|b)\\.', { 'message-ttl': 10, expires: 7 })]
+    const { listed } = await translated({ policies }, {}, 'shop')
+    expect(listed.match(/meshmq queue unset .*/g)).toEqual([
+      "meshmq queue unset 'shop.a.*.#' ttlMs expiresMs",
+      "meshmq queue unset 'shop.b.*.#' ttlMs expiresMs",
+    ])
+  })
+
+  it('get no patterns in the virtual hosts for which the overrides run out', async () => {
+    const settings = Array.from({ length: limits.overridesMax - 3 }, (_, i) => ({ queues: `x${i}`, settings: {} }))
+    const inBoth = (item: Json) => ['a', 'b'].map((vhost) => ({ ...item, vhost }))
+    const json = {
+      vhosts: [{ name: 'a' }, { name: 'b' }],
+      queues: [...inBoth(queue('q')), ...inBoth(queue('low', { 'x-expires': 5 }))],
+      policies: inBoth(policy('p', '.*', { expires: 7 })),
+    }
+    const { overrides, queues, listed } = await translated(json, { settings })
+    expect(overrides).toEqual({ 'a.*.#': { expiresMs: 7 }, 'a.low': { expiresMs: 5 }, 'b.q': { expiresMs: 7 } })
+    expect(queues.find(({ queue }) => queue === 'b.low')).toMatchObject({ settings: { expiresMs: 5 } })
+    expect(listed).toMatch(/^.*unset 'a.*\n.*do not get it: the cluster allows only 1000 overrides$/)
+  })
 
   it('become settings of the queues when the overrides run out', async () => {
     const settings = Array.from({ length: limits.overridesMax }, (_, i) => ({ queues: `x${i}`, settings: {} }))
