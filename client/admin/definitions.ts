@@ -8,7 +8,12 @@ import {
   exchangeKinds,
 } from '../../wire/model/exchange.ts'
 import { checkExchangeName, checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
-import { type ChangeableSettings, isQueueSetting } from '../../wire/model/queue-settings.ts'
+import {
+  type ChangeableSettings,
+  isQueueSetting,
+  type QueueSettingName,
+  queueSettings,
+} from '../../wire/model/queue-settings.ts'
 import type { QuotaChanges } from '../../wire/model/quotas.ts'
 import {
   type DeniedPatterns,
@@ -112,7 +117,7 @@ export async function exportDefinitions({ requests }: Session, signal: AbortSign
   for (let after: string | undefined = ''; after !== undefined; ) {
     const part = (await requests.query('definitions', { name: after, consistent: true }, { signal })) as Part
     first ??= part
-    queues.push(...part.queues)
+    queues.push(...part.queues.map(withSortedSettings))
     schedules.push(...(part.schedules ?? []))
     after = part.after
   }
@@ -121,10 +126,22 @@ export async function exportDefinitions({ requests }: Session, signal: AbortSign
     ...(virtualHosts && { virtualHosts }),
     queues,
     ...(exchanges.length > 0 && { exchanges }),
-    settings,
+    settings: settings.map(withSortedSettings),
     users,
     ...(schedules.length > 0 && { schedules }),
   }
+}
+
+/** A node has the settings in the order in which they were set, and in another one after a restart. */
+function withSortedSettings<Row extends { readonly settings: object }>(row: Row): Row {
+  const entriesOf = (value: object) => Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))
+  const entries = entriesOf(row.settings).map(([name, value]) => {
+    const type = queueSettings[name as QueueSettingName]?.type
+    const hasFields =
+      typeof value === 'object' && value !== null && type !== 'opaque map' && type !== 'protocol settings'
+    return [name, hasFields ? Object.fromEntries(entriesOf(value)) : value]
+  })
+  return { ...row, settings: Object.fromEntries(entries) }
 }
 
 /** Throws MeshError Validation if the value is not valid definitions. */

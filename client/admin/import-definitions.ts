@@ -80,12 +80,20 @@ async function dryRun(parts: readonly Part[], dryRunQuery: DryRunQuery): Promise
   for (const commands of groupsOf(encoded, ({ length }) => length)) {
     const { refused } = await dryRunQuery({ commands, offset })
     if (refused !== undefined) {
-      const { about } = parts[offset + refused.position]!
-      throw new MeshError(refused.code, `nothing was imported: ${about}: ${refused.message}`)
+      const { about, command } = parts[offset + refused.position]!
+      throw new MeshError(refused.code, `nothing was imported: ${about}: ${withAdvice(refused.message, command)}`)
     }
     offset += commands.length
   }
   await dryRunQuery({ offset })
+}
+
+/** The error for a prefix that is in use suggests the option `adopt`, which an import does not have. */
+function withAdvice(message: string, command: ControlCommand): string {
+  if (command.type !== 'addVirtualHost') return message
+  const adopt = `meshmq vhost add '${command.virtualHost}' --adopt`
+  const advice = `. Delete what uses the prefix, or move it into the virtual host with "${adopt}". Then import again`
+  return message.replace(/; with adopt.*/, () => advice)
 }
 
 function* groupsOf<T>(all: readonly T[], bytesOf: (each: T) => number): Generator<T[]> {

@@ -69,7 +69,8 @@ async function start() {
 
 it('imports a broker whose users then log in and redeclare, and changes nothing the second time', async () => {
   const { run, exported, open, environment } = await start()
-  const { stdout } = await run(broker, '--require-login')
+  const { stdout, stderr } = await run(broker, '--require-login')
+  expect(stderr).toBe('')
   expect(stdout).toContain('Imported 1 virtual host, 2 exchanges, 1 queue, 2 bindings, 1 override, 2 users.')
   expect(stdout).toContain("queue 'clicks' in 'shop': streams are not supported")
   expect(stdout).toContain('The cluster now requires a login. Admins: ops')
@@ -148,4 +149,27 @@ it('carries schedules with their owners to another cluster, and imports nothing 
   expect(await second.run(withSchedule({ owner: 'ops' }))).toMatchObject({ code: 0 })
   const ops = await second.mesh.client('n1', { token: 'the token of ops' })
   expect((await ops.admin.exportDefinitions()).schedules).toEqual(withSchedule({ owner: 'ops' }).schedules)
+})
+
+it('says what to do about a virtual host whose prefix is in use', async () => {
+  const { run } = await start()
+  await run({ queues: [{ queue: 'shop.old' }] })
+  expect(await run(broker)).toMatchObject({ code: 1, stderr: expect.stringContaining("vhost add 'shop' --adopt") })
+})
+
+it('imports many users into an open cluster, and exports settings sorted by name', async () => {
+  const { run, exported, environment } = await start()
+  const tokens = { main: digestToken('the token of ops') }
+  const others = Array.from({ length: 600 }, (_, n) => ({ user: `app${n}`, tokens: { main: digestToken(`${n}`) } }))
+  const users = [...others, { user: 'ops', tokens, rights: { admin: true } }]
+  const settings = { ttlMs: 5, maxAttempts: 2 }
+  const file = { users, queues: [{ queue: 'a', settings }], settings: [{ queues: 'a', settings }] }
+  expect(await run(file)).toEqual({ code: 0, stdout: '', stderr: '' })
+  environment.MESHMQ_TOKEN = 'the token of ops'
+  const after = await exported()
+  expect(after.users).toHaveLength(users.length)
+  expect(after.users.find(({ user }: { user: string }) => user === 'ops').tokens).toEqual(tokens)
+  for (const [first] of [after.queues, after.settings]) {
+    expect(Object.keys(first.settings)).toEqual(Object.keys(first.settings).sort())
+  }
 })

@@ -88,16 +88,23 @@ export async function withStoppableClient<T>(
   }
 }
 
+const quietClients = new WeakSet<Client>()
+
+/** Prints no further warnings of the client. For a command that is about to end its own login. */
+export function muteWarnings(client: Client): void {
+  quietClients.add(client)
+}
+
 async function openClient(options: SessionOptions, stop: AbortSignal): Promise<Client> {
   const servers = serversOf(options)
   const { token, user, password, tls } = await callerOf(options)
   // The SDK is loaded lazily, so that help and usage errors are printed without it.
   const { connect } = await import('../../../client/index.ts')
   const { Client } = await import('../../../client/client.ts')
-  let isConnected = false
+  let connected: Client | undefined
   // Warnings during the connect are dropped, since the error of a failed connect repeats them.
   const warn: Logger['warn'] = (message, fields) => {
-    if (isConnected) printWarning(message, fields)
+    if (connected !== undefined && !quietClients.has(connected)) printWarning(message, fields)
   }
   try {
     const connecting = connect({
@@ -111,7 +118,7 @@ async function openClient(options: SessionOptions, stop: AbortSignal): Promise<C
       ...(tls === undefined ? {} : { tls }),
     })
     const client = await hintWhile(`waiting for a cluster at ${shown(servers)}`, connecting)
-    isConnected = true
+    connected = client
     // A service may start during a rolling upgrade and wait for its end. An operator wants the reason at once.
     Client.sessionOf(client).machineVersion.failsFast = true
     return client

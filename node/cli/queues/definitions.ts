@@ -3,9 +3,10 @@ import { randomBytes } from 'node:crypto'
 import type { Command } from 'commander'
 import type { Client, Definitions } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import { limits } from '../../../wire/limits.ts'
 import type { Omission } from '../../adapters/amqp/definitions/translate.ts'
 import { digestToken } from '../../auth/passwords.ts'
-import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
+import { addSessionOptions, muteWarnings, type SessionOptions, withClient } from '../connect/connect.ts'
 import { readJsonFile } from '../io/config-file.ts'
 import { printJson, printLine } from '../io/output.ts'
 
@@ -57,7 +58,9 @@ async function importFile(file: string, options: ImportOptions): Promise<void> {
   if (!isRabbitFile(json)) {
     if (vhost !== undefined)
       throw new MeshError('Validation', `--vhost is for RabbitMQ's definitions, and ${file} has none`)
-    await withClient(options, (client) => client.admin.importDefinitions(json, { dryRun }))
+    await withClient(options, (client) =>
+      dryRun ? client.admin.importDefinitions(json, { dryRun }) : importOwnFormat(client, json, options),
+    )
     if (dryRun || options.json) await printResult(json, [], options)
     return
   }
@@ -83,6 +86,30 @@ async function importFile(file: string, options: ImportOptions): Promise<void> {
   })
 }
 
+async function importOwnFormat(client: Client, json: unknown, options: SessionOptions): Promise<void> {
+  const { readDefinitions } = await import('../../../client/admin/definitions.ts')
+  const definitions = readDefinitions(json)
+  const { users = [] } = definitions
+  const admin = users.find(({ rights, password, tokens = {} }) => {
+    const hasRoom = !Object.hasOwn(tokens, 'import') && Object.keys(tokens).length < limits.tokensPerUserMax
+    return rights?.admin && (password || Object.values(tokens).some(Boolean)) && hasRoom
+  })
+  const isOpen = admin !== undefined && (await isOpenCluster(client).catch(falseIf('Forbidden', 'Protocol')))
+  // A node of an older release has no dry run.
+  const isChecked =
+    isOpen &&
+    (await client.admin.importDefinitions(definitions, { dryRun: true }).then(() => true, falseIf('Unsupported')))
+  if (isChecked) await importWithFirstUsers(client, definitions, admin, options)
+  else await client.admin.importDefinitions(definitions)
+}
+
+function falseIf(...codes: readonly MeshError['code'][]): (error: unknown) => false {
+  return (error) => {
+    if (error instanceof MeshError && codes.includes(error.code)) return false
+    throw error
+  }
+}
+
 /**
  * The first user ends the anonymous connection, and with it the commands for further users. The admin's password is not
  * known here, so the import continues with a temporary token.
@@ -94,11 +121,13 @@ async function importWithFirstUsers(
   options: SessionOptions,
 ): Promise<void> {
   const token = randomBytes(32).toString('base64url')
-  const first = { ...admin, tokens: { import: digestToken(token) } }
+  const first = { ...admin, tokens: { ...admin.tokens, import: digestToken(token) } }
+  muteWarnings(client)
   await client.admin.importDefinitions({ ...definitions, users: [first] })
   await client.close()
   await withClient({ ...options, token }, async (own) => {
     await own.admin.importDefinitions({ users: definitions.users!.filter((user) => user !== admin) })
+    muteWarnings(own)
     await own.admin.setUser(admin.user, { tokens: { import: null } })
   })
 }
