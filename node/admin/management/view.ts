@@ -1,7 +1,14 @@
 /** The virtual hosts and queues that the user of a request may see. */
 import { decodeName } from '../../../wire/model/name-escape.ts'
 import { missingRight } from '../../../wire/model/rights.ts'
-import { mayUseHost, Namespace, prefixIn, prefixOf, ROOT_HOST } from '../../../wire/model/virtual-host.ts'
+import {
+  isConfinedToHosts,
+  mayUseHost,
+  Namespace,
+  prefixIn,
+  prefixOf,
+  ROOT_HOST,
+} from '../../../wire/model/virtual-host.ts'
 import type { Machine, QueueSummary } from '../../machine/index.ts'
 import { notFound, notPermitted } from './errors.ts'
 import { visitAll } from './slices.ts'
@@ -77,8 +84,9 @@ export class View {
 
   /** The rule is that of AMQP connections. */
   #seesHost(vhost: string): boolean {
-    if (vhost === ROOT_HOST || this.observes) return true
+    if (this.observes) return true
     const permissions = this.#machine.user(this.#call.user.name)
+    if (vhost === ROOT_HOST) return permissions === undefined || !isConfinedToHosts(permissions, this.#prefixes)
     return permissions !== undefined && mayUseHost(permissions, prefixOf(vhost))
   }
 

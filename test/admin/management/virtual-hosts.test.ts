@@ -46,10 +46,10 @@ it("hides other users' virtual hosts", async () => {
   for (const vhost of ['shop', 'bank', 'denied']) await admin.addVirtualHost(vhost)
   const permissions = { rights: { queues: ['shop.#', 'denied.#'] }, denied: { queues: ['denied.#'] } }
   await admin.setUser('shop', { tokens: { main: TOKEN }, ...permissions })
-  expect(namesOf(await api('vhosts'))).toEqual(['/', 'shop'])
+  expect(namesOf(await api('vhosts'))).toEqual(['shop'])
   expect((await api('aliveness-test/shop')).body).toEqual({ status: 'ok' })
   const body = { error: 'not_authorised', reason: 'User not authorised to access virtual host' }
-  for (const path of ['queues/bank', 'queues/bank/x', 'vhosts/bank', 'aliveness-test/denied']) {
+  for (const path of ['queues/%2F', 'queues/bank', 'queues/bank/x', 'vhosts/bank', 'aliveness-test/denied']) {
     expect(await api(path)).toMatchObject({ status: 401, body })
   }
 })
