@@ -30,6 +30,7 @@ import {
   historyPoint,
   type QueuePage,
   type QueuePageOptions,
+  readAllPages,
   readConnectionPageOptions,
   readQueuePageOptions,
 } from './listings.ts'
@@ -179,12 +180,10 @@ export class Admin {
 
   /** Lists the exchanges that the user may see, with their outgoing bindings. AMQP clients create exchanges. */
   async exchanges(options?: CallOptions): Promise<Exchange[]> {
-    return (await optionalQuery(
-      this.#session.requests,
-      'exchanges',
-      { consistent: true },
-      signalOf(options),
-    )) as Exchange[]
+    const signal = signalOf(options)
+    return await readAllPages((after) =>
+      optionalQuery(this.#session.requests, 'exchanges', { after, consistent: true }, signal),
+    )
   }
 
   /** Lists the virtual hosts other than `/`. Requires the permission `observe`. */

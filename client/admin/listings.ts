@@ -116,6 +116,18 @@ export function readConnectionPageOptions(options: ConnectionPageOptions = {}): 
   return readPageOptions('connections', options, connectionOrders)
 }
 
+/** Reads all pages of the query `queues` or `exchanges`. A node of an older release sends the whole list at once. */
+export async function readAllPages<Row>(query: (after: string) => Promise<unknown>): Promise<Row[]> {
+  const pages: Row[][] = []
+  for (let after: string | undefined = ''; after !== undefined; ) {
+    const answer = (await query(after)) as Row[] | { readonly rows: Row[]; readonly next?: string }
+    if (Array.isArray(answer)) return answer
+    pages.push(answer.rows)
+    after = answer.next
+  }
+  return pages.flat()
+}
+
 export function historyPoint({ atMs, ...stats }: HistoryRow): HistoryPoint {
   return { at: new Date(atMs), ...stats }
 }

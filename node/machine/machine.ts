@@ -274,8 +274,8 @@ export class Machine {
   }
 
   /** All exchanges with their bindings, in the order of their names. */
-  exchanges(): IterableIterator<ExchangeRow> {
-    return exchangeRows(this.#state)
+  exchanges(after = ''): IterableIterator<ExchangeRow> {
+    return exchangeRows(this.#state, after)
   }
 
   queueStats(name: string): QueueStats | undefined {

@@ -185,7 +185,10 @@ export interface Query {
   readonly offset?: number
   /** Only for `list`. Default `ready`. */
   readonly state?: MessageState
-  /** For `list`, `locate` and `schedules`: the `next` of the previous answer. The other fields must stay the same. */
+  /**
+   * For `list`, `locate` and `schedules`: the `next` of the previous answer. The other fields must stay the same. With
+   * it, at first empty, `queues` and `exchanges` answer in pages too.
+   */
   readonly after?: string
   /** Only for `locate`: up to 100 messages. The answer has every copy of them that is in the queue `name`. */
   readonly messages?: readonly MessageRef[]

@@ -3,7 +3,7 @@ import { InvalidArgumentError, Option } from 'commander'
 import { shownServer } from '../../../client/connection/server-url.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { logLevels } from '../../logging/logger.ts'
-import { printHint } from './output.ts'
+import { printNote } from './output.ts'
 
 /** A whole number from `least` to `most`. */
 export function parseInteger(least: number, most: number = Number.MAX_SAFE_INTEGER) {
@@ -104,7 +104,7 @@ export function collectHeader(text: string, previous: Readonly<Record<string, st
   const [key, value] = [text.slice(0, at), text.slice(at + 1)]
   if (!hasEquals) return { ...previous, [key]: value.trim() }
   if (key.includes(': ')) {
-    printHint(`the header's name is '${key}'; if its value has the =, write '${text.replace(/: +/, '=')}'`)
+    printNote(`the header's name is '${key}'; if its value has the =, write '${text.replace(/: +/, '=')}'`)
   }
   return { ...previous, [key]: value }
 }

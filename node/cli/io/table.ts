@@ -1,4 +1,5 @@
 /** Lays out tables. For a terminal long cells are shortened, so that every column starts on the screen. */
+import { constants } from 'node:buffer'
 import { escapeControls, shorten, widthOf } from './terminal-text.ts'
 
 export type Rows = readonly (readonly (string | number)[])[]
@@ -8,12 +9,16 @@ const GAP = '  '
 const WIDTH_MIN = 12
 /** The last column is never shortened, since it pushes no other one aside. This much of it is kept on the screen. */
 const LAST_WIDTH_RESERVED = 24
+/** The width of the widest columns if full padding would make the table longer than a string can be. */
+const PADDED_WIDTH_MAX = 256
 
 /** Columns are as wide as their widest cell. The last one is not padded. */
 export function tableLines(headers: readonly string[], rows: Rows): string[] {
   const lines = [headers, ...rows.map((row) => row.map(String))]
-  const widths = widthsOf(lines, (cell) => cell.length)
-  return lines.map((line) => joined(line.map((cell, column) => cell.padEnd(widths[column]!))))
+  const widths = widthsOf(lines, (cell) => cell.length).with(-1, 0)
+  const length = lines.length * widths.reduce((sum, each) => sum + each + GAP.length, 0)
+  const most = length > constants.MAX_STRING_LENGTH ? PADDED_WIDTH_MAX : Number.POSITIVE_INFINITY
+  return lines.map((line) => joined(line.map((cell, column) => cell.padEnd(Math.min(widths[column]!, most)))))
 }
 
 /**

@@ -1,6 +1,7 @@
 /** `meshmq queue declare`, `set`, `unset` and `settings`: the declared settings of queues, and operators' overrides. */
 import { type Command, InvalidArgumentError } from 'commander'
 import type { Client, QueueChanges } from '../../../client/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
 import {
   type ChangeableSettings,
   defaultRetryRule,
@@ -94,9 +95,13 @@ export function formatSetting(value: unknown, name?: string): string {
 /** Warns if no queue has this name, which may be a typo. A pattern is not checked: it may be meant for future queues. */
 async function warnIfMissing(client: Client, name: string): Promise<void> {
   if (/[*#]/.test(name)) return
-  const queues = await client.admin.queues({ consistent: true })
-  if (!queues.some(({ queue }) => queue === name))
-    printNote(`there is no queue '${name}' yet; it will have the settings`)
+  try {
+    await client.queue(name).stats({ consistent: true })
+  } catch (error) {
+    // The override is applied, so a failed check does not fail the command.
+    if (!(error instanceof MeshError)) throw error
+    if (error.code === 'NotFound') printNote(`there is no queue '${name}' yet; it will have the settings`)
+  }
 }
 
 /** Reads `name=value`, repeatable. */

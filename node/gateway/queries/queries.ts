@@ -45,6 +45,11 @@ import { userQuery } from './users.ts'
 const ANSWER_BYTES_MAX = 3 * 1024 * 1024
 /** Queries whose answers contain messages, or all bindings of a queue. Such an answer may be as large as one message of any size. */
 const LARGE_ANSWERS: readonly Query['what'][] = ['peek', 'list', 'locate', 'backup', 'queue', 'definitions']
+/**
+ * The estimated size of a page of `queues` or `exchanges`. A page has at least one row, so it may be as large as the
+ * LARGE_ANSWERS.
+ */
+const PAGE_BYTES_MAX = 1024 * 1024
 /** The maximum number of consumers of one answer. */
 const CONSUMERS_MAX = 1_000
 /** Fewest bytes that the names of the fields take in the row of each queue. */
@@ -222,7 +227,9 @@ export class Queries implements QueryHandler {
     try {
       if (session.congested) throw new MeshError('Overloaded', 'the client reads too slowly')
       const frame = encodeSessionFrame(FrameKind.answer, { id: query.id, value: read() })
-      if (LARGE_ANSWERS.includes(query.what) ? !session.takes(frame) : frame.length > ANSWER_BYTES_MAX) throw tooLong()
+      const isLarge = LARGE_ANSWERS.includes(query.what) || isPaged(query)
+      if (isLarge && !session.takes(frame)) throw new MeshError('LimitExceeded', 'the answer does not fit into a frame')
+      if (!isLarge && frame.length > ANSWER_BYTES_MAX) throw tooLong()
       session.send(frame)
       return frame.length
     } catch (error) {
@@ -249,14 +256,14 @@ export class Queries implements QueryHandler {
         if (machine.queueStats(name) === undefined) throw noQueue(name)
         return rights.deadLetters(name)
       case 'queues':
-        return allQueues(machine, (queue) => rights.seesQueue(queue))
+        return listOf(queueRows(machine, rights, query.after), query)
       case 'exchange': {
         const exchange = machine.exchange(name)
         if (exchange === undefined) throw noExchange(name)
         return exchange
       }
       case 'exchanges':
-        return allExchanges(machine, rights)
+        return listOf(exchangeRows(machine, rights, query.after), query)
       case 'virtualHosts': {
         if (name === '') return machine.virtualHosts()
         const contents = machine.virtualHostContents(name)
@@ -299,33 +306,51 @@ function refuse(session: ClientSession, { id }: Query, { code, message }: MeshEr
   session.send(encodeSessionFrame(FrameKind.answer, { id, code, message }))
 }
 
-/** Throws as soon as the answer would be too long. */
-function allQueues(machine: Machine, isVisible: (name: string) => boolean): QueueStats[] {
-  const all: QueueStats[] = []
-  let bytes = 0
-  for (const name of machine.queueNames()) {
-    if (!isVisible(name)) continue
-    const stats = machine.queueStats(name)!
-    bytes += STATS_BYTES_MIN + name.length
-    for (const binding of stats.bindings) bytes += binding.length
-    if (bytes > ANSWER_BYTES_MAX) throw tooLong()
-    all.push(stats)
-  }
-  return all
+interface Listed {
+  readonly name: string
+  readonly row: QueueStats | ExchangeRow
+  /** A lower bound of the row's encoded size. */
+  readonly bytes: number
 }
 
-function allExchanges(machine: Machine, rights: QueryRights): ExchangeRow[] {
-  const all: ExchangeRow[] = []
-  let bytes = 0
-  for (const row of machine.exchanges()) {
+function isPaged({ what, after }: Query): boolean {
+  return (what === 'queues' || what === 'exchanges') && after !== undefined
+}
+
+/** Returns a page if the query asks for one, and otherwise all rows. Throws as soon as those would be too long. */
+function listOf(listed: Iterable<Listed>, query: Query): unknown {
+  const rows: Listed['row'][] = []
+  let total = 0
+  let next: string | undefined
+  for (const { name, row, bytes } of listed) {
+    total += bytes
+    if (!isPaged(query) && total > ANSWER_BYTES_MAX) throw tooLong()
+    if (isPaged(query) && total > PAGE_BYTES_MAX && next !== undefined) return { rows, next }
+    rows.push(row)
+    next = name
+  }
+  return isPaged(query) ? { rows } : rows
+}
+
+function* queueRows(machine: Machine, rights: QueryRights, after = ''): Iterable<Listed> {
+  for (const name of machine.queueNames()) {
+    if (name <= after || !rights.seesQueue(name)) continue
+    const row = machine.queueStats(name)!
+    let bytes = STATS_BYTES_MIN + name.length
+    for (const binding of row.bindings) bytes += binding.length
+    for (const source of row.boundTo ?? []) bytes += lengthOf(source)
+    yield { name, row, bytes }
+  }
+}
+
+function* exchangeRows(machine: Machine, rights: QueryRights, after = ''): Iterable<Listed> {
+  for (const row of machine.exchanges(after)) {
     if (!rights.seesExchange(row.exchange)) continue
     const bindings = row.bindings.filter(({ queue }) => queue === undefined || !rights.isHidden(queue))
-    bytes += STATS_BYTES_MIN + row.exchange.length
+    let bytes = STATS_BYTES_MIN + row.exchange.length
     for (const binding of bindings) bytes += ROUTE_BYTES_MIN + lengthOf(binding)
-    if (bytes > ANSWER_BYTES_MAX) throw tooLong()
-    all.push({ ...row, bindings })
+    yield { name: row.exchange, row: { ...row, bindings }, bytes }
   }
-  return all
 }
 
 /** The total length of the strings in a row. */

@@ -12,11 +12,11 @@ export function exchangeState(state: State, name: string): ExchangeState | undef
   return exchange && { ...infoOf(exchange), reachesHeaders: reachesHeaders(state, exchange) }
 }
 
-/** All exchanges, in the order of their names. They may come and go while they are listed. */
-export function* exchangeRows({ exchanges }: State): IterableIterator<ExchangeRow> {
+/** The exchanges whose names come after the given one, sorted. They may come and go while they are listed. */
+export function* exchangeRows({ exchanges }: State, after: string): IterableIterator<ExchangeRow> {
   for (const name of [...exchanges].map((each) => each.name).sort()) {
     const exchange = exchanges.get(name)
-    if (exchange === undefined) continue
+    if (exchange === undefined || name <= after) continue
     const bindings = [...exchange.bindings].map((binding) => ({ ...targetOf(binding), ...conditionOf(binding) }))
     yield { ...infoOf(exchange), bindings: bindings.sort(byTexts) }
   }
