@@ -96,13 +96,17 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
   if (random.chance(0.4)) yield* beyondQuotas(model)
 }
 
-/** The user of the newest session tries to have more queues, dedup ids and connections than it may. */
+/** The user of the newest session tries to have more queues, dedup ids, schedules and connections than it may. */
 function* beyondQuotas(model: Model): Iterable<TestFrame> {
   const { id, to, user, lastSequence } = model.sessions.at(-1)!
   const sender = { session: id, epoch: to!.epoch, seen: 0 }
   const attributes = ['i', 'j'].map((dedupId) => ({ dedupId, dedupMs: 50 }))
   yield { kind: 'control', ...sender, sequence: lastSequence + 1, command: { type: 'declareQueue', queue: 'b.d' } }
   yield { kind: 'publish', ...sender, sequence: lastSequence + 2, topics: ['x.y', 'x.y'], attributes }
+  for (const [i, schedule] of ['t', 'u.v'].entries()) {
+    const command = { type: 'setSchedule', schedule, everyMs: 100, topic: 'x.y', message: MESSAGES[0]! } as const
+    yield { kind: 'control', ...sender, sequence: lastSequence + 4 + i, command }
+  }
   for (const node of ['n1', 'n2']) yield* newSession(model, node, user, [])
 }
 
