@@ -172,3 +172,13 @@ describe('a read with locations that are out of date', () => {
     expect(log.holds(1)).toBe(true)
   })
 })
+
+test('a read that stops at its byte limit does not jump to the small entries that are not synced yet', async () => {
+  const world = new World(5)
+  const log = (await world.open()).group(group)
+  await world.settle(log.append({ entries: [entry(1), entry(2)] }))
+  const appended = log.append({ entries: [{ ...entry(3), data: Buffer.from('small') }] })
+  const found = await world.settle(log.readHeld(1, 600))
+  expect(found.map(({ index }) => index)).toEqual([1])
+  await world.settle(appended)
+})

@@ -221,7 +221,10 @@ export class GroupLog implements LogStorage, PlacementSink {
       if (this.#shared.failure !== undefined) throw this.#shared.failure
       const placement = new PlacementBuilder()
       const bytes = this.held.collect(next, bytesMax, placement)
-      const young = this.#youngFrom(Math.max(next, this.held.index.lastIndex + 1), bytesMax - bytes, placement)
+      const { lastIndex } = this.held.index
+      // The entries in memory may follow only if none on disk is left out before them.
+      const isCutShort = (placement.indexes.at(-1) ?? lastIndex) < lastIndex
+      const young = isCutShort ? [] : this.#youngFrom(Math.max(next, lastIndex + 1), bytesMax - bytes, placement)
       if (placement.indexes.length === 0) return young
       const old = await this.#readPlaced(placement)
       if (this.#isStoredElsewhere(placement, old)) continue
