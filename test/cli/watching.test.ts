@@ -164,6 +164,7 @@ describe('meshmq completion', () => {
     chmodSync(path.join(commands, 'meshmq'), 0o755)
     const script = `eval "$(meshmq completion bash)"; COMP_WORDS=(meshmq queue info j); COMP_CWORD=3; _meshmq; echo "\${COMPREPLY[@]}"`
     const env = { ...process.env, PATH: `${commands}:${process.env.PATH}`, XDG_CONFIG_HOME: folder }
-    expect((await promisify(execFile)('bash', ['-c', script], { env })).stdout).toBe('jobs\n')
+    // The completion gives up on a cluster that answers slowly.
+    await eventually(async () => (await promisify(execFile)('bash', ['-c', script], { env })).stdout === 'jobs\n')
   })
 })

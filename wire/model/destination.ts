@@ -35,9 +35,9 @@ export function destinedQueue(destination: string): string | undefined {
 }
 
 export function exchangeDestination({ exchange, keys, headers }: ExchangeDestination): string {
-  const [key = '', ...others] = keys
-  const tail = headers === undefined && others.length === 0 ? [] : [headers ?? '', ...others]
-  return EXCHANGE_MARK + [exchange, key, ...tail].join(SEPARATOR)
+  const start = EXCHANGE_MARK + exchange + SEPARATOR + (keys[0] ?? '')
+  if (headers === undefined && keys.length <= 1) return start
+  return [start, headers ?? '', ...keys.slice(1)].join(SEPARATOR)
 }
 
 /** Returns the exchange with the keys, or undefined if the destination is a topic or a queue. */
@@ -49,8 +49,14 @@ export function destinedExchange(destination: string): ExchangeDestination | und
 
 /** The destination as a consumer sees it: the topic, or the first routing key with its exchange. */
 export function deliveredDestination(destination: string): { readonly topic: string; readonly exchange?: string } {
-  const route = destinedExchange(destination)
   // A message that is sent directly to a queue has the queue's name as its topic.
-  if (route === undefined) return { topic: destinedQueue(destination) ?? destination }
-  return { topic: route.keys[0]!, exchange: route.exchange }
+  if (!destination.startsWith(EXCHANGE_MARK)) return { topic: destinedQueue(destination) ?? destination }
+  const exchangeEnd = endOfPart(destination, 0)
+  const topic = destination.slice(exchangeEnd + 1, endOfPart(destination, exchangeEnd + 1))
+  return { topic, exchange: destination.slice(EXCHANGE_MARK.length, exchangeEnd) }
+}
+
+function endOfPart(destination: string, from: number): number {
+  const at = destination.indexOf(SEPARATOR, from)
+  return at < 0 ? destination.length : at
 }

@@ -192,12 +192,10 @@ export class Consumers {
   }
 
   #deliver({ consumerTag, noAck, queue, withCount, ackTimeoutMs }: DeliverySettings, delivery: RawDelivery): void {
-    const fields = {
-      consumerTag,
-      ...this.#take(delivery, noAck, ackTimeoutMs),
-      ...originOf(this.#context.host, delivery, queue),
-    }
-    this.#passOn({ name: 'basic.deliver', ...fields }, delivery, withCount)
+    const { deliveryTag, redelivered } = this.#take(delivery, noAck, ackTimeoutMs)
+    const { exchange, routingKey } = originOf(this.#context.host, delivery, queue)
+    const method = { name: 'basic.deliver', consumerTag, deliveryTag, redelivered, exchange, routingKey } as const
+    this.#passOn(method, delivery, withCount)
   }
 
   #passOn(method: Method, delivery: RawDelivery, withCount: boolean): void {

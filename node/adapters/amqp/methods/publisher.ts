@@ -97,7 +97,10 @@ export class Publisher {
     const { host } = this.#context
     const delayMs = this.#delayOf(method.exchange, headers)
     const visible = this.#forwarded(withPortableLongs(content.properties, longs), properties)
-    const forwarded = { ...content, properties: delayMs === undefined ? visible : withElapsedDelay(visible, delayMs) }
+    const forwarded = {
+      body: content.body,
+      properties: delayMs === undefined ? visible : withElapsedDelay(visible, delayMs),
+    }
     const attributes = attributesOf(method, properties, delayMs, this.#raw)
     return { method, content, forwarded, keys, headers, bytes: messageOf(host, forwarded), attributes }
   }
