@@ -233,7 +233,11 @@ describe('the bytes of a checkpoint', () => {
 describe('the references of a checkpoint', () => {
   it('are the entries of all messages and errors that are left', () => {
     const check = (machine: Machine, model: Model) => {
-      const needed = model.messages.flatMap(({ index, deaths }) => [index, ...deaths.map(({ error }) => error?.index)])
+      const needed = model.messages.flatMap(({ index, lastError, deaths }) => [
+        index,
+        lastError?.index,
+        ...deaths.map(({ error }) => error?.index),
+      ])
       const expected = [...new Set(needed.filter((each) => each !== undefined))].sort((a, b) => a - b)
       const captured = machine.checkpoint()
       bytesOf(captured)
