@@ -113,7 +113,7 @@ export const areas: readonly Area[] = [
   nodeArea('members', 'peers group'),
   nodeArea('gateway', 'ws machine net group', { packages: { zod: ['node'] } }),
   nodeArea('checkpointing', 'machine storage peers group'),
-  nodeArea('admin', 'machine members gateway', {
+  nodeArea('admin', 'machine members', {
     packages: { node: ['node'], 'prom-client': ['node'], zod: ['node/admin/cluster.ts'] },
     index: 'node/admin/index.ts',
   }),

@@ -1,13 +1,15 @@
 /** What the management API reads from its node, and what a route knows about a request. */
+
+import type { HistoryRow, QueueRates } from '../../../wire/frames/session.ts'
 import type { Access, Credentials, User } from '../../auth/access.ts'
-import type { RateHistory } from '../../gateway/queries/rate-history.ts'
 import type { Machine } from '../../machine/index.ts'
 import type { AdminSource } from '../source.ts'
 
 export interface ManagementSource {
   /** The node's replica of the state. The API only reads it. */
   readonly group: { readonly machine: Machine }
-  readonly rates: Pick<RateHistory, 'ratesOf' | 'rows'>
+  /** The measured message rates: of the cluster over time, and of one queue by its id. */
+  readonly rates: { readonly rows: readonly HistoryRow[]; ratesOf(queue: number): QueueRates | undefined }
   /** Decides which web pages may use the node. */
   readonly origins: { accepts(origin: string, host?: string): boolean }
   /** Whether the node's ports use TLS. */
