@@ -1,8 +1,10 @@
 /** One message, found by its id: the queues that have it, its body, headers and history, and the actions on it. */
+
 import type { Client, ListedMessage, MessageCopy, MessageWhereabouts } from '../../client/browser.ts'
 import { MeshError } from '../../client/browser.ts'
 import { bytes, count, moment } from '../format.ts'
 import { bodyText, decodingError, valueText } from '../messages/body-text.ts'
+import { HeaderList } from '../messages/headers.tsx'
 import { History } from '../messages/history.tsx'
 import { MessageActions, originOf } from '../messages/message-actions.tsx'
 import type { PageProps } from '../page.ts'
@@ -124,13 +126,7 @@ function Content({ message }: { readonly message: ListedMessage }) {
         <section>
           <h2>Headers</h2>
           {Object.keys(message.headers).length === 0 && <span class="quiet">None.</span>}
-          <dl class="details">
-            {Object.entries(message.headers).map(([name, value]) => (
-              <Detail key={name} label={name}>
-                {valueText(value)}
-              </Detail>
-            ))}
-          </dl>
+          <HeaderList headers={message.headers} />
         </section>
       </div>
     </>

@@ -1,7 +1,9 @@
 /** One schedule: its rule, runs and message, and the actions on it. */
+
 import type { Schedule } from '../../client/browser.ts'
 import { count, duration, moment, relative } from '../format.ts'
 import { valueText } from '../messages/body-text.ts'
+import { HeaderList } from '../messages/headers.tsx'
 import type { PageProps } from '../page.ts'
 import { Detail } from '../parts/details.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
@@ -56,13 +58,7 @@ function Details({ schedule }: { readonly schedule: Schedule }) {
       {message !== undefined && (
         <>
           <h2>Message</h2>
-          <dl class="details">
-            {Object.entries(message.headers).map(([name, value]) => (
-              <Detail key={name} label={name}>
-                {valueText(value)}
-              </Detail>
-            ))}
-          </dl>
+          <HeaderList headers={message.headers} />
           <pre>{valueText(message.body, 2)}</pre>
         </>
       )}

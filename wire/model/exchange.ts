@@ -11,6 +11,17 @@ export const exchangeKinds = ['direct', 'fanout', 'topic', 'headers', 'consisten
  */
 export type ExchangeKind = (typeof exchangeKinds)[number]
 
+/** The values of the argument `x-match` in a binding of a headers exchange. */
+export const matchModes: readonly unknown[] = ['all', 'any', 'all-with-x', 'any-with-x']
+
+/** The highest weight of a binding of a consistent-hash exchange. */
+export const WEIGHT_MAX = 1_000_000
+
+/** Whether a binding of a consistent-hash exchange may have this key. */
+export function isWeight(key: string): boolean {
+  return /^\d+$/.test(key) && Number(key) >= 1 && Number(key) <= WEIGHT_MAX
+}
+
 /** The default exchange, which is not stored: the routing key is the name of the queue that gets the message. */
 export const DEFAULT_EXCHANGE = ''
 

@@ -36,6 +36,11 @@ export function prefixOf(virtualHost: string): string {
     .join('%2e')
 }
 
+/** The pattern of all names in a virtual host. `PREFIX.#` would also match the name `PREFIX` of `/`. */
+export function allOf(prefix: string): string {
+  return `${prefix}.*.#`
+}
+
 /** Returns why no virtual host can be added with this name, or undefined if one can. */
 export function virtualHostProblem(name: string): string | undefined {
   if (name === '') return 'the name of the virtual host is empty'
@@ -114,7 +119,7 @@ export class Namespace {
 
 /** Whether the user has a permission for any name in the virtual host. */
 export function mayUseHost({ rights, denied }: Permissions, prefix: string): boolean {
-  const names = `${prefix}.*.#`
+  const names = allOf(prefix)
   return (['queues', 'publish'] as const).some((right) => {
     return (
       rights[right]?.some((pattern) => overlaps(pattern, names)) &&
@@ -133,5 +138,5 @@ export function isConfinedToHosts({ rights }: Permissions, prefixes: Prefixes): 
 /** Whether the pattern stands for a whole virtual host. */
 export function isHostPattern(pattern: string, prefixes: Prefixes): boolean {
   const prefix = prefixIn(pattern, prefixes)
-  return prefix !== undefined && (pattern === `${prefix}.*.#` || pattern === `${prefix}.#`)
+  return prefix !== undefined && (pattern === allOf(prefix) || pattern === `${prefix}.#`)
 }

@@ -88,7 +88,7 @@ async function begin(
     }
   }
   // A short queue refers to fewer entries than a binary search may read.
-  const { ready = 0, delayed = 0, unsettled = 0 } = machine.queueStats(name) ?? {}
+  const { ready = 0, delayed = 0, unsettled = 0 } = machine.queueSummary(name) ?? {}
   return {
     from: ready + delayed + unsettled <= PROBES_MAX ? 1 : 0,
     to: machine.appliedIndex,

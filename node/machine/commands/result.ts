@@ -47,6 +47,10 @@ export function limitExceeded(message: string): Rejection {
   return { code: 'LimitExceeded', message }
 }
 
+export function precondition(message: string): Rejection {
+  return { code: 'Precondition', message }
+}
+
 export function notYours(queue: Queue): Rejection {
   return { code: 'Precondition', message: `the queue '${queue.name}' is exclusive to another session` }
 }

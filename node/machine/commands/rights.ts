@@ -2,11 +2,13 @@
  * The right (permission) that each command needs. A command that is missing here does not compile. Invalid fields are
  * left for the command to reject, so that no error text contains arbitrary client input.
  */
+
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { exchangeNameProblem, patternProblem, queueNameProblem } from '../../../wire/model/names.ts'
 import { queueSettingProblem } from '../../../wire/model/queue-settings.ts'
 import { exclusiveMessagesText } from '../../../wire/model/rights.ts'
+import { allOf } from '../../../wire/model/virtual-host.ts'
 import { DEAD_LETTERS } from '../delivery/dead-letters.ts'
 import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
 import { isWanted } from '../lifecycle/queues.ts'
@@ -233,7 +235,7 @@ function lackOfDeadLetterTarget(state: State, session: Session, { settings }: Fi
   const host = state.exchanges.hostOfDefault(exchange)
   if (host !== undefined) {
     return key === '#'
-      ? lack(state, session, 'queues', `${host.prefix}.*.#`)
+      ? lack(state, session, 'queues', allOf(host.prefix!))
       : useOf(state, session, host.fullName(String(key)))
   }
   const isTopic = exchange === TOPICS_EXCHANGE && typeof key === 'string' && patternProblem(key) === undefined

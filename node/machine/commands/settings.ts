@@ -1,4 +1,5 @@
 /** Parses changes of queue settings, and checks them against the other queues. */
+
 import {
   type FixedSettings,
   type Overflow,
@@ -13,7 +14,7 @@ import { canKeepDeadLetters, DEAD_LETTERS, deadLetterQueue } from '../delivery/d
 import { changeSettings, isWanted } from '../lifecycle/queues.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Queue, State } from '../state/state.ts'
-import { invalid } from './result.ts'
+import { invalid, precondition } from './result.ts'
 
 /** Says why the setting cannot be changed to this value. Null unsets a setting. */
 export function changeProblem(state: State, name: QueueSettingName, value: unknown): string | undefined {
@@ -89,8 +90,4 @@ export function deletionRejection(state: State, queue: Queue): Rejection | undef
   return isWanted(state, queue)
     ? precondition(`the queue '${name}' gets the dead letters of others, whose deadLetter names it`)
     : undefined
-}
-
-function precondition(message: string): Rejection {
-  return { code: 'Precondition', message }
 }

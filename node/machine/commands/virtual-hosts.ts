@@ -1,13 +1,13 @@
 /** Commands that add and remove virtual hosts (wire/model/virtual-host.ts). */
+
 import { limits } from '../../../wire/limits.ts'
 import { RESERVED_EXCHANGES } from '../../../wire/model/exchange.ts'
 import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import { prefixOf, virtualHostProblem } from '../../../wire/model/virtual-host.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
-import type { Rejection } from '../state/outcomes.ts'
 import type { Queue, Session, State } from '../state/state.ts'
-import { type CommandResult, invalid, limitExceeded } from './result.ts'
+import { type CommandResult, invalid, limitExceeded, precondition } from './result.ts'
 
 export function addVirtualHost({ state }: ApplyContext, _session: Session, fields: Fields): CommandResult {
   const { virtualHost: name, adopt = false } = fields
@@ -136,8 +136,4 @@ function deadLetterTarget({ deadLetter }: StoredQueueSettings): string | undefin
 function firstOf(noun: string, items: readonly { readonly name: string }[]): string | undefined {
   if (items.length === 0) return undefined
   return `the ${noun} '${items.reduce((first, each) => (each.name < first.name ? each : first)).name}'`
-}
-
-function precondition(message: string): Rejection {
-  return { code: 'Precondition', message }
 }

@@ -3,9 +3,7 @@
  * value, and the highest score wins. The result does not depend on the order of the bindings, and a new or removed
  * binding moves only the values that it wins or had won.
  */
-
-/** The highest weight of a binding. */
-const WEIGHT_MAX = 1_000_000
+import { isWeight, WEIGHT_MAX } from '../../../wire/model/exchange.ts'
 
 /** A binding's share in the draw. */
 export interface Share {
@@ -16,7 +14,7 @@ export interface Share {
 
 /** Returns why this binding key is not a weight, or undefined if it is one. */
 export function weightProblem(key: string): string | undefined {
-  if (/^\d+$/.test(key) && Number(key) >= 1 && Number(key) <= WEIGHT_MAX) return undefined
+  if (isWeight(key)) return undefined
   return `the binding key of a consistent-hash exchange is a weight: an integer from 1 to ${WEIGHT_MAX}`
 }
 

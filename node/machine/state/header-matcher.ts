@@ -3,7 +3,9 @@
  * defines. The argument `x-match` says how many must be equal: `all` (the default) or `any`. Those whose names begin
  * with `x-` do not count, unless `x-match` is `all-with-x` or `any-with-x`.
  */
+
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
+import { matchModes } from '../../../wire/model/exchange.ts'
 
 /** A value that is compared by `===`. A value that JSON cannot represent is an array with one string. */
 type HeaderValue = null | boolean | number | string | readonly string[]
@@ -23,8 +25,6 @@ export class Headers {
   }
 }
 
-const modes = ['all', 'any', 'all-with-x', 'any-with-x']
-
 /** Says why a binding cannot have these arguments. Undefined if it can. */
 export function argumentsProblem(text: string): string | undefined {
   const values = readValues(text)
@@ -38,8 +38,8 @@ export function argumentsProblem(text: string): string | undefined {
 /** Says why a headers exchange cannot compare these arguments. Undefined if it can. */
 export function matchProblem(text: string): string | undefined {
   const mode = readValues(text)?.get('x-match')
-  if (mode === undefined || modes.includes(mode as string)) return undefined
-  return `the argument x-match is none of ${modes.join(', ')}`
+  if (mode === undefined || matchModes.includes(mode)) return undefined
+  return `the argument x-match is none of ${matchModes.join(', ')}`
 }
 
 type Wanted = readonly [name: string, value: HeaderValue]

@@ -2,8 +2,10 @@
  * The schedules of the cluster. The machine knows no calendar, since time zone data differs between nodes: a row has
  * its next due time, and the leader proposes the one after it with each run (apply/fire.ts).
  */
+
 import { queueDestination } from '../../../wire/model/destination.ts'
 import { base64Bytes, type MissedPolicy, type ScheduleDefinition } from '../../../wire/model/schedule.ts'
+import { Tally } from '../base/tally.ts'
 
 /** A definition with its defaults filled in, without the owner and without absent fields. */
 export type StoredDefinition = Omit<ScheduleDefinition, 'owner'> & { readonly missed: MissedPolicy }
@@ -40,7 +42,7 @@ export class Schedules {
   /** In the order of their generated ids. */
   readonly #byId = new Map<number, Schedule>()
   readonly #ids = new Map<string, number>()
-  readonly #countsByOwner = new Map<string, number>()
+  readonly #countsByOwner = new Tally()
   #bytes = 0
 
   get size(): number {
@@ -65,7 +67,7 @@ export class Schedules {
   }
 
   countOf(owner: string): number {
-    return this.#countsByOwner.get(owner) ?? 0
+    return this.#countsByOwner.of(owner)
   }
 
   /** Adds the row, or replaces the one with its id and name. */
@@ -85,9 +87,7 @@ export class Schedules {
 
   #count(schedule: Schedule, change: 1 | -1): void {
     this.#bytes += change * bytesOf(schedule)
-    const count = this.countOf(schedule.owner) + change
-    if (count === 0) this.#countsByOwner.delete(schedule.owner)
-    else this.#countsByOwner.set(schedule.owner, count)
+    this.#countsByOwner.add(schedule.owner, change)
   }
 }
 

@@ -1,6 +1,7 @@
 /** A virtual host while it is translated: its items in the file, its names in the cluster, and what was left out. */
+
 import { overlaps } from '../../../../wire/model/rights.ts'
-import { Namespace } from '../../../../wire/model/virtual-host.ts'
+import { allOf, Namespace } from '../../../../wire/model/virtual-host.ts'
 import { Expression } from './expression.ts'
 import type { FileHost } from './file.ts'
 
@@ -53,11 +54,6 @@ export class Host {
     const [first = ''] = pattern.split('.')
     return this.#prefixes.has(first) && overlaps(pattern, allOf(first)) ? undefined : pattern
   }
-}
-
-/** The pattern for all names of a virtual host. `PREFIX.#` would also match the queue `PREFIX` of `/`. */
-export function allOf(prefix: string): string {
-  return `${prefix}.*.#`
 }
 
 export function beginsWithWildcard(pattern: string): boolean {

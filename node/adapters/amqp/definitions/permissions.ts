@@ -3,12 +3,14 @@
  * together, so a name gets it only if all three expressions match. One excess remains: `publish` for an exchange also
  * allows the topic of the same name.
  */
+
 import { limits } from '../../../../wire/limits.ts'
 import { builtInExchanges, TOPICS_EXCHANGE } from '../../../../wire/model/exchange.ts'
 import { patternProblem } from '../../../../wire/model/names.ts'
 import { covers, overlaps } from '../../../../wire/model/rights.ts'
+import { allOf } from '../../../../wire/model/virtual-host.ts'
 import type { Expression } from './expression.ts'
-import { allOf, beginsWithWildcard, DEAD_LETTERS, type Host } from './host.ts'
+import { beginsWithWildcard, DEAD_LETTERS, type Host } from './host.ts'
 
 const BUILT_IN = Object.keys(builtInExchanges)
 

@@ -2,11 +2,19 @@
  * Translates the exchanges, queues and bindings of a virtual host, with the mapping that the adapter applies to AMQP
  * declarations. So applications can redeclare them.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import type { Definitions } from '../../../../client/index.ts'
 import { limits } from '../../../../wire/limits.ts'
 import { INCOMPARABLE, valueText } from '../../../../wire/message/header-text.ts'
-import { builtInExchanges, type ExchangeSource, RESERVED_EXCHANGES } from '../../../../wire/model/exchange.ts'
+import {
+  builtInExchanges,
+  type ExchangeSource,
+  isWeight,
+  matchModes,
+  RESERVED_EXCHANGES,
+  WEIGHT_MAX,
+} from '../../../../wire/model/exchange.ts'
 import { exchangeNameProblem, queueNameProblem, routingKeyProblem } from '../../../../wire/model/names.ts'
 import {
   type QueueSettingName,
@@ -19,9 +27,6 @@ import { readDeclaration, unknownArguments } from '../mapping/queue-arguments.ts
 import { sourceOf } from '../methods/bindings.ts'
 import type { FileHost } from './file.ts'
 import type { Host } from './host.ts'
-
-const MATCH_MODES: readonly unknown[] = ['all', 'any', 'all-with-x', 'any-with-x']
-const WEIGHT_MAX = 1_000_000
 
 type FileQueue = FileHost['queues'][number]
 type Exchange = NonNullable<Definitions['exchanges']>[number]
@@ -105,9 +110,9 @@ export class Topology {
 
   #addBinding({ namespace }: Host, binding: FileHost['bindings'][number]): string | undefined {
     const { source, destination, destination_type: type } = binding
-    const isWeight = this.exchanges.get(namespace.fullName(source))?.kind === 'consistent-hash'
+    const isHashed = this.exchanges.get(namespace.fullName(source))?.kind === 'consistent-hash'
     // RabbitMQ accepts a weight with a sign.
-    const key = isWeight ? binding.routing_key.replace(/^\+/, '') : binding.routing_key
+    const key = isHashed ? binding.routing_key.replace(/^\+/, '') : binding.routing_key
     // Each queue is bound to the default exchange by its name.
     if (source === '')
       return type === 'queue' && key === destination ? undefined : 'the default exchange has no bindings'
@@ -147,9 +152,8 @@ function conditionProblem(
   if (Object.values(table).some((value) => valueText(value) === INCOMPARABLE))
     return 'an argument is too long to be compared'
   const { 'x-match': mode = 'all' } = table
-  if (kind === 'headers' && !MATCH_MODES.includes(mode)) return `'x-match' is none of ${MATCH_MODES.join(', ')}`
-  const isWeight = /^\d+$/.test(key) && Number(key) >= 1 && Number(key) <= WEIGHT_MAX
-  return kind === 'consistent-hash' && !isWeight ? `its key is not a weight from 1 to ${WEIGHT_MAX}` : undefined
+  if (kind === 'headers' && !matchModes.includes(mode)) return `'x-match' is none of ${matchModes.join(', ')}`
+  return kind === 'consistent-hash' && !isWeight(key) ? `its key is not a weight from 1 to ${WEIGHT_MAX}` : undefined
 }
 
 function reservedProblem(name: string): string | undefined {

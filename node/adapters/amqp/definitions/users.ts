@@ -1,12 +1,14 @@
 /** Translates users with their passwords, tags and limits. A user that the cluster has already keeps what it has. */
+
 import { createHash, randomBytes } from 'node:crypto'
 import { setImmediate } from 'node:timers/promises'
 import type { Definitions } from '../../../../client/index.ts'
 import { quotaProblem } from '../../../../wire/model/quotas.ts'
 import { covers, isAllowed, loginNameProblem, overlaps, WRAPPED_PASSWORD_HASH } from '../../../../wire/model/rights.ts'
+import { allOf } from '../../../../wire/model/virtual-host.ts'
 import { DIGEST_SALT_BYTES, type SaltedDigest, wrapDigest } from '../../../auth/passwords.ts'
 import type { FileUser } from './file.ts'
-import { allOf, beginsWithWildcard, DEAD_LETTERS, type Host, type Omission } from './host.ts'
+import { beginsWithWildcard, DEAD_LETTERS, type Host, type Omission } from './host.ts'
 import { type PatternPermissions, translatePermissions } from './permissions.ts'
 
 type User = NonNullable<Definitions['users']>[number]
