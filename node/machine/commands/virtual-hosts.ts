@@ -30,6 +30,7 @@ export function addVirtualHost({ state }: ApplyContext, _session: Session, field
   if (user !== undefined) {
     return precondition(`the prefix '${start}' is in use by ${user}; with adopt, such names move to the virtual host`)
   }
+  state.walked += state.queues.size
   const leaving = firstOf(
     'queue',
     [...state.queues.values()].filter((queue) => deadLettersLeave(queue, start)),

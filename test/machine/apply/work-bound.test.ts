@@ -75,3 +75,13 @@ it('Messages of many sizes for many queues are cut off at the budget, and not af
   expect(effects.map(({ type }) => type)).toEqual(['confirm', 'gap'])
   expectBounded(world.machine)
 })
+
+it('Adopting a prefix counts its scan of all queues as work', () => {
+  const { world, client } = scene(new World())
+  const queues = 2_000
+  for (let i = 0; i < queues; i++) client.control({ type: 'declareQueue', queue: `q${i}` })
+  const fitting = Math.ceil(constants.COMMAND_WORK_PER_ENTRY_MAX / queues)
+  const adopt = (i: number) => client.controlFrame({ type: 'addVirtualHost', virtualHost: `v${i}`, adopt: true })
+  world.apply(...Array.from({ length: 2 * fitting }, (_, i) => adopt(i)))
+  expect(world.machine.prefixes.size).toBe(fitting)
+})
