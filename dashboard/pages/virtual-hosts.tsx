@@ -1,5 +1,7 @@
 /** The virtual hosts of AMQP clients. */
+
 import type { VirtualHost } from '../../client/browser.ts'
+import { allOf } from '../../wire/model/virtual-host.ts'
 import { count, counted } from '../format.ts'
 import type { PageProps } from '../page.ts'
 import { Action } from '../parts/action.tsx'
@@ -58,7 +60,7 @@ export function VirtualHosts({ route }: PageProps) {
           <tr key={host.name}>
             <td class="name">{host.name}</td>
             <td class="name minor">
-              <code>{host.prefix}.#</code>
+              <code>{allOf(host.prefix)}</code>
             </td>
             <td class="number">
               <a href={linkTo('queues', undefined, { search: `${host.prefix}.` })}>{count(host.queues)}</a>
