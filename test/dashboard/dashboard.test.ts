@@ -81,7 +81,7 @@ it('Names, bodies and errors that look like HTML stay text', async () => {
 
   const page = await openDashboard(url, 'queues')
   await page.getByRole('link', { name: html, exact: true }).click()
-  await page.getByRole('heading', { name: html }).waitFor()
+  await page.getByRole('heading', { level: 1, name: html }).waitFor()
   const isText = async (shown: Locator) => {
     await shown.first().waitFor()
     expect(await page.locator('img').count()).toBe(0)
@@ -92,7 +92,7 @@ it('Names, bodies and errors that look like HTML stay text', async () => {
   expect(await page.getByRole('definition').getByText('{"type":"img","props":{}}').count()).toBe(2)
   for (const name of ['Connections', 'Schedules']) {
     await go(page, name)
-    await page.getByRole('heading', { name }).waitFor()
+    await page.getByRole('heading', { level: 1, name }).waitFor()
     await isText(page.getByRole('cell', { name: html }))
   }
 })
@@ -239,7 +239,7 @@ describe('The layout of the pages', () => {
     ['dark', 'rgb(21, 24, 29)'],
   ] as const)('follows the setting of the system: %s', async (colorScheme, background) => {
     const page = await openDashboard(url, '', { colorScheme })
-    await page.getByRole('heading', { name: 'Overview' }).waitFor()
+    await page.getByRole('heading', { level: 1, name: 'Overview' }).waitFor()
     expect(await page.evaluate(() => getComputedStyle(document.body).backgroundColor)).toBe(background)
   })
 })

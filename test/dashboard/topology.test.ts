@@ -46,7 +46,7 @@ it('The empty overview leads to a first queue, which is then bound, changed and 
   expect(await failAction(page, 'Declare queue', again)).toBe('The queue first exists already.')
   await page.getByRole('link', { name: 'first' }).click()
   await runAction(page, 'Delete queue')
-  await page.getByRole('heading', { name: 'Queues' }).waitFor()
+  await page.getByRole('heading', { level: 1, name: 'Queues' }).waitFor()
   await expect(stats()).rejects.toMatchObject({ code: 'NotFound' })
 })
 
