@@ -6,11 +6,11 @@
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { builtProgram } from './brokers/cluster.ts'
 import { MeshmqBroker } from './brokers/meshmq.ts'
+import { readBuild } from './build.ts'
 import { compareBrokers } from './comparison/compare.ts'
 import { type BenchOptions, parseBenchOptions, type WorkloadName } from './options.ts'
-import { formatRuns } from './stats/figures.ts'
+import { formatRows } from './stats/figures.ts'
 import { describeMachine, machineTime, requireRealDisk, stolenTimeWarning } from './stats/system.ts'
 import { backlogWorkload } from './workloads/backlog.ts'
 import { catchUpWorkload } from './workloads/catch-up.ts'
@@ -63,24 +63,6 @@ async function runRow(options: BenchOptions, run: RowRun, stopped: AbortSignal):
   return [await runOn(new Bench(options, broker), run, stopped)].flat()
 }
 
-/** Prints the rows of one workload. A row with different columns starts a new table. */
-function printWorkload(rows: readonly Row[]): void {
-  if (rows.length === 0) return
-  const line = (cells: readonly string[]) => `| ${cells.join(' | ')} |\n`
-  let columns: readonly string[] = []
-  let text = ''
-  for (const { name, runs } of rows) {
-    const own = Object.keys(runs[0] ?? {})
-    if (own.join() !== columns.join()) {
-      if (text !== '') text += '\n'
-      text += line(['', ...own]) + line(['---', ...own.map(() => '---')])
-      columns = own
-    }
-    text += line([name, ...columns.map((column) => formatRuns(runs.map((run) => run[column]!)))])
-  }
-  process.stdout.write(`\n${text}`)
-}
-
 /** Runs one row. A failure is returned as a row with a problem, so that the other rows can continue. */
 async function tryRow(name: string, options: BenchOptions, run: RowRun, stopped: AbortSignal): Promise<Row[]> {
   try {
@@ -111,7 +93,7 @@ async function measureMeshmq(options: BenchOptions, stopped: AbortSignal, rows: 
         own.push(...measured)
       }
     } finally {
-      printWorkload(own.filter(({ runs }) => runs.length > 0))
+      process.stdout.write(formatRows(own.filter(({ runs }) => runs.length > 0)))
       rows.push(...own)
     }
   }
@@ -126,12 +108,12 @@ async function main(): Promise<void> {
 
 function printSoak(file: string): Row[] {
   const rows = readSoak(file)
-  printWorkload(rows)
+  process.stdout.write(formatRows(rows))
   return rows
 }
 
 async function measure(options: BenchOptions): Promise<Row[]> {
-  builtProgram()
+  readBuild()
   requireRealDisk(options.directory)
   const stopping = new AbortController()
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stopping.abort(new Error('stopped')))

@@ -41,8 +41,30 @@ export type SharedName = (typeof sharedNames)[number]
 /** The workloads that --slices measures. */
 const slicedNames: readonly WorkloadName[] = ['request-reply', 'publish-latency']
 
-export const peerNames = ['nats', 'rabbitmq', 'redis', 'redis-everysec'] as const
+export const peerNames = ['nats', 'nats-sync', 'rabbitmq', 'redis', 'redis-everysec'] as const
 export type PeerName = (typeof peerNames)[number]
+
+export function isPeer(name: string): name is PeerName {
+  return peerNames.some((peer) => peer === name)
+}
+
+/** What --peers accepts: a peer, the floor for bytes, or another built checkout of meshmq. */
+export type ContenderName = PeerName | 'floor' | `build:${string}`
+const contenderChoices = [...peerNames, 'floor', 'build:DIR']
+
+/** The workloads that the floor can run. */
+const floorNames: readonly WorkloadName[] = ['publish', 'publish-latency']
+
+/** True if the contender takes part in the workload. */
+export function canRun(contender: ContenderName, workload: WorkloadName): boolean {
+  if (contender === 'floor') return floorNames.includes(workload)
+  return sharedNames.some((name) => name === workload)
+}
+
+/** The checkout that `build:DIR` names. Undefined for other contenders. */
+export function buildOf(contender: string): string | undefined {
+  return /^build:(.+)$/.exec(contender)?.[1]
+}
 
 export interface BenchOptions {
   readonly workloads: readonly WorkloadName[]
@@ -56,13 +78,19 @@ export interface BenchOptions {
   readonly seconds: number
   /** `publish-consume` and `fan-out`: the messages of a run. Undefined: enough for about `seconds`. */
   readonly messages: number | undefined
-  /** Publishes in flight. */
+  /** The most publishes in flight. */
   readonly window: number
+  /** The most bytes of bodies in flight. */
+  readonly windowBytes: number
+  /** The most bytes of bodies that one run publishes. Each node stores them. */
+  readonly runBytes: number
   readonly prefetch: number
   /** `publish-consume`: features of messages and queues, one row for each. */
   readonly features: readonly FeatureName[]
   /** Brokers that run the same workloads, interleaved with meshmq. */
-  readonly peers: readonly PeerName[]
+  readonly peers: readonly ContenderName[]
+  /** The built checkout whose nodes and SDK are measured. Undefined: this one. */
+  readonly build?: string
   /** All brokers stay up, and each gets this many time slices in a run. Undefined: one runs after the other. */
   readonly slices: number | undefined
   /** The directory of the peers' executables, if they are not in the PATH. */
@@ -81,8 +109,8 @@ export interface BenchOptions {
   readonly profile: readonly string[]
   /** `failover`: how many seconds to publish after the kill. */
   readonly afterSeconds: number
-  /** The size of the backlog in `backlog`, `catch-up` and `under-load`. */
-  readonly backlog: number
+  /** The size of the backlog in `backlog`, `catch-up` and `under-load`. Undefined: it depends on the size. */
+  readonly backlog: number | undefined
   /** The duration of `soak`, `retries`, and each row of `under-load`. Undefined: the workload's default. */
   readonly minutes: number | undefined
   /** `soak` and `under-load`: percentages of the peak throughput. Empty: the workload's default. */
@@ -110,8 +138,10 @@ Options:
   --reps=3          runs of each row
   --warm-up=2       seconds before the measured part of a run
   --secs=6          seconds of the measured part
-  --window=1000     publishes in flight
-  --prefetch=2000   of consumers
+  --window=1000     the most publishes in flight
+  --window-mib=32   the most bytes in flight, which lowers --window for large messages
+  --prefetch=2000   of consumers, up to twice the bytes of --window-mib
+  --run-mib=1536    a run ends early when it has published this much
   --on=leader       or follower: the node that clients connect to
   --dir=data/bench  data directory, on a real disk
   --port=17101      the first of ten ports
@@ -120,6 +150,8 @@ Options:
 
 Other brokers (${sharedNames.join(', ')}):
   --peers=${peerNames.join(',')}   brokers to run interleaved with meshmq
+  --peers=floor     ${floorNames.join(', ')}: a minimal program that only replicates and syncs
+  --peers=build:DIR the nodes and the SDK of another built checkout
   --slices=20       ${slicedNames.join(', ')}: all brokers stay up, and each gets 20 slices of 0.5 s (alias: --turns)
   --programs=DIR    the peers' executables, if they are not in the PATH
   --amqp            uses meshmq through amqplib, too
@@ -129,7 +161,7 @@ Single workloads:
   --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs)
   --with=plain,key  publish-consume: one row for each feature: ${featureNames.join(', ')}
   --after=12        failover: seconds after the kill
-  --backlog=1000000 backlog, catch-up, under-load: messages in the backlog
+  --backlog=1000000 backlog, catch-up, under-load: messages in the backlog (default: at most --run-mib)
   --load=25,50,75   under-load, soak: percent of the peak throughput
   --rate=50000      under-load, soak: messages a second, in place of --load
   --minutes=60      under-load (each row), soak, retries: duration
@@ -144,6 +176,8 @@ const definitions = {
   secs: { type: 'string', default: '6' },
   messages: { type: 'string' },
   window: { type: 'string', default: '1000' },
+  'window-mib': { type: 'string', default: '32' },
+  'run-mib': { type: 'string', default: '1536' },
   prefetch: { type: 'string', default: '2000' },
   with: { type: 'string', default: 'plain' },
   peers: { type: 'string', default: '' },
@@ -157,7 +191,7 @@ const definitions = {
   on: { type: 'string', default: 'leader' },
   profile: { type: 'string', default: '' },
   after: { type: 'string', default: '12' },
-  backlog: { type: 'string', default: '1000000' },
+  backlog: { type: 'string' },
   minutes: { type: 'string' },
   load: { type: 'string', default: '' },
   like: { type: 'string', default: loadPaths.join(',') },
@@ -177,7 +211,7 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
   }
   if (values.on !== 'leader' && values.on !== 'follower') throw new Error('--on must be leader or follower')
   const { amqp } = values
-  const peers = split(values.peers).map(peerName)
+  const peers = split(values.peers).map(contenderName)
   const compares = amqp || peers.length > 0
   const slicesText = values.slices ?? values.turns
   const slices = slicesText === undefined ? undefined : integer('slices', slicesText)
@@ -189,6 +223,11 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
   if (unknown !== undefined) {
     const problem = slices === undefined ? 'is for the SDK of meshmq' : 'does not run in time slices'
     throw new Error(`${unknown} ${problem}: choose from ${known.join(', ')}`)
+  }
+  const idle = peers.find((peer) => !workloads.some((name) => canRun(peer, name)))
+  if (idle !== undefined) {
+    const its = workloadNames.filter((name) => canRun(idle, name))
+    throw new Error(`${idle} runs none of these workloads: choose from ${its.join(', ')}`)
   }
   const features = nonEmptyList('with', values.with).map(featureName)
   // Only the SDK sends the options of messages and queues. The others would run plain messages under the feature's
@@ -203,6 +242,8 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
     seconds: integer('secs', values.secs),
     messages: values.messages === undefined ? undefined : integer('messages', values.messages),
     window: integer('window', values.window),
+    windowBytes: integer('window-mib', values['window-mib']) * 2 ** 20,
+    runBytes: integer('run-mib', values['run-mib']) * 2 ** 20,
     prefetch: integer('prefetch', values.prefetch),
     features,
     peers,
@@ -215,7 +256,7 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
     on: values.on,
     profile: split(values.profile),
     afterSeconds: integer('after', values.after),
-    backlog: integer('backlog', values.backlog),
+    backlog: values.backlog === undefined ? undefined : integer('backlog', values.backlog),
     minutes: values.minutes === undefined ? undefined : integer('minutes', values.minutes),
     like: nonEmptyList('like', values.like).map(loadPath),
     loads: split(values.load).map((text) => integer('load', text)),
@@ -244,10 +285,9 @@ function workloadName(text: string): WorkloadName {
   return name
 }
 
-function peerName(text: string): PeerName {
-  const name = peerNames.find((candidate) => candidate === text)
-  if (name === undefined) throw new Error(`--peers: there is no '${text}': choose from ${peerNames.join(', ')}`)
-  return name
+function contenderName(text: string): ContenderName {
+  if (contenderChoices.includes(text) || buildOf(text) !== undefined) return text as ContenderName
+  throw new Error(`--peers: there is no '${text}': choose from ${contenderChoices.join(', ')}`)
 }
 
 function loadPath(text: string): LoadPath {

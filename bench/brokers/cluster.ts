@@ -1,29 +1,20 @@
 /** Starts `meshmq start` processes of the built package on 127.0.0.1, as an operator would. */
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { closeSync, existsSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs'
+import { closeSync, mkdirSync, openSync, readFileSync, rmSync } from 'node:fs'
 import path from 'node:path'
-import { fileURLToPath } from 'node:url'
 import type { NodeStatus } from '../../node/admin/index.ts'
 import { refuseUsedPorts } from '../../node/cli/local/dev-ports.ts'
+import { readBuild } from '../build.ts'
 import type { BenchOptions } from '../options.ts'
 import { sleep } from '../stats/figures.ts'
 
-const root = fileURLToPath(new URL('../..', import.meta.url))
 const READY_TIMEOUT_MS = 60_000
 const STOP_TIMEOUT_MS = 20_000
 const RESPONSE_TIMEOUT_MS = 10_000
 
-/** The program that the package's `bin` names. */
-export function builtProgram(): string {
-  const { bin } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8')) as { bin: { meshmq: string } }
-  const program = path.join(root, bin.meshmq)
-  if (!existsSync(program)) throw new Error(`${bin.meshmq} is missing: run 'npm run build' first`)
-  return program
-}
-
 /** The options that a cluster and its client processes need. */
-export type ClusterOptions = Pick<BenchOptions, 'directory' | 'on' | 'port' | 'profile'>
+export type ClusterOptions = Pick<BenchOptions, 'build' | 'directory' | 'on' | 'port' | 'profile'>
 
 export class BenchCluster {
   /** WebSocket URL of each node. */
@@ -83,7 +74,7 @@ export class BenchCluster {
       process.execPath,
       [
         ...nodeArgs,
-        builtProgram(),
+        readBuild(this.#options.build).program,
         'start',
         '--id',
         id,

@@ -1,6 +1,6 @@
 /** Nodes of the built package, used through the SDK. */
 import type { Client, QueueOptions } from '../../client/index.ts'
-import { packageVersion } from '../../node/base/version.ts'
+import { readBuild } from '../build.ts'
 import { loadSdk } from '../clients/meshmq.ts'
 import type { Broker } from './broker.ts'
 import { BenchCluster, type ClusterOptions } from './cluster.ts'
@@ -8,7 +8,7 @@ import { BenchCluster, type ClusterOptions } from './cluster.ts'
 export const CONFIRMS = 'a majority has synced the message'
 
 export class MeshmqBroker implements Broker {
-  readonly version = packageVersion()
+  readonly version: string
   readonly confirms = CONFIRMS
   readonly cluster: BenchCluster
   /** A client for declaring and inspecting queues. */
@@ -17,15 +17,16 @@ export class MeshmqBroker implements Broker {
   static async start(options: ClusterOptions, nodes?: number): Promise<MeshmqBroker> {
     const cluster = await BenchCluster.start(options, nodes)
     try {
-      const { connect } = await loadSdk()
-      return new MeshmqBroker(cluster, await connect({ servers: [...cluster.urls] }))
+      const { connect } = await loadSdk(options.build)
+      return new MeshmqBroker(readBuild(options.build).version, cluster, await connect({ servers: [...cluster.urls] }))
     } catch (error) {
       await cluster.stop()
       throw error
     }
   }
 
-  private constructor(cluster: BenchCluster, client: Client) {
+  private constructor(version: string, cluster: BenchCluster, client: Client) {
+    this.version = version
     this.cluster = cluster
     this.client = client
   }

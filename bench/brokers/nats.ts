@@ -10,7 +10,15 @@ import { ServerProcess } from './server-process.ts'
 
 const NODES = [0, 1, 2]
 
-export async function startNats(options: BenchOptions, program: string): Promise<Broker> {
+/** By the value of `sync_interval`. The first is the server's default. */
+const meanings = {
+  '2m': 'a majority has the message in its page cache, which the server syncs every two minutes',
+  always: 'a majority has synced the message',
+}
+type Sync = keyof typeof meanings
+
+/** The limits of the server are raised, so that it takes large messages and disconnects no consumer of them. */
+export async function startNats(options: BenchOptions, program: string, sync: Sync): Promise<Broker> {
   const directory = path.join(options.directory, 'nats')
   rmSync(directory, { recursive: true, force: true })
   mkdirSync(directory, { recursive: true })
@@ -22,17 +30,19 @@ export async function startNats(options: BenchOptions, program: string): Promise
       `${file}.conf`,
       `server_name: n${i}
 listen: ${address(i)}
-jetstream { store_dir: "${file}" }
+max_payload: 17MB
+max_pending: 512MB
+jetstream { store_dir: "${file}", sync_interval: "${sync}" }
 cluster { name: bench, listen: ${address(NODES.length + i)}, routes: [${routes}] }
 `,
     )
     return new ServerProcess(`NATS node ${i + 1}`, [program, '-c', `${file}.conf`], `${file}.log`)
   })
-  return whenReady(new NatsBroker(options, directory, nodes))
+  return whenReady(new NatsBroker(options, directory, nodes, meanings[sync]))
 }
 
 class NatsBroker implements Broker {
-  readonly confirms = 'a majority has the message in its page cache, which the server syncs every two minutes'
+  readonly confirms: string
   readonly urls: readonly string[]
   readonly directory: string
   readonly #options: BenchOptions
@@ -40,7 +50,8 @@ class NatsBroker implements Broker {
   #connection: NatsConnection | undefined
   #manager: JetStreamManager | undefined
 
-  constructor(options: BenchOptions, directory: string, nodes: readonly ServerProcess[]) {
+  constructor(options: BenchOptions, directory: string, nodes: readonly ServerProcess[], confirms: string) {
+    this.confirms = confirms
     this.#options = options
     this.directory = directory
     this.#nodes = nodes

@@ -17,7 +17,8 @@ interface Peer {
 }
 
 const peers: Readonly<Record<PeerName, Peer>> = {
-  nats: { program: 'nats-server', start: startNats },
+  nats: { program: 'nats-server', start: (options, program) => startNats(options, program, '2m') },
+  'nats-sync': { program: 'nats-server', start: (options, program) => startNats(options, program, 'always') },
   rabbitmq: { program: 'rabbitmq-server', start: startRabbitmq },
   redis: { program: 'redis-server', start: (options, program) => startRedis(options, program, 'always') },
   'redis-everysec': { program: 'redis-server', start: (options, program) => startRedis(options, program, 'everysec') },

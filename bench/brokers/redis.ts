@@ -30,6 +30,8 @@ export async function startRedis(options: BenchOptions, program: string, sync: S
       save: '',
       'auto-aof-rewrite-percentage': '0',
       'repl-diskless-sync-delay': '0',
+      // By default, the master disconnects a replica that is 256 MB behind.
+      'client-output-buffer-limit': 'replica 0 0 0',
     }
     const args = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value])
     if (i > 0) args.push('--replicaof', '127.0.0.1', `${options.port}`)

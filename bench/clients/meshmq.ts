@@ -1,12 +1,15 @@
 /** Uses meshmq through the built SDK. */
+
+import { pathToFileURL } from 'node:url'
 import type { Client, connect } from '../../client/index.ts'
+import { BUILD_VARIABLE, readBuild } from '../build.ts'
 import type { BrokerClient, Source } from './client.ts'
 
 /**
  * Loads the built SDK. The sources under tsx would be slower, since tsx adds code to every closure to keep its name.
  */
-export async function loadSdk(): Promise<{ connect: typeof connect }> {
-  const built = new URL('../../dist/client/index.js', import.meta.url)
+export async function loadSdk(build = process.env[BUILD_VARIABLE]): Promise<{ connect: typeof connect }> {
+  const built = pathToFileURL(readBuild(build).sdk)
   return (await import(built.href)) as { connect: typeof connect }
 }
 

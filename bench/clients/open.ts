@@ -7,6 +7,8 @@ export async function openClient(url: string, inFlight = 1): Promise<BrokerClien
   switch (new URL(url).protocol) {
     case 'amqp:':
       return (await import('./amqp.ts')).openAmqp(url)
+    case 'floor:':
+      return (await import('./floor.ts')).openFloor(url)
     case 'nats:':
       return (await import('./nats.ts')).openNats(url)
     case 'redis:':

@@ -4,7 +4,7 @@ import type { BrokerClient, Source } from './client.ts'
 import { Batches, CONNECTIONS, received, waitsForReplicas } from './redis-batches.ts'
 
 /** If fewer publishes are in flight, one connection sends them. */
-const CONNECTIONS_FROM = 100
+const CONNECTIONS_FROM = 2 * CONNECTIONS
 const READ_MS = 1_000
 /** A request begins with the number of the process that sent it, and with its own number. */
 const HEADER_BYTES = 8

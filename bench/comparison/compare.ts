@@ -1,9 +1,12 @@
 /** `--peers`: runs the same workloads on meshmq and on other brokers, interleaved. */
 import path from 'node:path'
+import type { Broker } from '../brokers/broker.ts'
+import { startFloor } from '../brokers/floor.ts'
 import { MeshmqBroker } from '../brokers/meshmq.ts'
 import { startMeshmqAmqp } from '../brokers/meshmq-amqp.ts'
 import { findPeer, PORTS } from '../brokers/programs.ts'
-import type { BenchOptions } from '../options.ts'
+import { readBuild } from '../build.ts'
+import { type BenchOptions, buildOf, type ContenderName, canRun, isPeer, type WorkloadName } from '../options.ts'
 import { isShared, sharedWorkloads } from '../workloads/shared.ts'
 import type { Row, Workload } from '../workloads/workload.ts'
 import { addRun, Contender, type Entry } from './contender.ts'
@@ -22,17 +25,22 @@ export async function compareBrokers(options: BenchOptions, stopped: AbortSignal
   ]
   const missing: string[] = []
   for (const name of options.peers) {
-    const apart = { port: options.port + PORTS * contenders.length, directory: path.join(options.directory, name) }
-    const start = findPeer(name, options.slices === undefined ? options : { ...options, ...apart })
+    const apart = {
+      port: options.port + PORTS * contenders.length,
+      directory: path.join(options.directory, `${contenders.length}`),
+    }
+    const build = buildOf(name)
+    const own = { ...options, ...(options.slices !== undefined && apart), ...(build !== undefined && { build }) }
+    const start = starterOf(name, own)
     if (start === undefined) missing.push(name)
-    else contenders.push(new Contender(name, start, options, stopped))
+    else contenders.push(new Contender(name, start, own, stopped))
   }
   const comparisons: Comparison[] = []
   try {
-    for (const workload of options.workloads.filter(isShared).flatMap((name) => sharedWorkloads(name, options))) {
-      const entries = contenders.map((contender): Entry => {
-        return { contender, result: { name: contender.name, runs: [], problems: [] } }
-      })
+    for (const [name, workload] of workloadsOf(options)) {
+      const entries = contenders
+        .filter((contender, i) => i === 0 || canRun(contender.name as ContenderName, name))
+        .map((contender): Entry => ({ contender, result: { name: contender.name, runs: [], problems: [] } }))
       comparisons.push({ ...workload, brokers: entries.map(({ result }) => result) })
       if (options.slices !== undefined) await runInterleaved(workload, entries, options)
       else for (let round = 0; round < options.reps; round++) await runEach(workload, entries)
@@ -43,6 +51,21 @@ export async function compareBrokers(options: BenchOptions, stopped: AbortSignal
     for (const { name, brokers } of comparisons)
       rows.push(...brokers.map((broker) => ({ ...broker, name: `${name}, ${broker.name}` })))
   }
+}
+
+/** Undefined if the contender is a peer that is not installed. */
+function starterOf(name: ContenderName, options: BenchOptions): (() => Promise<Broker>) | undefined {
+  if (name === 'floor') return () => startFloor(options)
+  if (isPeer(name)) return findPeer(name, options)
+  // Fails before the first run if the checkout is not built.
+  readBuild(options.build)
+  return () => MeshmqBroker.start(options)
+}
+
+function workloadsOf(options: BenchOptions): [WorkloadName, Workload][] {
+  return options.workloads
+    .filter(isShared)
+    .flatMap((name) => sharedWorkloads(name, options).map((workload): [WorkloadName, Workload] => [name, workload]))
 }
 
 /** One run of each broker, each on a new cluster. */

@@ -1,5 +1,6 @@
 /** Formats the results of several brokers as one table. The first broker is compared with the others. */
-import { formatFigure, formatRuns, median } from '../stats/figures.ts'
+import { isPeer } from '../options.ts'
+import { formatFigure, formatRuns, tableLine as line, median } from '../stats/figures.ts'
 import type { Row } from '../workloads/workload.ts'
 
 export interface Comparison {
@@ -18,9 +19,11 @@ export function formatComparison(
   missing: readonly string[],
 ): string {
   const own = comparisons[0]?.brokers[0]?.name ?? ''
-  const columns = ['', '', 'median (least–most)', `${own} is`, 'node CPU s/M', 'node MB']
+  const hasBytes = comparisons.some(({ brokers }) => brokers.some(({ runs }) => runs.some((run) => 'MB/s' in run)))
+  const further = [...(hasBytes ? ['MB/s'] : []), 'node CPU s/M', 'node MB']
+  const columns = ['', '', 'median (least–most)', `${own} is`, ...further]
   let text = `\n${line(columns)}${line(columns.map(() => '---'))}`
-  for (const comparison of comparisons) text += linesOf(comparison)
+  for (const comparison of comparisons) text += linesOf(comparison, further)
   text += `
 Ratios are above 1 where ${own} is ahead: for rates, its median divided by the peer's; for times, the peer's median
 divided by its own. CPU seconds per million messages, and memory, are those of all three nodes together.
@@ -33,15 +36,16 @@ A publish is confirmed when:
   return text
 }
 
-function linesOf({ name, compared, brokers }: Comparison): string {
+function linesOf({ name, compared, brokers }: Comparison, further: readonly string[]): string {
   const isTime = compared.endsWith(' ms')
-  const medianOf = ({ runs }: Row, figure: string) => median(runs.map((run) => run[figure]!))
+  const medianOf = ({ runs }: Row, figure: string) => median(runs.map((run) => run[figure] ?? Number.NaN))
   const [own, ...peers] = brokers
   const ratioTo = (peer: Row) => {
     const ratio = medianOf(own!, compared) / medianOf(peer, compared)
     return isTime ? 1 / ratio : ratio
   }
-  const measured = peers.filter(({ runs }) => runs.length > 0)
+  // The floor and other builds of meshmq have a ratio, but do not count as the best peer.
+  const measured = peers.filter((peer) => isPeer(peer.name) && peer.runs.length > 0)
   const [best] = measured.toSorted((a, b) => ratioTo(a) - ratioTo(b))
   const ratioCell = (broker: Row) => {
     if (broker !== own) return formatRatio(ratioTo(broker))
@@ -52,8 +56,8 @@ function linesOf({ name, compared, brokers }: Comparison): string {
   return brokers
     .map((broker) => {
       const figures = formatRuns(broker.runs.map((run) => run[compared]!))
-      const costs = ['node CPU s/M', 'node MB'].map((figure) => formatFigure(medianOf(broker, figure)))
-      return line([broker === own ? title : '', broker.name, figures, ratioCell(broker), ...costs])
+      const cells = further.map((figure) => formatFigure(medianOf(broker, figure)))
+      return line([broker === own ? title : '', broker.name, figures, ratioCell(broker), ...cells])
     })
     .join('')
 }
@@ -61,8 +65,4 @@ function linesOf({ name, compared, brokers }: Comparison): string {
 function formatRatio(ratio: number): string {
   if (Number.isNaN(ratio)) return '-'
   return `${ratio.toFixed(2)} ${ratio >= 1 ? 'ahead' : 'behind'}`
-}
-
-function line(cells: readonly string[]): string {
-  return `| ${cells.join(' | ')} |\n`
 }

@@ -2,7 +2,7 @@
  * `npm run bench:curves`: measures how the rate and the CPU time of a message change with the number of queues,
  * connections, bindings and so on.
  */
-import { builtProgram } from '../brokers/cluster.ts'
+import { readBuild } from '../build.ts'
 import { formatFigure } from '../stats/figures.ts'
 import { describeMachine, requireRealDisk } from '../stats/system.ts'
 import { type CurveName, curves } from './curves.ts'
@@ -28,7 +28,7 @@ async function run(name: CurveName, options: CurveOptions): Promise<Point[]> {
 async function main(): Promise<void> {
   const options = parseCurveOptions(process.argv.slice(2))
   if (options === undefined) return
-  builtProgram()
+  readBuild()
   requireRealDisk(options.directory)
   const results = readResults(options.out)
   for (const name of options.names) {

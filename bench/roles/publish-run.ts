@@ -7,9 +7,12 @@ export interface PublishPlan {
   readonly window: number
   /**
    * When to stop: some seconds after the warm-up, or after a number of messages, counted from the first. Nothing is
-   * counted in the warm-up: meanwhile code is compiled, and connections reach their full speed.
+   * counted in the warm-up: meanwhile code is compiled, and connections reach their full speed. A timed run
+   * also ends after `messagesMax`, and its warm-up after a quarter of them.
    */
-  readonly until: { readonly warmUpSeconds: number; readonly seconds: number } | { readonly messages: number }
+  readonly until:
+    | { readonly warmUpSeconds: number; readonly seconds: number; readonly messagesMax?: number }
+    | { readonly messages: number }
 }
 
 export interface PublishFigures {
@@ -23,6 +26,8 @@ export interface PublishFigures {
   readonly endedMs: number
 }
 
+const WARM_UP_SHARE_MAX = 0.25
+
 export class PublishRun {
   readonly finished: Promise<void>
   /** Publishes the message with this number. Resolves when the message is confirmed. */
@@ -30,9 +35,9 @@ export class PublishRun {
   readonly #window: number
   readonly #latencies = new Latencies()
   readonly #startedMs = wallMs()
-  readonly #from: number
-  readonly #to: number
+  readonly #measuredMs: number
   readonly #messagesMax: number
+  #from: number
   #sent = 0
   #inFlight = 0
   #acked = 0
@@ -47,8 +52,8 @@ export class PublishRun {
     this.#window = window
     const now = performance.now()
     this.#from = 'seconds' in until ? now + until.warmUpSeconds * 1000 : now
-    this.#to = 'seconds' in until ? this.#from + until.seconds * 1000 : Number.POSITIVE_INFINITY
-    this.#messagesMax = 'messages' in until ? until.messages : Number.POSITIVE_INFINITY
+    this.#measuredMs = 'seconds' in until ? until.seconds * 1000 : Number.POSITIVE_INFINITY
+    this.#messagesMax = 'messages' in until ? until.messages : (until.messagesMax ?? Number.POSITIVE_INFINITY)
     this.finished = new Promise((resolve) => {
       this.#finish = resolve
     })
@@ -56,7 +61,7 @@ export class PublishRun {
   }
 
   figures(): PublishFigures {
-    const measuredMs = Number.isFinite(this.#to) ? this.#to - this.#from : this.#endedAt - this.#from
+    const measuredMs = Math.min(this.#measuredMs, this.#endedAt - this.#from)
     return {
       acked: this.#acked,
       errors: this.#errors,
@@ -81,10 +86,11 @@ export class PublishRun {
 
   #settled(calledAt: number, error: unknown): void {
     const now = performance.now()
+    const to = this.#from + this.#measuredMs
     this.#inFlight -= 1
     if (error === undefined) {
       this.#acked += 1
-      if (now >= this.#from && now < this.#to) {
+      if (now >= this.#from && now < to) {
         this.#counted += 1
         this.#latencies.add(now - calledAt)
       }
@@ -92,7 +98,8 @@ export class PublishRun {
       this.#errors += 1
       this.#lastError = String(error)
     }
-    if (this.#endedAt === 0 && now >= this.#to) this.#endedAt = now
+    if (now < this.#from && this.#acked >= WARM_UP_SHARE_MAX * this.#messagesMax) this.#from = now
+    if (this.#endedAt === 0 && now >= to) this.#endedAt = now
     this.#pump()
     if (this.#inFlight > 0) return
     if (this.#endedAt === 0) this.#endedAt = now

@@ -2,6 +2,7 @@
 import { type ChildProcess, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { type ClusterOptions, profileArgs } from '../brokers/cluster.ts'
+import { BUILD_VARIABLE } from '../build.ts'
 import type { ClientSample } from './interval.ts'
 import type { FromRole, ToRole } from './main.ts'
 import type { PublishFigures } from './publish-run.ts'
@@ -13,10 +14,12 @@ const RESPONSE_TIMEOUT_MS = 60_000
 const RESULT_TIMEOUT_MS = 60_000
 /** An upper bound on the time for one message, even in a slow run. */
 const MESSAGE_MS_MAX = 0.2
+/** A lower bound on the throughput: 5 MB/s. */
+const BYTES_PER_MS_MIN = 5_000
 
 /** How long a role may take to publish or consume so many messages. */
-export function timeoutFor(messages: number): number {
-  return RESULT_TIMEOUT_MS + messages * MESSAGE_MS_MAX
+export function timeoutFor(messages: number, size = 0): number {
+  return RESULT_TIMEOUT_MS + messages * Math.max(MESSAGE_MS_MAX, size / BYTES_PER_MS_MIN)
 }
 
 export class RoleProcess<K extends RoleName> {
@@ -29,7 +32,8 @@ export class RoleProcess<K extends RoleName> {
   constructor(name: K, params: Roles[K]['params'], options: ClusterOptions) {
     this.#name = name
     const execArgv = [...process.execArgv, ...(options.profile.includes(name) ? profileArgs(options, name) : [])]
-    this.#child = fork(program, [name, JSON.stringify(params)], { execArgv })
+    const env = { ...process.env, [BUILD_VARIABLE]: options.build }
+    this.#child = fork(program, [name, JSON.stringify(params)], { execArgv, env })
     const { promise: ready, resolve: isReady, reject: neverReady } = deferred<void>()
     const { promise: result, resolve: hasResult, reject: hasNone } = deferred<Roles[K]['result']>()
     this.#ready = ready

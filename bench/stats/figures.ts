@@ -33,6 +33,27 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? sorted[middle]! : (sorted[middle - 1]! + sorted[middle]!) / 2
 }
 
+/** Formats rows as Markdown, with the median of each figure. A row with different columns starts a new table. */
+export function formatRows(
+  rows: readonly { readonly name: string; readonly runs: readonly Readonly<Record<string, number>>[] }[],
+): string {
+  let columns: readonly string[] = []
+  let text = ''
+  for (const { name, runs } of rows) {
+    const own = Object.keys(runs[0] ?? {})
+    if (own.join() !== columns.join()) {
+      text += `\n${tableLine(['', ...own])}${tableLine(['---', ...own.map(() => '---')])}`
+      columns = own
+    }
+    text += tableLine([name, ...columns.map((column) => formatRuns(runs.map((run) => run[column]!)))])
+  }
+  return text
+}
+
+export function tableLine(cells: readonly string[]): string {
+  return `| ${cells.join(' | ')} |\n`
+}
+
 /** `median (least–most)`. */
 export function formatRuns(values: readonly number[]): string {
   if (values.length < 2) return formatFigure(values[0] ?? Number.NaN)

@@ -33,10 +33,14 @@ export function waitedForCoreMs(pid: number): number {
   return existsSync(file) ? Number(readFileSync(file, 'utf8').split(' ')[1]) / 1e6 : Number.NaN
 }
 
-/** The memory of a process that is in RAM now, in bytes. */
+/** The memory of a process that is in RAM now, in bytes. NaN if the process has ended. */
 export function residentBytes(pid: number): number {
-  const line = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))
-  return Number(line?.[1] ?? Number.NaN) * 1024
+  try {
+    const line = /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))
+    return Number(line?.[1] ?? Number.NaN) * 1024
+  } catch {
+    return Number.NaN
+  }
 }
 
 export function totalResidentBytes(pids: readonly number[]): number {

@@ -6,11 +6,13 @@
 import { timeoutFor } from '../roles/role-process.ts'
 import { sleep, wallMs } from '../stats/figures.ts'
 import { residentBytes } from '../stats/system.ts'
+import { backlogFor, limited, MIB, prefetchFor, windowFor } from './byte-limits.ts'
 import { consumeOnce } from './consume.ts'
 import type { Bench, Row } from './workload.ts'
 
 /** The messages of a `publish-consume` run on another queue, which is measured without and with the backlog. */
 const OTHER_QUEUE_MESSAGES = 500_000
+const OTHER_QUEUE_BYTES = 512 * MIB
 /** Time for garbage collection, and for the last batch to be applied. */
 const SETTLING_MS = 5_000
 const SAMPLE_MS = 250
@@ -18,14 +20,20 @@ const SAMPLE_MS = 250
 export async function backlogWorkload(bench: Bench, size: number): Promise<Row> {
   const runs: Record<string, number>[] = []
   // The warm-up. Without it, the run without the backlog would be the slower one.
-  await consumeOnce(bench, size, 1, OTHER_QUEUE_MESSAGES)
+  await useOtherQueue(bench, size)
   for (let i = 0; i < bench.options.reps; i++) runs.push(await backlogOnce(bench, size))
-  return { name: `backlog ${size} B, ${bench.options.backlog} queued`, runs, problems: bench.problems.splice(0) }
+  return {
+    name: `backlog ${size} B, ${backlogFor(bench.options, size)} queued`,
+    runs,
+    problems: bench.problems.splice(0),
+  }
 }
 
 async function backlogOnce(bench: Bench, size: number): Promise<Record<string, number>> {
-  const { backlog, prefetch, ackEvery } = bench.options
-  const withoutBacklog = await consumeOnce(bench, size, 1, OTHER_QUEUE_MESSAGES)
+  const { ackEvery } = bench.options
+  const backlog = backlogFor(bench.options, size)
+  const prefetch = prefetchFor(bench.options, size)
+  const withoutBacklog = await useOtherQueue(bench, size)
   const { topic, queues } = await bench.declareQueues(1)
   await sleep(SETTLING_MS)
   const memory = new MemorySampler(bench)
@@ -33,13 +41,13 @@ async function backlogOnce(bench: Bench, size: number): Promise<Record<string, n
   const published = await publishBacklog(bench, topic, size)
   await sleep(SETTLING_MS)
   const fullBytes = memory.now()
-  const withBacklog = await consumeOnce(bench, size, 1, OTHER_QUEUE_MESSAGES)
+  const withBacklog = await useOtherQueue(bench, size)
   const peakBytes = memory.stop()
   const readyMs = await restart(bench)
   const server = await bench.cluster.clientUrl()
   const consumer = await bench.role('consumer', { server, topic, queues, messages: backlog, prefetch, ackEvery })
   consumer.go()
-  const consumed = await consumer.result(timeoutFor(backlog))
+  const consumed = await consumer.result(timeoutFor(backlog, size))
   if (consumed.duplicates > 0) bench.problem(`${consumed.duplicates} duplicate deliveries`)
   if (consumed.outOfOrder > 0) bench.problem(`${consumed.outOfOrder} deliveries out of order`)
   const left = await bench.messagesIn(queues[0]!)
@@ -57,13 +65,18 @@ async function backlogOnce(bench: Bench, size: number): Promise<Record<string, n
   }
 }
 
+function useOtherQueue(bench: Bench, size: number) {
+  return consumeOnce(bench, size, 1, limited(OTHER_QUEUE_MESSAGES, OTHER_QUEUE_BYTES, size))
+}
+
 /** Publishes `--backlog` messages to the topic. */
 export async function publishBacklog(bench: Bench, topic: string, size: number) {
-  const { backlog, window } = bench.options
+  const backlog = backlogFor(bench.options, size)
+  const window = windowFor(bench.options, size)
   const server = await bench.cluster.clientUrl()
   const publisher = await bench.role('publisher', { server, topic, size, window, until: { messages: backlog } })
   publisher.go()
-  const result = await publisher.result(timeoutFor(backlog))
+  const result = await publisher.result(timeoutFor(backlog, size))
   if (result.errors > 0) bench.problem(`${result.errors} publishes failed: ${result.lastError}`)
   return result
 }

@@ -5,6 +5,7 @@
 import { nodeId } from '../brokers/cluster.ts'
 import { sleep, wallMs } from '../stats/figures.ts'
 import { publishBacklog } from './backlog.ts'
+import { backlogFor, messagesMaxFor } from './byte-limits.ts'
 import type { Bench, Row } from './workload.ts'
 
 /** How many seconds the client publishes after the follower's restart. */
@@ -15,7 +16,11 @@ const POLL_MS = 20
 export async function catchUpWorkload(bench: Bench, size: number): Promise<Row> {
   const runs: Record<string, number>[] = []
   for (let i = 0; i < bench.options.reps; i++) runs.push(await catchUpOnce(bench, size))
-  return { name: `catch-up ${size} B, ${bench.options.backlog} missed`, runs, problems: bench.problems.splice(0) }
+  return {
+    name: `catch-up ${size} B, ${backlogFor(bench.options, size)} missed`,
+    runs,
+    problems: bench.problems.splice(0),
+  }
 }
 
 async function catchUpOnce(bench: Bench, size: number): Promise<Record<string, number>> {
@@ -25,7 +30,11 @@ async function catchUpOnce(bench: Bench, size: number): Promise<Record<string, n
   const server = await cluster.clientUrl()
   await cluster.kill(victim)
   await publishBacklog(bench, topic, size)
-  const until = { warmUpSeconds: options.warmUpSeconds, seconds: MEANWHILE_SECONDS }
+  const until = {
+    warmUpSeconds: options.warmUpSeconds,
+    seconds: MEANWHILE_SECONDS,
+    messagesMax: messagesMaxFor(options, size),
+  }
   const publisher = await bench.role('publisher', { server, topic, size, window: 1, until })
   publisher.go()
   // The node starts after the publisher's warm-up, in which latencies do not count.

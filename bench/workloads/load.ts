@@ -8,6 +8,7 @@ import type { LoadPath } from '../options.ts'
 import { PACED_BYTES_MIN } from '../roles/paced-publisher.ts'
 import { backgroundWorkOf } from './background-work.ts'
 import { publishBacklog } from './backlog.ts'
+import { backlogFor, prefetchFor } from './byte-limits.ts'
 import { peakOf } from './peak.ts'
 import { Sampler, WARM_UP_SECONDS } from './sampling.ts'
 import { explainStalls } from './stalls.ts'
@@ -41,7 +42,9 @@ export function checkCapacity(perSecond: number, minutes: number): void {
 
 async function loadOnce(bench: Bench, size: number, like: LoadPath, perSecond: number): Promise<Row> {
   const { cluster, options } = bench
-  const { minutes = MINUTES, prefetch, backlog } = options
+  const { minutes = MINUTES } = options
+  const backlog = backlogFor(options, size)
+  const prefetch = prefetchFor(options, size)
   if (like === 'publish') checkCapacity(perSecond, minutes)
   const old = await bench.declareQueues(1)
   await publishBacklog(bench, old.topic, size)

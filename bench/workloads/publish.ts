@@ -1,4 +1,5 @@
 /** `publish` and `publish-latency`: one publisher and one durable queue, with many publishes in flight or one. */
+import { messagesMaxFor } from './byte-limits.ts'
 import { BrokerSlices } from './slices.ts'
 import type { BrokerBench, Figures, Workload } from './workload.ts'
 
@@ -19,7 +20,7 @@ async function publishOnce(bench: BrokerBench, size: number, window: number): Pr
   const { warmUpSeconds, seconds } = bench.options
   const { topic, queues } = await bench.declareQueues(1)
   const server = await bench.broker.clientUrl(topic)
-  const until = { warmUpSeconds, seconds }
+  const until = { warmUpSeconds, seconds, messagesMax: messagesMaxFor(bench.options, size) }
   const publisher = await bench.role('publisher', { server, topic, size, window, until })
   const measured = await bench.measure(() => {
     publisher.go()
@@ -31,6 +32,7 @@ async function publishOnce(bench: BrokerBench, size: number, window: number): Pr
   await bench.deleteQueues(queues)
   return {
     'msgs/s': rate,
+    'MB/s': (rate * size) / 1e6,
     'p50 ms': latency.p50Ms,
     'p99 ms': latency.p99Ms,
     'max ms': latency.maxMs,

@@ -6,6 +6,7 @@ import path from 'node:path'
 import { nodeId } from '../brokers/cluster.ts'
 import { sleep } from '../stats/figures.ts'
 import { bytesIn } from '../stats/system.ts'
+import { prefetchFor, windowFor } from './byte-limits.ts'
 import type { Bench, Row } from './workload.ts'
 
 const MINUTES = 10
@@ -15,7 +16,9 @@ const SAMPLE_SECONDS = 5
 const END_MS = 60_000
 
 export async function retriesWorkload(bench: Bench, size: number): Promise<Row> {
-  const { minutes = MINUTES, prefetch, window } = bench.options
+  const { minutes = MINUTES } = bench.options
+  const window = windowFor(bench.options, size)
+  const prefetch = prefetchFor(bench.options, size)
   const { topic, queues } = await bench.declareQueues(1, { retry: { initialMs: RETRY_MS, maxMs: RETRY_MS } })
   const queue = queues[0]!
   const server = await bench.cluster.clientUrl()

@@ -1,5 +1,6 @@
 /** The workloads that every broker can run, with one entry for each row of the results. */
 import { type BenchOptions, type SharedName, sharedNames, type WorkloadName } from '../options.ts'
+import { windowFor } from './byte-limits.ts'
 import { consumeWorkload } from './consume.ts'
 import { publishWorkload } from './publish.ts'
 import { requestWorkload } from './request.ts'
@@ -10,10 +11,10 @@ export function isShared(name: WorkloadName): name is SharedName {
 }
 
 export function sharedWorkloads(name: SharedName, options: BenchOptions): Workload[] {
-  const { sizes, window, features } = options
+  const { sizes, features } = options
   switch (name) {
     case 'publish':
-      return sizes.map((size) => publishWorkload(name, size, window))
+      return sizes.map((size) => publishWorkload(name, size, windowFor(options, size)))
     case 'publish-consume':
       return sizes.flatMap((size) => features.map((feature) => consumeWorkload(name, size, options, feature)))
     case 'fan-out':

@@ -8,6 +8,7 @@ import { nodeId } from '../brokers/cluster.ts'
 import { PACED_BYTES_MIN } from '../roles/paced-publisher.ts'
 import { sleep, wallMs } from '../stats/figures.ts'
 import { countOf, type Range, subtract } from '../stats/tally.ts'
+import { prefetchFor } from './byte-limits.ts'
 import { peakOf } from './peak.ts'
 import { Sampler } from './sampling.ts'
 import { reportSoak } from './soak-report.ts'
@@ -23,7 +24,8 @@ const RANGES_NAMED = 10
 
 export async function soakWorkload(bench: Bench, size: number): Promise<Row[]> {
   const { cluster, options } = bench
-  const { killEverySeconds, minutes = MINUTES, loads, prefetch } = options
+  const { killEverySeconds, minutes = MINUTES, loads } = options
+  const prefetch = prefetchFor(options, size)
   if (size < PACED_BYTES_MIN) throw new Error(`soak needs a --size of at least ${PACED_BYTES_MIN}`)
   const load = (loads[0] ?? LOAD_PERCENT) / 100
   const perSecond = options.rate ?? Math.round((await peakOf(bench, 'publish-consume', size)) * load)

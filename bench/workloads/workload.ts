@@ -46,21 +46,27 @@ export interface Measured<T> {
   /** The share of all cores that was busy during the run. */
   readonly busy: number
   readonly flushes: number
-  /** The memory of all nodes at the end of the run. */
+  /** The peak of the memory of all nodes together during the run. */
   readonly nodeBytes: number
 }
 
 /** After the last confirmation, followers still apply entries and the log is synced. That work belongs to the run. */
 const SETTLING_MS = 1_500
+const MEMORY_SAMPLE_MS = 100
 
 export async function measure<T>(
   { pids, directory }: { readonly pids: readonly number[]; readonly directory: string },
   run: () => Promise<T>,
 ): Promise<Measured<T>> {
   const before = { cpu: cpuSeconds(pids), flushes: diskFlushes(directory), machine: machineTime() }
-  const result = await run()
+  let nodeBytes = 0
+  const sampleMemory = () => {
+    nodeBytes = Math.max(nodeBytes, totalResidentBytes(pids))
+  }
+  const sampling = setInterval(sampleMemory, MEMORY_SAMPLE_MS).unref()
+  const result = await run().finally(() => clearInterval(sampling))
   const machine = machineTime()
-  const nodeBytes = totalResidentBytes(pids)
+  sampleMemory()
   await sleep(SETTLING_MS)
   const idle = machine.idle - before.machine.idle
   return {
