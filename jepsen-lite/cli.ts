@@ -33,6 +33,7 @@ interface CliOptions {
   readonly nodes: number
   readonly concurrency?: number
   readonly rate?: number
+  readonly sizes: string
   readonly bin?: string
   readonly network: string
   readonly config?: string
@@ -85,6 +86,11 @@ function programOf(name: string): Command {
       '--rate <n>',
       'operations per second of all clients together; 0: as fast as possible (default: by workload)',
       wholeFrom(0),
+    )
+    .option(
+      '--sizes <kind>',
+      "default: the workload's own bodies; or mixed: text and binary bodies of up to 1 MiB, in phases",
+      defaults.sizes,
     )
     .option('--bin <file>', "program for the nodes: the node/cli/main.js of a build (default: this package's)")
     .option(
@@ -155,6 +161,7 @@ function givenBy(cliOptions: CliOptions, seed: number): GivenOptions {
     nodes,
     concurrency,
     rate,
+    sizes,
     bin = ownBin(),
     network,
     config,
@@ -168,6 +175,7 @@ function givenBy(cliOptions: CliOptions, seed: number): GivenOptions {
     seconds,
     seed,
     nodes,
+    sizes,
     bin: path.resolve(bin),
     network,
     nodeOptions: { ...file, ...inline },

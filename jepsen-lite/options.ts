@@ -24,6 +24,8 @@ export interface GivenOptions {
   readonly nodes: number
   readonly concurrency?: number
   readonly rate?: number
+  /** `default` or `mixed`. */
+  readonly sizes?: string
   readonly bin: string
   /** Default: proxies. */
   readonly network?: string
@@ -53,6 +55,7 @@ export const defaults = {
   nemesis: 'kill,partition',
   seconds: 60,
   nodes: 3,
+  sizes: 'default',
   network: 'proxies',
 } as const
 
@@ -76,6 +79,7 @@ export async function runOptionsOf(given: GivenOptions, catalogue: Catalogue): P
     nodes,
     concurrency: given.concurrency ?? workload.concurrency,
     rate: given.rate ?? workload.rate,
+    sizes: chooseSizes(given.sizes ?? defaults.sizes, workload),
     bin,
     network: network.name,
     nodeOptions,
@@ -104,6 +108,14 @@ async function chooseNetwork(name: string, networks: readonly NetworkKind[]): Pr
   const why = await network.unavailable()
   if (why !== undefined) throw new UsageError(`the network '${name}' is not available here: ${why}`)
   return network
+}
+
+function chooseSizes(sizes: string, { name, hasMixedSizes }: Workload): RunSettings['sizes'] {
+  if (sizes !== 'default' && sizes !== 'mixed') throw new UsageError(`--sizes must be default or mixed, not '${sizes}'`)
+  if (sizes === 'mixed' && hasMixedSizes !== true) {
+    throw new UsageError(`the workload '${name}' has no large bodies, so it does not run with --sizes mixed`)
+  }
+  return sizes
 }
 
 type Why = (nemesis: Nemesis) => Promise<string | undefined>

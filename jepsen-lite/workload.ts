@@ -28,6 +28,8 @@ export interface Workload {
   readonly livenessOperation: string
   /** Nemeses that cannot have any effect on this workload. A mix does not include them. */
   readonly immuneTo?: readonly string[]
+  /** Whether the generator uses `drawShape`, so that the workload runs with `--sizes mixed`. */
+  readonly hasMixedSizes?: boolean
   /** Node settings that the workload needs. The user's settings override them. */
   readonly nodeOptions?: Readonly<Record<string, Json>>
   /** Creates queues and bindings before the first fault. */
@@ -43,9 +45,19 @@ export interface SetupContext {
   readonly concurrency: number
 }
 
+/**
+ * What an operation records in place of a body: the size of the padding in bytes, and the form.
+ *
+ * `text`: an object with a string as padding. `bytes`: an object with a Uint8Array as padding. `binary`: a Uint8Array
+ * with one line of JSON for the fields, followed by the padding.
+ */
+export type Shape = { readonly padding: number; readonly form: 'text' | 'bytes' | 'binary' }
+
 export interface GeneratorContext {
   readonly random: Random
   readonly concurrency: number
+  /** With `--sizes mixed`: draws the size and the form of a body, which replace the workload's own. */
+  readonly drawShape?: () => Shape
 }
 
 /** Generates the operations. Only `random` decides, so that the same seed gives each slot the same operations. */

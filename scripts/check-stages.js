@@ -18,6 +18,12 @@ const [INSTALL, TEST] = README_LINE.split(' && ')
 /** jepsen-lite's exit code for an inconclusive run. A run that found a violation has a different one. */
 const VERDICT_UNKNOWN = 2
 
+const MIXED = '--sizes mixed'
+const MIB = 1024 * 1024
+/** With these settings segments also fill up while all bodies are small, and bodies are read back from the disk. */
+const SMALL_LOG = { segmentBytes: 2 * MIB, checkpointBytes: 16 * MIB, entryCacheBytes: 2 * MIB }
+const MIXED_ON_SMALL_LOG = `${MIXED} --node-options '${JSON.stringify(SMALL_LOG)}'`
+
 /** Replaces `install` when stages are chosen by name. */
 export const buildStage = {
   name: 'build',
@@ -47,11 +53,12 @@ export function stagesOf(isFull) {
     { name: 'guide', command: 'node scripts/check-guide.js', budgetSeconds: 30 },
     { name: 'api-docs', command: 'npm run docs:api -- --check', budgetSeconds: 15 },
     { name: 'packaging', command: 'npm run packaging', budgetSeconds: 45 },
-    faults('faults-lost-writes', 'queue', 'lost-writes'),
+    faults('faults-lost-writes', 'queue', 'lost-writes', MIXED_ON_SMALL_LOG),
     faults('faults-partition', 'linearizable', 'partition'),
     ...onlyFull(
-      faults('faults-kill', 'queue', 'kill'),
-      faults('faults-amqp', 'amqp', 'kill'),
+      faults('faults-kill', 'queue', 'kill', MIXED),
+      faults('faults-amqp', 'amqp', 'kill', MIXED),
+      faults('faults-large', 'fifo', 'kill,lost-writes', MIXED_ON_SMALL_LOG, 180),
       // The nemesis `clock` needs libfaketime.
       { ...schedules, command: withPrograms(schedules.command) },
       { name: 'faults-selftest', command: 'npm run jepsen:selftest -- --quick' },
@@ -70,8 +77,9 @@ export function stagesOf(isFull) {
   ]
 }
 
-/** Besides its thirty seconds, a run needs about fifteen to start, heal, drain and converge. */
-function faults(name, workload, nemesis) {
-  const command = `npm run jepsen -- --workload ${workload} --nemesis ${nemesis} --seconds 30 --seed 7`
-  return { name, command, budgetSeconds: 45, repeatOn: VERDICT_UNKNOWN }
+/** Besides its `seconds`, a run needs about fifteen to start, heal, drain and converge. */
+function faults(name, workload, nemesis, flags = '', seconds = 30) {
+  const command =
+    `npm run jepsen -- --workload ${workload} --nemesis ${nemesis} --seconds ${seconds} --seed 7 ${flags}`.trimEnd()
+  return { name, command, budgetSeconds: seconds + 15, repeatOn: VERDICT_UNKNOWN }
 }

@@ -19,7 +19,9 @@ export interface Delivery {
   readonly id: Json
   readonly topic: string
   /** Whether the body differs from the published one. */
-  readonly corrupt: boolean
+  corrupt: boolean
+  /** How it differs, if the consumer has recorded that. */
+  difference?: string
   readonly event: Event
   /** Set when the consumer has begun to settle the delivery. */
   settle: { readonly as: string; readonly event: Event } | undefined
@@ -35,9 +37,10 @@ export function deliveriesOf(history: readonly Event[]): Delivery[] {
   const open = new Map<string, Delivery>()
   for (const event of history) {
     if (typeof event.process !== 'string') continue
-    const { queue, message, attempt, id, topic, corrupt, as, unsent } = fields(event.value)
+    const { queue, message, attempt, id, topic, corrupt, difference, as, unsent } = fields(event.value)
     const key = `${event.process} ${message} ${attempt}`
     const delivery = open.get(key)
+    const how = typeof difference === 'string' ? { difference } : {}
     if (event.f === 'deliver') {
       const made: Delivery = {
         queue: String(queue),
@@ -47,6 +50,7 @@ export function deliveriesOf(history: readonly Event[]): Delivery[] {
         id: id ?? null,
         topic: String(topic),
         corrupt: corrupt === true,
+        ...how,
         event,
         settle: undefined,
         settled: undefined,
@@ -55,8 +59,13 @@ export function deliveriesOf(history: readonly Event[]): Delivery[] {
       deliveries.push(made)
       open.set(key, made)
     } else if (delivery === undefined) continue
-    else if (event.f === 'settle') delivery.settle = { as: String(as), event }
-    else if (event.f === 'settled') delivery.settled = event
+    else if (event.f === 'settle') {
+      delivery.settle = { as: String(as), event }
+      if (corrupt === true && !delivery.corrupt) {
+        delivery.corrupt = true
+        delivery.difference = `it changed while the consumer held it, and then ${difference}`
+      }
+    } else if (event.f === 'settled') delivery.settled = event
     else if (event.f === 'lost') {
       delivery.lost ??= event
       // The settle was never sent, so it cannot explain why the message is gone.
@@ -88,11 +97,25 @@ export function anomaliesOf(deliveries: readonly Delivery[]): Anomaly[] {
 function corruptions(deliveries: readonly Delivery[]): Anomaly[] {
   return deliveries
     .filter(({ corrupt }) => corrupt)
-    .map(({ id, queue, event }) => ({
+    .map(({ id, queue, event, difference }) => ({
       type: 'corrupt',
-      message: `${JSON.stringify(id)} was delivered from ${queue} with a different body than it was published with`,
+      message: `${JSON.stringify(id)} was delivered from ${queue} with a different body than it was published with${difference === undefined ? '' : `: ${difference}`}`,
       events: [event.index],
     }))
+}
+
+/** `corrupt`: a client could not decode a message, so no handler got it (workers/client-logger.ts). */
+export function undecodables(history: readonly Event[]): Anomaly[] {
+  return history
+    .filter(({ f }) => f === 'undecodable')
+    .map(({ value, index }) => {
+      const { message, topic } = fields(value)
+      return {
+        type: 'corrupt',
+        message: `${message} on ${topic} was delivered with a body that cannot be decoded`,
+        events: [index],
+      }
+    })
 }
 
 /** `repeated`: the same attempt at a message of a queue was made more than once. Attempts count from 1. */

@@ -3,7 +3,7 @@ import type { RunSettings } from '../run/result.ts'
 
 /** Builds a command for a POSIX shell. It names every setting, so that changed defaults do not change the run. */
 export function commandOf(settings: RunSettings): string {
-  const { workload, nemeses, seconds, seed, nodes, concurrency, rate, bin, network, nodeOptions } = settings
+  const { workload, nemeses, seconds, seed, nodes, concurrency, rate, sizes, bin, network, nodeOptions } = settings
   const options: [string, string | number][] = [
     ['workload', workload],
     ['nemesis', nemeses.join(',') || 'none'],
@@ -12,6 +12,7 @@ export function commandOf(settings: RunSettings): string {
     ['nodes', nodes],
     ['concurrency', concurrency],
     ['rate', rate],
+    ['sizes', sizes],
     ['bin', bin],
     ['network', network],
   ]

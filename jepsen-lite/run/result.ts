@@ -19,6 +19,8 @@ export interface RunSettings {
   readonly concurrency: number
   /** Operations per second of all processes together; 0: as fast as possible. */
   readonly rate: number
+  /** `default`: the workload's own bodies; `mixed`: bodies of up to 1 MiB (run/mixed-sizes.ts). */
+  readonly sizes: 'default' | 'mixed'
   /** The program that the nodes run: the path of the CLI's JavaScript file. */
   readonly bin: string
   /** The network between nodes and clients. */

@@ -5,6 +5,7 @@
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../../client/index.ts'
+import { undecodables } from '../check/deliveries.ts'
 import type { LaunchNeeds } from '../nemesis.ts'
 import type { RunOptions } from '../options.ts'
 import { type Random, seeded } from '../random.ts'
@@ -14,6 +15,7 @@ import { closeClients } from './closing.ts'
 import { countsOf, shortfallsOf } from './coverage.ts'
 import { Faults } from './faults.ts'
 import { HistoryFile } from './history-file.ts'
+import { largeBodiesOf, MixedSizes } from './mixed-sizes.ts'
 import { Pacing } from './pacing.ts'
 import { Progress, type Terminal } from './progress.ts'
 import { Recorder } from './recorder.ts'
@@ -169,15 +171,18 @@ class Run {
 
   async #operate(cluster: RunCluster, pool: WorkerPool): Promise<void> {
     const { workload, nemeses, settings } = this.#options
-    const { concurrency, rate, seconds } = settings
+    const { concurrency, rate, seconds, sizes } = settings
+    const now = () => this.#nowNs() / 1e6
+    const mixed = new MixedSizes(this.#random.fork('sizes'), seconds, now)
+    const shapes = sizes === 'mixed' ? { drawShape: () => mixed.draw() } : {}
     const slots = new Slots({
       concurrency,
-      generator: workload.generator({ random: this.#random.fork('operations'), concurrency }),
+      generator: workload.generator({ random: this.#random.fork('operations'), concurrency, ...shapes }),
       pacing: new Pacing(rate, concurrency, this.#random.fork('pacing')),
       recorder: this.#recorder,
       open: (slot, process) => pool.open(slot, process),
       hangsMs: HANGS_MS,
-      now: () => this.#nowNs() / 1e6,
+      now,
     })
     this.#schedule = planSchedule(this.#random.fork('schedule'), nemeses, cluster.nodes, seconds * 1000)
     const faults = new Faults(this.#schedule, cluster, this.#recorder, () => this.#nowNs())
@@ -239,14 +244,16 @@ class Run {
     for (const { type, node, ending, output } of cluster.crashes) {
       this.#add(type, `${node} ${ending}: ${output.trim().split('\n').slice(-3).join(' | ')}`)
     }
-    const { workload, nemeses } = this.#options
+    const { workload, nemeses, settings } = this.#options
     const faults = this.#faults?.windows ?? []
     const history = this.#recorder.events
     const operated = { history, workload, from: this.#faultsBeganNs, to: this.#faultsEndedNs, faults }
+    const large = settings.sizes === 'mixed' ? largeBodiesOf(history) : undefined
+    if (large?.largeBodies === 0) this.#shortcomings.push('no large body was delivered')
     return verdictOf({
       check: this.#check(cluster),
-      anomalies: this.#anomalies,
-      counts: countsOf(history),
+      anomalies: [...undecodables(history), ...this.#anomalies],
+      counts: { ...countsOf(history), ...large },
       bite: effectsOf(nemeses, faults),
       faults,
       shortcomings: [...this.#shortcomings, ...shortfallsOf(operated)],

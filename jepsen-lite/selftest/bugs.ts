@@ -26,6 +26,8 @@ export interface Finder {
   readonly nodes?: number
   /** Operations per second, if not the workload's default. */
   readonly rate?: number
+  /** A value for `--sizes`. */
+  readonly sizes?: string
   readonly nodeOptions?: Readonly<Record<string, unknown>>
 }
 
@@ -332,6 +334,24 @@ export const plantedBugs: readonly PlantedBug[] = [
     ],
     finder: { workload: 'amqp', nemesis: 'none', seconds: 10, seed: 1 },
     anomalies: ['dropped'],
+    quick: true,
+  },
+  {
+    name: 'stale page in a large body',
+    rule: 'a body is delivered unchanged, whatever its size',
+    edits: [
+      {
+        file: 'node/gateway/delivery-pump.js',
+        find: 'isTooLarge = delivery.message.length',
+        // One page is replaced by an earlier one of the same body, so the length stays and the body can be decoded.
+        replace:
+          'if (delivery.message.length > 262144)\n' +
+          '                delivery.message = new Uint8Array(delivery.message).copyWithin(131072, 65536, 69632);\n' +
+          '            isTooLarge = delivery.message.length',
+      },
+    ],
+    finder: { workload: 'queue', nemesis: 'none', seconds: 5, seed: 1, sizes: 'mixed' },
+    anomalies: ['corrupt'],
     quick: true,
   },
 ]

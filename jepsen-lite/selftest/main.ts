@@ -29,9 +29,9 @@ const packageFolder = ownPackage().folder
 const folder = path.join(packageFolder, 'data/jepsen-selftest')
 
 const run: SelftestHooks['run'] = async (finder, seed, bin, results) => {
-  const { workload, nemesis, seconds, nodes = 3, rate, nodeOptions = {} } = finder
+  const { workload, nemesis, seconds, nodes = 3, rate, sizes = 'default', nodeOptions = {} } = finder
   const options = await runOptionsOf(
-    { workload, nemesis, seconds, seed, nodes, bin, nodeOptions, ...(rate === undefined ? {} : { rate }) },
+    { workload, nemesis, seconds, seed, nodes, sizes, bin, nodeOptions, ...(rate === undefined ? {} : { rate }) },
     { workloads, nemeses },
   )
   const terminal = { write: () => {} }

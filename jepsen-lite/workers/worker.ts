@@ -9,6 +9,7 @@ import process, { hrtime } from 'node:process'
 import { pathToFileURL } from 'node:url'
 import type { Json } from '../history.ts'
 import type { Workload, WorkloadClient } from '../workload.ts'
+import { clientLogger } from './client-logger.ts'
 import { completionOf } from './completion.ts'
 import type { FromWorker, ToWorker } from './protocol.ts'
 import { beginningAt } from './server-order.ts'
@@ -41,11 +42,11 @@ class WorkerClients {
 
   async open(process: number, slot: number): Promise<void> {
     const { concurrency, amqpUrls = [] } = this.#begin
-    // Each client begins with another server, so that together they reach all nodes. The history records lost
-    // connections, so the clients do not log them.
-    const connectOptions = { ...beginningAt(process, this.#begin.connectOptions), logger: false as const }
     const emit = (name: string, f: string, value: Json) =>
       send({ type: 'emitted', name, f, value, at: Number(hrtime.bigint()) })
+    const logger = clientLogger((f, value) => void emit(`${process} client`, f, value))
+    // Each client begins with another server, so that together they reach all nodes.
+    const connectOptions = { ...beginningAt(process, this.#begin.connectOptions), logger }
     try {
       const client = await this.#workload.open({ connectOptions, amqpUrls, concurrency, slot, process, emit })
       this.#clients.set(process, client)

@@ -5,9 +5,11 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ChannelModel, ConfirmChannel, ConsumeMessage } from 'amqplib'
 import type { Completion, Json } from '../history.ts'
+import type { Body } from './padding.ts'
 
 export interface Received {
-  readonly body: Json
+  /** Reading it throws if it cannot be decoded. */
+  readonly body: Json | Uint8Array
   /** Counts from 1. */
   readonly attempt: number
 }
@@ -19,6 +21,8 @@ const HEARTBEAT_SECONDS = 2
 const CONNECT_MS = 5_000
 /** An operation that takes longer is indeterminate. */
 const PERFORM_MS = 10_000
+const JSON_TYPE = 'application/json'
+const BINARY_TYPE = 'application/octet-stream'
 /** The type makes the queue count its deliveries. */
 const QUEUE_OPTIONS = { durable: true, arguments: { 'x-queue-type': 'quorum' } }
 
@@ -71,9 +75,10 @@ export class AmqpSession {
   }
 
   /** Resolves when the message is confirmed. */
-  async publish(body: Json): Promise<void> {
+  async publish(body: Body): Promise<void> {
+    const [content, contentType] = Buffer.isBuffer(body) ? [body, BINARY_TYPE] : [encode(body), JSON_TYPE]
     await this.#onChannel(async (channel) => {
-      channel.sendToQueue(this.#queue, encode(body), { persistent: true, contentType: 'application/json' })
+      channel.sendToQueue(this.#queue, content, { persistent: true, contentType })
       await channel.waitForConfirms()
     })
   }
@@ -82,8 +87,7 @@ export class AmqpSession {
    * Receives up to `max` messages, and settles each as `handle` decides. Resolves when the acknowledgements are final,
    * and the unsettled messages are requeued.
    */
-  async receive(max: number, waitMs: number, handle: Handle): Promise<Received[]> {
-    const received: Received[] = []
+  async receive(max: number, waitMs: number, handle: Handle): Promise<void> {
     await this.#onChannel(async (channel) => {
       await channel.prefetch(max)
       const messages: ConsumeMessage[] = []
@@ -93,15 +97,17 @@ export class AmqpSession {
       await channel.cancel(consumerTag)
       for (const message of messages) {
         const before = Number(message.properties.headers?.['x-delivery-count'] ?? 0)
-        const each = { body: decode(message.content), attempt: before + 1 }
-        received.push(each)
-        const as = await handle(each)
+        const as = await handle({
+          get body() {
+            return message.properties.contentType === BINARY_TYPE ? message.content : decode(message.content)
+          },
+          attempt: before + 1,
+        })
         if (as === 'ack') channel.ack(message)
         if (as === 'nack') channel.nack(message)
       }
       await channel.assertQueue(this.#queue, QUEUE_OPTIONS)
     })
-    return received
   }
 
   /** Sends a burst of numbered messages through a new queue, and returns the numbers in delivery order. */
@@ -155,7 +161,7 @@ export class AmqpSession {
   }
 }
 
-function encode(body: Json): Buffer {
+function encode(body: unknown): Buffer {
   return Buffer.from(JSON.stringify(body))
 }
 

@@ -24,7 +24,7 @@ import type {
 } from '../workload.ts'
 import { AmqpSession, type Received, requireAmqplib } from './amqp-session.ts'
 import { DRAIN } from './draining.ts'
-import { corruptionOf, padded } from './padding.ts'
+import { inspect, padded } from './padding.ts'
 
 const QUEUE = 'amqp.jobs'
 const RECEIVES = 0.3
@@ -47,6 +47,7 @@ export const amqp: Workload = {
   rate: 100,
   minSuccesses: { publish: 200, deliver: 200, settled: 200, train: 5 },
   livenessOperation: 'publish',
+  hasMixedSizes: true,
   // Each node gets a port of its own.
   nodeOptions: { amqp: { listen: '127.0.0.1:0' } },
 
@@ -66,7 +67,7 @@ export const amqp: Workload = {
   },
 }
 
-function generator({ random, concurrency }: GeneratorContext): OperationGenerator {
+function generator({ random, concurrency, drawShape }: GeneratorContext): OperationGenerator {
   const slots = Array.from({ length: concurrency }, (_, slot) => ({ rng: random.fork(`slot ${slot}`), published: 0 }))
   return {
     next(slot): Operation {
@@ -78,7 +79,9 @@ function generator({ random, concurrency }: GeneratorContext): OperationGenerato
         return { f: 'receive', value: { max: rng.between(1, RECEIVE_MAX), waitMs: rng.below(RECEIVE_WAIT_MS) } }
       }
       const id = slot + concurrency * state.published++
-      return { f: 'publish', value: { id, padding: rng.pick(PADDING) } }
+      const { padding, form } = { padding: rng.pick(PADDING), ...drawShape?.() }
+      // JSON has no bytes inside an object.
+      return { f: 'publish', value: { id, padding, ...(form && { form: form === 'text' ? form : 'binary' }) } }
     },
     drain: () => [DRAIN],
   }
@@ -97,12 +100,12 @@ class AmqpClient implements WorkloadClient {
   }
 
   async invoke({ f, value }: Operation): Promise<Completion> {
-    const { id = null, padding, max, waitMs, messages } = fields(value)
+    const { id = null, max, waitMs, messages } = fields(value)
     if (f === 'drain') return this.#drain()
     return this.#session.perform(async (): Promise<Json> => {
       if (f === 'receive') return { messages: await this.#receive(Number(max), Number(waitMs), dispositionOf) }
       if (f === 'train') return { got: await this.#session.train(Number(messages)) }
-      await this.#session.publish(padded(id, Number(padding)))
+      await this.#session.publish(padded({ id }, value))
       return { id, message: String(id) }
     })
   }
@@ -116,10 +119,14 @@ class AmqpClient implements WorkloadClient {
     const { emit, process } = this.#context
     const consumer = `${process} receive#${++this.#receives}`
     const open: { readonly [key: string]: Json }[] = []
-    const handle = async ({ body, attempt }: Received) => {
-      const { id = null } = fields(body)
+    const ids: Json[] = []
+    const handle = async (received: Received) => {
+      const { attempt } = received
+      const body = inspect(received)
+      const { id = null } = body.fields
+      ids.push(id)
       const which = { queue: QUEUE, message: String(id), attempt }
-      await emit(consumer, 'deliver', { ...which, id, topic: QUEUE, ...corruptionOf(body) })
+      await emit(consumer, 'deliver', { ...which, id, topic: QUEUE, ...body.findings })
       const as = decide(id, attempt)
       if (as === 'keep') return as
       await emit(consumer, 'settle', { ...which, as })
@@ -127,9 +134,9 @@ class AmqpClient implements WorkloadClient {
       return as
     }
     try {
-      const received = await this.#session.receive(max, waitMs, handle)
+      await this.#session.receive(max, waitMs, handle)
       for (const which of open) await emit(consumer, 'settled', which)
-      return received.map(({ body }) => fields(body).id ?? null)
+      return ids
     } catch (error) {
       for (const which of open) await emit(consumer, 'lost', { ...which, error: String(error) })
       throw error

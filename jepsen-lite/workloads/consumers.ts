@@ -20,7 +20,7 @@ import type { Random } from '../random.ts'
 import { completionOf } from '../workers/completion.ts'
 import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../workload.ts'
 import { DRAIN, Drainer } from './draining.ts'
-import { paddedById } from './padding.ts'
+import { padded } from './padding.ts'
 import { type Disposition, RecordingConsumer } from './recording-consumer.ts'
 import { Relay } from './relay.ts'
 
@@ -47,6 +47,7 @@ export const consumers: Workload = {
   rate: 150,
   minSuccesses: { publish: 200, settled: 200, own: 5, away: 5 },
   livenessOperation: 'publish',
+  hasMixedSizes: true,
   nodeOptions: { sessionLeaseMs: SESSION_LEASE_MS, detachGraceMs: DETACH_GRACE_MS },
 
   async setup({ client }) {
@@ -96,7 +97,7 @@ function topicOf(process: number, to: string): string {
   return OWN.includes(to) ? ownOf(to, process) : to
 }
 
-function generator({ random, concurrency }: GeneratorContext): OperationGenerator {
+function generator({ random, concurrency, drawShape }: GeneratorContext): OperationGenerator {
   const slots = Array.from({ length: concurrency }, (_, slot) => ({ rng: random.fork(`slot ${slot}`), published: 0 }))
   return {
     next(slot): Operation {
@@ -106,7 +107,10 @@ function generator({ random, concurrency }: GeneratorContext): OperationGenerato
       if (rng.chance(0.015)) return { f: 'away', value: { ms: rng.pick(AWAY_MS) } }
       if (rng.chance(0.08)) return { f: 'own', value: { queue: rng.pick(EXCLUSIVE), holdMs: rng.between(5, 60) } }
       const to = rng.chance(0.5) ? rng.pick(OWN) : rng.pick(SHARED)
-      return { f: 'publish', value: { id: slot + concurrency * state.published++, to, fates: fates(rng, to) } }
+      return {
+        f: 'publish',
+        value: { id: slot + concurrency * state.published++, to, fates: fates(rng, to), ...drawShape?.() },
+      }
     },
     drain: () => [DRAIN],
   }
@@ -144,7 +148,7 @@ class ConsumersClient implements WorkloadClient {
     this.#context = context
     const shared = SHARED[slot % SHARED.length]!
     const [solo, wide] = OWN.map((kind) => ownOf(kind, process)) as [string, string]
-    const decide = (message: Message) => this.#dispositionOf(message)
+    const decide = (message: Message, _: Json, body: Json) => this.#dispositionOf(message, body)
     const consumer = (name: string, queue: string, prefetch: number) =>
       new RecordingConsumer({ client, emit, name: `${process} ${name}`, queue, pattern: queue, prefetch, decide })
     this.#consumers = {
@@ -158,13 +162,13 @@ class ConsumersClient implements WorkloadClient {
   }
 
   async invoke({ f, value }: Operation): Promise<Completion> {
-    const { id, to, fates, which, queue, holdMs, ms } = fields(value)
+    const { id = null, to, fates = [], which, queue, holdMs, ms } = fields(value)
     try {
       if (f === 'drain') return await this.#drain()
       if (f === 'own') return await this.#own(String(queue), Number(holdMs))
       if (f === 'away') await this.#away(Number(ms))
       else if (f === 'renew') await this.#renew(String(which))
-      else await this.#client.publish(topicOf(this.#context.process, String(to)), { ...paddedById(id ?? null), fates })
+      else await this.#client.publish(topicOf(this.#context.process, String(to)), padded({ id, fates }, value))
       return { type: 'ok' }
     } catch (error) {
       return completionOf(error)
@@ -189,9 +193,9 @@ class ConsumersClient implements WorkloadClient {
     gone.abort()
   }
 
-  #dispositionOf(message: Message): Disposition {
-    const { fates } = fields(message.body as Json)
-    const disposition = this.#isDraining ? undefined : (fates as readonly string[])[message.attempt - 1]
+  #dispositionOf(message: Message, body: Json): Disposition {
+    const { fates } = fields(body)
+    const disposition = this.#isDraining || !Array.isArray(fates) ? undefined : fates[message.attempt - 1]
     switch (disposition) {
       case 'nack':
       case 'reject':

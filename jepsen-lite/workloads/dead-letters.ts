@@ -18,6 +18,7 @@ export const deadLetters: Workload = {
   rate: 150,
   minSuccesses: { publish: 300, settled: 300, redrive: 3 },
   livenessOperation: 'publish',
+  hasMixedSizes: true,
   setup: ({ client }) => declareAll(client, { [LETTERS]: {}, [JOBS]: { ...ROUNDS, deadLetter: LETTERS } }),
   generator: (context) => roundsGenerator(context, ['reject', 'fail'], (rng) => ({ delayMs: drawDelayMs(rng) })),
   open: (context) => RoundsClient.open(context, { letters: LETTERS, queues: [JOBS] }),

@@ -38,6 +38,7 @@ export const exactlyOnce: Workload = {
   rate: 60,
   minSuccesses: { publish: 100, settled: 200, cut: 30 },
   livenessOperation: 'publish',
+  hasMixedSizes: true,
   nodeOptions: { sessionLeaseMs: SESSION_LEASE_MS },
 
   async setup({ client }) {
@@ -66,7 +67,7 @@ export const exactlyOnce: Workload = {
   check: (history, { concurrency }) => checkExactlyOnce(history, { concurrency }),
 }
 
-function generator({ random, concurrency }: GeneratorContext): OperationGenerator {
+function generator({ random, concurrency, drawShape }: GeneratorContext): OperationGenerator {
   const slots = Array.from({ length: concurrency }, (_, slot) => ({ rng: random.fork(`slot ${slot}`), published: 0 }))
   return {
     next(slot): Operation {
@@ -75,7 +76,12 @@ function generator({ random, concurrency }: GeneratorContext): OperationGenerato
       const ids = Array.from({ length: rng.between(1, MESSAGES_MAX) }, () => slot + concurrency * state.published++)
       const size = rng.pick(SIZES)
       const away = rng.chance(0.01)
-      return { f: 'publish', value: { ids, size, cuts: away ? [] : cuts(rng, ids.length * size), away } }
+      const shapes = drawShape && ids.map(drawShape)
+      const bytes = shapes?.reduce((sum, { padding }) => sum + padding, 0) ?? ids.length * size
+      return {
+        f: 'publish',
+        value: { ids, ...(shapes ? { shapes } : { size }), cuts: away ? [] : cuts(rng, bytes), away },
+      }
     },
     drain: () => [DRAIN],
   }
@@ -123,9 +129,10 @@ class ExactlyOnceClient implements WorkloadClient {
   }
 
   async invoke({ f, value }: Operation): Promise<Completion> {
-    const { ids, size, cuts, away } = fields(value)
+    const { ids, size = 0, shapes, cuts, away } = fields(value)
     if (f === 'publish') {
-      return this.#publish(ids as readonly Json[], Number(size), cuts as unknown as readonly Cut[], away === true)
+      const shapeOf = (i: number): Json => (Array.isArray(shapes) ? shapes[i] : { padding: size })
+      return this.#publish(ids as readonly Json[], shapeOf, cuts as unknown as readonly Cut[], away === true)
     }
     try {
       return await this.#drainer.drain()
@@ -140,9 +147,14 @@ class ExactlyOnceClient implements WorkloadClient {
   }
 
   /** Publishes all messages in one event-loop turn, so that they take as few frames as possible. */
-  async #publish(ids: readonly Json[], size: number, cuts: readonly Cut[], away: boolean): Promise<Completion> {
+  async #publish(
+    ids: readonly Json[],
+    shapeOf: (i: number) => Json,
+    cuts: readonly Cut[],
+    away: boolean,
+  ): Promise<Completion> {
     this.#relay.arm(cuts)
-    const published = ids.map((id) => this.#publishOne(id, size))
+    const published = ids.map((id, i) => this.#publishOne(id, shapeOf(i)))
     if (away) {
       // Some of the messages are sent before the cut.
       await sleep(1)
@@ -153,9 +165,9 @@ class ExactlyOnceClient implements WorkloadClient {
     return completionOfBurst(messages)
   }
 
-  async #publishOne(id: Json, size: number): Promise<MessageOutcome> {
+  async #publishOne(id: Json, shape: Json): Promise<MessageOutcome> {
     try {
-      const { id: message } = await this.#cut.publish(TOPIC, padded(id, size))
+      const { id: message } = await this.#cut.publish(TOPIC, padded({ id }, shape))
       return { id, type: 'ok', message }
     } catch (error) {
       return { id, ...completionOf(error) }

@@ -10,7 +10,7 @@ import type { Completion, Operation } from '../history.ts'
 import { completionOf } from '../workers/completion.ts'
 import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../workload.ts'
 import { DRAIN, Drainer } from './draining.ts'
-import { paddedById } from './padding.ts'
+import { padded } from './padding.ts'
 import { RecordingConsumer } from './recording-consumer.ts'
 
 /** Queues that are bound before the first fault and stay bound. */
@@ -39,6 +39,7 @@ export const fanout: Workload = {
   rate: 120,
   minSuccesses: { publish: 200, settled: 200, bind: 10, unbind: 5 },
   livenessOperation: 'publish',
+  hasMixedSizes: true,
 
   async setup({ client }) {
     for (const [name, patterns] of Object.entries(BOUND)) {
@@ -68,14 +69,17 @@ function own(process: number): string {
   return `${OWN_PREFIX}${process}`
 }
 
-function generator({ random, concurrency }: GeneratorContext): OperationGenerator {
+function generator({ random, concurrency, drawShape }: GeneratorContext): OperationGenerator {
   const slots = Array.from({ length: concurrency }, (_, slot) => ({ rng: random.fork(`slot ${slot}`), published: 0 }))
   return {
     next(slot): Operation {
       const state = slots[slot]!
       const { rng } = state
       if (rng.chance(0.15)) return { f: rng.chance(0.6) ? 'bind' : 'unbind', value: { pattern: rng.pick(CHANGING) } }
-      return { f: 'publish', value: { id: slot + concurrency * state.published++, topic: rng.pick(TOPICS) } }
+      return {
+        f: 'publish',
+        value: { id: slot + concurrency * state.published++, topic: rng.pick(TOPICS), ...drawShape?.() },
+      }
     },
     drain: () => [DRAIN],
   }
@@ -104,10 +108,10 @@ class FanoutClient implements WorkloadClient {
   }
 
   async invoke({ f, value }: Operation): Promise<Completion> {
-    const { id, topic, pattern } = fields(value)
+    const { id = null, topic, pattern } = fields(value)
     try {
       if (f === 'drain') return await this.#drainer.drain()
-      if (f === 'publish') await this.#client.publish(String(topic), paddedById(id ?? null))
+      if (f === 'publish') await this.#client.publish(String(topic), padded({ id }, value))
       else if (f === 'bind') await this.#client.queue(this.#own).bind(String(pattern))
       else await this.#client.queue(this.#own).unbind(String(pattern))
       return { type: 'ok' }

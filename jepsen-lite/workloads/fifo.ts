@@ -6,14 +6,14 @@
  * The first slots consume, one queue each. If a slot's process is retired or killed, the next process consumes under a
  * new session.
  */
-import { type Client, connect } from '../../client/index.ts'
+import { type Client, connect, type Message } from '../../client/index.ts'
 import { checkFifo } from '../check/fifo.ts'
 import { fields } from '../check/operations.ts'
 import type { Completion, Json, Operation } from '../history.ts'
 import { completionOf, completionOfBurst, type MessageOutcome } from '../workers/completion.ts'
 import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../workload.ts'
 import { DRAIN, Drainer } from './draining.ts'
-import { paddedById } from './padding.ts'
+import { padded } from './padding.ts'
 import { RecordingConsumer } from './recording-consumer.ts'
 
 const PREFIX = 'fifo.'
@@ -31,6 +31,7 @@ export const fifo: Workload = {
   rate: 100,
   minSuccesses: { publish: 300, deliver: 1000, settled: 1000 },
   livenessOperation: 'publish',
+  hasMixedSizes: true,
 
   async setup({ client }) {
     for (const queue of queues) {
@@ -50,7 +51,7 @@ export const fifo: Workload = {
 
 const queues = Array.from({ length: QUEUES }, (_, number) => `${PREFIX}${number}`)
 
-function generator({ random, concurrency }: GeneratorContext): OperationGenerator {
+function generator({ random, concurrency, drawShape }: GeneratorContext): OperationGenerator {
   const slots = Array.from({ length: concurrency }, (_, slot) => ({ rng: random.fork(`slot ${slot}`), published: 0 }))
   return {
     // Consumers publish too, so that their own publishes and deliveries are mixed.
@@ -60,7 +61,7 @@ function generator({ random, concurrency }: GeneratorContext): OperationGenerato
       const { rng } = state
       const queue = rng.pick(queues)
       const ids = Array.from({ length: rng.between(1, BURST_MAX) }, () => slot + concurrency * state.published++)
-      return { f: 'publish', value: { queue, ids } }
+      return { f: 'publish', value: { queue, ids, ...(drawShape && { shapes: ids.map(drawShape) }) } }
     },
     drain: () => [DRAIN],
   }
@@ -85,8 +86,9 @@ class FifoClient implements WorkloadClient {
 
   async invoke({ f, value }: Operation): Promise<Completion> {
     if (f === 'drain') return this.#drainer.drain().catch(completionOf)
-    const { queue, ids } = fields(value)
-    const sent = (Array.isArray(ids) ? ids : []).map((id) => this.#publish(String(queue), id))
+    const { queue, ids, shapes } = fields(value)
+    const shapeOf = (i: number): Json => (Array.isArray(shapes) ? shapes[i] : null)
+    const sent = (Array.isArray(ids) ? ids : []).map((id, i) => this.#publish(String(queue), id, shapeOf(i)))
     return completionOfBurst(await Promise.all(sent))
   }
 
@@ -94,9 +96,9 @@ class FifoClient implements WorkloadClient {
     return this.#client.close()
   }
 
-  async #publish(queue: string, id: Json): Promise<MessageOutcome> {
+  async #publish(queue: string, id: Json, shape: Json): Promise<MessageOutcome> {
     try {
-      await this.#client.publish(queue, paddedById(id))
+      await this.#client.publish(queue, padded({ id }, shape))
       return { id, type: 'ok' }
     } catch (error) {
       return { id, ...completionOf(error) }
@@ -104,7 +106,6 @@ class FifoClient implements WorkloadClient {
   }
 }
 
-function decide({ attempt, body }: { readonly attempt: number; readonly body: unknown }) {
-  const { id } = body as { readonly id: number }
-  return { as: attempt === 1 && id % NACKED === 0 ? 'nack' : 'ack' } as const
+function decide({ attempt }: Message, id: Json) {
+  return { as: attempt === 1 && Number(id) % NACKED === 0 ? 'nack' : 'ack' } as const
 }

@@ -5,12 +5,10 @@
  */
 import type { Client, Message } from '../../client/index.ts'
 import { checkJourney } from '../check/journey.ts'
-import { fields } from '../check/operations.ts'
-import type { Json } from '../history.ts'
 import type { Random } from '../random.ts'
 import type { Workload } from '../workload.ts'
 import { declareAll } from './clients.ts'
-import { isCorrupt } from './padding.ts'
+import { type Inspection, inspect, padded } from './padding.ts'
 import { drawDelayMs, ROUNDS, RoundsClient, roundsGenerator } from './rounds.ts'
 
 const FIRST = 'journey.first'
@@ -31,6 +29,7 @@ export const journey: Workload = {
   rate: 120,
   minSuccesses: { publish: 200, settled: 300, redrive: 2 },
   livenessOperation: 'publish',
+  hasMixedSizes: true,
 
   setup({ client }) {
     const settings = { ...ROUNDS, deadLetter: LETTERS }
@@ -59,17 +58,17 @@ function draw(rng: Random, slot: number) {
   return { key, delayMs, ttlMs }
 }
 
-function seen(message: Message) {
-  const body = message.body as Json
-  const { key = null, from = null } = fields(body)
+function seen(message: Message, { fields, findings }: Inspection) {
+  const { key = null, from = null } = fields
   const expired = message.deadLetters.some(({ reason }) => reason === 'expired')
-  return { key, from, expired, corrupt: isCorrupt(body) || (message.key ?? null) !== key }
+  return { key, from, expired, corrupt: findings.corrupt === true || (message.key ?? null) !== key }
 }
 
 async function moveToSecond(client: Client, message: Message, from: string): Promise<void> {
   const options = message.key === undefined ? {} : { key: message.key }
+  const { fields, shape } = inspect(message)
   await client.transaction((tx) => {
     tx.ack(message)
-    tx.send(SECOND, { ...fields(message.body as Json), from }, options)
+    tx.send(SECOND, padded({ ...fields, from }, shape), options)
   })
 }

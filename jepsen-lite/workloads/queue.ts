@@ -10,7 +10,7 @@ import type { Completion, Json, Operation } from '../history.ts'
 import { completionOf } from '../workers/completion.ts'
 import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../workload.ts'
 import { DRAIN, Drainer } from './draining.ts'
-import { corruptionOf, padded } from './padding.ts'
+import { inspect, padded } from './padding.ts'
 import { RecordingConsumer } from './recording-consumer.ts'
 
 const PREFIX = 'queue.'
@@ -37,6 +37,7 @@ export const queue: Workload = {
   rate: 200,
   minSuccesses: { publish: 500, deliver: 500, settled: 500, receive: 50 },
   livenessOperation: 'publish',
+  hasMixedSizes: true,
 
   async setup({ client }) {
     await client.queue(QUEUE).declare()
@@ -52,7 +53,7 @@ export const queue: Workload = {
   check: (history, { concurrency }) => checkAccounting(history, { concurrency }),
 }
 
-function generator({ random, concurrency }: GeneratorContext): OperationGenerator {
+function generator({ random, concurrency, drawShape }: GeneratorContext): OperationGenerator {
   const slots = Array.from({ length: concurrency }, (_, slot) => ({ rng: random.fork(`slot ${slot}`), published: 0 }))
   return {
     next(slot): Operation {
@@ -65,7 +66,7 @@ function generator({ random, concurrency }: GeneratorContext): OperationGenerato
         }
       }
       const id = slot + concurrency * state.published++
-      return { f: 'publish', value: { id, padding: state.rng.pick(PADDING) } }
+      return { f: 'publish', value: { id, padding: state.rng.pick(PADDING), ...drawShape?.() } }
     },
     drain: () => [DRAIN],
   }
@@ -96,9 +97,9 @@ class QueueClient implements WorkloadClient {
     try {
       if (f === 'drain') return await this.#drainer.drain()
       if (f === 'receive') return await this.#receive(value)
-      const { id, padding } = fields(value)
-      const { id: message } = await this.#client.publish(TOPIC, padded(id ?? null, Number(padding)))
-      return { type: 'ok', value: { id: id ?? null, message } }
+      const { id = null } = fields(value)
+      const { id: message } = await this.#client.publish(TOPIC, padded({ id }, value))
+      return { type: 'ok', value: { id, message } }
     } catch (error) {
       return completionOf(error)
     }
@@ -119,10 +120,10 @@ class QueueClient implements WorkloadClient {
   async #settle(message: Message): Promise<void> {
     const { emit, process } = this.#context
     const consumer = `${process} receive`
-    const id = fields(message.body as Json).id ?? null
+    const body = inspect(message)
+    const { id = null } = body.fields
     const which = { queue: QUEUE, message: message.id, attempt: message.attempt }
-    const corrupt = corruptionOf(message.body as Json)
-    await emit(consumer, 'deliver', { ...which, id, topic: message.topic, ...corrupt })
+    await emit(consumer, 'deliver', { ...which, id, topic: message.topic, ...body.findings })
     const { as } = decide(message, id)
     await emit(consumer, 'settle', { ...which, as })
     try {

@@ -16,10 +16,9 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, MeshError, type Message, type Subscription } from '../../client/index.ts'
-import { fields } from '../check/operations.ts'
 import type { Json } from '../history.ts'
 import type { ClientContext } from '../workload.ts'
-import { corruptionOf } from './padding.ts'
+import { type Inspection, inspect } from './padding.ts'
 
 /** How a message is settled at one attempt. */
 export type Disposition =
@@ -40,7 +39,7 @@ export interface RecordingConsumerOptions {
    */
   readonly pattern: string | undefined
   readonly prefetch: number
-  readonly decide: (message: Message, id: Json) => Disposition
+  readonly decide: (message: Message, id: Json, fields: Inspection['fields']) => Disposition
 }
 
 /** The backoff before a rejected or ended subscription is retried. */
@@ -138,20 +137,26 @@ export class RecordingConsumer {
 
   async #handle(consumer: string, message: Message): Promise<void> {
     const { queue, decide } = this.#options
-    const { id } = fields(message.body as Json)
+    const { fields, findings } = inspect(message)
+    const { id = null } = fields
     const which = { queue, message: message.id, attempt: message.attempt }
     const isLost = new Promise<void>((resolve) => {
       message.signal.addEventListener('abort', () => resolve(this.#record(consumer, 'lost', which)))
     })
-    const corrupt = corruptionOf(message.body as Json)
     const run = message.scheduledFor && { scheduledForMs: message.scheduledFor.getTime(), wallMs: Date.now() }
-    await this.#record(consumer, 'deliver', { ...which, id: id ?? null, topic: message.topic, ...corrupt, ...run })
-    const disposition = decide(message, id ?? null)
+    await this.#record(consumer, 'deliver', { ...which, id, topic: message.topic, ...findings, ...run })
+    const disposition = decide(message, id, fields)
     // The handler must not return now, since that would ack the message.
     if (disposition.as === 'keep') return isLost
     await sleep(disposition.holdMs ?? 0)
     if (message.signal.aborted) return
-    await this.#record(consumer, 'settle', { ...which, as: disposition.as })
+    // Bytes in a body are a view of a buffer, which must not be reused while the handler runs.
+    const { corrupt, difference = null } = inspect(message).findings
+    await this.#record(consumer, 'settle', {
+      ...which,
+      as: disposition.as,
+      ...(corrupt === true && { corrupt, difference }),
+    })
     if (message.signal.aborted) return this.#record(consumer, 'lost', { ...which, error: 'LeaseLost', unsent: true })
     try {
       await settle(message, disposition)

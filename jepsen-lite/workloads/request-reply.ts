@@ -12,12 +12,21 @@ import type { Completion, Json, Operation } from '../history.ts'
 import type { Random } from '../random.ts'
 import { completionOf } from '../workers/completion.ts'
 import { beginningAt } from '../workers/server-order.ts'
-import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../workload.ts'
+import type {
+  ClientContext,
+  GeneratorContext,
+  OperationGenerator,
+  Shape,
+  Workload,
+  WorkloadClient,
+} from '../workload.ts'
 import { DRAIN } from './draining.ts'
-import { corruptionOf, paddedById } from './padding.ts'
+import { type Body, inspect, padded } from './padding.ts'
 
 const COMMON = 'rr.common'
 const TOGGLED = 'rr.toggled'
+/** The topics of the drain, whose requests have no id. */
+const PROBE_PREFIX = 'rr.sure.'
 const topicOf = (slot: number) => `rr.slot.${slot}`
 
 /**
@@ -29,6 +38,8 @@ const SHORT_TIMEOUT_MS = 40
 const SLOW_MS = 80
 /** The number of requests in a drain that must find a responder. */
 const DRAIN_REQUESTS = 5
+/** A request or a reply has at most 1 MiB, with its fields. */
+const PADDING_MAX = 1023 * 1024
 
 export const requestReply: Workload = {
   name: 'request-reply',
@@ -37,6 +48,7 @@ export const requestReply: Workload = {
   rate: 120,
   minSuccesses: { request: 200 },
   livenessOperation: 'request',
+  hasMixedSizes: true,
   // Requests are never written to disk.
   immuneTo: ['lost-writes'],
 
@@ -60,7 +72,7 @@ export const requestReply: Workload = {
   check: (history, { concurrency }) => checkRequestReply(history, { concurrency }),
 }
 
-function generator({ random, concurrency }: GeneratorContext): OperationGenerator {
+function generator({ random, concurrency, drawShape }: GeneratorContext): OperationGenerator {
   const slots = Array.from({ length: concurrency }, (_, slot) => ({ rng: random.fork(`slot ${slot}`), requested: 0 }))
   return {
     next(slot): Operation {
@@ -75,14 +87,21 @@ function generator({ random, concurrency }: GeneratorContext): OperationGenerato
         topicOf(rng.below(concurrency)),
       ]
       const id = () => slot + concurrency * state.requested++
-      const requests = Array.from({ length: rng.between(1, 3) }, () => request(rng, id(), rng.pick(topics)))
+      const requests = Array.from({ length: rng.between(1, 3) }, () => ({
+        ...request(rng, id(), rng.pick(topics)),
+        ...(drawShape && limited(drawShape())),
+      }))
       return { f: 'request', value: { requests } }
     },
     drain: () => [DRAIN],
   }
 }
 
-function request(rng: Random, id: number, topic: string): Json {
+function limited({ padding, form }: Shape): Shape {
+  return { padding: Math.min(padding, PADDING_MAX), form }
+}
+
+function request(rng: Random, id: number, topic: string): { readonly [key: string]: Json } {
   const kind = rng.next()
   // This reply comes late, while the other requests of the operation still wait.
   if (kind < 0.03) return { id, topic, waitMs: SLOW_MS, timeoutMs: SHORT_TIMEOUT_MS }
@@ -114,16 +133,16 @@ class Responders {
     await listening?.close({ timeoutMs: TIMEOUT_MS })
   }
 
-  async #serve(message: Message): Promise<Json> {
-    const { id, waitMs, throws } = fields(message.body as Json)
-    if (id === undefined) return null
+  async #serve(message: Message): Promise<Body | null> {
+    if (message.topic.startsWith(PROBE_PREFIX)) return null
+    const body = inspect(message)
+    const { id = null, waitMs = 0, throws } = body.fields
     const { emit, process } = this.#context
     const token = `${process}-${++this.#served}`
-    const corrupt = corruptionOf(message.body as Json)
-    await emit(`${process} responder`, 'serve', { id, topic: message.topic, token, ...corrupt })
+    await emit(`${process} responder`, 'serve', { id, topic: message.topic, token, ...body.findings })
     await sleep(Number(waitMs))
     if (throws === true) throw new Error(JSON.stringify({ id, token }))
-    return { ...paddedById(id), token }
+    return padded({ id, token }, body.shape)
   }
 }
 
@@ -167,7 +186,7 @@ class RequestReplyClient implements WorkloadClient {
     const { connectOptions, process } = this.#context
     // Each drain has a new topic, so that the cluster must register the responder now. A responder of an earlier drain
     // might have to be found again.
-    const topic = `rr.sure.${process}.${++this.#drains}`
+    const topic = `${PROBE_PREFIX}${process}.${++this.#drains}`
     const losses = this.#losses
     await this.#responders.listen(topic)
     const unheard: string[] = []
@@ -206,12 +225,14 @@ class RequestReplyClient implements WorkloadClient {
 
   async #request(requested: Json): Promise<{ readonly [key: string]: Json }> {
     const request = fields(requested)
-    const { topic, timeoutMs } = request
+    const { padding: _, form: __, ...own } = request
+    const { topic, timeoutMs } = own
     try {
-      const body = { ...request, ...paddedById(request.id ?? null) }
+      const body = padded(own, request)
       const reply = await this.#client.request(String(topic), body, { timeoutMs: Number(timeoutMs) })
-      const { id = null, token = null } = fields(reply.body as Json)
-      return { ...request, as: 'replied', reply: { id, token }, ...corruptionOf(reply.body as Json) }
+      const replied = inspect(reply)
+      const { id = null, token = null } = replied.fields
+      return { ...request, as: 'replied', reply: { id, token }, ...replied.findings }
     } catch (error) {
       if (error instanceof MeshError && error.code === 'Remote') return { ...request, as: 'thrown', ...thrown(error) }
       const { type, error: text = '' } = completionOf(error)

@@ -12,7 +12,7 @@ import { completionOf } from '../workers/completion.ts'
 import type { ClientContext, GeneratorContext, OperationGenerator, WorkloadClient } from '../workload.ts'
 import { connectAll } from './clients.ts'
 import { DRAIN } from './draining.ts'
-import { corruptionOf, paddedById } from './padding.ts'
+import { type Inspection, inspect, padded } from './padding.ts'
 
 /** The queue settings of these workloads: messages become dead letters quickly. */
 export const ROUNDS = { maxAttempts: 2, retry: { initialMs: 20, factor: 2, maxMs: 100 } } as const
@@ -30,7 +30,7 @@ type Disposition = 'reject' | 'fail' | 'fail once'
 
 /** Generates publishes and redrives. `more` generates further attributes of a message. */
 export function roundsGenerator(
-  { random, concurrency }: GeneratorContext,
+  { random, concurrency, drawShape }: GeneratorContext,
   fates: readonly Disposition[],
   more: (rng: Random, slot: number) => { readonly [name: string]: Json },
 ): OperationGenerator {
@@ -43,7 +43,7 @@ export function roundsGenerator(
       const drawn: Disposition[] = []
       while (rng.chance(0.3)) drawn.push(rng.pick(fates))
       const id = slot + concurrency * state.published++
-      return { f: 'publish', value: { id, fates: drawn, ...more(rng, slot) } }
+      return { f: 'publish', value: { id, fates: drawn, ...more(rng, slot), ...drawShape?.() } }
     },
     drain: () => [DRAIN],
   }
@@ -60,7 +60,7 @@ export interface RoundsOptions {
   readonly queues: readonly [string, ...string[]]
   readonly holdMs?: (id: Json) => number
   /** Further fields to record for a delivery. */
-  readonly seen?: (message: Message) => { readonly [name: string]: Json }
+  readonly seen?: (message: Message, body: Inspection) => { readonly [name: string]: Json }
   /**
    * Returns a function that replaces the ack for messages of a queue, or undefined for a plain ack. `from` names the
    * queue, the round and the attempt.
@@ -98,13 +98,13 @@ export class RoundsClient implements WorkloadClient {
         return await this.#drain()
       }
       if (f === 'redrive') return { type: 'ok', value: { moved: await this.#client.queue(letters).redrive() } }
-      const { id = null, fates, key = null, delayMs, ttlMs } = fields(value)
+      const { id = null, fates = [], key = null, delayMs, ttlMs } = fields(value)
       const options = {
         ...(key !== null && { key: String(key) }),
         ...(Number(delayMs) > 0 && { delayMs: Number(delayMs) }),
         ...(Number(ttlMs) > 0 && { ttlMs: Number(ttlMs) }),
       }
-      await this.#client.queue(queues[0]).send({ ...paddedById(id), key, fates }, options)
+      await this.#client.queue(queues[0]).send(padded({ id, key, fates }, value), options)
       return { type: 'ok', value: { id } }
     } catch (error) {
       return completionOf(error)
@@ -144,14 +144,14 @@ export class RoundsClient implements WorkloadClient {
     const { acceptOf, holdMs, seen } = this.#options
     const { emit, process } = this.#context
     const consumer = `${process} ${queue}`
-    const body = message.body as Json
-    const { id = null, fates } = fields(body)
+    const body = inspect(message)
+    const { id = null, fates } = body.fields
     const round = message.deadLetters.reduce((deaths, { count }) => deaths + count, 0)
     // Attempts count from 1 again after a redrive, so each round is recorded as another queue.
     const which = { queue: `${queue} ${round}`, message: message.id, attempt: message.attempt }
-    await emit(consumer, 'deliver', { ...which, id, topic: message.topic, ...corruptionOf(body), ...seen?.(message) })
+    await emit(consumer, 'deliver', { ...which, id, topic: message.topic, ...body.findings, ...seen?.(message, body) })
     if (holdMs !== undefined) await sleep(holdMs(id))
-    const disposition = this.#isDraining ? undefined : (fates as readonly Json[])[round]
+    const disposition = this.#isDraining || !Array.isArray(fates) ? undefined : fates[round]
     const isFailing = disposition === 'fail' || (disposition === 'fail once' && message.attempt === 1)
     const accept = acceptOf?.(queue)
     const as = disposition === 'reject' ? 'reject' : isFailing ? 'nack' : accept === undefined ? 'ack' : 'move'

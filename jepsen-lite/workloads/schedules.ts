@@ -11,7 +11,7 @@ import type { Completion, Operation } from '../history.ts'
 import { completionOf } from '../workers/completion.ts'
 import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../workload.ts'
 import { DRAIN, Drainer } from './draining.ts'
-import { paddedById } from './padding.ts'
+import { padded } from './padding.ts'
 import { RecordingConsumer } from './recording-consumer.ts'
 
 /** The queue, and the topic that it is bound to. */
@@ -101,7 +101,7 @@ class SchedulesClient implements WorkloadClient {
     const rule =
       periodMs === CRON_PERIOD_MS ? { cron: '* * * * * *', timeZone: 'Europe/Berlin' } : { everyMs: periodMs }
     const destination = id % 2 === 0 ? { topic: QUEUE } : { queue: QUEUE }
-    return this.#client.schedule(String(id), rule, { ...destination, body: paddedById(id), missed })
+    return this.#client.schedule(String(id), rule, { ...destination, body: padded({ id }), missed })
   }
 
   /** Records the last run that the cluster reports. All runs up to it must be delivered. */

@@ -43,7 +43,8 @@ function processesIn(folder: string): number[] {
 
 describe('a whole run', { timeout: 120_000 }, () => {
   it('of real processes, some of them killed, is valid and leaves its history', async () => {
-    const { code, output, folder } = await chaos('kill', '--nemesis', 'kill', '--seconds', '10', '--seed', '3')
+    const flags = ['--nemesis', 'kill', '--seconds', '10', '--seed', '3', '--sizes', 'mixed']
+    const { code, output, folder } = await chaos('kill', ...flags)
     expect({ code, output }).toMatchObject({ code: 0, output: expect.stringContaining('VALID') })
     expect(output).toMatch(/\d+ s left, \d+ operations/)
     const { valid, bite, evidence } = JSON.parse(readFileSync(path.join(folder!, 'results.json'), 'utf8'))
@@ -52,6 +53,7 @@ describe('a whole run', { timeout: 120_000 }, () => {
       kills: true,
       counted: true,
     })
+    expect(output).toMatch(/largeBodies [1-9]/)
     const lines = readFileSync(path.join(folder!, 'history.jsonl'), 'utf8').trimEnd().split('\n')
     const history = lines.map((line) => JSON.parse(line) as Event)
     expect(history.map(({ index }) => index)).toEqual(history.map((_, i) => i))

@@ -45,7 +45,7 @@ describe('the options of a run', () => {
     const [queue] = workloads
     const { settings, workload } = await runOptionsOf(given, catalogue)
     expect(workload).toBe(queue)
-    const chosen = { nemesis: undefined, nemeses: ['cut', 'kill'], network: 'proxies' }
+    const chosen = { nemesis: undefined, nemeses: ['cut', 'kill'], sizes: 'default', network: 'proxies' }
     expect(settings).toEqual({ ...given, ...chosen, ...defaultsOf(queue!) })
     const own = await runOptionsOf({ ...given, concurrency: 2, rate: 0 }, catalogue)
     expect(own.settings).toMatchObject({ concurrency: 2, rate: 0 })
@@ -77,6 +77,8 @@ describe('the options of a run', () => {
     [{ nemesis: 'kill,flood' }, "there is no nemesis 'flood'"],
     [{ nemesis: 'kill,tc' }, 'tc is not available here: needs root'],
     [{ nemesis: 'kill,late' }, 'late is not available here: it cannot delay packets'],
+    [{ sizes: 'huge' }, "--sizes must be default or mixed, not 'huge'"],
+    [{ workload: 'linearizable', sizes: 'mixed' }, "the workload 'linearizable' has no large bodies"],
     [{ network: 'pigeons' }, "there is no network 'pigeons': see --list"],
     [{ network: 'namespaces' }, "the network 'namespaces' is not available here: needs root"],
   ])('refuse %o in one sentence', async (change, message) => {

@@ -113,6 +113,7 @@ export function settingsTable({ settings, versions, startedAt, nodes }: RunResul
     ['nodes', nodes.join(', ')],
     ['processes', count(settings.concurrency)],
     ['rate', settings.rate === 0 ? 'as fast as possible' : `${count(settings.rate)} operations per second`],
+    ['sizes', settings.sizes],
     ["the user's node settings", JSON.stringify(settings.nodeOptions)],
     ['program', settings.bin],
     ['network', settings.network],

@@ -27,6 +27,10 @@ class HistoryBuilder {
     return this.#add(consumer, 'ok', 'settled', which)
   }
 
+  emit(consumer: string, f: string, value: Json): this {
+    return this.#add(consumer, 'ok', f, value)
+  }
+
   drained(): this {
     this.#add(0, 'invoke', 'drain', null)
     return this.#add(0, 'ok', 'drain', null)
@@ -102,6 +106,22 @@ describe('the accounting of a queue', () => {
     expect(typesOf(new HistoryBuilder().receive(2, 'm1', 'm2').receive(1).drained())).toEqual([])
     expect(check(new HistoryBuilder().receive(2, 'm1', 'm2', 'm3').drained()).anomalies).toMatchObject([
       { type: 'prefetch', events: [0, 1] },
+    ])
+  })
+
+  it.each([
+    ['deliver', ': its padding is missing'],
+    ['settle', ': it changed while the consumer held it, and then its padding is missing'],
+  ])('says how a body differs that was wrong at its %s', (f, text) => {
+    const which = { queue: 'q', message: 'm1', attempt: 1 }
+    const wrong = { corrupt: true, difference: 'its padding is missing' }
+    const builder = new HistoryBuilder()
+      .emit('c', 'deliver', { ...which, id: 1, topic: 'q', ...(f === 'deliver' && wrong) })
+      .emit('c', 'settle', { ...which, as: 'ack', ...wrong })
+    const { valid, anomalies } = check(builder)
+    expect(valid).toBe(false)
+    expect(anomalies.filter(({ type }) => type === 'corrupt').map(({ message }) => message)).toEqual([
+      `1 was delivered from q with a different body than it was published with${text}`,
     ])
   })
 

@@ -67,7 +67,7 @@ describe('The command of a run', () => {
 
   it('names every setting', () => {
     expect(commandOf({ ...settings, nemeses: [] })).toBe(
-      'npm run jepsen -- --workload queue --nemesis none --seconds 60 --seed 7 --nodes 3 --concurrency 10 --rate 67 --bin dist/node/cli/main.js --network proxies',
+      'npm run jepsen -- --workload queue --nemesis none --seconds 60 --seed 7 --nodes 3 --concurrency 10 --rate 67 --sizes default --bin dist/node/cli/main.js --network proxies',
     )
   })
 

@@ -37,6 +37,7 @@ export function syntheticRun(options: SyntheticOptions = {}): RunResult {
       concurrency: CONCURRENCY,
       rate: Math.round(operations / seconds),
       bin: 'dist/node/cli/main.js',
+      sizes: 'default',
       network: 'proxies',
       nodeOptions: text === 'order' ? {} : { text },
     },

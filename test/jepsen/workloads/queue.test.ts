@@ -10,8 +10,8 @@ it('a receive records its messages, marks changed bodies, and records how each s
   const mesh = closeAfterTest(await TestMesh.start({}, 1))
   const client = await mesh.clientOf()
   await queue.setup({ client, random: seeded(1), concurrency: 2 })
-  await client.publish('jobs.new', padded(1, 10))
-  await client.publish('jobs.new', { ...padded(2, 10), padding: 'ccccccccc' })
+  await client.publish('jobs.new', padded({ id: 1 }, { padding: 10 }))
+  await client.publish('jobs.new', { ...padded({ id: 2 }, { padding: 10 }), padding: 'ccccccccc' })
   const recorded: { readonly [key: string]: Json }[] = []
   const process = await queue.open({
     connectOptions: { servers: mesh.urls },

@@ -1,5 +1,6 @@
 import { beforeEach, expect, it } from 'vitest'
-import type { Client } from '../../../client/index.ts'
+import type { Client, Message } from '../../../client/index.ts'
+import { fields } from '../../../jepsen-lite/check/operations.ts'
 import type { Json } from '../../../jepsen-lite/history.ts'
 import { OpenCalls } from '../../../jepsen-lite/workers/open-calls.ts'
 import { Drainer } from '../../../jepsen-lite/workloads/draining.ts'
@@ -34,7 +35,7 @@ beforeEach(async () => {
   await client.publish('q', { id: 7 })
 })
 
-function take(decide: () => Disposition): RecordingConsumer {
+function take(decide: (message: Message) => Disposition): RecordingConsumer {
   return new RecordingConsumer({ client, emit, name: 'consumer', queue: 'q', pattern: 'q', prefetch: 5, decide })
 }
 
@@ -47,8 +48,8 @@ it('records the delivery and the settle, each before it continues', async () => 
 })
 
 it('marks changed bodies, and no others', async () => {
-  await client.publish('q', padded(8, 10))
-  await client.publish('q', { ...padded(9, 10), padding: 'jjjjjjjjjx' })
+  await client.publish('q', padded({ id: 8 }, { padding: 10 }))
+  await client.publish('q', { ...padded({ id: 9 }, { padding: 10 }), padding: 'jjjjjjjjjx' })
   take(() => ({ as: 'ack' }))
   await eventually(() => names('settled').length === 3)
   const delivered = recorded.filter(({ f }) => f === 'deliver').map(({ value }) => value as Record<string, Json>)
@@ -56,6 +57,19 @@ it('marks changed bodies, and no others', async () => {
     [8, undefined],
     [9, true],
   ])
+})
+
+it('marks a body that changes while it is held', async () => {
+  await client.publish('q', padded({ id: 8 }, { padding: 100, form: 'binary' }))
+  take(({ body }) => {
+    if (body instanceof Uint8Array) body.fill(0, body.length - 10)
+    return { as: 'ack' }
+  })
+  await eventually(() => names('settled').length === 2)
+  const delivery = recorded.find(({ f, value }) => f === 'deliver' && fields(value).id === 8)!.value
+  const settle = recorded.find(({ f, value }) => f === 'settle' && fields(value).message === fields(delivery).message)
+  expect(delivery).not.toHaveProperty('corrupt')
+  expect(settle!.value).toMatchObject({ corrupt: true, difference: expect.stringContaining('offset 90 to 99') })
 })
 
 it.each(['deliver', 'settle'])('settles nothing before the history contains its %s', async (f) => {

@@ -1,15 +1,16 @@
 import { describe, expect, it } from 'vitest'
 import type { Json, Operation } from '../../../jepsen-lite/history.ts'
 import { seeded } from '../../../jepsen-lite/random.ts'
+import { largeBodiesOf } from '../../../jepsen-lite/run/mixed-sizes.ts'
 import { Recorder } from '../../../jepsen-lite/run/recorder.ts'
-import type { Workload } from '../../../jepsen-lite/workload.ts'
+import type { Shape, Workload } from '../../../jepsen-lite/workload.ts'
 import { consumers } from '../../../jepsen-lite/workloads/consumers.ts'
 import { exactlyOnce } from '../../../jepsen-lite/workloads/exactly-once.ts'
 import { fanout } from '../../../jepsen-lite/workloads/fanout.ts'
 import { fifo } from '../../../jepsen-lite/workloads/fifo.ts'
 import { workloads } from '../../../jepsen-lite/workloads/index.ts'
 import { linearizable } from '../../../jepsen-lite/workloads/linearizable.ts'
-import { isCorrupt, padded, paddedById } from '../../../jepsen-lite/workloads/padding.ts'
+import { FORMS, inspect, padded } from '../../../jepsen-lite/workloads/padding.ts'
 import { queue } from '../../../jepsen-lite/workloads/queue.ts'
 import { requestReply } from '../../../jepsen-lite/workloads/request-reply.ts'
 import { TestMesh } from '../../integration/mesh.ts'
@@ -19,8 +20,8 @@ import { eventually } from '../../support/eventually.ts'
 const CONCURRENCY = 3
 const OPERATIONS = 30
 
-function generatorOf({ generator }: Workload, seed: number) {
-  return generator({ random: seeded(seed), concurrency: CONCURRENCY })
+function generatorOf({ generator }: Workload, seed: number, drawShape?: () => Shape) {
+  return generator({ random: seeded(seed), concurrency: CONCURRENCY, ...(drawShape && { drawShape }) })
 }
 
 function operations(workload: Workload, seed: number, slots: readonly number[]): (Operation | undefined)[][] {
@@ -57,6 +58,21 @@ describe.each(workloads.map((workload) => [workload.name, workload] as const))('
   })
 })
 
+it.each(workloads.filter(({ hasMixedSizes }) => hasMixedSizes))(
+  'the workload $name is valid with bodies of 1 MiB in each form, and keeps them out of its history',
+  { timeout: 60_000 },
+  async (workload) => {
+    const mesh = closeAfterTest(await TestMesh.start({ ...workload.nodeOptions }, 1))
+    let drawn = 0
+    const drawShape = () => ({ padding: drawn < 6 ? 2 ** 20 : 100, form: FORMS[drawn++ % FORMS.length]! })
+    const history = await run(workload, mesh, drawShape)
+    const { valid, anomalies } = workload.check(history, { concurrency: CONCURRENCY, nodes: 1 })
+    expect({ valid, anomalies }).toEqual({ valid: true, anomalies: [] })
+    expect(largeBodiesOf(history).largestBodyBytes).toBeGreaterThan(1_000_000)
+    expect(history.filter((event) => JSON.stringify(event).length > 2_000)).toEqual([])
+  },
+)
+
 it.each([fanout, fifo, consumers, exactlyOnce, queue])(
   'the workload $name publishes bodies that can be checked',
   async (workload) => {
@@ -72,7 +88,7 @@ it.each([fanout, fifo, consumers, exactlyOnce, queue])(
       .slice(0, 3)
     for (const operation of published) expect(await client.invoke(operation!)).toMatchObject({ type: 'ok' })
     await eventually(() => bodies.length >= 3, { what: 'the bodies are there' })
-    expect(bodies.filter((body) => isCorrupt(body))).toEqual([])
+    expect(bodies.filter((body) => inspect({ body }).findings.corrupt)).toEqual([])
     await client.close()
   },
 )
@@ -89,22 +105,27 @@ it('the workload request-reply marks changed bodies of requests and replies', as
     emit,
   })
   const other = await mesh.clientOf()
-  await other.respond('right', ({ body }) => ({ ...paddedById((body as { id: number }).id), token: 't' }))
+  await other.respond('right', ({ body }) => padded({ id: (body as { id: number }).id, token: 't' }))
   await other.respond('wrong', ({ body }) => ({
-    ...padded((body as { id: number }).id, 3),
-    padding: 'xyz',
-    token: 't',
+    ...padded({ id: (body as { id: number }).id, token: 't' }, { padding: 3 }),
+    padding: 'xy',
   }))
   const requests = ['right', 'wrong'].map((topic, id) => ({ id, topic, timeoutMs: 2_000 }))
   const { value } = await client.invoke({ f: 'request', value: { requests } })
   expect(value).toEqual({
     requests: [
       { ...requests[0], as: 'replied', reply: { id: 0, token: 't' } },
-      { ...requests[1], as: 'replied', reply: { id: 1, token: 't' }, corrupt: true },
+      {
+        ...requests[1],
+        as: 'replied',
+        reply: { id: 1, token: 't' },
+        corrupt: true,
+        difference: 'its padding has 2 bytes instead of 3',
+      },
     ],
   })
-  await other.request('rr.slot.0', { ...paddedById(2), waitMs: 0 })
-  await other.request('rr.slot.0', { ...padded(3, 4), padding: 'abcd', waitMs: 0 })
+  await other.request('rr.slot.0', padded({ id: 2, waitMs: 0 }))
+  await other.request('rr.slot.0', { ...padded({ id: 3, waitMs: 0 }, { padding: 4 }), padding: 'abcd' })
   expect(served).toMatchObject([{ id: 2 }, { id: 3, corrupt: true }])
   expect(served[0]).not.toHaveProperty('corrupt')
   await client.close()
@@ -129,7 +150,7 @@ it('the workload linearizable declares queues in advance, and reads lengths with
 })
 
 /** Runs a workload without processes and faults: each slot does its operations, and after that all slots drain. */
-async function run(workload: Workload, mesh: TestMesh) {
+async function run(workload: Workload, mesh: TestMesh, drawShape?: () => Shape) {
   const connectOptions = { servers: mesh.urls, publishTimeoutMs: 5_000 }
   const port = mesh.node('n1').amqpPort
   const amqpUrls = port === undefined ? [] : [`amqp://127.0.0.1:${port}`]
@@ -137,7 +158,7 @@ async function run(workload: Workload, mesh: TestMesh) {
   await workload.setup({ client: await mesh.clientOf(), random, concurrency: CONCURRENCY })
   const began = performance.now()
   const recorder = new Recorder(() => Math.round((performance.now() - began) * 1e6))
-  const generator = generatorOf(workload, 11)
+  const generator = generatorOf(workload, 11, drawShape)
   const slot = async (slot: number) => {
     let process = slot
     const open = () =>
