@@ -7,6 +7,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { parseArgs, promisify } from 'node:util'
 import type { BuildOptions } from 'esbuild'
 import { bundle } from '../../test/simulation/bundle.ts'
+import { v8Options } from './allocations.ts'
 import type { FunctionRun } from './code-run.ts'
 import { compare, type Figures, type Row } from './compare.ts'
 import { workloads } from './workloads/index.ts'
@@ -15,16 +16,6 @@ import type { Counts } from './workloads/workload.ts'
 /** The major version. */
 const node = Number.parseInt(process.versions.node, 10)
 const baselineFile = new URL('baseline.json', import.meta.url)
-
-/** V8 compiles deterministically, and has so much memory that it never collects garbage. */
-const v8Options = [
-  '--predictable',
-  '--hash-seed=1',
-  '--random-seed=1',
-  '--min-semi-space-size=512',
-  '--max-semi-space-size=512',
-  '--initial-old-space-size=2048',
-]
 
 /** An upper bound on a workload's list of functions. */
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024

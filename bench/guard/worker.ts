@@ -2,22 +2,14 @@
  * Runs one workload in its own process, and prints its costs per message as JSON. The second argument selects `code`,
  * or `memory` and the other counters. Counting code changes the memory use, so the two need separate processes.
  */
-import { PerformanceObserver } from 'node:perf_hooks'
 import { setImmediate } from 'node:timers/promises'
+import { allocatedBytes } from './allocations.ts'
 import { CodeRun, type FunctionRun } from './code-run.ts'
 import { CODE, MEMORY } from './compare.ts'
 import type { Counts } from './workloads/workload.ts'
 
 /** The count of code needs no warm-up, so a tenth of the messages gives the same result. */
 const CODE_MESSAGES_DIVISOR = 10
-
-const collections = new PerformanceObserver(() => {})
-
-/** Bytes in use. They only grow, since main.ts gives V8 so much memory that it collects no garbage. */
-function memoryBytes(): number {
-  const { heapUsed, arrayBuffers } = process.memoryUsage()
-  return heapUsed + arrayBuffers
-}
 
 async function load(name: string) {
   const { workloads } = await import('./workloads/index.ts')
@@ -30,16 +22,9 @@ async function countMemory(name: string): Promise<Counts> {
   await work.prepare(messages)()
   const run = work.prepare(messages)
   await setImmediate()
-  collections.observe({ entryTypes: ['gc'] })
   const countsBefore = work.counts?.() ?? {}
-  const bytesBefore = memoryBytes()
-  await run()
-  const bytes = memoryBytes() - bytesBefore
+  const bytes = await allocatedBytes(run)
   const countsAfter = work.counts?.() ?? {}
-  // Node reports a collection in a later event-loop turn.
-  await setImmediate()
-  const collected = collections.takeRecords().length
-  if (collected > 0) throw new Error(`V8 collected garbage ${collected} times, so that memory cannot be counted`)
   const counts = Object.entries(countsAfter).map(([unit, count]) => [unit, each(count - countsBefore[unit]!, messages)])
   return { [MEMORY]: each(bytes, messages), ...Object.fromEntries(counts) }
 }
@@ -75,4 +60,8 @@ function each(count: number, messages: number): number {
 
 const counters = { code: countCode, memory: countMemory, where: findFunctions }
 const [, , name, what] = process.argv
-process.stdout.write(JSON.stringify(await counters[what as keyof typeof counters](name!)), () => process.exit())
+counters[what as keyof typeof counters](name!).then(
+  (result) => process.stdout.write(JSON.stringify(result), () => process.exit()),
+  // For an uncaught error, Node would print the line of the minified bundle.
+  (error: Error) => process.stderr.write(`${error.stack}\n`, () => process.exit(1)),
+)

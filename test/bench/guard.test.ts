@@ -1,4 +1,7 @@
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
 import { describe, expect, it } from 'vitest'
+import { v8Options } from '../../bench/guard/allocations.ts'
 import { charactersRun } from '../../bench/guard/code-run.ts'
 import { CODE, compare, MEMORY } from '../../bench/guard/compare.ts'
 
@@ -39,5 +42,26 @@ describe('the guard on the costs per message', () => {
     // loop, and the last one never.
     const functions = [[range(0, 5, 7)], [range(0, 100, 1)], [range(10, 40, 3), range(20, 30, 50)], [range(60, 80, 0)]]
     expect(charactersRun(functions)).toEqual([5 * 7, 45 * 1, 20 * 3 + 10 * 50, 0])
+  })
+})
+
+describe('the count of allocated bytes', () => {
+  /** Runs the code in a process with the guard's options for V8. */
+  async function allocatedBy(code: string): Promise<number> {
+    const program = `import { allocatedBytes } from '${new URL('../../bench/guard/allocations.ts', import.meta.url)}'
+      import { setImmediate } from 'node:timers/promises'
+      const body = Buffer.alloc(2 ** 20)
+      process.stdout.write(String(await allocatedBytes(async () => { ${code} })))`
+    const args = [...v8Options, '--expose-gc', '--import=tsx', '--input-type=module', '--eval', program]
+    return Number((await promisify(execFile)(process.execPath, args)).stdout)
+  }
+
+  it('includes the copy of a buffer, and not a view', async () => {
+    expect((await allocatedBy('Buffer.from(body); body.subarray(1)')) / 2 ** 20).toBeCloseTo(1, 0)
+  })
+
+  it('fails after a garbage collection, also if that was many event-loop turns before the end', async () => {
+    const counted = allocatedBy('gc(); for (let i = 0; i < 10; i++) await setImmediate()')
+    await expect(counted).rejects.toThrow('V8 collected garbage')
   })
 })

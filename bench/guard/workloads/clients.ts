@@ -1,4 +1,4 @@
-/** The client code of the workloads with whole nodes. Messages have 128 bytes. */
+/** The client code of the workloads with whole nodes. Messages have 128 bytes, unless a workload sets a size. */
 import type { Client } from '../../../client/index.ts'
 import { inGroups } from '../../in-groups.ts'
 
@@ -23,8 +23,9 @@ export async function publishSequentially({ near }: Clients) {
 }
 
 /** Publishes with `inFlight` messages in flight, while a consumer acknowledges each of them. */
-export function publishAndConsume(inFlight: number) {
+export function publishAndConsume(inFlight: number, size = body.length) {
   return async ({ near, far }: Clients) => {
+    const message = new Uint8Array(size)
     let left = 0
     let done = () => {}
     const handle = () => {
@@ -37,7 +38,7 @@ export function publishAndConsume(inFlight: number) {
         done = resolve
       })
       const publishLoop = async () => {
-        for (let i = 0; i < messages / inFlight; i++) await near.publish(TOPIC, body)
+        for (let i = 0; i < messages / inFlight; i++) await near.publish(TOPIC, message)
       }
       await Promise.all(Array.from({ length: inFlight }, publishLoop))
       await allHandled

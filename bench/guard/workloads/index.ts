@@ -24,6 +24,8 @@ export const workloads: Readonly<Record<string, Workload>> = {
     10_000,
     amongQueues(1000, publishAndConsume(1000)),
   ),
+  // V8 collects garbage after 32 MiB of new buffers, whatever the size of its heap. So there are few messages.
+  'three nodes, messages of 64 KiB': clusterWorkload(3, 20, publishAndConsume(2, 64 * 1024)),
   'three nodes, one at a time': clusterWorkload(3, 1_000, publishSequentially),
   'three nodes, request and reply': clusterWorkload(3, 1_000, request),
 }
