@@ -16,6 +16,8 @@ import { backlogWorkload } from './workloads/backlog.ts'
 import { catchUpWorkload } from './workloads/catch-up.ts'
 import { failoverWorkload } from './workloads/failover.ts'
 import { loadWorkload } from './workloads/load.ts'
+import { memoryWorkload } from './workloads/memory.ts'
+import { mixedSizesWorkload } from './workloads/mixed-sizes.ts'
 import { retriesWorkload } from './workloads/retries.ts'
 import { isShared, sharedWorkloads } from './workloads/shared.ts'
 import { soakWorkload } from './workloads/soak.ts'
@@ -47,6 +49,14 @@ function rowsOf(workload: WorkloadName, options: BenchOptions): RowRun[] {
       )
     case 'retries':
       return options.sizes.map((size) => (bench) => retriesWorkload(bench, size))
+    case 'mixed-sizes':
+      return options.sizes.flatMap((size) =>
+        [undefined, ...options.largeSizes].map((large) => (bench: Bench) => mixedSizesWorkload(bench, size, large)),
+      )
+    case 'memory':
+      return options.like.flatMap((like) =>
+        options.sizes.map((size) => (bench: Bench) => memoryWorkload(bench, size, like)),
+      )
   }
 }
 
@@ -113,7 +123,7 @@ function printSoak(file: string): Row[] {
 }
 
 async function measure(options: BenchOptions): Promise<Row[]> {
-  readBuild()
+  readBuild(options.build)
   requireRealDisk(options.directory)
   const stopping = new AbortController()
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stopping.abort(new Error('stopped')))

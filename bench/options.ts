@@ -16,15 +16,17 @@ const aliases = {
   soak: 'W9',
   'under-load': 'W10',
   retries: 'W12',
+  'mixed-sizes': 'W13',
+  memory: 'W14',
 } as const
 
 export type WorkloadName = keyof typeof aliases
 const workloadNames = Object.keys(aliases) as readonly WorkloadName[]
 
 /** These take so long that they run only if they are named. */
-const longWorkloads: readonly WorkloadName[] = ['soak', 'under-load', 'retries']
+const longWorkloads: readonly WorkloadName[] = ['soak', 'under-load', 'retries', 'mixed-sizes', 'memory']
 
-/** The workloads that `under-load` runs at a fixed rate. */
+/** The workloads that `under-load` runs at a fixed rate, and `memory` at full rate. */
 const loadPaths = ['publish', 'publish-consume'] as const satisfies readonly WorkloadName[]
 export type LoadPath = (typeof loadPaths)[number]
 
@@ -90,7 +92,7 @@ export interface BenchOptions {
   /** Brokers that run the same workloads, interleaved with meshmq. */
   readonly peers: readonly ContenderName[]
   /** The built checkout whose nodes and SDK are measured. Undefined: this one. */
-  readonly build?: string
+  readonly build?: string | undefined
   /** All brokers stay up, and each gets this many time slices in a run. Undefined: one runs after the other. */
   readonly slices: number | undefined
   /** The directory of the peers' executables, if they are not in the PATH. */
@@ -115,10 +117,14 @@ export interface BenchOptions {
   readonly minutes: number | undefined
   /** `soak` and `under-load`: percentages of the peak throughput. Empty: the workload's default. */
   readonly loads: readonly number[]
-  /** `under-load`: the workloads that it runs at a fixed rate. */
+  /** `under-load` and `memory`: the workloads that make the load. */
   readonly like: readonly LoadPath[]
-  /** `soak` and `under-load`: messages a second, in place of a percentage of the peak. */
+  /** `soak` and `under-load`: messages a second, in place of a percentage of the peak. `mixed-sizes`: small ones. */
   readonly rate: number | undefined
+  /** `mixed-sizes`: the body sizes of the other client, one row for each. */
+  readonly largeSizes: readonly number[]
+  /** `memory`: how long the nodes are idle before and after the load. */
+  readonly idleSeconds: number
   /** `soak`: the interval between two kills of a node. */
   readonly killEverySeconds: number
   /** The samples of an earlier `soak`, whose report is printed in place of a measurement. */
@@ -145,6 +151,7 @@ Options:
   --on=leader       or follower: the node that clients connect to
   --dir=data/bench  data directory, on a real disk
   --port=17101      the first of ten ports
+  --build=DIR       measures the nodes and the SDK of another built checkout
   --json=FILE       writes the figures of every run
   --profile=n1,publisher   nodes and roles to run under --cpu-prof (files in DIR/profiles)
 
@@ -163,9 +170,11 @@ Single workloads:
   --after=12        failover: seconds after the kill
   --backlog=1000000 backlog, catch-up, under-load: messages in the backlog (default: at most --run-mib)
   --load=25,50,75   under-load, soak: percent of the peak throughput
-  --rate=50000      under-load, soak: messages a second, in place of --load
+  --rate=50000      under-load, soak: messages a second, in place of --load; mixed-sizes (default: 1000)
   --minutes=60      under-load (each row), soak, retries: duration
-  --like=${loadPaths.join(',')}   under-load: without a consumer, and with one
+  --like=${loadPaths.join(',')}   under-load, memory: without a consumer, and with one
+  --large=1048576,16777216   mixed-sizes: body sizes of the other client
+  --idle=60         memory: idle seconds before and after the load
   --kill-every=300  soak: seconds between kills
   --samples=FILE    prints the report of an earlier soak, which may have been interrupted`
 
@@ -186,6 +195,7 @@ const definitions = {
   programs: { type: 'string' },
   amqp: { type: 'boolean', default: false },
   'ack-every': { type: 'string', default: '100' },
+  build: { type: 'string' },
   dir: { type: 'string' },
   port: { type: 'string', default: '17101' },
   on: { type: 'string', default: 'leader' },
@@ -196,6 +206,8 @@ const definitions = {
   load: { type: 'string', default: '' },
   like: { type: 'string', default: loadPaths.join(',') },
   rate: { type: 'string' },
+  large: { type: 'string', default: '1048576,16777216' },
+  idle: { type: 'string', default: '60' },
   'kill-every': { type: 'string', default: '300' },
   samples: { type: 'string' },
   json: { type: 'string' },
@@ -247,6 +259,7 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
     prefetch: integer('prefetch', values.prefetch),
     features,
     peers,
+    build: values.build,
     slices,
     programs: values.programs,
     amqp,
@@ -261,6 +274,8 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
     like: nonEmptyList('like', values.like).map(loadPath),
     loads: split(values.load).map((text) => integer('load', text)),
     rate: values.rate === undefined ? undefined : integer('rate', values.rate),
+    largeSizes: nonEmptyList('large', values.large).map((text) => integer('large', text)),
+    idleSeconds: integer('idle', values.idle, 0),
     killEverySeconds: integer('kill-every', values['kill-every']),
     samplesFile: values.samples,
     jsonFile: values.json,

@@ -1,5 +1,5 @@
 /** Three nodes of the built package, used through AMQP. */
-import { packageVersion } from '../../node/base/version.ts'
+import { readBuild } from '../build.ts'
 import type { BenchOptions } from '../options.ts'
 import { AmqpBroker } from './amqp.ts'
 import type { Broker } from './broker.ts'
@@ -12,12 +12,13 @@ export async function startMeshmqAmqp(options: BenchOptions): Promise<Broker> {
 }
 
 class MeshmqAmqpBroker extends AmqpBroker {
-  readonly version = packageVersion()
+  readonly version: string
   readonly confirms = CONFIRMS
   readonly #cluster: BenchCluster
 
   constructor(options: BenchOptions, cluster: BenchCluster, leader: number) {
     super(options)
+    this.version = readBuild(options.build).version
     this.#cluster = cluster
     this.leader = leader
   }

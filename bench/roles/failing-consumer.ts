@@ -1,4 +1,4 @@
-/** Consumes a queue until it is stopped. Some of the messages fail, and all others are acknowledged. */
+/** Consumes a queue until it is stopped. Some of the messages may fail, and all others are acknowledged. */
 import { loadSdk } from '../clients/meshmq.ts'
 import { bodyId, type RoleControl } from './role.ts'
 
@@ -6,8 +6,8 @@ export interface FailingConsumerParams {
   readonly server: string
   readonly queue: string
   readonly prefetch: number
-  /** One of this many messages fails. */
-  readonly failEvery: number
+  /** One of this many messages fails. Default: none. */
+  readonly failEvery?: number
 }
 
 export interface FailingConsumerResult {
@@ -23,7 +23,7 @@ export async function failingConsumer(
   const client = await connect({ servers: server, logger: false })
   let failed = 0
   const handle = ({ body }: { readonly body: Uint8Array }) => {
-    if (bodyId(body) % failEvery !== 0) return
+    if (failEvery === undefined || bodyId(body) % failEvery !== 0) return
     failed++
     throw new Error('this message fails on purpose')
   }

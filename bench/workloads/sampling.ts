@@ -50,6 +50,7 @@ export interface SampledClients {
 }
 
 const syncs = 'meshmq_wal_sync_duration_seconds'
+const ELECTIONS = 'meshmq_raft_elections_total'
 
 /** V8 has not yet compiled much of the code of a client that has just started. */
 export const WARM_UP_SECONDS = 5
@@ -121,6 +122,17 @@ export class Sampler {
   }
 }
 
+/** The elections that the nodes have started so far. Throws if a node does not respond. */
+export async function electionsOf(cluster: BenchCluster): Promise<number> {
+  let elections = 0
+  for (let i = 0; i < cluster.urls.length; i++) {
+    const text = await cluster.metrics(i)
+    if (text === undefined) throw new Error(`${nodeId(i)} does not respond`)
+    elections += metricOf(text, ELECTIONS)
+  }
+  return elections
+}
+
 /** Undefined if the node does not respond. */
 async function sampleNode(cluster: BenchCluster, i: number): Promise<NodeSample | undefined> {
   const [text, pid] = [await cluster.metrics(i), cluster.pid(i)]
@@ -139,7 +151,7 @@ async function sampleNode(cluster: BenchCluster, i: number): Promise<NodeSample 
     waitedForCoreMs: waitedForCoreMs(pid),
     checkpoints: value('meshmq_checkpoints_total'),
     firstIndex: value('meshmq_raft_first_index'),
-    elections: value('meshmq_raft_elections_total'),
+    elections: value(ELECTIONS),
     slowSyncs: value(`${syncs}_count`) - value(`${syncs}_bucket{le="0.05"}`),
   }
 }

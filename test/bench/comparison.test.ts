@@ -40,6 +40,14 @@ describe('the table of several brokers', () => {
     expect(text).toContain('| nats | - | - | - | - |')
   })
 
+  it('gives the floor and other builds a ratio, but does not count them as the best peer', () => {
+    const brokers = [rates('meshmq', 200), rates('floor', 400), rates('build:old', 250), rates('nats-sync', 100)]
+    const text = formatComparison([{ name: 'publish', compared: 'msgs/s', brokers }], [], [])
+    expect(text).toContain('| 2.00 ahead (nats-sync, the best peer) |')
+    expect(text).toContain('| floor | 400 | 0.50 behind |')
+    expect(text).toContain('| build:old | 250 | 0.80 behind |')
+  })
+
   it('states the guarantee of a confirmation, and names the peers that are not installed', () => {
     const brokers = [rates('meshmq', 200)]
     const meanings = ['meshmq 1.0.0: a majority has synced the message']
@@ -67,12 +75,15 @@ describe('--peers', () => {
     },
   )
 
-  it.each([[['failover', '--peers=nats']], [['--peers=kafka']], [['publish-consume', '--peers=nats', '--slices=9']]])(
-    'refuses %j',
-    (args) => {
-      expect(() => parseBenchOptions(args, '/data')).toThrow(/choose from/)
-    },
-  )
+  it.each([
+    [['failover', '--peers=nats']],
+    [['fan-out', '--peers=floor']],
+    [['--peers=build:']],
+    [['--peers=kafka']],
+    [['publish-consume', '--peers=nats', '--slices=9']],
+  ])('refuses %j', (args) => {
+    expect(() => parseBenchOptions(args, '/data')).toThrow(/choose from/)
+  })
 
   it.each(['--peers=nats', '--amqp'])('refuses features that only the SDK has, beside %s', (option) => {
     expect(parseBenchOptions([option, '--with=plain'], '/data')).toMatchObject({ features: ['plain'] })

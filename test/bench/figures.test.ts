@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { defaultWorkloads, parseBenchOptions } from '../../bench/options.ts'
 import { formatFigure, formatRuns, Latencies, median } from '../../bench/stats/figures.ts'
+import { backlogFor, messagesMaxFor, prefetchFor, windowFor } from '../../bench/workloads/byte-limits.ts'
 
 describe('Latencies', () => {
   it('computes the percentiles from all values', () => {
@@ -61,13 +62,15 @@ describe('the options of the benchmark', () => {
   })
 
   it('accept the aliases of workloads, in upper or lower case', () => {
-    expect(parseBenchOptions(['w1,W2,W3,W4,W5,W6', 'W7,W8,W9,W10,W12', '--like=W2,w1'], '/data')).toMatchObject({
-      workloads: [
-        ...['publish', 'publish-consume', 'fan-out', 'request-reply', 'publish-latency', 'failover'],
-        ...['backlog', 'catch-up', 'soak', 'under-load', 'retries'],
-      ],
-      like: ['publish-consume', 'publish'],
-    })
+    expect(parseBenchOptions(['w1,W2,W3,W4,W5,W6', 'W7,W8,W9,W10,W12,W13,W14', '--like=W2,w1'], '/data')).toMatchObject(
+      {
+        workloads: [
+          ...['publish', 'publish-consume', 'fan-out', 'request-reply', 'publish-latency', 'failover'],
+          ...['backlog', 'catch-up', 'soak', 'under-load', 'retries', 'mixed-sizes', 'memory'],
+        ],
+        like: ['publish-consume', 'publish'],
+      },
+    )
   })
 
   it.each([
@@ -79,8 +82,20 @@ describe('the options of the benchmark', () => {
     ['--on=n1'],
     ['--sise=3'],
     ['--size='],
+    ['--large='],
+    ['--idle=-1'],
+    ['--window-mib=0'],
     ['--with=,'],
   ])('refuse %s', (argument) => {
     expect(() => parseBenchOptions([argument], '/data')).toThrow()
   })
+})
+
+it.each([
+  [128, [], [1000, 2000, 12_582_912, 1_000_000]],
+  [2 ** 20, [], [32, 64, 1536, 1536]],
+  [2 ** 24, ['--window-mib=1', '--run-mib=64', '--backlog=9'], [1, 1, 4, 9]],
+])('messages of %d B with %j have a window, prefetch, run and backlog of %j', (size, args, expected) => {
+  const options = parseBenchOptions(args, '/data')!
+  expect([windowFor, prefetchFor, messagesMaxFor, backlogFor].map((limit) => limit(options, size))).toEqual(expected)
 })

@@ -32,6 +32,12 @@ describe('a run of publishes', () => {
     expect([acked, rate]).toEqual([5, expect.closeTo(5 / 0.3)])
   })
 
+  it('ends a timed run at its limit of messages, and its warm-up after a quarter of them', async () => {
+    const { acked, rate } = await figuresOf({ warmUpSeconds: 5, seconds: 3, messagesMax: 40 })
+    // The warm-up ends at 0.5 s, and the run at 2 s.
+    expect([acked, rate]).toEqual([40, expect.closeTo(20)])
+  })
+
   it('counts failed publishes separately', async () => {
     const { acked, errors, lastError } = await figuresOf({ messages: 5 }, [1, 3])
     expect([acked, errors, lastError]).toEqual([3, 2, 'Error: refused 3'])

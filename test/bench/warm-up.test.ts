@@ -13,4 +13,10 @@ describe('the warm-up of a run with a fixed number of messages', () => {
     await warmRate(async (messages) => runs.push(messages) && 20_000, 2)
     expect(runs).toEqual([10_000, 40_000])
   })
+
+  it('limits the runs of large messages in bytes, and ends with a run at the limit', async () => {
+    const runs: number[] = []
+    await warmRate(async (messages) => runs.push(messages) && 1_000, 2, 2 ** 20, 500)
+    expect(runs).toEqual([128, 500])
+  })
 })

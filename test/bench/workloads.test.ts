@@ -1,0 +1,92 @@
+import { execFile } from 'node:child_process'
+import { readFileSync, rmSync, writeFileSync } from 'node:fs'
+import path from 'node:path'
+import { promisify } from 'node:util'
+import { describe, expect, inject, it, onTestFinished } from 'vitest'
+import { BenchCluster } from '../../bench/brokers/cluster.ts'
+import { PORTS } from '../../bench/brokers/programs.ts'
+import { readBuild } from '../../bench/build.ts'
+import { electionsOf } from '../../bench/workloads/sampling.ts'
+import type { Row } from '../../bench/workloads/workload.ts'
+import { freePortRow, realDiskFolder } from '../support/place.ts'
+
+const root = path.resolve(import.meta.dirname, '../..')
+
+/** A checkout whose package.json names the present sources, so that the tests need no `npm run build`. */
+function checkout(version = '9.9.9', program = inject('cliProgram')): string {
+  const folder = realDiskFolder()
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const manifest = { version, bin: { meshmq: program }, main: path.join(root, 'client/index.ts') }
+  writeFileSync(path.join(folder, 'package.json'), JSON.stringify(manifest))
+  return folder
+}
+
+/** Runs the benchmark with short runs. Rejects if it reports a problem. */
+async function bench(...args: string[]): Promise<{ stdout: string; rows: Row[] }> {
+  const folder = checkout()
+  const json = path.join(folder, 'result.json')
+  const place = [`--build=${folder}`, `--dir=${folder}`, `--json=${json}`, `--port=${await freePortRow(PORTS)}`]
+  const command = ['--import=tsx', 'bench/main.ts', ...place, '--reps=1', '--warm-up=1', '--secs=1', ...args]
+  const { stdout } = await promisify(execFile)(process.execPath, command, { cwd: root })
+  return { stdout, rows: JSON.parse(readFileSync(json, 'utf8')).rows }
+}
+
+describe('mixed-sizes', () => {
+  it('measures small publishes alone, and beside a client with large messages', async () => {
+    const { rows } = await bench('mixed-sizes', '--size=128', '--rate=200', '--large=65536', '--window=2')
+    expect(rows.map(({ name }) => name)).toEqual([
+      'mixed-sizes 128 B at 200/s, alone',
+      'mixed-sizes 128 B at 200/s, beside 65536 B, 2 in flight',
+    ])
+    const [alone, beside] = rows.map(({ runs }) => runs[0]!)
+    expect([alone!['large MB/s'], alone!.elections, beside!.elections]).toEqual([null, 0, 0])
+    for (const figure of ['confirmed/s', 'p99 ms', 'large MB/s']) expect(beside![figure], figure).toBeGreaterThan(0)
+  })
+
+  it('counts the election after the loss of the leader', async () => {
+    const directory = checkout()
+    const options = { build: directory, directory, port: await freePortRow(PORTS), on: 'leader', profile: [] } as const
+    const cluster = await BenchCluster.start(options)
+    onTestFinished(() => cluster.stop())
+    const leader = await cluster.leader()
+    await cluster.kill(leader)
+    await expect(electionsOf(cluster)).rejects.toThrow(`n${leader + 1} does not respond`)
+    await cluster.leader()
+    cluster.startNode(leader)
+    await cluster.ready()
+    // The restart has reset the counter of the node that won the first election.
+    expect(await electionsOf(cluster)).toBeGreaterThan(0)
+  })
+})
+
+it('memory keeps the backlog of a load without a consumer, and has none with one', async () => {
+  const { rows } = await bench('memory', '--size=65536', '--run-mib=64', '--window=16', '--idle=0', '--secs=3600')
+  const runs = rows.map(({ runs }) => runs[0]!)
+  expect(runs.map((run) => run['left in the queue'])).toEqual([1024, 0])
+  for (const run of runs) {
+    expect(run['peak MB']).toBeGreaterThan(run['fresh MB']!)
+    expect(run['above fresh MB']).toBeCloseTo(run['after 0 s MB']! - run['fresh MB']!)
+  }
+})
+
+describe('other builds', () => {
+  it('run as peers, as the floor does', async () => {
+    const other = `build:${checkout('8.8.8')}`
+    const { stdout, rows } = await bench(
+      'publish',
+      '--size=65536',
+      '--run-mib=4',
+      '--window=4',
+      `--peers=floor,${other}`,
+    )
+    expect(rows.map(({ name }) => name.split(', ').at(-1))).toEqual(['meshmq', 'floor', other])
+    for (const { runs } of rows) expect(runs[0]!['MB/s']).toBeCloseTo(runs[0]!['msgs/s']! * 0.065536)
+    expect(stdout).toContain('- meshmq 9.9.9: ')
+    expect(stdout).toContain(`- ${other} 8.8.8: `)
+  })
+
+  it('are refused unless they are built checkouts', () => {
+    expect(() => readBuild(import.meta.dirname)).toThrow('is not a checkout of meshmq')
+    expect(() => readBuild(checkout('1.0.0', 'dist/meshmq.js'))).toThrow("run 'npm run build' first")
+  })
+})
