@@ -20,7 +20,10 @@ const VERDICT_UNKNOWN = 2
 
 const MIXED = '--sizes mixed'
 const MIB = 1024 * 1024
-/** With these settings segments also fill up while all bodies are small, and bodies are read back from the disk. */
+/**
+ * With these settings segments change often, in a long run also while all bodies are small, and
+ * bodies are read back from the disk.
+ */
 const SMALL_LOG = { segmentBytes: 2 * MIB, checkpointBytes: 16 * MIB, entryCacheBytes: 2 * MIB }
 const MIXED_ON_SMALL_LOG = `${MIXED} --node-options '${JSON.stringify(SMALL_LOG)}'`
 
