@@ -114,7 +114,8 @@ test('a deep backlog beside a busy queue takes at most three times its own size,
   const traffic = async () => {
     let due = bench.index
     while (bench.index * entryBytes < 256 * MIB) {
-      await bench.append()
+      // The simulated disk takes as long for a small read as for a large write. With larger writes it would not keep up.
+      await bench.append(2)
       for (const index of bench.newest) if (staysOfTraffic(index)) live.add(index)
       measure()
       if (bench.index < due) continue

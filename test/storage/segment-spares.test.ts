@@ -1,77 +1,12 @@
 /** Tests files of removed segments that become segments again. The power may fail at each moment of that. */
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { isSpareName, segmentName, segmentSequence } from '../../node/storage/log/segment.ts'
+import { segmentName } from '../../node/storage/log/segment.ts'
 import { SPARES_MAX } from '../../node/storage/log/segment-spares.ts'
-import { nothingRemoved, type SegmentManifest, withRemoved } from '../../node/storage/store/segment-manifest.ts'
-import type { Wal, WalOptions } from '../../node/storage/wal.ts'
-import { type Entry, EntryType } from '../../raft/index.ts'
 import { STRIDE } from '../support/property.ts'
 import { findForeignBatches } from './support/foreign-batches.ts'
-import { directory, group, readWhole, World } from './support/world.ts'
-
-const segmentBytes = 8192
-
-function entry(index: number, bytes: number): Entry {
-  return { index, term: 1, type: EntryType.command, data: Buffer.alloc(bytes, `${index} `) }
-}
-
-class Bench {
-  readonly world: World
-  removed = nothingRemoved
-  wal!: Wal
-  /** Highest index whose append has resolved. */
-  synced = 0
-  #next = 1
-
-  constructor(seed = 1) {
-    this.world = new World(seed)
-  }
-
-  async open(options: Partial<WalOptions> = {}): Promise<void> {
-    const read = () => this.removed
-    const manifest: SegmentManifest = {
-      get value() {
-        return read()
-      },
-      remove: async (sequences) => {
-        this.removed = withRemoved(this.removed, sequences)
-      },
-    }
-    this.wal = await this.world.open({ segmentBytes, manifest, idleMarkerMs: 1e9, ...options })
-  }
-
-  /** Writes one entry a batch. Seven of them fill a segment. */
-  async fill(entries: number, bytes = 700): Promise<void> {
-    for (let i = 0; i < entries; i++) {
-      const index = this.#next++
-      const hardState = { term: 1, vote: 'n1', commit: index - 1 }
-      await this.wal.group(group).append({ hardState, entries: [entry(index, bytes)] })
-      this.synced = index
-    }
-  }
-
-  compact(firstIndex: number, isLowOnSpace = false): Promise<unknown> {
-    return this.wal.compact({ group, firstIndex, live: new Set(), isLowOnSpace })
-  }
-
-  get #names(): string[] {
-    return this.world.files.paths(directory).map((path) => path.slice(directory.length + 1))
-  }
-
-  get spares(): string[] {
-    return this.#names.filter(isSpareName)
-  }
-
-  get segments(): number[] {
-    return this.#names.flatMap((name) => segmentSequence(name) ?? [])
-  }
-
-  /** Where the simulated disk keeps the file. This stays the same as long as it is the same file. */
-  placeOf(name: string): ArrayBufferLike {
-    return this.world.files.contents(join(directory, name)).buffer
-  }
-}
+import { Bench, segmentBytes } from './support/segment-bench.ts'
+import { directory, group, readWhole } from './support/world.ts'
 
 test('some removed segments become spares, and the spares become the next segments', async () => {
   const bench = new Bench()

@@ -1,8 +1,11 @@
 /**
- * Preallocates the next segment while the current one is in use. Its file is filled with synced zeros, because
- * overwriting existing blocks costs about half of what growing a file costs (docs/internals/adr/0001). The file after
- * it is created too. If there is a spare, the zeros go into the spare, which then takes the name of the empty file that
- * was made before.
+ * Prepares the next segment while the current one is in use: a file of full size that reads as zeros. The file after it
+ * is created too.
+ *
+ * For small batches the file is filled with synced zeros, because overwriting existing blocks costs about half of what
+ * allocating them costs (docs/internals/adr/0001). If there is a spare, the zeros go into the spare, which then takes
+ * the name of the empty file that was made before. For large batches the zeros cost more than they save, so the file
+ * stays sparse (docs/internals/adr/0024).
  *
  * Recovery relies on two rules. First, a segment's successor exists, and its directory entry is synced, before the
  * segment takes its first batch (trap 25). So recovery detects when the last file is lost. Second, files are created
@@ -36,6 +39,7 @@ export class SegmentPreparation {
   readonly #options: PreparationOptions
   /** Bytes that may be filled so far. */
   #allowed = 0
+  #isSparse = false
   #abandoned = false
   #wake: (() => void) | undefined
 
@@ -56,14 +60,14 @@ export class SegmentPreparation {
   }
 
   /**
-   * The segment is needed now, so the filling no longer waits for the log. `bytes`: the size that it must have, which is
-   * above the usual one for a large batch. That batch will fill the rest, so only the end of the file is written here.
+   * The segment is needed now, so the filling no longer waits for the log. If `isSparse`, the rest of the file is not
+   * filled at all. `bytes`: the size that it must have, which is above the usual one for a large batch.
    */
-  async hurry(bytes: number): Promise<File> {
+  async hurry(bytes: number, isSparse: boolean): Promise<File> {
+    this.#isSparse = isSparse
     this.allow(Number.POSITIVE_INFINITY)
     const file = await this.ready
-    if (bytes > this.#options.segmentBytes)
-      await file.writeDurable([zeros.subarray(0, SECTOR_BYTES)], bytes - SECTOR_BYTES)
+    if ((await file.size()) < bytes) await file.writeDurable([zeros.subarray(0, SECTOR_BYTES)], bytes - SECTOR_BYTES)
     return file
   }
 
@@ -82,10 +86,20 @@ export class SegmentPreparation {
     if (highest < sequence) await this.#create(sequence)
     if (highest < sequence + 1) await this.#create(sequence + 1)
     const spare = spares.take()
-    const file = await files.open(spare ?? join(directory, segmentName(sequence)))
-    await this.#fill(file)
-    // A file whose filling was abandoned still holds old records.
-    if (spare !== undefined && !this.#abandoned) await spares.become(spare, sequence)
+    if (spare !== undefined) {
+      const file = await files.open(spare)
+      if (await this.#fill(file, 0)) {
+        await spares.become(spare, sequence)
+        return file
+      }
+      // A spare that is not filled to its end still holds old records.
+      if (this.#abandoned) return file
+      await file.close()
+      spares.putBack(spare)
+    }
+    const file = await files.open(join(directory, segmentName(sequence)))
+    // An interrupted use before a restart may have left bytes in the file.
+    await this.#fill(file, await file.size())
     return file
   }
 
@@ -96,10 +110,14 @@ export class SegmentPreparation {
     await files.syncDirectory(directory)
   }
 
-  /** Fills the file from its start in any case, to wipe out what an earlier, interrupted use has left in it. */
-  async #fill(file: File): Promise<void> {
+  /**
+   * Fills the file from its start. Even a sparse file gets zeros up to `bytesMin`. Returns whether the whole segment is
+   * filled.
+   */
+  async #fill(file: File, bytesMin: number): Promise<boolean> {
     const { segmentBytes } = this.#options
-    for (let filled = 0; filled < segmentBytes && !this.#abandoned; ) {
+    for (let filled = 0; filled < segmentBytes; ) {
+      if (this.#abandoned || (this.#isSparse && filled >= bytesMin)) return false
       if (filled >= this.#allowed) {
         await new Promise<void>((resolve) => {
           this.#wake = resolve
@@ -110,5 +128,6 @@ export class SegmentPreparation {
       await file.writeDurable([zeros.subarray(0, bytes)], filled)
       filled += bytes
     }
+    return true
   }
 }

@@ -61,6 +61,11 @@ export class SegmentSpares {
     return this.#paths.shift()
   }
 
+  /** Takes back a spare that was not used. */
+  putBack(spare: string): void {
+    this.#paths.push(spare)
+  }
+
   /**
    * Renames a spare, which is full of zeros now, to this segment, durably. The file that had the segment's name before
    * is empty.

@@ -54,11 +54,22 @@ export function recordBytesThatFit(segmentBytes: number): number {
   return segmentBytes - SEGMENT_HEADER_BYTES - BATCH_HEADER_BYTES
 }
 
+/** From this size on, a batch gains less from preallocated blocks than writing their zeros costs. */
+const LARGE_BATCH_BYTES = 128 * 1024
+/** A batch also counts as large if it fills this share of a segment. */
+const LARGE_BATCH_SHARE = 1 / 8
+/** A sparse segment reserves no space. So segments are preallocated unless the disk has space for this many more. */
+const AMPLE_SEGMENTS = 16
+
 export class SegmentWriter {
   readonly #options: SegmentWriterOptions
   #file: File | undefined
   #end: LogEnd
   #seed: number
+  /** The bytes that large batches have taken in the segment in use. */
+  #largeBytes = 0
+  /** As of the last change of segments. */
+  #hasAmpleSpace = false
   /** Header of a segment that has no batch yet. */
   #unwrittenHeader: Buffer | undefined
   /**
@@ -106,6 +117,11 @@ export class SegmentWriter {
     return this.#end.offset === SEGMENT_HEADER_BYTES
   }
 
+  /** The next segment stays sparse if large batches hold most of the bytes of this one, and the disk is far from full. */
+  get #isNextSparse(): boolean {
+    return this.#hasAmpleSpace && 2 * this.#largeBytes > this.#end.offset
+  }
+
   /** Writes the batch at the location that `place` gave for it. */
   async write(buffers: readonly Uint8Array[], batchBytes: number): Promise<void> {
     const { sequence, offset, segmentBytes, lastBatch, highest } = this.#end
@@ -116,8 +132,9 @@ export class SegmentWriter {
     this.#next ??= this.#prepareNext()
     const end = alignToSector(offset + batchBytes)
     this.#end = { sequence, offset: end, segmentBytes, lastBatch: lastBatch + 1, highest }
+    if (batchBytes >= Math.min(LARGE_BATCH_BYTES, LARGE_BATCH_SHARE * segmentBytes)) this.#largeBytes += end - offset
     // The next segment is filled at twice the log's own pace, so that it is ready when this one is half full.
-    this.#next?.allow(2 * end)
+    if (!this.#isNextSparse) this.#next?.allow(2 * end)
   }
 
   async close(): Promise<void> {
@@ -128,10 +145,13 @@ export class SegmentWriter {
   /** Moves on to the next segment, which must take a first batch of this size. */
   async #rotate(batchBytes: number): Promise<void> {
     const { sequence, offset, lastBatch, highest } = this.#end
-    const { identity } = this.#options
+    const { files, directory, identity } = this.#options
     const segmentBytes = Math.max(this.#options.segmentBytes, alignToSector(SEGMENT_HEADER_BYTES + batchBytes))
     invariant(this.#next !== undefined, 'a segment is left only after its first batch')
-    const file = await this.#next.hurry(segmentBytes)
+    const freeBytes = await files.freeBytes(directory).catch(() => 0)
+    this.#hasAmpleSpace = freeBytes >= AMPLE_SEGMENTS * segmentBytes
+    const file = await this.#next.hurry(segmentBytes, this.#isNextSparse)
+    this.#largeBytes = 0
     this.#next = undefined
     await this.#file?.close()
     this.#file = file
