@@ -218,6 +218,11 @@ export class RaftDriver {
     return isInstalled === true
   }
 
+  /** See Raft. */
+  shrinkCache(): void {
+    this.#core.shrinkCache()
+  }
+
   // ---- queries
 
   /** Returns an entry from memory. Undefined if the entry is only in storage, or nowhere. */

@@ -401,6 +401,11 @@ export class Raft {
     return this.#state.log.appliedIndex
   }
 
+  /** Lets the entry cache shrink if its readers no longer lag. Call it about once a second. */
+  shrinkCache(): void {
+    this.#state.log.shrinkCache()
+  }
+
   /** Returns an entry from memory. Undefined if the entry is only in storage, or nowhere. */
   entry(index: LogIndex): Entry | undefined {
     return this.#state.log.entry(index)

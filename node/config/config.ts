@@ -148,8 +148,8 @@ export interface BaseNodeOptions {
   /** The limit of unsent bytes for one peer. Above it, Raft messages are dropped and resent later. Default: 64 MiB. */
   readonly peerBufferBytesMax?: number | undefined
   /**
-   * The size of the in-memory cache of recent log entries. A smaller cache means more disk reads for lagging consumers
-   * and followers. Default: 64 MiB.
+   * The limit of the in-memory cache of recent log entries, which grows only while consumers or followers lag. Those
+   * that lag further read from the disk. Default: 64 MiB.
    */
   readonly entryCacheBytes?: number | undefined
 

@@ -477,6 +477,7 @@ export class Gateway implements ClientEffects {
   #heartbeat(): void {
     for (const session of this.#sessions.values()) session.heartbeat()
     if (this.#isFull) this.#breakDeadlock()
+    this.#options.bodies.dropUnused()
   }
 
   /**

@@ -37,6 +37,7 @@ export class BodyReader {
   readonly #readAhead = new ReadAhead()
   readonly #cache = new Map<number, Entry>()
   #cacheBytes = 0
+  #wasCacheUsed = false
   /** The callbacks that wait for each entry, in request order. Each consumer that is attached here has one at most. */
   readonly #waiting = new Map<number, ((isHeld: boolean) => void)[]>()
   /** Entries that are being read. */
@@ -51,7 +52,19 @@ export class BodyReader {
 
   /** Returns the entry if it is in memory. */
   get(index: number): Entry | undefined {
-    return this.#source.entry(index) ?? this.#cache.get(index)
+    const recent = this.#source.entry(index)
+    if (recent !== undefined) return recent
+    this.#wasCacheUsed = true
+    return this.#cache.get(index)
+  }
+
+  /** Drops the entries that were read from the log, if nobody has asked for one since the last call. */
+  dropUnused(): void {
+    if (!this.#wasCacheUsed) {
+      this.#cache.clear()
+      this.#cacheBytes = 0
+    }
+    this.#wasCacheUsed = false
   }
 
   /**

@@ -151,6 +151,7 @@ export class Group implements StateMachine {
       this.#clusterClock.refresh()
       this.proposer.checkClock()
       this.#schedules.check()
+      this.driver.shrinkCache()
     })
   }
 

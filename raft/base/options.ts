@@ -11,7 +11,8 @@ export interface RaftTuning {
   /** The most unacknowledged data per peer. Beyond it the leader waits for responses (trap 13). */
   readonly inflightBytesMax: number
   /**
-   * Entries kept in memory for slow peers and readers. Entries that are not applied yet may take up to twice as much.
+   * The most entry data that is kept in memory for peers and readers that lag. Entries that are not applied yet may take
+   * up to twice as much.
    */
   readonly cacheBytesMax: number
   /**
@@ -27,7 +28,7 @@ export interface RaftTuning {
 export const RAFT_DEFAULTS: RaftTuning = {
   electionTicks: 60,
   heartbeatTicks: 10,
-  appendBytesMax: 256 * 1024,
+  appendBytesMax: 1024 * 1024,
   inflightBytesMax: 4 * 1024 * 1024,
   cacheBytesMax: 64 * 1024 * 1024,
   commitNoticeTicks: 0,

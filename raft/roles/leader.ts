@@ -13,7 +13,7 @@ import { reachedByQuorum } from '../base/quorum.ts'
 import type { LoadRequest } from '../base/ready.ts'
 import type { Entry, LogIndex } from '../base/types.ts'
 import { EntryType } from '../base/types.ts'
-import { entryBytes } from '../state/log.ts'
+import { endOfRun, entryBytes } from '../state/log.ts'
 import type { Progress } from '../state/progress.ts'
 import type { RaftState } from '../state/state.ts'
 import { handleReportedDoubt, recordDoubts, settleDoubt, settleOwnDoubt } from './doubt.ts'
@@ -213,13 +213,15 @@ function replicateTo(state: RaftState, progress: Progress): void {
   }
 }
 
+/** One read fills the peer's window. With smaller reads, a peer that lags may never catch up with a busy leader. */
 function requestLoad(state: RaftState, progress: Progress): void {
+  const { appendBytesMax, inflightBytesMax } = state.tuning
   progress.loading = true
   state.outbox.loads.push({
     peer: progress.member,
     term: state.term,
     from: progress.nextIndex,
-    bytesMax: state.tuning.appendBytesMax,
+    bytesMax: Math.max(appendBytesMax, inflightBytesMax - progress.inflightBytes),
   })
 }
 
@@ -239,7 +241,11 @@ export function handleLoaded(state: RaftState, request: LoadRequest, entries: re
     return
   }
   invariant(entries[0]?.index === request.from, () => `storage read ${entries[0]?.index} for ${request.from}`)
-  sendAppend(state, progress, entries)
+  for (let from = 0; from < entries.length && progress.maySend; ) {
+    const end = endOfRun(entries, from, state.tuning.appendBytesMax)
+    sendAppend(state, progress, entries.slice(from, end))
+    from = end
+  }
 }
 
 function sendAppend(state: RaftState, progress: Progress, entries: readonly Entry[]): void {

@@ -15,9 +15,25 @@ const ENTRY_OVERHEAD_BYTES = 64
 
 /** Each eviction frees an eighth of the cache, so that many appends share the cost of moving the rest. */
 const EVICT_TO = 7 / 8
+/** The cache keeps this much even if no reader lags. */
+const CACHE_BYTES_MIN = 2 * 1024 * 1024
+/** The cache reaches back this many times as far as its readers did, so that their lag can grow without a miss. */
+const LAG_HEADROOM = 2
 
 export function entryBytes(entry: Entry): number {
   return entry.data.length + ENTRY_OVERHEAD_BYTES
+}
+
+/** Returns the end of the entries from `start` on that fit into `bytesMax`. The first one always fits. */
+export function endOfRun(entries: readonly Entry[], start: number, bytesMax: number): number {
+  let end = start + 1
+  let bytes = entryBytes(entries[start]!)
+  while (end < entries.length) {
+    bytes += entryBytes(entries[end]!)
+    if (bytes > bytesMax) break
+    end++
+  }
+  return end
 }
 
 /** The position of an entry, after which a log continues. */
@@ -42,6 +58,8 @@ export class RaftLog {
   #memoryFirst: LogIndex
   #memoryBytes = 0
   readonly #memoryBytesMax: number
+  /** How many applied entries the cache keeps for readers that lag. */
+  #keptEntries = 0
   /**
    * The first index of each run of entries with the same term. The first run begins with the base itself. The list
    * grows by one per election, not per entry.
@@ -246,6 +264,7 @@ export class RaftLog {
 
   /** Undefined if the entry is not in memory. */
   entry(index: LogIndex): Entry | undefined {
+    this.#noteRead(index)
     return this.#entries[index - this.#memoryFirst]
   }
 
@@ -254,16 +273,10 @@ export class RaftLog {
    * is not in memory.
    */
   entriesFrom(from: LogIndex, bytesMax: number): Entry[] | undefined {
+    this.#noteRead(from)
     const start = from - this.#memoryFirst
     if (start < 0 || start >= this.#entries.length) return undefined
-    let end = start + 1
-    let bytes = entryBytes(this.#entries[start]!)
-    while (end < this.#entries.length) {
-      bytes += entryBytes(this.#entries[end]!)
-      if (bytes > bytesMax) break
-      end++
-    }
-    return this.#entries.slice(start, end)
+    return this.#entries.slice(start, endOfRun(this.#entries, start, bytesMax))
   }
 
   /** Returns the entries that are not submitted to storage yet, and marks them as submitted. */
@@ -303,17 +316,42 @@ export class RaftLog {
     this.#evict()
   }
 
+  /** Makes the cache forget, step by step, how far its readers have lagged. Call it about once a second. */
+  shrinkCache(): void {
+    this.#keptEntries = Math.floor(this.#keptEntries / 2)
+    this.#evict()
+  }
+
+  /** Grows the cache for a reader that lags, unless it lags further than the largest cache would reach. */
+  #noteRead(index: LogIndex): void {
+    const lag = this.#appliedIndex + 1 - index
+    if (LAG_HEADROOM * lag <= this.#keptEntries) return
+    const isInReach = lag * this.#memoryBytes <= this.#memoryBytesMax * this.#entries.length
+    if (isInReach) this.#keptEntries = LAG_HEADROOM * lag
+  }
+
   /**
-   * Drops the oldest entries of a full cache. Entries that are not synced or not committed always stay. Committed
-   * entries that are not applied yet stay until the cache has reached twice its limit; then the driver must read them
-   * back.
+   * Drops the oldest entries: those that no reader is likely to need, and more if the cache is full. Entries that are
+   * not synced or not committed always stay. Committed entries that are not applied yet stay until the cache has
+   * reached twice its limit; then the driver must read them back.
    */
   #evict(): void {
-    if (this.#memoryBytes <= this.#memoryBytesMax) return
-    const wanted = this.#memoryBytes > 2 * this.#memoryBytesMax ? this.#commitIndex : this.#appliedIndex
-    const droppable = Math.min(this.#persistedIndex, wanted) + 1 - this.#memoryFirst
+    const max = this.#memoryBytesMax
+    if (this.#memoryBytes > CACHE_BYTES_MIN) {
+      const unneeded = this.#appliedIndex - this.#keptEntries
+      const isWorthwhile = unneeded + 1 - this.#memoryFirst >= this.#entries.length * (1 - EVICT_TO)
+      if (isWorthwhile) this.#drop(unneeded, CACHE_BYTES_MIN * EVICT_TO)
+    }
+    if (this.#memoryBytes > max) {
+      this.#drop(this.#memoryBytes > 2 * max ? this.#commitIndex : this.#appliedIndex, max * EVICT_TO)
+    }
+  }
+
+  /** Drops synced entries up to `last`, until the rest has at most `bytes`. */
+  #drop(last: LogIndex, bytes: number): void {
+    const droppable = Math.min(this.#persistedIndex, last) + 1 - this.#memoryFirst
     let count = 0
-    while (count < droppable && this.#memoryBytes > this.#memoryBytesMax * EVICT_TO) {
+    while (count < droppable && this.#memoryBytes > bytes) {
       this.#memoryBytes -= entryBytes(this.#entries[count]!)
       count++
     }

@@ -102,6 +102,21 @@ describe('bodies', () => {
     expect([4, 5, 6, 7].map((index) => bodies.get(index)?.index)).toEqual([4, 5, 6, undefined])
   })
 
+  it('leave the cache when nobody has asked for one during a whole period', async () => {
+    const { port, reads } = source(stored.slice(10), stored)
+    const bodies = new BodyReader(port, rejectAll)
+    const fetched = new Promise((resolve) => bodies.fetch(4, resolve))
+    reads[0]!.answer()
+    await fetched
+    bodies.get(4)
+    bodies.dropUnused()
+    expect(bodies.get(5)?.index).toBe(5)
+    bodies.dropUnused()
+    bodies.get(11)
+    bodies.dropUnused()
+    expect(bodies.get(6)).toBeUndefined()
+  })
+
   it('are not cached if their entries are not applied yet, since another leader may replace these', async () => {
     const { port, reads } = source([], stored, 5)
     const bodies = new BodyReader(port, rejectAll)

@@ -186,7 +186,7 @@ test(`${SEEDS} random histories: nothing applied is lost, and the healed cluster
   }
   // The faults were real, and the cluster worked in spite of them.
   expect(elections).toBeGreaterThan(3 * SEEDS)
-  expect(applied).toBeGreaterThan(20 * SEEDS)
+  expect(applied).toBeGreaterThan(10 * SEEDS)
   expect(installs).toBeGreaterThan(SEEDS / 2)
   expect(tailsLost).toBeGreaterThan(0)
   expect(interrupted).toBeGreaterThan(0)

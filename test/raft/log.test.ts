@@ -120,6 +120,60 @@ describe('persistence', () => {
   })
 })
 
+describe('the entry cache', () => {
+  const MIB = 1024 * 1024
+  const data = new Uint8Array(MIB / 16)
+
+  /** Appends, syncs and applies this many entries. A reader follows `lag` entries behind. Returns its misses. */
+  function pass(log: RaftLog, count: number, lag = 0): number {
+    let misses = 0
+    for (let i = 0; i < count; i++) {
+      const index = log.lastIndex + 1
+      log.append([{ ...textEntry(index, 1), data }])
+      log.takeUnsubmitted()
+      log.commitTo(index)
+      log.persistedTo(index, 1)
+      log.appliedTo(index)
+      if (index > lag && log.entry(index - lag) === undefined) misses++
+    }
+    return misses
+  }
+
+  const cache = () => logOf([], { memoryBytesMax: 64 * MIB })
+
+  test('stays small while no reader lags', () => {
+    const log = cache()
+    expect(pass(log, 2_000)).toBe(0)
+    expect(log.memoryBytes).toBeLessThanOrEqual(2 * MIB)
+  })
+
+  test('grows for a reader that lags, and shrinks when that reader has caught up', () => {
+    const log = cache()
+    pass(log, 1_000)
+    expect(pass(log, 200, 200)).toBeGreaterThan(0)
+    for (let second = 0; second < 10; second++) {
+      expect(pass(log, 100, 200)).toBe(0)
+      log.shrinkCache()
+    }
+    expect(log.memoryBytes).toBeLessThan(32 * MIB)
+    for (let second = 0; second < 10; second++) log.shrinkCache()
+    expect(log.memoryBytes).toBeLessThanOrEqual(2 * MIB)
+  })
+
+  test('keeps its limit for a reader that lags nearly as far', () => {
+    const log = cache()
+    pass(log, 3_000, 800)
+    expect(pass(log, 1_000, 800)).toBe(0)
+    expect(log.memoryBytes).toBeLessThanOrEqual(64 * MIB)
+  })
+
+  test('does not grow for a reader that lags beyond its limit', () => {
+    const log = cache()
+    pass(log, 4_000, 1_100)
+    expect(log.memoryBytes).toBeLessThanOrEqual(2 * MIB)
+  })
+})
+
 describe('memory', () => {
   const bytesOfFour = 4 * entryBytes(textEntry(1, 1, '1'))
 

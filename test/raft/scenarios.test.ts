@@ -2,8 +2,10 @@
  * Scenarios with whole clusters, step by step. The test cluster checks at every step that a term has one leader, that
  * all members apply the same entry at an index, and that a majority has synced every applied entry.
  */
+
 import { describe, expect, test } from 'vitest'
 import type { Entry, Message } from '../../raft/index.ts'
+import { entryBytes } from '../../raft/state/log.ts'
 import { Cluster } from './support/cluster.ts'
 import { textEntry } from './support/entries.ts'
 import { expectApplied, texts } from './support/expect-applied.ts'
@@ -303,6 +305,28 @@ describe('replication under loss', () => {
     const [first, rest] = ofType(leader.take(), 'appendRequest')
     expect([first!.prevIndex, first!.entries.length]).toEqual([8, 12])
     expect([rest!.prevIndex, rest!.entries.length]).toEqual([20, 1])
+  })
+
+  test('one read fills the window of a peer that lags, and its entries are sent in appends of the usual size', () => {
+    const bytes = entryBytes(new Solo({ terms: [1, 1] }).log[1]!)
+    const leader = new Solo({
+      terms: Array(9).fill(1),
+      tuning: { appendBytesMax: 2 * bytes, inflightBytesMax: 6 * bytes },
+    })
+    leader.win()
+    leader.receive('n2', { type: 'appendResponse', term: 2, success: false, index: 9, hintIndex: 1, hintTerm: 1 })
+    leader.accepts('n2', 1)
+    leader.take()
+    const [load] = leader.readies.flatMap((ready) => ready.loads)
+    expect(load).toMatchObject({ from: 2, bytesMax: 6 * bytes })
+    leader.core.loaded(load!, leader.log.slice(1, 9))
+    leader.processReady()
+    const sent = ofType(leader.take(), 'appendRequest').map(({ entries }) => entries.map(({ index }) => index))
+    expect(sent).toEqual([
+      [2, 3],
+      [4, 5],
+      [6, 7],
+    ])
   })
 
   test('entries that were read for a former leadership are not sent, since they may have been replaced', () => {
