@@ -93,6 +93,7 @@ export default defineConfig({
     // and ten times as long with all their runs.
     testTimeout: process.env.MESHMQ_RUNS === 'all' ? 900_000 : 180_000,
     hookTimeout: 90_000,
+    setupFiles: ['test/support/setup.ts'],
     pool: 'forks',
     maxWorkers: 2,
     reporters: ['default', new SlowestFiles(), ...(report === undefined ? [] : [json])],

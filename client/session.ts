@@ -366,12 +366,12 @@ export class Session implements ConnectionCallbacks {
     this.#flushScheduledMs = undefined
     if (!this.#connection.attached || this.#isSendingPaused) return
     if (this.publisher.sequencer.isProbing) {
-      this.publisher.sequencer.flush(this.#send)
+      this.publisher.sequencer.flush(this.#send, this.#connection.copiesLargeFrames)
       if (this.publisher.sequencer.isProbing) return
     }
     // Settles go first: they free capacity in the cluster, and depend on no other frame.
     this.settles.flush(this.#send)
-    this.publisher.sequencer.flush(this.#send)
+    this.publisher.sequencer.flush(this.#send, this.#connection.copiesLargeFrames)
     if (this.publisher.sequencer.owesSeen) this.settles.sendSeen(this.#send)
     this.requests.flush(this.#send)
     this.responders.flush(this.#send)

@@ -135,6 +135,11 @@ export class Connection {
     this.#socket!.send(frame)
   }
 
+  /** See Socket. */
+  get copiesLargeFrames(): boolean {
+    return this.#socket?.copiesLargeFrames ?? false
+  }
+
   /** Writes the batched frames now, and not at the end of the event-loop turn. */
   flush(): void {
     this.#socket?.flush()

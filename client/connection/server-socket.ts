@@ -51,6 +51,11 @@ export class ServerSocket {
     return this.#socket.bytesRead
   }
 
+  /** See Socket. */
+  get copiesLargeFrames(): boolean {
+    return this.#socket.copiesLargeFrames ?? false
+  }
+
   send(frame: Uint8Array): void {
     this.#socket.send(frame)
   }

@@ -52,6 +52,9 @@ export function openWebSocket(url: string, handlers: SocketHandlers, tls?: Clien
     get bytesRead() {
       return net?.bytesRead
     },
+    get copiesLargeFrames() {
+      return writer !== undefined
+    },
     send(frame) {
       if (writer !== undefined) writer.send(frame)
       else if (socket.readyState === WebSocket.OPEN) socket.send(frame)

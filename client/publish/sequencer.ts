@@ -14,6 +14,7 @@
  * publisher.ts enforces the deadlines.
  */
 
+import { releaseBuffer, takeBuffer } from '../../wire/collections/buffer-pool.ts'
 import { Deque } from '../../wire/collections/deque.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { restampLogFrame } from '../../wire/frame.ts'
@@ -26,8 +27,11 @@ import { meshErrorOf } from '../base/errors.ts'
 import { GROUP, type SessionIdentity } from '../connection/session-identity.ts'
 import { emptyFrame, splitFrame } from './placeholder-frame.ts'
 
-/** The maximum number of bytes in frames without an outcome. A stalled socket may buffer as much. */
-const IN_FLIGHT_BYTES_MAX = 16 * 1024 * 1024
+/**
+ * The maximum number of bytes in frames without an outcome. It equals the leader's window to a follower. More would only
+ * wait in the leader's memory, ahead of the messages of other clients.
+ */
+const IN_FLIGHT_BYTES_MAX = 4 * 1024 * 1024
 
 /** The most withdrawn items that may stay in the queue of unsent items. */
 const WITHDRAWN_MAX = 1024
@@ -187,8 +191,11 @@ export class Sequencer {
     this.#resolveBarriers()
   }
 
-  /** Sends as many items as the window allows. Only allowed while attached. */
-  flush(send: (frame: Uint8Array) => void): void {
+  /**
+   * Sends as many items as the window allows. Only allowed while attached. `isCopied`: `send` keeps no large frame, so
+   * its buffer can be reused once the frame has its outcomes.
+   */
+  flush(send: (frame: Uint8Array) => void, isCopied = false): void {
     if (this.#isProbing) {
       const oldest = this.#frames.first
       if (oldest !== undefined) return this.#sendAlone(oldest, send)
@@ -203,7 +210,8 @@ export class Sequencer {
       if (item === undefined) return
       if (item.isOver) this.#unsent.shift()
       else if (item.builder !== undefined) this.#sendFrame(this.#transactionFrame(item, item.builder), send)
-      else this.#sendFrame(item.command === undefined ? this.#publishFrame() : this.#controlFrame(item.command), send)
+      else if (item.command !== undefined) this.#sendFrame(this.#controlFrame(item.command), send)
+      else this.#sendFrame(this.#publishFrame(isCopied), send)
     }
   }
 
@@ -337,7 +345,7 @@ export class Sequencer {
     item.complete(sequence, error, undefined)
   }
 
-  #publishFrame(): SentFrame {
+  #publishFrame(isCopied: boolean): SentFrame {
     const builder = new PublishFrameBuilder()
     const items: Outgoing[] = []
     const capacity = this.#window - this.#inFlight
@@ -352,7 +360,8 @@ export class Sequencer {
       this.#unsent.shift()
     }
     const first = this.#lastSequence + 1
-    const bytes = builder.finish(this.#stamp(first))
+    const bytes = builder.finish(this.#stamp(first), isCopied ? takeBuffer(builder.length) : undefined)
+    builder.releaseMessages()
     return { first, items, bytes, isControl: false, completed: 0 }
   }
 
@@ -400,6 +409,7 @@ export class Sequencer {
     for (let frame = this.#frames.first; frame?.completed === frame?.items.length; frame = this.#frames.first) {
       if (frame === undefined) break
       this.#inFlightBytes -= frame.bytes.length
+      releaseBuffer(frame.bytes)
       this.#frames.shift()
     }
     this.#resolveBarriers()

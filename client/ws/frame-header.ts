@@ -1,6 +1,6 @@
 /** The header of a WebSocket frame (RFC 6455 §5.2). */
 
-/** Frames up to this size bypass ws. ws handles larger frames, because it masks them with native code. */
+/** Frames up to this size are read without ws, and are written in batches. ws unmasks larger frames with native code. */
 export const SMALL_BYTES_MAX = 1024
 
 /** The first byte of a frame that is a whole binary message. */
@@ -18,3 +18,17 @@ export const KEY_BYTES = 4
 /** The other bits of the second byte are the length. These values say that the length is in the next 2 or 8 bytes. */
 export const LENGTH_OF_2_BYTES = 126
 export const LENGTH_OF_8_BYTES = 127
+
+/** The size of the header, with the masking key, before a payload of this length. */
+export function headerBytesOf(length: number, isMasked: boolean): number {
+  return (length < LENGTH_OF_2_BYTES ? 2 : length < 0x10000 ? 4 : 10) + (isMasked ? KEY_BYTES : 0)
+}
+
+/** Writes the header of a whole binary message, except for the masking key. */
+export function writeHeader(to: Uint8Array, at: number, length: number, isMasked: boolean): void {
+  const lengthBytes = headerBytesOf(length, false) - 2
+  const short = lengthBytes === 0 ? length : lengthBytes === 2 ? LENGTH_OF_2_BYTES : LENGTH_OF_8_BYTES
+  to[at] = WHOLE_BINARY
+  to[at + 1] = (isMasked ? MASKED : 0) | short
+  for (let i = lengthBytes + 1, rest = length; i > 1; i--, rest >>>= 8) to[at + i] = rest
+}

@@ -1,19 +1,24 @@
 /**
- * Writes the binary frames of one event-loop turn to a WebSocket in one system call. Small frames are copied into
- * one buffer, without ws (docs/internals/adr/0015). ws writes the large ones.
+ * Writes the binary frames of one event-loop turn to a WebSocket in one system call, without ws. Small frames are copied
+ * into one buffer (docs/internals/adr/0015). A large frame is copied into a reused buffer, except for large parts that
+ * need no mask (docs/internals/adr/0025).
  */
-import { randomFillSync } from 'node:crypto'
 import type { Duplex } from 'node:stream'
 import type { WebSocket } from 'ws'
+import { releaseBuffer, takeBuffer } from '../../wire/collections/buffer-pool.ts'
+import { type ByteParts, joinParts, lengthOfParts } from '../../wire/collections/byte-parts.ts'
 import { queueFlush } from './flush-queue.ts'
-import { KEY_BYTES, LENGTH_OF_2_BYTES, MASKED, SMALL_BYTES_MAX, WHOLE_BINARY } from './frame-header.ts'
+import { headerBytesOf, SMALL_BYTES_MAX, writeHeader } from './frame-header.ts'
+import { maskWithNewKey } from './frame-mask.ts'
 
 /** Node takes a buffer up to this size from its pool. The socket's `bufferedAmount` does not include batched bytes. */
 const BATCH_BYTES_MAX = 4095
-
-/** Random bytes for masking keys. Each key is used once. */
-const keys = new Uint8Array(8192)
-let usedKeyBytes = keys.length
+/** Where the payload of a large frame begins in its buffer: behind the longest header, and aligned for the mask. */
+const PAYLOAD_AT = 16
+/** A smaller part is copied: that costs less than one more buffer in the write. */
+const VIEW_BYTES_MIN = 32 * 1024
+/** A view keeps its whole buffer in memory until a slow reader takes it. So it is copied from a much larger buffer. */
+const VIEW_OVERHEAD_FACTOR_MAX = 8
 
 export class FrameWriter {
   readonly #socket: WebSocket
@@ -32,22 +37,25 @@ export class FrameWriter {
     this.#isMasked = !isAccepted
   }
 
-  /** Drops the frame if the socket is not open. The bytes of the frame must not change afterwards. */
+  /**
+   * Drops the frame if the socket is not open. The bytes of the frame must not change afterwards, except that the client
+   * end is done with a large frame when this returns.
+   */
   send(frame: Uint8Array): void {
+    if (frame.length > SMALL_BYTES_MAX) return this.#sendLarge([frame], frame.length)
     if (!this.#isOpen()) return
-    if (!this.#isScheduled) {
-      this.#isScheduled = true
-      queueFlush(this.#scheduledFlush)
-    }
-    const { length } = frame
-    if (length > SMALL_BYTES_MAX) {
-      this.#writeCorked()
-      return this.#socket.send(frame, { binary: true })
-    }
-    const bytes = (length < LENGTH_OF_2_BYTES ? 2 : 4) + (this.#isMasked ? KEY_BYTES : 0) + length
+    this.#schedule()
+    const bytes = headerBytesOf(frame.length, this.#isMasked) + frame.length
     if (this.#batchBytes + bytes > BATCH_BYTES_MAX) this.#writeCorked()
     this.#batch.push(frame)
     this.#batchBytes += bytes
+  }
+
+  /** Like `send`, for one frame that consists of these parts. */
+  sendParts(parts: ByteParts): void {
+    const length = lengthOfParts(parts)
+    if (length > SMALL_BYTES_MAX) this.#sendLarge(parts, length)
+    else this.send(joinParts(parts, Buffer.allocUnsafe(length)))
   }
 
   /** Writes the batched frames without waiting for the end of the event-loop turn. */
@@ -66,6 +74,44 @@ export class FrameWriter {
 
   #isOpen(): boolean {
     return this.#socket.readyState === this.#socket.OPEN
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    queueFlush(this.#scheduledFlush)
+  }
+
+  #sendLarge(parts: ByteParts, length: number): void {
+    if (!this.#isOpen()) return
+    this.#schedule()
+    this.#writeCorked()
+    const isMasked = this.#isMasked
+    const views = isMasked ? [] : parts.filter(isWrittenAsView)
+    const size = PAYLOAD_AT + length - lengthOfParts(views)
+    const copy = size > BATCH_BYTES_MAX ? takeBuffer(size) : Buffer.allocUnsafe(size)
+    const chunks: Uint8Array[] = []
+    let from = PAYLOAD_AT - headerBytesOf(length, isMasked)
+    let at = PAYLOAD_AT
+    let viewCount = 0
+    writeHeader(copy, from, length, isMasked)
+    for (const part of parts) {
+      if (part === views[viewCount]) {
+        if (at > from) chunks.push(copy.subarray(from, at))
+        chunks.push(part)
+        from = at
+        viewCount++
+      } else {
+        copy.set(part, at)
+        at += part.length
+      }
+    }
+    if (isMasked) maskWithNewKey(copy, PAYLOAD_AT, at)
+    if (at > from) chunks.push(copy.subarray(from, at))
+    const last = chunks.pop()!
+    for (const chunk of chunks) this.#net.write(chunk)
+    // After an error the stream may still hold the bytes.
+    this.#net.write(last, (error) => error ?? releaseBuffer(copy))
   }
 
   /** Writes the batch to the corked stream, which holds it until the flush, since more bytes follow. */
@@ -92,30 +138,16 @@ export class FrameWriter {
   }
 }
 
-/** Writes a small frame with its header. Returns the offset after the frame. */
-function writeFrame(frame: Uint8Array, to: Uint8Array, start: number, isMasked: boolean): number {
-  const { length } = frame
-  let at = start
-  to[at++] = WHOLE_BINARY
-  to[at++] = (isMasked ? MASKED : 0) | Math.min(length, LENGTH_OF_2_BYTES)
-  if (length >= LENGTH_OF_2_BYTES) {
-    to[at++] = length >> 8
-    to[at++] = length
-  }
-  if (isMasked) {
-    const key = nextKey()
-    for (let i = 0; i < KEY_BYTES; i++) to[at++] = keys[key + i]!
-    for (let i = 0; i < length; i++) to[at + i] = frame[i]! ^ keys[key + (i & 3)]!
-  } else to.set(frame, at)
-  return at + length
+function isWrittenAsView(part: Uint8Array): boolean {
+  return part.length >= VIEW_BYTES_MIN && VIEW_OVERHEAD_FACTOR_MAX * part.length >= part.buffer.byteLength
 }
 
-/** Returns the offset of a new key in `keys`. */
-function nextKey(): number {
-  if (usedKeyBytes === keys.length) {
-    randomFillSync(keys)
-    usedKeyBytes = 0
-  }
-  usedKeyBytes += KEY_BYTES
-  return usedKeyBytes - KEY_BYTES
+/** Writes a small frame with its header. Returns the offset after the frame. */
+function writeFrame(frame: Uint8Array, to: Uint8Array, at: number, isMasked: boolean): number {
+  const start = at + headerBytesOf(frame.length, isMasked)
+  const end = start + frame.length
+  writeHeader(to, at, frame.length, isMasked)
+  to.set(frame, start)
+  if (isMasked) maskWithNewKey(to, start, end)
+  return end
 }

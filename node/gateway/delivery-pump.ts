@@ -10,6 +10,7 @@
  * The backlog here is bounded, since the machine limits a consumer's in-flight deliveries to its prefetch.
  */
 
+import { lengthOfParts } from '../../wire/collections/byte-parts.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import {
   encodeDeliverFrame,
@@ -22,7 +23,7 @@ import { limits } from '../../wire/limits.ts'
 import { type BodyReader, MessageReader } from '../group/body-reader.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { DeadLetterRecord, Effect } from '../machine/index.ts'
-import type { FrameSocket } from '../net/frame-socket.ts'
+import { type FrameSocket, sendParts } from '../net/frame-socket.ts'
 import { deadLetterInfo, deathBytes, withDeaths } from './dead-letter-info.ts'
 import { type Bindings, withDispatchTopic } from './dispatch-topic.ts'
 
@@ -170,8 +171,8 @@ export class DeliveryPump {
     if (row > first) {
       const { consumer, firstDelivery, fence } = effect
       const frame = encodeDeliverFrame(group, consumer, firstDelivery + first, deliveries, fence)
-      this.#largestFrameBytes = Math.max(this.#largestFrameBytes, frame.length)
-      this.#socket.send(frame)
+      this.#largestFrameBytes = Math.max(this.#largestFrameBytes, lengthOfParts(frame))
+      sendParts(this.#socket, frame)
     } else if (isTooLarge) {
       // Such a frame would close the client's connection on every attempt. So the delivery is skipped, and the message
       // is redelivered to another consumer or dead-lettered when its visibility timeout expires.

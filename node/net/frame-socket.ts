@@ -9,6 +9,7 @@ import type { RawData, WebSocket } from 'ws'
 import { FrameWriter } from '../../client/ws/frame-writer.ts'
 import { readSmallFrames } from '../../client/ws/read-small-frames.ts'
 import { isInvariantError } from '../../raft/index.ts'
+import { type ByteParts, joinParts } from '../../wire/collections/byte-parts.ts'
 
 /** The time that the other end has to answer a close, milliseconds. */
 const CLOSE_MS = 1_000
@@ -45,6 +46,8 @@ export interface FrameSocket {
   fail: (error: unknown) => void
   /** Drops the frame when the socket is not open. The close is an event of its own. The bytes must not change afterwards. */
   send(frame: Uint8Array): void
+  /** Like `send`, for a frame in parts. Call it through the function `sendParts`. */
+  sendParts?(parts: ByteParts): void
   onClose(handler: () => void): void
   /** Registers a handler that is called when the send buffer has drained. */
   onDrain(handler: () => void): void
@@ -56,6 +59,12 @@ export interface FrameSocket {
   terminate(): void
   /** Sends WebSocket pings, and terminates the socket if nothing arrives for a whole interval. */
   watch(intervalMs: number): void
+}
+
+/** Sends one frame that consists of these parts. They are joined only for a socket that needs whole frames. */
+export function sendParts(socket: FrameSocket, parts: ByteParts): void {
+  if (socket.sendParts === undefined) socket.send(joinParts(parts))
+  else socket.sendParts(parts)
 }
 
 /** A ws socket over its TCP socket. */
@@ -127,6 +136,10 @@ export class WebFrameSocket implements FrameSocket {
 
   send(frame: Uint8Array): void {
     this.#writer.send(frame)
+  }
+
+  sendParts(parts: ByteParts): void {
+    this.#writer.sendParts(parts)
   }
 
   onClose(handler: (why?: string) => void): void {

@@ -5,6 +5,7 @@
  *
  * The payloads are decoded in raft-codec.ts, request-codec.ts, fetch-codec.ts and replaced-codec.ts.
  */
+import { type ByteParts, lengthOfParts } from '../../wire/collections/byte-parts.ts'
 
 export const PEER_VERSION = 3
 const ENVELOPE_HEADER_BYTES = 12
@@ -44,7 +45,7 @@ export interface Envelope {
 
 type EnvelopeHead = Omit<Envelope, 'payload'>
 
-/** Collects envelopes. The parts of a payload are copied once, by `take`. */
+/** Collects envelopes. It does not copy their payloads. */
 export class EnvelopeWriter {
   #envelopes: { readonly head: EnvelopeHead; readonly payload: readonly Uint8Array[] }[] = []
   #bytes = 1
@@ -64,25 +65,22 @@ export class EnvelopeWriter {
   }
 
   /** Returns the message so far, and empties the writer. */
-  take(): Uint8Array {
-    // The message comes from Node's pool, which is faster than new memory. Each of its bytes is written below.
-    const message = Buffer.allocUnsafe(this.#bytes)
-    message[0] = PEER_VERSION
-    let at = 1
+  take(): ByteParts {
+    const parts: Uint8Array[] = []
     for (const { head, payload } of this.#envelopes) {
-      const start = at
-      at += ENVELOPE_HEADER_BYTES
-      for (const part of payload) {
-        message.set(part, at)
-        at += part.length
-      }
-      writeWord(message, start, head.kind | (head.flags << 8) | (head.group << 16))
-      writeWord(message, start + 4, head.groupIncarnation)
-      writeWord(message, start + 8, at - start - ENVELOPE_HEADER_BYTES)
+      // The header comes from Node's pool, which is faster than new memory. Each of its bytes is written below.
+      const at = parts.length === 0 ? 1 : 0
+      const header = Buffer.allocUnsafe(at + ENVELOPE_HEADER_BYTES)
+      header[0] = PEER_VERSION
+      writeWord(header, at, head.kind | (head.flags << 8) | (head.group << 16))
+      writeWord(header, at + 4, head.groupIncarnation)
+      writeWord(header, at + 8, lengthOfParts(payload))
+      parts.push(header)
+      for (const part of payload) parts.push(part)
     }
     this.#envelopes = []
     this.#bytes = 1
-    return message
+    return parts
   }
 }
 

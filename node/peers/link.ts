@@ -3,6 +3,7 @@
  */
 import { queueFlush } from '../../client/ws/flush-queue.ts'
 import { limits } from '../../wire/limits.ts'
+import { sendParts } from '../net/frame-socket.ts'
 import { EnvelopeWriter } from './envelope.ts'
 import type { PeerIdentity } from './handshake.ts'
 import type { PeerSocket } from './mesh-options.ts'
@@ -56,7 +57,7 @@ export class Link {
   }
 
   #flush(): void {
-    if (!this.#writer.empty) this.#socket.send(this.#writer.take())
+    if (!this.#writer.empty) sendParts(this.#socket, this.#writer.take())
   }
 
   /** Sets the handler for messages. If it throws, as on bad bytes, this link closes. */

@@ -12,6 +12,7 @@ import {
   type PeerReply,
 } from '../../node/peers/request-codec.ts'
 import { type AppendRequest, type Entry, EntryType, type Message } from '../../raft/index.ts'
+import { joinParts } from '../../wire/collections/byte-parts.ts'
 import { encode } from '../../wire/values/msgpack.ts'
 import { fc } from '../support/property.ts'
 
@@ -106,7 +107,7 @@ const message: fc.Arbitrary<Message> = fc.oneof(
 function pack(messages: readonly Message[]): Uint8Array {
   const writer = new EnvelopeWriter()
   for (const one of messages) writeRaftMessage(writer, group, one)
-  return writer.take()
+  return joinParts(writer.take())
 }
 
 function unpack(bytes: Uint8Array): Message[] {
@@ -195,7 +196,7 @@ describe('messages between peers', () => {
     const writer = new EnvelopeWriter()
     writer.add({ kind: EnvelopeKind.replies, flags: 0, group: 3, groupIncarnation: 7 }, new Uint8Array(500_000))
     writeRaftMessage(writer, group, request)
-    const beside = unpack(writer.take()).at(-1)
+    const beside = unpack(joinParts(writer.take())).at(-1)
     expect(plain(beside)).toEqual(plain(request))
     const kept = (beside as AppendRequest).entries.map(({ data }) => data.buffer)
     expect(kept.map(({ byteLength }) => byteLength)).toEqual([160, 160, 160])

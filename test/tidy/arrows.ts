@@ -55,7 +55,7 @@ export const areas: readonly Area[] = [
     packages: { msgpackr: ['wire/values/msgpack.ts'] },
   },
   // The client for Node and the nodes read and write their WebSockets in the same way.
-  { name: 'ws', folder: 'client/ws', may: [], packages: { node: ['client/ws'], ws: ['client/ws'] } },
+  { name: 'ws', folder: 'client/ws', may: ['wire'], packages: { node: ['client/ws'], ws: ['client/ws'] } },
   {
     name: 'client',
     folder: 'client',

@@ -12,6 +12,7 @@
  * row, which is null for messages without the field. Clients ignore unknown extras, and clients of release 0.1.0 do
  * not read beyond the last message.
  */
+import type { ByteParts } from '../collections/byte-parts.ts'
 import { FrameKind, PROTOCOL_VERSION, viewOf } from '../frame.ts'
 import type { OutgoingDelivery } from '../model/delivery.ts'
 import { decode, encode } from '../values/msgpack.ts'
@@ -43,19 +44,18 @@ const rowExtras = {
 type RowExtra = keyof typeof rowExtras
 const rowExtraNames = Object.keys(rowExtras) as RowExtra[]
 
+/** The messages are not copied: each is a part of the result. */
 export function encodeDeliverFrame(
   group: number,
   consumer: number,
   firstDelivery: number,
   deliveries: readonly OutgoingDelivery[],
   fence?: number,
-): Uint8Array {
+): ByteParts {
   const topics = new Map<string, number>()
   const topicBytes: Uint8Array[] = []
   let topicsSize = 0
-  let messagesSize = 0
-  for (const { topic, message } of deliveries) {
-    messagesSize += message.length
+  for (const { topic } of deliveries) {
     if (topics.has(topic)) continue
     const bytes = encoder.encode(topic)
     topics.set(topic, topics.size)
@@ -63,11 +63,9 @@ export function encodeDeliverFrame(
     topicsSize += 2 + bytes.length
   }
   const rows = HEADER_BYTES + topicsSize
-  const messages = rows + ROW_BYTES * deliveries.length
-  const extras = encodeExtras(deliveries, fence)
-  const frame = new Uint8Array(messages + messagesSize + extras.length)
-  frame.set(extras, messages + messagesSize)
-  const view = viewOf(frame)
+  const head = new Uint8Array(rows + ROW_BYTES * deliveries.length)
+  const parts: Uint8Array[] = [head]
+  const view = viewOf(head)
   view.setUint8(0, FrameKind.deliver)
   view.setUint8(1, PROTOCOL_VERSION)
   view.setUint16(2, group, true)
@@ -78,12 +76,12 @@ export function encodeDeliverFrame(
   let at = HEADER_BYTES
   for (const bytes of topicBytes) {
     view.setUint16(at, bytes.length, true)
-    frame.set(bytes, at + 2)
+    head.set(bytes, at + 2)
     at += 2 + bytes.length
   }
   let end = 0
   for (const delivery of deliveries) {
-    frame.set(delivery.message, messages + end)
+    parts.push(delivery.message)
     end += delivery.message.length
     view.setFloat64(at, delivery.session, true)
     view.setFloat64(at + 8, delivery.sequence, true)
@@ -93,7 +91,8 @@ export function encodeDeliverFrame(
     view.setUint16(at + 30, delivery.attempt, true)
     at += ROW_BYTES
   }
-  return frame
+  parts.push(encodeExtras(deliveries, fence))
+  return parts
 }
 
 /** The optional fields of a frame. Each but the fence has a value for each row. */

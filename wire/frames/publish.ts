@@ -14,6 +14,7 @@
  * topic, because its outcome needs a sequence.
  */
 
+import { releaseBuffer } from '../collections/buffer-pool.ts'
 import { FrameKind, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, viewOf, writeLogHeader } from '../frame.ts'
 import { limits } from '../limits.ts'
 import {
@@ -126,6 +127,11 @@ export class PublishFrameBuilder {
     this.#bytes += message.length
   }
 
+  /** Releases the buffers of the messages. Call it after `finish`, and only if nobody else holds the messages. */
+  releaseMessages(): void {
+    for (const message of this.#messages) releaseBuffer(message)
+  }
+
   #numberOf(topic: string): number {
     const known = this.#topics.get(topic)
     if (known !== undefined) return known
@@ -137,14 +143,18 @@ export class PublishFrameBuilder {
     return number
   }
 
-  finish(stamp: { group: number; session: number; epoch: number; sequence: number; seen: number }): Uint8Array {
+  /** `frame`: a buffer of `length` bytes with any content. */
+  finish(
+    stamp: { group: number; session: number; epoch: number; sequence: number; seen: number },
+    frame: Uint8Array = new Uint8Array(this.length),
+  ): Uint8Array {
     const count = this.count
     const mark = this.#acks === undefined ? 0 : TRANSACTION_MARK
     const tableBytes = mark + (this.#attributes?.bits ?? 0) * TABLE_BYTES_END + this.#topicsSize
     const offsets = offsetsOf(0, count, tableBytes)
     const messages = this.#messagesAt
     const length = this.length
-    const frame = new Uint8Array(length)
+    frame.fill(0, 0, messages)
     const view = viewOf(frame)
     writeLogHeader(view, 0, { kind: FrameKind.publish, ...stamp, count, tableBytes }, length)
     let at = LOG_HEADER_BYTES

@@ -46,10 +46,8 @@ export function encodeMessage(
       return message
     }
     const encodedProperties = writer.write(properties, 'options', PROPERTIES_AT, bytesMax)
-    const encodedBody = writer.write(body, 'body', 0, bytesMax)
-    const message = new Uint8Array(encodedProperties.length + encodedBody.length)
+    const message = writer.write(body, 'body', encodedProperties.length, bytesMax)
     message.set(encodedProperties)
-    message.set(encodedBody, encodedProperties.length)
     message[0] = HAS_PROPERTIES
     viewOf(message).setUint32(1, encodedProperties.length - PROPERTIES_AT, true)
     return message

@@ -1,4 +1,5 @@
 /** Writes a sequence of MessagePack tokens. value-writer.ts decides which tokens represent a value. */
+import { releaseBuffer, takeBuffer } from '../collections/buffer-pool.ts'
 
 /** Small messages share buffers of this size. A buffer for each message would cost more than the writing. */
 const BUFFER_BYTES = 16 * 1024
@@ -16,7 +17,11 @@ const loneSurrogate = /\p{Surrogate}/u
 export class TooManyBytes extends Error {}
 
 export class TokenWriter {
-  #bytes = new Uint8Array(BUFFER_BYTES)
+  /** The buffer for small messages, and where its free part begins while a large message is written. */
+  #shared: Uint8Array = new Uint8Array(BUFFER_BYTES)
+  #sharedAt = 0
+  /** The shared buffer, or that of one large message. */
+  #bytes: Uint8Array = this.#shared
   #view = new DataView(this.#bytes.buffer)
   /** The offset of the next token. */
   #at = 0
@@ -25,29 +30,39 @@ export class TokenWriter {
   #safeEnd = BUFFER_BYTES - TOKEN_BYTES
   #bytesMax = 0
 
-  /** The result begins with `reserved` bytes (at most 5), whose content is undefined. */
+  /** The result begins with `reserved` bytes, whose content is undefined. */
   begin(reserved: number, bytesMax: number): void {
-    // A buffer that was allocated for one large message is not reused, since small messages would keep it alive.
-    if (this.#bytes.length - this.#at < FREE_BYTES_MIN || this.#bytes.length > BUFFER_BYTES) this.#move(BUFFER_BYTES, 0)
+    if (this.#bytes !== this.#shared) this.undo()
+    if (BUFFER_BYTES - this.#at < FREE_BYTES_MIN) this.#move(BUFFER_BYTES, 0)
     this.#start = this.#at
     this.#bytesMax = bytesMax
+    if (this.#at + reserved > this.#safeEnd) this.#grow(0, reserved)
     this.#at += reserved
   }
 
   /**
-   * Returns everything that was written since `begin`. It shares its buffer with other results. Throws TooManyBytes.
+   * Returns everything that was written since `begin`. A small result shares its buffer with others. A large one has its
+   * own, which the caller may pass to `releaseBuffer`. Throws TooManyBytes.
    */
   end(): Uint8Array {
     const size = this.#at - this.#start
     if (size > this.#bytesMax) throw new TooManyBytes(`${size} bytes`)
+    const bytes = this.#bytes
+    const result = bytes.subarray(this.#start, this.#at)
+    if (bytes === this.#shared) return result
+    this.#use(this.#shared, this.#sharedAt)
     // The result of a large message must not keep in memory a buffer that is far larger.
-    const isWasteful = this.#bytes.length > BUFFER_BYTES && this.#bytes.length > 1.25 * size
-    return isWasteful ? this.#bytes.slice(this.#start, this.#at) : this.#bytes.subarray(this.#start, this.#at)
+    if (bytes.length <= 1.25 * size) return result
+    const copy = takeBuffer(size)
+    copy.set(result)
+    releaseBuffer(bytes)
+    return copy
   }
 
   /** Discards everything that was written since `begin`. */
   undo(): void {
-    this.#at = this.#start
+    if (this.#bytes === this.#shared) this.#at = this.#start
+    else this.#use(this.#shared, this.#sharedAt)
   }
 
   byte(byte: number): void {
@@ -212,13 +227,22 @@ export class TokenWriter {
 
   /** Continues in a new buffer, which begins with the last `written` bytes. */
   #move(size: number, written: number): void {
-    const bytes = new Uint8Array(size)
-    bytes.set(this.#bytes.subarray(this.#at - written, this.#at))
+    const former = this.#bytes
+    const bytes = size > BUFFER_BYTES ? takeBuffer(size) : new Uint8Array(size)
+    bytes.set(former.subarray(this.#at - written, this.#at))
+    if (former === this.#shared) this.#sharedAt = this.#at - written
+    else releaseBuffer(former)
+    if (size === BUFFER_BYTES) this.#shared = bytes
+    this.#use(bytes, 0)
+    this.#at = written
+  }
+
+  #use(bytes: Uint8Array, at: number): void {
     this.#bytes = bytes
     this.#view = new DataView(bytes.buffer)
-    this.#safeEnd = size - TOKEN_BYTES
-    this.#start = 0
-    this.#at = written
+    this.#safeEnd = bytes.length - TOKEN_BYTES
+    this.#start = at
+    this.#at = at
   }
 
   #append(bytes: Uint8Array): void {

@@ -40,7 +40,7 @@ export class ValueWriter {
   #depth = 0
 
   /**
-   * The result begins with `reserved` bytes (at most 5), whose content is undefined. It may share its buffer with other
+   * The result begins with `reserved` bytes, whose content is undefined. It may share its buffer with other
    * results. `name` is the root of the paths in errors. Throws MeshError Validation, and PayloadTooLarge as soon as
    * there are more than `bytesMax` bytes.
    */

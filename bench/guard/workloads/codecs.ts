@@ -1,4 +1,5 @@
 /** The frames that carry messages, written and read: from the publisher to the log, and from a node to the consumer. */
+import { joinParts } from '../../../wire/collections/byte-parts.ts'
 import { decodeDeliverFrame, encodeDeliverFrame, type OutgoingDelivery } from '../../../wire/frames/deliver.ts'
 import { PublishFrameBuilder, readPublishFrame } from '../../../wire/frames/publish.ts'
 import type { Workload } from './workload.ts'
@@ -30,5 +31,5 @@ export const deliverFrames = codecWorkload((firstSequence) => {
     const sequence = firstSequence + i
     deliveries.push({ session: 4097, sequence, wallMs: 1.7e12, topic: TOPIC, attempt: 1, message })
   }
-  decodeDeliverFrame(encodeDeliverFrame(0, 4098, firstSequence, deliveries))
+  decodeDeliverFrame(joinParts(encodeDeliverFrame(0, 4098, firstSequence, deliveries)))
 })

@@ -194,14 +194,14 @@ describe('bounds', () => {
     expect(node.publishes).toHaveLength(1)
   })
 
-  it('keep at most 16 MiB of frames in flight', async () => {
+  it('keep at most 4 MiB of frames in flight', async () => {
     const { node, clock, client } = await connected()
     const body = new Uint8Array(1_000_000)
     for (let i = 0; i < 40; i++) client.publish('a', body).catch(() => {})
     await clock.settle()
-    expect(node.publishes).toHaveLength(17)
-    node.socket.confirm(17)
+    expect(node.publishes).toHaveLength(5)
+    node.socket.confirm(5)
     await clock.settle()
-    expect(node.publishes).toHaveLength(34)
+    expect(node.publishes).toHaveLength(10)
   })
 })

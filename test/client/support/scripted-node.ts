@@ -2,7 +2,9 @@
  * A fake node behind the client's socket interface. It records the frames that arrive, and responds as the test
  * directs. To frames that do not matter to the test it responds like a healthy node.
  */
+
 import type { OpenSocket, SocketHandlers } from '../../../client/index.ts'
+import { joinParts } from '../../../wire/collections/byte-parts.ts'
 import type { ErrorCode } from '../../../wire/errors.ts'
 import { FrameKind, logHeader, PROTOCOL_VERSION, viewOf } from '../../../wire/frame.ts'
 import { type ControlCommand, readCommand } from '../../../wire/frames/control.ts'
@@ -148,7 +150,7 @@ export class ScriptedSocket {
       message: encodeMessage(body, undefined),
       ...fields,
     }))
-    this.give(encodeDeliverFrame(0, consumer, first, deliveries, fence))
+    this.give(joinParts(encodeDeliverFrame(0, consumer, first, deliveries, fence)))
   }
 
   receive(frame: Uint8Array): void {
@@ -177,6 +179,10 @@ export class ScriptedNode {
   readonly order: string[] = []
   /** The events that the node triggers automatically. */
   auto = { open: true, welcome: true, confirm: false, control: true, settle: true, part: true }
+  /** Whether new sockets copy what they send. */
+  copiesLargeFrames = false
+  /** The publish frames as the client has passed them to its sockets. */
+  readonly publishFrames: Uint8Array[] = []
   #lastId = 100
 
   readonly openSocket: OpenSocket = (url, handlers) => {
@@ -187,8 +193,10 @@ export class ScriptedNode {
       get bytesRead() {
         return socket.bytesRead
       },
+      copiesLargeFrames: this.copiesLargeFrames,
       send: (frame) => {
-        if (socket.isOpen) socket.receive(frame)
+        if (frame[0] === FrameKind.publish) this.publishFrames.push(frame)
+        if (socket.isOpen) socket.receive(this.copiesLargeFrames ? frame.slice() : frame)
       },
       close: () => this.#end(socket, 'closed'),
       terminate: () => this.#end(socket, 'terminated'),

@@ -1,5 +1,6 @@
 /** The other end of each test reads with ws alone. */
 import { once } from 'node:events'
+import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { FrameWriter } from '../../../client/ws/frame-writer.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -39,6 +40,39 @@ describe.each([
     )
   })
 
+  it('delivers a frame in parts as one message, whatever the size and alignment of the parts', async () => {
+    const { writer, received } = await opened(isAccepted)
+    const size = fc.oneof(fc.nat(40), fc.constantFrom(1_024, 4_079, 4_080, 8_177, 32_767, 32_768, 65_535, 65_536))
+    const part = fc.record({ bytes: size, before: fc.constantFrom(0, 1, 7, 400_000), seed: fc.nat(250) })
+    await fc.assert(
+      fc.asyncProperty(fc.array(fc.array(part, { maxLength: 5 }), { maxLength: 4 }), async (drawn) => {
+        const frames = drawn.map((parts) =>
+          parts.map(({ bytes, before, seed }) => Buffer.alloc(before + bytes, `part ${seed}`).subarray(before)),
+        )
+        const texts = () => frames.map((parts) => Buffer.concat(parts).toString('hex'))
+        const sent = texts()
+        for (const parts of frames) writer.sendParts(parts)
+        await eventually(() => received.length >= frames.length)
+        expect(received.splice(0)).toEqual(sent)
+        expect(texts()).toEqual(sent)
+      }),
+      { numRuns: runs(100) },
+    )
+  })
+
+  it('does not reuse the buffer of a frame that a slow reader has not taken yet', async () => {
+    const { writer, other, received } = await opened(isAccepted)
+    const frames = Array.from({ length: 400 }, (_, i) => Buffer.alloc(30_000, `frame ${i}`))
+    other.socket.pause()
+    for (const frame of frames) {
+      writer.send(frame)
+      await setImmediate()
+    }
+    other.socket.resume()
+    await eventually(() => received.length === frames.length)
+    expect(frames.filter((frame, i) => frame.toString('hex') !== received[i])).toHaveLength(0)
+  })
+
   it('writes nothing before the flush, and counts all but 4 KiB as buffered', async () => {
     const { writer, own, received } = await opened(isAccepted)
     for (let i = 0; i < 100; i++) writer.send(new Uint8Array(1_000))
@@ -69,6 +103,28 @@ describe.each([
     await once(other.socket, 'close')
     expect([errors, other.net.bytesRead - before]).toEqual([[], isAccepted ? 4 : 8])
   })
+})
+
+it('the server end copies no large part, unless that would keep a much larger buffer in memory', async () => {
+  const { writer, received } = await opened(true)
+  const parts = [new Uint8Array(40_000), new Uint8Array(400_000).subarray(0, 40_000), new Uint8Array(100)]
+  writer.sendParts(parts)
+  for (const part of parts) part[0] = 1
+  await eventually(() => received.length === 1)
+  const bytes = Buffer.from(received[0]!, 'hex')
+  expect([bytes[0], bytes[40_000], bytes[80_000]]).toEqual([1, 0, 0])
+})
+
+it('the client end is done with a large frame when it has taken it', async () => {
+  const { writer, received } = await opened(false)
+  const frames = [1_025, 100_000].map((bytes) => Buffer.alloc(bytes, 'body'))
+  const sent = frames.map((frame) => frame.toString('hex'))
+  for (const frame of frames) {
+    writer.send(frame)
+    frame.fill(0)
+  }
+  await eventually(() => received.length === frames.length)
+  expect(received).toEqual(sent)
 })
 
 it('each frame of the client end has a new masking key', async () => {

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { joinParts } from '../../../wire/collections/byte-parts.ts'
 import { decodeDeliverFrame, encodeDeliverFrame, type OutgoingDelivery } from '../../../wire/frames/deliver.ts'
 import { decode, encode } from '../../../wire/values/msgpack.ts'
 import { fc } from '../../support/property.ts'
@@ -27,7 +28,7 @@ const row: fc.Arbitrary<OutgoingDelivery> = fc.record(
 
 describe('a deliver frame', () => {
   it('has this layout', () => {
-    expect(hex(encodeDeliverFrame(0, 4098, 5, rows))).toBe(
+    expect(hex(joinParts(encodeDeliverFrame(0, 4098, 5, rows)))).toBe(
       [
         '44010000' + '02000000', // kind, version, group; 2 deliveries
         '000000000002b040' + '0000000000001440', // consumer 4098, first delivery 5
@@ -46,7 +47,7 @@ describe('a deliver frame', () => {
         fc.nat(1e9),
         fc.option(fc.maxSafeNat(), { nil: undefined }),
         (deliveries, first, fence) => {
-          const decoded = decodeDeliverFrame(encodeDeliverFrame(0, 4098, first, deliveries, fence))
+          const decoded = decodeDeliverFrame(joinParts(encodeDeliverFrame(0, 4098, first, deliveries, fence)))
           const expected = deliveries.map((each, i) => ({ ...each, delivery: first + i, fence }))
           expect(decoded).toEqual({ consumer: 4098, deliveries: expected })
         },
@@ -55,23 +56,25 @@ describe('a deliver frame', () => {
   })
 
   it('has its extras after the messages, so that a client of the first release reads the same as without them', () => {
-    const frame = encodeDeliverFrame(0, 4098, 5, [{ ...rows[0]!, key: 'acme', priority: 9 }, rows[1]!], 77)
-    const plain = encodeDeliverFrame(0, 4098, 5, rows)
+    const frame = joinParts(encodeDeliverFrame(0, 4098, 5, [{ ...rows[0]!, key: 'acme', priority: 9 }, rows[1]!], 77))
+    const plain = joinParts(encodeDeliverFrame(0, 4098, 5, rows))
     expect(hex(frame.subarray(0, plain.length))).toBe(hex(plain))
     expect(decode(frame.subarray(plain.length))).toEqual({ fence: 77, key: ['acme', null], priority: [9, null] })
   })
 
   it('may have extras that its reader does not know', () => {
     const extras = encode({ colour: ['red', null], key: [null, 'acme'] })
-    const plain = encodeDeliverFrame(0, 4098, 5, rows)
+    const plain = joinParts(encodeDeliverFrame(0, 4098, 5, rows))
     const frame = new Uint8Array([...plain, ...extras])
     expect(decodeDeliverFrame(frame).deliveries.map(({ key }) => key)).toEqual([undefined, 'acme'])
   })
 
   it('throws only RangeError if it is truncated or a byte is changed', () => {
-    const plain = encodeDeliverFrame(0, 4098, 5, rows)
+    const plain = joinParts(encodeDeliverFrame(0, 4098, 5, rows))
     for (const cut of prefixes(plain)) expect(() => decodeDeliverFrame(cut)).toThrow(RangeError)
-    const frame = encodeDeliverFrame(0, 4098, 5, [{ ...rows[0]!, key: 'acme', priority: 9, deaths }, rows[1]!], 77)
+    const frame = joinParts(
+      encodeDeliverFrame(0, 4098, 5, [{ ...rows[0]!, key: 'acme', priority: 9, deaths }, rows[1]!], 77),
+    )
     for (const corrupted of [...prefixes(frame), ...flips(frame)]) {
       try {
         decodeDeliverFrame(corrupted)

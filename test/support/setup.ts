@@ -1,0 +1,4 @@
+/** Runs before every test file. */
+import { overwriteReleasedBuffers } from '../../wire/collections/buffer-pool.ts'
+
+overwriteReleasedBuffers()
