@@ -67,11 +67,13 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
   const nodeOptions = gatherOptions(options, adapters)
   const { Node } = await import('../../server.ts')
   const { keepHeapHeadroom } = await import('../process/heap-headroom.ts')
+  const { collectWhenIdle } = await import('../process/idle-collection.ts')
   // Nothing is open yet, so there is nothing to close.
   if (request.isMade) return
   try {
     const node = await Node.start<Record<never, never>>(nodeOptions, { adapters })
     keepHeapHeadroom()
+    collectWhenIdle()
     const why = await Promise.race([node.failed, request.made, parentGone()])
     const { logger } = nodeOptions
     if (typeof logger === 'object') logStop(logger, why)

@@ -1,0 +1,52 @@
+/**
+ * Collects the garbage of a node's process when its load has ended (docs/internals/adr/0025). V8 collects only while a
+ * process allocates, so an idle node would keep the buffers of its last messages.
+ *
+ * The collection affects the whole process. So only `meshmq start` does this, and an embedded node does not.
+ */
+import { performance } from 'node:perf_hooks'
+import { getHeapStatistics, setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
+import { backgroundClock, every } from '../../base/clock.ts'
+import { TESTED_NODE_MAJORS } from './heap-headroom.ts'
+
+const PERIOD_MS = 10_000
+/** The process is idle if its event loop is busy for less than this share of a period. */
+const IDLE_UTILIZATION = 0.05
+/** The first collection frees the buffers. V8 shrinks the young generation only when it finds that little was allocated since. */
+const COLLECTIONS = 3
+/** The node stands still during a collection, for about 2 ms per MiB. */
+const HEAP_BYTES_MAX = 64 * 1024 * 1024
+
+/** Decides at the end of each period whether to collect. */
+export class IdleCollections {
+  #left = 0
+
+  isDue(utilization: number, heapBytes: number): boolean {
+    if (utilization >= IDLE_UTILIZATION) this.#left = COLLECTIONS
+    else if (this.#left > 0 && heapBytes <= HEAP_BYTES_MAX) return this.#left-- > 0
+    return false
+  }
+}
+
+/** Returns V8's function for a full collection, without making it a global of the program. */
+export function loadCollector(): () => void {
+  if (globalThis.gc !== undefined) return globalThis.gc
+  setFlagsFromString('--expose-gc')
+  return runInNewContext('gc') as () => void
+}
+
+export function collectWhenIdle(): void {
+  if (!TESTED_NODE_MAJORS.includes(Number.parseInt(process.versions.node, 10))) return
+  const collections = new IdleCollections()
+  let collect: (() => void) | undefined
+  let before = performance.eventLoopUtilization()
+  every(backgroundClock, PERIOD_MS, () => {
+    const { utilization } = performance.eventLoopUtilization(before)
+    if (collections.isDue(utilization, getHeapStatistics().used_heap_size)) {
+      collect ??= loadCollector()
+      collect()
+    }
+    before = performance.eventLoopUtilization()
+  })
+}

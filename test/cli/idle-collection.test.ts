@@ -1,0 +1,32 @@
+import { execFile } from 'node:child_process'
+import { promisify } from 'node:util'
+import { expect, it } from 'vitest'
+import { IdleCollections } from '../../node/cli/process/idle-collection.ts'
+
+const source = new URL('../../node/cli/process/idle-collection.ts', import.meta.url).href
+const MIB = 1024 * 1024
+
+/** Each character is a period: `#` is busy and `.` is idle. The result has a `c` for each collection. */
+function collections(periods: string, heapBytes = 20 * MIB): string {
+  const idle = new IdleCollections()
+  return periods.replace(/./g, (period) => (idle.isDue(period === '#' ? 0.5 : 0.01, heapBytes) ? 'c' : period))
+}
+
+it('A node collects a few times after each load, and never during one', () => {
+  expect(collections('..##.#......#.')).toBe('..##c#ccc...#c')
+})
+
+it('A node does not stop for a large heap', () => {
+  expect(collections('#....', 65 * MIB)).toBe('#....')
+})
+
+it('The collector frees buffers, and the program gets no global for it', async () => {
+  const program = `
+    import { loadCollector } from '${source}'
+    const buffer = new WeakRef(new ArrayBuffer(1000))
+    await new Promise(setImmediate)
+    loadCollector()()
+    console.log(buffer.deref(), typeof gc)`
+  const args = ['--import', 'tsx', '--input-type=module', '--eval', program]
+  expect((await promisify(execFile)(process.execPath, args)).stdout).toBe('undefined undefined\n')
+})
