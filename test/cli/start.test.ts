@@ -58,12 +58,18 @@ it.runIf(setsHeapFlag)('collects its whole heap only a few times while 300 MB of
   const node = await startReady(nodeArgs(), { NODE_OPTIONS: `--require ${JSON.stringify(watcher)}` })
   const client = await connect(url)
   const body = new Uint8Array(100_000)
-  for (let i = 0; i < 300; i++) await Promise.all(Array.from({ length: 10 }, () => client.publish('nobody', body)))
+  const queue = client.queue('jobs')
+  await queue.declare()
+  for (let round = 0; round < 300; round++) {
+    await Promise.all(Array.from({ length: 10 }, () => queue.send(body)))
+    // The consumer lags, so the entries stay in the cache until they are in the old generation.
+    if (round >= 15) for (const message of await queue.receive({ max: 10 })) message.ack()
+  }
   await client.close()
   node.child.kill('SIGTERM')
   const collections = (await node.ended()).stdout.match(/Mark-Compact/g)!.length
-  // The node collects about 8 times. With V8's own setting it collects about 25 times.
-  expect(collections).toBeLessThan(18)
+  // The node collects about 15 times. With V8's own setting it collects about 37 times.
+  expect(collections).toBeLessThan(25)
 })
 
 it('counts two signals that come together as one request', async () => {

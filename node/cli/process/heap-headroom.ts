@@ -2,14 +2,14 @@
  * Lets the heap of a node's process grow further before V8 collects all of it (docs/internals/adr/0011).
  *
  * V8 lets a heap grow by a share of its size, and counts new buffers as growth. A node has a small heap, and all its
- * messages are buffers. So a busy node would collect its whole heap ten times a second.
+ * messages are buffers. So a node whose readers lag would collect its whole heap several times a second.
  *
  * The flag applies to the whole process. So only `meshmq start` sets it, and an embedded node does not.
  */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { backgroundClock, every } from '../../base/clock.ts'
 
-const HEADROOM_BYTES = 64 * 1024 * 1024
+const HEADROOM_BYTES = 32 * 1024 * 1024
 /** Coarse steps, so that the setting changes rarely. */
 const STEP_PERCENT = 50
 const PERCENT_MAX = 300
