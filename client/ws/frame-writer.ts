@@ -17,8 +17,14 @@ const BATCH_BYTES_MAX = 4095
 const PAYLOAD_AT = 16
 /** A smaller part is copied: that costs less than one more buffer in the write. */
 const VIEW_BYTES_MIN = 32 * 1024
-/** A view keeps its whole buffer in memory until a slow reader takes it. So it is copied from a much larger buffer. */
+/**
+ * A view keeps its whole buffer in memory until the reader takes it, but only its own bytes count as buffered. So a part
+ * is copied if its buffer is this many times larger. The second factor applies while the reader lags.
+ */
 const VIEW_OVERHEAD_FACTOR_MAX = 8
+const LAGGING_OVERHEAD_FACTOR_MAX = 1.125
+/** The reader lags if this many bytes wait for it. */
+const LAGGING_BYTES = 512 * 1024
 
 export class FrameWriter {
   readonly #socket: WebSocket
@@ -87,7 +93,8 @@ export class FrameWriter {
     this.#schedule()
     this.#writeCorked()
     const isMasked = this.#isMasked
-    const views = isMasked ? [] : parts.filter(isWrittenAsView)
+    const factor = this.#net.writableLength < LAGGING_BYTES ? VIEW_OVERHEAD_FACTOR_MAX : LAGGING_OVERHEAD_FACTOR_MAX
+    const views = isMasked ? [] : parts.filter((part) => isWrittenAsView(part, factor))
     const size = PAYLOAD_AT + length - lengthOfParts(views)
     const copy = size > BATCH_BYTES_MAX ? takeBuffer(size) : Buffer.allocUnsafe(size)
     const chunks: Uint8Array[] = []
@@ -138,8 +145,8 @@ export class FrameWriter {
   }
 }
 
-function isWrittenAsView(part: Uint8Array): boolean {
-  return part.length >= VIEW_BYTES_MIN && VIEW_OVERHEAD_FACTOR_MAX * part.length >= part.buffer.byteLength
+function isWrittenAsView(part: Uint8Array, overheadFactorMax: number): boolean {
+  return part.length >= VIEW_BYTES_MIN && overheadFactorMax * part.length >= part.buffer.byteLength
 }
 
 /** Writes a small frame with its header. Returns the offset after the frame. */

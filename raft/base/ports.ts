@@ -45,9 +45,9 @@ export interface LogStorage {
    */
   append(batch: { readonly hardState?: HardState; readonly entries: readonly Entry[] }): Promise<void>
   /**
-   * Reads consecutive entries from `from` on: at least one, and as many more as fit into `bytesMax` of data. Entries
-   * that are appended but not synced yet are included. Resolves to [] if the log does not hold `from`, or no longer
-   * does.
+   * Reads consecutive entries from `from` on: at least one, and more as long as they fit into `bytesMax` of data. A
+   * read of many small entries may end sooner. Entries that are appended but not synced yet are included. Resolves to []
+   * if the log does not hold `from`, or no longer does.
    */
   read(from: LogIndex, bytesMax: number): Promise<Entry[]>
   /**

@@ -19,6 +19,8 @@ const EVICT_TO = 7 / 8
 const CACHE_BYTES_MIN = 2 * 1024 * 1024
 /** The cache reaches back this many times as far as its readers did, so that their lag can grow without a miss. */
 const LAG_HEADROOM = 2
+/** The reach of the cache halves in about five steps, so that it still serves a reader that comes every few seconds. */
+const SHRINK_TO = 7 / 8
 
 export function entryBytes(entry: Entry): number {
   return entry.data.length + ENTRY_OVERHEAD_BYTES
@@ -318,7 +320,7 @@ export class RaftLog {
 
   /** Makes the cache forget, step by step, how far its readers have lagged. Call it about once a second. */
   shrinkCache(): void {
-    this.#keptEntries = Math.floor(this.#keptEntries / 2)
+    this.#keptEntries = Math.floor(this.#keptEntries * SHRINK_TO)
     this.#evict()
   }
 

@@ -156,8 +156,22 @@ describe('the entry cache', () => {
       log.shrinkCache()
     }
     expect(log.memoryBytes).toBeLessThan(32 * MIB)
-    for (let second = 0; second < 10; second++) log.shrinkCache()
+    for (let second = 0; second < 30; second++) log.shrinkCache()
     expect(log.memoryBytes).toBeLessThanOrEqual(2 * MIB)
+  })
+
+  test('serves a reader that takes all new entries every four seconds', () => {
+    const log = cache()
+    const misses: number[] = []
+    for (let round = 0; round < 5; round++) {
+      const from = log.lastIndex + 1
+      for (let second = 0; second < 4; second++) {
+        pass(log, 80)
+        log.shrinkCache()
+      }
+      misses.push(Array.from({ length: 320 }, (_, i) => log.entry(from + i)).filter((entry) => !entry).length)
+    }
+    expect(misses.slice(1)).toEqual([0, 0, 0, 0])
   })
 
   test('keeps its limit for a reader that lags nearly as far', () => {

@@ -11,6 +11,7 @@ import { group } from './support/world.ts'
 /** The bytes of an entry that makes a batch small or large. */
 const SMALL = 700
 const LARGE = 1_700
+const MIB = 1024 * 1024
 
 /** Returns how many bytes the disk takes for each byte of new segments, once the log has adapted to the size. */
 async function amplification(bench: Bench, bytes: number): Promise<number> {
@@ -69,6 +70,34 @@ test('segments are preallocated for large batches too while the disk is low on s
   bench.world.files.free = 15 * segmentBytes
   await bench.open()
   expect(await amplification(bench, LARGE)).toBeGreaterThan(1.6)
+})
+
+test.each([
+  { bytes: 100_000, isSparse: false },
+  { bytes: 140_000, isSparse: true },
+])('in segments of 2 MiB, batches are large from 128 KiB on: %o', async ({ bytes, isSparse }) => {
+  const bench = new Bench()
+  await bench.open({ segmentBytes: 2 * MIB })
+  const { counts } = bench.world.files
+  const before = counts.bytesWritten
+  await bench.world.settle(bench.fill(60, bytes))
+  expect(counts.bytesWritten - before < 1.2 * 60 * bytes).toBe(isSparse)
+})
+
+test('no append waits for a whole segment of zeros when the space stops being ample', async () => {
+  const bench = new Bench()
+  const { files } = bench.world
+  files.free = 20 * 4 * MIB
+  await bench.open({ segmentBytes: 4 * MIB })
+  let most = 0
+  for (let i = 0; i < 120; i++) {
+    const before = files.counts.bytesWritten
+    await bench.world.settle(bench.fill(1, 200_000))
+    most = Math.max(most, files.counts.bytesWritten - before)
+    files.free -= 200_000
+    await bench.world.pass(5)
+  }
+  expect(most).toBeLessThan(2 * MIB)
 })
 
 test('spares wait while segments are sparse, and are used again for small batches', async () => {

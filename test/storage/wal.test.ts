@@ -178,6 +178,16 @@ describe('segments', () => {
 })
 
 describe('reading', () => {
+  test('returns at most 4,096 entries at a time, however small they are', async () => {
+    const world = new World()
+    const log = (await world.open({ segmentBytes: 1024 * 1024 })).group(group)
+    const data = new Uint8Array(1)
+    const entries = Array.from({ length: 5_000 }, (_, i) => ({ index: i + 1, term: 1, type: EntryType.command, data }))
+    await world.settle(log.append({ hardState: { term: 1, vote: 'n1', commit: 0 }, entries }))
+    expect(await world.settle(log.read(1, 1e9))).toHaveLength(4_096)
+    expect(await world.settle(log.read(4_097, 1e9))).toHaveLength(904)
+  })
+
   test('reports a body that was corrupted since it was written, and returns nothing', async () => {
     const world = new World()
     const wal = await world.open()

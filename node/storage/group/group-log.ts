@@ -31,6 +31,9 @@ import type { GroupHistory } from './group-history.ts'
 import { type EntryCutter, HeldEntries, type Need } from './held-entries.ts'
 import { CHUNK_ROWS } from './retained-chunk.ts'
 
+/** The entries of a read are decoded in one event-loop turn. */
+const READ_ENTRIES_MAX = 4_096
+
 /** Entries on disk that may stay at the front of the tail before the array is trimmed. */
 const TAIL_SLACK = 1024
 
@@ -150,7 +153,7 @@ export class GroupLog implements LogStorage, PlacementSink {
 
   async read(from: LogIndex, bytesMax: number): Promise<Entry[]> {
     if (this.#shared.failure !== undefined) throw this.#shared.failure
-    const last = this.#lastIndex
+    const last = Math.min(this.#lastIndex, from + READ_ENTRIES_MAX - 1)
     if (from < this.held.index.firstIndex || from > last) return []
     // Both parts are fixed here, synchronously, so a later truncation does not change what this read returns.
     let bytes = 0

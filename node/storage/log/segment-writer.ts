@@ -56,10 +56,12 @@ export function recordBytesThatFit(segmentBytes: number): number {
 
 /** From this size on, a batch gains less from preallocated blocks than writing their zeros costs. */
 const LARGE_BATCH_BYTES = 128 * 1024
-/** A batch also counts as large if it fills this share of a segment. */
+/** A batch also counts as large if it fills this share of a segment. That matters for the tiny segments of simulations. */
 const LARGE_BATCH_SHARE = 1 / 8
 /** A sparse segment reserves no space. So segments are preallocated unless the disk has space for this many more. */
 const AMPLE_SEGMENTS = 16
+/** A segment that was planned as sparse is filled after all, while the log waits, if the space has fallen below this. */
+const SPARSE_SEGMENTS_MIN = 8
 
 export class SegmentWriter {
   readonly #options: SegmentWriterOptions
@@ -149,8 +151,9 @@ export class SegmentWriter {
     const segmentBytes = Math.max(this.#options.segmentBytes, alignToSector(SEGMENT_HEADER_BYTES + batchBytes))
     invariant(this.#next !== undefined, 'a segment is left only after its first batch')
     const freeBytes = await files.freeBytes(directory).catch(() => 0)
+    const isSparse = this.#isNextSparse && freeBytes >= SPARSE_SEGMENTS_MIN * segmentBytes
+    const file = await this.#next.hurry(segmentBytes, isSparse)
     this.#hasAmpleSpace = freeBytes >= AMPLE_SEGMENTS * segmentBytes
-    const file = await this.#next.hurry(segmentBytes, this.#isNextSparse)
     this.#largeBytes = 0
     this.#next = undefined
     await this.#file?.close()

@@ -115,6 +115,15 @@ it('the server end copies no large part, unless that would keep a much larger bu
   expect([bytes[0], bytes[40_000], bytes[80_000]]).toEqual([1, 0, 0])
 })
 
+it('the server end keeps little more in memory than the bytes that wait for a slow reader', async () => {
+  const { writer, received } = await opened(true)
+  const parts = Array.from({ length: 100 }, () => new Uint8Array(280_000).subarray(0, 40_000))
+  for (const part of parts) writer.send(part)
+  for (const part of parts) part[0] = 1
+  await eventually(() => received.length === parts.length)
+  expect(received.filter((frame) => frame.startsWith('01')).length).toBeLessThan(15)
+})
+
 it('the client end is done with a large frame when it has taken it', async () => {
   const { writer, received } = await opened(false)
   const frames = [1_025, 100_000].map((bytes) => Buffer.alloc(bytes, 'body'))
