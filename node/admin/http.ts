@@ -14,6 +14,7 @@
  * probes need none, since orchestrators have no credentials. The page at `/` shows the node's id and version only to
  * clients that may read /status.
  */
+
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { MeshError } from '../../wire/errors.ts'
 import type { Right } from '../../wire/model/rights.ts'
@@ -29,6 +30,7 @@ import type { ManagementSource } from './management/source.ts'
 import { NodeMetrics } from './metrics.ts'
 import { acceptsHtml, renderPage } from './page.ts'
 import { isPublishPath, type MessagePublisher, publishMessage } from './publish.ts'
+import { BodyBudget } from './request-body.ts'
 import type { AdminSource, ProbeResult } from './source.ts'
 import { parseTarget } from './target.ts'
 
@@ -63,6 +65,7 @@ const readMethods = ['GET', 'HEAD']
 const changeMethods = ['POST']
 
 export function createAdminHandler(source: AdminSource, options: AdminOptions = {}): AdminHandler {
+  const bodies = new BodyBudget()
   const { access = new Access([]), logger, cluster, dashboard, publisher } = options
   const open = openRoutes(source, access, dashboard)
   const guarded = guardedRoutes(source, options.metrics ?? new NodeMetrics())
@@ -110,7 +113,7 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
         })
       }
       if (publishes)
-        return publishMessage(publisher, (topic) => requireRight('publish', topic), path, request, response)
+        return publishMessage(publisher, bodies, (topic) => requireRight('publish', topic), path, request, response)
       return route?.({ url, request, response })
     }
     // A rejection would be a bug. It ends the process, like every unhandled rejection.

@@ -23,7 +23,7 @@ import { JsonEncoder } from '../../wire/values/json-encoder.ts'
 import { systemClock } from '../base/clock.ts'
 import { nextTurn, TimeSlice } from '../base/time-slice.ts'
 import { sendJson, sendMeshError } from './answers.ts'
-import { readBody } from './request-body.ts'
+import type { BodyBudget } from './request-body.ts'
 
 export interface MessagePublisher {
   /**
@@ -54,6 +54,7 @@ export function isPublishPath(path: string): boolean {
 /** `request` is a POST. `check` throws MeshError if its sender may not publish on the topic. */
 export async function publishMessage(
   publisher: MessagePublisher,
+  budget: BodyBudget,
   check: (topic: string) => void,
   path: string,
   request: IncomingMessage,
@@ -66,11 +67,13 @@ export async function publishMessage(
     }
     const topic = readTopic(path.slice(PATH.length))
     check(topic)
-    const body = await readContent(request.headers, await readBody(request, limits.messageBytesMax))
-    const type = request.headers['content-type']
-    const contentType = body instanceof Uint8Array && type ? { contentType: type } : {}
-    const options = { headers: readHeaders(request.headers), ...contentType }
-    const { id } = await publisher.publish(topic, body, options, () => check(topic))
+    const { id } = await budget.withBody(request, limits.messageBytesMax, async (bytes) => {
+      const body = await readContent(request.headers, bytes)
+      const type = request.headers['content-type']
+      const contentType = body instanceof Uint8Array && type ? { contentType: type } : {}
+      const options = { headers: readHeaders(request.headers), ...contentType }
+      return await publisher.publish(topic, body, options, () => check(topic))
+    })
     sendJson(response, 200, { id })
   } catch (error) {
     if (!(error instanceof MeshError)) throw error
@@ -95,7 +98,7 @@ async function readContent(headers: IncomingMessage['headers'], bytes: Buffer): 
   const [media = ''] = type.toLowerCase().split(';', 1)
   const isJson = /^application\/(?:[^/]+\+)?json$/.test(media.trim())
   const isText = /^text\/|^application\/x-www-form-urlencoded$/.test(media.trim())
-  if (!isJson && !isText) return new Uint8Array(bytes)
+  if (!isJson && !isText) return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length)
   const charset = /;\s*charset\s*=\s*"?([^\s;"]+)/i.exec(type)?.[1] ?? 'utf-8'
   if (!/^(?:utf-?8|us-ascii)$/i.test(charset))
     throw new MeshError('Validation', `the text must be UTF-8, not ${charset}`)

@@ -1,25 +1,60 @@
-/** Reads the body of an HTTP request, up to a limit. */
+/** Reads the bodies of HTTP requests, up to a limit for each and one for all of them. */
 import type { IncomingMessage } from 'node:http'
 import { MeshError } from '../../wire/errors.ts'
 
+/** The most bytes of bodies that a node holds at a time. Each is copied several times on its way into the log. */
+const HELD_BYTES_MAX = 48 * 1024 * 1024
+/** A body up to this size is always read, so that large ones do not keep small ones out. */
+const SMALL_BYTES_MAX = 64 * 1024
+
+/** Counts the bytes of the bodies that are being read or handled. */
+export class BodyBudget {
+  #held = 0
+
+  /** Reads the body as `readBody` does, and passes it to `handle`. Rejects with MeshError Overloaded at the limit. */
+  async withBody<T>(request: IncomingMessage, bytesMax: number, handle: (body: Buffer) => Promise<T>): Promise<T> {
+    let own = 0
+    const count = (bytes: number) => {
+      own += bytes
+      this.#held += bytes
+      return own <= SMALL_BYTES_MAX || this.#held <= HELD_BYTES_MAX
+    }
+    try {
+      return await handle(await readBody(request, bytesMax, count))
+    } finally {
+      this.#held -= own
+    }
+  }
+}
+
 /**
  * Rejects with MeshError PayloadTooLarge as soon as the body is known to be too large, and with Connection if the
- * client disconnects. In the first case the connection stays open, so that the client gets the response.
+ * client disconnects. In the first case the connection stays open, so that the client gets the response. `admits` is
+ * asked for each chunk.
  */
-export async function readBody(request: IncomingMessage, bytesMax: number): Promise<Buffer> {
+export async function readBody(
+  request: IncomingMessage,
+  bytesMax: number,
+  admits: (bytes: number) => boolean = () => true,
+): Promise<Buffer> {
   const tooLarge = () => new MeshError('PayloadTooLarge', `the body is larger than ${bytesMax} bytes`)
   if (Number(request.headers['content-length']) > bytesMax) throw tooLarge()
   const chunks: Buffer[] = []
   let bytes = 0
+  let isAdmitted = true
   try {
     for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
       bytes += chunk.length
-      if (bytes > bytesMax) break
+      isAdmitted = admits(chunk.length)
+      if (bytes > bytesMax || !isAdmitted) break
       chunks.push(chunk)
     }
   } catch (error) {
     throw new MeshError('Connection', 'the request was cut short', { cause: error })
   }
   if (bytes > bytesMax) throw tooLarge()
-  return Buffer.concat(chunks)
+  if (isAdmitted) return Buffer.concat(chunks)
+  // The rest is discarded, since many clients read no response before they have sent the whole body.
+  request.resume()
+  throw new MeshError('Overloaded', 'the node is handling too many large bodies; try again')
 }
