@@ -27,6 +27,7 @@ import type { RequestOptions } from './request/requester.ts'
 import type { Schedule, ScheduleMessage, ScheduleRule } from './schedule/schedule.ts'
 import { Schedules } from './schedule/schedules.ts'
 import { closedError, Session } from './session.ts'
+import { Stream } from './stream/stream.ts'
 import { HandlerSubscription } from './subscribe/handler-subscription.ts'
 import { IterableSubscription } from './subscribe/iterable-subscription.ts'
 import { readSubscribeOptions, type SubscribeOptions } from './subscribe/subscribe-options.ts'
@@ -358,6 +359,11 @@ export class Client implements AsyncDisposable {
   queue<T = Body, Given = T>(name: string, schema?: StandardSchema<T, Given>): Queue<T, Given> {
     checkSchema('queue', schema)
     return new Queue(name, schema, this.#session, this.#settings)
+  }
+
+  /** Returns the handle of a stream. Nothing is sent until one of its methods is called. */
+  stream<T = Body>(name: string): Stream<T> {
+    return new Stream(name, this.#session, this.#settings)
   }
 
   /**

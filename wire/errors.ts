@@ -34,7 +34,11 @@ export const errorKinds = {
     retryable: false,
     outcome: 'not-applied',
   },
-  NotFound: { meaning: 'no such queue, exchange, consumer or listener', retryable: false, outcome: 'not-applied' },
+  NotFound: {
+    meaning: 'no such queue, stream, exchange, consumer or listener',
+    retryable: false,
+    outcome: 'not-applied',
+  },
   Unroutable: { meaning: 'the message is routed to no queue', retryable: false, outcome: 'not-applied' },
   HeadersNeeded: {
     meaning: 'the message reaches a headers exchange, and its destination does not include its headers',
@@ -66,6 +70,7 @@ export const errorKinds = {
   },
   SessionLost: { meaning: 'the session expired or never existed here', retryable: false, outcome: 'unknown' },
   LeaseLost: { meaning: 'the message is no longer in flight to this consumer', retryable: false, outcome: 'unknown' },
+  OffsetGone: { meaning: 'the stream no longer has the next messages', retryable: false, outcome: 'not-applied' },
   Cancelled: { meaning: 'the cluster has cancelled the consumer', retryable: false, outcome: 'not-applied' },
   Aborted: { meaning: 'the caller aborted the call', retryable: false, outcome: 'unknown' },
   Closed: { meaning: 'the client is closed', retryable: false, outcome: 'not-applied' },

@@ -99,6 +99,13 @@ export const limits = {
   ttlMsMax: 3653 * 24 * 60 * 60 * 1000,
   /** Single messages that one query lists or locates, and that one command names. */
   namedMessagesMax: 100,
+  /** Partitions of all streams together. */
+  partitionsMax: 1_000,
+  /** Bindings of one stream, and of all streams. */
+  bindingsPerStreamMax: 1_024,
+  streamBindingsMax: 8_192,
+  /** Runs in all streams. A run is up to 64 KiB of messages that were published together and share a partition. */
+  streamRunsMax: 1_000_000,
   schedulesMax: 10_000,
   /** The message of one schedule, and those of all schedules, bytes. */
   scheduleMessageBytesMax: 64 * 1024,

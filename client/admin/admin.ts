@@ -10,14 +10,16 @@ import {
   queueSettings,
   type SettingChanges,
 } from '../../wire/model/queue-settings.ts'
+import type { StreamInfo } from '../../wire/model/stream.ts'
 import { type CallOptions, signalOf } from '../base/abort.ts'
-import { deeplyDefined, defined, rejectUnknown, type Settings } from '../base/options.ts'
+import { deeplyDefined, defined, flag, rejectUnknown, type Settings } from '../base/options.ts'
 import { partsOf, type Topic } from '../message/topic.ts'
 import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
 import { checkSetting } from '../queue/settings-diff.ts'
 import type { QueueStats } from '../queue/stats.ts'
 import { optionalQuery } from '../request/optional-query.ts'
 import type { Session } from '../session.ts'
+import { type StreamStats, streamStatsOf } from '../stream/stats.ts'
 import type { ClusterStatus } from './cluster-status.ts'
 import { type Definitions, exportDefinitions, type ImportOptions, readDefinitions } from './definitions.ts'
 import { type Exchange, type RouteOptions, readRoute, type TopicRoute } from './exchanges.ts'
@@ -176,6 +178,14 @@ export class Admin {
     const signal = options?.signal
     await this.#untilInForce(ROUTE_VERSION, "'route'", signal)
     return (await this.#session.requests.query('route', query, { signal })) as TopicRoute
+  }
+
+  /** Lists the streams that the user may see, in the order of their names. */
+  async streams(options: StatsOptions = {}): Promise<StreamStats[]> {
+    rejectUnknown('streams', options, STATS_OPTIONS)
+    const query = { consistent: flag('consistent', options.consistent, false) }
+    const streams = await optionalQuery(this.#session.requests, 'streams', query, options.signal)
+    return (streams as StreamInfo[]).map(streamStatsOf)
   }
 
   /** Lists the exchanges that the user may see, with their outgoing bindings. AMQP clients create exchanges. */

@@ -22,6 +22,11 @@ export interface PubAck {
   readonly duplicate?: true
 }
 
+/** The confirmation of `stream.append`. A duplicate was not stored again, and has no offset. */
+export type AppendAck =
+  | { readonly id: string; readonly partition: number; readonly offset: number; readonly duplicate?: undefined }
+  | { readonly id: string; readonly partition?: undefined; readonly offset?: undefined; readonly duplicate: true }
+
 export type Result = NonNullable<OutcomeNotice['result']>
 
 /** `isLate` is true if the command's promise has already failed, at its deadline or by an abort. */
@@ -84,9 +89,11 @@ export class PublishItem implements Outgoing {
   }
 }
 
-/** Builds the confirmation. Only a duplicate has a `result`, which identifies the first message with its `dedupId`. */
+/** Builds the confirmation. The `result` of an append has its offset, and that of a duplicate the first message with its `dedupId`. */
 export function ackOf(identity: SessionIdentity, sequence: number, result: Result | undefined): PubAck {
   if (result === undefined) return { id: identity.messageId(sequence) }
+  const { partition, offset } = result
+  if (offset !== undefined) return { id: identity.messageId(sequence), partition, offset } as PubAck
   return { id: identity.messageId(result.sequence as number, result.session as number), duplicate: true }
 }
 

@@ -40,7 +40,7 @@ export interface MessageOptions {
    */
   readonly ttlMs?: number | undefined
   /**
-   * With `true` the call fails with `Unroutable` if no queue is bound to the topic. With `false` such a message is
+   * With `true` the call fails with `Unroutable` if no queue or stream is bound to the topic. With `false` such a message is
    * confirmed and discarded. Default: the client's `requireQueue`.
    */
   readonly requireQueue?: boolean | undefined
@@ -65,6 +65,9 @@ export interface PublishOptions extends MessageOptions {
   readonly timeoutMs?: number | undefined
 }
 
+/** Options of `stream.append`. `priority` and `ttlMs` apply only in the queues that get the message too. */
+export interface AppendOptions extends Omit<PublishOptions, 'delayMs' | 'deliverAt' | 'requireQueue'> {}
+
 export const MESSAGE_OPTIONS: readonly (keyof MessageOptions)[] = [
   'headers',
   'contentType',
@@ -81,6 +84,10 @@ export const MESSAGE_OPTIONS: readonly (keyof MessageOptions)[] = [
 ]
 
 export const PUBLISH_OPTIONS: readonly (keyof PublishOptions)[] = [...MESSAGE_OPTIONS, 'signal', 'timeoutMs']
+
+export const APPEND_OPTIONS: readonly string[] = PUBLISH_OPTIONS.filter(
+  (name) => name !== 'delayMs' && name !== 'deliverAt' && name !== 'requireQueue',
+)
 
 /**
  * Returns undefined if the message has no attributes, which is the common case. `requiresQueue` is the default of

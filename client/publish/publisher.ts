@@ -7,7 +7,14 @@ import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import { limits } from '../../wire/limits.ts'
 import { destinedQueue, queueDestination } from '../../wire/model/destination.ts'
-import { checkDestination, checkQueueName, checkTopic, hasLoneSurrogate } from '../../wire/model/name-checks.ts'
+import {
+  checkDestination,
+  checkQueueName,
+  checkStreamName,
+  checkTopic,
+  hasLoneSurrogate,
+} from '../../wire/model/name-checks.ts'
+import { STREAMS_VERSION } from '../../wire/model/stream.ts'
 import { aborted, onAbort } from '../base/abort.ts'
 import { throwWithCaller } from '../base/caller-stack.ts'
 import type { Clock } from '../base/clock.ts'
@@ -20,6 +27,7 @@ import type { SessionIdentity } from '../connection/session-identity.ts'
 import { checkSize, encodeChecked } from '../message/encode.ts'
 import { awaitValidation, type StandardSchema, type ValidationResult, validateOutgoing } from '../message/schema.ts'
 import { KeyOrder } from './key-order.ts'
+import type { AppendAck } from './pending-items.ts'
 import { CommandItem, type OnResult, type Packed, type PubAck, PublishItem, type Result } from './pending-items.ts'
 import {
   PendingTransaction,
@@ -27,7 +35,13 @@ import {
   type TransactionOptions,
   type TransactionResult,
 } from './pending-transaction.ts'
-import { attributesOf, PUBLISH_OPTIONS, type PublishOptions } from './publish-options.ts'
+import {
+  APPEND_OPTIONS,
+  type AppendOptions,
+  attributesOf,
+  PUBLISH_OPTIONS,
+  type PublishOptions,
+} from './publish-options.ts'
 import { type Outgoing, Sequencer } from './sequencer.ts'
 import type { SessionContext } from './session-context.ts'
 import { TopicCheckCache } from './topic-check-cache.ts'
@@ -59,6 +73,7 @@ export class Publisher {
   readonly #featureGate: FeatureGate
   readonly #deadlines: Deadlines
   readonly #topics = new TopicCheckCache(checkTopic)
+  readonly #streams = new TopicCheckCache(checkStreamName)
   readonly #destinations = new TopicCheckCache(checkDestination)
   /** Publishes that wait for something before they can be sent, such as an asynchronous validator. */
   readonly #preparing = new Set<Promise<unknown>>()
@@ -122,6 +137,30 @@ export class Publisher {
         ? (this.#untilSizeSupported(message.bytes) ?? this.#untilInForce(SEND_VERSION, "'send' to a queue"))
         : this.#untilSupported(message)
       return this.#submit(message, timeoutMs, options?.signal, isAdmitted, validation, wait)
+    } catch (error) {
+      return Promise.reject(error)
+    }
+  }
+
+  /** Publishes to the topic, and makes the stream take the message. */
+  append(stream: string, topic: string, body: unknown, options: AppendOptions | undefined): Promise<AppendAck> {
+    const { telemetry } = this.#settings
+    const append = (given: AppendOptions | undefined) => this.#append(stream, topic, body, given)
+    const appending =
+      telemetry === undefined ? append(options) : telemetry.send('publish', topic, options, callersTrace(), append)
+    return appending as Promise<AppendAck>
+  }
+
+  #append(stream: string, topic: string, body: unknown, options: AppendOptions | undefined): Promise<PubAck> {
+    try {
+      rejectUnknown('append', options, APPEND_OPTIONS, 'third')
+      this.#streams.check(stream)
+      this.#topics.check(topic)
+      const bytes = encodeChecked(body, options, callersTrace())
+      const message = { destination: topic, bytes, attributes: { ...attributesOf(options, false), stream } }
+      const timeoutMs = positive('timeoutMs', options?.timeoutMs, this.#settings.publishTimeoutMs)
+      const wait = this.#untilInForce(STREAMS_VERSION, 'streams')
+      return this.#submit(message, timeoutMs, options?.signal, false, undefined, wait)
     } catch (error) {
       return Promise.reject(error)
     }

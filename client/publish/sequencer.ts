@@ -72,6 +72,17 @@ interface SentFrame {
   completed: number
 }
 
+/** The outcome of an append also covers the `count` − 1 messages after it, which have the next offsets. */
+function completeAppends(
+  { first, items }: SentFrame,
+  sequence: number,
+  result: Readonly<Record<string, unknown>>,
+): void {
+  const { partition, offset, count } = result as Readonly<Record<string, number>>
+  for (let i = 1; i < count!; i++)
+    items[sequence - first + i]?.complete(sequence + i, undefined, { partition, offset: offset! + i })
+}
+
 export class Sequencer {
   readonly #identity: SessionIdentity
   readonly #inFlightMax: number
@@ -239,6 +250,7 @@ export class Sequencer {
       const error = code === undefined ? undefined : meshErrorOf(code, message, { outcome: 'not-applied' })
       if (code !== undefined || result !== undefined) this.#countOutcome(sequence)
       item.complete(sequence, error, result)
+      if (!frame.isControl && typeof result?.offset === 'number') completeAppends(frame, sequence, result)
       if (frame.isControl) this.#complete(frame, sequence)
       this.#trim()
       return

@@ -17,7 +17,9 @@ import {
   type RequestItem,
   readErrorDetails,
 } from '../../wire/frames/session.ts'
+import { limits } from '../../wire/limits.ts'
 import type { MessageRef, MessageState } from '../../wire/model/queued-message.ts'
+import { OLDEST_OFFSET, type StreamCursor } from '../../wire/model/stream.ts'
 import { truncate } from '../../wire/values/truncate.ts'
 
 /** Longest name of a query, characters. All names that exist are shorter. */
@@ -34,7 +36,7 @@ export function readQuery(frame: Uint8Array): Query {
   const fields = query as Readonly<Record<string, unknown>>
   const { id, what, name, max, origin, reason, message, place, consistent, search, sort, descending, offset, secret } =
     fields
-  const { exchange, headers, commands, state, after, messages, withBodies, rule } = fields
+  const { exchange, headers, commands, state, after, messages, withBodies, rule, timeMs, cursor } = fields
   if (!isCount(id)) throw new MeshError('Protocol', 'the query has no valid id')
   if (typeof what !== 'string' || what.length > WHAT_CHARS_MAX) {
     throw new MeshError('Protocol', "the query has no valid field 'what'")
@@ -79,6 +81,8 @@ export function readQuery(frame: Uint8Array): Query {
     ...(withBodies === true && { withBodies }),
     // The query checks the fields of the rule, and answers with Validation.
     ...(typeof rule === 'object' && rule !== null && { rule }),
+    ...(typeof timeMs === 'number' && { timeMs }),
+    ...(what === 'readStream' && { cursor: readCursor(cursor) }),
     ...(place !== undefined && { place: readPlace(place) }),
   }
 }
@@ -90,6 +94,18 @@ function readRefs(value: unknown): MessageRef[] {
     const { session, sequence } = readSought(ref)
     return { session, sequence }
   })
+}
+
+function readCursor(value: unknown): StreamCursor {
+  const { identity, offsets, ends, waitMs } = (value ?? {}) as Readonly<Record<string, unknown>>
+  const isOffset = (offset: unknown) => offset === OLDEST_OFFSET || isCount(offset)
+  const isList = (list: unknown): list is number[] => {
+    return Array.isArray(list) && list.length <= limits.partitionsMax && list.every(isOffset)
+  }
+  if (typeof identity !== 'string' || !isList(offsets) || !(ends === undefined || isList(ends)) || !isCount(waitMs)) {
+    throw new MeshError('Protocol', 'the query has no valid cursor')
+  }
+  return { identity, offsets, ...(ends && { ends }), waitMs }
 }
 
 function readPlace(value: unknown): BackupCursor {

@@ -213,6 +213,7 @@ export class Gateway implements ClientEffects {
   async stop(): Promise<void> {
     this.#endHeartbeats()
     this.#listings.stop()
+    this.#queries.streams.stop()
     await Promise.all([...this.#sockets].map((socket) => new Promise<void>((closed) => socket.onClose(closed))))
   }
 
@@ -237,6 +238,8 @@ export class Gateway implements ClientEffects {
       case 'failsOften':
       case 'scheduleChanged':
         return
+      case 'streamChanged':
+        return this.#queries.streams.wake(effect.stream)
       case 'userChanged':
         // Deferred: the client that made the change may be disconnected, and its result is the next effect.
         return nextTick(() => this.#checkLogins())

@@ -47,6 +47,11 @@ export class DryRun {
     copy.appliedIndex = state.appliedIndex
     copy.overrides.replaceAll([...state.overrides])
     for (const schedule of state.schedules) copy.schedules.set(schedule)
+    // No command of a dry run changes a stream. They only see its name, and count it for quotas.
+    for (const stream of state.streams.values()) {
+      copy.streams.set(stream.name, stream)
+      copy.users.queues.add(stream.creator, 1)
+    }
     yield* copyUsers(state, copy)
     const stranger = new Session(0, '', 0, 0, 0)
     yield* copyQueues(state, copy, (owner) => (owner === session ? run.#session : stranger))

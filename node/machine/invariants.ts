@@ -5,12 +5,14 @@
  * Tests and simulators call `Machine.brokenInvariants` after each entry. The check scans the whole state, so nodes do
  * not run it. A check must never change the state.
  */
+
 import { defaults } from '../../wire/limits.ts'
 import { hasKey } from './backlog/keyed-messages.ts'
 import { isSuspect } from './backlog/message-metadata.ts'
 import { byOrder, isBehind, type MessageRun } from './backlog/order-key.ts'
 import type { Timer } from './base/timers.ts'
 import { hasCredit, isDispatchable } from './delivery/dispatch.ts'
+import { AGE_CHECK_MS_MIN } from './delivery/streams.ts'
 import { lackOfQueue, mayRespond } from './routing/authorize.ts'
 import { findRoute } from './routing/route.ts'
 import { ringsOf } from './state/consumer-ring.ts'
@@ -266,7 +268,7 @@ export const invariants: readonly Invariant[] = [
   {
     number: 13,
     sentence: 'only timers of existing objects run, and the first one of a heap runs before all others',
-    *violations({ sessions, consumers, queues, redrives, timers, clockTimers, waits, dedupExpiry }) {
+    *violations({ sessions, consumers, queues, streams, redrives, timers, clockTimers, waits, dedupExpiry }) {
       const running: Timer<unknown>[] = [dedupExpiry]
       const waiting: Timer<unknown>[] = []
       for (const { lease, grace } of sessions.values()) running.push(lease, grace)
@@ -274,6 +276,10 @@ export const invariants: readonly Invariant[] = [
         running.push(release, expiry, overflow, resumption, throttle, idleExpiry)
       }
       const scheduled = Array.from(queues.values(), ({ schedule }) => schedule)
+      for (const { ageCheck, delays } of streams.values()) {
+        running.push(ageCheck, delays.machine.timer)
+        scheduled.push(delays.wall.timer)
+      }
       for (const { next } of redrives.values()) running.push(next)
       for (const { visibility, wait } of consumers.values()) {
         running.push(visibility)
@@ -335,10 +341,16 @@ export const invariants: readonly Invariant[] = [
       let listeners = 0
       for (const session of sessions.values()) listeners += session.listeners.size
       if (listeners !== listening.size) yield `${listening.size} listeners, not ${listeners}`
-      for (const [destination, { queues: known }] of routes) {
+      for (const [destination, { queues: known, streams = [] }] of routes) {
         const found = findRoute(state, destination)
         const isSame = !('code' in found) && found.queues.length === known.length
         if (!isSame || !known.every((queue, i) => queue === found.queues[i])) yield `the topic '${destination}'`
+        else if (
+          streams.length !== (found.streams?.length ?? 0) ||
+          streams.some((each, i) => each !== found.streams![i])
+        ) {
+          yield `the streams of the topic '${destination}'`
+        }
       }
       for (const [topic, known] of listenerCache) {
         const matching = [...listening.match(topic)].filter(({ session }) => {
@@ -457,7 +469,7 @@ export const invariants: readonly Invariant[] = [
   {
     number: 28,
     sentence: 'each token leads to its user, and the patterns, queues and connections of users are counted',
-    *violations({ users, queues, sessions }) {
+    *violations({ users, queues, sessions, streams }) {
       let tokens = 0
       let patterns = 0
       for (const user of users) {
@@ -467,7 +479,7 @@ export const invariants: readonly Invariant[] = [
       }
       if (tokens !== users.tokens.size || patterns !== users.patterns) yield `${tokens} tokens and ${patterns} patterns`
       for (const { name } of users) {
-        const made = [...queues.values()].filter(({ creator }) => creator === name).length
+        const made = [...queues.values(), ...streams.values()].filter(({ creator }) => creator === name).length
         const attached = [...sessions.values()].filter((each) => each.user === name && each.attached).length
         if (made !== users.queues.of(name) || attached !== users.connections.of(name)) yield `the usage of '${name}'`
       }
@@ -512,6 +524,34 @@ export const invariants: readonly Invariant[] = [
         bytes += bytesOf(schedule)
       }
       if (bytes !== schedules.bytes) yield `${schedules.bytes} bytes, not ${bytes}`
+    },
+  },
+  {
+    number: 32,
+    sentence: 'a stream has a name of its own, keeps no more than its retention allows, and its runs and timers agree',
+    *violations({ streams, queues, streamRuns, streamBindings, timeMs }) {
+      let runs = 0
+      let bindings = 0
+      for (const stream of streams.values()) {
+        const { name, partitions, retention, delays } = stream
+        const waiting = Object.values(delays)
+        const delayed = waiting.flatMap((each) => each.runs.toArray()).reduce((sum, run) => sum + run.count, 0)
+        if (queues.has(name) || partitions.length === 0 || delayed !== stream.delayed) yield `the stream '${name}'`
+        if (waiting.some((each) => isRunning(each.timer) !== each.runs.size > 0)) yield `the delays of '${name}'`
+        for (const partition of partitions) {
+          const { first, next } = partition
+          if (first === next ? partition.runs > 0 : next - first > retention.count) yield `a partition of '${name}'`
+          if (partition.runs === 0) continue
+          const oldest = partition.run(0)
+          const isHeld = oldest.offset <= first && first < oldest.offset + oldest.count
+          if (!isHeld || partition.bytes - oldest.bytes >= retention.bytes) yield `the oldest run of '${name}'`
+          const latestMs = Math.max(oldest.timeMs + retention.ageMs, timeMs) + AGE_CHECK_MS_MIN
+          if (stream.ageCheck.atMs > latestMs) yield `the age of '${name}'`
+        }
+        runs += stream.runs
+        bindings += stream.bindings.size
+      }
+      if (runs !== streamRuns || bindings !== streamBindings.size) yield `${runs} runs and ${bindings} bindings`
     },
   },
 ]

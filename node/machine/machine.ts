@@ -20,6 +20,7 @@ import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { MessageState } from '../../wire/model/queued-message.ts'
 import type { QuotaUsage } from '../../wire/model/quotas.ts'
 import type { ScheduleProblem } from '../../wire/model/schedule.ts'
+import type { StreamCursor, StreamInfo } from '../../wire/model/stream.ts'
 import { applyControl } from './apply/control.ts'
 import { continueWork } from './apply/deferred-work.ts'
 import { applyFire } from './apply/fire.ts'
@@ -66,10 +67,12 @@ import {
   statsOf,
   summaryOf,
 } from './queries/stats.ts'
+import { identityOf, planRead, type ReadPlan, streamInfoOf } from './queries/streams.ts'
 import { contentsOf, virtualHostRows } from './queries/virtual-hosts.ts'
 import { mayHaveDeadLettersOf } from './routing/authorize.ts'
 import { detachedListenersOf, listenersOf } from './routing/responders.ts'
 import { route } from './routing/route.ts'
+import { isStored } from './routing/streams.ts'
 import { ApplyContext, type EntryWork } from './state/apply-context.ts'
 import type { FirstMessage } from './state/dedup-ids.ts'
 import type { Attachment, Effect } from './state/effect.ts'
@@ -295,10 +298,10 @@ export class Machine {
     return queue && briefOf(this.#state, queue)
   }
 
-  /** Whether a message to this destination reaches a queue. */
+  /** Whether a message to this destination reaches a queue or a stream. */
   isRouted(destination: string): boolean {
     const routed = route(this.#state, destination)
-    return !('code' in routed) && routed.queues.length > 0
+    return !('code' in routed) && isStored(routed)
   }
 
   /** The name of the consumer's queue. Undefined if the consumer has ended. */
@@ -406,6 +409,33 @@ export class Machine {
   /** Sorted. */
   queueNames(): string[] {
     return [...this.#state.queues.keys()].sort()
+  }
+
+  get streamCount(): number {
+    return this.#state.streams.size
+  }
+
+  /** The runs of messages in all streams, which `limits.streamRunsMax` bounds. */
+  get streamRuns(): number {
+    return this.#state.streamRuns
+  }
+
+  /** Sorted by name. */
+  streams(): StreamInfo[] {
+    return [...this.#state.streams.keys()].sort().map((name) => this.stream(name)!)
+  }
+
+  /** With `timeMs`, the result has the offsets at that time of the wall clock. */
+  stream(name: string, timeMs?: number): StreamInfo | undefined {
+    const stream = this.#state.streams.get(name)
+    return stream && streamInfoOf(stream, timeMs)
+  }
+
+  /** Finds the next messages for a reader. Undefined: no stream has this name and the identity of the cursor. */
+  planRead(name: string, cursor: StreamCursor, bytesMax: number, countMax: number): ReadPlan | undefined {
+    const stream = this.#state.streams.get(name)
+    if (stream === undefined || identityOf(stream) !== cursor.identity) return undefined
+    return planRead(stream, cursor, bytesMax, countMax)
   }
 
   get scheduleCount(): number {
@@ -535,6 +565,7 @@ export class Machine {
     // Each entry does a bounded amount of this work.
     while (state.work.size > 0 || state.dirtyQueues.size > 0) this.apply(state.appliedIndex + 1, 0, advance)
     state.boots.clear()
+    for (const stream of state.streams.values()) stream.epoch = index
     if (state.appliedIndex > index) throw new InvariantError(`the sessions need more than ${ENTRIES_TO_LEAVE} entries`)
     state.appliedIndex = index
   }

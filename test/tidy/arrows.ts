@@ -60,7 +60,9 @@ export const areas: readonly Area[] = [
     name: 'client',
     folder: 'client',
     may: words('wire ws'),
-    layers: words('tracing base connection message publish consume subscribe request session.ts queue admin . raw'),
+    layers: words(
+      'tracing base connection message publish consume subscribe request session.ts queue stream admin . raw',
+    ),
     packages: {
       ws: ['client/connection/ws-socket.ts'],
       node: ['client/connection/ws-socket.ts'],
@@ -90,7 +92,7 @@ export const areas: readonly Area[] = [
     name: 'machine',
     folder: 'node/machine',
     may: ['wire'],
-    layers: words('base entry backlog state routing delivery lifecycle queries checkpoint commands apply .'),
+    layers: words('base entry backlog stream state routing delivery lifecycle queries checkpoint commands apply .'),
     index: 'node/machine/index.ts',
   },
   { name: 'auth', folder: 'node/auth', may: words('raft wire base logging'), packages: { node: ['node/auth'] } },

@@ -18,6 +18,7 @@ import type { MessageHandle, RememberedId } from '../model/queued-message.ts'
 import type { QuotaChanges } from '../model/quotas.ts'
 import type { DeniedPatterns, UserRights } from '../model/rights.ts'
 import type { ScheduleDefinition } from '../model/schedule.ts'
+import type { RetentionLimits } from '../model/stream.ts'
 import { decode, encode } from '../values/msgpack.ts'
 import type { DeathReason } from './deliver.ts'
 
@@ -157,6 +158,18 @@ export type ControlCommand =
       readonly messages: readonly MessageHandle[]
       readonly to?: string
     }
+  /** Creates a stream, or raises its limits and its number of partitions and adds bindings. */
+  | {
+      readonly type: 'declareStream'
+      readonly stream: string
+      readonly retention: RetentionLimits
+      readonly partitions?: number
+      readonly bind?: readonly string[]
+    }
+  | { readonly type: 'setRetention'; readonly stream: string; readonly retention: RetentionLimits }
+  | { readonly type: 'bindStream'; readonly stream: string; readonly pattern: string }
+  | { readonly type: 'unbindStream'; readonly stream: string; readonly pattern: string }
+  | { readonly type: 'deleteStream'; readonly stream: string }
   /** Creates or replaces a schedule. Only a changed rule moves its next due time. */
   | ({ readonly type: 'setSchedule' } & ScheduleDefinition)
   /** Result: { count }, 1 if the schedule existed and else 0. */

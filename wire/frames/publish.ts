@@ -195,6 +195,8 @@ export function onlyAcknowledges(view: DataView, at: number): boolean {
 export class PublishFrame {
   /** Number of messages. */
   readonly count: number
+  /** The session that sent the messages, or their schedule. */
+  readonly session: number
   readonly #bytes: Uint8Array
   readonly #view: DataView
   readonly #topicColumn: number
@@ -212,6 +214,7 @@ export class PublishFrame {
 
   constructor(bytes: Uint8Array, view: DataView, at: number) {
     this.count = logHeader.count(view, at)
+    this.session = logHeader.session(view, at)
     this.#bytes = bytes
     this.#view = view
     const tableBytes = logHeader.tableBytes(view, at)
@@ -304,6 +307,11 @@ export class PublishFrame {
   /** Whether messages of the frame may have a key or a priority. */
   get isOrdered(): boolean {
     return this.#attributes?.isOrdered ?? false
+  }
+
+  /** Whether messages of the frame may name a stream. */
+  get hasAppends(): boolean {
+    return this.#attributes?.hasAppends ?? false
   }
 
   get hasDedupIds(): boolean {

@@ -12,6 +12,7 @@ import type { MessageRef, MessageState } from '../model/queued-message.ts'
 import type { QuotaUsage, UserQuotas } from '../model/quotas.ts'
 import type { DeniedPatterns, UserRights } from '../model/rights.ts'
 import type { ScheduleDefinition, ScheduleRule } from '../model/schedule.ts'
+import type { StreamCursor } from '../model/stream.ts'
 import { decode, encode } from '../values/msgpack.ts'
 import { truncate } from '../values/truncate.ts'
 import type { DeadLetterNotice, DeathReason } from './deliver.ts'
@@ -160,6 +161,9 @@ export interface Query {
     | 'locate'
     | 'schedules'
     | 'nextRuns'
+    | 'stream'
+    | 'streams'
+    | 'readStream'
     | 'consumers'
     | 'backup'
     | 'users'
@@ -169,7 +173,7 @@ export interface Query {
     | 'dryRun'
   /**
    * The queue for `queue`, `deadLetters`, `peek`, `inFlight` and `consumers`; the exchange for `exchange`; the topic
-   * for `route`; the destination for `isRouted`. Optional for `queuePage` and `virtualHosts`.
+   * for `route`; the destination for `isRouted`; the stream for `stream` and `readStream`. Optional for `queuePage` and `virtualHosts`.
    */
   readonly name?: string
   /** Only for `route`: the target exchange. `name` is then the routing key, and `headers` comes from `headersText`. */
@@ -199,6 +203,10 @@ export interface Query {
   /** For `peek`, `list` and `locate`: `origin` and `reason` filter the dead letters. */
   readonly origin?: string
   readonly reason?: DeathReason
+  /** Only for `stream`: the answer then has the offsets at this time of the wall clock. */
+  readonly timeMs?: number
+  /** Only for `readStream`. */
+  readonly cursor?: StreamCursor
   /** Only for `find`. */
   readonly message?: MessageSearch
   /** Only for `backup`: the cursor from the last response. Absent in the first query. */

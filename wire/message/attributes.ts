@@ -37,6 +37,8 @@ export interface MessageAttributes {
   readonly dedupId?: string | undefined
   /** The deduplication window, milliseconds. */
   readonly dedupMs?: number | undefined
+  /** The stream that takes the message whatever its bindings, and whose offset the sender learns. Since machine version 5. */
+  readonly stream?: string | undefined
 }
 
 /** The attributes in which consecutive messages usually differ. They usually share the others. */
@@ -61,6 +63,7 @@ const types: Readonly<Record<AttributeName, AttributeType>> = {
   key: { max: limits.nameBytesMax, isText: true },
   dedupId: { max: limits.nameBytesMax, isText: true },
   dedupMs: { max: limits.dedupMsMax },
+  stream: { max: limits.nameBytesMax, isText: true },
 }
 const names = Object.keys(types) as AttributeName[]
 const VALUE_BYTES = 8
@@ -81,14 +84,14 @@ export class AttributeWriter {
   #bits = 0
   /** The number of columns. */
   #width = 0
-  /** The string number of each key, since keys repeat often. */
+  /** The string number of each key and stream, since these repeat often. */
   readonly #keys = new Map<string, number>()
   readonly #textBytes: ReadyText[] = []
   #textsSize = 0
 
   /** A loop over the names would take several times as long. */
   add(message: number, attributes: MessageAttributes): void {
-    const { ttlMs, delayMs, deliverAtMs, priority, requireQueue, key, dedupId, dedupMs } = attributes
+    const { ttlMs, delayMs, deliverAtMs, priority, requireQueue, key, dedupId, dedupMs, stream } = attributes
     if (ttlMs !== undefined) this.#put(message, indexes.ttlMs, ttlMs + 1)
     if (delayMs !== undefined) this.#put(message, indexes.delayMs, delayMs + 1)
     if (deliverAtMs !== undefined) this.#put(message, indexes.deliverAtMs, deliverAtMs + 1)
@@ -97,6 +100,7 @@ export class AttributeWriter {
     if (key !== undefined) this.#put(message, indexes.key, this.#numberOf(key))
     if (dedupId !== undefined) this.#put(message, indexes.dedupId, this.#addText(dedupId))
     if (dedupMs !== undefined) this.#put(message, indexes.dedupMs, dedupMs + 1)
+    if (stream !== undefined) this.#put(message, indexes.stream, this.#numberOf(stream))
   }
 
   #put(message: number, index: number, value: number): void {
@@ -224,19 +228,24 @@ export class AttributeReader {
 
   /** Like `of`, but faster, since it skips key, priority and `dedupId`. */
   commonOf(message: number) {
-    const { ttlMs, delayMs, deliverAtMs, requireQueue, dedupMs } = this.#columns
+    const { ttlMs, delayMs, deliverAtMs, requireQueue, dedupMs, stream } = this.#columns
     return {
       ttlMs: this.#numberIn(ttlMs, message),
       delayMs: this.#numberIn(delayMs, message),
       deliverAtMs: this.#numberIn(deliverAtMs, message),
       requireQueue: this.#numberIn(requireQueue, message),
       dedupMs: this.#numberIn(dedupMs, message),
+      stream: this.#frequentTextIn(stream, message),
     } satisfies Record<keyof CommonAttributes, unknown>
   }
 
   /** Whether messages may have a key or a priority. */
   get isOrdered(): boolean {
     return this.#columns.key + this.#columns.priority > 0
+  }
+
+  get hasAppends(): boolean {
+    return this.#columns.stream > 0
   }
 
   get hasDedupIds(): boolean {
@@ -248,8 +257,7 @@ export class AttributeReader {
   }
 
   keyOf(message: number): string | undefined {
-    const number = this.#numberIn(this.#columns.key, message)
-    return number === undefined ? undefined : readFrequentText(this.#bytes, this.#startOf(number), this.#endOf(number))
+    return this.#frequentTextIn(this.#columns.key, message)
   }
 
   priorityOf(message: number): number | undefined {
@@ -265,6 +273,11 @@ export class AttributeReader {
   #numberIn(column: number, message: number): number | undefined {
     const value = column === 0 ? 0 : this.#view.getFloat64(column + VALUE_BYTES * message, true)
     return value === 0 ? undefined : value - 1
+  }
+
+  #frequentTextIn(column: number, message: number): string | undefined {
+    const number = this.#numberIn(column, message)
+    return number === undefined ? undefined : readFrequentText(this.#bytes, this.#startOf(number), this.#endOf(number))
   }
 
   #textIn(column: number, message: number): string | undefined {

@@ -9,7 +9,14 @@
 import { MeshError } from '../errors.ts'
 import { limits } from '../limits.ts'
 import { DESTINATION_BYTES_MAX, destinedExchange, destinedQueue } from './destination.ts'
-import { exchangeNameProblem, patternProblem, queueNameProblem, routingKeyProblem, topicProblem } from './names.ts'
+import {
+  exchangeNameProblem,
+  patternProblem,
+  queueNameProblem,
+  routingKeyProblem,
+  streamNameProblem,
+  topicProblem,
+} from './names.ts'
 
 const encoder = new TextEncoder()
 /** Half of a surrogate pair. UTF-8 cannot encode it. */
@@ -29,6 +36,11 @@ export function checkTopic(topic: unknown): void {
 /** Throws MeshError Validation unless this is a queue name. It has the same form as a topic. */
 export function checkQueueName(name: unknown): void {
   check('queue name', name, queueNameProblem)
+}
+
+/** Throws MeshError Validation unless this is a stream name. It has the same form as a topic. */
+export function checkStreamName(name: unknown): void {
+  check('stream name', name, streamNameProblem)
 }
 
 /** Throws MeshError Validation unless this is the name of an exchange. It has the same form as a topic. */

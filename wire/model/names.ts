@@ -31,6 +31,11 @@ export function queueNameProblem(name: string): string | undefined {
   return wordsProblem(name, 'queue name', (part) => word.test(part))
 }
 
+/** Returns why this is not a stream name, or undefined if it is one. It has the same form as a topic. */
+export function streamNameProblem(name: string): string | undefined {
+  return wordsProblem(name, 'stream name', (part) => word.test(part))
+}
+
 /** Returns why this is not an exchange name, or undefined if it is one. It has the same form as a topic. */
 export function exchangeNameProblem(name: string): string | undefined {
   return wordsProblem(name, 'exchange name', (part) => word.test(part))

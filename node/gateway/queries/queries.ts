@@ -39,12 +39,21 @@ import { locateMessages } from './locate.ts'
 import { PEEK_MESSAGES_MAX, readPeeked } from './peek.ts'
 import { QueryRights } from './rights.ts'
 import { listSchedules, nextRuns } from './schedules.ts'
+import { noStream, StreamReads } from './stream-reads.ts'
 import { userQuery } from './users.ts'
 
 /** The maximum number of bytes of any other answer than LARGE_ANSWERS. */
 const ANSWER_BYTES_MAX = 3 * 1024 * 1024
 /** Queries whose answers contain messages, or all bindings of a queue. Such an answer may be as large as one message of any size. */
-const LARGE_ANSWERS: readonly Query['what'][] = ['peek', 'list', 'locate', 'backup', 'queue', 'definitions']
+const LARGE_ANSWERS: readonly Query['what'][] = [
+  'peek',
+  'list',
+  'locate',
+  'readStream',
+  'backup',
+  'queue',
+  'definitions',
+]
 /**
  * The estimated size of a page of `queues` or `exchanges`. A page has at least one row, so it may be as large as the
  * LARGE_ANSWERS.
@@ -76,6 +85,7 @@ interface QueriesNode {
 }
 
 export class Queries implements QueryHandler {
+  readonly streams: StreamReads
   readonly #group: Pick<Group, 'machine' | 'barrier' | 'wallNow'>
   readonly #bodies: BodyReader
   readonly #listings: Listings
@@ -106,6 +116,7 @@ export class Queries implements QueryHandler {
     this.#access = access
     this.#audit = new QueryAudit(access)
     this.#dryRuns = new DryRuns(clock)
+    this.streams = new StreamReads(group.machine, bodies, clock)
   }
 
   answer(session: ClientSession, query: Query): void {
@@ -125,12 +136,14 @@ export class Queries implements QueryHandler {
       ready(() => {
         throw failure
       })
-    const answer = () => {
+    const answerNow = () => {
       const reading =
         this.#reading(query, session) ?? userQuery(query, this.#group.machine, this.#access, session.socket.address)
       if (reading !== undefined) this.#serialize(session, reading).then((value) => ready(() => value), fail)
       else ready(() => this.#valueOf(session, query))
     }
+    const { name = '', cursor } = query
+    const answer = cursor === undefined ? answerNow : () => this.streams.whenReadable(name, cursor, answerNow)
     if (query.consistent !== true) return answer()
     this.#group.barrier().then(answer, (failure) => fail(new MeshError('NoQuorum', String(failure))))
   }
@@ -183,6 +196,11 @@ export class Queries implements QueryHandler {
           const holdings = this.#group.machine.inFlight(name, Math.min(max, HELD_MESSAGES_MAX))
           if (holdings === undefined) throw noQueue(name)
           return await readHeld(this.#bodies, holdings)
+        }
+      case 'readStream':
+        return async () => {
+          this.#rightsFor(session, query)
+          return await this.streams.read(name, query.cursor!)
         }
       case 'queuePage':
         return async () => {
@@ -280,6 +298,13 @@ export class Queries implements QueryHandler {
         if (consumers === undefined) throw noQueue(name)
         return consumers
       }
+      case 'stream': {
+        const stream = machine.stream(name, query.timeMs)
+        if (stream === undefined) throw noStream(name)
+        return stream
+      }
+      case 'streams':
+        return machine.streams().filter(({ stream }) => rights.seesQueue(stream))
       case 'schedules':
         return listSchedules(machine, session, query, this.#group.wallNow())
       case 'nextRuns':

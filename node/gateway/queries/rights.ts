@@ -39,6 +39,7 @@ export class QueryRights {
         return
       // The answer is filtered by the user's rights.
       case 'queues':
+      case 'streams':
       case 'queuePage':
       case 'exchanges':
       case 'find':
@@ -67,6 +68,11 @@ export class QueryRights {
         if (name === '') session.require('observe')
         else if (!this.seesQueue(name)) this.#refuseStats(name)
         return
+      case 'stream':
+        if (!session.may('observe')) session.require('queues', name)
+        return
+      case 'readStream':
+        return session.require('queues', name)
       case 'hashPassword':
         // Each user may change its own password.
         if (session.user.kind !== 'user') session.require('admin')

@@ -4,7 +4,7 @@
  * cannot take effect now is ignored, and the leader proposes the run again.
  */
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
-import { capacityIn, store } from '../delivery/admit.ts'
+import { capacityOn, store } from '../delivery/admit.ts'
 import { findFull } from '../delivery/overflow.ts'
 import { type Firing, readFireFrame } from '../entry/fire-frame.ts'
 import { routeOfSchedule } from '../routing/schedules.ts'
@@ -53,8 +53,8 @@ function run(
     // The leader expected the run to be skipped. It proposes it again with its message.
     if (published === undefined) return undefined
     const { queues } = routed
-    if (capacityIn(state, queues) === 0 || findFull(context, queues, published.countedSize(0))) return undefined
-    context.routing -= store(context, queues, published, 0, 1, { ttlMs: schedule.definition.ttlMs })
+    if (capacityOn(state, routed) === 0 || findFull(context, queues, published.countedSize(0))) return undefined
+    context.routing -= store(context, routed, published, 0, 1, { ttlMs: schedule.definition.ttlMs })
   }
   return {
     ...schedule,

@@ -3,28 +3,32 @@
  * messages with the same topic. Each entry has a routing budget for its runs. When a frame exhausts it, the remaining
  * messages are not applied. Their sender sees a gap, and sends them again.
  */
+
 import { logHeader } from '../../../wire/frame.ts'
 import { type PublishFrame, readPublishFrame } from '../../../wire/frames/publish.ts'
 import { readRefusedPublishFrame } from '../../../wire/frames/refused-publish.ts'
-import { ttlMsMaxOf } from '../base/rules.ts'
+import { type Rules, ttlMsMaxOf } from '../base/rules.ts'
 import {
   append,
   capacityIn,
+  capacityOn,
   deadLetterRefused,
   enqueueWhereNotFull,
   finishAppend,
   isFastPath,
   isLater,
-  queueFull,
   rejectionOf,
+  rejectionWhenFull,
   store,
   storeMax,
 } from '../delivery/admit.ts'
 import { dedupPrefix, dedupProblem, duplicateOf, remember } from '../delivery/dedup.ts'
 import { findFull, mayReject } from '../delivery/overflow.ts'
+import { appendRoute } from '../routing/append.ts'
 import { publishAuthorizer } from '../routing/authorize.ts'
 import type { RoutingRejection } from '../routing/exchanges.ts'
 import { route } from '../routing/route.ts'
+import { countOf } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { DedupKey } from '../state/dedup-key.ts'
 import type { Attachment } from '../state/effect.ts'
@@ -38,11 +42,12 @@ import {
   sendOutcome,
 } from '../state/outcomes.ts'
 import type { Queue, Route, Session } from '../state/state.ts'
+import { reportOffsets } from './receipts.ts'
 import { applyTransaction, rejectTransaction } from './transaction.ts'
 
 /**
  * Applies each message of a frame separately. A repeated message is skipped, and a message with an invalid topic is
- * rejected. Every other message goes to all queues that are bound to its topic.
+ * rejected. Every other message goes to all queues and streams that are bound to its topic.
  */
 export function applyPublish(
   context: ApplyContext,
@@ -55,7 +60,7 @@ export function applyPublish(
 ): void {
   const isFirstVersion = !context.state.rules.hasAttributes
   const read = readPublishFrame(bytes, view, at, length, isFirstVersion, ttlMsMaxOf(context.state.rules))
-  const frame = context.state.rules.rejectsInTransactions || !read?.hasRejects ? read : undefined
+  const frame = read && isKnown(context.state.rules, read) ? read : undefined
   if (!context.state.rules.keepsByteOrderMarks) frame?.dropByteOrderMarks()
   if (!context.state.rules.countsSizesByFlag) frame?.countSizesAsVersion4()
   processFrame(context, session, to, view, at, frame?.count, (from) => {
@@ -64,6 +69,11 @@ export function applyPublish(
     return applyTransaction(context, session, to, frame!, acks, from)
   })
   if (context.refused !== undefined) deadLetterRefused(context)
+}
+
+/** A frame with parts of a later machine version counts as one that does not decode. */
+function isKnown(rules: Rules, frame: PublishFrame): boolean {
+  return (rules.rejectsInTransactions || !frame.hasRejects) && (rules.hasStreams || !frame.hasAppends)
 }
 
 /**
@@ -172,20 +182,25 @@ function publishRun(
   frame: PublishFrame,
   from: number,
   runEnd: number,
-  routed: Route,
+  topicRoute: Route,
 ): number {
   const { state } = context
-  const { queues } = routed
   const topic = frame.topic(frame.topicNumber(from))
   const attributes = frame.commonAttributesOf(from)
+  const routed = appendRoute(state, session, topicRoute, topic, attributes)
+  if ('code' in routed) return reject(context, session, to, from, runEnd, routed)
+  const { queues, target } = routed
+  const takers = countOf(routed)
   const invalid = rejectionOf(state, routed, topic, attributes)
   // A full queue may reject this message and accept the next one. Delayed messages are not enqueued yet.
   const mayBeFull = mayReject(state, queues) && !isLater(state, attributes)
-  const isFast = !mayBeFull && invalid === undefined && isFastPath(state, queues, attributes)
+  const isPlain = !mayBeFull && invalid === undefined && takers === queues.length
+  const isFast = isPlain && isFastPath(state, queues, attributes)
   const name = frame.hasDedupIds ? new DedupKey(dedupPrefix(routed, topic)) : undefined
   for (let i = from; i < runEnd; ) {
     if (isFast) i = publishFast(context, session, frame, i, runEnd, queues, name, attributes?.dedupMs)
     if (i === runEnd || (i > from && context.routing <= 0)) return i
+    if (target !== undefined && !canRetainOutcome(state, session)) return i
     const hasId = frame.hasDedupId(i)
     if (hasId) {
       name!.read(frame, i)
@@ -199,23 +214,24 @@ function publishRun(
       }
     }
     const end = mayBeFull ? i + 1 : Math.min(frame.orderedEnd(i, runEnd), i + storeMax(context, queues))
-    const dedupRejection = hasId && queues.length > 0 ? dedupProblem(state, session, 1, name!.characters) : undefined
+    const dedupRejection = hasId && takers > 0 ? dedupProblem(state, session, 1, name!.characters) : undefined
     const full =
       mayBeFull && (invalid ?? dedupRejection) === undefined
         ? findFull(context, queues, frame.countedSize(i))
         : undefined
     const rejection = invalid ?? dedupRejection ?? full?.rejection
-    const taken = rejection === undefined ? Math.min(end - i, capacityIn(state, queues)) : 0
-    const runs = taken > 0 ? store(context, queues, frame, i, taken, attributes) : 0
-    context.routing -= state.rules.countsSplitRuns ? Math.max(runs, queues.length) : queues.length
+    const taken = rejection === undefined ? Math.min(end - i, capacityOn(state, routed)) : 0
+    const runs = taken > 0 ? store(context, routed, frame, i, taken, attributes) : 0
+    if (taken > 0 && target !== undefined) reportOffsets(context, session, to, target, frame, i, taken)
+    context.routing -= state.rules.countsSplitRuns ? Math.max(runs, takers) : takers
     session.lastSequence += taken
     i += taken
-    if (taken > 0 && hasId && queues.length > 0) remember(state, session, name!, attributes!.dedupMs)
+    if (taken > 0 && hasId && takers > 0) remember(state, session, name!, attributes!.dedupMs)
     if (i < end) {
       const rejected = i
-      i = reject(context, session, to, i, end, rejection ?? queueFull(queues))
+      i = reject(context, session, to, i, end, rejection ?? rejectionWhenFull(state, routed))
       if (full !== undefined && i > rejected)
-        enqueueWhereNotFull(context, queues, full.queue, frame, rejected, attributes)
+        enqueueWhereNotFull(context, routed, full.queue, frame, rejected, attributes)
     }
     if (i < end) return i
   }

@@ -16,6 +16,7 @@ import { enqueueDelayed } from '../delivery/enqueue.ts'
 import { dropFrom, isOverLimit } from '../delivery/overflow.ts'
 import { resumeQueue } from '../delivery/pause.ts'
 import { continueRedrive } from '../delivery/redrive.ts'
+import { appendDue, applyRetention } from '../delivery/streams.ts'
 import { endConsumer, expireDeliveries } from '../lifecycle/consumers.ts'
 import { countUse } from '../lifecycle/queue-expiry.ts'
 import { deleteQueue, isWanted } from '../lifecycle/queues.ts'
@@ -70,6 +71,8 @@ const rules: { readonly [T in Due['type']]: (context: ApplyContext, due: DueOf<T
     else countUse(state, queue)
     return 1
   },
+  streamDelay: (context, { stream, clock }, most) => appendDue(context, stream, clock, most),
+  streamAge: ({ state }, { stream }) => applyRetention(state, stream),
 }
 
 /** Runs the timers that the entry's stamp has passed. */

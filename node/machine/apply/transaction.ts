@@ -14,10 +14,13 @@ import { ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
 import { isLater, rejectionOf, store } from '../delivery/admit.ts'
 import { dedupPrefix, dedupProblem, duplicateOf, remember } from '../delivery/dedup.ts'
 import { type Ahead, findFull, mayReject } from '../delivery/overflow.ts'
+import { streamsFull } from '../delivery/streams.ts'
 import { TRANSACTION_ERRORS_AT, TRANSACTION_ERRORS_MAX } from '../entry/entry.ts'
+import { appendRoute } from '../routing/append.ts'
 import { publishAuthorizer } from '../routing/authorize.ts'
 import type { RoutingRejection } from '../routing/exchanges.ts'
 import { route } from '../routing/route.ts'
+import { countOf, isStored } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { FirstMessage } from '../state/dedup-ids.ts'
 import { DedupKey, nameText } from '../state/dedup-key.ts'
@@ -28,7 +31,7 @@ import { isHeld, settleRun } from './settle.ts'
 
 /** A validated message of the transaction. */
 interface Validated {
-  readonly queues: readonly Queue[]
+  readonly routed: Route
   readonly attributes: MessageAttributes | undefined
   /** Undefined: it has no id. */
   readonly name: DedupKey | undefined
@@ -57,10 +60,10 @@ export function applyTransaction(
   for (const [i, message] of messages.entries()) {
     const sequence = ++session.lastSequence
     if (message === undefined) continue
-    const { queues, attributes, name, former } = message
+    const { routed, attributes, name, former } = message
     if (former === undefined) {
-      store(context, queues, frame, i, 1, attributes)
-      if (name !== undefined && queues.length > 0) remember(state, session, name, attributes?.dedupMs)
+      store(context, routed, frame, i, 1, attributes)
+      if (name !== undefined && isStored(routed)) remember(state, session, name, attributes?.dedupMs)
     } else {
       state.totals.duplicates++
       retainOutcome(context, session, to, { sequence, result: duplicateOf(former) })
@@ -138,35 +141,35 @@ function validate(
     const number = frame.topicNumber(i)
     const destination = frame.topic(number)
     const isKnown = routes[number] !== undefined
-    const routed: Route | RoutingRejection = routes[number] ?? authorize?.(destination) ?? route(state, destination)
-    routes[number] = routed
+    const found: Route | RoutingRejection = routes[number] ?? authorize?.(destination) ?? route(state, destination)
+    routes[number] = found
+    const attributes = frame.attributesOf(i)
+    const routed = 'code' in found ? found : appendRoute(state, session, found, destination, attributes)
     if ('code' in routed) {
       rejection = inTransaction(routed, i)
-      cost += routed.cost ?? 0
+      cost += found.cost ?? 0
       break
     }
-    cost += routed.queues.length + (isKnown ? 0 : routed.cost)
+    cost += countOf(routed) + (isKnown ? 0 : routed.cost)
     if (cost > ROUTING_PER_ENTRY_MAX) {
       rejection = { code: 'LimitExceeded', message: 'the transaction reaches more queues than one log entry may' }
       break
     }
-    const { queues } = routed
-    const attributes = frame.attributesOf(i)
     const id = attributes?.dedupId
     const name = id === undefined ? undefined : new DedupKey(dedupPrefix(routed, destination) + id)
     const former =
       name === undefined
         ? undefined
         : (state.dedup.find(name, state.timeMs) ?? own.get(nameText(name.bytes, name.length)))
-    messages.push({ queues, attributes, name, former })
+    messages.push({ routed, attributes, name, former })
     if (former !== undefined) continue
-    if (name !== undefined && queues.length > 0 && attributes!.dedupMs) {
+    if (name !== undefined && isStored(routed) && attributes!.dedupMs) {
       own.set(nameText(name.bytes, name.length), { session: session.id, sequence: session.lastSequence + 1 + i })
       characters += name.characters
     }
     const problem =
       rejectionOf(state, routed, destination, attributes) ??
-      capacity.take(queues, frame.countedSize(i), isLater(state, attributes))
+      capacity.take(routed, frame.countedSize(i), isLater(state, attributes))
     rejection = problem && inTransaction(problem, i)
   }
   context.routing -= cost
@@ -177,12 +180,13 @@ function inTransaction({ code, message }: Rejection, i: number): Rejection {
   return { code, message: `message ${i + 1} of the transaction: ${message}` }
 }
 
-/** The capacity of queues, less what the messages validated so far will use. */
+/** The capacity of queues and streams, less what the messages validated so far will use. */
 class Capacity {
   readonly #step: ApplyContext
   /** Copies that the transaction adds to each queue, less those that it acknowledges. */
   readonly #copies = new Map<Queue, number>()
   #allCopies = 0
+  #streamRuns = 0
   /** The added copies that are enqueued at once, without a delay. */
   readonly #ahead = new Map<Queue, Ahead>()
 
@@ -192,7 +196,7 @@ class Capacity {
   }
 
   /** Reserves capacity for the message. Returns a rejection if one of the queues is full. */
-  take(queues: readonly Queue[], bytes: number, joinsLater: boolean): Rejection | undefined {
+  take({ queues, streams }: Route, bytes: number, joinsLater: boolean): Rejection | undefined {
     const { state } = this.#step
     if (!joinsLater && mayReject(state, queues)) {
       const full = findFull(this.#step, queues, bytes, this.#ahead)
@@ -207,6 +211,8 @@ class Capacity {
       const { messages, bytes: before } = this.#ahead.get(queue) ?? { messages: 0, bytes: 0 }
       this.#ahead.set(queue, { messages: messages + 1, bytes: before + roundedSize(bytes) })
     }
+    this.#streamRuns += streams?.length ?? 0
+    if (streams !== undefined && state.streamRuns + this.#streamRuns > limits.streamRunsMax) return streamsFull
     const isFull = queuedCopies(state) + this.#allCopies > limits.queuedMessagesMax
     return isFull ? full('the queues', limits.queuedMessagesMax) : undefined
   }

@@ -40,6 +40,11 @@ export class Heap<T> {
     return this.#items[0]
   }
 
+  /** Returns the items in an order in which `put` builds the same heap again. */
+  toArray(): T[] {
+    return this.#items.slice()
+  }
+
   /** Adds the item, or repositions it if its sort key has changed. */
   put(item: T): void {
     let position = this.#positions.of(item)

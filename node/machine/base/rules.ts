@@ -103,6 +103,8 @@ const firstVersions = {
   acceptsWrappedPasswords: 5,
   /** The cluster may have schedules, and the leader may propose fire frames. */
   hasSchedules: 5,
+  /** The cluster may have streams, and a message may name one. */
+  hasStreams: 5,
   /** A publish that a full queue dead-letters is enqueued after the other messages of its frame, as its order key says. */
   ordersRefusedPublishes: 5,
 } as const satisfies Record<string, number>

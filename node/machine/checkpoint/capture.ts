@@ -7,6 +7,7 @@
  * captured (trap 31): that of boots, openings, attachments, consumer rings, deferred work and dirty queues. Maps keyed
  * by generated ids are in id order anyway.
  */
+
 import type { CapturedBacklog } from '../backlog/backlog.ts'
 import type { SortedMessages } from '../backlog/sorted-messages.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
@@ -35,6 +36,7 @@ import { CHECKPOINT_VERSION, inSectionOrder, Section } from './format.ts'
 import { MessageColumnWriter } from './message-columns.ts'
 import { HeapRows, KeyedRows, OpenRows, OutcomeRows, ReadyRows, type Rows, TableRows } from './rows.ts'
 import { captureSchedules } from './schedules.ts'
+import { captureStreams } from './streams.ts'
 import { captureUsers } from './users.ts'
 
 /** A capture includes the objects that have left the state's maps but are still the subject of deferred work. */
@@ -87,6 +89,7 @@ export class Capture {
       storedRedrives.capture(Section.redrives, [...state.redrives.values()], state),
       ...this.#dedupRows(),
       this.#levelRows(),
+      ...captureStreams(state, references),
     ])
   }
 

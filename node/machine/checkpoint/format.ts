@@ -78,6 +78,11 @@ export const Section = {
   /** Messages with keys, key by key. */
   keyed: 31,
   priorityLevels: 33,
+  streams: 74,
+  streamBindings: 75,
+  partitions: 76,
+  streamRuns: 77,
+  delayedStreamRuns: 78,
   /** The last section. It has the number of chunks, this one included, and the number of rows before it. */
   end: 19,
 } as const

@@ -4,6 +4,7 @@
  *
  * No partial state is returned: the first inconsistency throws a CheckpointFormatError.
  */
+
 import { isErrorCode } from '../../../wire/errors.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../../wire/machine-version.ts'
@@ -47,6 +48,7 @@ import { restoreBinding, restoreExchange, restoreExchangeOptions, restoreVirtual
 import { CHECKPOINT_VERSION, CheckpointFormatError, type ChunkReader, Section } from './format.ts'
 import { MessageColumnReader, type MessageColumns } from './message-columns.ts'
 import { restoreSchedule } from './schedules.ts'
+import { StreamRestoration } from './streams.ts'
 import { UserRestoration } from './users.ts'
 
 export class Restoration {
@@ -54,6 +56,7 @@ export class Restoration {
   readonly references = new IndexSet()
   group = 0
   readonly #users = new UserRestoration(this.state)
+  readonly #streams = new StreamRestoration(this.state, this.references)
   readonly #boots: BootState[] = []
   readonly #sessions = new Map<number, Session>()
   readonly #queues = new Map<number, Queue>()
@@ -74,12 +77,15 @@ export class Restoration {
     if (section === Section.ready) return this.#ready(rows, from)
     if (section === Section.dedup) return restoreDedupIds(this.state, rows, from)
     if (section === Section.keyed) return this.#keyed(rows, from)
+    if (section === Section.streamRuns) return this.#streams.runs(rows, from)
+    if (section === Section.delayedStreamRuns) return this.#streams.delayedRuns(rows, from)
     for (let row = 0; row < rows; row++) this.#row(section, from)
   }
 
   /** Throws unless the messages that were found are those that the totals account for. */
   check(): void {
     this.#users.finish()
+    this.#streams.finish()
     for (const queue of this.state.queues.values()) {
       countSettings(this.state, queue, 1)
       restorePolicy(this.state, queue)
@@ -146,6 +152,12 @@ export class Restoration {
         return this.state.overrides.set(storedOverrides.read(from, this.state))
       case Section.schedules:
         return restoreSchedule(this.state, from)
+      case Section.streams:
+        return this.#streams.stream(from)
+      case Section.streamBindings:
+        return this.#streams.binding(from)
+      case Section.partitions:
+        return this.#streams.partition(from)
       case Section.handedOver:
         return this.#handedOverRun(from)
       case Section.started:

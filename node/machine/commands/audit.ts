@@ -44,6 +44,9 @@ const laterChanges: readonly CommandType[] = [
   'setSchedule',
   'removeSchedule',
   'runSchedule',
+  'setRetention',
+  'unbindStream',
+  'deleteStream',
 ]
 /** The field that names what a command is about, where this is not `queue`. */
 const subjects: ReadonlyMap<unknown, string> = new Map<CommandType, string>([
@@ -60,6 +63,11 @@ const subjects: ReadonlyMap<unknown, string> = new Map<CommandType, string>([
   ['setSchedule', 'schedule'],
   ['removeSchedule', 'schedule'],
   ['runSchedule', 'schedule'],
+  ['declareStream', 'stream'],
+  ['setRetention', 'stream'],
+  ['bindStream', 'stream'],
+  ['unbindStream', 'stream'],
+  ['deleteStream', 'stream'],
 ])
 /**
  * Call it before the command. Returns the function that reports the result, or undefined if the command is not audited.
@@ -110,8 +118,8 @@ function reportRule(state: State, session: Session, fields: Fields): ReportRule 
     const former = state.schedules.get(fields.schedule as string)
     return (code) => code !== undefined || state.schedules.get(fields.schedule as string) !== former
   }
-  if (action !== 'unbind' && action !== 'unbindExchange') return () => true
-  const count = () => state.bindings.size + state.exchanges.bindings
+  if (action !== 'unbind' && action !== 'unbindExchange' && action !== 'unbindStream') return () => true
+  const count = () => state.bindings.size + state.exchanges.bindings + state.streamBindings.size
   const before = count()
   return (code) => (code !== undefined && code !== 'NotFound') || count() !== before
 }
@@ -136,7 +144,8 @@ function watchSettings(state: State, queue: string): () => boolean {
 /** Names the binding that the command is about, if any. */
 function bindingText({ type, pattern, key, queue, toExchange }: Fields): string | undefined {
   const quoted = (name: Value) => `'${typeof name === 'string' ? name.slice(0, limits.nameBytesMax) : ''}'`
-  if (type === 'bind' || type === 'unbind') return `pattern ${quoted(pattern)}`
+  if (type === 'bind' || type === 'unbind' || type === 'bindStream' || type === 'unbindStream')
+    return `pattern ${quoted(pattern)}`
   if (type !== 'bindExchange' && type !== 'unbindExchange') return undefined
   return `key ${quoted(key)} to ${queue === undefined ? `exchange ${quoted(toExchange)}` : `queue ${quoted(queue)}`}`
 }

@@ -33,7 +33,7 @@ import { applyPolicy } from '../state/dispatch-policy.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import type { Queue, Session, State } from '../state/state.ts'
-import { type CommandResult, invalid, isIn, limitExceeded, notYours, onQueue } from './result.ts'
+import { type CommandResult, invalid, isIn, limitExceeded, notYours, onQueue, precondition } from './result.ts'
 import { changedSettings, changeProblem, changeRejection, deletionRejection } from './settings.ts'
 
 export function declareQueue(context: ApplyContext, session: Session, fields: Fields): CommandResult {
@@ -46,6 +46,7 @@ export function declareQueue(context: ApplyContext, session: Session, fields: Fi
   if (exclusive) takeOver(context.state, name, session, durable)
   const existing = context.state.queues.get(name)
   if (existing === undefined) {
+    if (context.state.streams.has(name)) return precondition(`'${name}' is the name of a stream`)
     if (context.state.queues.size >= limits.queuesMax)
       return limitExceeded(`there are ${limits.queuesMax} queues already`)
     const most = limitOf(context.state.rules, 'exclusiveQueuesPerSessionMax')

@@ -5,7 +5,7 @@
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
-import { exchangeNameProblem, patternProblem, queueNameProblem } from '../../../wire/model/names.ts'
+import { exchangeNameProblem, patternProblem, queueNameProblem, streamNameProblem } from '../../../wire/model/names.ts'
 import { queueSettingProblem } from '../../../wire/model/queue-settings.ts'
 import { exclusiveMessagesText } from '../../../wire/model/rights.ts'
 import { allOf } from '../../../wire/model/virtual-host.ts'
@@ -28,6 +28,11 @@ type Need = (state: State, session: Session, fields: Fields) => Rejection | unde
 
 const nothing: Need = () => undefined
 const useQueue: Need = (state, session, { queue }) => useOf(state, session, queue)
+
+const useStream: Need = (state, session, { stream }) => {
+  const isName = typeof stream === 'string' && streamNameProblem(stream) === undefined
+  return isName ? lack(state, session, 'queues', stream) : undefined
+}
 
 const useExchange: Need = (state, session, { exchange }) => lackOfExchange(state, session, exchange)
 
@@ -78,6 +83,12 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   setSchedule: nothing,
   removeSchedule: nothing,
   runSchedule: nothing,
+  // streams.ts checks the right to subscribe to each pattern.
+  declareStream: useStream,
+  bindStream: useStream,
+  unbindStream: useStream,
+  setRetention: (state, session, fields) => lack(state, session, 'manage') && useStream(state, session, fields),
+  deleteStream: (state, session) => lack(state, session, 'manage'),
   bind: (state, session, fields) =>
     useQueue(state, session, fields) ?? lackOfPattern(state, session, 'subscribe', fields),
   unbind: useQueue,

@@ -28,6 +28,7 @@ import { move, redrive, stopRedrive } from './redrive.ts'
 import { listen, unlisten } from './responders.ts'
 import type { Command } from './result.ts'
 import { removeSchedule, runSchedule, setSchedule } from './schedules.ts'
+import { addStreamBinding, declareStream, deleteStream, removeStreamBinding, setRetention } from './streams.ts'
 import { removeUser, setUser } from './users.ts'
 import { addVirtualHost, removeVirtualHost } from './virtual-hosts.ts'
 
@@ -57,6 +58,11 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   setSchedule: { apply: setSchedule, machineVersion: 5 },
   removeSchedule: { apply: removeSchedule, machineVersion: 5 },
   runSchedule: { apply: runSchedule, machineVersion: 5 },
+  declareStream: { apply: declareStream, machineVersion: 5 },
+  setRetention: { apply: setRetention, machineVersion: 5 },
+  bindStream: { apply: addStreamBinding, machineVersion: 5 },
+  unbindStream: { apply: removeStreamBinding, machineVersion: 5 },
+  deleteStream: { apply: deleteStream, machineVersion: 5 },
   bind: { apply: addBinding },
   unbind: { apply: removeBinding },
   declareExchange: { apply: declareExchange, machineVersion: 4 },

@@ -87,13 +87,14 @@ function overrideWith({ overrides }: State, start: string): string | undefined {
   )
 }
 
-/** Names a queue whose name has this start. */
+/** Names a queue or stream whose name has this start. */
 function queueWith(state: State, start: string, onlyShared = false): string | undefined {
-  state.walked += state.queues.size
+  state.walked += state.queues.size + state.streams.size
   const matches = [...state.queues.values()].filter(({ name, owner }) => {
     return name.startsWith(start) && !(onlyShared && owner !== undefined)
   })
-  return firstOf('queue', matches)
+  const streams = [...state.streams.values()].filter(({ name }) => name.startsWith(start))
+  return firstOf('queue', matches) ?? firstOf('stream', streams)
 }
 
 /** Names a declared exchange whose name has this start. */

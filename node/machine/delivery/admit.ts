@@ -1,4 +1,4 @@
-/** Stores published messages in their queues, or says why a queue rejects them. */
+/** Stores published messages in their queues and streams, or says why they are rejected. */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -8,6 +8,7 @@ import { type MessageMetadata, roundedSize, withDestination, withSize } from '..
 import type { MessageRun } from '../backlog/order-key.ts'
 import { messagePosition } from '../entry/entry.ts'
 import { rememberedOf, type StoredDestination, storedDestinationOf } from '../routing/dead-letters.ts'
+import { isStored, type Takers } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { orderedIn } from '../state/priorities.ts'
@@ -17,6 +18,7 @@ import { makeDeadLetters } from './dead-letters.ts'
 import { schedule, scheduleRejection } from './deliver-at.ts'
 import { afterEnqueue, enqueue, overflowOf, postpone, ttlOf } from './enqueue.ts'
 import { countsBytes, findFull, runsBySize } from './overflow.ts'
+import { capacityInStreams, type DueTime, storeInStreams, streamsFull } from './streams.ts'
 
 /** How many more messages each of these queues can take. */
 export function capacityIn(state: State, queues: readonly Queue[]): number {
@@ -27,15 +29,21 @@ export function capacityIn(state: State, queues: readonly Queue[]): number {
   return Math.max(0, capacity)
 }
 
+/** The same for all queues and streams of a route. */
+export function capacityOn(state: State, { queues, streams }: Takers): number {
+  const capacity = capacityIn(state, queues)
+  return streams === undefined ? capacity : Math.min(capacity, capacityInStreams(state, streams))
+}
+
 /** Returns why a routed message is rejected, apart from the lengths of its queues. */
 export function rejectionOf(
   state: State,
-  { queues }: Route,
+  route: Route,
   topic: string,
   attributes: CommonAttributes | undefined,
 ): Rejection | undefined {
   const invalid = attributes && scheduleRejection(state, attributes)
-  if (invalid !== undefined || queues.length > 0) return invalid
+  if (invalid !== undefined || isStored(route)) return invalid
   return attributes?.requireQueue ? { code: 'Unroutable', message: unroutable(topic) } : undefined
 }
 
@@ -45,7 +53,9 @@ function unroutable(destination: string): string {
   return `no queue gets messages with the key '${target.keys[0]}' from the exchange '${target.exchange}'`
 }
 
-export function queueFull(queues: readonly Queue[]): Rejection {
+/** Returns the rejection for messages beyond `capacityOn`. */
+export function rejectionWhenFull(state: State, { queues, streams }: Takers): Rejection {
+  if (streams !== undefined && capacityIn(state, queues) > 0) return streamsFull
   const full = queues.find((queue) => queue.length >= limits.queueMessagesMax)
   const which =
     full === undefined
@@ -55,23 +65,25 @@ export function queueFull(queues: readonly Queue[]): Rejection {
 }
 
 /**
- * Stores the run of messages in all queues in the same entry, so either all of them get it, or none. The messages have
- * the same key and the same priority. Returns the number of runs that were enqueued, in all queues together.
+ * Stores the run of messages in all queues and streams in the same entry, so either all of them get it, or none. The messages have
+ * the same key and the same priority. Returns the number of runs that were stored, in all of them together.
  */
 export function store(
   context: ApplyContext,
-  queues: readonly Queue[],
+  takers: Takers,
   published: PublishFrame,
   first: number,
   count: number,
   attributes: CommonAttributes | undefined,
 ): number {
   const { state } = context
-  countPublished(state, queues, count)
+  const { queues, streams } = takers
+  countPublished(state, takers, count)
   const plain = publishedRun(context, published, first, count)
   const known: { [M in StoredDestination]?: readonly Part[] } = {}
   let plainBySize: readonly MessageRun[] | undefined
-  let runs = 0
+  let runs =
+    streams === undefined ? 0 : storeInStreams(context, streams, published, first, count, dueOf(state, attributes))
   const storeAll = (queue: Queue, all: Iterable<MessageRun>) => {
     for (const run of all) {
       storeRun(context, queue, run, attributes)
@@ -161,14 +173,14 @@ export function finishAppend(
   count: number,
 ): void {
   countSizes(context.state, queues, published, first, count)
-  countPublished(context.state, queues, count)
+  countPublished(context.state, { queues }, count)
   for (const queue of queues) afterEnqueue(context, queue, count)
 }
 
-function countPublished({ totals }: State, queues: readonly Queue[], count: number): void {
+function countPublished({ totals }: State, takers: Takers, count: number): void {
   totals.published += count
-  if (queues.length === 0) totals.unroutable += count
-  totals.routedCopies += count * queues.length
+  if (!isStored(takers)) totals.unroutable += count
+  totals.routedCopies += count * takers.queues.length
 }
 
 /** Returns a run for messages of the frame with the same key and priority, in the form that most queues store. */
@@ -198,13 +210,13 @@ function metadataIn(
 
 /**
  * Handles a message that a full queue has rejected. Its publisher gets the rejection. On a topic, no queue gets the
- * message. Behind an exchange the other queues still get it, as in RabbitMQ.
+ * message. Behind an exchange the other queues and the streams still get it, as in RabbitMQ.
  *
  * A message with a `dedupId` is stored nowhere. Its publisher retries, and each retry would leave another copy.
  */
 export function enqueueWhereNotFull(
   context: ApplyContext,
-  queues: readonly Queue[],
+  { queues, streams }: Takers,
   firstFull: Queue,
   published: PublishFrame,
   i: number,
@@ -215,8 +227,8 @@ export function enqueueWhereNotFull(
     return deadLetterRejected(context, firstFull, published, i)
   }
   const full = new Set(queues.filter((queue) => findFull(context, [queue], published.countedSize(i)) !== undefined))
-  const others = queues.filter((queue) => !full.has(queue))
-  if (others.length > 0 && capacityIn(context.state, others) > 0) store(context, others, published, i, 1, attributes)
+  const others = { queues: queues.filter((queue) => !full.has(queue)), streams }
+  if (isStored(others) && capacityOn(context.state, others) > 0) store(context, others, published, i, 1, attributes)
   for (const queue of full) deadLetterRejected(context, queue, published, i)
 }
 
@@ -246,6 +258,14 @@ export function deadLetterRefused(context: ApplyContext): void {
 export function isLater({ clockMs }: State, attributes: CommonAttributes | undefined): boolean {
   const { delayMs, deliverAtMs } = attributes ?? {}
   return delayMs !== undefined || (deliverAtMs !== undefined && deliverAtMs > clockMs)
+}
+
+function dueOf(state: State, attributes: CommonAttributes | undefined): DueTime | undefined {
+  if (!isLater(state, attributes)) return undefined
+  const { delayMs, deliverAtMs } = attributes!
+  return deliverAtMs === undefined
+    ? { clock: 'machine', atMs: state.timeMs + delayMs! }
+    : { clock: 'wall', atMs: deliverAtMs }
 }
 
 function storeRun(

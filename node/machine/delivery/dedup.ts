@@ -1,6 +1,6 @@
 /**
  * Deduplication of publishes. While a `dedupId` is retained, a second message with the same id and destination is
- * confirmed as the first one and not stored. Only the id of a message that reached a queue is retained.
+ * confirmed as the first one and not stored. Only the id of a message that was stored is retained.
  *
  * No id is dropped early, unless its message was sent by name to a queue, and is removed by that id or the queue is
  * deleted. When the table is full, messages with a new id are rejected.
@@ -23,10 +23,11 @@ import type { Queue, Route, Session, State } from '../state/state.ts'
 const CHARACTERS_PER_QUOTA_ID = 1024
 
 /**
- * Returns the prefix of the dedup keys for this destination. The id follows it. A queue is identified by its id, since
- * a later queue of the same name has not got the message. Neither topics nor queue names contain a space.
+ * Returns the prefix of the dedup keys for this destination. The id follows it. A queue, or the stream of an append, is
+ * identified by its id, since a later one of the same name has not got the message. Neither topics nor queue names contain a space.
  */
-export function dedupPrefix({ queues }: Route, destination: string): string {
+export function dedupPrefix({ queues, target: stream }: Route, destination: string): string {
+  if (stream !== undefined) return `#${stream.id} `
   if (destinedQueue(destination) !== undefined) return `#${queues[0]!.id} `
   const target = destinedExchange(destination)
   if (target === undefined) return `${destination} `
@@ -84,8 +85,8 @@ export function remember(state: State, session: Session, name: DedupKey, forMs =
   state.timers.setNoLater(state.dedupExpiry, dedup.dueMs)
 }
 
-/** Releases the ids of messages that were sent to a deleted queue by name. No later message can have their keys. */
-export function releaseDedupIds({ dedup, dedupExpiry, rules, timers }: State, queue: Queue): void {
+/** Releases the ids of messages that were sent to a deleted queue or stream by name. No later message can have their keys. */
+export function releaseDedupIds({ dedup, dedupExpiry, rules, timers }: State, queue: Pick<Queue, 'id'>): void {
   if (!rules.releasesDedupIds || dedup.size === 0) return
   dedup.release(queue.id)
   timers.setNoLater(dedupExpiry, dedup.dueMs)

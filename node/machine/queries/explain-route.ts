@@ -33,6 +33,8 @@ export interface RoutedResponder {
 export interface Destinations {
   /** Sorted by name. */
   readonly queues: readonly RoutedQueue[]
+  /** The streams that get it, sorted by name. Absent: none. */
+  readonly streams?: readonly { readonly stream: string; readonly patterns: readonly string[] }[]
   /** In the order in which the clients connected first. */
   readonly responders: readonly RoutedResponder[]
 }
@@ -61,7 +63,14 @@ export function destinationsOf(state: State, topic: string, to?: ExchangeMessage
     return { queue: queue.name, patterns, ...(sources.length > 0 && { boundTo: sources }) }
   })
   const responders = to === undefined ? respondersOf(state, topic) : []
-  return { queues: routed.sort((a, b) => (a.queue < b.queue ? -1 : 1)), responders }
+  const streams = [...(isOnTopic ? state.streamBindings.matchPatterns(topic) : [])]
+    .map(([{ name }, patterns]) => ({ stream: name, patterns: patterns.sort() }))
+    .sort((a, b) => (a.stream < b.stream ? -1 : 1))
+  return {
+    queues: routed.sort((a, b) => (a.queue < b.queue ? -1 : 1)),
+    ...(streams.length > 0 && { streams }),
+    responders,
+  }
 }
 
 function respondersOf(state: State, topic: string): RoutedResponder[] {

@@ -1,7 +1,7 @@
 /** What keeps schedules from publishing, and their rows in definitions. */
 import type { ScheduleDefinition, ScheduleProblem } from '../../../wire/model/schedule.ts'
 import { roundedSize } from '../backlog/message-metadata.ts'
-import { capacityIn, queueFull } from '../delivery/admit.ts'
+import { capacityOn, rejectionWhenFull } from '../delivery/admit.ts'
 import { capacityOf } from '../delivery/overflow.ts'
 import { routeOfSchedule } from '../routing/schedules.ts'
 import type { Rejection } from '../state/outcomes.ts'
@@ -20,7 +20,7 @@ export function obstacleTo(state: State, schedule: Schedule, charge?: (cost: num
   const routed = routeOfSchedule(state, schedule)
   charge?.(routed.cost ?? 0)
   if ('code' in routed) return { code: routed.code, message: routed.message }
-  if (capacityIn(state, routed.queues) === 0) return queueFull(routed.queues)
+  if (capacityOn(state, routed) === 0) return rejectionWhenFull(state, routed)
   const full = routed.queues.find((queue) => capacityOf(state, queue, roundedSize(bytesOf(schedule))) <= 0)
   return full && { code: 'QueueFull', message: `the queue '${full.name}' is full` }
 }

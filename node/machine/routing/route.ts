@@ -1,10 +1,15 @@
 /**
- * Where a message goes: from its destination to queues. A destination is a topic, one queue, or an exchange with a
+ * Where a message goes: from its destination to queues and streams. A destination is a topic, one queue, or an exchange with a
  * routing key (wire/model/destination.ts).
  */
 
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
-import { destinedExchange, destinedQueue, exchangeDestination } from '../../../wire/model/destination.ts'
+import {
+  destinedExchange,
+  destinedQueue,
+  type ExchangeDestination,
+  exchangeDestination,
+} from '../../../wire/model/destination.ts'
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { queueNameProblem, topicProblem } from '../../../wire/model/names.ts'
 import { DESTINATION_CHARS_CACHED_MAX } from '../base/constants.ts'
@@ -16,6 +21,7 @@ import {
   routeExchange,
   routePublished,
 } from './exchanges.ts'
+import { withBoundStreams } from './streams.ts'
 
 /** Returns the route of the destination, or why its messages are rejected. Most routes are cached. */
 export function route(state: State, destination: string): Route | RoutingRejection {
@@ -35,13 +41,24 @@ export function route(state: State, destination: string): Route | RoutingRejecti
   if (cached !== undefined) return cached
   const found = findRoute(state, destination)
   if ('code' in found || found.usesHeaders || cacheKey.length > DESTINATION_CHARS_CACHED_MAX) return found
-  state.routes.set(cacheKey, found, found.queues.length)
+  state.routes.set(cacheKey, found, found.queues.length + (found.streams?.length ?? 0))
   return found
 }
 
 /** Finds the route of a topic or an exchange without the cache. */
 export function findRoute(state: State, destination: string): Route | RoutingRejection {
   const exchange = state.rules.hasDestinations ? destinedExchange(destination) : undefined
+  const found = findQueues(state, destination, exchange)
+  if (state.streamBindings.size === 0 || 'code' in found) return found
+  if (exchange === undefined) return withBoundStreams(state, found, [destination])
+  return found.reachesTopics ? withBoundStreams(state, found, exchange.keys) : found
+}
+
+function findQueues(
+  state: State,
+  destination: string,
+  exchange: ExchangeDestination | undefined,
+): Route | RoutingRejection {
   if (exchange !== undefined) return routePublished(state, exchange)
   const problem = topicProblem(destination)
   if (problem !== undefined) return { code: 'Validation', message: problem }

@@ -1,4 +1,5 @@
 /** Where the messages of a schedule go, with the rights of its owner. */
+
 import { missingRight } from '../../../wire/model/rights.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { destinationOf, type Schedule } from '../state/schedules.ts'
@@ -6,6 +7,7 @@ import type { Route, State } from '../state/state.ts'
 import { lack } from './authorize.ts'
 import type { RoutingRejection } from './exchanges.ts'
 import { route } from './route.ts'
+import { isStored } from './streams.ts'
 
 type Sender = Pick<Schedule, 'definition' | 'owner'>
 
@@ -16,10 +18,10 @@ export function lackOfOwner(state: State, { definition: { topic, queue }, owner 
   return { code: 'Forbidden', message: missingRight(owner, 'publish', topic) }
 }
 
-/** Returns a route with at least one queue, or why a run would be skipped. */
+/** Returns a route with at least one queue or stream, or why a run would be skipped. */
 export function routeOfSchedule(state: State, schedule: Sender): Route | RoutingRejection {
   const destination = destinationOf(schedule.definition)
   const routed = lackOfOwner(state, schedule) ?? route(state, destination)
-  if ('code' in routed || routed.queues.length > 0) return routed
+  if ('code' in routed || isStored(routed)) return routed
   return { code: 'Unroutable', message: `no queue is bound to '${destination}'`, cost: routed.cost }
 }

@@ -15,12 +15,19 @@ import {
 import { InvariantError } from '../base/invariant-error.ts'
 import { generateId } from '../entry/entry.ts'
 import type { Effect } from './effect.ts'
-import type { Queue, State } from './state.ts'
+import type { Queue, State, Stream } from './state.ts'
 
 /** The work of one entry, beside that of reading its frames. base/constants.ts has a bound for each kind. */
 export type EntryWork = Readonly<
   Record<'background' | 'routing' | 'deadLetterRouting' | 'commands' | 'settles' | 'assignments', number>
 >
+
+interface Receipt {
+  readonly frame: number
+  readonly stream: Stream
+  readonly first: number
+  readonly result: { readonly partition: number; readonly offset: number; count: number }
+}
 
 export class ApplyContext {
   readonly state: State
@@ -51,6 +58,9 @@ export class ApplyContext {
   zeroTtlQueues: Set<Queue> | undefined
   /** Publishes of this frame that full queues have rejected, and that become dead letters at its end. Mostly undefined. */
   refused: { readonly queue: Queue; readonly run: MessageRun }[] | undefined
+  /** The last outcome with offsets, and the number of its first message in the frame (apply/receipts.ts). */
+  receipt: Receipt | undefined
+  #changedStreams: Set<Stream> | undefined
 
   constructor(state: State, index: number) {
     this.state = state
@@ -73,6 +83,14 @@ export class ApplyContext {
       settles: this.settled,
       assignments: ASSIGNMENTS_PER_ENTRY_MAX - this.assignments,
     }
+  }
+
+  /** Wakes the readers of the stream after this entry. */
+  markChanged(stream: Stream): void {
+    this.#changedStreams ??= new Set()
+    if (this.#changedStreams.has(stream)) return
+    this.#changedStreams.add(stream)
+    this.effects.push({ type: 'streamChanged', stream: stream.name })
   }
 
   /** Returns the id for an object that the current frame creates. A frame can create one object of each kind. */

@@ -105,6 +105,8 @@ export type Effect =
       readonly to: Attachment
       readonly reason: 'moved' | 'closed' | 'nodeLost' | 'socketClosed' | 'expired'
     }
+  /** The stream has new messages or was deleted, so its waiting readers have an answer. */
+  | { readonly type: 'streamChanged'; readonly stream: string }
   /** A schedule was set or has run, so the leader may have something to propose. */
   | { readonly type: 'scheduleChanged' }
   /** A user was created, changed or removed. Some of the user's connections may have to be closed. */

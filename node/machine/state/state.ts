@@ -1,5 +1,5 @@
 /**
- * The state of one machine: sessions, queues, consumers, listeners, boots, timers and deferred work. It is a function
+ * The state of one machine: sessions, queues, streams, consumers, listeners, boots, timers and deferred work. It is a function
  * of the applied entries alone, except for the two caches, on which no result depends.
  *
  * Maps keyed by generated ids are filled in log order, so they iterate in the order of the ids. Iteration is therefore
@@ -14,12 +14,16 @@ import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
+import type { RetentionLimits } from '../../../wire/model/stream.ts'
 import { Backlog } from '../backlog/backlog.ts'
 import { UnackedDeliveries } from '../backlog/unacked.ts'
+import type { Heap } from '../base/heap.ts'
 import type { Runs } from '../base/ranges.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
 import { rulesOf } from '../base/rules.ts'
 import { Timer, Timers } from '../base/timers.ts'
+import { type DelayedRun, delayedRuns } from '../stream/delayed-runs.ts'
+import type { Partition } from '../stream/partition.ts'
 import { DedupIds } from './dedup-ids.ts'
 import type { Attachment } from './effect.ts'
 import { type Exchange, Exchanges } from './exchanges.ts'
@@ -43,6 +47,8 @@ export type Due =
   | { readonly type: 'dedup' }
   | { readonly type: 'schedule'; readonly queue: Queue }
   | { readonly type: 'idleExpiry'; readonly queue: Queue }
+  | { readonly type: 'streamDelay'; readonly stream: Stream; readonly clock: keyof Stream['delays'] }
+  | { readonly type: 'streamAge'; readonly stream: Stream }
 
 /** Timers of the same time run in this order. New ones go to the end. */
 const TIMER_ORDER: readonly Due['type'][] = [
@@ -58,6 +64,8 @@ const TIMER_ORDER: readonly Due['type'][] = [
   'dedup',
   'schedule',
   'idleExpiry',
+  'streamDelay',
+  'streamAge',
 ]
 
 function timerFor(due: Due, id: number): Timer<Due> {
@@ -410,12 +418,61 @@ export class Redrive {
   }
 }
 
+/** The limits of each partition of a stream. Infinity: none. */
+export type Retention = { readonly [Limit in keyof RetentionLimits]-?: number }
+
+/** The delayed messages of a stream that are due by one clock, and the timer for the first of them. */
+export interface StreamDelay {
+  readonly runs: Heap<DelayedRun>
+  readonly timer: Timer<Due>
+}
+
+/** Keeps messages in order until its retention removes them. Like a queue, it holds references into the log. */
+export class Stream {
+  readonly id: number
+  readonly name: string
+  /** The user for whose quota of queues it counts. Empty: none. */
+  readonly creator: string
+  /** Changes when a backup is restored, since offsets are then used again for other messages. */
+  epoch = 0
+  retention: Retention
+  readonly bindings = new Set<string>()
+  readonly partitions: Partition[] = []
+  /** Runs when the oldest messages have reached the age of the retention, or up to a second later. */
+  readonly ageCheck: Timer<Due>
+  readonly delays: { readonly machine: StreamDelay; readonly wall: StreamDelay }
+  /** The number of messages in `delays`. */
+  delayed = 0
+
+  constructor(id: number, name: string, creator: string, retention: Retention) {
+    this.id = id
+    this.name = name
+    this.creator = creator
+    this.retention = retention
+    this.ageCheck = timerFor({ type: 'streamAge', stream: this }, id)
+    const delayBy = (clock: keyof Stream['delays']) => {
+      return { runs: delayedRuns(), timer: timerFor({ type: 'streamDelay', stream: this, clock }, id) }
+    }
+    this.delays = { machine: delayBy('machine'), wall: delayBy('wall') }
+  }
+
+  /** The runs of all partitions, and the delayed ones. */
+  get runs(): number {
+    const { machine, wall } = this.delays
+    return this.partitions.reduce((sum, { runs }) => sum + runs, machine.runs.size + wall.runs.size)
+  }
+}
+
 export type QueueExchange = Exchange<Queue>
 
-/** The queues that get the messages with a topic or a routing key. */
+/** The queues and streams that get the messages with a topic or a routing key. */
 export interface Route {
   /** Each once, in order of their ids. */
   readonly queues: readonly Queue[]
+  /** Each once. Undefined: there are none. */
+  readonly streams?: readonly Stream[] | undefined
+  /** The one of `streams` that an append names. Cached routes have none. */
+  readonly target?: Stream
   /** The cost of finding them: trie nodes, bindings and queues visited. Depends on the bindings alone. */
   readonly cost: number
   /** The route may depend on the message's headers, so another message with the same key may go elsewhere. */
@@ -444,7 +501,7 @@ export interface Totals {
   published: number
   /** Copies put into queues. */
   routedCopies: number
-  /** Messages that no queue was bound for. */
+  /** Messages that no queue or stream was bound for. */
   unroutable: number
   delivered: number
   /** Deliveries with an attempt above 1; part of `delivered`. */
@@ -500,6 +557,11 @@ export class State {
   readonly queues = new Map<string, Queue>()
   readonly consumers = new Map<number, Consumer>()
   readonly bindings = new TopicTrie<Queue>()
+  /** In the order of their ids. No stream has the name of a queue. */
+  readonly streams = new Map<string, Stream>()
+  readonly streamBindings = new TopicTrie<Stream>()
+  /** The runs of all streams. */
+  streamRuns = 0
   readonly exchanges = new Exchanges<Queue>()
   readonly listening = new TopicTrie<Listening>()
   readonly timers = new Timers<Due>()

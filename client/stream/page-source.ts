@@ -1,0 +1,118 @@
+/** Fetches the pages of one reader from whichever node the client is connected to. */
+import { MeshError } from '../../wire/errors.ts'
+import type { Query } from '../../wire/frames/session.ts'
+import {
+  OLDEST_OFFSET,
+  STREAMS_VERSION,
+  type StreamCursor,
+  type StreamInfo,
+  type StreamPage,
+} from '../../wire/model/stream.ts'
+import { abortable } from '../base/abort.ts'
+import type { Settings } from '../base/options.ts'
+import type { Session } from '../session.ts'
+import type { ReadSettings, Start } from './read-options.ts'
+
+/** The pause before a query is repeated, milliseconds. */
+const RETRY_MS = 250
+
+/** Where a reader begins and ends. It is fixed once, by a linearizable read. */
+export interface Opening extends Pick<StreamCursor, 'identity' | 'offsets' | 'ends'> {
+  /** The start of the ids of the cluster's messages. */
+  readonly idPrefix: string
+  /** The `source` of the reader's positions. */
+  readonly source: string
+  /** The `offsets` as of the opening, without `OLDEST_OFFSET`. */
+  readonly resolved: readonly number[]
+}
+
+export class PageSource {
+  readonly #name: string
+  readonly #session: Session
+  readonly #settings: Settings
+  readonly #read: ReadSettings
+  readonly #signal: AbortSignal
+
+  constructor(name: string, session: Session, settings: Settings, read: ReadSettings, signal: AbortSignal) {
+    this.#name = name
+    this.#session = session
+    this.#settings = settings
+    this.#read = read
+    this.#signal = signal
+  }
+
+  async open(): Promise<Opening> {
+    const { start, follow } = this.#read
+    const { machineVersion, settles } = this.#session
+    await machineVersion.until(STREAMS_VERSION, 'streams', this.#settings.publishTimeoutMs, this.#signal)
+    const query = { consistent: true, ...(start.kind === 'time' && { timeMs: start.timeMs }) }
+    const info = (await this.#query('stream', query)) as StreamInfo
+    const { identity, partitions } = info
+    const { idPrefix } = settles
+    const source = idPrefix + identity
+    const resolved = startOffsets(info, start, source)
+    // Retention may remove the oldest messages before the first read. That is no gap.
+    const offsets = start.kind === 'first' ? resolved.map(() => OLDEST_OFFSET) : resolved
+    return {
+      identity,
+      idPrefix,
+      source,
+      offsets,
+      resolved,
+      ...(!follow && { ends: partitions.map(({ next }) => next) }),
+    }
+  }
+
+  async page({ identity, ends, idPrefix }: Opening, offsets: readonly number[]): Promise<StreamPage> {
+    const cursor = { identity, offsets, ...(ends && { ends }), waitMs: Math.floor(this.#settings.requestTimeoutMs / 2) }
+    const page = await this.#query('readStream', { cursor }).catch((error: MeshError) => {
+      // The node may be so far behind that it does not know the stream yet.
+      if (error.code !== 'NotFound' && error.code !== 'Precondition') throw error
+      return this.#query('readStream', { cursor, consistent: true })
+    })
+    if (this.#session.settles.idPrefix === idPrefix) return page as StreamPage
+    throw new MeshError('Precondition', `the stream '${this.#name}' is now that of another cluster`)
+  }
+
+  /** A reader that follows outlasts any outage. Another one fails when a query has timed out. */
+  async #query(what: Query['what'], query: Omit<Query, 'id' | 'what'>): Promise<unknown> {
+    const { requests, clock } = this.#session
+    const signal = this.#signal
+    const deadlineMs = this.#read.follow ? Number.POSITIVE_INFINITY : clock.now() + this.#settings.requestTimeoutMs
+    for (;;) {
+      try {
+        return await requests.query(what, { name: this.#name, ...query }, { signal })
+      } catch (error) {
+        if (!(error instanceof MeshError && error.retryable) || clock.now() >= deadlineMs) throw error
+      }
+      await abortable(signal, () => new Promise<void>((resolve) => clock.setTimer(RETRY_MS, resolve)))
+    }
+  }
+}
+
+/** Throws if the start does not belong to this stream. */
+function startOffsets({ stream, partitions, offsetsAtTime }: StreamInfo, start: Start, source: string): number[] {
+  if (start.kind === 'time') return [...offsetsAtTime!]
+  if (start.kind !== 'after' && start.kind !== 'offset') {
+    return partitions.map(({ first, next }) => (start.kind === 'first' ? first : next))
+  }
+  if (start.kind === 'after' && start.position.source !== source) {
+    const why = 'it is from another stream, or the stream was created again or restored since'
+    throw new MeshError('Precondition', `the position does not fit the stream '${stream}': ${why}`)
+  }
+  const given = start.kind === 'after' ? start.position.offsets : start.offsets
+  if (given.length > partitions.length || (start.kind === 'offset' && given.length < partitions.length)) {
+    const counts = `${partitions.length} partitions, and ${given.length} offsets are given`
+    throw new MeshError('Validation', `the stream '${stream}' has ${counts}`)
+  }
+  return partitions.map(({ next }, partition) => {
+    // A partition that was added after the position was saved has only later messages.
+    const offset = given[partition] ?? 0
+    if (offset <= next) return offset
+    const where = `partition ${partition} of the stream '${stream}'`
+    throw new MeshError(
+      'Validation',
+      `the offset ${offset} is beyond the end of ${where}, whose next offset is ${next}`,
+    )
+  })
+}

@@ -1,0 +1,20 @@
+/** The position of a reader, as the opaque text that programs save: `<cluster and stream>@<offset>.<offset>…`. */
+import { MeshError } from '../../wire/errors.ts'
+
+export interface Position {
+  /** Identifies the stream among those of all clusters. */
+  readonly source: string
+  /** The next offset of each partition. */
+  readonly offsets: readonly number[]
+}
+
+export function formatPosition({ source, offsets }: Position): string {
+  return `${source}@${offsets.join('.')}`
+}
+
+/** Throws MeshError Validation. */
+export function parsePosition(text: unknown): Position {
+  const [, source, offsets] = (typeof text === 'string' && /^(.+)@(\d{1,15}(?:\.\d{1,15})*)$/.exec(text)) || []
+  if (source === undefined) throw new MeshError('Validation', 'after must be the position of a message or a reader')
+  return { source, offsets: offsets!.split('.').map(Number) }
+}

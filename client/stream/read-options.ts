@@ -1,0 +1,72 @@
+/** The options of `stream.read`. */
+import { MeshError } from '../../wire/errors.ts'
+import { flag, isOptions, rejectUnknown, time, wholeNumber } from '../base/options.ts'
+import { type Position, parsePosition } from './position.ts'
+
+/**
+ * Where a reader begins: at the oldest message, at the next new one, after a saved `position`, at an offset (a list with
+ * one for each partition, if there are several), or at the first message that was stored at a time or later.
+ */
+export type ReadFrom =
+  | 'first'
+  | 'new'
+  | { readonly after: string }
+  | { readonly offset: number | readonly number[] }
+  | { readonly time: Date | number }
+
+/** Messages that a reader has missed, because they were removed before it reached them. */
+export interface StreamGap {
+  /** The partition of the messages. */
+  readonly partition: number
+  /** The offset of the first missed message. */
+  readonly offset: number
+  /** The number of missed messages. */
+  readonly count: number
+}
+
+/** Options of `stream.read`. */
+export interface ReadOptions {
+  /** Where the reader begins. Default `'first'`. */
+  readonly from?: ReadFrom | undefined
+  /** With `false` the reader ends after the messages that were confirmed when it began. Default `true`: it waits for more. */
+  readonly follow?: boolean | undefined
+  /**
+   * Is called when the next messages have been removed. The reader then continues with the oldest that are left. Without
+   * it, the reader fails with `OffsetGone`.
+   */
+  readonly onGap?: ((gap: StreamGap) => unknown) | undefined
+  /** Ends a reader that follows. Any other reader fails with `Aborted`. */
+  readonly signal?: AbortSignal | undefined
+}
+
+export type Start =
+  | { readonly kind: 'first' | 'new' }
+  | { readonly kind: 'after'; readonly position: Position }
+  | { readonly kind: 'offset'; readonly offsets: readonly number[] }
+  | { readonly kind: 'time'; readonly timeMs: number }
+
+export interface ReadSettings extends Pick<ReadOptions, 'onGap' | 'signal'> {
+  readonly start: Start
+  readonly follow: boolean
+}
+
+/** Throws MeshError Validation. */
+export function readSettingsOf(options: ReadOptions = {}): ReadSettings {
+  rejectUnknown('read', options, ['from', 'follow', 'onGap', 'signal'])
+  const { from = 'first', follow, onGap, signal } = options
+  if (onGap !== undefined && typeof onGap !== 'function') throw new MeshError('Validation', 'onGap must be a function')
+  return { start: startOf(from), follow: flag('follow', follow, true), onGap, signal }
+}
+
+function startOf(from: ReadFrom): Start {
+  if (from === 'first' || from === 'new') return { kind: from }
+  if (isOptions(from) && Object.keys(from).length === 1) {
+    if ('after' in from) return { kind: 'after', position: parsePosition(from.after) }
+    if ('time' in from) return { kind: 'time', timeMs: time('time', from.time) }
+    if ('offset' in from) {
+      const offsets = [from.offset].flat().map((offset) => wholeNumber('offset', offset, 0, Number.MAX_SAFE_INTEGER))
+      return { kind: 'offset', offsets }
+    }
+  }
+  throw new MeshError('Validation', "from must be 'first', 'new', { after }, { offset } or { time }")
+}

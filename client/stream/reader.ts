@@ -1,0 +1,134 @@
+/** Reads a stream page by page. The next page is fetched while the program handles the current one. */
+import { MeshError } from '../../wire/errors.ts'
+import type { OffsetRange, StreamPage } from '../../wire/model/stream.ts'
+import { aborted, onAbort } from '../base/abort.ts'
+import type { Settings } from '../base/options.ts'
+import type { Body } from '../message/message.ts'
+import type { Session } from '../session.ts'
+import { type Opening, PageSource } from './page-source.ts'
+import { formatPosition } from './position.ts'
+import type { ReadSettings } from './read-options.ts'
+import { messagesOf, offsetsAfter, type StreamMessage } from './stream-message.ts'
+
+/**
+ * The messages of a stream, for a `for await` loop. Leaving the loop ends the reader. It continues on another node when
+ * its own is lost, without a gap or a repeat.
+ *
+ * The loop fails with `NotFound` if the stream does not exist or is deleted, with `OffsetGone` if the next messages were
+ * removed, and with `Precondition` if the stream was created again or restored. A reader that follows ends when the
+ * client is closed.
+ */
+export interface StreamReader<T = Body> extends AsyncIterableIterator<StreamMessage<T>>, AsyncDisposable {
+  /**
+   * Resolves with the position after the last message that the reader has returned, or with that of its start. So with
+   * `from: 'new'`, it gets every message that is published after this has resolved.
+   */
+  position(): Promise<string>
+}
+
+const DONE = { done: true, value: undefined } as const
+
+export class Reader<T> implements StreamReader<T> {
+  readonly #name: string
+  readonly #read: ReadSettings
+  readonly #source: PageSource
+  readonly #stop = new AbortController()
+  readonly #unwatch: (() => void) | undefined
+  readonly #opening: Promise<Opening>
+  /** The fetch of the next page. Undefined before the first one. Resolves with undefined at the end. */
+  #ahead: Promise<StreamPage | undefined> | undefined
+  /** Calls of `next` wait for the earlier ones. */
+  #filling: Promise<void> | undefined
+  #messages: readonly StreamMessage<unknown>[] = []
+  #taken = 0
+  /** The last message that was returned, or the end of the last page or gap. */
+  #last: { readonly position: string } | undefined
+  #isDone = false
+
+  constructor(name: string, session: Session, settings: Settings, read: ReadSettings) {
+    const { signal } = read
+    this.#name = name
+    this.#read = read
+    this.#source = new PageSource(name, session, settings, read, this.#stop.signal)
+    if (signal?.aborted) this.#stop.abort(signal.reason)
+    else this.#unwatch = signal && onAbort(signal, () => this.#stop.abort(signal.reason))
+    this.#opening = handled(this.#source.open())
+  }
+
+  async position(): Promise<string> {
+    const { source, resolved } = await this.#opening
+    return this.#last?.position ?? formatPosition({ source, offsets: resolved })
+  }
+
+  async next(): Promise<IteratorResult<StreamMessage<T>, undefined>> {
+    while (!this.#isDone) {
+      if (this.#taken < this.#messages.length && !this.#stop.signal.aborted) {
+        const value = this.#messages[this.#taken++] as StreamMessage<T>
+        this.#last = value
+        return { done: false, value }
+      }
+      this.#filling ??= this.#fill()
+        .catch((error: unknown) => this.#fail(error))
+        .finally(() => {
+          this.#filling = undefined
+        })
+      await this.#filling
+    }
+    return DONE
+  }
+
+  async return(): Promise<IteratorResult<StreamMessage<T>, undefined>> {
+    this.#end()
+    return DONE
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#end()
+  }
+
+  async #fill(): Promise<void> {
+    const opening = await this.#opening
+    if (this.#stop.signal.aborted) throw aborted(this.#stop.signal, 'not-applied')
+    const page = await (this.#ahead ?? this.#source.page(opening, opening.offsets))
+    if (page === undefined) return this.#end()
+    const { gap } = page
+    if (gap !== undefined) await this.#pass(gap)
+    const offsets = offsetsAfter(gap === undefined ? page : { offsets: page.offsets, ranges: [gap] })
+    const isAtEnd = opening.ends?.every((end, partition) => offsets[partition]! >= end)
+    this.#ahead = isAtEnd ? Promise.resolve(undefined) : handled(this.#source.page(opening, offsets))
+    this.#messages = messagesOf(page, opening.source, opening.idPrefix)
+    this.#taken = 0
+    if (this.#messages.length === 0) this.#last = { position: formatPosition({ source: opening.source, offsets }) }
+  }
+
+  async #pass([partition, offset, count]: OffsetRange): Promise<void> {
+    const { onGap } = this.#read
+    if (onGap !== undefined) return void (await onGap({ partition, offset, count }))
+    const where = `partition ${partition} of the stream '${this.#name}'`
+    throw new MeshError('OffsetGone', `the offsets ${offset} to ${offset + count - 1} in ${where} have been removed`)
+  }
+
+  #fail(error: unknown): void {
+    const isStopped = error instanceof MeshError && (error.code === 'Aborted' || error.code === 'Closed')
+    const isQuiet = this.#isDone || (isStopped && this.#read.follow)
+    this.#end()
+    if (!isQuiet) throw error
+  }
+
+  #end(): void {
+    this.#isDone = true
+    this.#messages = []
+    this.#unwatch?.()
+    this.#stop.abort()
+  }
+}
+
+/** The failure reaches the program through `next`, or not at all if it has left its loop. */
+function handled<T>(promise: Promise<T>): Promise<T> {
+  promise.catch(() => {})
+  return promise
+}

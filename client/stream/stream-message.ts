@@ -1,0 +1,90 @@
+/** The messages that readers of a stream get. */
+import { decodeDeliverFrame, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
+import type { StreamPage } from '../../wire/model/stream.ts'
+import { LazyContent } from '../message/lazy-content.ts'
+import type { Body, Message } from '../message/message.ts'
+import { formatPosition } from './position.ts'
+
+/** A message of a stream. Reading it changes nothing in the cluster, so it is not acknowledged. */
+export interface StreamMessage<T = Body>
+  extends Pick<
+    Message<T>,
+    'id' | 'topic' | 'exchange' | 'body' | 'raw' | 'headers' | 'contentType' | 'correlationId' | 'replyTo' | 'key'
+  > {
+  /** When the cluster accepted the message, by the clocks of its nodes. */
+  readonly timestamp: Date
+  /** The partition of the message, counted from 0. */
+  readonly partition: number
+  /** The number of the message in its partition, counted from 0 without gaps. */
+  readonly offset: number
+  /** An opaque text. A reader with `from: { after: position }` continues after this message, in all partitions. */
+  readonly position: string
+}
+
+/** What all messages of a page share. */
+interface PageContext {
+  readonly page: Pick<StreamPage, 'offsets' | 'ranges'>
+  readonly source: string
+  readonly idPrefix: string
+}
+
+class ReadMessage extends LazyContent implements StreamMessage<unknown> {
+  readonly topic: string
+  readonly exchange: string | undefined
+  readonly key: string | undefined
+  readonly partition: number
+  readonly offset: number
+  readonly #row: OutgoingDelivery
+  readonly #context: PageContext
+  /** The number of the message's range in the page. */
+  readonly #range: number
+
+  constructor(row: OutgoingDelivery, context: PageContext, range: number, offset: number) {
+    super(row.message)
+    this.topic = row.topic
+    this.exchange = row.exchange
+    this.key = row.key
+    this.partition = context.page.ranges[range]![0]
+    this.offset = offset
+    this.#row = row
+    this.#context = context
+    this.#range = range
+  }
+
+  get attempt(): number {
+    return 1
+  }
+
+  get id(): string {
+    return `${this.#context.idPrefix}${this.#row.session}-${this.#row.sequence}`
+  }
+
+  get timestamp(): Date {
+    return new Date(this.#row.wallMs)
+  }
+
+  get position(): string {
+    const { page, source } = this.#context
+    const offsets = offsetsAfter({ offsets: page.offsets, ranges: page.ranges.slice(0, this.#range) })
+    offsets[this.partition] = this.offset + 1
+    return formatPosition({ source, offsets })
+  }
+}
+
+/** The next offset of each partition after the messages of the page. */
+export function offsetsAfter({ offsets, ranges }: Pick<StreamPage, 'offsets' | 'ranges'>): number[] {
+  const after = [...offsets]
+  for (const [partition, offset, count] of ranges) after[partition] = offset + count
+  return after
+}
+
+export function messagesOf(page: StreamPage, source: string, idPrefix: string): StreamMessage<unknown>[] {
+  if (page.messages === undefined) return []
+  const rows = decodeDeliverFrame(page.messages).deliveries
+  const context = { page, source, idPrefix }
+  const messages: ReadMessage[] = []
+  for (const [range, [, offset, count]] of page.ranges.entries()) {
+    for (let i = 0; i < count; i++) messages.push(new ReadMessage(rows[messages.length]!, context, range, offset + i))
+  }
+  return messages
+}

@@ -1,0 +1,135 @@
+/** The handle of a stream. The handle itself has no state. */
+import { MeshError } from '../../wire/errors.ts'
+import type { ControlCommand } from '../../wire/frames/control.ts'
+import { limits } from '../../wire/limits.ts'
+import { checkPattern, checkStreamName } from '../../wire/model/name-checks.ts'
+import { type RetentionLimits, retentionProblem, STREAMS_VERSION, type StreamInfo } from '../../wire/model/stream.ts'
+import { type CallOptions, signalOf } from '../base/abort.ts'
+import { defined, flag, integer, isOptions, rejectUnknown, type Settings } from '../base/options.ts'
+import type { Body } from '../message/message.ts'
+import type { AppendAck } from '../publish/pending-items.ts'
+import type { AppendOptions } from '../publish/publish-options.ts'
+import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
+import type { Session } from '../session.ts'
+import { type ReadOptions, readSettingsOf } from './read-options.ts'
+import { Reader, type StreamReader } from './reader.ts'
+import { type Retention, type StreamStats, streamStatsOf } from './stats.ts'
+
+/** The settings for `stream.declare`. */
+export interface StreamOptions {
+  /** How long each partition keeps its messages: `'forever'`, or at least one of `ageMs`, `bytes` and `count`. */
+  readonly retention: Retention
+  /** The patterns of the topics whose messages the stream gets. Default: none, so it gets only its own appends. */
+  readonly bind?: string | readonly string[] | undefined
+  /**
+   * The number of partitions, up to 1,000 in all streams together. Messages are ordered within a partition, and their key
+   * chooses it. Default 1.
+   */
+  readonly partitions?: number | undefined
+}
+
+/**
+ * The handle of a stream, returned by `client.stream(name)`. A stream keeps its messages in order for as long as its
+ * retention says, whether or not they have been read. Streams and queues share one namespace, the permission `queues`
+ * and the quota for queues.
+ *
+ * Every call rejects with `Validation` for an invalid name or option, with `Forbidden` if the user lacks the permission,
+ * and with `Unsupported` at the deadline while the cluster still runs an older release. All but `declare` and `delete`
+ * reject with `NotFound` if the stream does not exist.
+ */
+export class Stream<T = Body> {
+  /** The name of the stream. */
+  readonly name: string
+  readonly #session: Session
+  readonly #settings: Settings
+
+  constructor(name: string, session: Session, settings: Settings) {
+    this.name = name
+    this.#session = session
+    this.#settings = settings
+  }
+
+  /**
+   * Creates the stream, or adds to it. It never removes anything: each limit of the retention and the number of
+   * partitions keep the higher value, and existing bindings stay. Rejects with `Precondition` if a queue has this name.
+   */
+  async declare(settings: StreamOptions, options?: CallOptions): Promise<void> {
+    rejectUnknown('declare', settings, ['retention', 'bind', 'partitions'])
+    const retention = limitsOf(settings?.retention)
+    const bind = [settings.bind ?? []].flat()
+    for (const pattern of bind) checkPattern(pattern)
+    const partitions = integer('partitions', settings.partitions, 1, limits.partitionsMax)
+    await this.#command({ type: 'declareStream', stream: this.name, retention, partitions, bind }, options)
+  }
+
+  /** Replaces the retention. Messages that the new one does not keep are removed at once. */
+  async setRetention(retention: Retention, options?: CallOptions): Promise<void> {
+    await this.#command({ type: 'setRetention', stream: this.name, retention: limitsOf(retention) }, options)
+  }
+
+  /** Makes the stream get the messages on all topics that match the pattern. Needs the permission `subscribe` for it. */
+  async bind(pattern: string, options?: CallOptions): Promise<void> {
+    checkPattern(pattern)
+    await this.#command({ type: 'bindStream', stream: this.name, pattern }, options)
+  }
+
+  /** Removes a binding, if it exists. Stored messages stay. */
+  async unbind(pattern: string, options?: CallOptions): Promise<void> {
+    checkPattern(pattern)
+    await this.#command({ type: 'unbindStream', stream: this.name, pattern }, options)
+  }
+
+  /** Deletes the stream with all its messages, if it exists. Needs the permission `manage`. */
+  async delete(options?: CallOptions): Promise<void> {
+    await this.#command({ type: 'deleteStream', stream: this.name }, options)
+  }
+
+  /**
+   * Publishes a message on the topic, and resolves with its offset in this stream. The stream gets the message even if it
+   * is not bound to the topic. So do the queues and other streams that are bound to it, atomically. Needs the permission
+   * `publish` for the topic.
+   */
+  append(topic: string, body: T, options?: AppendOptions): Promise<AppendAck> {
+    return this.#session.publisher.append(this.name, topic, body, options)
+  }
+
+  /** Returns a reader. Any number of readers can read the same messages. Throws `Validation` for an invalid option. */
+  read(options?: ReadOptions): StreamReader<T> {
+    checkStreamName(this.name)
+    return new Reader(this.name, this.#session, this.#settings, readSettingsOf(options))
+  }
+
+  /** Returns the settings of the stream, and the offsets and sizes of its partitions. */
+  async stats(options: StatsOptions = {}): Promise<StreamStats> {
+    rejectUnknown('stats', options, STATS_OPTIONS)
+    const { signal } = options
+    const query = { name: this.name, consistent: flag('consistent', options.consistent, false) }
+    await this.#untilSupported(signal)
+    return streamStatsOf((await this.#session.requests.query('stream', query, { signal })) as StreamInfo)
+  }
+
+  /** Without a wait, the command keeps its place among the client's publishes. */
+  async #command(command: ControlCommand, options: CallOptions | undefined): Promise<void> {
+    const { machineVersion, publisher } = this.#session
+    const signal = signalOf(options)
+    checkStreamName(this.name)
+    const isSupported = machineVersion.isInForce(STREAMS_VERSION)
+    const leftMs = isSupported ? this.#settings.publishTimeoutMs : await this.#untilSupported(signal)
+    await publisher.command(command, leftMs, undefined, signal)
+  }
+
+  #untilSupported(signal: AbortSignal | undefined): Promise<number> {
+    checkStreamName(this.name)
+    return this.#session.machineVersion.until(STREAMS_VERSION, 'streams', this.#settings.publishTimeoutMs, signal)
+  }
+}
+
+/** Throws MeshError Validation. */
+function limitsOf(retention: Retention | undefined): RetentionLimits {
+  if (retention === 'forever') return {}
+  const given = isOptions(retention) ? defined(retention) : {}
+  const isEmpty = Object.keys(given).length === 0
+  const problem = isEmpty ? "retention must be 'forever', or have ageMs, bytes or count" : retentionProblem(given)
+  if (problem !== undefined) throw new MeshError('Validation', problem)
+  return given
+}

@@ -1,0 +1,40 @@
+/**
+ * Tells the sender of appends their offsets. One outcome covers consecutive messages of a frame that got consecutive
+ * offsets of one partition, since a session retains few outcomes.
+ */
+import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import { partitionFor } from '../delivery/streams.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Attachment } from '../state/effect.ts'
+import { retainOutcome } from '../state/outcomes.ts'
+import type { Session, Stream } from '../state/state.ts'
+
+/**
+ * Call it when the stream has stored `count` messages from number `first` on, and before the session's `lastSequence`
+ * includes them. The session must have capacity for an outcome.
+ */
+export function reportOffsets(
+  context: ApplyContext,
+  session: Session,
+  to: Attachment,
+  stream: Stream,
+  frame: PublishFrame,
+  first: number,
+  count: number,
+): void {
+  const partition = partitionFor(stream, frame, first)
+  const offset = stream.partitions[partition]!.next - count
+  const last = context.receipt
+  const isContinued =
+    last?.frame === context.frame &&
+    last.stream === stream &&
+    last.first + last.result.count === first &&
+    last.result.partition === partition
+  // Effects are performed after the entry, so the outcome has not been sent yet.
+  if (isContinued) last.result.count += count
+  else {
+    const result = { partition, offset, count }
+    context.receipt = { frame: context.frame, stream, first, result }
+    retainOutcome(context, session, to, { sequence: session.lastSequence + 1, result })
+  }
+}

@@ -1,0 +1,162 @@
+/** Commands that create, change, bind and delete streams. */
+import { limits } from '../../../wire/limits.ts'
+import { patternProblem, streamNameProblem } from '../../../wire/model/names.ts'
+import { type RetentionLimits, retentionProblem } from '../../../wire/model/stream.ts'
+import { releaseDedupIds } from '../delivery/dedup.ts'
+import { applyRetention } from '../delivery/streams.ts'
+import type { Fields, Value } from '../entry/msgpack-reader.ts'
+import { lack } from '../routing/authorize.ts'
+import { noSuchStream } from '../routing/streams.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import { quotaRejection } from '../state/quotas.ts'
+import { type Retention, type Session, type State, Stream } from '../state/state.ts'
+import { Partition } from '../stream/partition.ts'
+import { type Command, type CommandResult, invalid, isIn, limitExceeded, precondition } from './result.ts'
+
+/**
+ * Creates the stream, or adds to it: a longer retention, more partitions and more bindings. So no instance of a service
+ * can remove messages by starting with older settings.
+ */
+export function declareStream(context: ApplyContext, session: Session, fields: Fields): CommandResult {
+  const { state } = context
+  const { stream: name, partitions = 1, bind: patterns = [] } = fields
+  if (typeof name !== 'string') return invalid('the stream name is not a string')
+  const problem = streamNameProblem(name) ?? retentionProblem(fields.retention)
+  if (problem !== undefined) return invalid(problem)
+  if (!isIn(partitions, limits.partitionsMax)) {
+    return invalid(`partitions must be a whole number from 1 to ${limits.partitionsMax}`)
+  }
+  const known = state.streams.get(name)
+  const added = newBindings(state, session, known, patterns)
+  if ('code' in added) return added
+  if (state.queues.has(name)) return precondition(`'${name}' is the name of a queue`)
+  const morePartitions = Math.max(0, partitions - (known?.partitions.length ?? 0))
+  if (morePartitions > 0 && partitionCount(state) + morePartitions > limits.partitionsMax) {
+    return limitExceeded(`all streams together would have more than ${limits.partitionsMax} partitions`)
+  }
+  const excess = known === undefined ? quotaRejection(state, session.user, 'queues') : undefined
+  if (excess !== undefined) return excess
+
+  const retention = retentionOf(fields.retention as RetentionLimits)
+  const stream = known ?? addStream(state, new Stream(context.generateId(), name, session.user, retention))
+  stream.retention = longerOf(stream.retention, retention)
+  for (let i = 0; i < morePartitions; i++) stream.partitions.push(new Partition())
+  for (const pattern of added) bindStream(state, stream, pattern)
+  state.walked += applyRetention(state, stream)
+  return undefined
+}
+
+export const setRetention = onStream(({ state }, stream, _session, { retention }) => {
+  const problem = retentionProblem(retention)
+  if (problem !== undefined) return invalid(problem)
+  stream.retention = retentionOf(retention as RetentionLimits)
+  state.walked += applyRetention(state, stream)
+  return undefined
+})
+
+export const addStreamBinding = onStream(({ state }, stream, session, { pattern }) => {
+  const added = newBindings(state, session, stream, [pattern])
+  if ('code' in added) return added
+  for (const each of added) bindStream(state, stream, each)
+  return undefined
+})
+
+export const removeStreamBinding = onStream(({ state }, stream, _session, { pattern }) => {
+  const problem = problemOfPattern(pattern)
+  if (problem !== undefined) return invalid(problem)
+  unbindStream(state, stream, pattern as string)
+  return undefined
+})
+
+/** Deleting a stream that does not exist succeeds. */
+export function deleteStream(context: ApplyContext, _session: Session, { stream: name }: Fields): CommandResult {
+  const { state } = context
+  const problem = typeof name === 'string' ? streamNameProblem(name) : 'the stream name is not a string'
+  if (problem !== undefined) return invalid(problem)
+  const stream = state.streams.get(name as string)
+  if (stream === undefined) return undefined
+  state.walked += stream.bindings.size + stream.partitions.length
+  for (const pattern of stream.bindings) unbindStream(state, stream, pattern)
+  state.streams.delete(stream.name)
+  state.users.queues.add(stream.creator, -1)
+  state.streamRuns -= stream.runs
+  state.timers.stop(stream.ageCheck)
+  state.timers.stop(stream.delays.machine.timer)
+  state.clockTimers.stop(stream.delays.wall.timer)
+  releaseDedupIds(state, stream)
+  context.markChanged(stream)
+  return undefined
+}
+
+function onStream(
+  command: (context: ApplyContext, stream: Stream, session: Session, fields: Fields) => CommandResult,
+): Command {
+  return (context, session, fields) => {
+    if (typeof fields.stream !== 'string') return invalid('the stream name is not a string')
+    const stream = context.state.streams.get(fields.stream)
+    return stream === undefined ? noSuchStream(fields.stream) : command(context, stream, session, fields)
+  }
+}
+
+/** Returns the patterns that the stream does not have yet, or why it cannot get them. */
+function newBindings(
+  state: State,
+  session: Session,
+  stream: Stream | undefined,
+  patterns: Value,
+): string[] | Rejection {
+  const most = limits.bindingsPerStreamMax
+  if (!Array.isArray(patterns) || patterns.length > most)
+    return invalid(`bind must be a list of up to ${most} patterns`)
+  state.walked += patterns.length
+  for (const pattern of patterns) {
+    const problem = problemOfPattern(pattern)
+    const rejection = problem === undefined ? lack(state, session, 'subscribe', pattern) : invalid(problem)
+    if (rejection !== undefined) return rejection
+  }
+  const added = [...new Set<string>(patterns)].filter((pattern) => !stream?.bindings.has(pattern))
+  if ((stream?.bindings.size ?? 0) + added.length > most) {
+    return limitExceeded(`the stream would have more than ${most} bindings`)
+  }
+  if (state.streamBindings.size + added.length <= limits.streamBindingsMax) return added
+  return limitExceeded(`all streams together would have more than ${limits.streamBindingsMax} bindings`)
+}
+
+function problemOfPattern(pattern: Value): string | undefined {
+  return typeof pattern === 'string' ? patternProblem(pattern) : 'the pattern is not a string'
+}
+
+function addStream(state: State, stream: Stream): Stream {
+  state.streams.set(stream.name, stream)
+  state.users.queues.add(stream.creator, 1)
+  return stream
+}
+
+function bindStream(state: State, stream: Stream, pattern: string): void {
+  stream.bindings.add(pattern)
+  state.streamBindings.add(pattern, stream)
+  state.routes.clear()
+}
+
+function unbindStream(state: State, stream: Stream, pattern: string): void {
+  if (!stream.bindings.delete(pattern)) return
+  state.streamBindings.remove(pattern, stream)
+  state.routes.clear()
+}
+
+function partitionCount(state: State): number {
+  state.walked += state.streams.size
+  let count = 0
+  for (const { partitions } of state.streams.values()) count += partitions.length
+  return count
+}
+
+function retentionOf(limits: RetentionLimits): Retention {
+  const none = Number.POSITIVE_INFINITY
+  return { ageMs: limits.ageMs ?? none, bytes: limits.bytes ?? none, count: limits.count ?? none }
+}
+
+function longerOf(a: Retention, b: Retention): Retention {
+  return { ageMs: Math.max(a.ageMs, b.ageMs), bytes: Math.max(a.bytes, b.bytes), count: Math.max(a.count, b.count) }
+}

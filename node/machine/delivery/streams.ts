@@ -1,0 +1,130 @@
+/** Stores messages in streams, at once or when they are due, and removes them by the stream's retention. */
+import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import { limits } from '../../../wire/limits.ts'
+import { partitionPoint } from '../base/binary-search.ts'
+import { messagePosition } from '../entry/entry.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import type { State, Stream, StreamDelay } from '../state/state.ts'
+import type { DelayedRun } from '../stream/delayed-runs.ts'
+import { type LoggedRun, type Partition, RUN_BYTES_MAX } from '../stream/partition.ts'
+import { partitionOf } from '../stream/partitioner.ts'
+
+/** A stream is checked for old messages at most this often, since a check of an idle cluster takes a log entry. */
+export const AGE_CHECK_MS_MIN = 1_000
+
+export const streamsFull: Rejection = {
+  code: 'QueueFull',
+  message: `the streams hold ${limits.streamRunsMax} batches of messages already; shorten their retention`,
+}
+
+/** How many more messages each of the streams can take, if each message becomes a run. */
+export function capacityInStreams(state: State, streams: readonly Stream[]): number {
+  return Math.floor((limits.streamRunsMax - state.streamRuns) / streams.length)
+}
+
+/** The number of the partition that takes message `i`. */
+export function partitionFor({ partitions }: Stream, published: PublishFrame, i: number): number {
+  return partitions.length === 1 ? 0 : partitionOf(published.keyOf(i), published.session, partitions.length)
+}
+
+/** When delayed messages are due, and by which clock. */
+export interface DueTime {
+  readonly clock: keyof Stream['delays']
+  readonly atMs: number
+}
+
+/** Stores messages with the same key in all of the streams. Returns the number of runs in all streams together. */
+export function storeInStreams(
+  context: ApplyContext,
+  streams: readonly Stream[],
+  published: PublishFrame,
+  first: number,
+  count: number,
+  due: DueTime | undefined,
+): number {
+  let runs = 0
+  for (let from = first, end = first + count; from < end; runs += streams.length) {
+    const fitting = countThatFits(published, from, end - from)
+    const position = messagePosition(context.frame, from)
+    const run = { index: context.index, position, count: fitting, bytes: published.size(from, fitting) }
+    for (const stream of streams) {
+      const partition = partitionFor(stream, published, from)
+      if (due === undefined) append(context, stream, partition, run)
+      else delay(context.state, stream, due.clock, { ...run, partition, dueMs: due.atMs, slot: -1 })
+    }
+    from += fitting
+  }
+  return runs
+}
+
+function countThatFits(published: PublishFrame, first: number, count: number): number {
+  if (published.size(first, count) <= RUN_BYTES_MAX) return count
+  return partitionPoint(count, (more) => published.size(first, more + 1) <= RUN_BYTES_MAX) || 1
+}
+
+function append(context: ApplyContext, stream: Stream, number: number, run: LoggedRun): void {
+  const { state } = context
+  const partition = stream.partitions[number]!
+  const before = partition.runs
+  partition.append(run, state.timeMs, state.wallMs)
+  state.streamRuns += partition.runs - before
+  trimBySize(state, stream, partition)
+  state.timers.setNoLater(stream.ageCheck, state.timeMs + Math.max(stream.retention.ageMs, AGE_CHECK_MS_MIN))
+  context.markChanged(stream)
+}
+
+export function delay(state: State, stream: Stream, clock: DueTime['clock'], run: DelayedRun): void {
+  const { runs, timer } = stream.delays[clock]
+  runs.put(run)
+  stream.delayed += run.count
+  state.streamRuns++
+  timersOf(state, clock).setNoLater(timer, run.dueMs)
+}
+
+/** Appends up to `most` delayed runs that are due. Returns their number. */
+export function appendDue(context: ApplyContext, stream: Stream, clock: DueTime['clock'], most: number): number {
+  const { state } = context
+  const { runs, timer }: StreamDelay = stream.delays[clock]
+  const nowMs = clock === 'wall' ? state.clockMs : state.timeMs
+  let appended = 0
+  for (let run = runs.first; run !== undefined && run.dueMs <= nowMs && appended < most; run = runs.first) {
+    runs.remove(run)
+    stream.delayed -= run.count
+    state.streamRuns--
+    append(context, stream, run.partition, run)
+    appended++
+  }
+  if (runs.first === undefined) timersOf(state, clock).stop(timer)
+  else timersOf(state, clock).set(timer, runs.first.dueMs)
+  return appended
+}
+
+export function timersOf(state: State, clock: DueTime['clock']): State['timers'] {
+  return clock === 'wall' ? state.clockTimers : state.timers
+}
+
+/** Removes all messages that the retention does not keep, and plans the next check. Returns the work that it did. */
+export function applyRetention(state: State, stream: Stream): number {
+  const { ageMs } = stream.retention
+  let oldestMs = Number.POSITIVE_INFINITY
+  for (const partition of stream.partitions) {
+    trimBySize(state, stream, partition)
+    trim(state, partition, partition.offsetAfter(state.timeMs - ageMs))
+    if (partition.runs > 0) oldestMs = Math.min(oldestMs, partition.run(0).timeMs)
+  }
+  if (oldestMs + ageMs === Number.POSITIVE_INFINITY) state.timers.stop(stream.ageCheck)
+  else state.timers.set(stream.ageCheck, Math.max(oldestMs + ageMs, state.timeMs + AGE_CHECK_MS_MIN))
+  return stream.partitions.length
+}
+
+function trimBySize(state: State, { retention: { count, bytes } }: Stream, partition: Partition): void {
+  trim(state, partition, partition.next - count)
+  if (partition.bytes > bytes) trim(state, partition, partition.offsetKeeping(bytes))
+}
+
+function trim(state: State, partition: Partition, first: number): void {
+  const before = partition.runs
+  partition.trim(first)
+  state.streamRuns += partition.runs - before
+}

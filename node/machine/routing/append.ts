@@ -1,0 +1,32 @@
+/** The route of an append: that of its topic, and the stream that it names. */
+import type { CommonAttributes } from '../../../wire/message/attributes.ts'
+import { destinedExchange, destinedQueue } from '../../../wire/model/destination.ts'
+import { streamNameProblem } from '../../../wire/model/names.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import type { Route, Session, State } from '../state/state.ts'
+import { lack } from './authorize.ts'
+import { noSuchStream } from './streams.ts'
+
+/** Returns `route`, that of the destination, unless the attributes name a stream. */
+export function appendRoute(
+  state: State,
+  session: Session,
+  route: Route,
+  destination: string,
+  attributes: CommonAttributes | undefined,
+): Route | Rejection {
+  if (attributes?.stream === undefined) return route
+  const { stream: name, delayMs, deliverAtMs } = attributes
+  const forbidden = streamNameProblem(name) === undefined ? lack(state, session, 'queues', name) : undefined
+  if (forbidden !== undefined) return forbidden
+  const target = state.streams.get(name)
+  if (target === undefined) return noSuchStream(name)
+  if (destinedQueue(destination) !== undefined || destinedExchange(destination) !== undefined) {
+    return { code: 'Validation', message: 'an append needs a topic' }
+  }
+  if (delayMs !== undefined || deliverAtMs !== undefined) {
+    return { code: 'Validation', message: 'an append cannot be delayed, since it returns the offset' }
+  }
+  const { streams = [] } = route
+  return { ...route, target, streams: streams.includes(target) ? streams : [...streams, target] }
+}

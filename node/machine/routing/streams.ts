@@ -1,0 +1,32 @@
+/** The streams that get a message, beside its queues. */
+import { streamNameProblem } from '../../../wire/model/names.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import type { Route, State } from '../state/state.ts'
+
+/** Adds the streams that are bound to one of the topics. */
+export function withBoundStreams({ streamBindings }: State, route: Route, topics: readonly string[]): Route {
+  const visits = streamBindings.visits
+  const streams = [...new Set(topics.flatMap((topic) => [...streamBindings.match(topic)]))].sort((a, b) => a.id - b.id)
+  const cost = route.cost + streamBindings.visits - visits + streams.length
+  return streams.length === 0 ? { ...route, cost } : { ...route, cost, streams }
+}
+
+/** Quotes the name only if it is valid. */
+export function noSuchStream(name: string): Rejection {
+  const problem = streamNameProblem(name)
+  if (problem !== undefined) return { code: 'Validation', message: problem }
+  return { code: 'NotFound', message: `there is no stream '${name}'` }
+}
+
+/** The queues and streams that store a message. */
+export type Takers = Pick<Route, 'queues' | 'streams'>
+
+/** The number of queues and streams. */
+export function countOf({ queues, streams }: Takers): number {
+  return queues.length + (streams?.length ?? 0)
+}
+
+/** Whether a message on this route is stored anywhere. */
+export function isStored({ queues, streams }: Takers): boolean {
+  return queues.length > 0 || streams !== undefined
+}
