@@ -69,6 +69,11 @@ class ReadMessage extends LazyContent implements StreamMessage<unknown> {
     offsets[this.partition] = this.offset + 1
     return formatPosition({ source, offsets })
   }
+
+  protected override shownFields(): object {
+    const { partition, offset, key } = this
+    return { partition, offset, ...(key !== undefined && { key }) }
+  }
 }
 
 /** The next offset of each partition after the messages of the page. */

@@ -27,6 +27,7 @@ describe('the registry of errors', () => {
       'Draining true not-applied',
       'SessionLost false unknown',
       'LeaseLost false unknown',
+      'OffsetGone false not-applied',
       'Cancelled false not-applied',
       'Aborted false unknown',
       'Closed false not-applied',

@@ -13,7 +13,7 @@ export interface RetentionLimits {
   readonly count?: number | undefined
 }
 
-export const RETENTION_LIMITS: readonly (keyof RetentionLimits)[] = ['ageMs', 'bytes', 'count']
+const RETENTION_LIMITS: readonly (keyof RetentionLimits)[] = ['ageMs', 'bytes', 'count']
 
 /** Returns why this value is not a map of retention limits. An empty map keeps messages forever. */
 export function retentionProblem(value: unknown): string | undefined {

@@ -36,7 +36,8 @@ export class StreamReads {
   /** Calls `done` as soon as a read would have a result or an error, and after the cursor's `waitMs` at the latest. */
   whenReadable(name: string, cursor: StreamCursor, done: () => void): void {
     const plan = this.#machine.planRead(name, cursor, 1, 1)
-    if (plan === undefined || plan.gap !== undefined || plan.runs.length > 0 || cursor.waitMs === 0) return done()
+    if (plan === undefined || plan.gap !== undefined || plan.runs.length > 0) return done()
+    if (cursor.ends?.every((end, partition) => plan.offsets[partition]! >= end)) return done()
     const waiting = this.#waiting.get(name) ?? new Set()
     const end = () => {
       cancel()
