@@ -4,7 +4,8 @@ import type { MessageRun } from '../../node/machine/backlog/order-key.ts'
 import { CheckpointReader, Machine, type Schedule } from '../../node/machine/index.ts'
 import { brokenInvariants, invariants } from '../../node/machine/invariants.ts'
 import { DedupKey } from '../../node/machine/state/dedup-key.ts'
-import type { Consumer, Queue, Session, State } from '../../node/machine/state/state.ts'
+import { type Consumer, type Queue, type Session, type State, Stream } from '../../node/machine/state/state.ts'
+import { Partition } from '../../node/machine/stream/partition.ts'
 import { isInvariantError } from '../../raft/index.ts'
 import { World } from './support/world.ts'
 
@@ -69,6 +70,17 @@ function firstOf({ backlog }: Queue): MessageRun {
 
 function bindToExchange({ exchanges }: State, to: Queue): void {
   exchanges.bind({ from: exchanges.get('amq.direct')!, to, key: 'k', arguments: '{}' })
+}
+
+/** Adds a stream that breaks no invariant, with two runs of one message and ten bytes each. */
+function addStream(state: State, name = 's'): Stream {
+  const stream = new Stream(7, name, '', { ageMs: Infinity, bytes: Infinity, count: Infinity })
+  const partition = new Partition()
+  for (const index of [1, 2]) partition.append({ index, position: 0, count: 1, bytes: 10 }, 0, 0)
+  stream.partitions.push(partition)
+  state.streams.set(name, stream)
+  state.streamRuns += 2
+  return stream
 }
 
 /** By the number of the invariant: changes that break it, perhaps together with others. */
@@ -215,10 +227,23 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
       state.schedules.set({ ...schedule, id: 8, revision: 8 })
     },
   ],
+  32: [
+    ({ state, queue }) => addStream(state, queue.name),
+    ({ state }) => addStream(state).delayed++,
+    ({ state }) => addStream(state).bindings.add('a'),
+    ({ state }) => addStream(state).partitions[0]!.trim(1),
+    ({ state }) => state.timers.set(addStream(state).delays.machine.timer, 1e12),
+    ({ state }) => Object.assign(addStream(state).retention, { count: 1 }),
+    ({ state }) => Object.assign(addStream(state).retention, { bytes: 10 }),
+    ({ state }) => Object.assign(addStream(state).retention, { ageMs: 5 }),
+  ],
 }
 
 it('no invariant is broken by a state that the machine made', () => {
-  expect(brokenInvariants(scene().state)).toEqual([])
+  const { state } = scene()
+  expect(brokenInvariants(state)).toEqual([])
+  addStream(state)
+  expect(brokenInvariants(state)).toEqual([])
 })
 
 it('each invariant has a number of its own, and a state that breaks it', () => {

@@ -8,18 +8,28 @@ import { overload } from './random/overload.ts'
 import { applyWithRestarts, logAndUpgrades, type Restart } from './random/restarts.ts'
 import { attributeValues } from './random/settings.ts'
 import { applyToBoth } from './support/beside-model.ts'
+import { expectStreamReferences } from './support/streams.ts'
 
 /** Logs are added in batches until they have reached everything. So a change of the machine needs no other seed. */
 const BATCH_LOGS = 10
 const BATCHES_MAX = 40
 const OVERLOADS_PER_BATCH_MAX = 3
+/** The model knows which messages are left only after the entries at which it is compared, such as every eighth. */
+const REFERENCES_EVERY = 16
 
 describe('random logs of all features together', () => {
   it('do on the machine what the model says, through upgrades and restarts, and reach every row of every table', () => {
     const coverage = new Coverage()
     let checkpoints: Restart[] = []
     const property = fc.property(logAndUpgrades, ({ log, upgrades }) => {
-      const applied = applyToBoth(log, (_, model) => coverage.seeState(model), upgrades)
+      const applied = applyToBoth(
+        log,
+        (machine, model, index) => {
+          coverage.seeState(model)
+          if (model.streams.length > 0 && index % REFERENCES_EVERY === 0) expectStreamReferences(machine, model)
+        },
+        upgrades,
+      )
       coverage.seeLog(applied)
       const restarts = applyWithRestarts(applied, randomOf(log))
       for (const each of restarts) coverage.seeCheckpoint(each)

@@ -19,6 +19,7 @@ import {
 import { applyScheduleCommand } from './schedules.ts'
 import { applyToMessages } from './single-messages.ts'
 import { ANY_TEXT, type ModelQueue, type ModelSession, type ModelState } from './state.ts'
+import { applyStreamCommand, isStreamCommand } from './streams.ts'
 import { mayCommand, mayRedriveAll, removeUser, setUser } from './users.ts'
 import { applyHostCommand } from './virtual-hosts.ts'
 
@@ -51,9 +52,11 @@ export function applyCommand(
 ): CommandResult | undefined {
   if (model.machineVersion < 4 && sinceVersion4.includes(command.type)) return invalid('no such command')
   if (model.machineVersion < 5 && 'virtualHost' in command) return invalid('no such command')
-  if (model.machineVersion < 5 && /(Messages|Schedule)$/.test(command.type)) return invalid('no such command')
+  if (model.machineVersion < 5 && /(Messages|Schedule|Stream|Retention)$/.test(command.type))
+    return invalid('no such command')
   if (!mayCommand(model, session, command)) return { code: 'Forbidden', message: ANY_TEXT }
   if (isExchangeCommand(command)) return applyExchangeCommand(model, session, command)
+  if (isStreamCommand(command)) return applyStreamCommand(model, session, command)
   switch (command.type) {
     case 'declareQueue':
       return declare(model, session, command.queue, command)

@@ -13,6 +13,7 @@ import {
   type ModelQueue,
   type ModelSession,
   type ModelState,
+  type ModelStream,
   matches,
 } from './state.ts'
 
@@ -155,6 +156,14 @@ export function queuesReached(
   return model.queues.filter(({ name, patterns }) => {
     const hasTopic = keys.some((key) => [...patterns].some((pattern) => matchesKey(pattern, key)))
     return bindings.some(({ to }) => to === `#${name}`) || (reached.includes('amq.topic') && hasTopic)
+  })
+}
+
+/** The streams that are bound to a key with which the message reaches `amq.topic`. */
+export function streamsReached(model: ModelState, destination: ExchangeDestination): ModelStream[] {
+  return model.streams.filter(({ patterns }) => {
+    const hasTopic = destination.keys.some((key) => [...patterns].some((pattern) => matchesKey(pattern, key)))
+    return hasTopic && reachesTopics(model, destination)
   })
 }
 

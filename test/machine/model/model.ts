@@ -18,7 +18,7 @@ import { isFull, overflowOf, rejects, roundedBytes } from './capacity.ts'
 import { applyCommand } from './commands.ts'
 import { lastingPriority, rememberedBy } from './dead-letters.ts'
 import { acceptDeliveries, endReceives } from './deliveries.ts'
-import { queuesReached, rejectionOfExchange } from './exchanges.ts'
+import { queuesReached, rejectionOfExchange, streamsReached } from './exchanges.ts'
 import { dropOldest, hasArrivals } from './limits.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem, topicProblem } from './names.ts'
 import { type CommandResult, create, deleteQueue, endConsumer, isTarget, use } from './queues.ts'
@@ -27,7 +27,16 @@ import { expiryOrder, nextThrottleEndMs } from './round-robin.ts'
 import { fire } from './schedules.ts'
 import { applyNodeCommand, close, endGrace, endLease } from './sessions.ts'
 import { arrive, continueRedrive, enqueueLater, expire, join, sendDeadLetter, settle, timeOut } from './settlement.ts'
-import { ANY_TEXT, DEAD_LETTERS, type ErrorLocation, type ModelQueue, type ModelSession, ModelState } from './state.ts'
+import {
+  ANY_TEXT,
+  DEAD_LETTERS,
+  type ErrorLocation,
+  type ModelQueue,
+  type ModelSession,
+  ModelState,
+  type ModelStream,
+} from './state.ts'
+import { dueTimesOf, partitionOf, passTime, rejectionOfAppend, storeIn } from './streams.ts'
 import { attributesAsRead } from './texts.ts'
 import { mayPublish } from './users.ts'
 
@@ -57,8 +66,22 @@ function needsVersion4(frame: TestFrame): boolean {
   return frame.kind === 'publish' && frame.topics.some((_, i) => Object.keys(attributesOf(frame, i)).length > 0)
 }
 
+function needsVersion5(frame: TestFrame): boolean {
+  if (frame.kind !== 'publish') return false
+  const hasAppends = frame.topics.some((_, i) => attributesOf(frame, i).stream !== undefined)
+  return hasAppends || (frame.acks ?? []).some(({ rejected }) => rejected !== undefined)
+}
+
+/** The outcome of appends that follow each other in a frame and in a partition, and the number of the last one. */
+interface Receipt {
+  readonly stream: ModelStream
+  readonly result: { readonly partition: number; readonly offset: number; count: number }
+  readonly last: number
+}
+
 export class Model extends ModelState {
   private isTransacting = false
+  private receipt: Receipt | undefined
 
   /** From now on the rules of this version hold. */
   raise(version: number): void {
@@ -80,6 +103,8 @@ export class Model extends ModelState {
     this.clockMs = clockMs
     this.expected = []
     this.failing = new Set()
+    this.changedStreams = new Set()
+    passTime(this)
     for (let due = this.nextDue(); due !== undefined && due.atMs <= this.timeMs; due = this.nextDue()) {
       due.happen()
       this.endServed()
@@ -92,6 +117,7 @@ export class Model extends ModelState {
 
   apply(frame: TestFrame): void {
     this.frame++
+    this.receipt = undefined
     if (frame.kind === 'node') applyNodeCommand(this, frame.command)
     else if (frame.kind === 'fire') this.fire(frame)
     else this.applyClientFrame(frame)
@@ -134,12 +160,14 @@ export class Model extends ModelState {
   dueMs(): number | undefined {
     const waits = this.consumers.filter((each) => !each.served && each.waitUntilMs !== undefined)
     const times = [this.nextDue()?.atMs, ...waits.map((each) => each.waitUntilMs)].filter((each) => each !== undefined)
+    times.push(...dueTimesOf(this, 'timeMs'))
     return times.length === 0 ? undefined : Math.min(...times)
   }
 
   /** The wall-clock time of the next scheduled message. Undefined: there is none. */
   scheduledMs(): number | undefined {
-    return this.nextScheduled()?.atMs
+    const atMs = Math.min(this.nextScheduled()?.atMs ?? Infinity, ...dueTimesOf(this, 'clockMs'))
+    return atMs === Infinity ? undefined : atMs
   }
 
   private nextScheduled() {
@@ -246,6 +274,7 @@ export class Model extends ModelState {
     fire(this, frame, (queues, { definition: { ttlMs } }) => {
       const { destination, attributes, bytes } = frame.message!
       this.route(queues, destination, this.frame * 2 ** 20, { ...attributes, ttlMs }, bytes.length, bytes.length)
+      this.storeInStreams(frame.session, destination, this.frame * 2 ** 20, attributes ?? {}, bytes.length)
     })
   }
 
@@ -256,8 +285,7 @@ export class Model extends ModelState {
       this.expected.push({ type: 'staleFrame', session: frame.session, epoch: frame.epoch })
       return
     }
-    const needsVersion5 = frame.kind === 'publish' && frame.acks?.some(({ rejected }) => rejected !== undefined)
-    if ((this.machineVersion < 4 && needsVersion4(frame)) || (this.machineVersion < 5 && needsVersion5)) {
+    if ((this.machineVersion < 4 && needsVersion4(frame)) || (this.machineVersion < 5 && needsVersion5(frame))) {
       const sequence = frame.kind === 'settle' ? 0 : frame.sequence
       const outcome = { sequence, code: 'Protocol', message: `a ${frame.kind} frame that does not decode` } as const
       this.expected.push({ type: 'outcome', to, outcome })
@@ -311,19 +339,40 @@ export class Model extends ModelState {
     if (rejection !== undefined) {
       this.keep(session, to, { sequence, ...rejection })
       if (rejection.code === 'QueueFull')
-        this.enqueueWhereNotFull(topic, this.frame * 2 ** 20 + i, attributes, bytes, length)
+        this.enqueueWhereNotFull(session, topic, this.frame * 2 ** 20 + i, attributes, bytes, length)
     } else if (former !== undefined) {
       this.keep(session, to, { sequence, result: { session: former.session, sequence: former.sequence } })
     } else {
       this.route(this.queuesOf(topic), topic, this.frame * 2 ** 20 + i, attributes, bytes, length)
+      const stream = this.streamNamed(attributes.stream)
+      if (stream !== undefined && !this.isTransacting) this.reportOffset(session, to, stream, attributes.key, i)
+      this.storeInStreams(session.id, topic, this.frame * 2 ** 20 + i, attributes, length)
       const { dedupId, dedupMs = 0 } = attributes
-      if (dedupId === undefined || this.queuesOf(topic).length === 0) return
-      const id = this.nameOf(topic, dedupId)
+      if (dedupId === undefined || !this.isStored(topic, attributes)) return
+      const id = this.nameOf(topic, attributes)
       // An id without a deduplication window counts against no quota.
       const user = this.machineVersion < 5 || dedupMs === 0 ? '' : session.user
       const queue = destinedQueue(topic) === undefined ? undefined : this.queuesOf(topic)[0]
-      this.published.push({ id, session: session.id, sequence, untilMs: this.timeMs + dedupMs, user, queue })
+      this.published.push({ id, session: session.id, sequence, untilMs: this.timeMs + dedupMs, user, queue, stream })
     }
+  }
+
+  /** Call it before message `i` of the frame is appended. */
+  private reportOffset(
+    session: ModelSession,
+    to: Attachment,
+    stream: ModelStream,
+    key: string | undefined,
+    i: number,
+  ): void {
+    const partition = partitionOf(stream, key, session.id)
+    const { receipt } = this
+    const isContinued = receipt?.stream === stream && receipt.last === i - 1 && receipt.result.partition === partition
+    const offset = stream.partitions[partition]!.messages.length
+    const result = isContinued ? receipt.result : { partition, offset, count: 0 }
+    result.count++
+    this.receipt = { stream, result, last: i }
+    if (!isContinued) this.keep(session, to, { sequence: session.lastSequence, result })
   }
 
   /** Applies a transaction atomically. A rejected one has one outcome, for its first message. */
@@ -366,12 +415,13 @@ export class Model extends ModelState {
     const ids = new Set<string>()
     for (const [i, topic] of frame.topics.entries()) {
       const attributes = attributesAsRead(attributesOf(frame, i), this.machineVersion)
-      const id = this.nameOf(topic, `${attributes.dedupId}`)
-      if (ids.has(id)) continue
-      const rejection = this.rejectionOf(session, topic, attributes, bytesOf(frame, i), ahead)
+      const id = this.nameOf(topic, attributes)
+      const rejection = ids.has(id)
+        ? this.rejectionOfDestination(session, topic, attributes)
+        : this.rejectionOf(session, topic, attributes, bytesOf(frame, i), ahead)
       if (rejection !== undefined) return { ...rejection, message: ANY_TEXT }
-      if (this.formerOf(topic, attributes) !== undefined) continue
-      if (attributes.dedupId && attributes.dedupMs && this.queuesOf(topic).length > 0) ids.add(id)
+      if (ids.has(id) || this.formerOf(topic, attributes) !== undefined) continue
+      if (attributes.dedupId && attributes.dedupMs && this.isStored(topic, attributes)) ids.add(id)
       for (const queue of this.isLater(attributes) ? [] : this.queuesOf(topic)) {
         ahead.set(queue, [...(ahead.get(queue) ?? []), bytesOf(frame, i)])
       }
@@ -379,26 +429,24 @@ export class Model extends ModelState {
     return ids.size > 0 ? excessOf(this, session.user, 'dedupIds', ids.size) : undefined
   }
 
-  /** A queue that was deleted and made again has not got the first message. */
-  private nameOf(topic: string, dedupId: string): string {
+  /** A queue or stream that was deleted and made again has not got the first message. */
+  private nameOf(topic: string, { dedupId, stream }: MessageAttributes): string {
+    if (stream !== undefined) return `${this.streamNamed(stream)?.id} ${dedupId}`
     if (destinedQueue(topic) !== undefined) return `${this.queuesOf(topic)[0]?.id} ${dedupId}`
     const way = destinedExchange(topic)
     return `${way === undefined ? topic : exchangeDestination({ ...way, headers: undefined })} ${dedupId}`
   }
 
   /** The message that was stored under the same `dedupId`. */
-  private formerOf(topic: string, { dedupId }: MessageAttributes): ModelState['published'][number] | undefined {
-    if (dedupId === undefined) return undefined
-    return this.published.find(({ id, untilMs }) => id === this.nameOf(topic, dedupId) && untilMs > this.timeMs)
+  private formerOf(topic: string, attributes: MessageAttributes): ModelState['published'][number] | undefined {
+    if (attributes.dedupId === undefined) return undefined
+    return this.published.find(({ id, untilMs }) => id === this.nameOf(topic, attributes) && untilMs > this.timeMs)
   }
 
-  /** `ahead`: the sizes of messages that are enqueued before this one. */
-  private rejectionOf(
+  private rejectionOfDestination(
     session: ModelSession,
     topic: string,
     attributes: MessageAttributes,
-    bytes: number,
-    ahead?: ReadonlyMap<ModelQueue, readonly number[]>,
   ): CommandResult | undefined {
     if (!mayPublish(this, session, topic)) return { code: 'Forbidden', message: ANY_TEXT }
     const queue = this.machineVersion >= 4 ? destinedQueue(topic) : undefined
@@ -410,15 +458,29 @@ export class Model extends ModelState {
     if (queue !== undefined && this.queueNamed(queue) === undefined) {
       return { code: 'NotFound', message: `there is no queue '${queue}'` }
     }
+    return rejectionOfAppend(this, session, topic, attributes)
+  }
+
+  /** `ahead`: the sizes of messages that are enqueued before this one. */
+  private rejectionOf(
+    session: ModelSession,
+    topic: string,
+    attributes: MessageAttributes,
+    bytes: number,
+    ahead?: ReadonlyMap<ModelQueue, readonly number[]>,
+  ): CommandResult | undefined {
+    const rejection = this.rejectionOfDestination(session, topic, attributes)
+    if (rejection !== undefined) return rejection
     // A message that was stored before is confirmed, even if no queue would take it any more.
     if (this.formerOf(topic, attributes) !== undefined) return undefined
     const { delayMs, deliverAtMs = 0, requireQueue } = attributes
     const isTwice = delayMs !== undefined && attributes.deliverAtMs !== undefined
     if (isTwice || deliverAtMs > this.clockMs + YEAR_MS) return { code: 'Validation', message: ANY_TEXT }
     const queues = this.queuesOf(topic)
-    if (requireQueue && queues.length === 0) return { code: 'Unroutable', message: ANY_TEXT }
+    const isStored = this.isStored(topic, attributes)
+    if (requireQueue && !isStored) return { code: 'Unroutable', message: ANY_TEXT }
     // The ids of a transaction count together, at its end.
-    const isNewId = attributes.dedupId !== undefined && queues.length > 0 && !this.isTransacting
+    const isNewId = attributes.dedupId !== undefined && isStored && !this.isTransacting
     const excess = isNewId ? excessOf(this, session.user, 'dedupIds') : undefined
     if (excess !== undefined) return excess
     const mustWait = !this.isLater(attributes) && queues.some((each) => isFull(this, each, bytes, ahead?.get(each)))
@@ -437,8 +499,32 @@ export class Model extends ModelState {
     return queuesReached(this, destinedExchange(topic) ?? { exchange: 'amq.topic', keys: [topic] })
   }
 
-  /** Handles a publish that some full queues reject. Behind an exchange, the other queues still get the message. */
+  /** The streams that are bound to the topic, and the one that an append names. */
+  private streamsOf(topic: string, { stream: name }: MessageAttributes): ModelStream[] {
+    if (destinedQueue(topic) !== undefined) return []
+    const bound = streamsReached(this, destinedExchange(topic) ?? { exchange: 'amq.topic', keys: [topic] })
+    return this.streams.filter((stream) => stream.name === name || bound.includes(stream))
+  }
+
+  private isStored(topic: string, attributes: MessageAttributes): boolean {
+    return this.queuesOf(topic).length + this.streamsOf(topic, attributes).length > 0
+  }
+
+  private storeInStreams(
+    sender: number,
+    topic: string,
+    position: number,
+    attributes: MessageAttributes,
+    bytes: number,
+  ): void {
+    for (const stream of this.streamsOf(topic, attributes)) {
+      storeIn(this, stream, sender, { index: this.index, position, bytes }, attributes)
+    }
+  }
+
+  /** Handles a publish that some full queues reject. Behind an exchange, the other queues and the streams still get it. */
   private enqueueWhereNotFull(
+    session: ModelSession,
     topic: string,
     position: number,
     attributes: MessageAttributes,
@@ -452,6 +538,7 @@ export class Model extends ModelState {
     if (isShared) {
       const others = queues.filter((queue) => !full.includes(queue))
       this.route(others, topic, position, attributes, bytes, length)
+      this.storeInStreams(session.id, topic, position, attributes, length)
     }
     for (const queue of isShared ? full : full.slice(0, 1)) {
       if (overflowOf(this, queue) !== 'reject-dead-letter') continue

@@ -110,9 +110,9 @@ export function declare(
   if (exclusive) takeOver(model, name, session, durable)
   const existing = model.queueNamed(name)
   if (existing === undefined) {
-    const excess = excessOf(model, session.user, 'queues')
-    if (excess === undefined) create(model, name, durable, owner, session.user)
-    return excess
+    const obstacle = obstacleToCreation(model, session, name)
+    if (obstacle === undefined) create(model, name, durable, owner, session.user)
+    return obstacle
   }
   if (existing.owner !== undefined && existing.owner !== session) return foreign(name)
   if (existing.durable === durable && existing.owner === owner) {
@@ -120,6 +120,10 @@ export function declare(
     return undefined
   }
   return { code: 'Precondition', message: `the queue '${name}' exists with other settings` }
+}
+
+function obstacleToCreation(model: ModelState, { user }: ModelSession, name: string): CommandResult | undefined {
+  return model.streamNamed(name) ? { code: 'Precondition', message: ANY_TEXT } : excessOf(model, user, 'queues')
 }
 
 export function create(model: ModelState, name: string, durable = true, owner?: ModelSession, user = ''): ModelQueue {
@@ -175,8 +179,8 @@ export function configure(
     use(model, existing)
     if (isKept) return undefined
   }
-  const excess = existing === undefined ? excessOf(model, session.user, 'queues') : undefined
-  if (excess !== undefined) return excess
+  const obstacle = existing === undefined ? obstacleToCreation(model, session, name) : undefined
+  if (obstacle !== undefined) return obstacle
   const queue = existing ?? create(model, name, durable, exclusive ? session : undefined, session.user)
   queue.settings = settings
   use(model, queue)

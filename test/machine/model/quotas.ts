@@ -5,13 +5,14 @@ import type { Quota, QuotaUsage } from '../../../wire/model/quotas.ts'
 import { ANY_TEXT, type ModelState } from './state.ts'
 
 export function usageOf(model: ModelState, user: string): QuotaUsage {
-  // An id counts to the end of the second in which its time is over, and no longer than its queue is there.
-  const ids = model.published.filter(({ user: of, untilMs, queue }) => {
+  // An id counts to the end of the second in which its time is over, and no longer than its queue or stream is there.
+  const ids = model.published.filter(({ user: of, untilMs, queue, stream }) => {
     const isKept = Math.ceil(untilMs / 1000) * 1000 > model.timeMs
-    return of === user && isKept && (queue === undefined || model.queues.includes(queue))
+    const isGone = (queue && !model.queues.includes(queue)) || (stream && !model.streams.includes(stream))
+    return of === user && isKept && !isGone
   })
   return {
-    queues: model.queues.filter(({ creator }) => creator === user).length,
+    queues: [...model.queues, ...model.streams].filter(({ creator }) => creator === user).length,
     dedupIds: ids.length,
     connections: model.sessions.filter((each) => each.user === user && each.to !== undefined).length,
     schedules: model.schedules.filter(({ owner }) => owner === user).length,

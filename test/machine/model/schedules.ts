@@ -2,7 +2,7 @@
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { TestFrame } from '../support/frames.ts'
 import { isFull } from './capacity.ts'
-import { queuesReached } from './exchanges.ts'
+import { queuesReached, streamsReached } from './exchanges.ts'
 import { queueNameProblem, topicProblem } from './names.ts'
 import type { CommandResult } from './queues.ts'
 import { excessOf } from './quotas.ts'
@@ -21,13 +21,14 @@ function mayPublish(model: ModelState, { definition: { topic, queue }, owner: us
   return topic === undefined ? has(model, { user }, 'queues', queue) : has(model, { user }, 'publish', topic)
 }
 
-/** The queues that get a run, or why there are none. */
+/** The queues that get a run, or why neither a queue nor a stream gets it. */
 export function queuesOfSchedule(model: ModelState, schedule: Sender): ModelQueue[] | Code {
   const { topic, queue } = schedule.definition
   if (!mayPublish(model, schedule)) return 'Forbidden'
   if (topic === undefined) return model.queueNamed(queue!) === undefined ? 'NotFound' : [model.queueNamed(queue!)!]
-  const queues = queuesReached(model, { exchange: 'amq.topic', keys: [topic] })
-  return queues.length === 0 ? 'Unroutable' : queues
+  const destination = { exchange: 'amq.topic', keys: [topic] }
+  const queues = queuesReached(model, destination)
+  return queues.length + streamsReached(model, destination).length === 0 ? 'Unroutable' : queues
 }
 
 export function applyScheduleCommand(
@@ -89,7 +90,7 @@ function change(model: ModelState, schedule: ModelSchedule, changes: Partial<Mod
   model.expected.push({ type: 'scheduleChanged' })
 }
 
-/** `publish` stores the message of the frame in these queues. */
+/** `publish` stores the message of the frame in these queues, and in the streams of its topic. */
 export function fire(
   model: ModelState,
   frame: Extract<TestFrame, { kind: 'fire' }>,

@@ -12,6 +12,7 @@ import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import type { UserQuotas } from '../../../wire/model/quotas.ts'
 import type { DeniedPatterns, UserRights } from '../../../wire/model/rights.ts'
 import type { ScheduleDefinition } from '../../../wire/model/schedule.ts'
+import type { RetentionLimits } from '../../../wire/model/stream.ts'
 
 export interface ModelMessage {
   /** Where its body is in the log. */
@@ -236,6 +237,37 @@ export interface ModelSchedule {
   lastRunMs: number
 }
 
+/** Where a message is in the log, and its size. */
+export interface LoggedMessage {
+  readonly index: number
+  readonly position: number
+  readonly bytes: number
+}
+
+export interface ModelPartition {
+  /** All messages that it ever got, by offset, with the times at which it got them. */
+  readonly messages: (LoggedMessage & { readonly timeMs: number; readonly wallMs: number })[]
+  /** The messages below `first` must be gone. Those below `firstMax` have reached their age, and may be gone. */
+  first: number
+  firstMax: number
+}
+
+export interface ModelStream {
+  readonly id: number
+  readonly name: string
+  readonly creator: string
+  retention: RetentionLimits
+  readonly patterns: Set<string>
+  readonly partitions: ModelPartition[]
+  /** In the order of the log. */
+  delayed: {
+    readonly message: LoggedMessage
+    readonly partition: ModelPartition
+    readonly clock: 'timeMs' | 'clockMs'
+    readonly atMs: number
+  }[]
+}
+
 export interface ModelOverride {
   readonly pattern: string
   readonly settings: ChangeableSettings
@@ -276,6 +308,7 @@ export class ModelState {
   users: ModelUser[] = []
   sessions: ModelSession[] = []
   queues: ModelQueue[] = []
+  streams: ModelStream[] = []
   /** What operators have set, in order. */
   overrides: ModelOverride[] = []
   consumers: ModelConsumer[] = []
@@ -301,6 +334,8 @@ export class ModelState {
     readonly user: string
     /** The queue that it was sent to by name. */
     readonly queue: ModelQueue | undefined
+    /** The stream that it was appended to. */
+    readonly stream: ModelStream | undefined
   }[] = []
   /** What became of all copies that were ever put into queues, and how often a message failed. */
   readonly totals = {
@@ -322,11 +357,17 @@ export class ModelState {
   expected: Effect[] = []
   /** Queues in which a message has failed for the twentieth time in this entry. */
   failing = new Set<string>()
+  /** Streams that got a message or were deleted in this entry. */
+  changedStreams = new Set<ModelStream>()
   /** Effects that come after all others of the frame. */
   cancelled: Effect[] = []
 
   queueNamed(name: string): ModelQueue | undefined {
     return this.queues.find((each) => each.name === name)
+  }
+
+  streamNamed(name: string | undefined): ModelStream | undefined {
+    return this.streams.find((each) => each.name === name)
   }
 
   /** The messages that a consumer holds, in the order in which it got them. */

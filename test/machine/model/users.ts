@@ -17,6 +17,7 @@ import { hostOfDefault, namedQueues } from './namespaces.ts'
 import { endConsumer, isTarget } from './queues.ts'
 import { has, mayHaveLettersOf } from './rights.ts'
 import { ANY_TEXT, DEAD_LETTERS, type ModelQueue, type ModelSession, type ModelState, type ModelUser } from './state.ts'
+import { mayUseStream } from './streams.ts'
 
 type CommandResult = Omit<OutcomeNotice, 'sequence'>
 type CommandOf<T extends ControlCommand['type']> = Extract<ControlCommand, { readonly type: T }>
@@ -164,6 +165,14 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Co
       const passed = isFiltered && patternProblem(key) === undefined ? key : '#'
       return mayTake(model, session, command) && uses(queue) && mayLead(model, session, toExchange, passed)
     }
+    case 'declareStream':
+    case 'bindStream':
+    case 'unbindStream':
+      return mayUseStream(model, session, command.stream)
+    case 'setRetention':
+      return mayUseStream(model, session, command.stream) || has(model, session, 'manage')
+    case 'deleteStream':
+      return has(model, session, 'manage')
     // These check their own rights.
     case 'setSchedule':
     case 'removeSchedule':

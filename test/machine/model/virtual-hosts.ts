@@ -20,6 +20,7 @@ export function applyHostCommand(model: ModelState, command: HostCommand): Comma
   const isInside = (name: string | undefined) => name?.startsWith(`${host}.`) === true
   const exchanges = model.exchanges.filter(({ name }) => isInside(name) && !isBuiltIn(model, name))
   const queues = model.queues.filter(({ name }) => isInside(name))
+  const hasStreams = model.streams.some(({ name }) => isInside(name))
   const targets = [
     ...model.exchanges.map(({ alternate }) => alternate),
     ...[...model.queues, ...model.overrides].map(({ settings: { deadLetter: to } }) => {
@@ -28,7 +29,7 @@ export function applyHostCommand(model: ModelState, command: HostCommand): Comma
   ]
   if (command.type === 'removeVirtualHost') {
     if (!model.virtualHosts.includes(host)) return { code: 'NotFound', message: ANY_TEXT }
-    const isEmpty = exchanges.length === 0 && queues.every(({ owner }) => owner !== undefined)
+    const isEmpty = exchanges.length === 0 && !hasStreams && queues.every(({ owner }) => owner !== undefined)
     const isRoutedTo = targets.some((name) => name?.startsWith(`${host}.amq.`))
     if (command.keep ? isRoutedTo : !isEmpty) return { code: 'Precondition', message: ANY_TEXT }
     for (const [name] of builtIn) deleteExchange(model, `${host}.amq.${name}`)
@@ -37,7 +38,7 @@ export function applyHostCommand(model: ModelState, command: HostCommand): Comma
   }
   if (model.virtualHosts.includes(host)) return undefined
   const isNamed = targets.some(isInside) || model.overrides.some(({ pattern }) => isInside(pattern))
-  const isInUse = isNamed || exchanges.length + queues.length > 0
+  const isInUse = isNamed || hasStreams || exchanges.length + queues.length > 0
   if (exchanges.some(({ name }) => name.startsWith(`${host}.amq.`)) || (isInUse && !command.adopt)) {
     return { code: 'Precondition', message: ANY_TEXT }
   }

@@ -7,6 +7,7 @@ import { consumerOf, type Draw, PATTERNS, QUEUES, queueOf, type Rows, withoutUnd
 import { exchangeRows } from './exchanges.ts'
 import { scheduleRows } from './schedules.ts'
 import { drawSettings } from './settings.ts'
+import { streamRows } from './streams.ts'
 import { userRows } from './users.ts'
 
 const NAME_PATTERNS = ['a', 'a', '#', '*', 'b.*', 'b.#', 'b.c', '*.c', 'e', 'no good']
@@ -15,11 +16,13 @@ export const commandRows: Rows<ControlCommand> = {
   ...exchangeRows,
   ...userRows,
   ...scheduleRows,
-  declareQueue: ({ random }) => {
+  ...streamRows,
+  declareQueue: ({ random, model }) => {
     // Subscriptions make such queues for themselves.
     const own = random.maybe(0.15, 'sub.1', 'sub.2')
     const exclusive = own === undefined ? random.maybe(0.3, true, false) : true
-    return { queue: own ?? random.pick(QUEUES), durable: random.maybe(0.4, true, false), exclusive }
+    const queue = own ?? random.maybe(0.1, ...model.streams)?.name ?? random.pick(QUEUES)
+    return { queue, durable: random.maybe(0.4, true, false), exclusive }
   },
   configureQueue: (draw) => {
     const { random, model } = draw
@@ -165,6 +168,8 @@ const weights = {
   deleteQueue: 1.5,
   setUser: 2,
   cancel: 2,
+  declareStream: 2,
+  deleteStream: 0.7,
   removeUser: 0.5,
   removeVirtualHost: 0.5,
   closeSession: 0.7,

@@ -7,9 +7,10 @@ import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { queueSettings } from '../../../wire/model/queue-settings.ts'
 import { quotaNouns } from '../../../wire/model/quotas.ts'
 import { patternRights, plainRights } from '../../../wire/model/rights.ts'
+import { RETENTION_LIMITS } from '../../../wire/model/stream.ts'
 import { Model } from '../model/model.ts'
 import { nextOf, nextThrottleEndMs } from '../model/round-robin.ts'
-import type { ModelMessage, ModelQueue, ModelSchedule } from '../model/state.ts'
+import type { ModelMessage, ModelQueue, ModelSchedule, ModelStream } from '../model/state.ts'
 import type { Applied, SentFrame } from '../support/beside-model.ts'
 import { attributesOf } from '../support/frames.ts'
 import { commandRows } from './commands.ts'
@@ -56,6 +57,28 @@ const scheduleStates: Readonly<Record<string, (schedule: ModelSchedule) => boole
   'a run on request waits': ({ requested }) => requested > 0,
 }
 
+const streamStates: Readonly<Record<string, (stream: ModelStream, model: Model) => boolean>> = {
+  ...Object.fromEntries(
+    RETENTION_LIMITS.map((limit) => [
+      `a stream has removed messages by ${limit} alone`,
+      ({ retention, partitions }: ModelStream) =>
+        Object.keys(retention).join() === limit && partitions.some(({ first }) => first > 0),
+    ]),
+  ),
+  'a stream keeps a message beyond its age': ({ partitions }) => partitions.some((each) => each.first < each.firstMax),
+  'several partitions have messages': ({ partitions }) =>
+    partitions.filter((each) => each.messages.length > 0).length > 1,
+  'a message for a stream is delayed': ({ delayed }) => delayed.some(({ clock }) => clock === 'timeMs'),
+  'a message for a stream waits for the wall clock': ({ delayed }) => delayed.some(({ clock }) => clock === 'clockMs'),
+  'a delayed message got its offset after a later one': ({ partitions }) =>
+    partitions.some(({ messages }) => messages.some(({ index }, i) => index < (messages[i - 1]?.index ?? 0))),
+  'a stream counts for a user': ({ creator }) => creator !== '',
+  'a dedup id counts for a stream': (stream, { published }) => published.some((each) => each.stream === stream),
+}
+
+/** The kinds of frames that must have stored a message in a stream. */
+const STREAM_SOURCES = ['a topic', 'an exchange', 'an append', 'a transaction', 'a schedule', 'a full queue']
+
 const EFFECTS = [
   ...['attached', 'attachRefused Precondition', 'attachRefused SessionLost', 'bootRefused', 'staleFrame', 'gap'],
   ...['closed', 'moved', 'nodeLost', 'socketClosed'].map((reason) => `detached ${reason}`),
@@ -70,6 +93,7 @@ const EFFECTS = [
     'audited',
     'deadLettered',
     'userChanged',
+    'streamChanged',
   ],
   ...['DiskFull', 'Forbidden', 'HeadersNeeded', 'LeaseLost', 'NotFound'].map((code) => `outcome ${code}`),
   ...['Precondition', 'Protocol', 'QueueFull', 'Unroutable', 'Validation'].map((code) => `outcome ${code}`),
@@ -86,8 +110,10 @@ export class Coverage {
     ...Object.keys(messageStates),
     ...Object.keys(queueStates),
     ...Object.keys(scheduleStates),
+    ...Object.keys(streamStates),
+    ...texts('a stream got a message with', STREAM_SOURCES),
     ...texts('a rejection by the quota for', Object.values(quotaNouns)),
-    ...countsOf({ count: 1, full: 1, orphaned: 1 }),
+    ...countsOf({ count: 1, full: 1, orphaned: 1, partition: 1, offset: 1 }),
     ...EFFECTS.map((effect) => `effect ${effect}`),
     // No message of these logs fails as often as that.
     ...Object.keys(new Machine().totals).flatMap((name) => (name === 'failedOften' ? [] : [`total ${name}`])),
@@ -99,6 +125,9 @@ export class Coverage {
     }
     for (const [state, holds] of Object.entries(scheduleStates))
       if (model.schedules.some(holds)) this.missing.delete(state)
+    for (const [state, holds] of Object.entries(streamStates)) {
+      if (this.missing.has(state) && model.streams.some((stream) => holds(stream, model))) this.missing.delete(state)
+    }
     for (const [state, holds] of Object.entries(queueStates)) {
       if (this.missing.has(state) && model.queues.some((queue) => holds(queue, model))) this.missing.delete(state)
     }
@@ -108,6 +137,12 @@ export class Coverage {
     for (const [i, version] of versions.entries()) this.missing.delete(versionsText(versions[i - 1] ?? 0, version))
     for (const sent of frames) {
       if (sent.isAccepted && sent.version === MACHINE_VERSION) this.#see(rowsOf(sent))
+      this.#see(
+        texts(
+          'a stream got a message with',
+          sent.streamed.flatMap((i) => sourcesOf(sent, i)),
+        ),
+      )
     }
     for (const effect of effects.flat()) {
       const { code, reason, message }: { code?: string; reason?: string; message?: string } =
@@ -177,6 +212,18 @@ function acceptedRows(): string[] {
     ...texts('attribute', Object.keys(attributeValues)),
     ...texts('settle outcome', Object.values(SettleOutcome)),
     'transaction',
+  ]
+}
+
+/** How message `i` of the frame came into a stream. */
+function sourcesOf({ frame, isAccepted }: SentFrame, i: number): string[] {
+  if (frame.kind !== 'publish') return ['a schedule']
+  const isExchange = frame.topics[i]!.startsWith('*')
+  return [
+    isExchange ? 'an exchange' : attributesOf(frame, i).stream === undefined ? 'a topic' : 'an append',
+    ...(frame.acks === undefined ? [] : ['a transaction']),
+    // Only a full queue rejects a message that is stored elsewhere.
+    ...(frame.topics.length === 1 && !isAccepted ? ['a full queue'] : []),
   ]
 }
 

@@ -16,6 +16,7 @@ import { drawExchangeDestination } from './exchanges.ts'
 import { latestBoot } from './opening.ts'
 import { fireFrame } from './schedules.ts'
 import { drawAttributes } from './settings.ts'
+import { streamOf } from './streams.ts'
 import { USERS } from './users.ts'
 
 const TOPICS = ['x.y', 'x.y', 'x.y', 'x.z', 'x.z', 'w', 'x', 'x.z.z', 'not good']
@@ -132,15 +133,19 @@ function mayBeNew({ random, model }: Draw): boolean {
 function publishFrame(draw: Draw): TestFrame {
   const { random, model, session } = draw
   const isNew = mayBeNew(draw)
+  const stream = random.maybe(model.streams.length > 0 ? 0.25 : 0.01, streamOf(draw))
   const destination = () => {
-    if (!isNew || random.chance(0.6)) return random.pick(TOPICS)
+    if (!isNew || random.chance(stream === undefined ? 0.6 : 0.9)) return random.pick(TOPICS)
     return random.chance(0.5) ? `#${queueOf(draw)}` : drawExchangeDestination(draw)
   }
   // Messages that follow each other to one destination are stored as a run.
   const common = random.maybe(0.3, destination())
   const topics = some(random, () => common ?? destination())
   const hasAttributes = isNew && random.chance(0.7)
-  const attributes = topics.map(() => (hasAttributes ? drawAttributes(random, model.clockMs) : {}))
+  const attributes = topics.map(() => ({
+    ...(stream !== undefined && random.chance(0.9) && { stream }),
+    ...(hasAttributes && drawAttributes(random, model.clockMs)),
+  }))
   const sizes = topics.map(() => random.oneOf(2, 2, 40, 130, 999))
   const protocol = model.machineVersion < 5 ? undefined : random.maybe(0.2, 'sqs')
   const published = { ...stamp(draw), topics, sizes, protocol, attributes }

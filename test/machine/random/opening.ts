@@ -10,6 +10,7 @@ import type { TestFrame } from '../support/frames.ts'
 import type { Chooser } from './draws.ts'
 import { MESSAGES } from './schedules.ts'
 import { drawSettings } from './settings.ts'
+import { drawRetention } from './streams.ts'
 import { firstUsers } from './users.ts'
 
 /** No visibility timeout ends together with these. */
@@ -40,7 +41,7 @@ export function* opening(model: Model): Iterable<TestFrame> {
 
 /**
  * The setup that follows as soon as version 4 or a later one is in effect: failures count, and a consumer takes the
- * dead letters. Each log has different settings, and most have exchanges, users, an override and an unused queue.
+ * dead letters. Each log has different settings, and most have exchanges, users, streams, an override and an unused queue.
  */
 export function* openingOfVersion4(model: Model, random: Chooser): Iterable<TestFrame> {
   const mostly = (...commands: ControlCommand[]) => (random.chance(0.7) ? commands : [])
@@ -85,6 +86,7 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
     }),
     ...users,
   ])
+  if (model.machineVersion >= 5 && random.chance(0.7)) yield* firstStreams(model, random)
   if (users.length === 0) return
   yield* newSession(model, 'n1', 'ann', subscription('sub.1', 'w'))
   yield* newSession(model, 'n2', 'bob', [
@@ -94,6 +96,24 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
     ...(random.chance(0.2) ? subscription('sub.3', 'x.y') : []),
   ])
   if (random.chance(0.4)) yield* beyondQuotas(model)
+}
+
+/** The newest session declares two streams. One of them gets a message now, and another one after a long delay. */
+function* firstStreams(model: Model, random: Chooser): Iterable<TestFrame> {
+  const { id, to, lastSequence } = model.sessions.at(-1)!
+  const sender = { session: id, epoch: to!.epoch, seen: 0 }
+  for (const [i, stream] of ['s', 'b.s'].entries()) {
+    const bind = i === 0 ? ['v', random.oneOf('x.#', '*.y', 'w')] : [random.oneOf('#', 'x.z', 'v')]
+    const settings = { retention: drawRetention(random), partitions: random.oneOf(1, 3), bind }
+    yield {
+      kind: 'control',
+      ...sender,
+      sequence: lastSequence + 1 + i,
+      command: { type: 'declareStream', stream, ...settings },
+    }
+  }
+  const attributes = [{}, { delayMs: 5003 }]
+  yield { kind: 'publish', ...sender, sequence: lastSequence + 3, topics: ['v', 'v'], attributes }
 }
 
 /** The user of the newest session tries to have more queues, dedup ids, schedules and connections than it may. */

@@ -8,6 +8,7 @@ import { expectEqual } from '../../support/equal.ts'
 import { fc } from '../../support/property.ts'
 import type { Applied, Upgrade } from '../support/beside-model.ts'
 import { bytesOf, hexOf } from '../support/checkpoints.ts'
+import { readAll } from '../support/streams.ts'
 import { Chooser } from './draws.ts'
 import { randomLog } from './log.ts'
 
@@ -83,7 +84,21 @@ export function applyWithRestarts(applied: Applied, random: Chooser): Restart[] 
   }
   encodeLate()
   expectEqual([steady.stateHash(), restarted.stateHash()], Array(2).fill(applied.machine.stateHash()))
+  if (restarted.streamCount > 0) expectStreamsInBackup(restarted)
   return restarts
+}
+
+/** Makes the machine leave its cluster. Its streams keep their messages, and reject the readers of that cluster. */
+function expectStreamsInBackup(machine: Machine): void {
+  const contentsOf = (each: Machine) =>
+    each.streams().map(({ identity: _, ...info }) => [info, readAll(each, info.stream)])
+  const [before, contents] = [machine.streams(), contentsOf(machine)]
+  machine.leaveCluster(2 ** 31)
+  const { machine: restored } = restart(bytesOf(machine.checkpoint()))
+  expectEqual(contentsOf(restored), contents)
+  for (const { stream, identity } of before) {
+    expectEqual(restored.planRead(stream, { identity, offsets: [], waitMs: 0 }, 1, 1), undefined)
+  }
 }
 
 /** The results of the queries that nodes make. Much of this is not stored in a checkpoint, but derived from it. */
@@ -93,6 +108,7 @@ function outsideOf(machine: Machine): unknown[] {
     machine.nextScheduleMs(),
     machine.totals,
     machine.schedules(),
+    machine.streams().map((info) => [info, readAll(machine, info.stream)]),
     [...machine.bootsOf()],
     ['x.y', 'w'].map((topic) => machine.listeners(topic)),
     machine.queueNames().map((name) => machine.queueStats(name)),

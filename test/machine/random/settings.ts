@@ -5,6 +5,7 @@ import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { type QueueSettingName, type QueueSettings, queueSettings } from '../../../wire/model/queue-settings.ts'
 import { DEAD_LETTERS } from '../model/state.ts'
 import type { Chooser } from './draws.ts'
+import { STREAMS } from './streams.ts'
 
 type Values<T> = { readonly [K in keyof T]-?: readonly Exclude<T[K], undefined>[] }
 
@@ -97,12 +98,13 @@ export const attributeValues: Values<MessageAttributes> = {
   key: ['k', 'k', 'l', 'm', '\ufeffk'],
   dedupId: ['i', 'i', 'j', '\ufeffi'],
   dedupMs: [50, 2000],
+  stream: STREAMS,
 }
 
 export function drawAttributes(random: Chooser, clockMs: number): MessageAttributes {
   const attributes: Record<string, unknown> = {}
   for (let left = random.oneOf(0, 1, 1, 1, 2, 2, 3); left > 0; left--) {
-    const name = random.rowOf(attributeValues, { key: 3, priority: 2, dedupMs: 0.2 })
+    const name = random.rowOf(attributeValues, { key: 3, priority: 2, dedupMs: 0.2, stream: 0.05 })
     attributes[name] = random.pick<unknown>(attributeValues[name])
   }
   if (attributes.dedupId !== undefined) attributes.dedupMs ??= random.pick(attributeValues.dedupMs)

@@ -18,6 +18,7 @@ import { frameOf, type LogEntry, type Operation, randomOf } from '../random/log.
 import { opening, openingOfVersion4 } from '../random/opening.ts'
 import { encodeFrame, entryOf, partsOf, type TestFrame, WALL_AHEAD_MS } from './frames.ts'
 import { compareListings, handleIn } from './listings.ts'
+import { compareStreams } from './streams.ts'
 
 const changeable = (Object.keys(queueSettings) as QueueSettingName[]).filter(
   (name): name is keyof ChangeableSettings => !queueSettings[name].isFixed,
@@ -41,6 +42,8 @@ export interface SentFrame {
   readonly version: number
   /** It was new, and no part of it was rejected. */
   readonly isAccepted: boolean
+  /** The numbers of its messages that got an offset in a stream. */
+  readonly streamed: readonly number[]
 }
 
 /** The result of applying a log. */
@@ -179,7 +182,12 @@ function send(model: Model, frame: TestFrame): SentFrame {
   const isNew = !('sequence' in frame) || frame.sequence - 1 === session?.lastSequence
   const before = model.expected.length
   model.apply(frame)
-  return { frame, version: model.machineVersion, isAccepted: isNew && !model.expected.slice(before).some(isRejection) }
+  const isAccepted = isNew && !model.expected.slice(before).some(isRejection)
+  const streamed = [...model.changedStreams]
+    .flatMap(({ partitions }) => partitions.flatMap(({ messages }) => messages))
+    .filter(({ index, position }) => index === model.index && position >>> 20 === model.frame)
+    .map(({ position }) => position % 2 ** 20)
+  return { frame, version: model.machineVersion, isAccepted, streamed }
 }
 
 function isRejection(effect: Effect): boolean {
@@ -194,7 +202,9 @@ function compareEffects(model: Model, effects: readonly Effect[]): void {
   const received = effects.filter((effect) => effect.type === 'received')
   const failing = effects.filter((effect) => effect.type === 'failsOften').map(({ queue }) => queue)
   expectEqual([...new Set(failing)].sort(), [...model.failing].sort())
-  const apart = ['deliver', 'received', 'failsOften', 'deadLettered', 'audited']
+  const changed = effects.filter((effect) => effect.type === 'streamChanged').map(({ stream }) => stream)
+  expectEqual(changed.sort(), [...model.changedStreams].map(({ name }) => name).sort())
+  const apart = ['streamChanged', 'deliver', 'received', 'failsOften', 'deadLettered', 'audited']
   const others = effects.filter(({ type }) => !apart.includes(type)).map(withoutMeasures)
   followTexts(model.expected, others)
   expectEqual(others, model.expected)
@@ -226,6 +236,7 @@ function followDeaths(machine: Machine, model: Model, effects: readonly Effect[]
 function compareStates(machine: Machine, model: Model): void {
   expectEqual(machine.brokenInvariants(), [])
   compareQueues(machine, model)
+  compareStreams(machine, model)
   compareUsers(machine, model)
   compareSessions(machine, model)
   expectEqual(machine.schedules(), model.schedules)

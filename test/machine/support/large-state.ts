@@ -5,6 +5,7 @@
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
+import { limits } from '../../../wire/limits.ts'
 import type { MessageState } from '../../../wire/model/queued-message.ts'
 import { encodeFrame, entryOf, type TestFrame } from './frames.ts'
 import { finish } from './listings.ts'
@@ -42,6 +43,12 @@ export function largeState(size: number) {
   )
   control(each((i) => ({ type: 'bind', queue: `many.${i}`, pattern: 'wide' })))
   control(each((i) => ({ type: 'bindExchange', exchange: 'fan', queue: `many.${i}`, key: '' })))
+  // Together they have all partitions but one.
+  const streams = Math.min(size, limits.partitionsMax) / 2
+  const declaring = { type: 'declareStream', retention: { count: size } } as const
+  control(each((i) => ({ ...declaring, stream: `streams.${i}`, bind: ['streamed'] })).slice(0, streams - 1))
+  client.control({ ...declaring, stream: 'long', partitions: streams, bind: each((i) => `long.${i}`).slice(0, 1000) })
+  world.apply({ ...client.publishFrame(...each(() => 'long.0')), attributes: each((i) => ({ key: `${i}` })) })
   const opening = {
     type: 'openSession',
     connection: 1,
@@ -108,12 +115,20 @@ export function largeState(size: number) {
     setSchedule: [{ schedule: 's', everyMs: 100, topic: 'wide', message: 'AAEC' }],
     runSchedule: [{ schedule: 's' }],
     removeSchedule: [{ schedule: 's' }],
+    declareStream: [
+      { stream: 'long', retention: {} },
+      { stream: 'last', retention: {}, bind: each((i) => `last.${i}`).slice(0, 1000) },
+    ],
+    setRetention: [{ stream: 'long', retention: { count: 1, ageMs: 1 } }],
+    bindStream: [{ stream: 'long', pattern: 'streamed' }],
+    unbindStream: [{ stream: 'long', pattern: 'long.1' }],
     removeMessages: [{ queue: 'held', messages: handles('held', 'in-flight') }],
     promoteMessages: [{ queue: 'keys', messages: handles('keys', 'ready') }],
     redriveMessages: [{ queue: 'priorities', messages: handles('priorities', 'ready') }],
     endRedrive: [{ queue: DEAD_LETTERS, redrive: 1 }],
     purgeQueue: [{ queue: 'keys' }],
     deleteExchange: [{ exchange: 'fan' }],
+    deleteStream: [{ stream: 'long' }],
     cancel: [{ consumer: holder }],
     deleteQueue: [{ queue: 'target' }, { queue: 'held' }],
     closeSession: [{}],
@@ -127,6 +142,9 @@ export function largeState(size: number) {
       () => ({ ...client.publishFrame(...Array(20).fill('wide')), sizes: each((i) => 2 + (i % 2)) }),
     ],
     ['publish to many consumers', () => client.publishFrame('#busy', '#busy')],
+    ['publish to many streams', () => client.publishFrame('streamed')],
+    ['append', () => ({ ...client.publishFrame('streamed'), attributes: { stream: 'long' } })],
+    ['delay for many streams', () => ({ ...client.publishFrame('streamed'), attributes: { delayMs: 1 } })],
     ['extend', settle(SettleOutcome.extended, size)],
     ['reject', settle(SettleOutcome.rejected, 20)],
     ['nodeLost', () => ({ kind: 'node', command: { type: 'nodeLost', node: 'n2', bootId: 1 } })],

@@ -1,0 +1,182 @@
+/** Streams in the reference model: each partition is the list of all messages that it ever got. */
+import { murmur2 } from '../../../node/machine/stream/partitioner.ts'
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import type { OutcomeNotice } from '../../../wire/frames/session.ts'
+import type { MessageAttributes } from '../../../wire/message/attributes.ts'
+import type { RetentionLimits } from '../../../wire/model/stream.ts'
+import { destinedExchange, destinedQueue, patternProblem, queueNameProblem } from './names.ts'
+import { excessOf } from './quotas.ts'
+import { has } from './rights.ts'
+import {
+  ANY_TEXT,
+  type LoggedMessage,
+  type ModelPartition,
+  type ModelSession,
+  type ModelState,
+  type ModelStream,
+} from './state.ts'
+
+type CommandResult = Omit<OutcomeNotice, 'sequence'>
+export type StreamCommand = Extract<ControlCommand, { readonly stream: string }>
+
+const LIMITS = ['ageMs', 'bytes', 'count']
+/** A message may stay for this long after its age is reached. */
+const AGE_SLACK_MS = 1000
+
+function rejected(code: NonNullable<CommandResult['code']>): CommandResult {
+  return { code, message: ANY_TEXT }
+}
+
+export function isStreamCommand(command: ControlCommand): command is StreamCommand {
+  return 'stream' in command
+}
+
+/** An invalid name needs no right, since it is rejected anyway. */
+export function mayUseStream(model: ModelState, session: ModelSession, name: string): boolean {
+  return queueNameProblem(name) !== undefined || has(model, session, 'queues', name)
+}
+
+export function applyStreamCommand(
+  model: ModelState,
+  session: ModelSession,
+  command: StreamCommand,
+): CommandResult | undefined {
+  if (queueNameProblem(command.stream) !== undefined) return rejected('Validation')
+  if (command.type === 'declareStream') return declare(model, session, command)
+  const stream = model.streamNamed(command.stream)
+  if (stream === undefined) return command.type === 'deleteStream' ? undefined : rejected('NotFound')
+  switch (command.type) {
+    case 'deleteStream':
+      model.streams = model.streams.filter((each) => each !== stream)
+      model.changedStreams.add(stream)
+      return undefined
+    case 'setRetention':
+      if (!isRetention(command.retention)) return rejected('Validation')
+      stream.retention = command.retention
+      retain(model, stream, 0)
+      return undefined
+    case 'bindStream': {
+      const rejection = rejectionOfPattern(model, session, command.pattern)
+      if (rejection === undefined) stream.patterns.add(command.pattern)
+      return rejection
+    }
+    case 'unbindStream':
+      if (patternProblem(command.pattern) !== undefined) return rejected('Validation')
+      stream.patterns.delete(command.pattern)
+      return undefined
+  }
+}
+
+function declare(
+  model: ModelState,
+  session: ModelSession,
+  { stream: name, retention, partitions = 1, bind = [] }: Extract<StreamCommand, { type: 'declareStream' }>,
+): CommandResult | undefined {
+  if (!isRetention(retention) || partitions < 1) return rejected('Validation')
+  const known = model.streamNamed(name)
+  const rejection =
+    bind.map((pattern) => rejectionOfPattern(model, session, pattern)).find((each) => each !== undefined) ??
+    (model.queueNamed(name) && rejected('Precondition')) ??
+    (known === undefined ? excessOf(model, session.user, 'queues') : undefined)
+  if (rejection !== undefined) return rejection
+  const empty = { patterns: new Set<string>(), partitions: [], delayed: [] }
+  const stream: ModelStream = known ?? { id: model.generatedId(), name, creator: session.user, retention, ...empty }
+  if (known === undefined) model.streams.push(stream)
+  const higher = Object.entries(stream.retention).map(([limit, value]) => {
+    return [limit, Math.max(value!, retention[limit as keyof RetentionLimits] ?? Infinity)]
+  })
+  stream.retention = Object.fromEntries(higher.filter(([, value]) => value !== Infinity))
+  while (stream.partitions.length < partitions) stream.partitions.push({ messages: [], first: 0, firstMax: 0 })
+  for (const pattern of bind) stream.patterns.add(pattern)
+  return undefined
+}
+
+function isRetention(retention: RetentionLimits): boolean {
+  return Object.entries(retention).every(([limit, value]) => {
+    return LIMITS.includes(limit) && Number.isInteger(value) && value >= 1
+  })
+}
+
+function rejectionOfPattern(model: ModelState, session: ModelSession, pattern: string): CommandResult | undefined {
+  if (patternProblem(pattern) !== undefined) return rejected('Validation')
+  return has(model, session, 'subscribe', pattern) ? undefined : rejected('Forbidden')
+}
+
+/** Why a message cannot be appended to the stream that it names. */
+export function rejectionOfAppend(
+  model: ModelState,
+  session: ModelSession,
+  destination: string,
+  { stream: name, delayMs, deliverAtMs }: MessageAttributes,
+): CommandResult | undefined {
+  if (name === undefined) return undefined
+  if (!mayUseStream(model, session, name)) return rejected('Forbidden')
+  if (queueNameProblem(name) !== undefined) return rejected('Validation')
+  if (model.streamNamed(name) === undefined) return rejected('NotFound')
+  const isTopic = (destinedQueue(destination) ?? destinedExchange(destination)) === undefined
+  return isTopic && (delayMs ?? deliverAtMs) === undefined ? undefined : rejected('Validation')
+}
+
+export function partitionOf({ partitions }: ModelStream, key: string | undefined, session: number): number {
+  return (murmur2(key ?? `${session}`) & 0x7fffffff) % partitions.length
+}
+
+/** Gives the message its offset now, or when its delay is over. */
+export function storeIn(
+  model: ModelState,
+  stream: ModelStream,
+  session: number,
+  message: LoggedMessage,
+  { key, delayMs, deliverAtMs = 0 }: MessageAttributes,
+): void {
+  const partition = stream.partitions[partitionOf(stream, key, session)]!
+  if (delayMs !== undefined) stream.delayed.push({ message, partition, clock: 'timeMs', atMs: model.timeMs + delayMs })
+  else if (deliverAtMs > model.clockMs) stream.delayed.push({ message, partition, clock: 'clockMs', atMs: deliverAtMs })
+  else append(model, stream, partition, message)
+}
+
+function append(model: ModelState, stream: ModelStream, partition: ModelPartition, message: LoggedMessage): void {
+  partition.messages.push({ ...message, timeMs: model.timeMs, wallMs: model.wallMs })
+  model.changedStreams.add(stream)
+  retain(model, stream, AGE_SLACK_MS)
+}
+
+/** Appends the delayed messages that are due, and removes those that are too old. */
+export function passTime(model: ModelState): void {
+  for (const stream of model.streams) {
+    for (const clock of ['timeMs', 'clockMs'] as const) {
+      const due = stream.delayed.filter((each) => each.clock === clock && each.atMs <= model[clock])
+      stream.delayed = stream.delayed.filter((each) => !due.includes(each))
+      for (const { partition, message } of due.sort((a, b) => a.atMs - b.atMs))
+        append(model, stream, partition, message)
+    }
+    retain(model, stream, AGE_SLACK_MS)
+  }
+}
+
+/** The times by this clock at which delayed messages are due. */
+export function dueTimesOf({ streams }: ModelState, clock: 'timeMs' | 'clockMs'): number[] {
+  return streams.flatMap(({ delayed }) => delayed.filter((each) => each.clock === clock).map(({ atMs }) => atMs))
+}
+
+function retain(model: ModelState, { partitions, retention }: ModelStream, slackMs: number): void {
+  const { ageMs = Infinity, bytes = Infinity, count = Infinity } = retention
+  for (const partition of partitions) {
+    const { messages } = partition
+    const olderThan = (ms: number) => messages.filter(({ timeMs }) => model.timeMs - timeMs >= ms).length
+    const first = Math.max(messages.length - count, firstKeeping(partition, bytes), olderThan(ageMs + slackMs))
+    partition.first = Math.max(partition.first, first)
+    partition.firstMax = Math.max(partition.firstMax, first, olderThan(ageMs))
+  }
+}
+
+/** The offset of the newest messages that have this many bytes, and of the rest of their batch. */
+function firstKeeping({ messages }: ModelPartition, bytes: number): number {
+  const isInBatch = (offset: number) => {
+    const [a, b] = [messages[offset - 1]!, messages[offset]!]
+    return a.index === b.index && a.position + 1 === b.position && a.timeMs === b.timeMs
+  }
+  let first = messages.length
+  for (let kept = 0; first > 0 && (kept < bytes || isInBatch(first)); ) kept += messages[--first]!.bytes
+  return first
+}

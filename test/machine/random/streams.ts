@@ -1,0 +1,45 @@
+/** Streams in random logs: the commands about them, and the streams that appends name. */
+import type { RetentionLimits } from '../../../wire/model/stream.ts'
+import type { StreamCommand } from '../model/streams.ts'
+import { type Chooser, type Draw, PATTERNS, type Rows, withoutUndefined } from './draws.ts'
+
+/** Some are names of queues too, or begin with the prefix of a virtual host. */
+export const STREAMS = ['s', 's', 'b.s', 'b.s', 'z.s', 'd', 'f', 'no good']
+const WRONG_RETENTIONS = [{ count: 0 }, { ageMs: 0.5 }, { bytes: -1 }, { size: 1 }] as RetentionLimits[]
+
+/** Mostly a stream that exists. */
+export function streamOf({ random, model }: Pick<Draw, 'random' | 'model'>): string {
+  return random.maybe(0.85, ...model.streams)?.name ?? random.pick(STREAMS)
+}
+
+export function drawRetention(random: Chooser): RetentionLimits {
+  return withoutUndefined({
+    ageMs: random.maybe(0.4, 30, 400, 1500),
+    bytes: random.maybe(0.4, 1, 42, 200, 1500),
+    count: random.maybe(0.4, 1, 3, 10),
+  })
+}
+
+function drawAnyRetention(random: Chooser): RetentionLimits {
+  return random.maybe(0.05, ...WRONG_RETENTIONS) ?? drawRetention(random)
+}
+
+export const streamRows: Rows<StreamCommand> = {
+  declareStream: ({ random }) => ({
+    stream: random.pick(STREAMS),
+    retention: drawAnyRetention(random),
+    partitions: random.maybe(0.5, 1, 2, 2, 3, 3, 5, 0),
+    bind: random.maybe(
+      0.7,
+      Array.from({ length: random.below(3) }, () => random.pick(PATTERNS)),
+    ),
+  }),
+  setRetention: (draw) => ({ stream: streamOf(draw), retention: drawAnyRetention(draw.random) }),
+  bindStream: (draw) => ({ stream: streamOf(draw), pattern: draw.random.pick(PATTERNS) }),
+  unbindStream: (draw) => {
+    const stream = streamOf(draw)
+    const bound = draw.model.streamNamed(stream)?.patterns ?? []
+    return { stream, pattern: draw.random.maybe(0.6, ...bound) ?? draw.random.pick(PATTERNS) }
+  },
+  deleteStream: (draw) => ({ stream: streamOf(draw) }),
+}
