@@ -213,7 +213,7 @@ function publishRun(
         continue
       }
     }
-    const end = mayBeFull ? i + 1 : Math.min(frame.orderedEnd(i, runEnd), i + storeMax(context, queues))
+    const end = mayBeFull ? i + 1 : Math.min(frame.orderedEnd(i, runEnd), i + storeMax(context, routed))
     const dedupRejection = hasId && takers > 0 ? dedupProblem(state, session, 1, name!.characters) : undefined
     const full =
       mayBeFull && (invalid ?? dedupRejection) === undefined

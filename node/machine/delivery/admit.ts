@@ -111,13 +111,15 @@ export function store(
 
 /**
  * How many messages `store` may take at once. If each may become a separate run, the remaining routing budget limits
- * the number.
+ * the number. So does the capacity of streams, which assumes a run for each message: the others may still fit afterwards.
  */
-export function storeMax(context: ApplyContext, queues: readonly Queue[]): number {
+export function storeMax(context: ApplyContext, { queues, streams }: Takers): number {
   const { state } = context
-  if (!state.rules.countsSplitRuns || queues.length === 0) return limits.frameMessagesMax
+  const most =
+    streams === undefined ? limits.frameMessagesMax : capacityInStreams(state, streams) || limits.frameMessagesMax
+  if (!state.rules.countsSplitRuns || queues.length === 0) return most
   const maySplit = countsBytes(state, queues[0]!) || state.exchanges.useHeaders
-  return maySplit ? Math.max(1, Math.floor(context.routing / queues.length)) : limits.frameMessagesMax
+  return maySplit ? Math.min(most, Math.max(1, Math.floor(context.routing / queues.length))) : most
 }
 
 /** Consecutive messages that store the same destination. */

@@ -1,9 +1,9 @@
 /** Streams in the reference model: each partition is the list of all messages that it ever got. */
-import { murmur2 } from '../../../node/machine/stream/partitioner.ts'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
+import { positiveMurmur2 } from './murmur2.ts'
 import { destinedExchange, destinedQueue, patternProblem, queueNameProblem } from './names.ts'
 import { excessOf } from './quotas.ts'
 import { has } from './rights.ts'
@@ -118,7 +118,7 @@ export function rejectionOfAppend(
 }
 
 export function partitionOf({ partitions }: ModelStream, key: string | undefined, session: number): number {
-  return (murmur2(key ?? `${session}`) & 0x7fffffff) % partitions.length
+  return positiveMurmur2(key ?? `${session}`) % partitions.length
 }
 
 /** Gives the message its offset now, or when its delay is over. */
