@@ -40,7 +40,7 @@ const projects = [
     name: 'scale',
     include: files(
       'group/send-window',
-      'machine/{limits,machine.property,rest,checkpoint/checkpoint}',
+      'machine/{limits,machine.property,rest,checkpoint/checkpoint,streams/limits}',
       'machine/{apply/{bounded-work,work-bound},delivery/{dead-letter-bounds,dedup-release}}',
       'releases/machine',
       'storage/{compaction-bound,compaction-cuts,level-store}',

@@ -1,0 +1,122 @@
+/** The limits of streams, and the bounds on the work that they cause in one entry. */
+import { describe, expect, it } from 'vitest'
+import { ROUTING_PER_ENTRY_MAX, WORK_PER_ENTRY_MAX } from '../../../node/machine/base/constants.ts'
+import type { Effect } from '../../../node/machine/index.ts'
+import { limits } from '../../../wire/limits.ts'
+import { restoredFrom } from '../support/checkpoints.ts'
+import { small, streamScene } from '../support/stream-scene.ts'
+import { readAll } from '../support/streams.ts'
+import { codeOf, resultOf, typesOf, World } from '../support/world.ts'
+
+/** As many streams as there may be, all on one topic. */
+function withAllStreams() {
+  const scene = streamScene(new World())
+  for (let i = 0; i < limits.partitionsMax; i++) scene.declare(`s.${i}`)
+  return scene
+}
+
+function codesOf(effects: readonly Effect[]): unknown[] {
+  return effects.flatMap((effect) => (effect.type === 'outcome' ? [effect.outcome.code] : []))
+}
+
+describe('all streams together', () => {
+  it('have a limited number of partitions', () => {
+    const { world, client, declare } = streamScene(new World())
+    const most = limits.partitionsMax
+    expect(codeOf(declare('s', {}, most + 1))).toBe('Validation')
+    declare('s', {}, most - 2)
+    expect(codeOf(declare('other', {}, 3))).toBe('LimitExceeded')
+    expect(world.machine.stream('other')).toBeUndefined()
+    expect([declare('other', {}, 2), declare('other', {}, 2), declare('s')].map(codeOf)).toEqual(['ok', 'ok', 'ok'])
+    expect([declare('other', {}, 3), declare('third')].map(codeOf)).toEqual(['LimitExceeded', 'LimitExceeded'])
+    client.control({ type: 'deleteStream', stream: 'other' })
+    expect(codeOf(declare('s', {}, most))).toBe('ok')
+  })
+
+  it('have a limited number of bindings, and so has each of them', () => {
+    const { world, client } = streamScene(new World())
+    const most = limits.bindingsPerStreamMax
+    const patterns = (count: number) => Array.from({ length: count }, (_, i) => `p.${i}`)
+    const declare = (stream: string, count: number) =>
+      codeOf(client.control({ type: 'declareStream', stream, retention: {}, bind: patterns(count) }))
+    const bind = (stream: string, pattern: string) => codeOf(client.control({ type: 'bindStream', stream, pattern }))
+    expect([declare('s.0', most + 1), declare('s.0', most)]).toEqual(['Validation', 'ok'])
+    expect([bind('s.0', 'new'), bind('s.0', 'p.0')]).toEqual(['LimitExceeded', 'ok'])
+    for (let i = 1; i < limits.streamBindingsMax / most; i++) expect(declare(`s.${i}`, most)).toBe('ok')
+    expect(declare('last', 1)).toBe('LimitExceeded')
+    expect(world.machine.stream('last')).toBeUndefined()
+    expect([declare('last', 0), bind('last', 'new')]).toEqual(['ok', 'LimitExceeded'])
+    client.control({ type: 'unbindStream', stream: 's.0', pattern: 'p.0' })
+    expect(bind('last', 'new')).toBe('ok')
+  })
+
+  it('take a long batch as one, although they could not take each of its messages as a batch', () => {
+    const { world, publish, held } = withAllStreams()
+    expect(codeOf(publish(small(limits.frameMessagesMax)))).toBe('none')
+    expect(held('s.7').next).toBe(limits.frameMessagesMax)
+    expect(world.machine.streamRuns).toBe(limits.partitionsMax)
+  })
+
+  it('reject every publish at their limit of batches, for its queues too, until some are removed', () => {
+    const { world, client, publish, held, ready } = withAllStreams()
+    const { machine } = world
+    const most = limits.streamRunsMax / limits.partitionsMax
+    client.queue('q', 't')
+    publish([2], { delayMs: 9 })
+    client.publish(...small(2 * (most - 2)).map((_, i) => (i % 2 === 0 ? 't' : 'other')))
+    const transact = (...topics: string[]) => world.apply({ ...client.publishFrame(...topics), acks: [] })
+    expect(codesOf(transact('t', 'other', 't'))).toEqual(['QueueFull'])
+    expect(codesOf(client.publish('t', 'other', 't', '#q'))).toEqual(['QueueFull'])
+    expect(machine.streamRuns).toBe(limits.streamRunsMax)
+
+    client.control({ type: 'setSchedule', schedule: 'tick', everyMs: 100, topic: 't', message: 'AAEC' })
+    for (const effects of [
+      publish([2], { delayMs: 9 }),
+      publish([2], { stream: 's.0' }),
+      client.publish('*amq.topic\0t'),
+      transact('t'),
+      client.control({ type: 'runSchedule', schedule: 'tick' }),
+    ]) {
+      expect(codesOf(effects)).toEqual(['QueueFull'])
+    }
+    // The delayed batch has counted from the start.
+    world.advance(9)
+    expect([held('s.0').next, ready('q'), machine.streamRuns]).toEqual([most, [most + 1], limits.streamRunsMax])
+
+    client.control({ type: 'deleteStream', stream: 's.1' })
+    expect(resultOf(publish([2], { stream: 's.0' }))).toMatchObject({ offset: most })
+    expect(machine.brokenInvariants()).toEqual([])
+  })
+})
+
+describe('one entry', () => {
+  it('stores messages in many streams up to its routing budget, and the sender resends the others', () => {
+    const { world, publish, held } = withAllStreams()
+    const keys = small(2000).map((_, i) => ({ key: `${i}` }))
+    expect(typesOf(publish(small(2000), keys)).slice(-2)).toEqual(['confirm', 'gap'])
+    expect(held('s.7').next).toBeCloseTo(ROUTING_PER_ENTRY_MAX / limits.partitionsMax, -1)
+    expect(world.machine.lastWork!.routing).toBeLessThanOrEqual(ROUTING_PER_ENTRY_MAX + limits.partitionsMax)
+  })
+
+  it.each(['delayMs', 'deliverAtMs'])('appends only a part of many batches that are due together (%s)', (name) => {
+    const { world, declare, publish, held } = streamScene(new World())
+    const { machine } = world
+    const count = 3 * 8000
+    declare('s')
+    const due = { [name]: name === 'delayMs' ? 50 : machine.wallMs + 50 }
+    const attributes = small(8000).map((_, i) => ({ ...due, key: `${i % 2}` }))
+    for (let i = 0; i < 3; i++) publish(small(8000), attributes)
+    world.advance(50)
+    expect(held().next).toBeGreaterThan(0)
+    expect(held().next).toBeLessThanOrEqual(WORK_PER_ENTRY_MAX)
+
+    const restored = restoredFrom(machine.checkpoint().chunks())
+    expect(restored.nextTimerMs() ?? restored.nextScheduleMs()).toBeDefined()
+    const effects = world.advance(1)
+    expect(restored.apply(world.entries.length, 1, world.entries.at(-1)!)).toEqual(effects)
+    expect(restored.stateHash()).toBe(machine.stateHash())
+    const messages = readAll(machine, 's')[0]!
+    expect(messages).toHaveLength(count)
+    expect(messages.filter(([offset, index, at]) => offset !== 8000 * (index - messages[0]![1]) + at)).toEqual([])
+  })
+})
