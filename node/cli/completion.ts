@@ -1,6 +1,6 @@
 /**
- * `meshmq completion`: shell completion of commands, options and queue names. The shell scripts call the hidden command
- * `completion words`, which reads the command definitions, so an installed script never becomes outdated.
+ * `meshmq completion`: shell completion of commands, options, and names of queues and streams. The shell scripts call the
+ * hidden command `completion words`, which reads the command definitions, so an installed script never becomes outdated.
  */
 import { type Argument, type Command, type Option, Argument as Positional } from 'commander'
 import { addSessionOptions, type SessionOptions, withClient } from './connect/connect.ts'
@@ -11,10 +11,11 @@ type Word = readonly [word: string, meaning: string]
 
 /** Matches the help texts of the arguments and options whose value is a queue name. */
 const OF_QUEUE = /^name of (the|the other|a) queue|<queue>|--queue </
+const OF_STREAM = /^name of the stream/
 /** The most queue names that are offered. */
 const QUEUES_MAX = 100
 /** Short, because the shell blocks meanwhile and the cluster may be unreachable. */
-const QUEUES_WAIT_MS = 1_000
+const NAMES_WAIT_MS = 1_000
 
 const scripts = {
   bash: `_meshmq() {
@@ -51,7 +52,7 @@ complete -c meshmq -f -a '(__meshmq_words)'`,
 export function addCompletionCommand(program: Command): void {
   const completion = program
     .command('completion')
-    .description('print a script for shell completion of commands, options and queue names')
+    .description('print a script for shell completion of commands, options, and names of queues and streams')
     .addArgument(new Positional('<shell>', 'your shell').choices(Object.keys(scripts)))
     .action((shell: keyof typeof scripts) => printLine(scripts[shell]))
   completion.addHelpText(
@@ -113,16 +114,26 @@ function namesOf(command: Command): string[] {
 async function valuesOf(value: Argument | Option, typed: string, options: SessionOptions): Promise<Word[]> {
   if (value.argChoices !== undefined) return value.argChoices.map((choice): Word => [choice, ''])
   const helpText = 'flags' in value ? `${value.description} ${value.flags}` : value.description
-  return OF_QUEUE.test(helpText) ? queuesWith(typed, options) : []
+  if (OF_STREAM.test(helpText)) return unlessLate(streamNames(options))
+  return OF_QUEUE.test(helpText) ? unlessLate(queuesWith(typed, options)) : []
 }
 
 async function queuesWith(typed: string, options: SessionOptions): Promise<Word[]> {
-  const query = withClient(options, (client) => client.admin.queuePage({ search: typed, limit: QUEUES_MAX }))
+  const page = await withClient(options, (client) => client.admin.queuePage({ search: typed, limit: QUEUES_MAX }))
+  return page.queues.map(({ queue, ready }): Word => [queue, `${ready} ready`])
+}
+
+async function streamNames(options: SessionOptions): Promise<Word[]> {
+  const streams = await withClient(options, (client) => client.admin.streams())
+  return streams.map(({ stream, messages }): Word => [stream, `${messages} messages`])
+}
+
+async function unlessLate(query: Promise<Word[]>): Promise<Word[]> {
   let timer: NodeJS.Timeout | undefined
-  const tooLate = new Promise<undefined>((resolve) => {
-    timer = setTimeout(() => resolve(undefined), QUEUES_WAIT_MS)
+  const tooLate = new Promise<Word[]>((resolve) => {
+    timer = setTimeout(() => resolve([]), NAMES_WAIT_MS)
   })
-  const page = await Promise.race([query, tooLate])
+  const words = await Promise.race([query, tooLate])
   clearTimeout(timer)
-  return (page?.queues ?? []).map(({ queue, ready }): Word => [queue, `${ready} ready`])
+  return words
 }

@@ -39,6 +39,7 @@ import { addQueueCommands } from './queues/queue.ts'
 import { addRouteCommand } from './queues/route.ts'
 import { addScheduleCommands } from './queues/schedule.ts'
 import { withSettingHint } from './queues/settings.ts'
+import { addStreamCommands } from './queues/stream.ts'
 import { addTopCommand } from './queues/top.ts'
 import { addVhostCommands } from './queues/vhost.ts'
 
@@ -71,6 +72,7 @@ function createProgram(): Command {
   addQueueCommands(program)
   addMessageCommands(program)
   addDlqCommands(program)
+  addStreamCommands(program)
   addScheduleCommands(program)
   addExchangeCommands(program)
   addVhostCommands(program)

@@ -1,12 +1,12 @@
 /**
- * Messages as `meshmq sub` and `meshmq queue receive` print them:
+ * Messages as `meshmq sub`, `meshmq queue receive` and `meshmq stream read` print them:
  *
  *     by default      topic and body on a line; on a terminal the id and the headers follow
  *     --json          one JSON object a line
  *     --raw           the body alone, byte by byte
  */
 import { type Command, Option } from 'commander'
-import type { StoredMessage } from '../../../client/index.ts'
+import type { StoredMessage, StreamMessage } from '../../../client/index.ts'
 import { formatBody, printBytes, printJson, printLine } from './output.ts'
 import { escapeControls } from './terminal-text.ts'
 
@@ -18,12 +18,12 @@ export interface PrintOptions {
 /** Prints a delivered or a peeked message. */
 export type PrintMessage = (message: StoredMessage) => Promise<void>
 
-export function addPrintOptions(command: Command): Command {
+const JSON_FIELDS =
+  'id, topic, attempt, timestamp, headers, priority, body, and key, contentType, scheduledFor and deadLetters if there are any'
+
+export function addPrintOptions(command: Command, jsonFields = JSON_FIELDS): Command {
   return command
-    .option(
-      '--json',
-      'one JSON object a line: id, topic, attempt, timestamp, headers, priority, body, and key, contentType, scheduledFor and deadLetters if there are any',
-    )
+    .option('--json', `one JSON object a line: ${jsonFields}`)
     .addOption(new Option('--raw', 'the body alone, as it was published, without a line feed').conflicts('json'))
 }
 
@@ -47,6 +47,31 @@ function printAsText(message: StoredMessage): Promise<void> {
   const { id, key, correlationId, attempt, headers } = message
   const details = describeDetails(headers, { id, key, correlationId, attempt: attempt > 1 ? attempt : undefined })
   return printLine(`${message.topic} ${describeBody(bodyOf(message))}${details}`)
+}
+
+/** A line of text begins with `partition:offset`. */
+export function printStreamMessage(message: StreamMessage, { json, raw }: PrintOptions): Promise<void> {
+  if (raw) return printRaw(message)
+  const { partition, offset, id, topic, timestamp, headers, contentType, correlationId, key } = message
+  const body = bodyOf(message)
+  if (json) {
+    const { position } = message
+    return printJson({
+      partition,
+      offset,
+      position,
+      id,
+      topic,
+      timestamp,
+      headers,
+      contentType,
+      correlationId,
+      key,
+      body,
+    })
+  }
+  const details = describeDetails(headers, { id, key, correlationId })
+  return printLine(`${partition}:${offset} ${topic} ${describeBody(body)}${details}`)
 }
 
 /** The indented lines that follow a body on a terminal: one for the defined `fields`, and one for each header. */

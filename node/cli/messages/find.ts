@@ -5,9 +5,10 @@ import { addSessionOptions, type SessionOptions, withClient } from '../connect/c
 import { example, printJson, printLine, printTable } from '../io/output.ts'
 
 const nowhere = {
-  gone: 'no queue has the message any more: it was settled, expired or deleted, or no queue was bound to its topic',
+  gone: 'no queue has the message any more: it was settled, expired or deleted, or no queue was bound to its topic; streams are not searched',
   unpublished: 'the cluster never got a message with this id',
-  unknown: 'no queue has the message; the cluster no longer knows whether there was one with this id',
+  unknown:
+    'no queue has the message; the cluster no longer knows whether there was one with this id; streams are not searched',
 }
 
 export function addFindCommand(program: Command): void {

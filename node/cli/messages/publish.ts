@@ -1,10 +1,12 @@
-/** `meshmq pub` and `meshmq queue send`: publish messages, and print the result once a majority has them on disk. */
+/**
+ * `meshmq pub`, `meshmq queue send` and `meshmq stream append`: publish messages, and print the result once a majority
+ * has them on disk.
+ */
 import { addAbortSignal } from 'node:stream'
 import { type Command, Option } from 'commander'
-import type { Client, PubAck, PublishOptions } from '../../../client/index.ts'
+import type { AppendAck, Client, PubAck, PublishOptions } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
-import { topicMatches } from '../../../wire/model/topic-match.ts'
 import { addSessionOptions, type SessionOptions, withClient, withStoppableClient } from '../connect/connect.ts'
 import {
   aboutBodies,
@@ -35,17 +37,20 @@ interface PublishCommandOptions extends SessionOptions, BodyOptions {
   readonly json?: boolean
 }
 
+/** Only an append has a partition and an offset. */
+type Confirmation = PubAck & Partial<Pick<AppendAck, 'partition' | 'offset'>>
+
 interface Published {
   /** Does not count duplicates of stored messages. */
   readonly published: number
   /** Undefined when nothing was published. */
-  readonly lastId: string | undefined
+  readonly last: Confirmation | undefined
 }
 
-/** Where the messages go: to a topic, or into one queue. */
+/** Where the messages go: to a topic, into one queue, or to a topic and into one stream. */
 interface Destination {
-  publish(client: Client, body: unknown, options: PublishOptions): Promise<PubAck>
-  /** Returns a hint for the user if no queue gets the messages. */
+  publish(client: Client, body: unknown, options: PublishOptions): Promise<Confirmation>
+  /** Returns a hint for the user if no queue or stream gets the messages. */
   hint(client: Client, which: string): Promise<string | undefined>
 }
 
@@ -69,7 +74,7 @@ export function addPublishCommand(program: Command): void {
     .description('publish a message (or the same one several times)')
     .argument('<topic>', 'such as orders.created')
   addMessageOptions(command, toTopic)
-    .option('--require-queue', 'fail if no queue is bound to the topic')
+    .option('--require-queue', 'fail if no queue or stream is bound to the topic')
     .addHelpText(
       'after',
       `
@@ -100,11 +105,27 @@ ${aboutMessages}`,
   )
 }
 
+export function addAppendCommand(stream: Command): void {
+  const command = stream
+    .command('append')
+    .description('publish a message, and store it in one stream regardless of its bindings')
+    .argument('<name>', 'name of the stream')
+    .argument('<topic>', 'such as orders.created; the queues and streams that are bound to it get the message too')
+  addMessageOptions(command, toStream, { isAppend: true }).addHelpText(
+    'after',
+    `
+Examples:
+  $ meshmq stream append orders orders.created '{"id":1}' -j --key customer-7
+  $ tail -f app.log | meshmq stream append logs logs.app --lines
+${aboutMessages}`,
+  )
+}
+
 function toTopic(topic: string): Destination {
   return {
     publish: (client, body, options) => client.publish(topic, body, options),
     hint: async (client, which) =>
-      (await hasQueue(client, topic))
+      (await isRouted(client, topic))
         ? undefined
         : `no queue is bound to '${topic}', so no consumer gets ${which}; bind one first: meshmq queue bind NAME '${topic}'`,
   }
@@ -117,13 +138,48 @@ function toQueue(name: string): Destination {
   }
 }
 
-/** Adds the body, its options and the action to a command whose first argument is the destination. */
-function addMessageOptions(command: Command, destinationOf: (name: string) => Destination): Command {
+function toStream(name: string, topic: string): Destination {
+  return {
+    publish: (client, body, options) => client.stream(name).append(topic, body, options),
+    hint: async () => undefined,
+  }
+}
+
+/** Adds the body, its options and the action to a command whose arguments so far name the destination. */
+function addMessageOptions(
+  command: Command,
+  destinationOf: (...names: string[]) => Destination,
+  { isAppend = false } = {},
+): Command {
+  const keyText = isAppend
+    ? 'messages with the same key go to the same partition'
+    : 'messages with the same key are handled one after the other, in order'
   command
     .argument('[body]', 'text; - reads standard input (default: an empty string)')
     .option('-n, --count <n>', 'how many times', parseInteger(1), 1)
     .option('-H, --header <key=value>', "a header, also as 'Key: value'; repeatable", collectHeader)
-    .option('--key <text>', 'messages with the same key are handled one after the other, in order')
+    .option('--key <text>', keyText)
+  if (!isAppend) addDeliveryOptions(command)
+  command.addOption(
+    new Option('--dedup-id <id>', 'drop the message if one with this id was published in the last 5 minutes').conflicts(
+      ['count', 'lines'],
+    ),
+  )
+  addBodyOptions(command)
+    .addOption(
+      new Option('-l, --lines', 'one message for each line of standard input or of the file').conflicts('count'),
+    )
+    .option('--json', `print the result as JSON: published, lastId${isAppend ? ', partition, offset' : ''}`)
+  return addSessionOptions(command).action(() => {
+    const options = command.opts<PublishCommandOptions>()
+    const to = destinationOf(...command.processedArgs.slice(0, -1))
+    return (options.lines ? publishLines : publishBody)(to, command.processedArgs.at(-1), options)
+  })
+}
+
+/** Adds the options that decide when a queue delivers the message. */
+function addDeliveryOptions(command: Command): void {
+  command
     .option('--priority <n>', 'higher ones are handled first (default: 4)', parseInteger(0, limits.priorityMax))
     .option('--delay <duration>', 'delay the message by this time, such as 5s', parseDuration(0, limits.ageMsMax))
     .addOption(
@@ -136,20 +192,6 @@ function addMessageOptions(command: Command, destinationOf: (name: string) => De
       'time to live, such as 1h; then the message is a dead letter',
       parseDuration(1, limits.ageMsMax),
     )
-    .addOption(
-      new Option(
-        '--dedup-id <id>',
-        'drop the message if one with this id was published in the last 5 minutes',
-      ).conflicts(['count', 'lines']),
-    )
-  addBodyOptions(command)
-    .addOption(
-      new Option('-l, --lines', 'one message for each line of standard input or of the file').conflicts('count'),
-    )
-    .option('--json', 'print the result as JSON: published, lastId')
-  return addSessionOptions(command).action((name: string, body: string | undefined, options: PublishCommandOptions) =>
-    (options.lines ? publishLines : publishBody)(destinationOf(name), body, options),
-  )
 }
 
 async function publishBody(to: Destination, argument: string | undefined, options: PublishCommandOptions) {
@@ -175,16 +217,16 @@ async function publishMany(
 ): Promise<Published> {
   const { count } = options
   const unconfirmed = new ConcurrencyLimit(UNCONFIRMED_BYTES_MAX)
-  let lastId: string | undefined
+  let last: Confirmation | undefined
   let published = 0
   const publish = async (number: number) => {
-    const { id, duplicate } = await to.publish(client, body, publishOptions(options))
-    if (!duplicate) published++
-    if (number === count) lastId = id
+    const confirmation = await to.publish(client, body, publishOptions(options))
+    if (!confirmation.duplicate) published++
+    if (number === count) last = confirmation
   }
   for (let number = 1; number <= count; number++) await unconfirmed.add(publish(number), size + MESSAGE_BYTES)
   await unconfirmed.settled()
-  return { published, lastId }
+  return { published, last }
 }
 
 async function publishLines(to: Destination, argument: string | undefined, options: PublishCommandOptions) {
@@ -212,10 +254,10 @@ async function publishEach(
   addAbortSignal(stop, input.stream)
   const unconfirmed = new ConcurrencyLimit(UNCONFIRMED_BYTES_MAX)
   let published = 0
-  let lastId: string | undefined
+  let last: Confirmation | undefined
   const publish = async (body: unknown) => {
     try {
-      lastId = (await to.publish(client, body, publishOptions(options))).id
+      last = await to.publish(client, body, publishOptions(options))
       published += 1
     } catch (error) {
       // The input is closed now, because its next line may take long to arrive.
@@ -242,7 +284,7 @@ async function publishEach(
     const message = `${error.message}; ${published} messages were published before`
     throw new MeshError(error.code, message, { outcome: error.outcome, cause: error })
   }
-  return { published, lastId }
+  return { published, last }
 }
 
 function publishOptions(options: PublishCommandOptions): PublishOptions {
@@ -254,10 +296,12 @@ function publishOptions(options: PublishCommandOptions): PublishOptions {
 }
 
 async function printResult(result: Published, hint: string | undefined, { count, lines, json }: PublishCommandOptions) {
-  if (json) return printJson(result)
-  const { published, lastId } = result
+  const { published, last } = result
+  const { id: lastId, partition, offset } = last ?? {}
+  if (json) return printJson({ published, lastId, partition, offset })
+  const place = offset === undefined ? '' : ` at ${partition}:${offset}`
   if (count > 1 || lines) await printLine(`published ${published} messages`)
-  else await printLine(published === 0 ? `published before as ${lastId}` : `published ${lastId}`)
+  else await printLine(published === 0 ? `published before as ${lastId}` : `published ${lastId}${place}`)
   if (hint !== undefined && published > 0) printNote(hint)
 }
 
@@ -265,12 +309,9 @@ async function hintFor(client: Client, to: Destination, { count, lines, json }: 
   return json ? undefined : to.hint(client, count === 1 && !lines ? 'this message' : 'these messages')
 }
 
-/** Whether any queue, also one of a subscriber, gets the messages of this topic. True when this is not known. */
-async function hasQueue(client: Client, topic: string): Promise<boolean> {
-  try {
-    const queues = await client.admin.queues({ consistent: true })
-    return queues.some(({ bindings }) => bindings.some((pattern) => topicMatches(pattern, topic)))
-  } catch {
-    return true
-  }
+/** Whether a stream or a queue, also one of a subscriber, gets the messages of this topic. True when this is not known. */
+async function isRouted(client: Client, topic: string): Promise<boolean> {
+  const { Client } = await import('../../../client/client.ts')
+  const answer = Client.sessionOf(client).requests.query('isRouted', { name: topic, consistent: true })
+  return (await answer.catch(() => true)) === true
 }

@@ -146,7 +146,7 @@ function addBinding(
   )
 }
 
-function addReadOptions(command: Command): Command {
+export function addReadOptions(command: Command): Command {
   command.option('--local', "read the node's local state without a quorum; it may be stale")
   return addSessionOptions(command)
 }

@@ -1,4 +1,4 @@
-/** `meshmq route`: shows the queues and responders that get the messages on a topic, and the matching patterns. */
+/** `meshmq route`: shows the queues, streams and responders that get the messages on a topic, and the matching patterns. */
 import { type Command, InvalidArgumentError } from 'commander'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { example, printJson, printLine, printTable } from '../io/output.ts'
@@ -7,11 +7,11 @@ import { formatBinding } from './exchange.ts'
 export function addRouteCommand(program: Command): void {
   const route = program
     .command('route')
-    .description('show which queues and responders get the messages on a topic')
+    .description('show which queues, streams and responders get the messages on a topic')
     .argument('<topic>', 'a topic, as for meshmq pub, or the routing key for an exchange')
     .option('--exchange <name>', 'show which queues get the messages that are published to this exchange')
     .option('--headers <json>', 'message headers for headers exchanges, as a JSON object', parseHeaders)
-    .option('--json', 'print a JSON object: queues, responders')
+    .option('--json', 'print a JSON object: queues, responders, and streams if there are any')
     .addHelpText('after', example('meshmq route orders.created', 'Nothing is published.'))
   addSessionOptions(route).action(showRoute)
 }
@@ -39,9 +39,11 @@ async function showRoute(topic: string, options: RouteCommandOptions): Promise<v
   const queues = route.queues.map(({ queue, patterns, boundTo = [] }) => {
     return ['queue', queue, '', [...patterns, ...boundTo.map(formatBinding)].join(' ')]
   })
+  const streams = (route.streams ?? []).map(({ stream, patterns }) => ['stream', stream, '', patterns.join(' ')])
   const responders = route.responders.map(({ client, node = 'not connected', patterns }) => {
     return ['responder', client || '(no name)', node, patterns.join(' ')]
   })
-  if (queues.length + responders.length === 0) return printLine('no queue and no responder')
-  await printTable(['KIND', 'NAME', 'NODE', 'PATTERNS'], [...queues, ...responders])
+  const rows = [...queues, ...streams, ...responders]
+  if (rows.length === 0) return printLine('no queue and no responder')
+  await printTable(['KIND', 'NAME', 'NODE', 'PATTERNS'], rows)
 }

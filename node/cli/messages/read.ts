@@ -1,0 +1,99 @@
+/** `meshmq stream read`: prints the messages of a stream, which keeps them. */
+import { type Command, Option } from 'commander'
+import type { Client, ReadFrom, StreamMessage } from '../../../client/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import { addSessionOptions, type SessionOptions, withStoppableClient } from '../connect/connect.ts'
+import { printHint } from '../io/output.ts'
+import { collectList, parseInteger, parseTime } from '../io/parse.ts'
+import { addPrintOptions, type PrintOptions, printStreamMessage } from '../io/print-message.ts'
+
+interface ReadCommandOptions extends SessionOptions, PrintOptions {
+  readonly from?: 'first' | 'new'
+  readonly offset?: readonly number[]
+  readonly time?: Date
+  readonly after?: string
+  readonly follow?: boolean
+  readonly max?: number
+}
+
+export function addReadCommand(stream: Command): void {
+  const command = stream
+    .command('read')
+    .description('print the messages of a stream; the stream keeps them')
+    .argument('<name>', 'name of the stream')
+  const starts = [
+    new Option('--from <start>', 'begin at the oldest message (default), or wait for new ones').choices([
+      'first',
+      'new',
+    ]),
+    new Option('--offset <n,…>', 'begin at this offset; one for each partition').argParser(parseOffsets),
+    new Option('--time <time>', 'begin at this time, such as 2027-01-31T09:00').argParser(parseTime),
+    new Option('--after <position>', 'begin after the message with this position, which --json prints'),
+  ]
+  for (const start of starts) {
+    command.addOption(start.conflicts(starts.filter((other) => other !== start).map((other) => other.name())))
+  }
+  command
+    .option('-f, --follow', 'wait for new messages at the end')
+    .option('--max <n>', 'exit after this many messages', parseInteger(1))
+  addPrintOptions(
+    command,
+    'partition, offset, position, id, topic, timestamp, headers, body, and key and contentType if there are any',
+  )
+  addSessionOptions(command).addHelpText(
+    'after',
+    `
+Examples:
+  $ meshmq stream read orders --max 10
+  $ meshmq stream read orders --time 2027-01-31T09:00 --follow
+  $ meshmq stream read orders --json > seen.jsonl
+  $ meshmq stream read orders --after "$(tail -1 seen.jsonl | jq -r .position)"
+
+Each message is a line with its partition and offset, its topic and its body, as in
+  0:17 orders.created hello
+Bodies are printed as by 'meshmq sub'.`,
+  )
+  command.action((name: string, options: ReadCommandOptions) =>
+    withStoppableClient(options, (client, stop) => printMessages(client, name, options, stop)),
+  )
+}
+
+function parseOffsets(text: string): number[] {
+  return collectList(text).map(parseInteger(0))
+}
+
+function startOf({ from = 'first', offset, time, after }: ReadCommandOptions): ReadFrom {
+  if (offset !== undefined) return { offset }
+  if (time !== undefined) return { time }
+  return after === undefined ? from : { after }
+}
+
+/** A signal is the normal end of a reader that follows. It interrupts any other one, whose output is incomplete. */
+async function printMessages(client: Client, name: string, options: ReadCommandOptions, stop: AbortSignal) {
+  const follow = options.follow === true || options.from === 'new'
+  const reader = client.stream(name).read({ from: startOf(options), follow, signal: stop })
+  let last: StreamMessage | undefined
+  let printed = 0
+  try {
+    await reader.position()
+    if (follow) printHint(`following the stream '${name}'; Ctrl-C ends it`)
+    for await (const message of reader) {
+      await printStreamMessage(message, options)
+      last = message
+      if (++printed === options.max) break
+    }
+  } catch (error) {
+    if (!stop.aborted) throw withGapAdvice(error, name)
+    if (!follow) throw stop.reason
+  }
+  if (options.json || options.raw) return
+  if (last !== undefined) printHint(`to continue: --after ${last.position}`)
+  else if (!follow) printHint(`the stream '${name}' has no messages from there on`)
+}
+
+function withGapAdvice(error: unknown, name: string): unknown {
+  if (!(error instanceof MeshError) || error.code !== 'OffsetGone') return error
+  const cause = `'meshmq stream info ${name}' shows the retention and the offsets that are left`
+  const message = `${error.message}; ${cause}, and --from first begins at the oldest message`
+  return new MeshError(error.code, message, { outcome: error.outcome })
+}

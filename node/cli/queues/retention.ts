@@ -1,0 +1,53 @@
+/** The retention of a stream on the command line: its options, and its text. */
+import { type Command, Option } from 'commander'
+import type { Retention } from '../../../client/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import { formatDuration, parseDuration } from '../io/duration.ts'
+import { parseInteger } from '../io/parse.ts'
+import { formatSize, parseSize } from '../io/size.ts'
+
+export interface RetentionOptions {
+  readonly maxAge?: number
+  readonly maxBytes?: number
+  readonly maxCount?: number
+  readonly forever?: boolean
+}
+
+export function addRetentionOptions(command: Command): Command {
+  return command
+    .option(
+      '--max-age <duration>',
+      'keep messages for this time, such as 7d',
+      parseDuration(1, Number.MAX_SAFE_INTEGER),
+    )
+    .option('--max-bytes <size>', 'keep this much in each partition, such as 500MB or 10GiB', parseSize)
+    .option('--max-count <n>', 'keep this many messages in each partition', parseInteger(1))
+    .addOption(new Option('--forever', 'keep all messages').conflicts(['maxAge', 'maxBytes', 'maxCount']))
+}
+
+/** Throws MeshError Validation. */
+export function retentionOf({ maxAge, maxBytes, maxCount, forever }: RetentionOptions): Retention {
+  if (forever) return 'forever'
+  if ((maxAge ?? maxBytes ?? maxCount) !== undefined) return { ageMs: maxAge, bytes: maxBytes, count: maxCount }
+  throw new MeshError('Validation', 'a stream needs a retention: --max-age, --max-bytes, --max-count or --forever')
+}
+
+/** Whether a limit of `retention` is lower than that of `other`. An absent limit is the highest. */
+export function keepsLess(retention: Retention, other: Retention): boolean {
+  if (retention === 'forever') return false
+  const limits = other === 'forever' ? {} : other
+  const names = ['ageMs', 'bytes', 'count'] as const
+  return names.some((name) => (retention[name] ?? Infinity) < (limits[name] ?? Infinity))
+}
+
+/** Has no spaces, so that it is one column for scripts: `forever`, or `age=7d,bytes=10GiB,count=1000`. */
+export function formatRetention(retention: Retention): string {
+  if (retention === 'forever') return retention
+  const { ageMs, bytes, count } = retention
+  const limits = [
+    ageMs && `age=${formatDuration(ageMs)}`,
+    bytes && `bytes=${formatSize(bytes)}`,
+    count && `count=${count}`,
+  ]
+  return limits.filter((limit) => limit !== undefined).join(',')
+}
