@@ -163,3 +163,9 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The queue {{ $labels.queue }} has been paused for more than an hour.'
+      - alert: MeshmqStreamsNearLimit
+        expr: max by (job) (meshmq_stream_batches / meshmq_stream_batches_limit) >= 0.8
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The streams of the cluster {{ $labels.job }} hold {{ $value | humanizePercentage }} of the batches at which publishes to them fail.'

@@ -16,6 +16,7 @@ export type {
   ProbeResult,
   RaftMetrics,
   StateMetrics,
+  StreamsMetrics,
   TrafficMetrics,
 } from './source.ts'
 export { parseTarget } from './target.ts'

@@ -14,6 +14,7 @@ import { addLoopDelays, addProcess, type DescriptorStats } from './process-metri
 import { addQueues, QUEUE_SERIES_MAX } from './queue-metrics.ts'
 import { addCounter, addCounters, addGauge, addGauges, type Sample } from './series.ts'
 import type { MessageTotals, MetricsSnapshot, RaftMetrics, StorageMetrics, TrafficMetrics } from './source.ts'
+import { addStreams } from './stream-metrics.ts'
 
 /** From a fast NVMe drive to a failing one, seconds. */
 const syncBuckets = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5]
@@ -27,7 +28,7 @@ const usualRejections = ['DiskFull', 'LimitExceeded', 'QueueFull', 'Unroutable',
 
 export interface NodeMetricsOptions {
   readonly descriptors?: DescriptorStats
-  /** How many queues get their own series. The queues with the most messages are chosen. */
+  /** How many queues, and how many streams, get their own series. Those with the most messages are chosen. */
   readonly queueSeriesMax?: number
 }
 
@@ -89,6 +90,7 @@ export class NodeMetrics {
       addTotals(scrape, state.totals)
       if (state.schedules !== undefined) addSchedules(scrape, state.schedules)
       await addQueues(scrape, state, queueSeriesMax)
+      if (state.streams !== undefined) await addStreams(scrape, state.streams, queueSeriesMax)
     }
     addTraffic(scrape, traffic)
     addGauge(scrape, 'meshmq_warnings', 'Warnings in the response of /readyz', warnings)

@@ -5,7 +5,7 @@
 import type { Registry } from 'prom-client'
 import { systemClock } from '../base/clock.ts'
 import { inSlices, nextTurn } from '../base/time-slice.ts'
-import { addCounters, addGauge, addGauges, type Sample } from './series.ts'
+import { addCounters, addGauge, addGauges, OTHERS, type Sample } from './series.ts'
 import type { QueueMetrics, StateMetrics } from './source.ts'
 
 /** The default of the option `queueSeriesMax`. */
@@ -40,9 +40,6 @@ const countersOf = {
   dead_lettered: ['deadLettered', 'Messages that left the queue as dead letters'],
 } as const
 
-/** The label of the series that sums up the queues without series of their own. */
-const others = { others: 'true' }
-
 interface QueueReading {
   readonly queue: QueueMetrics
   /** A point-in-time copy, so that the sum for the other queues is consistent. */
@@ -66,7 +63,7 @@ export async function addQueues(registry: Registry, state: StateMetrics, seriesM
   for (const [name, field] of Object.entries(gaugesOf)) {
     const shown = samples(({ stats }) => stats[field])
     const left = shown.reduce((left, [, value]) => left - value, sum[field])
-    addGauges(registry, `meshmq_queue_${name}`, helps[field], rest > 0 ? [...shown, [others, left]] : shown)
+    addGauges(registry, `meshmq_queue_${name}`, helps[field], rest > 0 ? [...shown, [OTHERS, left]] : shown)
     // A thousand series take about a millisecond.
     await nextTurn(systemClock)
   }

@@ -6,6 +6,9 @@ type Labels = Readonly<Record<string, string>>
 /** A value with its labels. */
 export type Sample = readonly [labels: Labels, value: number]
 
+/** The label of the series that sums up the queues or streams without series of their own. */
+export const OTHERS: Labels = { others: 'true' }
+
 export function addGauge(registry: Registry, name: string, help: string, value: number): void {
   new Gauge({ name, help, registers: [registry] }).set(value)
 }

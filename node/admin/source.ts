@@ -170,6 +170,23 @@ export interface QueueMetrics {
   readonly deadLettered: number
 }
 
+export interface StreamMetrics {
+  readonly name: string
+  readonly messages: number
+  readonly bytes: number
+  /** Messages that wait for a delay to end, and have no offset yet. */
+  readonly delayed: number
+  /** Counts the messages that got an offset since the stream was declared. */
+  readonly appended: number
+}
+
+export interface StreamsMetrics {
+  /** `limits.partitionsMax` bounds their number. */
+  readonly all: readonly StreamMetrics[]
+  /** The batches in all streams, which `limits.streamRunsMax` bounds. */
+  readonly batches: number
+}
+
 /** Monotonic counters of the replicated state. They are equal on every replica and survive restarts. */
 export interface MessageTotals {
   readonly published: number
@@ -237,6 +254,7 @@ export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
   readonly totals: MessageTotals
   /** The number of schedules, and the kind of problem of each one that has any. */
   readonly schedules?: { readonly count: number; readonly problems: readonly string[] }
+  readonly streams?: StreamsMetrics
 }
 
 export interface MetricsSnapshot {

@@ -12,6 +12,7 @@ import type {
   NodeStatus,
   ProbeResult,
   StateMetrics,
+  StreamsMetrics,
   TrafficMetrics,
 } from '../admin/index.ts'
 import { packageVersion } from '../base/version.ts'
@@ -261,7 +262,9 @@ export class StatusReporter implements AdminSource, StatusReport {
         diskFreeBytes: disk.freeBytes,
         diskFull: disk.isFull,
       },
-      state: group.registered ? { ...stateMetrics(machine, gateway), schedules } : undefined,
+      state: group.registered
+        ? { ...stateMetrics(machine, gateway), schedules, streams: streamsMetrics(machine) }
+        : undefined,
       traffic: trafficMetrics(gateway),
       connections: gateway.connections,
       adapters: this.#options.adapters(),
@@ -281,6 +284,17 @@ function trafficMetrics({ congested, connections, sessions, traffic }: Gateway):
   const { received, confirmed, refused, deadLettered } = traffic
   const clients = { serving: sessions - congested, joining: Math.max(0, connections - sessions), slow: congested }
   return { received, confirmed, refused, deadLettered, clients }
+}
+
+function streamsMetrics(machine: Machine): StreamsMetrics {
+  const all = machine.streams().map(({ stream, partitions, delayed }) => ({
+    name: stream,
+    messages: partitions.reduce((sum, { first, next }) => sum + next - first, 0),
+    bytes: partitions.reduce((sum, { bytes }) => sum + bytes, 0),
+    delayed,
+    appended: partitions.reduce((sum, { next }) => sum + next, 0),
+  }))
+  return { all, batches: machine.streamRuns }
 }
 
 function stateMetrics(machine: Machine, { listings }: Gateway): StateMetrics<QueueSummary> {

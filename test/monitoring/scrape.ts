@@ -14,7 +14,7 @@ export const monitoringFiles: Readonly<Record<string, string>> = Object.fromEntr
   readdirSync(folder).map((file) => [file, readFileSync(path.join(folder, file), 'utf8')]),
 )
 
-/** Returns a scrape of the leader of two nodes. They have a queue with a message, and a dead letter. */
+/** Returns a scrape of the leader of two nodes. They have a queue with a message, a dead letter and a stream. */
 export async function scrapeNode(): Promise<string> {
   const mesh = closeAfterTest(await TestMesh.start({}, 2))
   const client = await mesh.clientOf()
@@ -24,6 +24,7 @@ export async function scrapeNode(): Promise<string> {
   const [message] = await jobs.receive()
   await message!.reject()
   await jobs.send('waits')
+  await client.stream('events').declare({ retention: 'forever' })
   const leader = mesh.url(await mesh.leader())
   return eventually(async () => {
     const scrape = await (await get(leader, '/metrics')).text()

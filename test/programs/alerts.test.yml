@@ -251,6 +251,20 @@ tests:
             exp_annotations: { summary: 'The queue mails has been paused for more than an hour.' }
   - interval: 15s
     input_series:
+      - { series: 'meshmq_stream_batches{job="orders",instance="n1"}', values: '800000x40' }
+      - { series: 'meshmq_stream_batches_limit{job="orders",instance="n1"}', values: '1000000x40' }
+      - { series: 'meshmq_stream_batches{job="orders",instance="n2"}', values: '800000x40' }
+      - { series: 'meshmq_stream_batches_limit{job="orders",instance="n2"}', values: '1000000x40' }
+      - { series: 'meshmq_stream_batches{job="mail",instance="n1"}', values: '799999x40' }
+      - { series: 'meshmq_stream_batches_limit{job="mail",instance="n1"}', values: '1000000x40' }
+    alert_rule_test:
+      - alertname: MeshmqStreamsNearLimit
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: orders }
+            exp_annotations: { summary: 'The streams of the cluster orders hold 80% of the batches at which publishes to them fail.' }
+  - interval: 15s
+    input_series:
       - { series: 'meshmq_warnings{job="orders",instance="n1"}', values: '1x80' }
       - { series: 'meshmq_warnings{job="orders",instance="n2"}', values: '0x80' }
     alert_rule_test:

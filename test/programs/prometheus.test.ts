@@ -42,8 +42,10 @@ function keepBusy(client: Client): () => Promise<void> {
   const work = async () => {
     const jobs = client.queue('jobs')
     await jobs.declare({ maxAttempts: 2 })
+    await client.stream('events').declare({ retention: { count: 10 } })
     while (!isOver) {
       await Promise.all(['done', 'failed', 'rejected', 'waits'].map((body) => jobs.send(body)))
+      await client.stream('events').append('event', 1)
       await client.publish('nowhere', 1, { requireQueue: true }).catch(() => {})
       for (const message of await jobs.receive({ max: 3 })) {
         if (message.body === 'rejected') await message.reject()

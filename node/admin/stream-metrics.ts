@@ -1,0 +1,39 @@
+/** The stream metrics. As with queues, those with the most messages have their own series, and the others share one. */
+import type { Registry } from 'prom-client'
+import { limits } from '../../wire/limits.ts'
+import { systemClock } from '../base/clock.ts'
+import { nextTurn } from '../base/time-slice.ts'
+import { addCounters, addGauge, addGauges, OTHERS, type Sample } from './series.ts'
+import type { StreamMetrics, StreamsMetrics } from './source.ts'
+
+type Field = Exclude<keyof StreamMetrics, 'name'>
+
+/** Metric name → field of the statistics, and help. */
+const gaugesOf: Readonly<Record<string, readonly [Field, string]>> = {
+  messages: ['messages', 'Messages that the stream keeps'],
+  bytes: ['bytes', 'Size of the messages that the stream keeps'],
+  messages_delayed: ['delayed', 'Delayed messages, which have no offset yet'],
+}
+
+export async function addStreams(
+  registry: Registry,
+  { all, batches }: StreamsMetrics,
+  seriesMax: number,
+): Promise<void> {
+  const sorted = all.toSorted((a, b) => b.messages - a.messages || (a.name < b.name ? -1 : 1))
+  const rest = sorted.slice(seriesMax)
+  const samples = (field: Field) =>
+    sorted.slice(0, seriesMax).map((each): Sample => [{ stream: each.name }, each[field]])
+  for (const [name, [field, help]] of Object.entries(gaugesOf)) {
+    const others: Sample[] = rest.length === 0 ? [] : [[OTHERS, rest.reduce((sum, each) => sum + each[field], 0)]]
+    addGauges(registry, `meshmq_stream_${name}`, help, [...samples(field), ...others])
+    // A thousand series take about a millisecond.
+    await nextTurn(systemClock)
+  }
+  // A sum for the others would decrease when a stream gets its own series, which Prometheus treats as a reset.
+  addCounters(registry, 'meshmq_stream_messages_appended_total', 'Messages that got an offset', samples('appended'))
+  addGauge(registry, 'meshmq_streams', 'Streams of the cluster', all.length)
+  addGauge(registry, 'meshmq_streams_without_series', 'Streams without series of their own', rest.length)
+  addGauge(registry, 'meshmq_stream_batches', 'Batches of messages, in all streams', batches)
+  addGauge(registry, 'meshmq_stream_batches_limit', 'Batches at which publishes to streams fail', limits.streamRunsMax)
+}

@@ -1,0 +1,42 @@
+/** Tests the metrics of streams. */
+import { expect, it } from 'vitest'
+import { limits } from '../../wire/limits.ts'
+import { TestMesh } from '../integration/mesh.ts'
+import { get } from '../support/admin.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
+
+it('the longest streams have their own series, and the others are summed', async () => {
+  const mesh = closeAfterTest(await TestMesh.start({ queueSeriesMax: 1 }, 1))
+  const client = await mesh.client('n1')
+  const scrape = async () => {
+    const text = await (await get(mesh.url('n1'), '/metrics')).text()
+    return Object.fromEntries(
+      [...text.matchAll(/^meshmq_(stream\S+) (\S+)$/gm)].map(([, name, value]) => [name, Number(value)]),
+    )
+  }
+  const none = { streams: 0, streams_without_series: 0, stream_batches: 0, stream_batches_limit: limits.streamRunsMax }
+  expect(await scrape()).toEqual(none)
+
+  const orders = client.stream('orders')
+  await orders.declare({ retention: { count: 2 }, partitions: 2, bind: 'later' })
+  for (const name of ['audit', 'logs']) await client.stream(name).declare({ retention: 'forever', bind: 'both' })
+  await client.publish('both', 1)
+  await client.publish('later', 1, { delayMs: 3_600_000 })
+  // Each partition gets more than it keeps.
+  for (let i = 0; i < 20; i++) await orders.append('new', i, { key: `key-${i}` })
+  const [audit, logs, longest] = await client.admin.streams({ consistent: true })
+  expect(await scrape()).toEqual({
+    ...none,
+    streams: 3,
+    streams_without_series: 2,
+    // Each message was published alone: four are kept, one is delayed, and one is in two streams.
+    stream_batches: 7,
+    'stream_messages{stream="orders"}': 4,
+    'stream_messages{others="true"}': 2,
+    'stream_bytes{stream="orders"}': longest!.bytes,
+    'stream_bytes{others="true"}': audit!.bytes + logs!.bytes,
+    'stream_messages_delayed{stream="orders"}': 1,
+    'stream_messages_delayed{others="true"}': 0,
+    'stream_messages_appended_total{stream="orders"}': 20,
+  })
+})
