@@ -29,6 +29,16 @@ export interface BackupState {
   readonly missingEntries: number
 }
 
+/** The fields about streams in the reports of a verification and of a restore. */
+export function streamCountsOf(machine: Machine): { streams?: number; streamMessages?: number } {
+  if (machine.streamCount === 0) return {}
+  let streamMessages = 0
+  for (const { partitions, delayed } of machine.streams()) {
+    streamMessages += partitions.reduce((sum, { first, next }) => sum + next - first, delayed)
+  }
+  return { streams: machine.streamCount, streamMessages }
+}
+
 /** Rejects with BackupFileError, or the errors of the stream. */
 export async function readContents(stream: BackupStream, group: number): Promise<BackupContents> {
   const { name } = stream

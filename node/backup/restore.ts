@@ -23,7 +23,7 @@ import {
 import { MeshError } from '../../wire/errors.ts'
 import { clusterLabel, labelledClusterId } from '../gateway/cluster-label.ts'
 import { type NodeStorage, openStorage, type StorageOptions } from '../storage/open-storage.ts'
-import { type BackupState, readContents } from './contents.ts'
+import { type BackupState, readContents, streamCountsOf } from './contents.ts'
 import { type BackupInfo, decodeEntryBody, RecordType } from './format.ts'
 import { BackupFileError, type BackupStream, readBackup } from './read-backup.ts'
 import { fillDirectory } from './restore-target.ts'
@@ -55,8 +55,12 @@ export interface RestoreReport {
   readonly madeAt: Date
   /** The number of restored queues. */
   readonly queues: number
-  /** The number of restored messages. */
+  /** The number of restored messages in queues. */
   readonly messages: number
+  /** The number of restored streams. Absent if there are none. */
+  readonly streams?: number
+  /** The number of messages in these streams, including delayed ones. Absent if there are no streams. */
+  readonly streamMessages?: number
   /** Number of log entries that messages refer to, and that the backup lacks. Absent if it lacks none. */
   readonly missingEntries?: number
 }
@@ -95,7 +99,15 @@ export async function restore(options: RestoreOptions): Promise<RestoreReport> {
   const stats = machine.queueNames().map((name) => machine.queueStats(name)!)
   const messages = stats.reduce((sum, { ready, delayed }) => sum + ready + delayed, 0)
   const madeAt = new Date(info.madeAtMs)
-  return { node: id, clusterId, madeAt, queues: stats.length, messages, ...(missingEntries > 0 && { missingEntries }) }
+  return {
+    node: id,
+    clusterId,
+    madeAt,
+    queues: stats.length,
+    messages,
+    ...streamCountsOf(machine),
+    ...(missingEntries > 0 && { missingEntries }),
+  }
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Verifies backups, and makes one from the data directory of a stopped node, on the real disk. */
 import { InvariantError } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import { readContents } from '../backup/contents.ts'
+import { readContents, streamCountsOf } from '../backup/contents.ts'
 import { backupOfStorage } from '../backup/stopped-node.ts'
 import { systemClock } from '../base/clock.ts'
 import { packageVersion } from '../base/version.ts'
@@ -19,6 +19,10 @@ export interface BackupVerification {
   readonly isStateVerified: boolean
   /** Number of log entries that messages refer to, and that the backup lacks. */
   readonly missingEntries: number
+  /** The number of streams. Absent if there are none, or if the state was not verified. */
+  readonly streams?: number
+  /** The number of messages in these streams, including delayed ones. Absent if `streams` is. */
+  readonly streamMessages?: number
 }
 
 /**
@@ -27,7 +31,11 @@ export interface BackupVerification {
  */
 export async function verifyBackup(parts: AsyncIterable<Uint8Array>, name = 'the backup'): Promise<BackupVerification> {
   const { state } = await readContents({ name, parts }, GROUP.id)
-  return { isStateVerified: state !== undefined, missingEntries: state?.missingEntries ?? 0 }
+  return {
+    isStateVerified: state !== undefined,
+    missingEntries: state?.missingEntries ?? 0,
+    ...(state && streamCountsOf(state.machine)),
+  }
 }
 
 /**

@@ -36,7 +36,7 @@ export function addBackupCommands(program: Command): void {
       ]),
     )
     .option('--accept-loss', 'back up the remaining messages if some are damaged on disk')
-    .option('--json', 'print a JSON object: file, bytes')
+    .option('--json', 'print a JSON object: file, bytes, and streams and streamMessages if there are streams')
     .addHelpText(
       'after',
       `
@@ -45,8 +45,8 @@ Examples:
   $ meshmq backup - | gzip > monday.backup.gz
   $ meshmq backup rescued.backup --data ./data/n1    # the disks of the other nodes are lost
 
-The file has all messages that were confirmed before the command began, with queues, settings and users. The command
-verifies it, and fails if it could not be restored. With --data the newest confirmed messages may be missing.`,
+The file has all messages that were confirmed before the command began, with queues, streams, settings and users. The
+command verifies it, and fails if it could not be restored. With --data the newest confirmed messages may be missing.`,
     )
   addSessionOptions(backup).action(makeBackup)
   program
@@ -56,7 +56,10 @@ verifies it, and fails if it could not be restored. With --data the newest confi
     .requiredOption('--id <id>', 'name of the member, one of --cluster')
     .requiredOption('--cluster <members>', 'all members of the new cluster: n1=ws://host:port,n2=…', collectMembers)
     .requiredOption('--data <dir>', 'data directory of the member; must be missing or empty')
-    .option('--json', 'print a JSON object: node, clusterId, madeAt, queues, messages')
+    .option(
+      '--json',
+      'print a JSON object: node, clusterId, madeAt, queues, messages, and streams and streamMessages if there are streams',
+    )
     .addHelpText(
       'after',
       `
@@ -74,11 +77,15 @@ async function makeBackup(given: string, options: BackupOptions): Promise<void> 
   const file = expandHome(given)
   const out = await openBackupOutput(file, force)
   let bytes: number
+  let verification: BackupVerification | undefined
   try {
     // The node's code is loaded only when it is needed.
     const { backupNode, verifyBackup } = await import('../../index.ts')
     const save = (parts: AsyncIterable<Uint8Array>, stop: AbortSignal) =>
-      write(parts, out, stop, async (written) => checkVerification(await verifyBackup(written), options))
+      write(parts, out, stop, async (written) => {
+        verification = await verifyBackup(written)
+        checkVerification(verification, options)
+      })
     bytes = await (data === undefined
       ? withStoppableClient(session, (client, stop) => save(client.admin.backup({ signal: stop }), stop))
       : save(backupNode(expandHome(data), { acceptLoss }), stopSignal()))
@@ -92,8 +99,11 @@ async function makeBackup(given: string, options: BackupOptions): Promise<void> 
       `the backup is a copy of ${data}: the newest confirmed messages may be missing, if only other nodes had them`,
     )
   }
-  if (!out.isStdout) await (json ? printJson({ file, bytes }) : printLine(`${file}: ${bytes} bytes`))
-  else if (json) process.stderr.write(`${JSON.stringify({ file, bytes })}\n`)
+  const { streams, streamMessages } = verification!
+  const report = { file, bytes, streams, streamMessages }
+  const inStreams = streams === undefined ? '' : `, including ${streamMessages} messages in ${streams} streams`
+  if (!out.isStdout) await (json ? printJson(report) : printLine(`${file}: ${bytes} bytes${inStreams}`))
+  else if (json) process.stderr.write(`${JSON.stringify(report)}\n`)
 }
 
 /**
@@ -162,9 +172,10 @@ async function restoreMember(given: string, { id, cluster, data, json }: Restore
   const { restoreNode } = await import('../../index.ts')
   const file = isStdin ? process.stdin : expandHome(given)
   const report = await restoreNode({ file, id, cluster, dataDir: expandHome(data) })
-  const { madeAt, queues, messages, missingEntries } = report
+  const { madeAt, queues, messages, streams, streamMessages, missingEntries } = report
   if (missingEntries !== undefined) printNote(lacks(missingEntries))
   if (json) return printJson(report)
-  await printLine(`${data}: ${messages} messages in ${queues} queues, as of ${madeAt.toISOString()}`)
+  const inStreams = streams === undefined ? '' : ` and ${streamMessages} messages in ${streams} streams`
+  await printLine(`${data}: ${messages} messages in ${queues} queues${inStreams}, as of ${madeAt.toISOString()}`)
   await printLine(`Start the member with: meshmq start --id ${id} --data ${data} --listen … --cluster …`)
 }
