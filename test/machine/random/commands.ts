@@ -159,7 +159,7 @@ const weights = {
   runSchedule: 1.5,
   removeMessages: 4,
   promoteMessages: 2,
-  redriveMessages: 3,
+  redriveMessages: 4,
   declareQueue: 2,
   bind: 2,
   bindExchange: 3,

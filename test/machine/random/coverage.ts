@@ -7,7 +7,6 @@ import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { queueSettings } from '../../../wire/model/queue-settings.ts'
 import { quotaNouns } from '../../../wire/model/quotas.ts'
 import { patternRights, plainRights } from '../../../wire/model/rights.ts'
-import { RETENTION_LIMITS } from '../../../wire/model/stream.ts'
 import { Model } from '../model/model.ts'
 import { nextOf, nextThrottleEndMs } from '../model/round-robin.ts'
 import type { ModelMessage, ModelQueue, ModelSchedule, ModelStream } from '../model/state.ts'
@@ -59,7 +58,7 @@ const scheduleStates: Readonly<Record<string, (schedule: ModelSchedule) => boole
 
 const streamStates: Readonly<Record<string, (stream: ModelStream, model: Model) => boolean>> = {
   ...Object.fromEntries(
-    RETENTION_LIMITS.map((limit) => [
+    ['ageMs', 'bytes', 'count'].map((limit) => [
       `a stream has removed messages by ${limit} alone`,
       ({ retention, partitions }: ModelStream) =>
         Object.keys(retention).join() === limit && partitions.some(({ first }) => first > 0),

@@ -33,14 +33,16 @@ export const exchangeRows: Rows<
   declareExchange: ({ random }) => ({
     ...drawKind(random),
     delayed: random.maybe(0.3, true, true, false),
-    exchange: random.pick(EXCHANGES),
+    exchange: random.maybe(0.3, 'z.z') ?? random.pick(EXCHANGES),
     durable: random.maybe(0.3, true, false),
     autoDelete: random.maybe(0.3, true, true, false),
     internal: random.maybe(0.4, true, false, false),
     alternate: random.maybe(0.3, ...EXCHANGES),
   }),
-  deleteExchange: ({ random }) => ({
-    exchange: random.pick(EXCHANGES),
+  deleteExchange: ({ random, model }) => ({
+    exchange:
+      random.maybe(0.5, ...model.exchanges.filter(({ name }) => !name.includes('amq.')))?.name ??
+      random.pick(EXCHANGES),
     ifUnused: random.maybe(0.5, true, true, false),
   }),
   bindExchange: drawBinding,
@@ -53,8 +55,8 @@ export const exchangeRows: Rows<
 }
 
 function drawKind(random: Chooser): Fields<Pick<ExchangeSettings, 'kind' | 'hashHeader'>> {
-  const kind = random.pick(exchangeKinds)
-  return { kind, hashHeader: random.maybe(kind === 'consistent-hash' ? 0.4 : 0.03, 'a', 'b') }
+  const kind = random.oneOf(...exchangeKinds, 'consistent-hash')
+  return { kind, hashHeader: random.maybe(kind === 'consistent-hash' ? 0.6 : 0.03, 'a', 'b') }
 }
 
 function drawBinding(draw: Draw): Fields<ExchangeBinding> {
