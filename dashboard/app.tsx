@@ -17,6 +17,8 @@ import { QueuePage } from './pages/queue.tsx'
 import { Queues } from './pages/queues.tsx'
 import { SchedulePage } from './pages/schedule.tsx'
 import { Schedules } from './pages/schedules.tsx'
+import { StreamPage } from './pages/stream.tsx'
+import { Streams } from './pages/streams.tsx'
 import { UserPage } from './pages/user.tsx'
 import { Users } from './pages/users.tsx'
 import { VirtualHosts } from './pages/virtual-hosts.tsx'
@@ -45,6 +47,7 @@ const pages: readonly Page[] = [
   { path: '', title: 'Overview', needs: ['observe'], View: Overview },
   { path: 'queues', title: 'Queues', needs: ['observe', 'queues'], View: Queues, One: QueuePage },
   { path: 'dead-letters', title: 'Dead letters', needs: ['observe', 'queues'], View: DeadLetters },
+  { path: 'streams', title: 'Streams', needs: ['observe', 'queues'], View: Streams, One: StreamPage },
   {
     path: 'schedules',
     title: 'Schedules',

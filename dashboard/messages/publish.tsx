@@ -34,7 +34,7 @@ export function PublishOnTopic() {
   return (
     <Action
       label="Publish message"
-      question="Each queue that is bound to the topic gets a copy."
+      question="Each queue and stream that is bound to the topic gets a copy."
       fields={
         <>
           <TextField label="Topic" name="topic" placeholder="orders.created" isRequired />

@@ -17,9 +17,9 @@ import { useClient } from '../session.ts'
 /** Why no queue has a message. */
 const absences: Readonly<Record<MessageWhereabouts['state'], string>> = {
   queued: 'The message has just left its queue.',
-  gone: 'No queue has this message any more. It was acknowledged or removed, has expired, or was routed to no queue.',
+  gone: 'No queue has this message any more. It was acknowledged or removed, has expired, or was routed to no queue. Streams are not searched.',
   unpublished: 'The cluster never got a message with this id.',
-  unknown: 'No queue has a message with this id.',
+  unknown: 'No queue has a message with this id. Streams are not searched.',
 }
 
 const states = { waiting: 'ready', delayed: 'delayed', held: 'in flight' } as const

@@ -49,7 +49,7 @@ function Details({ schedule }: { readonly schedule: Schedule }) {
             </>
           )}
         </Detail>
-        <Detail label="Runs">{`${count(runs)}${skipped > 0 ? `, of which ${count(skipped)} reached no queue` : ''}`}</Detail>
+        <Detail label="Runs">{`${count(runs)}${skipped > 0 ? `, of which ${count(skipped)} reached no queue or stream` : ''}`}</Detail>
         <Detail label="Missed runs">{missedLabels[missed]}</Detail>
         <Detail label="Owner">{owner || undefined}</Detail>
         <Detail label="Priority">{priority}</Detail>

@@ -141,6 +141,12 @@ export function CursorPager({ route, next }: { readonly route: Route; readonly n
   )
 }
 
-function PageLink({ href, children }: { readonly href: string | undefined; readonly children: ComponentChildren }) {
+export function PageLink({
+  href,
+  children,
+}: {
+  readonly href: string | undefined
+  readonly children: ComponentChildren
+}) {
   return href === undefined ? <span class="quiet">{children}</span> : <a href={href}>{children}</a>
 }

@@ -1,0 +1,119 @@
+/** One stream: its stats and settings, its partitions, the messages of one of them, and its deletion. */
+import type { StreamStats } from '../../client/browser.ts'
+import { bytes, count, counted, relative } from '../format.ts'
+import { isNotFound } from '../not-found.ts'
+import type { PageProps } from '../page.ts'
+import { Action } from '../parts/action.tsx'
+import { Detail } from '../parts/details.tsx'
+import { type Column, listOptions, Pager, Table } from '../parts/list.tsx'
+import { Failure, Nothing } from '../parts/notice.tsx'
+import { Stats } from '../parts/stats.tsx'
+import { useMay } from '../permissions.ts'
+import { SECOND, usePoll } from '../poll.ts'
+import { linkTo, type Route } from '../route.ts'
+import { useClient } from '../session.ts'
+import { retentionText } from '../streams/retention-text.ts'
+import { StreamMessages } from '../streams/stream-messages.tsx'
+
+const columns: readonly Column[] = [
+  { label: 'Partition' },
+  { label: 'First offset', isNumber: true },
+  { label: 'Next offset', isNumber: true },
+  { label: 'Messages', isNumber: true, isMinor: true },
+  { label: 'Size', isNumber: true },
+]
+
+interface StreamProps {
+  /** Its parameter `partition` selects the messages, and `offset` the page of the list of partitions. */
+  readonly route: Route
+  readonly stream: StreamStats
+}
+
+export function StreamPage({ route }: PageProps) {
+  const client = useClient()
+  const may = useMay()
+  const name = route.name!
+  const { value, error } = usePoll(() => client.stream(name).stats(), SECOND)
+  const stats = isNotFound(error) ? undefined : value
+  return (
+    <>
+      <div class="title">
+        <h1>{name}</h1>
+        <p class="buttons">{stats !== undefined && may('manage') && <DeleteStream stream={stats} />}</p>
+      </div>
+      {isNotFound(error) ? <Nothing>There is no such stream.</Nothing> : <Failure error={error} />}
+      {stats !== undefined && <Contents route={route} stream={stats} />}
+    </>
+  )
+}
+
+function DeleteStream({ stream: { stream: name, messages, delayed } }: Pick<StreamProps, 'stream'>) {
+  const client = useClient()
+  const remove = async () => {
+    await client.stream(name).delete()
+    location.hash = linkTo('streams')
+    return `The stream ${name} is deleted.`
+  }
+  const question = `Permanently deletes ${name} with ${counted(messages + delayed, 'message')}. Its readers fail.`
+  return <Action label="Delete stream" isDangerous question={question} run={remove} />
+}
+
+function Contents({ route, stream }: StreamProps) {
+  const { retention, bindings, partitions, oldest } = stream
+  const mayRead = useMay()('queues', stream.stream)
+  const chosen = Number(route.params.get('partition'))
+  const partition = partitions[chosen] === undefined ? 0 : chosen
+  const hasSeveral = partitions.length > 1
+  return (
+    <>
+      <Stats
+        stats={[
+          { label: 'Messages', value: count(stream.messages) },
+          { label: 'Size', value: bytes(stream.bytes) },
+          { label: 'Delayed', value: count(stream.delayed) },
+          { label: 'Oldest', value: oldest === undefined ? '–' : relative(oldest) },
+        ]}
+      />
+      <dl class="details">
+        <Detail label="Retention">
+          {`${retentionText(retention)}${hasSeveral && retention !== 'forever' ? ' in each partition' : ''}`}
+        </Detail>
+        <Detail label="Bindings">{bindings.length === 0 ? 'none' : <code>{bindings.join(' ')}</code>}</Detail>
+      </dl>
+      <h2>Partitions</h2>
+      <Partitions route={route} stream={stream} hasLinks={hasSeveral && mayRead} />
+      <h2>{hasSeveral && mayRead ? `Messages of partition ${partition}` : 'Messages'}</h2>
+      {mayRead ? (
+        <StreamMessages key={partition} route={route} stream={stream} partition={partition} />
+      ) : (
+        <Nothing>Reading the messages takes the permission ‘queues’ for this stream.</Nothing>
+      )}
+    </>
+  )
+}
+
+function Partitions({ route, stream: { partitions }, hasLinks }: StreamProps & { readonly hasLinks: boolean }) {
+  const { offset, limit } = listOptions(route, ['partition'])
+  return (
+    <>
+      <Table columns={columns}>
+        {[...partitions.entries()].slice(offset, offset + limit).map(([partition, { first, next, bytes: size }]) => (
+          <tr key={partition}>
+            <td>
+              {hasLinks ? (
+                <a href={linkTo(route.page, route.name, { partition, offset })}>Partition {partition}</a>
+              ) : (
+                `Partition ${partition}`
+              )}
+            </td>
+            <td class="number">{count(first)}</td>
+            <td class="number">{count(next)}</td>
+            <td class="number minor">{count(next - first)}</td>
+            <td class="number">{bytes(size)}</td>
+          </tr>
+        ))}
+      </Table>
+      <Pager route={route} offset={offset} total={partitions.length} />
+    </>
+  )
+}

@@ -1,0 +1,73 @@
+/** Tests the pages of streams in the dashboard. */
+import { expect, it } from 'vitest'
+import { TestMesh } from '../integration/mesh.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
+import { eventually } from '../support/eventually.ts'
+import { go, runAction, sees } from './actions.ts'
+import { logIn, openDashboard } from './browser.ts'
+
+const TOKEN = 'a-token-that-nobody-guesses-in-time'
+const PASSWORD = 'the password of both users'
+
+it('A stream is listed, paged through and deleted, as far as the permissions allow', async () => {
+  const mesh = closeAfterTest(await TestMesh.start({ tokens: [TOKEN] }, 1))
+  const client = await mesh.client('n1', { token: TOKEN })
+  await client.admin.setUser('reader', { password: PASSWORD, rights: { queues: ['orders'] } })
+  await client.admin.setUser('watcher', { password: PASSWORD, rights: { observe: true } })
+  await client.stream('audit').declare({ retention: 'forever' })
+  const orders = client.stream('orders')
+  await orders.declare({ bind: 'orders.#', partitions: 2, retention: { ageMs: 7 * 86_400_000, count: 45 } })
+  const append = (n: number) => orders.append('orders.new', { n }, { key: 'a', headers: { tenant: 'acme' } })
+  const [{ partition } = {}] = await Promise.all(Array.from({ length: 50 }, (_, n) => append(n)))
+  expect(partition).toBe(0)
+  expect(await orders.append('orders.new', '<b>alone</b>', { key: 'd' })).toMatchObject({ partition: 1 })
+  const open = async (route: string, user: string, password: string) => {
+    const page = await openDashboard(mesh.url('n1'), route, { viewport: { width: 375, height: 700 } })
+    await logIn(page, user, password)
+    return page
+  }
+
+  const page = await open('', 'reader', PASSWORD)
+  await go(page, 'Streams')
+  await page.getByRole('row', { name: /^orders 46 / }).waitFor()
+  expect(await page.getByRole('link', { name: 'audit' }).count()).toBe(0)
+  await page.getByRole('link', { name: 'orders' }).click()
+  await sees(page, '7 d, 45 messages in each partition')
+  await sees(page, 'orders.#')
+  await page.getByRole('row', { name: /^Partition 0 5 50 / }).waitFor()
+  const shows = (newest: number, oldest: number) =>
+    eventually(async () => {
+      const offsets = Array.from({ length: newest - oldest + 1 }, (_, i) => newest - i)
+      expect(await page.locator('.messages td:first-child').allInnerTexts()).toEqual(offsets.map(String))
+      expect(await page.locator('.messages summary code').allInnerTexts()).toEqual(offsets.map((n) => `{"n":${n}}`))
+      return true
+    })
+  const follow = (name: string) => page.getByRole('link', { name }).click()
+  await shows(49, 30)
+  await follow('Older')
+  await shows(29, 10)
+  await follow('Older')
+  await shows(9, 5)
+  expect(await page.getByRole('link', { name: 'Older' }).count()).toBe(0)
+  await follow('Newer')
+  await shows(29, 10)
+  await follow('Newest')
+  await append(50)
+  await shows(50, 31)
+  await page.getByText('{"n":50}').click()
+  await sees(page, 'acme')
+  expect(await page.locator('html').evaluate((html) => html.scrollWidth - html.clientWidth)).toBe(0)
+  await follow('Partition 1')
+  await sees(page, '<b>alone</b>')
+  expect(await page.getByRole('button', { name: 'Delete stream' }).count()).toBe(0)
+
+  const watching = await open('streams/orders', 'watcher', PASSWORD)
+  await sees(watching, 'Reading the messages takes the permission')
+  expect(await watching.getByRole('alert').count()).toBe(0)
+
+  const operating = await open('streams/orders', '', TOKEN)
+  expect(await runAction(operating, 'Delete stream')).toBe('The stream orders is deleted.')
+  await operating.getByRole('link', { name: 'audit' }).waitFor()
+  await expect(orders.stats({ consistent: true })).rejects.toMatchObject({ code: 'NotFound' })
+  await sees(page, 'There is no such stream.')
+})
