@@ -1,6 +1,6 @@
 /** One stream: its stats and settings, its partitions, the messages of one of them, and its deletion. */
 import type { StreamStats } from '../../client/browser.ts'
-import { bytes, count, counted, relative } from '../format.ts'
+import { bytes, count, counted } from '../format.ts'
 import { isNotFound } from '../not-found.ts'
 import type { PageProps } from '../page.ts'
 import { Action } from '../parts/action.tsx'
@@ -8,6 +8,7 @@ import { Detail } from '../parts/details.tsx'
 import { type Column, listOptions, Pager, Table } from '../parts/list.tsx'
 import { Failure, Nothing } from '../parts/notice.tsx'
 import { Stats } from '../parts/stats.tsx'
+import { Time } from '../parts/time.tsx'
 import { useMay } from '../permissions.ts'
 import { SECOND, usePoll } from '../poll.ts'
 import { linkTo, type Route } from '../route.ts'
@@ -71,7 +72,6 @@ function Contents({ route, stream }: StreamProps) {
           { label: 'Messages', value: count(stream.messages) },
           { label: 'Size', value: bytes(stream.bytes) },
           { label: 'Delayed', value: count(stream.delayed) },
-          { label: 'Oldest', value: oldest === undefined ? '–' : relative(oldest) },
         ]}
       />
       <dl class="details">
@@ -79,6 +79,7 @@ function Contents({ route, stream }: StreamProps) {
           {`${retentionText(retention)}${hasSeveral && retention !== 'forever' ? ' in each partition' : ''}`}
         </Detail>
         <Detail label="Bindings">{bindings.length === 0 ? 'none' : <code>{bindings.join(' ')}</code>}</Detail>
+        <Detail label="Oldest message">{oldest && <Time at={oldest} />}</Detail>
       </dl>
       <h2>Partitions</h2>
       <Partitions route={route} stream={stream} hasLinks={hasSeveral && mayRead} />
