@@ -155,7 +155,7 @@ export class Client implements AsyncDisposable {
    * - `Validation` if the body cannot be encoded or does not match the schema. The error names the path of the value.
    * - `PayloadTooLarge` if the body is larger than 16 MiB.
    * - `Overloaded` if the client's buffer is full (`maxBufferedBytes`).
-   * - `Unroutable` if `requireQueue` is set and no queue is bound to the topic.
+   * - `Unroutable` if `requireQueue` is set and no queue or stream is bound to the topic.
    * - `QueueFull` or `DiskFull` if a queue or the cluster is at its limit.
    * - `NoQuorum` or `Connection` at the deadline, or `SessionLost`. If the `outcome` is `unknown`, the message may be
    *   stored; a `dedupId` makes a retry idempotent.
@@ -287,7 +287,7 @@ export class Client implements AsyncDisposable {
   /**
    * Adds one run of a schedule now, and leaves its next due time as it is. Resolves with the id of the message, which
    * the cluster publishes a moment later. Rejects with `NotFound` if there is no such schedule, and with `Unroutable`
-   * or `QueueFull` if no queue would take the message.
+   * or `QueueFull` if no queue or stream would take the message.
    */
   runSchedule(id: string, options?: CallOptions): Promise<PubAck> {
     return this.#schedules.run(id, signalOf(options))

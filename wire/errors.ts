@@ -39,7 +39,7 @@ export const errorKinds = {
     retryable: false,
     outcome: 'not-applied',
   },
-  Unroutable: { meaning: 'the message is routed to no queue', retryable: false, outcome: 'not-applied' },
+  Unroutable: { meaning: 'the message is routed to no queue or stream', retryable: false, outcome: 'not-applied' },
   HeadersNeeded: {
     meaning: 'the message reaches a headers exchange, and its destination does not include its headers',
     retryable: false,

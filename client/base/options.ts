@@ -61,7 +61,7 @@ export interface ConnectOptions {
   /** The maximum number of publishes that are sent and have no outcome yet. Further ones wait in the client. Default 16,384. */
   readonly maxInFlight?: number | undefined
   /**
-   * The default of the publish option `requireQueue`. With `true` a message that reaches no queue fails with
+   * The default of the publish option `requireQueue`. With `true` a message that reaches no queue or stream fails with
    * `Unroutable`. Default `false`.
    */
   readonly requireQueue?: boolean | undefined

@@ -88,7 +88,7 @@ export interface Schedule {
   readonly lastRun?: { readonly scheduledFor: Date; readonly at: Date; readonly id: string }
   /** The number of runs so far, the skipped ones included. */
   readonly runs: number
-  /** The number of those runs whose message reached no queue. */
+  /** The number of those runs whose message reached no queue or stream. */
   readonly skipped: number
   /** Why the schedule does not publish as it should. Undefined if all is well. */
   readonly problem?: { readonly kind: ScheduleProblemKind; readonly message: string }

@@ -169,8 +169,8 @@ export interface BaseNodeOptions {
    */
   readonly segmentBytes?: number | undefined
   /**
-   * How many queues get their own metric series. The queues with the most messages are chosen, and the others are
-   * summed. Default: 1,000.
+   * How many queues, and how many streams, get their own metric series. Those with the most messages are chosen, and
+   * the others are summed. Default: 1,000.
    */
   readonly queueSeriesMax?: number | undefined
   /**

@@ -44,7 +44,7 @@ export interface ScheduleDefinition extends ScheduleRule {
 
 /**
  * - `forbidden`: the owner may not publish to the destination, so runs are skipped.
- * - `unroutable`: no queue gets the messages, so runs are skipped.
+ * - `unroutable`: no queue or stream gets the messages, so runs are skipped.
  * - `full`: a queue is full. The run stays due, and is tried once a second.
  * - `never`: the rule has no further due time.
  * - `clock`: the clock was set back, behind a due time that has had its run. No run is due before then.
@@ -72,7 +72,7 @@ export interface ScheduleInfo extends Omit<ScheduleDefinition, 'message'> {
   /** The number of runs so far. The message of run n has the session `session` and the sequence n. */
   readonly runs: number
   readonly session: number
-  /** The number of these runs whose message reached no queue. */
+  /** The number of these runs whose message reached no queue or stream. */
   readonly skipped: number
   readonly problem?: ScheduleProblem
 }
