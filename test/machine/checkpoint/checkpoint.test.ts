@@ -238,6 +238,12 @@ describe('the references of a checkpoint', () => {
         lastError?.index,
         ...deaths.map(({ error }) => error?.index),
       ])
+      for (const { name, partitions, delayed } of model.streams) {
+        // The machine chooses when a message that has reached its age is removed.
+        const stats = machine.stream(name)!.partitions
+        const held = partitions.flatMap(({ messages }, number) => messages.slice(stats[number]!.first))
+        needed.push(...held.map(({ index }) => index), ...delayed.map(({ message }) => message.index))
+      }
       const expected = [...new Set(needed.filter((each) => each !== undefined))].sort((a, b) => a - b)
       const captured = machine.checkpoint()
       bytesOf(captured)

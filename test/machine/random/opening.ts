@@ -98,7 +98,7 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
   if (random.chance(0.4)) yield* beyondQuotas(model)
 }
 
-/** The newest session declares two streams. One of them gets a message now, and another one after a long delay. */
+/** The newest session declares two streams. One of them gets a batch now, and another one after a long delay. */
 function* firstStreams(model: Model, random: Chooser): Iterable<TestFrame> {
   const { id, to, lastSequence } = model.sessions.at(-1)!
   const sender = { session: id, epoch: to!.epoch, seen: 0 }
@@ -112,8 +112,10 @@ function* firstStreams(model: Model, random: Chooser): Iterable<TestFrame> {
       command: { type: 'declareStream', stream, ...settings },
     }
   }
-  const attributes = [{}, { delayMs: 5003 }]
-  yield { kind: 'publish', ...sender, sequence: lastSequence + 3, topics: ['v', 'v'], attributes }
+  const attributes = [{}, {}, { delayMs: 5003 }, { delayMs: 5003 }]
+  yield { kind: 'publish', ...sender, sequence: lastSequence + 3, topics: attributes.map(() => 'v'), attributes }
+  // This queue gets every topic. Without its copies, only streams keep these messages in the log.
+  yield { kind: 'control', ...sender, sequence: lastSequence + 7, command: { type: 'purgeQueue', queue: 'b.c' } }
 }
 
 /** The user of the newest session tries to have more queues, dedup ids, schedules and connections than it may. */
