@@ -195,8 +195,7 @@ export function onlyAcknowledges(view: DataView, at: number): boolean {
 export class PublishFrame {
   /** Number of messages. */
   readonly count: number
-  /** The session that sent the messages, or their schedule. */
-  readonly session: number
+  readonly #at: number
   readonly #bytes: Uint8Array
   readonly #view: DataView
   readonly #topicColumn: number
@@ -214,7 +213,7 @@ export class PublishFrame {
 
   constructor(bytes: Uint8Array, view: DataView, at: number) {
     this.count = logHeader.count(view, at)
-    this.session = logHeader.session(view, at)
+    this.#at = at
     this.#bytes = bytes
     this.#view = view
     const tableBytes = logHeader.tableBytes(view, at)
@@ -227,6 +226,11 @@ export class PublishFrame {
     this.#acks = tableBytes >= TRANSACTION_MARK ? attributesEnd : undefined
     this.#messages = this.#acks === undefined ? attributesEnd : acksEnd(view, attributesEnd)
     this.#topicAt = at + LOG_HEADER_BYTES
+  }
+
+  /** The session that sent the messages, or their schedule. */
+  get session(): number {
+    return logHeader.session(this.#view, this.#at)
   }
 
   /** The deliveries that the frame acknowledges. Undefined: it is not a transaction. */

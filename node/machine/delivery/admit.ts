@@ -78,7 +78,7 @@ export function store(
 ): number {
   const { state } = context
   const { queues, streams } = takers
-  countPublished(state, takers, count)
+  countPublished(state, queues, count, isStored(takers))
   const plain = publishedRun(context, published, first, count)
   const known: { [M in StoredDestination]?: readonly Part[] } = {}
   let plainBySize: readonly MessageRun[] | undefined
@@ -175,14 +175,19 @@ export function finishAppend(
   count: number,
 ): void {
   countSizes(context.state, queues, published, first, count)
-  countPublished(context.state, { queues }, count)
+  countPublished(context.state, queues, count)
   for (const queue of queues) afterEnqueue(context, queue, count)
 }
 
-function countPublished({ totals }: State, takers: Takers, count: number): void {
+function countPublished(
+  { totals }: State,
+  queues: readonly Queue[],
+  count: number,
+  isRouted = queues.length > 0,
+): void {
   totals.published += count
-  if (!isStored(takers)) totals.unroutable += count
-  totals.routedCopies += count * takers.queues.length
+  if (!isRouted) totals.unroutable += count
+  totals.routedCopies += count * queues.length
 }
 
 /** Returns a run for messages of the frame with the same key and priority, in the form that most queues store. */
