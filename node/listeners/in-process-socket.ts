@@ -31,8 +31,7 @@ export function inProcessSockets(
   return (_, handlers) => {
     const [own, nodes] = InProcessSocket.pair(defer)
     if (remote !== undefined) nodes.serve(remote)
-    // Bodies that are bytes get the type of their frame, which is a Buffer on a real socket.
-    own.receive = (frame) => handlers.onFrame(Buffer.from(frame.buffer, frame.byteOffset, frame.length))
+    own.receive = (frame) => handlers.onFrame(frame)
     own.onClose(() => handlers.onClose('the node closed the socket'))
     defer(() => {
       if (!own.open) return

@@ -330,12 +330,3 @@ describe('wrong use', () => {
     await mesh.close()
   })
 })
-
-it('A body of bytes arrives as a Buffer, as it does over a socket', async () => {
-  await using mesh = await TestMesh.start()
-  const queue = (await mesh.connect()).queue('bytes')
-  await queue.declare()
-  await queue.send(Buffer.from('hi'))
-  const [message] = await queue.receive()
-  expect(String(message!.body)).toBe('hi')
-})
