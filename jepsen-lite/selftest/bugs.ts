@@ -270,8 +270,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     edits: [
       {
         file: 'node/machine/apply/transaction.js',
-        find: 'store(context, queues, frame, i, 1, attributes);',
-        replace: 'if (context.index % 7 !== 0)\n                store(context, queues, frame, i, 1, attributes);',
+        find: 'store(context, routed, frame, i, 1, attributes);',
+        replace: 'if (context.index % 7 !== 0)\n                store(context, routed, frame, i, 1, attributes);',
       },
     ],
     finder: { workload: 'journey', nemesis: 'none', seconds: 8, seed: 1 },
@@ -314,8 +314,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     edits: [
       {
         file: 'node/machine/apply/publish.js',
-        find: 'const { queues } = routed;',
-        replace: 'const queues = routed.queues.filter((_, i) => i !== 1 || context.index % 7 !== 0);',
+        find: 'const routed = appendRoute(state, session, topicRoute, topic, attributes);',
+        replace:
+          'const routed = { ...topicRoute, queues: topicRoute.queues.filter((_, i) => i !== 1 || context.index % 7 !== 0) };',
       },
     ],
     finder: { workload: 'fanout', nemesis: 'none', seconds: 8, seed: 1 },
