@@ -105,8 +105,12 @@ describe('a client with an invalid handshake', () => {
 
   it('is closed when it sends more than a frame may hold', async () => {
     const socket = new RawSocket(url, '/client')
-    await socket.opened
-    socket.send(new Uint8Array(8 * limits.frameBytesMax))
+    const [[response]] = await Promise.all([once(socket.socket, 'upgrade'), socket.opened])
+    // The header alone, since masking so many bytes may take longer than the node waits for a hello.
+    const header = Buffer.alloc(14)
+    header.writeUInt16BE(0x82ff)
+    header.writeBigUInt64BE(BigInt(8 * limits.frameBytesMax), 2)
+    response.socket.write(header)
     expect((await socket.ended).closeCode).toBe(1009)
     await nobodyElseIsHarmed()
   })
