@@ -4,7 +4,8 @@
  * history.
  *
  * The first slots consume, one queue each. If a slot's process is retired or killed, the next process consumes under a
- * new session.
+ * new session. The former consumer may still exist then, and could return messages that it never handled. So the queues
+ * have a single active consumer.
  */
 import { type Client, connect, type Message } from '../../client/index.ts'
 import { checkFifo } from '../check/fifo.ts'
@@ -35,7 +36,7 @@ export const fifo: Workload = {
 
   async setup({ client }) {
     for (const queue of queues) {
-      await client.queue(queue).declare()
+      await client.queue(queue).declare({ singleActive: true })
       await client.queue(queue).bind(queue)
     }
   },
