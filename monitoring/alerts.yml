@@ -96,8 +96,19 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'The node {{ $labels.instance }} lacks messages of {{ $value }} log entries, and no other node has sent them.'
+      - alert: MeshmqStreamPagesMissing
+        expr: meshmq_stream_segments_incomplete > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: 'The node {{ $labels.instance }} lacks pages in {{ $value }} segments of streams, and no other node has sent them.'
+      - alert: MeshmqStreamPagesLost
+        expr: meshmq_stream_segments_with_loss > 0
+        labels: { severity: critical }
+        annotations:
+          summary: 'No member has some pages of {{ $value }} segments of streams: the log of {{ $labels.instance }} names the files.'
       - alert: MeshmqDiskDamagesData
-        expr: increase(meshmq_bodies_repaired_total[1h]) > 0
+        expr: increase(meshmq_bodies_repaired_total[1h]) > 0 or increase(meshmq_stream_pages_repaired_total[1h]) > 0
         labels: { severity: warning }
         annotations:
           summary: 'The node {{ $labels.instance }} had to fetch damaged messages from another node: check its disk.'
@@ -164,8 +175,8 @@ groups:
         annotations:
           summary: 'The queue {{ $labels.queue }} has been paused for more than an hour.'
       - alert: MeshmqStreamsNearLimit
-        expr: max by (job) (meshmq_stream_batches / meshmq_stream_batches_limit) >= 0.8
+        expr: max by (job) (meshmq_stream_delayed_batches / meshmq_stream_delayed_batches_limit) >= 0.8
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: 'The streams of the cluster {{ $labels.job }} hold {{ $value | humanizePercentage }} of the batches at which publishes to them fail.'
+          summary: 'The streams of the cluster {{ $labels.job }} hold {{ $value | humanizePercentage }} of the batches at which delayed publishes to them fail.'

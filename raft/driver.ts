@@ -156,6 +156,11 @@ export class RaftDriver {
     this.#core.expediteCommit(id)
   }
 
+  /** See StateMachine.isPaused. */
+  resume(): void {
+    this.#markDirty()
+  }
+
   peerDown(id: NodeId): void {
     this.#run(() => this.#core.peerDown(id))
   }
@@ -358,7 +363,7 @@ export class RaftDriver {
     if (this.#isReading) return
     const last = this.#committedIndex
     let bytes = 0
-    while (this.#core.appliedIndex < last && !this.#isStopped) {
+    while (this.#core.appliedIndex < last && !this.#isStopped && this.#machine.isPaused !== true) {
       if (bytes >= this.#applyBytesMax) {
         this.#markDirty()
         break

@@ -104,8 +104,11 @@ export const limits = {
   /** Bindings of one stream, and of all streams. */
   bindingsPerStreamMax: 1_024,
   streamBindingsMax: 8_192,
-  /** Runs in all streams. A run is up to 64 KiB of messages that were published together and share a partition. */
-  streamRunsMax: 1_000_000,
+  /** Delayed batches in all streams. A batch is up to 64 KiB of messages that were published together and are alike. */
+  delayedBatchesMax: 500_000,
+  /** The range of `segmentBytes` of a stream. The upper end is the default. */
+  segmentBytesMin: 16 * 1024,
+  segmentBytesMax: 128 * 1024 * 1024,
   schedulesMax: 10_000,
   /** The message of one schedule, and those of all schedules, bytes. */
   scheduleMessageBytesMax: 64 * 1024,

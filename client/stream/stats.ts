@@ -1,5 +1,5 @@
 /** The statistics of a stream. */
-import type { PartitionStats, RetentionLimits, StreamInfo } from '../../wire/model/stream.ts'
+import { messageCount, type PartitionStats, type RetentionLimits, type StreamInfo } from '../../wire/model/stream.ts'
 
 /** How long a stream keeps its messages: without a limit, or with at least one. */
 export type Retention = 'forever' | RetentionLimits
@@ -10,6 +10,8 @@ export interface StreamStats {
   readonly stream: string
   /** The retention of each partition. */
   readonly retention: Retention
+  /** The size up to which a segment file grows. */
+  readonly segmentBytes: number
   /** The patterns of the topics that the stream gets, sorted. */
   readonly bindings: readonly string[]
   /** The number of messages that can be read, in all partitions. */
@@ -18,18 +20,20 @@ export interface StreamStats {
   readonly bytes: number
   /** Messages that were published with a delay, and have no offset yet. */
   readonly delayed: number
-  /** When the oldest message was stored. Undefined if the stream is empty. */
+  /** When the oldest message was stored, or the first one of its segment. Undefined if the stream is empty. */
   readonly oldest: Date | undefined
   /** The offsets and the size of each partition. */
   readonly partitions: readonly PartitionStats[]
 }
 
-export function streamStatsOf({ stream, retention, bindings, partitions, delayed, oldestMs }: StreamInfo): StreamStats {
+export function streamStatsOf(info: StreamInfo): StreamStats {
+  const { stream, retention, segmentBytes, bindings, partitions, delayed, oldestMs } = info
   return {
     stream,
     retention: Object.keys(retention).length === 0 ? 'forever' : retention,
+    segmentBytes,
     bindings,
-    messages: partitions.reduce((sum, { first, next }) => sum + next - first, 0),
+    messages: messageCount(partitions),
     bytes: partitions.reduce((sum, { bytes }) => sum + bytes, 0),
     delayed,
     oldest: oldestMs === undefined ? undefined : new Date(oldestMs),

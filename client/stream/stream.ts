@@ -26,6 +26,11 @@ export interface StreamOptions {
    * chooses it. Default 1.
    */
   readonly partitions?: number | undefined
+  /**
+   * The size up to which a segment file grows, from 16 KiB to 128 MiB. The retention removes whole segments. Default: the
+   * stream's present value, or 128 MiB.
+   */
+  readonly segmentBytes?: number | undefined
 }
 
 /**
@@ -54,12 +59,16 @@ export class Stream<T = Body> {
    * partitions keep the higher value, and existing bindings stay. Rejects with `Precondition` if a queue has this name.
    */
   async declare(settings: StreamOptions, options?: CallOptions): Promise<void> {
-    rejectUnknown('declare', settings, ['retention', 'bind', 'partitions'])
+    rejectUnknown('declare', settings, ['retention', 'bind', 'partitions', 'segmentBytes'])
     const retention = limitsOf(settings?.retention)
     const bind = [settings.bind ?? []].flat()
     for (const pattern of bind) checkPattern(pattern)
     const partitions = integer('partitions', settings.partitions, 1, limits.partitionsMax)
-    await this.#command({ type: 'declareStream', stream: this.name, retention, partitions, bind }, options)
+    const segmentBytes = integer('segmentBytes', settings.segmentBytes, limits.segmentBytesMin, limits.segmentBytesMax)
+    await this.#command(
+      { type: 'declareStream', stream: this.name, retention, partitions, segmentBytes, bind },
+      options,
+    )
   }
 
   /** Replaces the retention. Messages that the new one does not keep are removed at once. */

@@ -14,7 +14,7 @@ import { addLoopDelays, addProcess, type DescriptorStats } from './process-metri
 import { addQueues, QUEUE_SERIES_MAX } from './queue-metrics.ts'
 import { addCounter, addCounters, addGauge, addGauges, type Sample } from './series.ts'
 import type { MessageTotals, MetricsSnapshot, RaftMetrics, StorageMetrics, TrafficMetrics } from './source.ts'
-import { addStreams } from './stream-metrics.ts'
+import { addStreamPages, addStreams } from './stream-metrics.ts'
 
 /** From a fast NVMe drive to a failing one, seconds. */
 const syncBuckets = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5]
@@ -226,6 +226,7 @@ function addStorage(registry: Registry, storage: StorageMetrics): void {
   addGauge(registry, 'meshmq_bodies_missing', 'Log entries whose message bodies are missing', storage.missingBodies)
   const repaired = 'Missing log entries that this node restored from a peer'
   addCounter(registry, 'meshmq_bodies_repaired_total', repaired, storage.repairedBodiesTotal)
+  addStreamPages(registry, storage.streamPages)
   addGauge(registry, 'meshmq_disk_full', '1 while publishes are refused for lack of space', Number(storage.diskFull))
   if (diskFreeBytes !== undefined) addGauge(registry, 'meshmq_disk_free_bytes', 'Free space of the disk', diskFreeBytes)
 }

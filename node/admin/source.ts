@@ -183,8 +183,11 @@ export interface StreamMetrics {
 export interface StreamsMetrics {
   /** `limits.partitionsMax` bounds their number. */
   readonly all: readonly StreamMetrics[]
-  /** The batches in all streams, which `limits.streamRunsMax` bounds. */
-  readonly batches: number
+  /** `limits.delayedBatchesMax` bounds them. */
+  readonly delayedBatches: number
+  /** The segment files of all streams, and their size. */
+  readonly segments: number
+  readonly segmentBytes: number
 }
 
 /** Monotonic counters of the replicated state. They are equal on every replica and survive restarts. */
@@ -238,6 +241,8 @@ export interface StorageMetrics {
   readonly installsTotal: number
   readonly missingBodies: number
   readonly repairedBodiesTotal: number
+  /** Segments of streams with missing pages and with lost ones, and the pages that were restored from a peer. */
+  readonly streamPages: Readonly<Record<'missing' | 'lost' | 'repaired', number>>
   /** Undefined until the free space is known. */
   readonly diskFreeBytes: number | undefined
   readonly diskFull: boolean

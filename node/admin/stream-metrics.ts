@@ -3,8 +3,8 @@ import type { Registry } from 'prom-client'
 import { limits } from '../../wire/limits.ts'
 import { systemClock } from '../base/clock.ts'
 import { nextTurn } from '../base/time-slice.ts'
-import { addCounters, addGauge, addGauges, OTHERS, type Sample } from './series.ts'
-import type { StreamMetrics, StreamsMetrics } from './source.ts'
+import { addCounter, addCounters, addGauge, addGauges, OTHERS, type Sample } from './series.ts'
+import type { StorageMetrics, StreamMetrics, StreamsMetrics } from './source.ts'
 
 type Field = Exclude<keyof StreamMetrics, 'name'>
 
@@ -17,7 +17,7 @@ const gaugesOf: Readonly<Record<string, readonly [Field, string]>> = {
 
 export async function addStreams(
   registry: Registry,
-  { all, batches }: StreamsMetrics,
+  { all, delayedBatches, segments, segmentBytes }: StreamsMetrics,
   seriesMax: number,
 ): Promise<void> {
   const sorted = all.toSorted((a, b) => b.messages - a.messages || (a.name < b.name ? -1 : 1))
@@ -34,6 +34,15 @@ export async function addStreams(
   addCounters(registry, 'meshmq_stream_messages_appended_total', 'Messages that got an offset', samples('appended'))
   addGauge(registry, 'meshmq_streams', 'Streams of the cluster', all.length)
   addGauge(registry, 'meshmq_streams_without_series', 'Streams without series of their own', rest.length)
-  addGauge(registry, 'meshmq_stream_batches', 'Batches of messages, in all streams', batches)
-  addGauge(registry, 'meshmq_stream_batches_limit', 'Batches at which publishes to streams fail', limits.streamRunsMax)
+  addGauge(registry, 'meshmq_stream_segments', 'Segment files of all streams', segments)
+  addGauge(registry, 'meshmq_stream_segment_bytes', 'Size of the segment files of all streams', segmentBytes)
+  addGauge(registry, 'meshmq_stream_delayed_batches', 'Batches of delayed messages, in all streams', delayedBatches)
+  const limit = 'Batches at which delayed publishes to streams fail'
+  addGauge(registry, 'meshmq_stream_delayed_batches_limit', limit, limits.delayedBatchesMax)
+}
+
+export function addStreamPages(registry: Registry, { missing, lost, repaired }: StorageMetrics['streamPages']): void {
+  addGauge(registry, 'meshmq_stream_segments_incomplete', 'Segments with pages that this node still lacks', missing)
+  addGauge(registry, 'meshmq_stream_segments_with_loss', 'Segments with pages that no member has', lost)
+  addCounter(registry, 'meshmq_stream_pages_repaired_total', 'Pages that this node restored from a peer', repaired)
 }

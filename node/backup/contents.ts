@@ -2,11 +2,14 @@
  * Reads a whole backup and makes the state of a new cluster from it. A restore begins with this, and `meshmq backup`
  * does the same with the bytes that it writes. So both validate a backup in the same way.
  */
+
 import { createHash, type Hash } from 'node:crypto'
 import { decodeMembership, type LogIndex, type Membership } from '../../raft/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
-import { CheckpointFormatError, CheckpointReader, IndexSet, Machine } from '../machine/index.ts'
-import { type BackupInfo, decodeEntryBody, RecordType } from './format.ts'
+import { messageCount } from '../../wire/model/stream.ts'
+import { CheckpointFormatError, CheckpointReader, IndexSet, Machine, PAGE_BYTES } from '../machine/index.ts'
+import { checkPages } from '../streams/page.ts'
+import { type BackupInfo, decodeEntryBody, decodePagesBody, RecordType } from './format.ts'
 import { BackupFileError, type BackupStream, readBackup } from './read-backup.ts'
 
 /** The log of the new cluster begins at a multiple of this, and at least as far above the backup's index. */
@@ -27,15 +30,14 @@ export interface BackupState {
   readonly machine: Machine
   /** Number of log entries that messages refer to, and that the backup lacks. */
   readonly missingEntries: number
+  /** The same for the pages of segments. */
+  readonly missingPages: number
 }
 
 /** The fields about streams in the reports of a verification and of a restore. */
 export function streamCountsOf(machine: Machine): { streams?: number; streamMessages?: number } {
   if (machine.streamCount === 0) return {}
-  let streamMessages = 0
-  for (const { partitions, delayed } of machine.streams()) {
-    streamMessages += partitions.reduce((sum, { first, next }) => sum + next - first, delayed)
-  }
+  const streamMessages = machine.streams().reduce((sum, each) => sum + messageCount(each.partitions) + each.delayed, 0)
   return { streams: machine.streamCount, streamMessages }
 }
 
@@ -45,6 +47,8 @@ export async function readContents(stream: BackupStream, group: number): Promise
   const reader = new CheckpointReader()
   const hash = createHash('sha256')
   const entries = new IndexSet()
+  /** The number of intact pages of each segment. */
+  const pages = new Map<string, number>()
   let described: Pick<BackupContents, 'info' | 'membership'> | undefined
   let isKnown = false
   for await (const { type, body, checksum } of readBackup(stream)) {
@@ -56,6 +60,11 @@ export async function readContents(stream: BackupStream, group: number): Promise
     }
     if (type === RecordType.chunk && isKnown) readOrRefuse(name, () => reader.push(body))
     if (type === RecordType.entry) entries.add(decodeEntryBody(body).index)
+    if (type === RecordType.pages) {
+      const { name: file, page, bytes } = decodePagesBody(body)
+      const intact = checkPages(file, page, Math.floor(bytes.length / PAGE_BYTES), bytes).filter(Boolean)
+      pages.set(file, (pages.get(file) ?? 0) + intact.length)
+    }
   }
   if (described === undefined) throw new BackupFileError(name, 'the file is damaged: its metadata record is missing')
   if (!isKnown) return { ...described, hash, state: undefined }
@@ -71,7 +80,8 @@ export async function readContents(stream: BackupStream, group: number): Promise
   })
   let missingEntries = 0
   for (const index of checkpoint.references()) if (!entries.has(index)) missingEntries++
-  return { ...described, hash, state: { machine, missingEntries } }
+  const missingPages = machine.segments().reduce((sum, each) => sum + each.pages - (pages.get(each.name) ?? 0), 0)
+  return { ...described, hash, state: { machine, missingEntries, missingPages } }
 }
 
 function firstIndexAfter(index: LogIndex): LogIndex {

@@ -10,11 +10,13 @@
 import { crc32 } from 'node:zlib'
 import type { Entry, EntryType, SnapshotMark } from '../../raft/index.ts'
 
-export const BACKUP_FORMAT = 1
+/** The newest format. It adds the pages of segments, so a backup without any has format 1, which older releases read. */
+export const BACKUP_FORMAT = 2
 export const HEAD_BYTES = 12
 export const RECORD_HEAD_BYTES = 12
 const MAGIC = Buffer.from('meshmqBK')
 const ENTRY_HEAD_BYTES = 17
+const PAGES_HEAD_BYTES = 5
 
 export const RecordType = {
   /** The backup's metadata: `BackupInfo` in JSON. The first record. */
@@ -25,6 +27,8 @@ export const RecordType = {
   entry: 3,
   /** The end of a complete file. It has no body. */
   end: 4,
+  /** Intact pages of a segment: u32 number of the first one, u8 length of the file's name, name, pages. Since format 2. */
+  pages: 5,
 } as const
 export type RecordType = (typeof RecordType)[keyof typeof RecordType]
 
@@ -53,10 +57,10 @@ export function encodeInfo(mark: SnapshotMark, rest: Pick<BackupInfo, 'chunks' |
   return Buffer.from(JSON.stringify(info))
 }
 
-export function encodeHead(): Uint8Array {
+export function encodeHead(hasSegments: boolean): Uint8Array {
   const head = Buffer.alloc(HEAD_BYTES)
   MAGIC.copy(head)
-  head.writeUInt32LE(BACKUP_FORMAT, MAGIC.length)
+  head.writeUInt32LE(hasSegments ? BACKUP_FORMAT : 1, MAGIC.length)
   return head
 }
 
@@ -97,4 +101,23 @@ export function encodeEntryBody({ type, index, term, data }: Entry): Uint8Array[
 export function decodeEntryBody(body: Buffer): Entry {
   const type = body.readUInt8(0) as EntryType
   return { type, index: body.readDoubleLE(1), term: body.readDoubleLE(9), data: body.subarray(ENTRY_HEAD_BYTES) }
+}
+
+export interface BackupPages {
+  readonly name: string
+  readonly page: number
+  readonly bytes: Uint8Array
+}
+
+export function encodePagesBody({ name, page, bytes }: BackupPages): Uint8Array[] {
+  const head = Buffer.allocUnsafe(PAGES_HEAD_BYTES + name.length)
+  head.writeUInt32LE(page, 0)
+  head.writeUInt8(name.length, 4)
+  head.write(name, PAGES_HEAD_BYTES, 'latin1')
+  return [head, bytes]
+}
+
+export function decodePagesBody(body: Buffer): BackupPages {
+  const end = PAGES_HEAD_BYTES + body.readUInt8(4)
+  return { name: body.toString('latin1', PAGES_HEAD_BYTES, end), page: body.readUInt32LE(0), bytes: body.subarray(end) }
 }

@@ -1,8 +1,12 @@
 /** A part of a backup: records that are sent or written together. */
-import { encodeRecordHead, type RecordType } from './format.ts'
+import type { PageRange } from '../streams/page.ts'
+import { encodePagesBody, encodeRecordHead, RecordType } from './format.ts'
 
 /** A part ends after the record that exceeds this size. Even with the largest record it fits into a frame. */
 const PART_BYTES = 1536 * 1024
+
+/** The pages of a segment in one record. */
+export const RECORD_PAGES_MAX = 128
 
 export class Part {
   /** Number of the next record. */
@@ -24,6 +28,11 @@ export class Part {
 
   get bytes(): Uint8Array {
     return Buffer.concat(this.#parts)
+  }
+
+  /** Leaves out pages without bytes. */
+  addPages({ name, page, bytes }: PageRange): void {
+    if (bytes !== undefined) this.add(RecordType.pages, encodePagesBody({ name, page, bytes }))
   }
 
   add(type: RecordType, body: readonly Uint8Array[]): void {

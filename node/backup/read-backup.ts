@@ -39,8 +39,8 @@ export async function* readBackup({ name, parts }: BackupStream): AsyncGenerator
   try {
     const format = readHead(await bytes.take(HEAD_BYTES))
     if (format === undefined) throw new BackupFileError(name, 'this is not a meshmq backup')
-    if (format !== BACKUP_FORMAT) {
-      const what = `the backup has format ${format}, and this program knows format ${BACKUP_FORMAT}: install the release that made it`
+    if (format < 1 || format > BACKUP_FORMAT) {
+      const what = `the backup has format ${format}, and this program knows formats up to ${BACKUP_FORMAT}: install the release that made it`
       throw new BackupFileError(name, what, 'UnknownFormat')
     }
     for (let number = 0; ; number++) {

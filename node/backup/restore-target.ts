@@ -15,7 +15,7 @@ import { RESTORING, type StorageOptions } from '../storage/open-storage.ts'
 const BEGUN = 'begun'
 const NAMES_SHOWN_MAX = 5
 /** The files and folders that a restore creates. */
-const PARTS = ['boot', 'boot.new', 'store', 'wal']
+const PARTS = ['boot', 'boot.new', 'store', 'wal', 'streams']
 
 /**
  * Calls `fill` with a folder for scratch files. The directory becomes usable if `fill` resolves, and is as before if it

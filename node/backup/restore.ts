@@ -8,23 +8,18 @@
  * - Each directory begins in doubt (docs/internals/RAFT.md). So the first election needs all members, and a member that
  *   is restored again later cannot make the others lose data.
  */
+
 import { createHash } from 'node:crypto'
 import { createReadStream } from 'node:fs'
 import { open, stat, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
-import {
-  type Entry,
-  EntryType,
-  encodeMembership,
-  type LogIndex,
-  type Member,
-  type SnapshotMark,
-} from '../../raft/index.ts'
+import { type Entry, EntryType, encodeMembership, type Member, type SnapshotMark } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { clusterLabel, labelledClusterId } from '../gateway/cluster-label.ts'
+import { type LiveMessages, PAGE_BYTES } from '../machine/index.ts'
 import { type NodeStorage, openStorage, type StorageOptions } from '../storage/open-storage.ts'
 import { type BackupState, readContents, streamCountsOf } from './contents.ts'
-import { type BackupInfo, decodeEntryBody, RecordType } from './format.ts'
+import { type BackupInfo, decodeEntryBody, decodePagesBody, RecordType } from './format.ts'
 import { BackupFileError, type BackupStream, readBackup } from './read-backup.ts'
 import { fillDirectory } from './restore-target.ts'
 
@@ -63,6 +58,8 @@ export interface RestoreReport {
   readonly streamMessages?: number
   /** Number of log entries that messages refer to, and that the backup lacks. Absent if it lacks none. */
   readonly missingEntries?: number
+  /** Number of pages of the segments of streams that the backup lacks. Absent if it lacks none. */
+  readonly missingPages?: number
 }
 
 /** The initial state, which all members share. */
@@ -86,16 +83,19 @@ export async function restore(options: RestoreOptions): Promise<RestoreReport> {
     throw new MeshError('Validation', `the node '${id}' is not among the members ${Object.keys(cluster).join(', ')}`)
   }
   const dataDir = resolve(options.dataDir)
-  const { clusterId, info, machine, missingEntries } = await fillDirectory({ ...options, dataDir }, async (scratch) => {
-    const backup = await openBackup(file, scratch)
-    try {
-      const beginning = await readBeginning(backup.read(), options)
-      await fill(backup, beginning, { ...options, dataDir })
-      return beginning
-    } finally {
-      await backup.close()
-    }
-  })
+  const { clusterId, info, machine, missingEntries, missingPages } = await fillDirectory(
+    { ...options, dataDir },
+    async (scratch) => {
+      const backup = await openBackup(file, scratch)
+      try {
+        const beginning = await readBeginning(backup.read(), options)
+        await fill(backup, beginning, { ...options, dataDir })
+        return beginning
+      } finally {
+        await backup.close()
+      }
+    },
+  )
   const stats = machine.queueNames().map((name) => machine.queueStats(name)!)
   const messages = stats.reduce((sum, { ready, delayed }) => sum + ready + delayed, 0)
   const madeAt = new Date(info.madeAtMs)
@@ -107,6 +107,7 @@ export async function restore(options: RestoreOptions): Promise<RestoreReport> {
     messages,
     ...streamCountsOf(machine),
     ...(missingEntries > 0 && { missingEntries }),
+    ...(missingPages > 0 && { missingPages }),
   }
 }
 
@@ -184,7 +185,7 @@ async function fill(backup: OpenBackup, { clusterId, machine, mark, member }: Be
     for (const chunk of checkpoint.chunks()) await writer.put(chunk)
     const references = checkpoint.references()
     const log = storage.wal.group(group)
-    await keepEntries(backup.read(), (index) => references.has(index), log)
+    await keepBodies(backup.read(), references, log, storage.streams)
     await writer.commit()
     await log.reset(mark)
     await log.append({ hardState: { term: mark.term, vote: '', commit: mark.index }, entries: [] })
@@ -198,7 +199,13 @@ async function fill(backup: OpenBackup, { clusterId, machine, mark, member }: Be
 
 type Log = ReturnType<NodeStorage['wal']['group']>
 
-async function keepEntries(stream: BackupStream, isNeeded: (index: LogIndex) => boolean, log: Log): Promise<void> {
+async function keepBodies(
+  stream: BackupStream,
+  references: LiveMessages,
+  log: Log,
+  files: NodeStorage['streams'],
+): Promise<void> {
+  const segments = new Set(references.segments.map(({ name }) => name))
   let batch: Entry[] = []
   let bytes = 0
   let writing = Promise.resolve()
@@ -212,9 +219,13 @@ async function keepEntries(stream: BackupStream, isNeeded: (index: LogIndex) => 
     bytes = 0
   }
   for await (const { type, body } of readBackup(stream)) {
+    if (type === RecordType.pages) {
+      const { name, page, bytes: pages } = decodePagesBody(body)
+      if (segments.has(name)) await files.write(name, page * PAGE_BYTES, pages)
+    }
     if (type !== RecordType.entry) continue
     const entry = decodeEntryBody(body)
-    if (!isNeeded(entry.index)) continue
+    if (!references.has(entry.index)) continue
     batch.push(entry)
     bytes += entry.data.length
     if (bytes >= BATCH_BYTES) await write()

@@ -11,12 +11,13 @@ import type { BackupCursor, BackupPart, Definitions } from '../../wire/frames/se
 import type { Access, User } from '../auth/access.ts'
 import type { DurableCheckpoint } from '../checkpointing/checkpointer.ts'
 import { entryCutter } from '../checkpointing/entry-cutter.ts'
-import type { CheckpointStore, EntryStore } from '../checkpointing/ports.ts'
+import type { CheckpointStore, EntryStore, References } from '../checkpointing/ports.ts'
 import type { Machine } from '../machine/index.ts'
-import type { LiveEntries } from '../storage/group/held-entries.ts'
 import type { CheckpointInfo } from '../storage/store/checkpoints.ts'
+import { rangesOf } from '../streams/page.ts'
+import type { PageStore } from '../streams/page-store.ts'
 import { encodeEntryBody, encodeHead, encodeInfo, encodeRecordHead, RecordType } from './format.ts'
-import { Part } from './part.ts'
+import { Part, RECORD_PAGES_MAX } from './part.ts'
 
 /** How long the checkpoint outlives the last query, milliseconds. */
 const PIN_MS = 60_000
@@ -32,6 +33,7 @@ export interface BackupSourceOptions {
   readonly release: string
   readonly checkpoints: Pick<CheckpointStore, 'current' | 'readChunk' | 'pin'>
   readonly entries: Pick<EntryStore, 'readHeld' | 'missing'>
+  readonly pages: Pick<PageStore, 'read'>
   readonly checkpointer: {
     readonly durable: DurableCheckpoint
     /** Resolves when a durable checkpoint covers this entry. */
@@ -43,7 +45,7 @@ export interface BackupSourceOptions {
 
 interface Pin {
   readonly info: CheckpointInfo
-  readonly references: LiveEntries
+  readonly references: References
   readonly release: () => void
   readonly madeAtMs: number
   lastUseMs: number
@@ -59,8 +61,8 @@ export class BackupSource {
     this.#options = options
   }
 
-  /** Entries that a compaction must keep. */
-  pinned(): LiveEntries[] {
+  /** The entries and segments that must stay. */
+  pinned(): References[] {
     return [...this.#pins.values()].map(({ references }) => references)
   }
 
@@ -85,8 +87,9 @@ export class BackupSource {
       throw new MeshError('Precondition', 'this node does not have the backup that was begun: begin it once more')
     }
     pin.lastUseMs = this.#options.clock.now()
-    const { chunk, entry } = place
+    const { chunk, segment, page = 0, entry } = place
     if (chunk !== undefined) return this.#chunks(pin, { ...place, record: place.record, chunk })
+    if (segment !== undefined) return this.#pages(pin, { ...place, record: place.record, segment, page })
     return this.#entries(pin, { ...place, record: place.record, entry: entry ?? 0 })
   }
 
@@ -106,7 +109,11 @@ export class BackupSource {
     }
     const { mark, chunks } = pin.info
     const body = encodeInfo(mark, { chunks, madeAtMs: pin.madeAtMs, release })
-    const bytes = Buffer.concat([encodeHead(), encodeRecordHead(0, RecordType.facts, [body]), body])
+    const bytes = Buffer.concat([
+      encodeHead(Boolean(pin.references.segments?.length)),
+      encodeRecordHead(0, RecordType.facts, [body]),
+      body,
+    ])
     return { bytes, next: { index: mark.index, record: 1, chunk: 0 } }
   }
 
@@ -138,7 +145,10 @@ export class BackupSource {
     })
   }
 
-  async #chunks({ info }: Pin, place: BackupCursor & { record: number; chunk: number }): Promise<BackupPart> {
+  async #chunks(
+    { info, references }: Pin,
+    place: BackupCursor & { record: number; chunk: number },
+  ): Promise<BackupPart> {
     const part = new Part(place.record)
     let chunk = place.chunk
     for (; chunk < info.chunks && part.hasCapacity; chunk++) {
@@ -147,8 +157,35 @@ export class BackupSource {
       part.add(RecordType.chunk, [body])
     }
     const { index } = place
-    const next = chunk < info.chunks ? { index, record: part.record, chunk } : { index, record: part.record, entry: 0 }
-    return { bytes: part.bytes, next }
+    const after = references.segments?.length ? { segment: 0 } : { entry: 0 }
+    return { bytes: part.bytes, next: { index, record: part.record, ...(chunk < info.chunks ? { chunk } : after) } }
+  }
+
+  /** Pages that no member has are left out. */
+  async #pages(
+    { references: { segments = [] } }: Pin,
+    place: BackupCursor & { record: number; segment: number; page: number },
+  ): Promise<BackupPart> {
+    const part = new Part(place.record)
+    let { segment: number, page } = place
+    const endMs = this.#options.clock.now() + ANSWER_MS
+    while (number < segments.length && part.hasCapacity && this.#options.clock.now() < endMs) {
+      const segment = segments[number]!
+      const count = Math.min(RECORD_PAGES_MAX, segment.pages - page)
+      if (count <= 0) {
+        ;[number, page] = [number + 1, 0]
+        continue
+      }
+      const { bytes, isIntact, isFinal } = await this.#options.pages.read(segment, page, count)
+      if (!isFinal) {
+        const what = `this node lacks pages of the segment ${segment.name}, and fetches them from other nodes`
+        throw new MeshError('Precondition', `${what}: try again later, or make the backup on another node`)
+      }
+      for (const range of rangesOf(segment.name, page, bytes, isIntact)) part.addPages(range)
+      page += count
+    }
+    const after = number < segments.length ? { segment: number, page } : { entry: 0 }
+    return { bytes: part.bytes, next: { index: place.index, record: part.record, ...after } }
   }
 
   async #entries(

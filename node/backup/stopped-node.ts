@@ -4,39 +4,49 @@
  * The whole log is applied, also the entries that this node does not know to be committed. The other nodes may have
  * committed them, and a client may have its confirmation. If they have not, applying them is like a late commit.
  */
-import { decodeMembership, type Entry, EntryType, type SnapshotMark } from '../../raft/index.ts'
+import { type Clock, decodeMembership, type Entry, EntryType, type SnapshotMark } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { entryCutter } from '../checkpointing/entry-cutter.ts'
 import { readCheckpoint } from '../checkpointing/read-checkpoint.ts'
-import { Machine } from '../machine/index.ts'
+import { Machine, PAGE_BYTES, type Seal } from '../machine/index.ts'
 import type { NodeStorage, StorageOptions } from '../storage/open-storage.ts'
+import { checkPages, type PageRange, rangesOf } from '../streams/page.ts'
+import { sealPages } from '../streams/seal-pages.ts'
 import { encodeEntryBody, encodeHead, encodeInfo, RecordType } from './format.ts'
-import { Part } from './part.ts'
+import { Part, RECORD_PAGES_MAX } from './part.ts'
 
 /** Bytes of entries that are read at a time. */
 const READ_BYTES = 4 * 1024 * 1024
 
 export interface StoppedNodeOptions extends Pick<StorageOptions, 'dataDir' | 'group' | 'wallNow'> {
-  readonly storage: Pick<NodeStorage, 'checkpoints' | 'wal'>
+  readonly storage: Pick<NodeStorage, 'checkpoints' | 'streams' | 'wal'>
+  readonly clock: Clock
   readonly release: string
 }
 
-/** Yields the bytes of the backup. Entries that the storage has lost are left out. */
+/** Yields the bytes of the backup. Entries and pages that the storage has lost are left out. */
 export async function* backupOfStorage(options: StoppedNodeOptions): AsyncGenerator<Uint8Array, void> {
   const { group, release, storage, wallNow } = options
-  const { machine, mark } = await replay(options)
+  const { machine, mark, seals } = await replay(options)
   const checkpoint = machine.checkpoint()
   const chunks = [...checkpoint.chunks()]
   let part = new Part(0)
-  function* add(type: RecordType, body: readonly Uint8Array[]): Generator<Uint8Array> {
-    part.add(type, body)
+  function* flush(): Generator<Uint8Array> {
     if (part.hasCapacity) return
     yield part.bytes
     part = new Part(part.record)
   }
-  yield encodeHead()
+  function add(type: RecordType, body: readonly Uint8Array[]): Generator<Uint8Array> {
+    part.add(type, body)
+    return flush()
+  }
+  yield encodeHead(machine.streamTotals.segments > 0)
   yield* add(RecordType.facts, [encodeInfo(mark, { chunks: chunks.length, madeAtMs: wallNow(), release })])
   for (const chunk of chunks) yield* add(RecordType.chunk, [chunk])
+  for await (const range of pagesOf(options, machine, seals)) {
+    part.addPages(range)
+    yield* flush()
+  }
   const references = checkpoint.references()
   const cutter = entryCutter([references])
   const log = storage.wal.group(group)
@@ -50,12 +60,40 @@ export async function* backupOfStorage(options: StoppedNodeOptions): AsyncGenera
   yield part.bytes
 }
 
-async function replay(options: StoppedNodeOptions): Promise<{ machine: Machine; mark: SnapshotMark }> {
+/** The pages that the node's checkpoint names come from its files. The later ones come from its log. */
+async function* pagesOf(
+  options: StoppedNodeOptions,
+  machine: Machine,
+  all: readonly Seal[],
+): AsyncGenerator<PageRange> {
+  const { clock, group, storage } = options
+  const inFiles = new Map(machine.segments().map(({ name, pages }) => [name, pages]))
+  const seals = all.filter(({ segment }) => inFiles.has(segment.name))
+  for (const { before } of seals.toReversed()) inFiles.set(before.name, before.pages)
+  for (const [name, pages] of inFiles) {
+    for (let page = 0; page < pages; page += RECORD_PAGES_MAX) {
+      const count = Math.min(RECORD_PAGES_MAX, pages - page)
+      const bytes = await storage.streams.read(name, page * PAGE_BYTES, count * PAGE_BYTES)
+      yield* rangesOf(name, page, bytes, checkPages(name, page, count, bytes))
+    }
+  }
+  const log = storage.wal.group(group)
+  const entries = {
+    entry: () => undefined,
+    appliedIndex: () => machine.appliedIndex,
+    readEntries: (from: number, bytesMax: number) => log.readHeld(from, bytesMax),
+  }
+  // A record that says that its messages are lost would hide the loss from the verification.
+  yield* sealPages(seals, { clock, entries, isAlone: () => false })
+}
+
+async function replay(options: StoppedNodeOptions): Promise<{ machine: Machine; mark: SnapshotMark; seals: Seal[] }> {
   const { dataDir, group, storage } = options
   const machine = new Machine(group.id)
   const recovered = await readCheckpoint(storage.checkpoints)
   let { index, term } = recovered?.mark ?? { index: 0, term: 0 }
   let membership: Entry | undefined
+  const seals: Seal[] = []
   const applyMembership = (entry: Entry) => {
     membership = entry
     const { machineVersion } = decodeMembership(entry.data)
@@ -72,7 +110,8 @@ async function replay(options: StoppedNodeOptions): Promise<{ machine: Machine; 
     read = await log.read(index + 1, READ_BYTES)
   ) {
     for (const entry of read) {
-      if (entry.type === EntryType.command) machine.apply(entry.index, entry.term, entry.data)
+      const effects = entry.type === EntryType.command ? machine.apply(entry.index, entry.term, entry.data) : []
+      for (const effect of effects) if (effect.type === 'seal') seals.push(effect)
       if (entry.type === EntryType.membership) applyMembership(entry)
       index = entry.index
       term = entry.term
@@ -82,5 +121,5 @@ async function replay(options: StoppedNodeOptions): Promise<{ machine: Machine; 
     const why = "the node has never joined a cluster, or has lost its data (see 'meshmq repair')"
     throw new MeshError('Precondition', `${dataDir} has nothing to back up: ${why}`)
   }
-  return { machine, mark: { index, term, membership } }
+  return { machine, mark: { index, term, membership }, seals }
 }

@@ -69,3 +69,17 @@ export function atMostEvery<T extends unknown[]>(
     callback(...values)
   }
 }
+
+/** Resolves after `ms`, or as soon as the signal is aborted. */
+export function pause(clock: Clock, ms: number, signal: AbortSignal): Promise<void> {
+  if (signal.aborted) return Promise.resolve()
+  return new Promise((resolve) => {
+    const end = () => {
+      cancel()
+      signal.removeEventListener('abort', end)
+      resolve()
+    }
+    const cancel = clock.setTimer(ms, end)
+    signal.addEventListener('abort', end)
+  })
+}

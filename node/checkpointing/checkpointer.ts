@@ -10,6 +10,7 @@
  * 3. The log keeps what a peer may still need: the entries that followers lack, within a bound in bytes, and all
  *    entries above a mark that is being installed somewhere (trap 28). While the disk is nearly full, nothing is kept
  *    for peers that do not respond.
+ * 4. A checkpoint is never ahead of the segments that are synced here. Until then the log keeps their messages.
  */
 
 import type { GroupId, LogIndex, SnapshotMark } from '../../raft/index.ts'
@@ -18,10 +19,9 @@ import { every } from '../base/clock.ts'
 import { nextTurn, TimeSlice } from '../base/time-slice.ts'
 import type { MachineCheckpoint } from '../machine/index.ts'
 import type { CompactionPlan } from '../storage/compaction.ts'
-import type { LiveEntries } from '../storage/group/held-entries.ts'
 import type { CheckpointInfo } from '../storage/store/checkpoints.ts'
 import { entryCutter } from './entry-cutter.ts'
-import type { CheckpointingBasics, CheckpointStore } from './ports.ts'
+import type { CheckpointingBasics, CheckpointStore, References, SegmentKeeper } from './ports.ts'
 import { TrailingLog } from './trailing-log.ts'
 
 /**
@@ -66,14 +66,15 @@ const LOW_SPACE_MS = 5_000
 const SHARE_OFFSET = 0.618
 
 /** The part of a `MachineCheckpoint` that is written. `references` is complete only after the last step. */
-type CapturedState = Pick<MachineCheckpoint, 'steps'> & { references(): LiveEntries }
+type CapturedState = Pick<MachineCheckpoint, 'steps'> & { references(): References }
 
 export interface CheckpointerOptions extends CheckpointingBasics {
   readonly group: GroupId
   readonly checkpoints: Pick<CheckpointStore, 'current' | 'begin'>
   /** Entries that the checkpoint found at startup refers to. Ignored if there was none. */
-  readonly references: LiveEntries
+  readonly references: References
   readonly machine: { checkpoint(): CapturedState }
+  readonly segments: Pick<SegmentKeeper, 'hold'>
   readonly driver: {
     status(): Pick<RaftStatus, 'appliedIndex' | 'persistedIndex' | 'firstIndex'> & {
       /** The leader's replication state of its peers; empty on other nodes. */
@@ -85,7 +86,7 @@ export interface CheckpointerOptions extends CheckpointingBasics {
   }
   readonly compact: (plan: CompactionPlan) => Promise<unknown>
   /** The entries and the log that ongoing installs of peers need. */
-  readonly pins: { pinned(): LiveEntries[]; logFloor(): LogIndex | undefined }
+  readonly pins: { pinned(): References[]; logFloor(): LogIndex | undefined }
   /** How much log must be applied at least before the next checkpoint is due, bytes. */
   readonly checkpointBytes: number
   /**
@@ -103,7 +104,7 @@ export interface CheckpointerOptions extends CheckpointingBasics {
 export interface DurableCheckpoint {
   /** Undefined when there is none yet. */
   readonly mark: SnapshotMark | undefined
-  readonly references: LiveEntries
+  readonly references: References
 }
 
 export interface CheckpointerStats {
@@ -169,7 +170,7 @@ export class Checkpointer {
   }
 
   /** Entries that the durable checkpoint refers to. */
-  get references(): LiveEntries {
+  get references(): References {
     return this.#durable.references
   }
 
@@ -179,6 +180,11 @@ export class Checkpointer {
     this.#pinned.applied(index, bytes)
     this.#bytes += bytes
     if (this.#bytes >= this.#dueBytes) this.#start()
+  }
+
+  /** Retention has removed segments. Their files stay until the next checkpoint, so their size counts like that of log. */
+  freed(bytes: number): void {
+    this.#bytes += bytes
   }
 
   /** Called once the node runs. Resumes the last compaction, which a stop or a crash may have interrupted. */
@@ -247,7 +253,7 @@ export class Checkpointer {
   }
 
   /** Called when an installed checkpoint has become current. */
-  adopt(references: LiveEntries): void {
+  adopt(references: References): void {
     this.#durable = { mark: this.#options.checkpoints.current!.mark, references }
     this.#isDamaged = false
     this.#isBusy = false
@@ -316,7 +322,9 @@ export class Checkpointer {
     this.#bytes = 0
     // Entries that are applied from here on count for the next checkpoint, even if this one is abandoned.
     this.#dueBytes = this.#nextDue()
-    const info = await this.#write(mark, captured)
+    const segments = this.#options.segments.hold()
+    const info = await this.#write(mark, captured, segments.isWritten)
+    segments.release()
     if (info === undefined) return
     this.#durable = { mark, references: captured.references() }
     this.#isDamaged = false
@@ -330,7 +338,11 @@ export class Checkpointer {
   }
 
   /** Returns undefined when an install or a stop interrupts the writing. Nothing is left of this checkpoint then. */
-  async #write(mark: SnapshotMark, captured: CapturedState): Promise<CheckpointInfo | undefined> {
+  async #write(
+    mark: SnapshotMark,
+    captured: CapturedState,
+    isSealed: () => boolean,
+  ): Promise<CheckpointInfo | undefined> {
     const writer = this.#options.checkpoints.begin(mark, 'local')
     const slice = new TimeSlice(this.#options.clock)
     for (const chunk of captured.steps()) {
@@ -340,8 +352,8 @@ export class Checkpointer {
       await this.#turn()
       slice.begin()
     }
-    // Invariant 2.
-    while (this.#suspensions === 0 && this.#options.driver.status().persistedIndex < mark.index) {
+    // Invariants 2 and 4.
+    while (this.#suspensions === 0 && (this.#options.driver.status().persistedIndex < mark.index || !isSealed())) {
       await new Promise<void>((resolve) => this.#options.clock.setTimer(SYNC_POLL_MS, resolve))
     }
     if (this.#suspensions === 0) return writer.commit()

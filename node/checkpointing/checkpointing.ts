@@ -8,17 +8,16 @@
 import type { InstallOffer, LogIndex, RaftDriver, SnapshotMark } from '../../raft/index.ts'
 import type { EntrySource } from '../group/body-reader.ts'
 import type { CheckpointKeeper } from '../group/ports.ts'
-import { CheckpointReader, IndexSet, type Machine, type RestoredState } from '../machine/index.ts'
+import { CheckpointReader, IndexSet, type Machine, type RestoredState, type Segment } from '../machine/index.ts'
 import type { FetchRequest, FetchResponse } from '../peers/fetch-codec.ts'
 import type { FetchInbox } from '../peers/ports.ts'
-import type { LiveEntries } from '../storage/group/held-entries.ts'
 import { BodyFetcher } from './body-fetcher.ts'
 import { BodyRepair } from './body-repair.ts'
 import { Checkpointer, type CheckpointerOptions } from './checkpointer.ts'
 import { FetchClient } from './fetch-client.ts'
 import { InstallSource } from './install-source.ts'
 import { Installer } from './installer.ts'
-import type { CheckpointingBasics, CheckpointStore, EntryStore } from './ports.ts'
+import type { CheckpointingBasics, CheckpointStore, EntryStore, References, SegmentKeeper } from './ports.ts'
 
 export interface CheckpointingOptions
   extends CheckpointingBasics,
@@ -27,11 +26,12 @@ export interface CheckpointingOptions
   readonly checkpoints: CheckpointStore
   readonly log: EntryStore
   readonly machine: Machine
+  readonly segments: SegmentKeeper
   readonly driver: RaftDriver
   /** Replaces the machine's state and everything that is derived from it. */
   readonly restore: (mark: SnapshotMark, restored: RestoredState) => void
   /** Entries that the checkpoint found at startup refers to. */
-  readonly references: LiveEntries | undefined
+  readonly references: References | undefined
   /** Ids of the nodes whose addresses this one has. */
   readonly peers: readonly string[]
   /** Whether this node is the only member. */
@@ -61,31 +61,33 @@ export interface CheckpointingStatus {
 export class Checkpointing implements CheckpointKeeper, FetchInbox {
   /** Entries for deliveries: from memory, from the log, from the retained entries, or from a peer. */
   readonly entries: EntrySource
+  /** Sends queries to peers. */
+  readonly client: FetchClient
   readonly #options: CheckpointingOptions
-  readonly #client: FetchClient
   readonly #source: InstallSource
   readonly #checkpointer: Checkpointer
   readonly #installer: Installer
   readonly #repair: BodyRepair
   /** Returns the entries that backups need. */
-  #pinnedByBackups: () => readonly LiveEntries[] = () => []
+  #pinnedByBackups: () => readonly References[] = () => []
 
   constructor(options: CheckpointingOptions) {
-    const { clock, logger, onFatal, checkpoints, driver, log, mesh } = options
+    const { clock, logger, onFatal, checkpoints, driver, log, mesh, segments } = options
     const basics = { clock, logger, onFatal }
     const peers = () => options.peers.filter((peer) => mesh.connected(peer))
     this.#options = options
-    this.#client = new FetchClient({
+    this.client = new FetchClient({
       clock,
       random: options.random,
       send: (to, request) => mesh.sendFetchRequest(to, request),
     })
-    const bodies = new BodyFetcher({ client: this.#client, retain: (entries) => log.retain(entries) })
+    const bodies = new BodyFetcher({ client: this.client, retain: (entries) => log.retain(entries) })
     this.#repair = new BodyRepair({ ...basics, bodies, peers })
     this.#source = new InstallSource({
       ...basics,
       checkpoints,
       entries: log,
+      segments,
       references: () => this.#checkpointer.references,
       appliedIndex: () => driver.status().appliedIndex,
       send: (to, response) => void mesh.sendFetchResponse(to, response),
@@ -98,14 +100,18 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
       ...options,
       references: options.references ?? new IndexSet(),
       pins: { pinned: () => this.#pinned(), logFloor: () => this.#source.logFloor() },
-      onMade: () => this.#repair.forget((index) => this.#isObsolete(index)),
+      onMade: () => {
+        this.#repair.forget((index) => this.#isObsolete(index))
+        segments.checkpointed()
+      },
     })
     this.#installer = new Installer({
       ...basics,
-      client: this.#client,
+      client: this.client,
       bodies,
       checkpoints,
       entries: log,
+      segments,
       checkpointer: this.#checkpointer,
       driver,
       read: () => new StagedReader((mark, restored) => this.#restore(mark, restored)),
@@ -120,8 +126,13 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   }
 
   /** Makes compactions keep the entries that `pinned` returns, too. */
-  keepForBackups(pinned: () => readonly LiveEntries[]): void {
+  keepForBackups(pinned: () => readonly References[]): void {
     this.#pinnedByBackups = pinned
+  }
+
+  /** The segments that the durable checkpoint and the pinned ones name. */
+  pinnedSegments(): Segment[] {
+    return [this.#checkpointer.references, ...this.#pinned()].flatMap(({ segments = [] }) => segments)
   }
 
   /** Makes checkpoints. A backup is made from one. */
@@ -137,6 +148,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
 
   /** Called for every applied entry, in order. */
   applied(index: LogIndex, bytes: number): void {
+    this.#checkpointer.freed(this.#options.segments.takeFreedBytes())
     this.#checkpointer.applied(index, bytes)
   }
 
@@ -153,7 +165,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   }
 
   onFetchResponse(from: string, response: FetchResponse): void {
-    this.#client.onResponse(from, response)
+    this.client.onResponse(from, response)
   }
 
   /** Called when an entry that the log held turns out to be damaged. */
@@ -217,13 +229,15 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   #restore(mark: SnapshotMark, restored: RestoredState): void {
     this.#options.restore(mark, restored)
     this.#repair.forget(() => true)
+    this.#options.segments.restored()
+    this.#options.segments.checkpointed()
   }
 
   /**
    * Entries that a compaction must keep besides the live ones: those that peers install from here, those that backups
    * need, and those that this node installs.
    */
-  #pinned(): LiveEntries[] {
+  #pinned(): References[] {
     const { staged } = this.#installer
     const given = [...this.#source.pinned(), ...this.#pinnedByBackups()]
     return staged === undefined ? given : [...given, staged]

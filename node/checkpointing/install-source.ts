@@ -1,6 +1,6 @@
 /**
- * The sending side of installs and repairs: serves peers' queries for chunks of this node's checkpoint, or for
- * committed entries.
+ * The sending side of installs and repairs: serves peers' queries for chunks of this node's checkpoint, for
+ * committed entries, or for pages of segments.
  *
  * While a peer pulls a checkpoint, that checkpoint is pinned, with the bodies that it refers to and the log above its
  * mark. The pin ends PIN_MS after the peer's last query. Without it a newer checkpoint would make every install restart
@@ -13,9 +13,8 @@
 import type { Entry, LogIndex } from '../../raft/index.ts'
 import { FETCH_BYTES_MAX, type FetchAnswer, type FetchQuery, type FetchResponse } from '../peers/fetch-codec.ts'
 import { DamagedCheckpointError } from '../storage/errors.ts'
-import type { LiveEntries } from '../storage/group/held-entries.ts'
 import type { CheckpointInfo } from '../storage/store/checkpoints.ts'
-import type { CheckpointingBasics, CheckpointStore, EntryStore } from './ports.ts'
+import type { CheckpointingBasics, CheckpointStore, EntryStore, References, SegmentKeeper } from './ports.ts'
 
 /** How long a pin outlives the last query of its peer, milliseconds. */
 export const PIN_MS = 15_000
@@ -27,7 +26,8 @@ export interface InstallSourceOptions extends CheckpointingBasics {
   readonly checkpoints: Pick<CheckpointStore, 'current' | 'readChunk' | 'pin'>
   readonly entries: Pick<EntryStore, 'readHeld'>
   /** Entries that the current checkpoint refers to. */
-  readonly references: () => LiveEntries
+  readonly references: () => References
+  readonly segments: Pick<SegmentKeeper, 'answer'>
   readonly appliedIndex: () => LogIndex
   /** Drops the answer when there is no link to the peer, or its send buffer is full. The peer retries. */
   readonly send: (to: string, response: FetchResponse) => void
@@ -37,7 +37,7 @@ export interface InstallSourceOptions extends CheckpointingBasics {
 
 interface Pin {
   readonly info: CheckpointInfo
-  readonly references: LiveEntries
+  readonly references: References
   readonly release: () => void
   lastUseMs: number
 }
@@ -55,7 +55,7 @@ export class InstallSource {
   }
 
   /** Entries that a compaction must keep besides the live ones. */
-  pinned(): LiveEntries[] {
+  pinned(): References[] {
     return [...new Set([...this.#pins.values()].map(({ references }) => references))]
   }
 
@@ -97,7 +97,7 @@ export class InstallSource {
     if (query.what === 'chunk') return this.#chunk(from, query.mark, query.n)
     const pin = this.#pins.get(from)
     if (pin !== undefined) pin.lastUseMs = this.#options.clock.now()
-    return this.#entries(query.indexes)
+    return query.what === 'pages' ? this.#options.segments.answer(query) : this.#entries(query.indexes)
   }
 
   async #chunk(from: string, mark: LogIndex, n: number): Promise<FetchAnswer> {

@@ -1,6 +1,6 @@
 /**
  * The receiving side of an install (InstallSnapshot). This node's log ends before the leader's begins. So the node
- * fetches the leader's checkpoint with every body that it refers to, and continues from the checkpoint's mark (paper
+ * fetches the leader's checkpoint with every body and segment that it refers to, and continues from the checkpoint's mark (paper
  * §7).
  *
  * The order of the steps matters. Bodies are stored and synced before the checkpoint becomes current, and only then is
@@ -12,13 +12,13 @@
  */
 
 import type { InstallOffer, SnapshotMark } from '../../raft/index.ts'
+import { pause } from '../base/clock.ts'
 import { CheckpointFormatError } from '../machine/index.ts'
-import type { LiveEntries } from '../storage/group/held-entries.ts'
 import type { CheckpointWriter } from '../storage/store/checkpoints.ts'
 import type { BodyFetcher } from './body-fetcher.ts'
 import type { Checkpointer } from './checkpointer.ts'
 import type { FetchClient } from './fetch-client.ts'
-import type { CheckpointingBasics, CheckpointStore, EntryStore } from './ports.ts'
+import type { CheckpointingBasics, CheckpointStore, EntryStore, References, SegmentKeeper } from './ports.ts'
 
 const PULLS_MAX = 3
 
@@ -27,7 +27,7 @@ const RETRY_MS = 1_000
 
 /** A state that was read from chunks and is not active yet. */
 export interface StagedState {
-  readonly references: LiveEntries
+  readonly references: References
   /** Replaces the machine's state with this one. */
   restore(mark: SnapshotMark): void
 }
@@ -43,6 +43,7 @@ export interface InstallerOptions extends CheckpointingBasics {
   readonly bodies: BodyFetcher
   readonly checkpoints: Pick<CheckpointStore, 'begin'>
   readonly entries: Pick<EntryStore, 'missing' | 'retain'>
+  readonly segments: Pick<SegmentKeeper, 'fetch'>
   readonly checkpointer: Pick<Checkpointer, 'suspend' | 'adopt' | 'installed'>
   readonly driver: {
     status(): { readonly commitIndex: number }
@@ -67,7 +68,7 @@ export class Installer {
   #done: Promise<void> = Promise.resolve()
   /** The mark of a checkpoint that could not be fetched, and when it is worth another try. */
   #refused: { readonly index: number; readonly untilMs: number } | undefined
-  #staged: LiveEntries | undefined
+  #staged: References | undefined
   #installed = 0
   #stopped = false
 
@@ -84,7 +85,7 @@ export class Installer {
    * Entries that the state being installed refers to. A compaction must keep them, though the active state does not
    * need them.
    */
-  get staged(): LiveEntries | undefined {
+  get staged(): References | undefined {
     return this.#staged
   }
 
@@ -170,6 +171,7 @@ export class Installer {
     if (!(await this.#fetchChunks(offer, reader, writer, controller.signal))) return undefined
     const staged = this.#tryRead(offer, () => reader.finish())
     if (staged === undefined || !(await this.#fetchBodies(install, staged.references))) return undefined
+    if (!(await this.#fetchSegments(install, staged.references))) return undefined
     // The log may have caught up by itself meanwhile.
     return this.#isStale(offer) ? undefined : staged
   }
@@ -222,10 +224,22 @@ export class Installer {
   }
 
   /**
+   * Fetches pages until all are here or the install is aborted. This may take longer than the leader keeps its log. The
+   * next install then has only the newer pages to fetch.
+   */
+  async #fetchSegments({ offer, controller: { signal } }: Install, { segments = [] }: References): Promise<boolean> {
+    while (!(await this.#options.segments.fetch(segments, offer.mark, signal))) {
+      await pause(this.#options.clock, RETRY_MS, signal)
+      if (signal.aborted || this.#isStale(offer)) return false
+    }
+    return !signal.aborted
+  }
+
+  /**
    * Fetches bodies until all are here or the install is aborted. Another peer may hold a body that the leader has lost.
    * If no node holds it, a newer checkpoint may not refer to it any more.
    */
-  async #fetchBodies(install: Install, references: LiveEntries): Promise<boolean> {
+  async #fetchBodies(install: Install, references: References): Promise<boolean> {
     const { offer, controller } = install
     const { signal } = controller
     const { bodies, clock, entries, peers } = this.#options

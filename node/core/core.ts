@@ -7,6 +7,7 @@
  *
  * server.ts gives the core real sockets, files and time. The simulator gives it simulated ones.
  */
+
 import type { GroupId } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
@@ -27,6 +28,7 @@ import { MembershipOperations } from '../members/membership-operations.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { MeshNode } from '../peers/ports.ts'
 import { Requests } from '../requests/requests.ts'
+import { Segments } from '../streams/segments.ts'
 import { DataLossGuard } from './data-loss-guard.ts'
 import type { NodeCoreOptions } from './options.ts'
 import { Readiness } from './readiness.ts'
@@ -41,6 +43,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
   readonly space: FreeSpace
   readonly group: Group
   readonly dataLossGuard: DataLossGuard
+  readonly segments: Segments
   readonly checkpointing: Checkpointing
   readonly backups: BackupSource
   readonly machineUpgrade: MachineUpgrade
@@ -79,6 +82,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       group: this.group,
       onFatal: this.#onFatal,
     })
+    this.segments = this.#makeSegments()
     this.checkpointing = this.#makeCheckpointing()
     this.backups = this.#makeBackups()
     this.machineUpgrade = this.#makeMachineUpgrade()
@@ -103,6 +107,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       freeBytes: () => storage.freeBytes(),
       writtenBytes: () => storage.writtenBytes(),
       checkpointBytes: () => storage.checkpoints.current?.bytes,
+      unsealedBytes: () => this.segments.unsealedBytes,
       onFull: () => this.checkpointing.reclaimSpace(),
     })
   }
@@ -131,6 +136,31 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
     return new Group(options, this)
   }
 
+  #makeSegments(): Segments {
+    const { clock, config, mesh, random, storage } = this.#options
+    const { driver, machine } = this.group
+    return new Segments({
+      clock,
+      random,
+      logger: config.logger,
+      onFatal: this.#onFatal,
+      own: config.id,
+      machine,
+      membership: () => driver.status().membership,
+      files: storage.streams,
+      entries: {
+        entry: (index) => driver.entry(index),
+        appliedIndex: () => machine.appliedIndex,
+        readEntries: (from, bytesMax) => this.checkpointing.entries.readEntries(from, bytesMax),
+      },
+      isConnected: (peer) => mesh.connected(peer),
+      request: (...query) => this.checkpointing.client.request(...query),
+      pinned: () => this.checkpointing.pinnedSegments(),
+      isInstalling: () => this.checkpointing.installing !== undefined,
+      onProgress: () => driver.resume(),
+    })
+  }
+
   #makeCheckpointing(): Checkpointing {
     const { clock, config, mesh, random, recovered, storage } = this.#options
     const { checkpoints, wal } = storage
@@ -149,6 +179,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       log,
       compact: (plan) => wal.compact(plan),
       machine,
+      segments: this.segments,
       driver,
       restore: (mark, restored) => this.group.restore(mark, restored),
       references: recovered?.restored.references(),
@@ -169,6 +200,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       release: packageVersion(),
       checkpoints: storage.checkpoints,
       entries: storage.wal.group(GROUP),
+      pages: this.segments.pages,
       checkpointer: this.checkpointing.checkpointer,
       appliedIndex: () => this.group.driver.status().appliedIndex,
       machine: this.group.machine,
@@ -252,6 +284,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       mesh: this.mesh,
       space: this.space,
       checkpointing: this.checkpointing,
+      pages: this.segments.pages,
       machineUpgrade: this.machineUpgrade,
       wal: storage.wal,
       hasServed: () => this.readiness.hasServed,
@@ -268,6 +301,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
   start(): void {
     this.gateway.shut('NoQuorum', 'the node has not joined its cluster yet')
     this.space.start()
+    this.segments.start()
     this.group.start()
     this.checkpointing.start()
     this.replacer.start()
@@ -328,6 +362,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
   #leaveMesh(): void {
     this.backups.stop()
     this.checkpointing.stop()
+    this.segments.stop()
     this.group.stop()
     this.requests.stop()
     this.mesh.stop()

@@ -1,8 +1,10 @@
 /**
  * The status, health and metrics that a node reports over HTTP and to clients. Each report is a point-in-time reading.
  */
+
 import type { Member, PeerStatus, RaftStatus } from '../../raft/index.ts'
 import type { ScheduleProblem } from '../../wire/model/schedule.ts'
+import { messageCount } from '../../wire/model/stream.ts'
 import type {
   AdapterStatus,
   AdminSource,
@@ -23,12 +25,14 @@ import type { Gateway } from '../gateway/gateway.ts'
 import type { StatusReport } from '../gateway/queries/queries.ts'
 import type { Group } from '../group/group.ts'
 import type { Boot, Machine, QueueSummary } from '../machine/index.ts'
+import { PAGE_BYTES } from '../machine/index.ts'
 import { lostMajority } from '../members/lost-voters.ts'
 import type { MachineUpgrade } from '../members/machine-upgrade.ts'
 import { unaddressed } from '../members/member-replacer.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import { clockWarning } from '../peers/peer-clocks.ts'
 import type { Wal } from '../storage/wal.ts'
+import type { PageStore } from '../streams/page-store.ts'
 
 /** Anybody may probe readiness, so the problems of more schedules than this are looked for only once a second. */
 const SCHEDULES_UNCACHED_MAX = 100
@@ -49,6 +53,7 @@ export interface StatusReporterOptions {
   readonly mesh: Mesh
   readonly space: FreeSpace
   readonly checkpointing: Checkpointing
+  readonly pages: Pick<PageStore, 'counts'>
   readonly machineUpgrade: MachineUpgrade
   readonly wal: Wal
   readonly hasServed: () => boolean
@@ -139,6 +144,8 @@ export class StatusReporter implements AdminSource, StatusReport {
         `the bodies of messages in ${missingBodiesLong} log entries are missing, and are not restored from a peer yet`,
       )
     }
+    const { missing } = this.#options.pages.counts
+    if (missing > 0) warnings.push(`${missing} segments of streams lack pages, which are not restored from a peer yet`)
     const troubled = group.ready ? this.#scheduleProblems().length : 0
     if (troubled > 0) warnings.push(`${troubled} of the schedules cannot run as they should: see meshmq schedule ls`)
     return warnings
@@ -259,6 +266,7 @@ export class StatusReporter implements AdminSource, StatusReport {
         installsTotal: installed,
         missingBodies,
         repairedBodiesTotal: repairedBodies,
+        streamPages: this.#options.pages.counts,
         diskFreeBytes: disk.freeBytes,
         diskFull: disk.isFull,
       },
@@ -289,12 +297,13 @@ function trafficMetrics({ congested, connections, sessions, traffic }: Gateway):
 function streamsMetrics(machine: Machine): StreamsMetrics {
   const all = machine.streams().map(({ stream, partitions, delayed }) => ({
     name: stream,
-    messages: partitions.reduce((sum, { first, next }) => sum + next - first, 0),
+    messages: messageCount(partitions),
     bytes: partitions.reduce((sum, { bytes }) => sum + bytes, 0),
     delayed,
     appended: partitions.reduce((sum, { next }) => sum + next, 0),
   }))
-  return { all, batches: machine.streamRuns }
+  const { delayedRuns, segments, pages } = machine.streamTotals
+  return { all, delayedBatches: delayedRuns, segments, segmentBytes: pages * PAGE_BYTES }
 }
 
 function stateMetrics(machine: Machine, { listings }: Gateway): StateMetrics<QueueSummary> {

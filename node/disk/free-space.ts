@@ -20,6 +20,8 @@ export interface FreeSpaceOptions extends Pick<PeerSpaceOptions, 'electorate'> {
   readonly writtenBytes: () => number
   /** Size of the current checkpoint, if there is one. */
   readonly checkpointBytes: () => number | undefined
+  /** Messages of streams that are still to be written to segments. */
+  readonly unsealedBytes: () => number
   /** Called at each poll that finds this node's disk nearly full. */
   readonly onFull: () => void
   /** Notifies the other nodes whether this node's disk is nearly full. */
@@ -40,7 +42,7 @@ export class FreeSpace implements SpaceInbox {
     this.disk = new DiskSpace({
       clock,
       logger,
-      reserveBytes: () => (diskReserveBytes === 0 ? 0 : Math.max(diskReserveBytes, needed())),
+      reserveBytes: () => (diskReserveBytes === 0 ? 0 : Math.max(diskReserveBytes, needed()) + options.unsealedBytes()),
       freeBytes,
       writtenBytes,
       onFull: () => {

@@ -109,12 +109,14 @@ function readCursor(value: unknown): StreamCursor {
 }
 
 function readPlace(value: unknown): BackupCursor {
-  const { index, record, chunk, entry } = (value ?? {}) as Readonly<Record<string, unknown>>
+  const { index, record, chunk, segment, page, entry } = (value ?? {}) as Readonly<Record<string, unknown>>
   if (!isCount(index)) throw new MeshError('Protocol', "the query's place has no valid index")
   return {
     index,
     ...(isCount(record) && { record }),
     ...(isCount(chunk) && { chunk }),
+    ...(isCount(segment) && { segment }),
+    ...(isCount(page) && { page }),
     ...(isCount(entry) && { entry }),
   }
 }

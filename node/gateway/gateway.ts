@@ -23,7 +23,7 @@ import { ClientSession, type RequestHandler } from './client-session.ts'
 import { clusterLabel } from './cluster-label.ts'
 import { type CheckedHello, readHello } from './hello.ts'
 import { Listings } from './queries/listings.ts'
-import { type BackupProvider, Queries, type StatusReport } from './queries/queries.ts'
+import { Queries, type QueriesNode } from './queries/queries.ts'
 import type { Traffic } from './traffic.ts'
 
 export interface GatewayOptions {
@@ -32,7 +32,10 @@ export interface GatewayOptions {
   readonly clock: Clock
   readonly boot: Boot
   readonly wallNow: () => number
-  readonly group: Pick<Group, 'barrier' | 'id' | 'machine' | 'membership' | 'registered' | 'router' | 'wallNow'>
+  readonly group: Pick<
+    Group,
+    'barrier' | 'id' | 'isAlone' | 'machine' | 'membership' | 'registered' | 'router' | 'wallNow'
+  >
   readonly bodies: BodyReader
   readonly traffic: Traffic
 }
@@ -40,10 +43,8 @@ export interface GatewayOptions {
 /**
  * The higher parts of a node that the gateway calls. They are created after it, and accessed only once the node runs.
  */
-export interface GatewayNode {
+export interface GatewayNode extends QueriesNode {
   readonly requests: RequestHandler
-  readonly report: StatusReport
-  readonly backups: BackupProvider
 }
 
 /** The maximum number of bytes of hello frames over all pending handshakes. A hello lists all deliveries that its client holds. */
@@ -237,6 +238,7 @@ export class Gateway implements ClientEffects {
       case 'bootRefused':
       case 'failsOften':
       case 'scheduleChanged':
+      case 'seal':
         return
       case 'streamChanged':
         return this.#queries.streams.wake(effect.stream)

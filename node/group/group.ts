@@ -276,6 +276,10 @@ export class Group implements StateMachine {
 
   // ---- called by the driver
 
+  get isPaused(): boolean {
+    return this.#node.segments.isBehind
+  }
+
   apply(entry: Entry): void {
     if (entry.type === EntryType.command) {
       const effects = this.machine.apply(entry.index, entry.term, entry.data)
@@ -356,6 +360,7 @@ export class Group implements StateMachine {
     this.router.settleEffect(effect)
     gateway.perform(effect)
     requests.perform(effect)
+    if (effect.type === 'seal') this.#node.segments.seal(effect)
     if (effect.type === 'scheduleChanged') this.#schedules.wake()
     if (effect.type === 'bootRefused') this.#bootRefused(effect)
     // Only the leader logs this, to avoid duplicates.

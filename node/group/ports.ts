@@ -3,12 +3,13 @@
  * receives the whole node (`NodeCore`) and accesses them only after it has started.
  */
 import type { InstallOffer, LogIndex, NodeId, RoleChange } from '../../raft/index.ts'
-import type { Effect } from '../machine/index.ts'
+import type { Effect, Seal } from '../machine/index.ts'
 
 export interface GroupNode {
   readonly gateway: ClientEffects
   readonly requests: SessionWatcher
   readonly checkpointing: CheckpointKeeper
+  readonly segments: SealWriter
   readonly readiness: GroupObserver
   readonly dataLossGuard: DoubtKeeper
   readonly machineUpgrade: VersionRegister
@@ -39,6 +40,13 @@ export interface CheckpointKeeper {
   leaderChanged(leader: NodeId | undefined): void
   /** The leader offers a checkpoint in place of entries that its log no longer holds. */
   onInstall(offer: InstallOffer): void
+}
+
+/** `Segments`. */
+export interface SealWriter {
+  seal(seal: Seal): void
+  /** So many seals wait for the disk that no entry may be applied. The callee calls `RaftDriver.resume` afterwards. */
+  readonly isBehind: boolean
 }
 
 /** `none`: not added yet, or removed. */

@@ -4,6 +4,14 @@ export type { DeadLetterRecord, ErrorLocation } from './backlog/message-metadata
 export { IndexSet } from './base/index-set.ts'
 export { normalizeRuns, type Run } from './base/ranges.ts'
 export { rulesOf } from './base/rules.ts'
+export {
+  isSegmentName,
+  MESSAGE_HEADER_BYTES,
+  PAGE_BYTES,
+  PAGE_HEADER_BYTES,
+  RECORD_HEADER_BYTES,
+  type Segment,
+} from './base/segment.ts'
 export type { MachineCheckpoint } from './checkpoint/checkpoint.ts'
 export { CheckpointFormatError } from './checkpoint/format.ts'
 export { CheckpointReader, type RestoredState } from './checkpoint/reader.ts'
@@ -34,6 +42,9 @@ export type { DeadLetterFilter, PeekedMessages } from './queries/peek.ts'
 export type { QueueSummary } from './queries/queue-summary.ts'
 export type { QueuedCopy } from './queries/queued-messages.ts'
 export type { QueueFigures } from './queries/stats.ts'
-export type { ReadPlan } from './queries/streams.ts'
-export type { Attachment, Effect } from './state/effect.ts'
+export type { ReadPlan, SealedRange } from './queries/streams.ts'
+export type { Attachment, Effect, Seal } from './state/effect.ts'
 export { destinationOf, type Schedule } from './state/schedules.ts'
+export type { Envelope } from './stream/envelope.ts'
+export { recordBytesOf } from './stream/envelope.ts'
+export type { StreamRun } from './stream/tail.ts'

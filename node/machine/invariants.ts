@@ -10,15 +10,16 @@ import { defaults } from '../../wire/limits.ts'
 import { hasKey } from './backlog/keyed-messages.ts'
 import { isSuspect } from './backlog/message-metadata.ts'
 import { byOrder, isBehind, type MessageRun } from './backlog/order-key.ts'
+import { AGE_CHECK_MS_MIN } from './base/constants.ts'
 import type { Timer } from './base/timers.ts'
 import { hasCredit, isDispatchable } from './delivery/dispatch.ts'
-import { AGE_CHECK_MS_MIN } from './delivery/streams.ts'
 import { lackOfQueue, mayRespond } from './routing/authorize.ts'
 import { findRoute } from './routing/route.ts'
 import { ringsOf } from './state/consumer-ring.ts'
 import { DedupKey, nameText } from './state/dedup-key.ts'
 import { bytesOf } from './state/schedules.ts'
 import { type Consumer, currentAttachment, Queue, queuedCopies, type Session, type State } from './state/state.ts'
+import { StreamTotals } from './stream/totals.ts'
 
 interface Invariant {
   readonly number: number
@@ -529,8 +530,8 @@ export const invariants: readonly Invariant[] = [
   {
     number: 32,
     sentence: 'a stream has a name of its own, keeps no more than its retention allows, and its runs and timers agree',
-    *violations({ streams, queues, streamRuns, streamBindings, timeMs }) {
-      let runs = 0
+    *violations({ streams, queues, streamTotals, streamBindings, timeMs }) {
+      const totals = new StreamTotals()
       let bindings = 0
       for (const stream of streams.values()) {
         const { name, partitions, retention, delays } = stream
@@ -539,19 +540,24 @@ export const invariants: readonly Invariant[] = [
         if (queues.has(name) || partitions.length === 0 || delayed !== stream.delayed) yield `the stream '${name}'`
         if (waiting.some((each) => isRunning(each.timer) !== each.runs.size > 0)) yield `the delays of '${name}'`
         for (const partition of partitions) {
-          const { first, next } = partition
-          if (first === next ? partition.runs > 0 : next - first > retention.count) yield `a partition of '${name}'`
-          if (partition.runs === 0) continue
-          const oldest = partition.run(0)
-          const isHeld = oldest.offset <= first && first < oldest.offset + oldest.count
-          if (!isHeld || partition.bytes - oldest.bytes >= retention.bytes) yield `the oldest run of '${name}'`
-          const latestMs = Math.max(oldest.timeMs + retention.ageMs, timeMs) + AGE_CHECK_MS_MIN
+          const { first, next, segments, tail } = partition
+          totals.count(partition, 1)
+          if (first === next ? partition.bytes + tail.runs > 0 : next - first > retention.count) {
+            yield `a partition of '${name}'`
+          }
+          if (segments.some((each, i) => each.next !== (segments[i + 1] ?? tail).first)) yield `a segment of '${name}'`
+          if (first === next) continue
+          const oldest = segments[0] ?? tail.oldest(1)
+          const isHeld = oldest.first <= first && first < oldest.next
+          if (!isHeld || partition.bytes - oldest.bytes >= retention.bytes) yield `the oldest messages of '${name}'`
+          const latestMs = Math.max(partition.oldest!.lastMs + retention.ageMs, timeMs) + AGE_CHECK_MS_MIN
           if (stream.ageCheck.atMs > latestMs) yield `the age of '${name}'`
         }
-        runs += stream.runs
+        for (const { runs } of waiting) totals.delayedRuns += runs.size
         bindings += stream.bindings.size
       }
-      if (runs !== streamRuns || bindings !== streamBindings.size) yield `${runs} runs and ${bindings} bindings`
+      if (JSON.stringify(totals) !== JSON.stringify(streamTotals)) yield `the totals ${JSON.stringify(streamTotals)}`
+      if (bindings !== streamBindings.size) yield `${bindings} bindings`
     },
   },
 ]

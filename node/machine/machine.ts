@@ -30,6 +30,7 @@ import { applySettle } from './apply/settle.ts'
 import { endWaits, runDueTimers } from './apply/timers.ts'
 import type { DeadLetterCount } from './backlog/dead-letter-lists.ts'
 import { InvariantError } from './base/invariant-error.ts'
+import type { Segment } from './base/segment.ts'
 import { MachineCheckpoint } from './checkpoint/checkpoint.ts'
 import { CheckpointFormatError } from './checkpoint/format.ts'
 import type { RestoredState } from './checkpoint/reader.ts'
@@ -82,6 +83,7 @@ import { usageOf } from './state/quotas.ts'
 import type { Schedule } from './state/schedules.ts'
 import { currentAttachment, type Listener, State, settingOf, type Totals } from './state/state.ts'
 import type { StoredUser } from './state/users.ts'
+import type { StreamTotals } from './stream/totals.ts'
 
 export type { QueueStats, SessionSummary } from './queries/stats.ts'
 export type { Listener, Totals } from './state/state.ts'
@@ -415,9 +417,13 @@ export class Machine {
     return this.#state.streams.size
   }
 
-  /** The runs of messages in all streams, which `limits.streamRunsMax` bounds. */
-  get streamRuns(): number {
-    return this.#state.streamRuns
+  get streamTotals(): Readonly<StreamTotals> {
+    return this.#state.streamTotals
+  }
+
+  /** The segments of all streams. */
+  segments(): Segment[] {
+    return [...this.#state.streams.values()].flatMap(({ partitions }) => partitions.flatMap(({ segments }) => segments))
   }
 
   /** Sorted by name. */
@@ -425,10 +431,14 @@ export class Machine {
     return [...this.#state.streams.keys()].sort().map((name) => this.stream(name)!)
   }
 
-  /** With `timeMs`, the result has the offsets at that time of the wall clock. */
-  stream(name: string, timeMs?: number): StreamInfo | undefined {
+  stream(name: string): StreamInfo | undefined {
     const stream = this.#state.streams.get(name)
-    return stream && streamInfoOf(stream, timeMs)
+    return stream && streamInfoOf(stream)
+  }
+
+  /** For each partition, the first offset that was stored at this time or later, or the segment that has it. */
+  findTime(name: string, wallMs: number): (number | Segment)[] | undefined {
+    return this.#state.streams.get(name)?.partitions.map((partition) => partition.findTime(wallMs))
   }
 
   /** Finds the next messages for a reader. Undefined: no stream has this name and the identity of the cursor. */
@@ -562,8 +572,10 @@ export class Machine {
     const { timeMs, wallMs, clockMs } = state
     const advance = encodeEntry({ timeMs, wallMs, clockMs }, [encodeNodeCommand(this.#group, { type: 'advance' })])
     state.appliedIndex = first
+    state.maySeal = false
     // Each entry does a bounded amount of this work.
     while (state.work.size > 0 || state.dirtyQueues.size > 0) this.apply(state.appliedIndex + 1, 0, advance)
+    state.maySeal = true
     state.boots.clear()
     for (const stream of state.streams.values()) stream.epoch = index
     if (state.appliedIndex > index) throw new InvariantError(`the sessions need more than ${ENTRIES_TO_LEAVE} entries`)

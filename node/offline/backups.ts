@@ -19,6 +19,8 @@ export interface BackupVerification {
   readonly isStateVerified: boolean
   /** Number of log entries that messages refer to, and that the backup lacks. */
   readonly missingEntries: number
+  /** Number of pages of the segments of streams that the backup lacks. Absent if it lacks none. */
+  readonly missingPages?: number
   /** The number of streams. Absent if there are none, or if the state was not verified. */
   readonly streams?: number
   /** The number of messages in these streams, including delayed ones. Absent if `streams` is. */
@@ -34,6 +36,7 @@ export async function verifyBackup(parts: AsyncIterable<Uint8Array>, name = 'the
   return {
     isStateVerified: state !== undefined,
     missingEntries: state?.missingEntries ?? 0,
+    ...(state?.missingPages ? { missingPages: state.missingPages } : {}),
     ...(state && streamCountsOf(state.machine)),
   }
 }
@@ -54,7 +57,14 @@ export async function* backupNode(dataDir: string, { acceptLoss = false } = {}):
         const advice = 'take the directory of another node, or back up the rest with --accept-loss'
         throw new MeshError('Precondition', `the log is damaged (${place}: ${damage.what}): ${advice}`)
       }
-      yield* backupOfStorage({ storage, dataDir, group: GROUP, release: packageVersion(), wallNow: Date.now })
+      yield* backupOfStorage({
+        storage,
+        dataDir,
+        clock: systemClock,
+        group: GROUP,
+        release: packageVersion(),
+        wallNow: Date.now,
+      })
     } finally {
       await storage.close()
     }

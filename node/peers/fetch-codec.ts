@@ -1,10 +1,11 @@
 /**
- * Encodes fetches between nodes outside Raft replication: checkpoint chunks, and single entries by index (bodies). A
- * query is one MessagePack array. An answer is such an array as a header, followed by raw bytes, which are never packed
+ * Encodes fetches between nodes outside Raft replication: checkpoint chunks, single entries by index (bodies), and
+ * pages of segments. A query is one MessagePack array. An answer is such an array as a header, followed by raw bytes, which are never packed
  * or copied:
  *
- *     query      [id, 'chunk', index of the mark, n]   |   [id, 'entries', indexes]
- *     answer     u32 header length | header | bytes    header = [id, 'chunk', chunks] | [id, 'gone'] |
+ *     query      [id, 'chunk', index of the mark, n]   |   [id, 'entries', indexes]   |
+ *                [id, 'pages', name, index, page, count]
+ *     answer     u32 header length | header | bytes    header = [id, 'chunk', chunks] | [id, 'gone'] | [id, 'pages', isFinal] |
  *                                                              [id, 'entries', covered, index, term, type, length, index, …]
  *
  * checkpointing/install-source.ts decides which fetches are served, and what is pinned for each peer.
@@ -19,13 +20,28 @@ export const FETCH_INDEXES_MAX = 1024
 /** The maximum number of bytes of bodies in one answer. A larger entry goes alone (trap 45). */
 export const FETCH_BYTES_MAX = 256 * 1024
 
+/** The maximum number of pages of a segment in one query, which have FETCH_BYTES_MAX. */
+export const FETCH_PAGES_MAX = 64
+
+/** Pages of the segment file of this name, which the entry at `index` or earlier ones have sealed. Since machine version 5. */
+export interface PagesQuery {
+  readonly what: 'pages'
+  readonly name: string
+  readonly index: LogIndex
+  readonly page: number
+  readonly count: number
+}
+
 export type FetchQuery =
+  | PagesQuery
   /** Chunk `n` of the checkpoint whose mark has this index. */
   | { readonly what: 'chunk'; readonly mark: LogIndex; readonly n: number }
   /** These committed entries, in ascending order. */
   | { readonly what: 'entries'; readonly indexes: readonly LogIndex[] }
 
 export type FetchAnswer =
+  /** The bytes as the peer's file has them. `isFinal`: the peer will not write those that are not intact from its log. */
+  | { readonly what: 'pages'; readonly isFinal: boolean; readonly bytes: Uint8Array }
   /** `chunks`: the number of chunks in the whole checkpoint. */
   | { readonly what: 'chunk'; readonly chunks: number; readonly bytes: Uint8Array }
   /** The peer does not have this checkpoint, or no longer. */
@@ -50,6 +66,7 @@ export interface FetchResponse {
 const ENTRY_FIELDS = 4
 
 export function encodeFetchRequest({ id, query }: FetchRequest): Uint8Array {
+  if (query.what === 'pages') return encode([id, 'pages', query.name, query.index, query.page, query.count])
   return encode(query.what === 'chunk' ? [id, 'chunk', query.mark, query.n] : [id, 'entries', query.indexes])
 }
 
@@ -65,6 +82,11 @@ export function decodeFetchRequest(payload: Uint8Array): FetchRequest {
       if (indexes.some((index, i) => i > 0 && index <= indexes[i - 1]!)) throw new RangeError('indexes out of order')
       return { id: count(id), query: { what, indexes } }
     }
+    case 'pages': {
+      const [name, index, page, pages] = rest
+      if (typeof name !== 'string' || count(pages) > FETCH_PAGES_MAX) throw new RangeError('an invalid query for pages')
+      return { id: count(id), query: { what, name, index: count(index), page: count(page), count: count(pages) } }
+    }
     default:
       throw new RangeError('unknown kind of fetch query')
   }
@@ -75,6 +97,8 @@ export function encodeFetchResponse({ id, answer }: FetchResponse): Uint8Array[]
   switch (answer.what) {
     case 'chunk':
       return withHeader([id, 'chunk', answer.chunks], [answer.bytes])
+    case 'pages':
+      return withHeader([id, 'pages', answer.isFinal], [answer.bytes])
     case 'gone':
       return withHeader([id, 'gone'], [])
     case 'entries': {
@@ -102,6 +126,8 @@ export function decodeFetchResponse(payload: Uint8Array): FetchResponse {
   switch (what) {
     case 'chunk':
       return { id: count(id), answer: { what, chunks: count(rest[0]), bytes } }
+    case 'pages':
+      return { id: count(id), answer: { what, isFinal: rest[0] === true, bytes } }
     case 'gone':
       return { id: count(id), answer: { what } }
     case 'entries': {

@@ -12,6 +12,7 @@
  *
  * NB: if the store is an older copy of itself, this is noticed only where its checkpoint is too old for the log.
  */
+
 import { join } from 'node:path'
 import { decodeMembership, type Entry, type GroupId } from '../../raft/index.ts'
 import { DamagedLogError, IdentityError, isSystemError, StorageFailedError } from './errors.ts'
@@ -29,6 +30,7 @@ import { Identity, type IdentityOptions } from './store/identity.ts'
 import { openSegmentManifest } from './store/segment-manifest.ts'
 import type { Store } from './store/store.ts'
 import { VerifiedStore } from './store/verified-store.ts'
+import { StreamFiles } from './stream-files.ts'
 import { Wal, type WalOptions } from './wal.ts'
 
 export interface StorageOptions extends Pick<IdentityOptions, 'nodeId' | 'generateIncarnation' | 'wallNow'> {
@@ -55,6 +57,7 @@ export interface NodeStorage {
   readonly identity: Identity
   readonly wal: Wal
   readonly checkpoints: Checkpoints
+  readonly streams: StreamFiles
   /** The boot id of this start; higher than those of all earlier starts. */
   readonly bootId: number
   /** The boot id of the previous start, as recorded in the directory; 0 on the first start. */
@@ -77,14 +80,14 @@ export interface NodeStorage {
   clearDoubt(number: number): Promise<void>
   /** Bytes that may still be written to the disk. */
   freeBytes(): Promise<number>
-  /** Bytes that log and checkpoints have written since the start. The disk rounds them up; that is not counted. */
+  /** Bytes that log, checkpoints and streams have written since the start. The disk rounds them up; that is not counted. */
   writtenBytes(): number
   close(): Promise<void>
 }
 
 /** The folders of a data directory. */
-export function storagePlaces(dataDir: string): { readonly store: string; readonly log: string } {
-  return { store: join(dataDir, 'store'), log: join(dataDir, 'wal') }
+export function storagePlaces(dataDir: string): Readonly<Record<'store' | 'log' | 'streams', string>> {
+  return { store: join(dataDir, 'store'), log: join(dataDir, 'wal'), streams: join(dataDir, 'streams') }
 }
 
 /** A data directory has a folder of this name until its restore is complete. */
@@ -110,9 +113,11 @@ function checkRestored(dataDir: string, names: readonly string[]): void {
 export async function openStorage(options: StorageOptions): Promise<NodeStorage> {
   const { dataDir, files, isRestore } = options
   // A directory that cannot be listed is missing, or fails below with a better error.
-  if (!isRestore) checkRestored(dataDir, await files.list(dataDir).catch(() => []))
+  const names: readonly string[] = await files.list(dataDir).catch(() => [])
+  if (!isRestore) checkRestored(dataDir, names)
+  const streams = new StreamFiles(files, storagePlaces(dataDir).streams, names.includes('streams'))
   try {
-    return await openOrQuarantine(options)
+    return await openOrQuarantine(options, streams)
   } catch (cause) {
     throw isSystemError(cause)
       ? new StorageFailedError(`the data directory ${dataDir} cannot be opened`, { cause })
@@ -120,14 +125,14 @@ export async function openStorage(options: StorageOptions): Promise<NodeStorage>
   }
 }
 
-async function openOrQuarantine(options: StorageOptions): Promise<NodeStorage> {
+async function openOrQuarantine(options: StorageOptions, streams: StreamFiles): Promise<NodeStorage> {
   const { acceptLoss, alone, dataDir, files, wallNow } = options
   try {
-    return await openParts(options, 'the store was gone')
+    return await openParts(options, streams, 'the store was gone')
   } catch (error) {
     if (!isStoreDamaged(error) || (alone && acceptLoss !== true)) throw error
     const lost = await quarantine(files, dataDir, wallNow(), ['store'])
-    return openParts(options, `the store was damaged: it was moved to ${lost}`)
+    return openParts(options, streams, `the store was damaged: it was moved to ${lost}`)
   }
 }
 
@@ -137,10 +142,10 @@ export function isStoreDamaged(error: unknown): boolean {
 }
 
 /** `loss`: the reason to give for the doubt if the store is gone. */
-async function openParts(options: StorageOptions, loss: string): Promise<NodeStorage> {
+async function openParts(options: StorageOptions, streams: StreamFiles, loss: string): Promise<NodeStorage> {
   const store = await openStore(options)
   try {
-    return await new Opening(options, store, loss).run()
+    return await new Opening(options, store, loss).run(streams)
   } catch (error) {
     await store.close()
     throw error
@@ -205,7 +210,7 @@ class Opening {
     this.#logDirectory = storagePlaces(options.dataDir).log
   }
 
-  async run(): Promise<NodeStorage> {
+  async run(streams: StreamFiles): Promise<NodeStorage> {
     const { clock } = this.#options
     this.#doubts = await Doubts.open(this.#store)
     this.#checkpoints = await Checkpoints.open(this.#store, clock)
@@ -220,10 +225,10 @@ class Opening {
       await wal.close()
       throw error
     }
-    return this.#opened(wal)
+    return this.#opened(wal, streams)
   }
 
-  #opened(wal: Wal): NodeStorage {
+  #opened(wal: Wal, streams: StreamFiles): NodeStorage {
     const { files, dataDir } = this.#options
     const store = this.#store
     const doubts = this.#doubts
@@ -232,6 +237,7 @@ class Opening {
       identity,
       wal,
       checkpoints: this.#checkpoints,
+      streams,
       bootId: identity.bootId,
       formerBootId: this.#formerBootId,
       report: wal.report,
@@ -242,8 +248,9 @@ class Opening {
       raiseDoubt: (reason) => this.#raiseLater(reason),
       clearDoubt: (number) => doubts.clear(number),
       freeBytes: () => files.freeBytes(dataDir),
-      writtenBytes: () => wal.writtenBytes + this.#checkpoints.writtenBytes,
+      writtenBytes: () => wal.writtenBytes + this.#checkpoints.writtenBytes + streams.writtenBytes,
       close: async () => {
+        await streams.close()
         await wal.close()
         // The store is closed last because it holds the lock: no other process may open the log before the log is
         // closed.

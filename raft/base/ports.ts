@@ -99,6 +99,8 @@ export interface InstallOffer {
 /** The replicated state machine and its host. The driver passes each committed entry once per process, in log order. */
 export interface StateMachine {
   apply(entry: Entry): void
+  /** While it is true, committed entries wait. The host calls RaftDriver.resume() when it has become false. */
+  readonly isPaused?: boolean
   onRoleChange(change: RoleChange): void
   /**
    * The host should fetch this checkpoint. When the checkpoint and all message bodies that it refers to are synced

@@ -116,6 +116,7 @@ class HandMadeSource implements AdminSource {
       checkpointsTotal: 4,
       installsTotal: 1,
       missingBodies: 0,
+      streamPages: { missing: 0, lost: 0, repaired: 0 },
       repairedBodiesTotal: 6,
       diskFreeBytes: 5_000,
       diskFull: false,

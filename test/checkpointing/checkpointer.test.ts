@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, it } from 'vitest'
 import { SLICE_MS } from '../../node/base/time-slice.ts'
 import { Checkpointer, type CheckpointerOptions, firstShareOf } from '../../node/checkpointing/checkpointer.ts'
 import type { CompactionPlan } from '../../node/storage/compaction.ts'
-import { HandClock, MemoryCheckpoints, markAt, rest, silent } from './support.ts'
+import { HandClock, MemoryCheckpoints, markAt, noSegments, rest, silent } from './support.ts'
 
 /** A driver, a machine and a log, with only the parts that a checkpointer uses. */
 class World {
@@ -29,6 +29,7 @@ class World {
   constructor(options: Partial<CheckpointerOptions> = {}) {
     const world = this
     this.checkpointer = new Checkpointer({
+      segments: noSegments,
       clock: this.clock,
       logger: silent,
       onFatal: (error) => void this.fatal.push(error),

@@ -2,6 +2,7 @@
  * Installs between two real logs that are compacted at the same time. The bodies that one node sends and the other
  * receives must not be removed.
  */
+
 import { beforeEach, describe, expect, test } from 'vitest'
 import { BodyFetcher } from '../../node/checkpointing/body-fetcher.ts'
 import { FetchClient } from '../../node/checkpointing/fetch-client.ts'
@@ -16,7 +17,7 @@ import type { Wal } from '../../node/storage/wal.ts'
 import type { SnapshotMark } from '../../raft/index.ts'
 import { type Clock, type Entry, EntryType } from '../../raft/index.ts'
 import { group, World } from '../storage/support/world.ts'
-import { markAt, silent } from './support.ts'
+import { markAt, noSegments, silent } from './support.ts'
 
 const segmentBytes = 8192
 
@@ -140,6 +141,7 @@ beforeEach(async () => {
     },
   })
   source = new InstallSource({
+    segments: noSegments,
     ...basics,
     checkpoints: sender.checkpoints,
     entries: sender.log,
@@ -154,6 +156,7 @@ beforeEach(async () => {
     onDamaged: (error) => void fatal.push(error),
   })
   installer = new Installer({
+    segments: noSegments,
     ...basics,
     client,
     bodies: new BodyFetcher({ client, retain: (entries) => receiver.log.retain(entries) }),

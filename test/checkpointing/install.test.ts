@@ -3,7 +3,7 @@ import { FETCH_RESEND_MS } from '../../node/checkpointing/fetch-client.ts'
 import { PIN_MS } from '../../node/checkpointing/install-source.ts'
 import { Installer } from '../../node/checkpointing/installer.ts'
 import { CheckpointFormatError } from '../../node/machine/index.ts'
-import { entryAt, HandClock, markAt, Peer, rest, silent, Wire } from './support.ts'
+import { entryAt, HandClock, markAt, noSegments, Peer, rest, silent, Wire } from './support.ts'
 
 /** A node that installs checkpoints of other nodes. The state of its machine is a text. */
 class Receiver extends Peer {
@@ -18,6 +18,7 @@ class Receiver extends Peer {
     super(id, wire, clock)
     const { journal } = this
     this.installer = new Installer({
+      segments: noSegments,
       clock,
       logger: silent,
       onFatal: (error) => void this.fatal.push(error),

@@ -5,7 +5,7 @@
 import { BodyFetcher } from '../../node/checkpointing/body-fetcher.ts'
 import { FetchClient } from '../../node/checkpointing/fetch-client.ts'
 import { InstallSource } from '../../node/checkpointing/install-source.ts'
-import type { CheckpointStore, EntryStore } from '../../node/checkpointing/ports.ts'
+import type { CheckpointStore, EntryStore, SegmentKeeper } from '../../node/checkpointing/ports.ts'
 import {
   decodeFetchRequest,
   decodeFetchResponse,
@@ -17,6 +17,13 @@ import {
 import { DamagedCheckpointError } from '../../node/storage/errors.ts'
 import type { CheckpointInfo, CheckpointWriter } from '../../node/storage/store/checkpoints.ts'
 import type { Clock, Entry, SnapshotMark } from '../../raft/index.ts'
+
+/** For states without streams. test/streams has the tests with segments. */
+export const noSegments: Pick<SegmentKeeper, 'answer' | 'fetch' | 'hold'> = {
+  answer: () => Promise.reject(new Error('no peer has a reason to ask for pages')),
+  fetch: () => Promise.resolve(true),
+  hold: () => ({ isWritten: () => true, release() {} }),
+}
 
 export class HandClock implements Clock {
   nowMs = 1_000
@@ -202,6 +209,7 @@ export class Peer {
       ...basics,
       checkpoints: this.checkpoints,
       entries: this.entries,
+      segments: noSegments,
       references: () => this.references,
       appliedIndex: () => this.appliedIndex,
       send: (to, response) => wire.response(id, to, response),

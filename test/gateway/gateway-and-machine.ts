@@ -1,4 +1,5 @@
 /** A gateway, a router and a machine of the newest version without Raft and disk, for SDK clients on a manual clock. */
+
 import { expect } from 'vitest'
 import type { OpenSocket } from '../../client/connection/socket.ts'
 import { type Client, type ConnectOptions, connectWith } from '../../client/index.ts'
@@ -10,6 +11,7 @@ import { Traffic } from '../../node/gateway/traffic.ts'
 import { BodyReader } from '../../node/group/body-reader.ts'
 import { Router } from '../../node/group/router.ts'
 import { InProcessSocket } from '../../node/listeners/in-process-socket.ts'
+import { SegmentReader } from '../../node/streams/segment-reader.ts'
 import type { EntryType } from '../../raft/index.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { ManualClock } from '../client/support/manual-clock.ts'
@@ -60,6 +62,7 @@ export class GatewayAndMachine {
           barrier: () => Promise.resolve(world.entries.length),
           wallNow: () => 0,
           registered: true,
+          isAlone: true,
         },
         traffic: new Traffic(),
         bodies: new BodyReader(source, (error) => expect.fail(String(error))),
@@ -67,6 +70,7 @@ export class GatewayAndMachine {
       {
         requests: silentHandler,
         report: { status: () => ({ machine: { version: machineVersion } }) },
+        segments: { reader: new SegmentReader({ read: () => expect.unreachable() }, async () => {}) },
         backups: { part: () => expect.unreachable(), definitions: () => expect.unreachable() },
       },
     )

@@ -1,4 +1,5 @@
 /** Tests the gateway with a machine of its own. The test decides when the gateway's commands are applied. */
+
 import { afterEach, describe, expect, it } from 'vitest'
 import { Access } from '../../node/auth/access.ts'
 import { parseNodeOptions } from '../../node/config/config.ts'
@@ -8,6 +9,7 @@ import { BodyReader } from '../../node/group/body-reader.ts'
 import { Router } from '../../node/group/router.ts'
 import { InProcessSocket } from '../../node/listeners/in-process-socket.ts'
 import type { Effect } from '../../node/machine/index.ts'
+import { SegmentReader } from '../../node/streams/segment-reader.ts'
 import type { EntryType } from '../../raft/index.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import { decodeDeliverFrame } from '../../wire/frames/deliver.ts'
@@ -138,6 +140,7 @@ class Scene {
       {
         requests,
         report: { status: () => ({}) },
+        segments: { reader: new SegmentReader({ read: () => expect.unreachable() }, async () => {}) },
         backups: { part: () => expect.unreachable(), definitions: () => expect.unreachable() },
       },
     )

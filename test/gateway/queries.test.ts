@@ -3,6 +3,7 @@ import { Listings } from '../../node/gateway/queries/listings.ts'
 import { Queries } from '../../node/gateway/queries/queries.ts'
 import { QUERIES_OPEN_MAX, QUERIES_PER_TURN_MAX } from '../../node/gateway/query-scheduler.ts'
 import { BodyReader } from '../../node/group/body-reader.ts'
+import { SegmentReader } from '../../node/streams/segment-reader.ts'
 import type { EntryType } from '../../raft/index.ts'
 import { FrameKind } from '../../wire/frame.ts'
 import type { Query } from '../../wire/frames/session.ts'
@@ -24,10 +25,20 @@ function asking({ barrier = () => Promise.resolve(0), status = () => ({}) as unk
   const source = { entry, appliedIndex: () => 0, readEntries: () => Promise.resolve([]), recover: () => {} }
   const bodies = new BodyReader(source, (error) => expect.fail(String(error)))
   const clock = new ManualClock()
-  const group = { machine: world.machine, barrier, registered: true, wallNow: () => 0 }
+  const group = { machine: world.machine, barrier, registered: true, isAlone: true, wallNow: () => 0 }
   const listings = new Listings({ clock, wallNow: Date.now, group, bodies, connections: () => 1 })
   const backups = { part: () => expect.unreachable(), definitions: () => expect.unreachable() }
-  const queries = new Queries(group, bodies, listings, { report: { status }, backups }, clock)
+  const queries = new Queries(
+    group,
+    bodies,
+    listings,
+    {
+      report: { status },
+      backups,
+      segments: { reader: new SegmentReader({ read: () => expect.unreachable() }, async () => {}) },
+    },
+    clock,
+  )
   const session = sessionOn(socket, { queries })
   const ask = (query: Partial<Record<keyof Query, unknown>>) => session.receive(queryFrame(query))
   const answers = async () => {

@@ -28,7 +28,7 @@ function streamOf(some: readonly BackupRecord[]): AsyncIterable<Uint8Array> {
   const part = new Part(0)
   for (const { type, body } of some) part.add(type, [body])
   part.add(RecordType.end, [])
-  return Readable.from([...encodeHead(), ...part.bytes].map((byte) => Uint8Array.of(byte)))
+  return Readable.from([...encodeHead(false), ...part.bytes].map((byte) => Uint8Array.of(byte)))
 }
 
 it('A complete backup passes, and a missing entry is detected', async () => {

@@ -76,10 +76,11 @@ function bindToExchange({ exchanges }: State, to: Queue): void {
 function addStream(state: State, name = 's'): Stream {
   const stream = new Stream(7, name, '', { ageMs: Infinity, bytes: Infinity, count: Infinity })
   const partition = new Partition()
-  for (const index of [1, 2]) partition.append({ index, position: 0, count: 1, bytes: 10 }, 0, 0)
+  const envelope = { topic: 't', exchange: undefined, key: undefined, priority: undefined }
+  for (const index of [1, 2]) partition.append({ index, position: 0, count: 1, bytes: 10, envelope }, 0, 0)
   stream.partitions.push(partition)
   state.streams.set(name, stream)
-  state.streamRuns += 2
+  state.streamTotals.count(partition, 1)
   return stream
 }
 

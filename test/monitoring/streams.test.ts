@@ -14,7 +14,17 @@ it('the longest streams have their own series, and the others are summed', async
       [...text.matchAll(/^meshmq_(stream\S+) (\S+)$/gm)].map(([, name, value]) => [name, Number(value)]),
     )
   }
-  const none = { streams: 0, streams_without_series: 0, stream_batches: 0, stream_batches_limit: limits.streamRunsMax }
+  const none = {
+    streams: 0,
+    streams_without_series: 0,
+    stream_segments: 0,
+    stream_segment_bytes: 0,
+    stream_segments_incomplete: 0,
+    stream_segments_with_loss: 0,
+    stream_pages_repaired_total: 0,
+    stream_delayed_batches: 0,
+    stream_delayed_batches_limit: limits.delayedBatchesMax,
+  }
   expect(await scrape()).toEqual(none)
 
   const orders = client.stream('orders')
@@ -29,8 +39,7 @@ it('the longest streams have their own series, and the others are summed', async
     ...none,
     streams: 3,
     streams_without_series: 2,
-    // Each message was published alone: four are kept, one is delayed, and one is in two streams.
-    stream_batches: 7,
+    stream_delayed_batches: 1,
     'stream_messages{stream="orders"}': 4,
     'stream_messages{others="true"}': 2,
     'stream_bytes{stream="orders"}': longest!.bytes,
@@ -39,4 +48,8 @@ it('the longest streams have their own series, and the others are summed', async
     'stream_messages_delayed{others="true"}': 0,
     'stream_messages_appended_total{stream="orders"}': 20,
   })
+
+  await orders.declare({ retention: 'forever', segmentBytes: 16 * 1024 })
+  await orders.append('new', 'x'.repeat(10_000))
+  expect(await scrape()).toMatchObject({ stream_segments: 1, stream_segment_bytes: 3 * 4096 })
 })

@@ -144,6 +144,21 @@ tests:
             exp_annotations: { summary: 'The node n1 lacks messages of 2 log entries, and no other node has sent them.' }
   - interval: 15s
     input_series:
+      - { series: 'meshmq_stream_segments_incomplete{job="orders",instance="n1"}', values: '2x40' }
+      - { series: 'meshmq_stream_segments_with_loss{job="orders",instance="n2"}', values: '1x40' }
+    alert_rule_test:
+      - alertname: MeshmqStreamPagesMissing
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: n1, job: orders }
+            exp_annotations: { summary: 'The node n1 lacks pages in 2 segments of streams, and no other node has sent them.' }
+      - alertname: MeshmqStreamPagesLost
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: n2, job: orders }
+            exp_annotations: { summary: 'No member has some pages of 1 segments of streams: the log of n2 names the files.' }
+  - interval: 15s
+    input_series:
       - { series: 'meshmq_bodies_repaired_total{job="orders",instance="n1"}', values: '0x10 1x40' }
       - { series: 'meshmq_bodies_repaired_total{job="orders",instance="n2"}', values: '7x50' }
     alert_rule_test:
@@ -251,18 +266,18 @@ tests:
             exp_annotations: { summary: 'The queue mails has been paused for more than an hour.' }
   - interval: 15s
     input_series:
-      - { series: 'meshmq_stream_batches{job="orders",instance="n1"}', values: '800000x40' }
-      - { series: 'meshmq_stream_batches_limit{job="orders",instance="n1"}', values: '1000000x40' }
-      - { series: 'meshmq_stream_batches{job="orders",instance="n2"}', values: '800000x40' }
-      - { series: 'meshmq_stream_batches_limit{job="orders",instance="n2"}', values: '1000000x40' }
-      - { series: 'meshmq_stream_batches{job="mail",instance="n1"}', values: '799999x40' }
-      - { series: 'meshmq_stream_batches_limit{job="mail",instance="n1"}', values: '1000000x40' }
+      - { series: 'meshmq_stream_delayed_batches{job="orders",instance="n1"}', values: '800000x40' }
+      - { series: 'meshmq_stream_delayed_batches_limit{job="orders",instance="n1"}', values: '1000000x40' }
+      - { series: 'meshmq_stream_delayed_batches{job="orders",instance="n2"}', values: '800000x40' }
+      - { series: 'meshmq_stream_delayed_batches_limit{job="orders",instance="n2"}', values: '1000000x40' }
+      - { series: 'meshmq_stream_delayed_batches{job="mail",instance="n1"}', values: '799999x40' }
+      - { series: 'meshmq_stream_delayed_batches_limit{job="mail",instance="n1"}', values: '1000000x40' }
     alert_rule_test:
       - alertname: MeshmqStreamsNearLimit
         eval_time: 5m
         exp_alerts:
           - exp_labels: { severity: warning, job: orders }
-            exp_annotations: { summary: 'The streams of the cluster orders hold 80% of the batches at which publishes to them fail.' }
+            exp_annotations: { summary: 'The streams of the cluster orders hold 80% of the batches at which delayed publishes to them fail.' }
   - interval: 15s
     input_series:
       - { series: 'meshmq_warnings{job="orders",instance="n1"}', values: '1x80' }

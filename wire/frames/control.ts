@@ -162,6 +162,7 @@ export type ControlCommand =
   | {
       readonly type: 'declareStream'
       readonly stream: string
+      readonly segmentBytes?: number | undefined
       readonly retention: RetentionLimits
       readonly partitions?: number
       readonly bind?: readonly string[]

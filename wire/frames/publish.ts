@@ -343,6 +343,12 @@ export class PublishFrame {
     return this.#bytes.subarray(this.#messages + start, this.#messages + this.#end(i))
   }
 
+  /** The bytes of `count` messages from message `i` on, which are not copied. */
+  messages(i: number, count: number): Uint8Array {
+    const end = this.#messages + this.#end(i + count - 1)
+    return this.#bytes.subarray(end - this.size(i, count), end)
+  }
+
   /** The number of bytes in `count` messages, from message `i` on. */
   size(i: number, count = 1): number {
     return this.#end(i + count - 1) - (i === 0 ? 0 : this.#end(i - 1))

@@ -398,6 +398,9 @@ export interface BackupCursor {
   readonly record?: number
   /** The next chunk of the checkpoint. Absent after the last one. */
   readonly chunk?: number
+  /** The next segment of a stream, and its next page. Absent before the first one and after the last. */
+  readonly segment?: number
+  readonly page?: number
   /** The next log entry. */
   readonly entry?: number
 }

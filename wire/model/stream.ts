@@ -7,13 +7,13 @@ export const STREAMS_VERSION = 5
 export interface RetentionLimits {
   /** Messages are kept for this many milliseconds. Time in which the whole cluster is down does not count. */
   readonly ageMs?: number | undefined
-  /** The newest messages with this many bytes are kept, and up to 64 KiB or one message more. */
+  /** The newest messages with this many bytes are kept, and up to a segment, 64 KiB or one message more. */
   readonly bytes?: number | undefined
   /** Exactly this many of the newest messages are kept. */
   readonly count?: number | undefined
 }
 
-const RETENTION_LIMITS: readonly (keyof RetentionLimits)[] = ['ageMs', 'bytes', 'count']
+export const RETENTION_LIMITS: readonly (keyof RetentionLimits)[] = ['ageMs', 'bytes', 'count']
 
 /** Returns why this value is not a map of retention limits. An empty map keeps messages forever. */
 export function retentionProblem(value: unknown): string | undefined {
@@ -33,8 +33,13 @@ export interface PartitionStats {
   readonly first: number
   /** The offset that the next message gets. */
   readonly next: number
-  /** The size of the stored messages. It may include up to 64 KiB of messages below `first`. */
+  /** The size of the stored messages. It may include removed messages that share a segment or a batch with `first`. */
   readonly bytes: number
+}
+
+/** The number of messages that can be read. */
+export function messageCount(partitions: readonly PartitionStats[]): number {
+  return partitions.reduce((sum, { first, next }) => sum + next - first, 0)
 }
 
 /** The answer to the query `stream`, and a row of `streams`. */
@@ -43,11 +48,12 @@ export interface StreamInfo {
   /** Differs between streams that had the same name, and changes when a backup is restored. */
   readonly identity: string
   readonly retention: RetentionLimits
+  readonly segmentBytes: number
   readonly bindings: readonly string[]
   readonly partitions: readonly PartitionStats[]
   /** Messages that were published with a delay, and have no offset yet. */
   readonly delayed: number
-  /** When the oldest message was stored. Absent: the stream is empty. */
+  /** When the oldest message was stored, or the first one of its segment. Absent: the stream is empty. */
   readonly oldestMs?: number
   /** Only if the query has `timeMs`: for each partition, the first offset that was stored at that time or later. */
   readonly offsetsAtTime?: readonly number[]

@@ -145,10 +145,15 @@ async function write(
 }
 
 function checkVerification(
-  { isStateVerified, missingEntries }: BackupVerification,
+  { isStateVerified, missingEntries, missingPages }: BackupVerification,
   { acceptLoss, data }: BackupOptions,
 ): void {
   if (!isStateVerified) printNote('the cluster runs a later release, so only the checksums of the backup were verified')
+  if (missingPages !== undefined) {
+    if (!acceptLoss)
+      throw new MeshError('Precondition', `${lacksPages(missingPages)}: back up the rest with --accept-loss`)
+    printNote(lacksPages(missingPages))
+  }
   if (missingEntries === 0) return
   if (acceptLoss) return printNote(lacks(missingEntries))
   // A running node that knows of the damage refuses further backups.
@@ -163,6 +168,10 @@ function lacks(entries: number): string {
   return `the backup lacks the messages of ${entries} log entries, which are damaged on the disk of its node`
 }
 
+function lacksPages(pages: number): string {
+  return `the backup lacks the messages in ${pages} pages of streams, which are damaged or missing`
+}
+
 async function restoreMember(given: string, { id, cluster, data, json }: RestoreOptions): Promise<void> {
   const isStdin = given === '-' || given === '/dev/stdin'
   if (isStdin && process.stdin.isTTY) {
@@ -172,7 +181,8 @@ async function restoreMember(given: string, { id, cluster, data, json }: Restore
   const { restoreNode } = await import('../../index.ts')
   const file = isStdin ? process.stdin : expandHome(given)
   const report = await restoreNode({ file, id, cluster, dataDir: expandHome(data) })
-  const { madeAt, queues, messages, streams, streamMessages, missingEntries } = report
+  const { madeAt, queues, messages, streams, streamMessages, missingEntries, missingPages } = report
+  if (missingPages !== undefined) printNote(lacksPages(missingPages))
   if (missingEntries !== undefined) printNote(lacks(missingEntries))
   if (json) return printJson(report)
   const inStreams = streams === undefined ? '' : ` and ${streamMessages} messages in ${streams} streams`

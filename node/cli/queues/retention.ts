@@ -1,7 +1,9 @@
 /** The retention of a stream on the command line: its options, and its text. */
+
 import { type Command, Option } from 'commander'
 import type { Retention } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import { RETENTION_LIMITS } from '../../../wire/model/stream.ts'
 import { formatDuration, parseDuration } from '../io/duration.ts'
 import { parseInteger } from '../io/parse.ts'
 import { formatSize, parseSize } from '../io/size.ts'
@@ -36,8 +38,7 @@ export function retentionOf({ maxAge, maxBytes, maxCount, forever }: RetentionOp
 export function keepsLess(retention: Retention, other: Retention): boolean {
   if (retention === 'forever') return false
   const limits = other === 'forever' ? {} : other
-  const names = ['ageMs', 'bytes', 'count'] as const
-  return names.some((name) => (retention[name] ?? Infinity) < (limits[name] ?? Infinity))
+  return RETENTION_LIMITS.some((name) => (retention[name] ?? Infinity) < (limits[name] ?? Infinity))
 }
 
 /** Has no spaces, so that it is one column for scripts: `forever`, or `age=7d,bytes=10GiB,count=1000`. */

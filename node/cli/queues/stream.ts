@@ -1,4 +1,5 @@
 /** `meshmq stream`: shows, creates, binds and deletes streams, and changes their retention. */
+
 import type { Command } from 'commander'
 import { limits } from '../../../wire/limits.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
@@ -6,6 +7,7 @@ import { confirm } from '../io/confirm.ts'
 import { nameMatches } from '../io/name-pattern.ts'
 import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
 import { parseInteger } from '../io/parse.ts'
+import { formatSize, parseSize } from '../io/size.ts'
 import { addAppendCommand } from '../messages/publish.ts'
 import { addReadCommand } from '../messages/read.ts'
 import { addReadOptions } from './queue.ts'
@@ -16,6 +18,7 @@ type Flags = SessionOptions & { readonly [Flag in 'json' | 'local' | 'yes']?: bo
 interface DeclareOptions extends SessionOptions, RetentionOptions {
   readonly bind?: readonly string[]
   readonly partitions?: number
+  readonly segmentBytes?: number
 }
 
 export function addStreamCommands(program: Command): void {
@@ -38,6 +41,7 @@ export function addStreamCommands(program: Command): void {
     .alias('create')
     .option('--bind <pattern>', 'store the messages whose topic matches; repeatable', collectPattern)
     .option('--partitions <n>', 'number of partitions (default: 1)', parseInteger(1, limits.partitionsMax))
+    .option('--segment-bytes <size>', 'size of a segment file, from 16KiB to 128MiB (default: 128MiB)', parseSize)
     .addHelpText(
       'after',
       example(
@@ -106,6 +110,7 @@ async function showStream(name: string, options: Flags): Promise<void> {
   const { messages, bytes, delayed } = stats
   const fields = Object.entries({
     retention: formatRetention(stats.retention),
+    'segment size': formatSize(stats.segmentBytes),
     bindings: stats.bindings.join(' '),
     messages,
     bytes,
@@ -119,11 +124,11 @@ async function showStream(name: string, options: Flags): Promise<void> {
 }
 
 async function declareStream(name: string, options: DeclareOptions): Promise<void> {
-  const { bind, partitions } = options
+  const { bind, partitions, segmentBytes } = options
   const retention = retentionOf(options)
   await withClient(options, async (client) => {
     const stream = client.stream(name)
-    await stream.declare({ retention, bind, partitions })
+    await stream.declare({ retention, bind, partitions, segmentBytes })
     const stats = await stream.stats({ consistent: true })
     if (keepsLess(retention, stats.retention)) {
       printNote(`the retention is ${formatRetention(stats.retention)}: only 'meshmq stream retention' lowers a limit`)

@@ -28,6 +28,7 @@ import type {
   MessageCopy,
   QueueStats,
 } from '../../machine/index.ts'
+import type { SegmentReader } from '../../streams/segment-reader.ts'
 import type { ClientSession, QueryHandler } from '../client-session.ts'
 import { QueryAudit } from './audit.ts'
 import { DryRuns } from './dry-runs.ts'
@@ -79,14 +80,15 @@ export interface BackupProvider {
   definitions(user: User, after: string): Definitions
 }
 
-interface QueriesNode {
+export interface QueriesNode {
   readonly report: StatusReport
   readonly backups: BackupProvider
+  readonly segments: { readonly reader: SegmentReader }
 }
 
 export class Queries implements QueryHandler {
   readonly streams: StreamReads
-  readonly #group: Pick<Group, 'machine' | 'barrier' | 'wallNow'>
+  readonly #group: Pick<Group, 'machine' | 'barrier' | 'wallNow' | 'isAlone'>
   readonly #bodies: BodyReader
   readonly #listings: Listings
   readonly #node: QueriesNode
@@ -101,7 +103,7 @@ export class Queries implements QueryHandler {
   readonly #readings = new WeakMap<ClientSession, Promise<unknown>>()
 
   constructor(
-    group: Pick<Group, 'machine' | 'barrier' | 'wallNow'>,
+    group: Pick<Group, 'machine' | 'barrier' | 'wallNow' | 'isAlone'>,
     bodies: BodyReader,
     listings: Listings,
     node: QueriesNode,
@@ -116,7 +118,7 @@ export class Queries implements QueryHandler {
     this.#access = access
     this.#audit = new QueryAudit(access)
     this.#dryRuns = new DryRuns(clock)
-    this.streams = new StreamReads(group.machine, bodies, clock)
+    this.streams = new StreamReads({ group, bodies, segments: () => node.segments.reader, clock })
   }
 
   answer(session: ClientSession, query: Query): void {
@@ -201,6 +203,12 @@ export class Queries implements QueryHandler {
         return async () => {
           this.#rightsFor(session, query)
           return await this.streams.read(name, query.cursor!)
+        }
+      case 'stream':
+        if (query.timeMs === undefined) return undefined
+        return async () => {
+          this.#rightsFor(session, query)
+          return await this.streams.infoAt(name, query.timeMs!)
         }
       case 'queuePage':
         return async () => {
@@ -299,7 +307,7 @@ export class Queries implements QueryHandler {
         return consumers
       }
       case 'stream': {
-        const stream = machine.stream(name, query.timeMs)
+        const stream = machine.stream(name)
         if (stream === undefined) throw noStream(name)
         return stream
       }

@@ -213,14 +213,14 @@ function publishRun(
         continue
       }
     }
-    const end = mayBeFull ? i + 1 : Math.min(frame.orderedEnd(i, runEnd), i + storeMax(context, routed))
+    const end = mayBeFull ? i + 1 : Math.min(frame.orderedEnd(i, runEnd), i + storeMax(context, routed, attributes))
     const dedupRejection = hasId && takers > 0 ? dedupProblem(state, session, 1, name!.characters) : undefined
     const full =
       mayBeFull && (invalid ?? dedupRejection) === undefined
         ? findFull(context, queues, frame.countedSize(i))
         : undefined
     const rejection = invalid ?? dedupRejection ?? full?.rejection
-    const taken = rejection === undefined ? Math.min(end - i, capacityOn(state, routed)) : 0
+    const taken = rejection === undefined ? Math.min(end - i, capacityOn(state, routed, attributes)) : 0
     const runs = taken > 0 ? store(context, routed, frame, i, taken, attributes) : 0
     if (taken > 0 && target !== undefined) reportOffsets(context, session, to, target, frame, i, taken)
     context.routing -= state.rules.countsSplitRuns ? Math.max(runs, takers) : takers

@@ -14,7 +14,7 @@ import { ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
 import { isLater, rejectionOf, store } from '../delivery/admit.ts'
 import { dedupPrefix, dedupProblem, duplicateOf, remember } from '../delivery/dedup.ts'
 import { type Ahead, findFull, mayReject } from '../delivery/overflow.ts'
-import { streamsFull } from '../delivery/streams.ts'
+import { tooManyDelayed } from '../delivery/streams.ts'
 import { TRANSACTION_ERRORS_AT, TRANSACTION_ERRORS_MAX } from '../entry/entry.ts'
 import { appendRoute } from '../routing/append.ts'
 import { publishAuthorizer } from '../routing/authorize.ts'
@@ -186,7 +186,7 @@ class Capacity {
   /** Copies that the transaction adds to each queue, less those that it acknowledges. */
   readonly #copies = new Map<Queue, number>()
   #allCopies = 0
-  #streamRuns = 0
+  #delayedRuns = 0
   /** The added copies that are enqueued at once, without a delay. */
   readonly #ahead = new Map<Queue, Ahead>()
 
@@ -211,8 +211,8 @@ class Capacity {
       const { messages, bytes: before } = this.#ahead.get(queue) ?? { messages: 0, bytes: 0 }
       this.#ahead.set(queue, { messages: messages + 1, bytes: before + roundedSize(bytes) })
     }
-    this.#streamRuns += streams?.length ?? 0
-    if (streams !== undefined && state.streamRuns + this.#streamRuns > limits.streamRunsMax) return streamsFull
+    if (joinsLater) this.#delayedRuns += streams?.length ?? 0
+    if (state.streamTotals.delayedRuns + this.#delayedRuns > limits.delayedBatchesMax) return tooManyDelayed
     const isFull = queuedCopies(state) + this.#allCopies > limits.queuedMessagesMax
     return isFull ? full('the queues', limits.queuedMessagesMax) : undefined
   }

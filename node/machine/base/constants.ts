@@ -100,3 +100,16 @@ export const SINGLE_MESSAGE_SCAN_MAX = 16_384
 
 /** The cost of finding and taking out one message, in the unit of COMMAND_WORK_PER_ENTRY_MAX. */
 export const SINGLE_MESSAGE_WORK = 1024
+
+/** A stream is checked for old messages at most this often, since a check of an idle cluster takes a log entry. */
+export const AGE_CHECK_MS_MIN = 1_000
+
+/** The runs at which the tail of a partition is sealed, whatever their size. */
+export const TAIL_RUNS_MAX = 100_000
+
+/** Limits of all tails together. They bound the memory, the checkpoints and the log that streams need. */
+export const ALL_TAILS_RUNS_MAX = 500_000
+export const ALL_TAILS_BYTES_MAX = 256 * 1024 * 1024
+
+/** With this many segments in all streams, further ones get the largest size, whatever `segmentBytes` says. */
+export const SMALL_SEGMENTS_MAX = 50_000

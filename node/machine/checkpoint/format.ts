@@ -81,6 +81,7 @@ export const Section = {
   streams: 74,
   streamBindings: 75,
   partitions: 76,
+  segments: 79,
   streamRuns: 77,
   delayedStreamRuns: 78,
   /** The last section. It has the number of chunks, this one included, and the number of rows before it. */

@@ -6,8 +6,8 @@
  * order, and the last chunk has the total number of chunks.
  */
 
-import type { IndexSet } from '../base/index-set.ts'
 import { InvariantError } from '../base/invariant-error.ts'
+import type { LiveEntrySet } from '../entry/live-messages.ts'
 import type { State } from '../state/state.ts'
 import { CheckpointFormatError, ChunkReader, mayFollow, Section } from './format.ts'
 import { Restoration } from './restore.ts'
@@ -73,7 +73,7 @@ export class RestoredState {
   /** Index of the last entry that was applied to the state. */
   readonly index: number
   readonly group: number
-  readonly #references: IndexSet
+  readonly #references: LiveEntrySet
   #state: State | undefined
 
   constructor({ state, group, references }: Restoration) {
@@ -83,8 +83,8 @@ export class RestoredState {
     this.#references = references
   }
 
-  /** Indexes of the entries that hold the bodies of the state's messages. */
-  references(): IndexSet {
+  /** The entries and the segments that hold the bodies of the state's messages. */
+  references(): LiveEntrySet {
     return this.#references
   }
 

@@ -11,11 +11,11 @@ import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../../wire/machine-ve
 import { hasKey } from '../backlog/keyed-messages.ts'
 import { isBehind, type MessageRun } from '../backlog/order-key.ts'
 import { ATTEMPTS_MAX } from '../base/constants.ts'
-import { IndexSet } from '../base/index-set.ts'
 import type { Run } from '../base/ranges.ts'
 import { type Burst, RateLimiter } from '../base/rate-limiter.ts'
 import type { Timer } from '../base/timers.ts'
 import { restoreTtl } from '../delivery/ttl.ts'
+import { LiveEntrySet } from '../entry/live-messages.ts'
 import { countSettings } from '../lifecycle/queues.ts'
 import { joinRing } from '../state/consumer-ring.ts'
 import { restorePolicy } from '../state/dispatch-policy.ts'
@@ -53,7 +53,7 @@ import { UserRestoration } from './users.ts'
 
 export class Restoration {
   readonly state = new State()
-  readonly references = new IndexSet()
+  readonly references = new LiveEntrySet()
   group = 0
   readonly #users = new UserRestoration(this.state)
   readonly #streams = new StreamRestoration(this.state, this.references)
@@ -158,6 +158,8 @@ export class Restoration {
         return this.#streams.binding(from)
       case Section.partitions:
         return this.#streams.partition(from)
+      case Section.segments:
+        return this.#streams.segment(from)
       case Section.handedOver:
         return this.#handedOverRun(from)
       case Section.started:

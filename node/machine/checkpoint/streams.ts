@@ -1,18 +1,30 @@
-/** The streams in a checkpoint: their settings, bindings and partitions, and the places of their messages in the log. */
-import type { IndexSet } from '../base/index-set.ts'
+/** The streams in a checkpoint: their settings, bindings, partitions and segments, and their runs in the log. */
+
+import { isSegmentName, type Segment } from '../base/segment.ts'
 import { delay, timersOf } from '../delivery/streams.ts'
-import type { LiveMessages } from '../entry/live-messages.ts'
+import type { LiveEntrySet, LiveMessages } from '../entry/live-messages.ts'
 import { type State, Stream } from '../state/state.ts'
-import { type LoggedRun, Partition } from '../stream/partition.ts'
+import { type Envelope, isSameEnvelope } from '../stream/envelope.ts'
+import { Partition } from '../stream/partition.ts'
+import type { LoggedRun } from '../stream/tail.ts'
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter, Section } from './format.ts'
 import { type Rows, TABLE_WORK, TableRows } from './rows.ts'
 
 const CLOCKS = ['machine', 'wall'] as const
+const SEGMENT_INTEGERS = ['epoch', 'index', 'first', 'next', 'pages', 'bytes'] as const
+const SEGMENT_TIMES = ['firstMs', 'lastMs', 'firstWallMs', 'lastWallMs'] as const
+
+/** The bits of the number that precedes an envelope. 0: it is that of the row before. */
+const HAS_TOPIC = 1
+const HAS_EXCHANGE = 2
+const HAS_KEY = 4
+const HAS_PRIORITY = 8
 
 export function captureStreams({ streams }: State, references: LiveMessages): Rows[] {
-  const settings = new TableRows(Section.streams, 8, streams.size, 2)
+  const settings = new TableRows(Section.streams, 9, streams.size, 2)
   const bindings = new TableRows(Section.streamBindings, 1, 0, 1)
   const partitions = new TableRows(Section.partitions, 3)
+  const segments = new TableRows(Section.segments, 2 + SEGMENT_INTEGERS.length + SEGMENT_TIMES.length, 0, 1)
   const runs: Rows[] = []
   for (const stream of streams.values()) {
     const { id, retention, delays } = stream
@@ -20,23 +32,29 @@ export function captureStreams({ streams }: State, references: LiveMessages): Ro
     settings.text(stream.name)
     settings.text(stream.creator)
     for (const value of [id, stream.epoch, retention.ageMs, retention.bytes, retention.count]) settings.put(value)
+    settings.put(stream.segmentBytes)
     for (const { atMs } of [stream.ageCheck, delays.machine.timer, delays.wall.timer]) settings.put(atMs)
     for (const pattern of [...stream.bindings].sort()) {
       bindings.row()
       bindings.text(pattern)
       bindings.put(id)
     }
-    for (const [number, live] of stream.partitions.entries()) {
-      const partition = live.capture()
+    for (const [number, partition] of stream.partitions.entries()) {
+      const tail = partition.tail.oldest()
       partitions.row()
-      partitions.put(id)
-      partitions.put(partition.runs === 0 ? partition.next : partition.run(0).offset)
-      partitions.put(partition.first)
+      for (const value of [id, tail.first, partition.first]) partitions.put(value)
+      for (const segment of partition.segments) {
+        segments.row()
+        segments.text(segment.name)
+        for (const value of [id, number]) segments.put(value)
+        for (const field of [...SEGMENT_INTEGERS, ...SEGMENT_TIMES]) segments.put(segment[field])
+        references.segments.push(segment)
+      }
       const rowAt = (row: number) => {
-        const run = partition.run(row)
+        const run = tail.run(row)
         return { run, more: [run.timeMs, run.wallMs] }
       }
-      runs.push(new RunRows(Section.streamRuns, [id, number], partition.runs, rowAt, references))
+      runs.push(new RunRows(Section.streamRuns, [id, number], tail.runs, rowAt, references))
     }
     for (const [number, clock] of CLOCKS.entries()) {
       const delayed = delays[clock].runs.toArray()
@@ -47,7 +65,7 @@ export function captureStreams({ streams }: State, references: LiveMessages): Ro
       runs.push(new RunRows(Section.delayedStreamRuns, [id, number], delayed.length, rowAt, references))
     }
   }
-  return [settings, bindings, partitions, ...runs]
+  return [settings, bindings, partitions, segments, ...runs]
 }
 
 /** A run, and the further numbers of its row. */
@@ -61,6 +79,7 @@ class RunRows implements Rows {
   readonly #references: LiveMessages
   #row = 0
   #index = 0
+  #envelope: Envelope | undefined
 
   constructor(
     section: Section,
@@ -83,28 +102,52 @@ class RunRows implements Rows {
   begin(out: ChunkWriter): void {
     for (const value of this.#head) out.number(value)
     this.#index = 0
+    this.#envelope = undefined
   }
 
   write(out: ChunkWriter): void {
     const { run, more } = this.#rowAt(this.#row++)
     out.signed(run.index - this.#index)
     this.#index = run.index
+    writeEnvelope(out, run.envelope, this.#envelope)
+    this.#envelope = run.envelope
     for (const value of [run.position, run.count, run.bytes, ...more]) out.number(value)
     out.count(TABLE_WORK)
     this.#references.add(run.index, run.position, run.count)
   }
 }
 
+function writeEnvelope(out: ChunkWriter, envelope: Envelope, before: Envelope | undefined): void {
+  if (before !== undefined && isSameEnvelope(envelope, before)) return out.number(0)
+  const { topic, exchange, key, priority } = envelope
+  const bit = (value: unknown, has: number) => (value === undefined ? 0 : has)
+  out.number(HAS_TOPIC + bit(exchange, HAS_EXCHANGE) + bit(key, HAS_KEY) + bit(priority, HAS_PRIORITY))
+  for (const text of [topic, exchange, key]) if (text !== undefined) out.text(text)
+  if (priority !== undefined) out.number(priority)
+}
+
+function readEnvelope(from: ChunkReader, before: Envelope | undefined): Envelope {
+  const bits = from.integer()
+  if (bits === 0 && before !== undefined) return before
+  if ((bits & HAS_TOPIC) === 0) throw new CheckpointFormatError('a run of a stream has no topic')
+  const topic = from.text()
+  return {
+    // Runs that differ in their keys mostly have the same topic, and share its string.
+    topic: topic === before?.topic ? before.topic : topic,
+    exchange: bits & HAS_EXCHANGE ? from.text() : undefined,
+    key: bits & HAS_KEY ? from.text() : undefined,
+    priority: bits & HAS_PRIORITY ? from.integer() : undefined,
+  }
+}
+
 export class StreamRestoration {
   readonly #state: State
-  readonly #references: IndexSet
+  readonly #references: LiveEntrySet
   readonly #streams = new Map<number, Stream>()
-  /** `first` can be set only when the runs are there. */
-  readonly #firsts = new Map<Partition, number>()
   /** A timer is later than its first run if it had more work than one entry allows. */
   readonly #dueTimes = new Map<Stream, readonly number[]>()
 
-  constructor(state: State, references: IndexSet) {
+  constructor(state: State, references: LiveEntrySet) {
     this.#state = state
     this.#references = references
   }
@@ -117,6 +160,7 @@ export class StreamRestoration {
     }
     const stream = new Stream(id, name, creator, { ageMs: from.number(), bytes: from.number(), count: from.number() })
     stream.epoch = epoch
+    stream.segmentBytes = from.integer()
     state.timers.setNoLater(stream.ageCheck, from.number())
     this.#dueTimes.set(stream, [from.number(), from.number()])
     this.#streams.set(id, stream)
@@ -132,10 +176,20 @@ export class StreamRestoration {
   }
 
   partition(from: ChunkReader): void {
-    const { partitions } = this.#streamAt(from)
-    const partition = new Partition(from.integer())
-    partitions.push(partition)
-    this.#firsts.set(partition, from.integer())
+    this.#streamAt(from).partitions.push(new Partition(from.integer(), from.integer()))
+  }
+
+  segment(from: ChunkReader): void {
+    const name = from.text()
+    const partition = known(this.#streamAt(from).partitions, from.integer())
+    const integers = SEGMENT_INTEGERS.map((field) => [field, from.integer()])
+    const times = SEGMENT_TIMES.map((field) => [field, from.number()])
+    const segment: Segment = { name, ...Object.fromEntries([...integers, ...times]) }
+    const { first, next } = segment
+    const isInPlace = first === (partition.segments.at(-1)?.next ?? first) && first < next && next <= partition.next
+    if (!isSegmentName(name) || !isInPlace) throw new CheckpointFormatError('a segment of a stream is invalid')
+    partition.putSegment(segment)
+    this.#references.segments.push(segment)
   }
 
   runs(rows: number, from: ChunkReader): void {
@@ -157,14 +211,17 @@ export class StreamRestoration {
   /** Call it after all rows are read. */
   finish(): void {
     const state = this.#state
-    for (const [partition, first] of this.#firsts) {
-      if (first < partition.first || first > partition.next) throw new CheckpointFormatError('a partition lacks runs')
-      partition.trim(first)
-      state.streamRuns += partition.runs
-    }
     for (const [stream, dueTimes] of this.#dueTimes) {
       if (stream.partitions.length === 0)
         throw new CheckpointFormatError(`the stream '${stream.name}' has no partition`)
+      for (const partition of stream.partitions) {
+        const { first, next, segments, tail } = partition
+        const isWhole = (segments.at(-1)?.next ?? tail.first) === tail.first
+        if (!isWhole || first < (segments[0] ?? tail).first || first > next) {
+          throw new CheckpointFormatError('a partition lacks messages')
+        }
+        state.streamTotals.count(partition, 1)
+      }
       for (const [number, clock] of CLOCKS.entries()) {
         const { runs, timer } = stream.delays[clock]
         if (runs.size > 0) timersOf(state, clock).set(timer, dueTimes[number]!)
@@ -173,9 +230,11 @@ export class StreamRestoration {
   }
 
   *#runsOf(rows: number, from: ChunkReader): IterableIterator<LoggedRun> {
+    let envelope: Envelope | undefined
     for (let row = 0, index = 0; row < rows; row++) {
       index += from.signed()
-      const run = { index, position: from.integer(), count: from.integer(), bytes: from.integer() }
+      envelope = readEnvelope(from, envelope)
+      const run = { index, position: from.integer(), count: from.integer(), bytes: from.integer(), envelope }
       if (index < 1 || index > this.#state.appliedIndex || run.count === 0) {
         throw new CheckpointFormatError('a run of a stream is not in the log')
       }

@@ -20,12 +20,15 @@ import { type Command, type CommandResult, invalid, isIn, limitExceeded, precond
  */
 export function declareStream(context: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { state } = context
-  const { stream: name, partitions = 1, bind: patterns = [] } = fields
+  const { stream: name, partitions = 1, segmentBytes, bind: patterns = [] } = fields
   if (typeof name !== 'string') return invalid('the stream name is not a string')
   const problem = streamNameProblem(name) ?? retentionProblem(fields.retention)
   if (problem !== undefined) return invalid(problem)
   if (!isIn(partitions, limits.partitionsMax)) {
     return invalid(`partitions must be a whole number from 1 to ${limits.partitionsMax}`)
+  }
+  if (segmentBytes !== undefined && !isSegmentSize(segmentBytes)) {
+    return invalid(`segmentBytes must be a whole number from ${limits.segmentBytesMin} to ${limits.segmentBytesMax}`)
   }
   const known = state.streams.get(name)
   const added = newBindings(state, session, known, patterns)
@@ -41,6 +44,7 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   const retention = retentionOf(fields.retention as RetentionLimits)
   const stream = known ?? addStream(state, new Stream(context.generateId(), name, session.user, retention))
   stream.retention = longerOf(stream.retention, retention)
+  stream.segmentBytes = segmentBytes ?? stream.segmentBytes
   for (let i = 0; i < morePartitions; i++) stream.partitions.push(new Partition())
   for (const pattern of added) bindStream(state, stream, pattern)
   state.walked += applyRetention(state, stream)
@@ -80,7 +84,8 @@ export function deleteStream(context: ApplyContext, _session: Session, { stream:
   for (const pattern of stream.bindings) unbindStream(state, stream, pattern)
   state.streams.delete(stream.name)
   state.users.queues.add(stream.creator, -1)
-  state.streamRuns -= stream.runs
+  for (const partition of stream.partitions) state.streamTotals.count(partition, -1)
+  state.streamTotals.delayedRuns -= stream.delays.machine.runs.size + stream.delays.wall.runs.size
   state.timers.stop(stream.ageCheck)
   state.timers.stop(stream.delays.machine.timer)
   state.clockTimers.stop(stream.delays.wall.timer)
@@ -121,6 +126,10 @@ function newBindings(
   }
   if (state.streamBindings.size + added.length <= limits.streamBindingsMax) return added
   return limitExceeded(`all streams together would have more than ${limits.streamBindingsMax} bindings`)
+}
+
+function isSegmentSize(bytes: Value): bytes is number {
+  return isIn(bytes, limits.segmentBytesMax) && bytes >= limits.segmentBytesMin
 }
 
 function problemOfPattern(pattern: Value): string | undefined {

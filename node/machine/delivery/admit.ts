@@ -18,7 +18,7 @@ import { makeDeadLetters } from './dead-letters.ts'
 import { schedule, scheduleRejection } from './deliver-at.ts'
 import { afterEnqueue, enqueue, overflowOf, postpone, ttlOf } from './enqueue.ts'
 import { countsBytes, findFull, runsBySize } from './overflow.ts'
-import { capacityInStreams, type DueTime, storeInStreams, streamsFull } from './streams.ts'
+import { capacityInStreams, type DueTime, storeInStreams, tooManyDelayed } from './streams.ts'
 
 /** How many more messages each of these queues can take. */
 export function capacityIn(state: State, queues: readonly Queue[]): number {
@@ -30,9 +30,10 @@ export function capacityIn(state: State, queues: readonly Queue[]): number {
 }
 
 /** The same for all queues and streams of a route. */
-export function capacityOn(state: State, { queues, streams }: Takers): number {
+export function capacityOn(state: State, { queues, streams }: Takers, attributes?: CommonAttributes): number {
   const capacity = capacityIn(state, queues)
-  return streams === undefined ? capacity : Math.min(capacity, capacityInStreams(state, streams))
+  if (streams === undefined || !isLater(state, attributes)) return capacity
+  return Math.min(capacity, capacityInStreams(state, streams))
 }
 
 /** Returns why a routed message is rejected, apart from the lengths of its queues. */
@@ -55,7 +56,7 @@ function unroutable(destination: string): string {
 
 /** Returns the rejection for messages beyond `capacityOn`. */
 export function rejectionWhenFull(state: State, { queues, streams }: Takers): Rejection {
-  if (streams !== undefined && capacityIn(state, queues) > 0) return streamsFull
+  if (streams !== undefined && capacityIn(state, queues) > 0) return tooManyDelayed
   const full = queues.find((queue) => queue.length >= limits.queueMessagesMax)
   const which =
     full === undefined
@@ -111,12 +112,13 @@ export function store(
 
 /**
  * How many messages `store` may take at once. If each may become a separate run, the remaining routing budget limits
- * the number. So does the capacity of streams, which assumes a run for each message: the others may still fit afterwards.
+ * the number. So does the capacity of streams for delayed messages, which assumes a run for each message: the others may
+ * still fit afterwards.
  */
-export function storeMax(context: ApplyContext, { queues, streams }: Takers): number {
+export function storeMax(context: ApplyContext, { queues, streams }: Takers, attributes?: CommonAttributes): number {
   const { state } = context
-  const most =
-    streams === undefined ? limits.frameMessagesMax : capacityInStreams(state, streams) || limits.frameMessagesMax
+  const isLimited = streams !== undefined && isLater(state, attributes)
+  const most = (isLimited && capacityInStreams(state, streams)) || limits.frameMessagesMax
   if (!state.rules.countsSplitRuns || queues.length === 0) return most
   const maySplit = countsBytes(state, queues[0]!) || state.exchanges.useHeaders
   return maySplit ? Math.min(most, Math.max(1, Math.floor(context.routing / queues.length))) : most
@@ -235,7 +237,8 @@ export function enqueueWhereNotFull(
   }
   const full = new Set(queues.filter((queue) => findFull(context, [queue], published.countedSize(i)) !== undefined))
   const others = { queues: queues.filter((queue) => !full.has(queue)), streams }
-  if (isStored(others) && capacityOn(context.state, others) > 0) store(context, others, published, i, 1, attributes)
+  if (isStored(others) && capacityOn(context.state, others, attributes) > 0)
+    store(context, others, published, i, 1, attributes)
   for (const queue of full) deadLetterRejected(context, queue, published, i)
 }
 

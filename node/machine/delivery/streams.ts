@@ -2,25 +2,26 @@
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { limits } from '../../../wire/limits.ts'
 import { partitionPoint } from '../base/binary-search.ts'
+import { AGE_CHECK_MS_MIN } from '../base/constants.ts'
 import { messagePosition } from '../entry/entry.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { State, Stream, StreamDelay } from '../state/state.ts'
 import type { DelayedRun } from '../stream/delayed-runs.ts'
-import { type LoggedRun, type Partition, RUN_BYTES_MAX } from '../stream/partition.ts'
+import { envelopeOf } from '../stream/envelope.ts'
+import type { Partition } from '../stream/partition.ts'
 import { partitionOf } from '../stream/partitioner.ts'
+import { type LoggedRun, RUN_BYTES_MAX } from '../stream/tail.ts'
+import { sealIfDue } from './sealing.ts'
 
-/** A stream is checked for old messages at most this often, since a check of an idle cluster takes a log entry. */
-export const AGE_CHECK_MS_MIN = 1_000
-
-export const streamsFull: Rejection = {
+export const tooManyDelayed: Rejection = {
   code: 'QueueFull',
-  message: `the streams hold ${limits.streamRunsMax} batches of messages already; shorten their retention`,
+  message: `the streams hold ${limits.delayedBatchesMax} batches of delayed messages already`,
 }
 
-/** How many more messages each of the streams can take, if each message becomes a run. */
+/** How many more delayed messages each of the streams can take, if each message becomes a run. */
 export function capacityInStreams(state: State, streams: readonly Stream[]): number {
-  return Math.floor((limits.streamRunsMax - state.streamRuns) / streams.length)
+  return Math.floor((limits.delayedBatchesMax - state.streamTotals.delayedRuns) / streams.length)
 }
 
 /** The number of the partition that takes message `i`. */
@@ -34,7 +35,7 @@ export interface DueTime {
   readonly atMs: number
 }
 
-/** Stores messages with the same key in all of the streams. Returns the number of runs in all streams together. */
+/** Stores messages with the same envelope in all of the streams. Returns the number of runs in all streams together. */
 export function storeInStreams(
   context: ApplyContext,
   streams: readonly Stream[],
@@ -43,11 +44,12 @@ export function storeInStreams(
   count: number,
   due: DueTime | undefined,
 ): number {
+  const envelope = envelopeOf(published, first)
   let runs = 0
   for (let from = first, end = first + count; from < end; runs += streams.length) {
     const fitting = countThatFits(published, from, end - from)
     const position = messagePosition(context.frame, from)
-    const run = { index: context.index, position, count: fitting, bytes: published.size(from, fitting) }
+    const run = { index: context.index, position, count: fitting, bytes: published.size(from, fitting), envelope }
     for (const stream of streams) {
       const partition = partitionFor(stream, published, from)
       if (due === undefined) append(context, stream, partition, run)
@@ -66,10 +68,11 @@ function countThatFits(published: PublishFrame, first: number, count: number): n
 function append(context: ApplyContext, stream: Stream, number: number, run: LoggedRun): void {
   const { state } = context
   const partition = stream.partitions[number]!
-  const before = partition.runs
+  state.streamTotals.count(partition, -1)
   partition.append(run, state.timeMs, state.wallMs)
-  state.streamRuns += partition.runs - before
-  trimBySize(state, stream, partition)
+  trimBySize(stream, partition)
+  state.streamTotals.count(partition, 1)
+  sealIfDue(context, stream, number)
   state.timers.setNoLater(stream.ageCheck, state.timeMs + Math.max(stream.retention.ageMs, AGE_CHECK_MS_MIN))
   context.markChanged(stream)
 }
@@ -78,7 +81,7 @@ export function delay(state: State, stream: Stream, clock: DueTime['clock'], run
   const { runs, timer } = stream.delays[clock]
   runs.put(run)
   stream.delayed += run.count
-  state.streamRuns++
+  state.streamTotals.delayedRuns++
   timersOf(state, clock).setNoLater(timer, run.dueMs)
 }
 
@@ -91,7 +94,7 @@ export function appendDue(context: ApplyContext, stream: Stream, clock: DueTime[
   for (let run = runs.first; run !== undefined && run.dueMs <= nowMs && appended < most; run = runs.first) {
     runs.remove(run)
     stream.delayed -= run.count
-    state.streamRuns--
+    state.streamTotals.delayedRuns--
     append(context, stream, run.partition, run)
     appended++
   }
@@ -109,22 +112,18 @@ export function applyRetention(state: State, stream: Stream): number {
   const { ageMs } = stream.retention
   let oldestMs = Number.POSITIVE_INFINITY
   for (const partition of stream.partitions) {
-    trimBySize(state, stream, partition)
-    trim(state, partition, partition.offsetAfter(state.timeMs - ageMs))
-    if (partition.runs > 0) oldestMs = Math.min(oldestMs, partition.run(0).timeMs)
+    state.streamTotals.count(partition, -1)
+    trimBySize(stream, partition)
+    partition.trim(partition.offsetAfter(state.timeMs - ageMs))
+    state.streamTotals.count(partition, 1)
+    oldestMs = Math.min(oldestMs, partition.oldest?.lastMs ?? oldestMs)
   }
   if (oldestMs + ageMs === Number.POSITIVE_INFINITY) state.timers.stop(stream.ageCheck)
   else state.timers.set(stream.ageCheck, Math.max(oldestMs + ageMs, state.timeMs + AGE_CHECK_MS_MIN))
   return stream.partitions.length
 }
 
-function trimBySize(state: State, { retention: { count, bytes } }: Stream, partition: Partition): void {
-  trim(state, partition, partition.next - count)
-  if (partition.bytes > bytes) trim(state, partition, partition.offsetKeeping(bytes))
-}
-
-function trim(state: State, partition: Partition, first: number): void {
-  const before = partition.runs
-  partition.trim(first)
-  state.streamRuns += partition.runs - before
+function trimBySize({ retention: { count, bytes } }: Stream, partition: Partition): void {
+  partition.trim(partition.next - count)
+  if (partition.bytes > bytes) partition.trim(partition.offsetKeeping(bytes))
 }

@@ -7,9 +7,11 @@
  *
  * The set is built once, from one state, so it supports no removal.
  */
+
 import { partitionPoint } from '../base/binary-search.ts'
 import { IndexSet } from '../base/index-set.ts'
 import { normalizeRuns, type Run } from '../base/ranges.ts'
+import type { Segment } from '../base/segment.ts'
 
 /** A page is sorted on the first lookup of one of its entries, so pages must be small. */
 const PAGE_ENTRIES = 2 ** 7
@@ -24,7 +26,14 @@ interface Page {
   isSorted: boolean
 }
 
+/** What a restored state refers to: whole entries, and segments. */
+export class LiveEntrySet extends IndexSet {
+  readonly segments: Segment[] = []
+}
+
 export class LiveMessages {
+  /** The segments of the state's streams. */
+  readonly segments: Segment[] = []
   readonly #entries = new IndexSet()
   /** The entries whose first message is needed. */
   readonly #firsts = new IndexSet()

@@ -4,11 +4,21 @@
  * (docs/ARCHITECTURE.md, idea 4). An effect may be performed twice, or never if the node crashes. The receiver detects
  * this by sequences, delivery numbers and epochs.
  *
- * Effects hold no functions, no bodies, and no references into the machine's state.
+ * Effects hold no functions, no bodies, and no references to anything that changes.
  */
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice, SettledNotice } from '../../../wire/frames/session.ts'
 import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
+import type { Segment } from '../base/segment.ts'
+import type { Tail } from '../stream/tail.ts'
+
+/** These runs have left the state. Every node must write them, as the pages that `segment` has more than `before`. */
+export interface Seal {
+  readonly type: 'seal'
+  readonly before: Segment
+  readonly segment: Segment
+  readonly runs: Tail
+}
 
 /** The receiver of a session's effects: the attachment that was current when the entry was applied. */
 export interface Attachment {
@@ -107,6 +117,7 @@ export type Effect =
     }
   /** The stream has new messages or was deleted, so its waiting readers have an answer. */
   | { readonly type: 'streamChanged'; readonly stream: string }
+  | Seal
   /** A schedule was set or has run, so the leader may have something to propose. */
   | { readonly type: 'scheduleChanged' }
   /** A user was created, changed or removed. Some of the user's connections may have to be closed. */

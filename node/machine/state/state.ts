@@ -12,6 +12,7 @@
 import { Deque } from '../../../wire/collections/deque.ts'
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
+import { limits } from '../../../wire/limits.ts'
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
@@ -24,6 +25,7 @@ import { rulesOf } from '../base/rules.ts'
 import { Timer, Timers } from '../base/timers.ts'
 import { type DelayedRun, delayedRuns } from '../stream/delayed-runs.ts'
 import type { Partition } from '../stream/partition.ts'
+import { StreamTotals } from '../stream/totals.ts'
 import { DedupIds } from './dedup-ids.ts'
 import type { Attachment } from './effect.ts'
 import { type Exchange, Exchanges } from './exchanges.ts'
@@ -427,7 +429,7 @@ export interface StreamDelay {
   readonly timer: Timer<Due>
 }
 
-/** Keeps messages in order until its retention removes them. Like a queue, it holds references into the log. */
+/** Keeps messages in order until its retention removes them. */
 export class Stream {
   readonly id: number
   readonly name: string
@@ -436,6 +438,8 @@ export class Stream {
   /** Changes when a backup is restored, since offsets are then used again for other messages. */
   epoch = 0
   retention: Retention
+  /** A segment file grows up to this size. */
+  segmentBytes = limits.segmentBytesMax
   readonly bindings = new Set<string>()
   readonly partitions: Partition[] = []
   /** Runs when the oldest messages have reached the age of the retention, or up to a second later. */
@@ -454,12 +458,6 @@ export class Stream {
       return { runs: delayedRuns(), timer: timerFor({ type: 'streamDelay', stream: this, clock }, id) }
     }
     this.delays = { machine: delayBy('machine'), wall: delayBy('wall') }
-  }
-
-  /** The runs of all partitions, and the delayed ones. */
-  get runs(): number {
-    const { machine, wall } = this.delays
-    return this.partitions.reduce((sum, { runs }) => sum + runs, machine.runs.size + wall.runs.size)
   }
 }
 
@@ -560,8 +558,9 @@ export class State {
   /** In the order of their ids. No stream has the name of a queue. */
   readonly streams = new Map<string, Stream>()
   readonly streamBindings = new TopicTrie<Stream>()
-  /** The runs of all streams. */
-  streamRuns = 0
+  readonly streamTotals = new StreamTotals()
+  /** False while entries are applied whose effects no node performs. It is not part of the state. */
+  maySeal = true
   readonly exchanges = new Exchanges<Queue>()
   readonly listening = new TopicTrie<Listening>()
   readonly timers = new Timers<Due>()

@@ -1,6 +1,6 @@
 /** Messages that wait for a time before they get their offsets in a stream. */
 import { Heap } from '../base/heap.ts'
-import type { LoggedRun } from './partition.ts'
+import type { LoggedRun } from './tail.ts'
 
 export interface DelayedRun extends LoggedRun {
   readonly dueMs: number

@@ -1,52 +1,28 @@
 /**
- * One partition of a stream: the offsets from `first` to `next`, and where their messages are in the log.
- *
- * A row is a run of neighbouring messages of one frame. Its number of messages and its size follow from the next row.
- * Rows are never overwritten, so a checkpoint shares the array. A run stays whole until `first` has passed its end.
+ * One partition of a stream: the offsets from `first` to `next`. The older ones are in its segments, the newer ones in
+ * its tail. A segment or a run stays whole until `first` has passed its end.
  */
 import { partitionPoint } from '../base/binary-search.ts'
+import type { Segment } from '../base/segment.ts'
+import { type LoggedRun, Tail } from './tail.ts'
 
-/** A run ends before it would exceed this size. A larger message is a run by itself. */
-export const RUN_BYTES_MAX = 64 * 1024
-
-const OFFSET = 0
-/** The bytes of all earlier runs. Only differences have a meaning. */
-const BYTES_BEFORE = 1
-const INDEX = 2
-const POSITION = 3
-const TIME_MS = 4
-const WALL_MS = 5
-const WIDTH = 6
-const ROWS_MIN = 4
-
-/** Neighbouring messages of one frame in the log. */
-export interface LoggedRun {
-  readonly index: number
-  readonly position: number
-  readonly count: number
-  readonly bytes: number
-}
-
-export interface StreamRun extends LoggedRun {
-  readonly offset: number
-  /** The machine time at which the run was stored. */
-  readonly timeMs: number
-  /** The same by the wall clock, but never less than that of the run before. */
-  readonly wallMs: number
+/** When the oldest segment or run may be removed by its age, and when its first message was stored. */
+interface OldestPart {
+  readonly lastMs: number
+  readonly firstWallMs: number
 }
 
 export class Partition {
+  readonly tail: Tail
   #first: number
-  #next: number
-  #bytesEnd = 0
-  #rows = new Float64Array(0)
-  /** The rows in use, `#end` exclusive. */
-  #start = 0
-  #end = 0
+  readonly #segments: Segment[] = []
+  #sealedBytes = 0
+  #pages = 0
 
-  constructor(next = 0) {
-    this.#first = next
-    this.#next = next
+  /** `tailFirst` is the offset of the next run. */
+  constructor(tailFirst = 0, first = tailFirst) {
+    this.tail = new Tail(tailFirst)
+    this.#first = first
   }
 
   get first(): number {
@@ -54,118 +30,91 @@ export class Partition {
   }
 
   get next(): number {
-    return this.#next
+    return this.tail.next
   }
 
-  get runs(): number {
-    return this.#end - this.#start
-  }
-
+  /** The size of the messages in segments and tail. */
   get bytes(): number {
-    return this.#bytesFrom(0)
+    return this.#sealedBytes + this.tail.bytes
   }
 
-  /** Returns the run with this number, counted from the oldest. */
-  run(number: number): StreamRun {
-    const offset = this.#value(number, OFFSET)
-    return {
-      offset,
-      index: this.#value(number, INDEX),
-      position: this.#value(number, POSITION),
-      count: this.#offsetOf(number + 1) - offset,
-      bytes: this.#bytesFrom(number) - this.#bytesFrom(number + 1),
-      timeMs: this.#value(number, TIME_MS),
-      wallMs: this.#value(number, WALL_MS),
-    }
+  /** In the order of their offsets, without gaps. The tail continues the last one. */
+  get segments(): readonly Segment[] {
+    return this.#segments
   }
 
-  /** Returns the run that has this offset, which must be from `first` on and below `next`. */
-  runAt(offset: number): StreamRun {
-    return this.run(this.#numberAt(offset))
+  get pages(): number {
+    return this.#pages
   }
 
-  /** The first offset that was stored at this time of the wall clock or later, or `next`. */
-  offsetAtTime(wallMs: number): number {
-    const number = partitionPoint(this.runs, (each) => this.#value(each, WALL_MS) < wallMs)
-    return Math.max(this.#first, this.#offsetOf(number))
+  /** Undefined if the partition is empty. */
+  get oldest(): OldestPart | undefined {
+    if (this.#segments.length > 0 || this.tail.runs === 0) return this.#segments[0]
+    const { timeMs, wallMs } = this.tail.run(0)
+    return { lastMs: timeMs, firstWallMs: wallMs }
   }
 
-  /** The first offset that is left if every run up to this machine time is removed. */
+  /** The segment that has this offset, which must be from `first` on. Undefined: the offset is not sealed. */
+  segmentAt(offset: number): Segment | undefined {
+    return this.#segmentAfter(({ next }) => next <= offset)
+  }
+
+  /** The first offset that was stored at this time of the wall clock or later, or the segment that has it. */
+  findTime(wallMs: number): number | Segment {
+    const segment = this.#segmentAfter(({ lastWallMs }) => lastWallMs < wallMs)
+    if (segment === undefined) return Math.max(this.#first, this.tail.offsetAtTime(wallMs))
+    return segment.firstWallMs < wallMs ? segment : Math.max(this.#first, segment.first)
+  }
+
+  /** The first offset that is left if every segment and run up to this machine time is removed. */
   offsetAfter(timeMs: number): number {
-    return this.#offsetOf(partitionPoint(this.runs, (each) => this.#value(each, TIME_MS) <= timeMs))
+    return this.#segmentAfter(({ lastMs }) => lastMs <= timeMs)?.first ?? this.tail.offsetAfter(timeMs)
   }
 
-  /** The start of the fewest newest runs that have this many bytes, or of all runs. */
+  /** The start of the fewest newest segments and runs that have this many bytes, or of all of them. */
   offsetKeeping(bytes: number): number {
-    return this.#offsetOf(Math.max(0, partitionPoint(this.runs, (each) => this.#bytesFrom(each) >= bytes) - 1))
+    let left = this.bytes
+    for (const segment of this.#segments) {
+      left -= segment.bytes
+      if (left < bytes) return segment.first
+    }
+    return this.tail.offsetKeeping(bytes)
   }
 
-  /** Gives the messages the next offsets. They extend the last run if they continue it and fit. */
   append(run: LoggedRun, timeMs: number, wallMs: number): void {
-    const last = this.runs - 1
-    if (last < 0 || !this.#extends(last, run, timeMs)) {
-      const latestMs = last < 0 ? wallMs : Math.max(wallMs, this.#value(last, WALL_MS))
-      if (WIDTH * this.#end === this.#rows.length) this.#reallocate()
-      const at = WIDTH * this.#end++
-      const rows = this.#rows
-      rows[at + OFFSET] = this.#next
-      rows[at + BYTES_BEFORE] = this.#bytesEnd
-      rows[at + INDEX] = run.index
-      rows[at + POSITION] = run.position
-      rows[at + TIME_MS] = timeMs
-      rows[at + WALL_MS] = latestMs
-    }
-    this.#next += run.count
-    this.#bytesEnd += run.bytes
+    const { tail } = this
+    const latestMs = tail.runs > 0 ? tail.lastWallMs : (this.#segments.at(-1)?.lastWallMs ?? wallMs)
+    tail.append(run, timeMs, Math.max(wallMs, latestMs))
+  }
+
+  /** Adds the segment, or replaces the last one if that begins at the same offset. Its runs leave the tail. */
+  putSegment(segment: Segment): void {
+    if (this.#segments.at(-1)?.first === segment.first) this.#count(this.#segments.pop()!, -1)
+    this.#segments.push(segment)
+    this.#count(segment, 1)
+    this.#dropRunsBelow(segment.next)
   }
 
   /** Removes the messages below this offset, which must not be above `next`. */
   trim(first: number): void {
     if (first <= this.#first) return
-    this.#start += first === this.#next ? this.runs : this.#numberAt(first)
     this.#first = first
-    if (4 * WIDTH * Math.max(ROWS_MIN, this.runs) < this.#rows.length) this.#reallocate()
+    const passed = partitionPoint(this.#segments.length, (each) => this.#segments[each]!.next <= first)
+    if (passed > 0) for (const segment of this.#segments.splice(0, passed)) this.#count(segment, -1)
+    this.#dropRunsBelow(first)
   }
 
-  /** Returns a copy in constant time, which later changes do not affect. Nothing may be appended to it. */
-  capture(): Partition {
-    const copy = new Partition(this.#next)
-    copy.#first = this.#first
-    copy.#bytesEnd = this.#bytesEnd
-    copy.#rows = this.#rows
-    copy.#start = this.#start
-    copy.#end = this.#end
-    return copy
+  #dropRunsBelow(offset: number): void {
+    if (offset > this.tail.first) this.tail.drop(this.tail.numberAt(offset))
   }
 
-  #extends(last: number, { index, position, bytes }: LoggedRun, timeMs: number): boolean {
-    if (index !== this.#value(last, INDEX) || timeMs !== this.#value(last, TIME_MS)) return false
-    const count = this.#next - this.#value(last, OFFSET)
-    return position === this.#value(last, POSITION) + count && this.#bytesFrom(last) + bytes <= RUN_BYTES_MAX
+  #count({ bytes, pages }: Segment, change: 1 | -1): void {
+    this.#sealedBytes += change * bytes
+    this.#pages += change * pages
   }
 
-  #reallocate(): void {
-    const { runs } = this
-    const rows = new Float64Array(WIDTH * Math.max(ROWS_MIN, 2 * runs))
-    rows.set(this.#rows.subarray(WIDTH * this.#start, WIDTH * this.#end))
-    this.#rows = rows
-    this.#start = 0
-    this.#end = runs
-  }
-
-  #numberAt(offset: number): number {
-    return partitionPoint(this.runs, (each) => this.#value(each, OFFSET) <= offset) - 1
-  }
-
-  #offsetOf(number: number): number {
-    return number < this.runs ? this.#value(number, OFFSET) : this.#next
-  }
-
-  #bytesFrom(number: number): number {
-    return number < this.runs ? this.#bytesEnd - this.#value(number, BYTES_BEFORE) : 0
-  }
-
-  #value(number: number, column: number): number {
-    return this.#rows[WIDTH * (this.#start + number) + column]!
+  /** Returns the first segment for which the condition does not hold. */
+  #segmentAfter(holds: (segment: Segment) => boolean): Segment | undefined {
+    return this.#segments[partitionPoint(this.#segments.length, (each) => holds(this.#segments[each]!))]
   }
 }

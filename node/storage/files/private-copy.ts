@@ -2,7 +2,7 @@
  * A private copy of a data directory. Opening a directory changes it: torn writes are wiped, and LevelDB rewrites its
  * files. With this copy the original stays as it is, and may be on a read-only volume.
  *
- * The store is copied. The segments of the log are links, and each is copied when it is first written to.
+ * The store is copied. The segments of the log and of streams are links, and each is copied when it is first written to.
  */
 import { constants } from 'node:fs'
 import { access, chmod, copyFile, lstat, mkdir, mkdtemp, open, readdir, rename, rm, symlink } from 'node:fs/promises'
@@ -35,11 +35,11 @@ export async function makePrivateCopy(
   }
   try {
     lock = await lockOriginal(original, join(dataDir, 'lock'), openStore)
-    for (const folder of ['store', 'wal'].filter((name) => names.includes(name))) {
+    for (const folder of ['store', 'wal', 'streams'].filter((name) => names.includes(name))) {
       await mkdir(join(dataDir, folder))
       for (const name of await readdir(join(original, folder))) {
         const [from, to] = [resolve(original, folder, name), join(dataDir, folder, name)]
-        if (folder === 'wal') await symlink(from, to)
+        if (folder !== 'store') await symlink(from, to)
         // Closing any descriptor of the lock file would release the lock.
         else if (name !== 'LOCK') await copyWritable(from, to)
       }

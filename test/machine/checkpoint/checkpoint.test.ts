@@ -241,7 +241,9 @@ describe('the references of a checkpoint', () => {
       for (const { name, partitions, delayed } of model.streams) {
         // The machine chooses when a message that has reached its age is removed.
         const stats = machine.stream(name)!.partitions
-        const held = partitions.flatMap(({ messages }, number) => messages.slice(stats[number]!.first))
+        const held = partitions.flatMap(({ messages, sealed }, number) =>
+          messages.slice(Math.max(sealed, stats[number]!.first)),
+        )
         needed.push(...held.map(({ index }) => index), ...delayed.map(({ message }) => message.index))
       }
       const expected = [...new Set(needed.filter((each) => each !== undefined))].sort((a, b) => a - b)

@@ -6,6 +6,7 @@
  *
  * Not modelled: the numbered limits and the bound on work per entry, which the random logs never reach.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import type { Attachment, Effect } from '../../../node/machine/index.ts'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
@@ -36,7 +37,7 @@ import {
   ModelState,
   type ModelStream,
 } from './state.ts'
-import { dueTimesOf, partitionOf, passTime, rejectionOfAppend, storeIn } from './streams.ts'
+import { dueTimesOf, envelopeText, partitionOf, passTime, rejectionOfAppend, storeIn } from './streams.ts'
 import { attributesAsRead } from './texts.ts'
 import { mayPublish } from './users.ts'
 
@@ -517,8 +518,9 @@ export class Model extends ModelState {
     attributes: MessageAttributes,
     bytes: number,
   ): void {
+    const envelope = envelopeText(topic, attributes)
     for (const stream of this.streamsOf(topic, attributes)) {
-      storeIn(this, stream, sender, { index: this.index, position, bytes }, attributes)
+      storeIn(this, stream, sender, { index: this.index, position, bytes, envelope }, attributes)
     }
   }
 

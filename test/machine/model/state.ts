@@ -242,6 +242,8 @@ export interface LoggedMessage {
   readonly index: number
   readonly position: number
   readonly bytes: number
+  /** Its topic, exchange, key and priority, in a form that can be compared. */
+  readonly envelope: string
 }
 
 export interface ModelPartition {
@@ -250,6 +252,8 @@ export interface ModelPartition {
   /** The messages below `first` must be gone. Those below `firstMax` have reached their age, and may be gone. */
   first: number
   firstMax: number
+  /** The messages below it are in segments. The machine chooses when it seals them. */
+  sealed: number
 }
 
 export interface ModelStream {
@@ -257,6 +261,7 @@ export interface ModelStream {
   readonly name: string
   readonly creator: string
   retention: RetentionLimits
+  segmentBytes: number
   readonly patterns: Set<string>
   readonly partitions: ModelPartition[]
   /** In the order of the log. */

@@ -22,6 +22,8 @@ export type StreamCommand = Extract<ControlCommand, { readonly stream: string }>
 const LIMITS = ['ageMs', 'bytes', 'count']
 /** A message may stay for this long after its age is reached. */
 const AGE_SLACK_MS = 1000
+/** No log is long enough to fill a tail of a stream with segments of this size. */
+const SEGMENT_BYTES = 128 * 1024 * 1024
 
 function rejected(code: NonNullable<CommandResult['code']>): CommandResult {
   return { code, message: ANY_TEXT }
@@ -70,23 +72,33 @@ export function applyStreamCommand(
 function declare(
   model: ModelState,
   session: ModelSession,
-  { stream: name, retention, partitions = 1, bind = [] }: Extract<StreamCommand, { type: 'declareStream' }>,
+  {
+    stream: name,
+    retention,
+    partitions = 1,
+    segmentBytes,
+    bind = [],
+  }: Extract<StreamCommand, { type: 'declareStream' }>,
 ): CommandResult | undefined {
   if (!isRetention(retention) || partitions < 1) return rejected('Validation')
+  if (segmentBytes !== undefined && (segmentBytes < 16_384 || segmentBytes > SEGMENT_BYTES))
+    return rejected('Validation')
   const known = model.streamNamed(name)
   const rejection =
     bind.map((pattern) => rejectionOfPattern(model, session, pattern)).find((each) => each !== undefined) ??
     (model.queueNamed(name) && rejected('Precondition')) ??
     (known === undefined ? excessOf(model, session.user, 'queues') : undefined)
   if (rejection !== undefined) return rejection
-  const empty = { patterns: new Set<string>(), partitions: [], delayed: [] }
+  const empty = { segmentBytes: SEGMENT_BYTES, patterns: new Set<string>(), partitions: [], delayed: [] }
   const stream: ModelStream = known ?? { id: model.generatedId(), name, creator: session.user, retention, ...empty }
   if (known === undefined) model.streams.push(stream)
   const higher = Object.entries(stream.retention).map(([limit, value]) => {
     return [limit, Math.max(value!, retention[limit as keyof RetentionLimits] ?? Infinity)]
   })
   stream.retention = Object.fromEntries(higher.filter(([, value]) => value !== Infinity))
-  while (stream.partitions.length < partitions) stream.partitions.push({ messages: [], first: 0, firstMax: 0 })
+  while (stream.partitions.length < partitions)
+    stream.partitions.push({ messages: [], first: 0, firstMax: 0, sealed: 0 })
+  stream.segmentBytes = segmentBytes ?? stream.segmentBytes
   for (const pattern of bind) stream.patterns.add(pattern)
   return undefined
 }
@@ -119,6 +131,11 @@ export function rejectionOfAppend(
 
 export function partitionOf({ partitions }: ModelStream, key: string | undefined, session: number): number {
   return positiveMurmur2(key ?? `${session}`) % partitions.length
+}
+
+export function envelopeText(destination: string, { key, priority }: MessageAttributes): string {
+  const target = destinedExchange(destination)
+  return JSON.stringify([target?.keys[0] ?? destinedQueue(destination) ?? destination, target?.exchange, key, priority])
 }
 
 /** Gives the message its offset now, or when its delay is over. */
@@ -159,13 +176,15 @@ export function dueTimesOf({ streams }: ModelState, clock: 'timeMs' | 'clockMs')
   return streams.flatMap(({ delayed }) => delayed.filter((each) => each.clock === clock).map(({ atMs }) => atMs))
 }
 
-function retain(model: ModelState, { partitions, retention }: ModelStream, slackMs: number): void {
+function retain(model: ModelState, { partitions, retention, segmentBytes }: ModelStream, slackMs: number): void {
   const { ageMs = Infinity, bytes = Infinity, count = Infinity } = retention
   for (const partition of partitions) {
     const { messages } = partition
     const olderThan = (ms: number) => messages.filter(({ timeMs }) => model.timeMs - timeMs >= ms).length
     const first = Math.max(messages.length - count, firstKeeping(partition, bytes), olderThan(ageMs + slackMs))
-    partition.first = Math.max(partition.first, first)
+    // Age and bytes remove whole segments. An invariant of the machine bounds what they leave.
+    const mayBeSealed = segmentBytes < SEGMENT_BYTES || partition.sealed > partition.first
+    partition.first = Math.max(partition.first, mayBeSealed ? messages.length - count : first)
     partition.firstMax = Math.max(partition.firstMax, first, olderThan(ageMs))
   }
 }
@@ -174,7 +193,7 @@ function retain(model: ModelState, { partitions, retention }: ModelStream, slack
 function firstKeeping({ messages }: ModelPartition, bytes: number): number {
   const isInBatch = (offset: number) => {
     const [a, b] = [messages[offset - 1]!, messages[offset]!]
-    return a.index === b.index && a.position + 1 === b.position && a.timeMs === b.timeMs
+    return a.index === b.index && a.position + 1 === b.position && a.timeMs === b.timeMs && a.envelope === b.envelope
   }
   let first = messages.length
   for (let kept = 0; first > 0 && (kept < bytes || isInBatch(first)); ) kept += messages[--first]!.bytes

@@ -71,6 +71,8 @@ const streamStates: Readonly<Record<string, (stream: ModelStream, model: Model) 
   'a message for a stream waits for the wall clock': ({ delayed }) => delayed.some(({ clock }) => clock === 'clockMs'),
   'a delayed message got its offset after a later one': ({ partitions }) =>
     partitions.some(({ messages }) => messages.some(({ index }, i) => index < (messages[i - 1]?.index ?? 0))),
+  'retention has removed sealed messages': ({ partitions }) =>
+    partitions.some(({ first, sealed }) => first > 0 && sealed > 0),
   'a stream counts for a user': ({ creator }) => creator !== '',
   'a dedup id counts for a stream': (stream, { published }) => published.some((each) => each.stream === stream),
 }
@@ -93,6 +95,7 @@ const EFFECTS = [
     'deadLettered',
     'userChanged',
     'streamChanged',
+    'seal',
   ],
   ...['DiskFull', 'Forbidden', 'HeadersNeeded', 'LeaseLost', 'NotFound'].map((code) => `outcome ${code}`),
   ...['Precondition', 'Protocol', 'QueueFull', 'Unroutable', 'Validation'].map((code) => `outcome ${code}`),

@@ -98,13 +98,13 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
   if (random.chance(0.4)) yield* beyondQuotas(model)
 }
 
-/** The newest session declares two streams. One of them gets a batch now, and another one after a long delay. */
+/** The newest session declares two streams. One of them gets a batch now, which may be sealed, and another one after a long delay. */
 function* firstStreams(model: Model, random: Chooser): Iterable<TestFrame> {
   const { id, to, lastSequence } = model.sessions.at(-1)!
   const sender = { session: id, epoch: to!.epoch, seen: 0 }
   for (const [i, stream] of ['s', 'b.s'].entries()) {
     const bind = i === 0 ? ['v', random.oneOf('x.#', '*.y', 'w')] : [random.oneOf('#', 'x.z', 'v')]
-    const settings = { retention: drawRetention(random), partitions: random.oneOf(1, 3), bind }
+    const settings = { retention: drawRetention(random), partitions: random.oneOf(1, 3), bind, segmentBytes: 16_384 }
     yield {
       kind: 'control',
       ...sender,
@@ -113,7 +113,9 @@ function* firstStreams(model: Model, random: Chooser): Iterable<TestFrame> {
     }
   }
   const attributes = [{}, {}, { delayMs: 5003 }, { delayMs: 5003 }]
-  yield { kind: 'publish', ...sender, sequence: lastSequence + 3, topics: attributes.map(() => 'v'), attributes }
+  const sizes = [random.oneOf(2, 3_500, 5_000), 2, 2, random.oneOf(2, 5_000)]
+  const topics = attributes.map(() => 'v')
+  yield { kind: 'publish', ...sender, sequence: lastSequence + 3, topics, attributes, sizes }
   // This queue gets every topic. Without its copies, only streams keep these messages in the log.
   yield { kind: 'control', ...sender, sequence: lastSequence + 7, command: { type: 'purgeQueue', queue: 'b.c' } }
 }

@@ -29,6 +29,7 @@ export const streamRows: Rows<StreamCommand> = {
     stream: random.pick(STREAMS),
     retention: drawAnyRetention(random),
     partitions: random.maybe(0.5, 1, 2, 2, 3, 3, 5, 0),
+    segmentBytes: random.maybe(0.5, 16_384, 16_384, 20_000, 128 * 1024 * 1024, 16_383),
     bind: random.maybe(
       0.7,
       Array.from({ length: random.below(3) }, () => random.pick(PATTERNS)),

@@ -11,7 +11,7 @@ const SIZES = [32 * KIB, 32 * KIB, 2, 64 * KIB - 1, 70 * KIB, 2, 2]
 it.each([
   ['plain', {}],
   ['delayed', { delayMs: 1 }],
-  ['stored one by one', SIZES.map((_, i) => ({ key: `${i}` }))],
+  ['stored one by one', SIZES.map((_, i) => ({ dedupId: `${i}` }))],
 ])('A batch ends before it exceeds 64 KiB, and a larger message is one by itself (%s)', (_, attributes) => {
   const { world, declare, publish } = streamScene()
   declare('s')
@@ -23,7 +23,7 @@ it.each([
       .planRead('s', { identity, offsets: [], waitMs: 0 }, bytesMax, Infinity)!
       .runs.map(({ count }) => count)
   expect(counts(Infinity)).toEqual([2, 1, 1, 1, 2])
-  expect(world.machine.streamRuns).toBe(5)
+  expect(world.machine.streamTotals.tailRuns).toBe(5)
   // A page ends with the batch that fills it.
   expect([1, 64 * KIB, 64 * KIB + 1].map(counts)).toEqual([[2], [2], [2, 1]])
 })

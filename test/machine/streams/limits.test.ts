@@ -1,12 +1,12 @@
 /** The limits of streams, and the bounds on the work that they cause in one entry. */
 import { describe, expect, it } from 'vitest'
-import { ROUTING_PER_ENTRY_MAX, WORK_PER_ENTRY_MAX } from '../../../node/machine/base/constants.ts'
+import { ALL_TAILS_RUNS_MAX, ROUTING_PER_ENTRY_MAX, WORK_PER_ENTRY_MAX } from '../../../node/machine/base/constants.ts'
 import type { Effect } from '../../../node/machine/index.ts'
 import { limits } from '../../../wire/limits.ts'
 import { restoredFrom } from '../support/checkpoints.ts'
 import { small, streamScene } from '../support/stream-scene.ts'
 import { readAll } from '../support/streams.ts'
-import { codeOf, resultOf, typesOf, World } from '../support/world.ts'
+import { codeOf, typesOf, World } from '../support/world.ts'
 
 /** As many streams as there may be, all on one topic. */
 function withAllStreams() {
@@ -50,41 +50,51 @@ describe('all streams together', () => {
     expect(bind('last', 'new')).toBe('ok')
   })
 
-  it('take a long batch as one, although they could not take each of its messages as a batch', () => {
-    const { world, publish, held } = withAllStreams()
-    expect(codeOf(publish(small(limits.frameMessagesMax)))).toBe('none')
-    expect(held('s.7').next).toBe(limits.frameMessagesMax)
-    expect(world.machine.streamRuns).toBe(limits.partitionsMax)
+  it('take a long delayed batch, although they could not take each of its messages as a batch', () => {
+    const { world, publish } = withAllStreams()
+    expect(codeOf(publish(small(limits.frameMessagesMax), { delayMs: 9 }))).toBe('none')
+    expect(world.machine.stream('s.7')!.delayed).toBe(limits.frameMessagesMax)
   })
 
-  it('reject every publish at their limit of batches, for its queues too, until some are removed', () => {
-    const { world, client, publish, held, ready } = withAllStreams()
+  it('reject delayed publishes at their limit, for their queues too, and take all others', () => {
+    const { world, client, publish, held } = withAllStreams()
     const { machine } = world
-    const most = limits.streamRunsMax / limits.partitionsMax
+    const most = limits.delayedBatchesMax / limits.partitionsMax
+    const later = { delayMs: 9 }
     client.queue('q', 't')
-    publish([2], { delayMs: 9 })
-    client.publish(...small(2 * (most - 2)).map((_, i) => (i % 2 === 0 ? 't' : 'other')))
-    const transact = (...topics: string[]) => world.apply({ ...client.publishFrame(...topics), acks: [] })
+    const transact = (...topics: string[]) =>
+      world.apply({ ...client.publishFrame(...topics), attributes: later, acks: [] })
+    publish(
+      small(most - 1),
+      small(most - 1).map((_, i) => ({ ...later, key: `${i}` })),
+    )
     expect(codesOf(transact('t', 'other', 't'))).toEqual(['QueueFull'])
-    expect(codesOf(client.publish('t', 'other', 't', '#q'))).toEqual(['QueueFull'])
-    expect(machine.streamRuns).toBe(limits.streamRunsMax)
+    expect(codesOf(publish(small(2), [later, { delayMs: 8 }]))).toEqual(['QueueFull'])
+    expect(machine.streamTotals.delayedRuns).toBe(limits.delayedBatchesMax)
+    expect(machine.queueStats('q')!.delayed).toBe(most)
 
-    client.control({ type: 'setSchedule', schedule: 'tick', everyMs: 100, topic: 't', message: 'AAEC' })
-    for (const effects of [
-      publish([2], { delayMs: 9 }),
-      publish([2], { stream: 's.0' }),
-      client.publish('*amq.topic\0t'),
-      transact('t'),
-      client.control({ type: 'runSchedule', schedule: 'tick' }),
-    ]) {
-      expect(codesOf(effects)).toEqual(['QueueFull'])
-    }
-    // The delayed batch has counted from the start.
-    world.advance(9)
-    expect([held('s.0').next, ready('q'), machine.streamRuns]).toEqual([most, [most + 1], limits.streamRunsMax])
-
+    expect(codesOf(client.publish('t'))).toEqual([])
+    expect(held('s.0').next).toBe(1)
     client.control({ type: 'deleteStream', stream: 's.1' })
-    expect(resultOf(publish([2], { stream: 's.0' }))).toMatchObject({ offset: most })
+    expect(codesOf(transact('other'))).toEqual([])
+    expect(machine.streamTotals.delayedRuns).toBe(limits.delayedBatchesMax - most)
+    expect(machine.brokenInvariants()).toEqual([])
+  })
+
+  it('seal their long tails together when they have too many runs, and leave a slow stream in the log', () => {
+    const { world, client, declare, publish } = streamScene(new World())
+    const { machine } = world
+    for (let i = 0; i < 100; i++) declare(`s.${i}`)
+    client.control({ type: 'declareStream', stream: 'slow', retention: {} })
+    world.apply({ ...client.publishFrame('other'), attributes: { stream: 'slow' } })
+    const count = ALL_TAILS_RUNS_MAX / 100
+    const effects = publish(
+      small(count),
+      small(count).map((_, i) => ({ key: `${i}` })),
+    )
+    expect(effects.filter(({ type }) => type === 'seal')).toHaveLength(100)
+    expect(machine.streamTotals.segments).toBe(100)
+    expect(machine.streamTotals.tailRuns / ALL_TAILS_RUNS_MAX).toBeCloseTo(0.5)
     expect(machine.brokenInvariants()).toEqual([])
   })
 })

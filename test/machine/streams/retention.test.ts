@@ -34,7 +34,7 @@ describe('a retention by age', () => {
     expect(held().first).toBe(0)
     expect(runTimers()).toBe(1)
     expect(held()).toEqual({ first: 3, next: 3, bytes: 0 })
-    expect([world.machine.nextTimerMs(), world.machine.streamRuns]).toEqual([undefined, 0])
+    expect([world.machine.nextTimerMs(), world.machine.streamTotals.tailRuns]).toEqual([undefined, 0])
   })
 
   it('takes at most one entry a second, however many batches reach their age', () => {

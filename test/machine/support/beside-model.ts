@@ -18,7 +18,7 @@ import { frameOf, type LogEntry, type Operation, randomOf } from '../random/log.
 import { opening, openingOfVersion4 } from '../random/opening.ts'
 import { encodeFrame, entryOf, partsOf, type TestFrame, WALL_AHEAD_MS } from './frames.ts'
 import { compareListings, handleIn } from './listings.ts'
-import { compareStreams } from './streams.ts'
+import { compareStreams, followSeal } from './streams.ts'
 
 const changeable = (Object.keys(queueSettings) as QueueSettingName[]).filter(
   (name): name is keyof ChangeableSettings => !queueSettings[name].isFixed,
@@ -204,7 +204,8 @@ function compareEffects(model: Model, effects: readonly Effect[]): void {
   expectEqual([...new Set(failing)].sort(), [...model.failing].sort())
   const changed = effects.filter((effect) => effect.type === 'streamChanged').map(({ stream }) => stream)
   expectEqual(changed.sort(), [...model.changedStreams].map(({ name }) => name).sort())
-  const apart = ['streamChanged', 'deliver', 'received', 'failsOften', 'deadLettered', 'audited']
+  for (const effect of effects) if (effect.type === 'seal') followSeal(model, effect)
+  const apart = ['streamChanged', 'seal', 'deliver', 'received', 'failsOften', 'deadLettered', 'audited']
   const others = effects.filter(({ type }) => !apart.includes(type)).map(withoutMeasures)
   followTexts(model.expected, others)
   expectEqual(others, model.expected)

@@ -1,6 +1,6 @@
 /** Reads streams from a machine as a reader does, and compares them with those of the model. */
 import { expect } from 'vitest'
-import type { Machine } from '../../../node/machine/index.ts'
+import type { Machine, Seal } from '../../../node/machine/index.ts'
 import { OLDEST_OFFSET, type StreamInfo } from '../../../wire/model/stream.ts'
 import { expectEqual, expectFields } from '../../support/equal.ts'
 import type { ModelPartition, ModelState, ModelStream } from '../model/state.ts'
@@ -14,25 +14,31 @@ interface Reading {
   readonly countMax?: number
 }
 
-/** Returns the messages of each partition, read page by page. A gap is skipped. */
+/** Returns the messages of each partition, read page by page. A gap is skipped. Sealed ones have no place in the log. */
 export function readAll(machine: Machine, name: string, reading: Reading = {}): ReadMessage[][] {
   const { identity, partitions } = machine.stream(name)!
   const { ends, bytesMax = Infinity, countMax = Infinity } = reading
   const read = partitions.map((): ReadMessage[] => [])
   for (let offsets = reading.offsets ?? partitions.map(() => OLDEST_OFFSET); ; ) {
-    const { gap, runs, ...plan } = machine.planRead(
+    const { gap, sealed, runs, ...plan } = machine.planRead(
       name,
       { identity, offsets, ...(ends && { ends }), waitMs: 0 },
       bytesMax,
       countMax,
     )!
-    if (gap === undefined && runs.length === 0) return read
+    if ((gap ?? sealed) === undefined && runs.length === 0) return read
     const next = [...plan.offsets]
     const pass = (partition: number, offset: number, count: number) => {
       expectEqual([offset, count > 0], [next[partition], true])
       next[partition] = offset + count
     }
     if (gap !== undefined) pass(...gap)
+    if (sealed !== undefined) {
+      const { partition, segment, offset, end } = sealed
+      expectEqual([segment.first <= offset, end <= segment.next], [true, true])
+      pass(partition, offset, end - offset)
+      for (let each = offset; each < end; each++) read[partition]!.push([each, 0, 0])
+    }
     for (const { partition, offset, count, index, position } of runs) {
       pass(partition, offset, count)
       for (let i = 0; i < count; i++) read[partition]!.push([offset + i, index, position + i])
@@ -41,12 +47,33 @@ export function readAll(machine: Machine, name: string, reading: Reading = {}): 
   }
 }
 
+/** Expects that the seal has the next messages of its partition, and adopts it. */
+export function followSeal(model: ModelState, { before, segment, runs }: Seal): void {
+  const [id, number] = segment.name.split('-').map(Number)
+  const stream = [...model.streams, ...model.changedStreams].find((each) => each.id === id)!
+  const partition = stream.partitions[number!]!
+  expectEqual([runs.first, runs.next, segment.name], [before.next, segment.next, before.name])
+  expect(runs.first).toBeGreaterThanOrEqual(partition.sealed)
+  if (runs.first > partition.sealed) expect(runs.first).toBeLessThanOrEqual(partition.firstMax)
+  for (let i = 0; i < runs.runs; i++) {
+    const { offset, count, index, position, bytes, envelope } = runs.run(i)
+    const messages = partition.messages.slice(offset, offset + count)
+    const text = JSON.stringify([envelope.topic, envelope.exchange, envelope.key, envelope.priority])
+    expectEqual(
+      messages.map((each) => [each.index, each.position, each.envelope]),
+      messages.map((_, k) => [index, position + k, text]),
+    )
+    expectEqual([messages.length, messages.reduce((sum, each) => sum + each.bytes, 0)], [count, bytes])
+  }
+  partition.sealed = runs.next
+}
+
 export function compareStreams(machine: Machine, model: ModelState): void {
   expectEqual(machine.streamCount, model.streams.length)
   for (const stream of model.streams) {
-    const { name, retention, patterns, partitions, delayed } = stream
+    const { name, retention, segmentBytes, patterns, partitions, delayed } = stream
     const info = machine.stream(name)!
-    expectFields(info, { retention, bindings: [...patterns].sort(), delayed: delayed.length })
+    expectFields(info, { retention, segmentBytes, bindings: [...patterns].sort(), delayed: delayed.length })
     expectEqual(
       info.partitions.map(({ next }) => next),
       partitions.map(({ messages }) => messages.length),
@@ -69,9 +96,9 @@ function compareReads(machine: Machine, { index: turn }: ModelState, { name, par
   const offsets = partitions.map(({ messages }) => [OLDEST_OFFSET, 0, turn % (messages.length + 1)][turn % 3]!)
   const ends = partitions.map(({ messages }) => Math.max(0, messages.length - (turn % 4)))
   const hasEnds = turn % 5 < 2
-  const expected = partitions.map(({ messages, first }, number) =>
+  const expected = partitions.map(({ messages, first, sealed }, number) =>
     messages
-      .map(({ index, position }, offset) => [offset, index, position])
+      .map(({ index, position }, offset) => (offset < sealed ? [offset, 0, 0] : [offset, index, position]))
       .slice(Math.max(first, offsets[number]!), hasEnds ? ends[number] : undefined),
   )
   expectEqual(readAll(machine, name, { offsets, ...(hasEnds && { ends }), countMax: 1 + (turn % 7) }), expected)
@@ -82,12 +109,15 @@ function compareTimes(machine: Machine, { name, partitions }: ModelStream, { old
   // After the wall clock has gone back, a time has no single offset.
   if (times.some((each) => each.some((ms, i) => ms < each[i - 1]!))) return
   const held = times.flatMap((each, number) => each.slice(partitions[number]!.first))
-  expectEqual(oldestMs, held.length === 0 ? undefined : Math.min(...held))
+  const isSealed = partitions.some(({ first, sealed }) => first < sealed)
+  if (isSealed) expect(oldestMs).toBeLessThanOrEqual(Math.min(...held))
+  else expectEqual(oldestMs, held.length === 0 ? undefined : Math.min(...held))
   const atMs = held[held.length >> 1] ?? 0
-  expectEqual(
-    machine.stream(name, atMs)!.offsetsAtTime,
-    times.map((each, number) => Math.max(partitions[number]!.first, each.filter((ms) => ms < atMs).length)),
-  )
+  for (const [number, found] of machine.findTime(name, atMs)!.entries()) {
+    const expected = Math.max(partitions[number]!.first, times[number]!.filter((ms) => ms < atMs).length)
+    if (typeof found === 'number') expectEqual(found, expected)
+    else expectEqual([found.first <= expected, expected < found.next], [true, true])
+  }
 }
 
 /** Expects that compaction would keep every message that a stream holds or will get. */
@@ -96,7 +126,7 @@ export function expectStreamReferences(machine: Machine, model: ModelState): voi
   for (const _ of checkpoint.chunks());
   const references = checkpoint.references()
   const needed = model.streams.flatMap(({ partitions, delayed }) => [
-    ...partitions.flatMap(({ messages, first }) => messages.slice(first)),
+    ...partitions.flatMap(({ messages, first, sealed }) => messages.slice(Math.max(first, sealed))),
     ...delayed.map(({ message }) => message),
   ])
   const lost = needed.filter(({ index, position }) => {

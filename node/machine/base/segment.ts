@@ -1,0 +1,44 @@
+/**
+ * A segment: a file with consecutive runs of one partition. The machine never reads one. It computes the size of each
+ * record, so all nodes write the same pages, and any node can give any page. node/streams/ has the layout.
+ */
+
+export const PAGE_BYTES = 4096
+export const PAGE_HEADER_BYTES = 24
+export const RECORD_HEADER_BYTES = 54
+/** A record has the size of each message. */
+export const MESSAGE_HEADER_BYTES = 4
+
+/** A segment that grows is replaced by another object, so checkpoints and effects share these. */
+export interface Segment {
+  /** The name of its file. */
+  readonly name: string
+  /** The epoch of its stream. A restored cluster extends no segment of the former one, which may do so too. */
+  readonly epoch: number
+  /** The log index of its last seal. */
+  readonly index: number
+  readonly first: number
+  readonly next: number
+  readonly pages: number
+  /** The size of its messages. */
+  readonly bytes: number
+  /** When its first and its last run were stored, in machine time and by the wall clock. */
+  readonly firstMs: number
+  readonly lastMs: number
+  readonly firstWallMs: number
+  readonly lastWallMs: number
+}
+
+/** The time of the first seal tells the file from those of other clusters, whose ids and offsets may be the same. */
+export function segmentName(stream: number, partition: number, first: number, wallMs: number): string {
+  return `${stream}-${partition}-${first}-${Math.max(0, Math.floor(wallMs))}.seg`
+}
+
+export function isSegmentName(name: string): boolean {
+  return /^(\d{1,16}-){3}\d{1,16}\.seg$/.test(name)
+}
+
+/** The pages that a seal with these bytes of records fills. */
+export function pagesFor(recordBytes: number): number {
+  return Math.ceil(recordBytes / (PAGE_BYTES - PAGE_HEADER_BYTES))
+}

@@ -1,0 +1,97 @@
+/**
+ * Seals the older runs of tails into segments, so that the state stays small however much a stream holds. The runs leave
+ * the state at once, and an effect makes each node write their pages. Only size causes a seal: a slow stream stays in
+ * the log.
+ */
+import { limits } from '../../../wire/limits.ts'
+import { partitionPoint } from '../base/binary-search.ts'
+import {
+  AGE_CHECK_MS_MIN,
+  ALL_TAILS_BYTES_MAX,
+  ALL_TAILS_RUNS_MAX,
+  SMALL_SEGMENTS_MAX,
+  TAIL_RUNS_MAX,
+} from '../base/constants.ts'
+import { PAGE_BYTES, pagesFor, type Segment, segmentName } from '../base/segment.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { State, Stream } from '../state/state.ts'
+import type { Tail } from '../stream/tail.ts'
+
+/** A tail is sealed when it has this share of a segment. */
+const TAIL_SHARE = 1 / 4
+/** A segment has at most this share of each limit of the retention, since it is removed as a whole. */
+const RETENTION_SHARE = 1 / 10
+
+/** Call it after the partition has grown. */
+export function sealIfDue(context: ApplyContext, stream: Stream, number: number): void {
+  const { state } = context
+  if (!state.maySeal) return
+  const { tail } = stream.partitions[number]!
+  const isLong = tail.runs >= TAIL_RUNS_MAX || tail.recordBytes >= TAIL_SHARE * segmentBytesOf(state, stream)
+  if (isLong) sealOlderHalf(context, stream, number)
+  const { tailRuns, tailBytes } = state.streamTotals
+  if (tailRuns > ALL_TAILS_RUNS_MAX || tailBytes > ALL_TAILS_BYTES_MAX) sealLongTails(context)
+}
+
+function segmentBytesOf({ streamTotals }: State, { segmentBytes }: Stream): number {
+  return streamTotals.segments < SMALL_SEGMENTS_MAX ? segmentBytes : limits.segmentBytesMax
+}
+
+/**
+ * Seals all tails of at least half the average size, which frees a quarter or more. Their messages are often in the
+ * same entries, and nodes read an entry once for all seals that come together.
+ */
+function sealLongTails(context: ApplyContext): void {
+  const { streams, streamTotals } = context.state
+  const partitions = [...streams.values()].reduce((sum, stream) => sum + stream.partitions.length, 0)
+  const [runsMin, bytesMin] = [streamTotals.tailRuns / partitions / 2, streamTotals.tailBytes / partitions / 2]
+  for (const stream of streams.values()) {
+    for (const [number, { tail }] of stream.partitions.entries()) {
+      if (tail.runs >= runsMin || tail.recordBytes >= bytesMin) sealOlderHalf(context, stream, number)
+    }
+  }
+}
+
+/** The newer half stays, so that readers near the end need no segment. */
+function sealOlderHalf(context: ApplyContext, stream: Stream, number: number): void {
+  const { state, index } = context
+  const partition = stream.partitions[number]!
+  const { tail } = partition
+  const withHalfOfBytes = partitionPoint(tail.runs, (runs) => 2 * tail.oldest(runs).recordBytes < tail.recordBytes)
+  for (let left = Math.max(withHalfOfBytes, tail.runs >> 1); left > 0; ) {
+    const fitting = (segment: Segment) =>
+      partitionPoint(left, (runs) => fits(state, stream, extended(segment, tail.oldest(runs + 1), index)))
+    const last = partition.segments.at(-1)
+    const before = last?.epoch === stream.epoch && fitting(last) > 0 ? last : emptySegment(state, stream, number)
+    const runs = tail.oldest(Math.max(1, fitting(before)))
+    const segment = extended(before, runs, index)
+    state.streamTotals.count(partition, -1)
+    partition.putSegment(segment)
+    state.streamTotals.count(partition, 1)
+    context.effects.push({ type: 'seal', before, segment, runs })
+    left -= runs.runs
+  }
+}
+
+function emptySegment(state: State, { id, epoch, partitions }: Stream, number: number): Segment {
+  const { offset, timeMs, wallMs } = partitions[number]!.tail.run(0)
+  const name = segmentName(id, number, offset, state.wallMs)
+  const times = { firstMs: timeMs, lastMs: timeMs, firstWallMs: wallMs, lastWallMs: wallMs }
+  return { name, epoch, index: 0, first: offset, next: offset, pages: 0, bytes: 0, ...times }
+}
+
+function extended(segment: Segment, runs: Tail, index: number): Segment {
+  const { timeMs, wallMs } = runs.run(runs.runs - 1)
+  const [pages, bytes] = [segment.pages + pagesFor(runs.recordBytes), segment.bytes + runs.bytes]
+  return { ...segment, index, next: runs.next, pages, bytes, lastMs: timeMs, lastWallMs: wallMs }
+}
+
+function fits(state: State, stream: Stream, { first, next, pages, bytes, firstMs, lastMs }: Segment): boolean {
+  const { retention } = stream
+  return (
+    pages * PAGE_BYTES <= segmentBytesOf(state, stream) &&
+    bytes <= RETENTION_SHARE * retention.bytes &&
+    next - first <= RETENTION_SHARE * retention.count &&
+    lastMs - firstMs <= Math.max(RETENTION_SHARE * retention.ageMs, AGE_CHECK_MS_MIN)
+  )
+}

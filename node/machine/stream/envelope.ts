@@ -1,0 +1,37 @@
+/** What a stream stores about a message beside its bytes. All messages of a run have the same envelope. */
+
+import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import { deliveredDestination } from '../../../wire/model/destination.ts'
+import { MESSAGE_HEADER_BYTES, RECORD_HEADER_BYTES } from '../base/segment.ts'
+
+export interface Envelope {
+  readonly topic: string
+  readonly exchange: string | undefined
+  readonly key: string | undefined
+  readonly priority: number | undefined
+}
+
+export function envelopeOf(published: PublishFrame, i: number): Envelope {
+  const { topic, exchange } = deliveredDestination(published.topic(published.topicNumber(i)))
+  return { topic, exchange, key: published.keyOf(i), priority: published.priorityOf(i) }
+}
+
+export function isSameEnvelope(a: Envelope, b: Envelope): boolean {
+  return a === b || (a.key === b.key && a.topic === b.topic && a.exchange === b.exchange && a.priority === b.priority)
+}
+
+/** The size of the record of `count` messages that have `bytes` together. */
+export function recordBytesOf({ topic, exchange = '', key = '' }: Envelope, count: number, bytes: number): number {
+  const texts = utf8Length(topic) + utf8Length(exchange) + utf8Length(key)
+  return RECORD_HEADER_BYTES + texts + MESSAGE_HEADER_BYTES * count + bytes
+}
+
+/** The text was decoded from UTF-8, so its surrogates come in pairs. */
+function utf8Length(text: string): number {
+  let length = text.length
+  for (let i = 0; i < text.length; i++) {
+    const unit = text.charCodeAt(i)
+    if (unit >= 0x80) length += unit < 0x800 || (unit & 0xf800) === 0xd800 ? 1 : 2
+  }
+  return length
+}

@@ -1,0 +1,135 @@
+/**
+ * The files in the folder `streams`, as plain bytes. node/streams/ decides what they hold, and when they go.
+ *
+ * One read and one write run at a time, so that the log's syncs do not queue behind them in the thread pool. A write has
+ * only its own descriptor, and a few files stay open for reading.
+ */
+import { join } from 'node:path'
+import { StorageFailedError } from './errors.ts'
+import { ensureDirectory } from './files/directories.ts'
+import type { File, Files } from './files/files.ts'
+import { Semaphore } from './log/semaphore.ts'
+import { readAround } from './log/unreadable.ts'
+
+const OPEN_FILES_MAX = 16
+
+/** All calls reject with StorageFailedError. */
+export class StreamFiles {
+  readonly #files: Files
+  readonly #directory: string
+  readonly #reads = new Semaphore(1)
+  readonly #writes = new Semaphore(1)
+  /** The least recently read comes first. */
+  readonly #open = new Map<string, File>()
+  /** Files whose directory entries this process has synced. A process that died may have left others (trap 25). */
+  readonly #synced = new Set<string>()
+  #mayExist: boolean
+  #isClosed = false
+  #writtenBytes = 0
+
+  /** `mayExist`: false if the directory is known to be missing, as it is on a node without streams. */
+  constructor(files: Files, directory: string, mayExist = true) {
+    this.#files = files
+    this.#directory = directory
+    this.#mayExist = mayExist
+  }
+
+  get writtenBytes(): number {
+    return this.#writtenBytes
+  }
+
+  async names(): Promise<string[]> {
+    if (!this.#mayExist) return []
+    return this.#run(this.#reads, '', async () => (await unlessMissing(this.#files.list(this.#directory))) ?? [])
+  }
+
+  /** 0 if there is no such file. */
+  size(name: string): Promise<number> {
+    return this.#run(this.#reads, name, async () => (await (await this.#opened(name))?.size()) ?? 0)
+  }
+
+  /** Returns `length` bytes. Those that the file lacks, or that cannot be read, pass no checksum. */
+  read(name: string, position: number, length: number): Promise<Uint8Array> {
+    return this.#run(this.#reads, name, async () => {
+      const bytes = Buffer.allocUnsafeSlow(length)
+      const file = await this.#opened(name)
+      return bytes.fill(0, file === undefined ? 0 : await readAround(file, bytes, position))
+    })
+  }
+
+  /** Creates the file if it is missing. Resolves when the bytes and the directory entry are durable. */
+  write(name: string, position: number, bytes: Uint8Array): Promise<void> {
+    return this.#run(this.#writes, name, async () => {
+      const path = join(this.#directory, name)
+      const known = this.#synced.has(name) ? await unlessMissing(this.#files.open(path)) : undefined
+      const file = known ?? (await this.#create(name))
+      try {
+        await file.writeDurable([bytes], position)
+        this.#writtenBytes += bytes.length
+      } finally {
+        await file.close()
+      }
+    })
+  }
+
+  /** A crash may bring the file back. */
+  remove(name: string): Promise<void> {
+    return this.#run(this.#writes, name, async () => {
+      this.#synced.delete(name)
+      await unlessMissing(this.#files.remove(join(this.#directory, name)))
+      await this.#reads.run(() => this.#closeFile(name))
+    })
+  }
+
+  /** Resolves when nothing is being written any more. */
+  async close(): Promise<void> {
+    this.#isClosed = true
+    await this.#writes.idle()
+    await this.#reads.idle()
+    for (const name of [...this.#open.keys()]) await this.#closeFile(name)
+  }
+
+  #run<T>(lane: Semaphore, name: string, work: () => Promise<T>): Promise<T> {
+    const path = join(this.#directory, name)
+    return lane.run(async () => {
+      if (this.#isClosed) throw new StorageFailedError(`${path} is closed`)
+      return work().catch((cause: unknown) => {
+        throw new StorageFailedError(`${path} cannot be used`, { cause })
+      })
+    })
+  }
+
+  async #create(name: string): Promise<File> {
+    const path = join(this.#directory, name)
+    this.#mayExist = true
+    await ensureDirectory(this.#files, this.#directory)
+    const file = (await unlessMissing(this.#files.open(path))) ?? (await this.#files.open(path, { create: true }))
+    await this.#files.syncDirectory(this.#directory)
+    this.#synced.add(name)
+    // Somebody may have deleted the file that is open under this name.
+    await this.#reads.run(() => this.#closeFile(name))
+    return file
+  }
+
+  async #opened(name: string): Promise<File | undefined> {
+    const file = this.#open.get(name) ?? (await unlessMissing(this.#files.open(join(this.#directory, name))))
+    if (file === undefined) return undefined
+    this.#open.delete(name)
+    this.#open.set(name, file)
+    if (this.#open.size > OPEN_FILES_MAX) await this.#closeFile(this.#open.keys().next().value!)
+    return file
+  }
+
+  async #closeFile(name: string): Promise<void> {
+    const file = this.#open.get(name)
+    this.#open.delete(name)
+    await file?.close()
+  }
+}
+
+function unlessMissing<T>(call: Promise<T>): Promise<T | undefined> {
+  return call.catch((error: NodeJS.ErrnoException) => {
+    if (error.code === 'ENOENT') return undefined
+    throw error
+  })
+}

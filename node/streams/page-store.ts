@@ -1,0 +1,222 @@
+/**
+ * The pages of segments on this node. Every read checks them. A page that is damaged or missing is fetched from another
+ * member, and written in its place.
+ *
+ * A page is *lost* if every other member has answered that it lacks it too. Nothing stores this verdict, and nothing is
+ * overwritten for it. So if an operator puts a copy of the file back on any node, all of them get the page again.
+ */
+import type { Clock } from '../../raft/index.ts'
+import { pause } from '../base/clock.ts'
+import type { Logger } from '../logging/logger.ts'
+import { PAGE_BYTES, type Segment } from '../machine/index.ts'
+import { FETCH_PAGES_MAX, type FetchAnswer, type FetchQuery } from '../peers/fetch-codec.ts'
+import { Semaphore } from '../storage/log/semaphore.ts'
+import type { StreamFiles } from '../storage/stream-files.ts'
+import { checkPages, type PageRange, pageBytes, rangesOf } from './page.ts'
+
+/** Queries in flight. A peer drops further ones. */
+export const PULLS_MAX = 3
+/** A member that leaves a query unanswered this many times is skipped. */
+const TRIES_MAX = 2
+/** Backoff between two rounds while pages are still missing, milliseconds. */
+const BACKOFF_MS_MIN = 200
+const BACKOFF_MS_MAX = 5_000
+
+export interface PageStoreOptions {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly files: StreamFiles
+  /** The ids of the other members. */
+  readonly others: () => readonly string[]
+  readonly isConnected: (peer: string) => boolean
+  readonly request: (
+    peer: string,
+    query: FetchQuery,
+    signal: AbortSignal,
+    triesMax: number,
+  ) => Promise<FetchAnswer | undefined>
+  /** Aborted when the node stops. */
+  readonly signal: AbortSignal
+  readonly onFatal: (error: unknown) => void
+}
+
+/** Consecutive pages of a segment. */
+export interface ReadPages {
+  readonly bytes: Uint8Array
+  readonly isIntact: readonly boolean[]
+  /** False if a page is missing that a member may still have. Otherwise the pages that are not intact are lost. */
+  readonly isFinal: boolean
+}
+
+/** Some pages from `from` on and below `to` are missing. */
+interface Missing {
+  segment: Segment
+  from: number
+  to: number
+}
+
+export class PageStore {
+  readonly #options: PageStoreOptions
+  /** For each file, its leading pages that are synced here, or that the repair knows of. */
+  readonly #written = new Map<string, number>()
+  readonly #missing = new Map<string, Missing>()
+  /** The files that have lost pages. */
+  readonly #lost = new Set<string>()
+  readonly #pulls = new Semaphore(PULLS_MAX)
+  #isRepairing = false
+  #repaired = 0
+
+  constructor(options: PageStoreOptions) {
+    this.#options = options
+  }
+
+  /** The numbers of segments with missing pages and with lost ones, and of pages that were fetched again. */
+  get counts(): { readonly missing: number; readonly lost: number; readonly repaired: number } {
+    return { missing: this.#missing.size, lost: this.#lost.size, repaired: this.#repaired }
+  }
+
+  /** The files that this node may have. */
+  names(): string[] {
+    return [...this.#written.keys()]
+  }
+
+  writtenOf(name: string): number {
+    return this.#written.get(name) ?? 0
+  }
+
+  markWritten(name: string, pages: number): void {
+    this.#written.set(name, Math.max(pages, this.writtenOf(name)))
+  }
+
+  /** Writes the pages, or has them fetched if they have no bytes. */
+  async put(segment: Segment, range: PageRange): Promise<void> {
+    this.markWritten(segment.name, 0)
+    if (range.bytes === undefined) this.want(segment, range.page, range.page + range.count)
+    else await this.#write([range])
+  }
+
+  /** Has these pages checked in the background, and fetched if they are not intact. */
+  want(segment: Segment, from: number, to: number): void {
+    const known = this.#missing.get(segment.name) ?? { segment, from, to }
+    if (segment.pages > known.segment.pages) known.segment = segment
+    known.from = Math.min(known.from, from)
+    known.to = Math.max(known.to, to)
+    this.#missing.set(segment.name, known)
+    if (this.#isRepairing) return
+    this.#isRepairing = true
+    this.#repair().catch(this.#options.onFatal)
+  }
+
+  /** Reads pages that were written, and repairs them if it can. */
+  async read(segment: Segment, page: number, count: number): Promise<ReadPages> {
+    const { name } = segment
+    const { bytes, isIntact } = await this.#readHere(name, page, count)
+    // A file that was removed meanwhile is not fetched again.
+    if (!isIntact.includes(false) || !this.#written.has(name)) return { bytes, isIntact, isFinal: true }
+    const pages = await this.#fetch(segment, page, { bytes, isIntact }, this.#options.others(), this.#options.signal)
+    if (!this.#written.has(name)) return pages
+    const isFetched = pages.isIntact.map((isHeld, i) => isHeld && !isIntact[i])
+    const fetched = isFetched.filter(Boolean).length
+    await this.#write(rangesOf(name, page, bytes, isFetched))
+    this.#repaired += fetched
+    if (fetched > 0) this.#options.logger.warn('fetched pages of a stream that were damaged or missing here', { name })
+    if (!pages.isFinal) this.want(segment, page + pages.isIntact.indexOf(false), page + count)
+    else this.#noteLoss(name, page, pages)
+    return pages
+  }
+
+  /** For an install. Resolves with true when each of these pages is synced here, or is lost. */
+  async copy(segment: Segment, page: number, count: number, others: readonly string[], signal: AbortSignal) {
+    const { name } = segment
+    this.markWritten(name, 0)
+    const pages = await this.#fetch(segment, page, await this.#readHere(name, page, count), others, signal)
+    // Pages that were found here are written too. A process that died may not have synced them.
+    await this.#write(rangesOf(name, page, pages.bytes, pages.isIntact))
+    if (pages.isFinal) this.#noteLoss(name, page, pages)
+    return pages.isFinal
+  }
+
+  /** Call it when all pages of the file were found intact. */
+  markIntact(name: string): void {
+    this.#lost.delete(name)
+  }
+
+  async remove(name: string): Promise<void> {
+    for (const table of [this.#written, this.#missing, this.#lost]) table.delete(name)
+    await this.#options.files.remove(name)
+  }
+
+  async #readHere(name: string, page: number, count: number): Promise<Omit<ReadPages, 'isFinal'>> {
+    const bytes = await this.#options.files.read(name, page * PAGE_BYTES, count * PAGE_BYTES)
+    return { bytes, isIntact: checkPages(name, page, count, bytes) }
+  }
+
+  async #write(ranges: readonly PageRange[]): Promise<void> {
+    for (const { name, page, bytes } of ranges) {
+      if (bytes !== undefined) await this.#options.files.write(name, page * PAGE_BYTES, bytes)
+    }
+  }
+
+  /** Asks one member after the other for the pages that are not intact, and fills them into `bytes`. */
+  async #fetch(
+    { name, index }: Segment,
+    page: number,
+    here: Omit<ReadPages, 'isFinal'>,
+    others: readonly string[],
+    signal: AbortSignal,
+  ): Promise<ReadPages> {
+    const { isConnected, request } = this.#options
+    const isIntact = [...here.isIntact]
+    let isFinal = true
+    for (const peer of others) {
+      for (let from = isIntact.indexOf(false); from >= 0; from = isIntact.indexOf(false, from + FETCH_PAGES_MAX)) {
+        const count = isIntact.slice(from, from + FETCH_PAGES_MAX).lastIndexOf(false) + 1
+        const query = { what: 'pages', name, index, page: page + from, count } as const
+        const answer = isConnected(peer)
+          ? await this.#pulls.run(() => request(peer, query, signal, TRIES_MAX))
+          : undefined
+        if (answer?.what !== 'pages') {
+          isFinal = false
+          break
+        }
+        isFinal &&= answer.isFinal
+        for (const [i, isGiven] of checkPages(name, query.page, count, answer.bytes).entries()) {
+          if (isGiven) pageBytes(here.bytes, from + i).set(pageBytes(answer.bytes, i))
+          isIntact[from + i] ||= isGiven
+        }
+      }
+    }
+    return { bytes: here.bytes, isIntact, isFinal: isFinal || !isIntact.includes(false) }
+  }
+
+  #noteLoss(name: string, page: number, { isIntact }: ReadPages): void {
+    if (!isIntact.includes(false) || this.#lost.has(name)) return
+    this.#lost.add(name)
+    const what = 'no member has these pages of a stream: their messages are lost, unless a copy of the file is put back'
+    this.#options.logger.error(what, { name, page: page + isIntact.indexOf(false) })
+  }
+
+  async #repair(): Promise<void> {
+    const { clock, signal } = this.#options
+    for (let backoffMs = BACKOFF_MS_MIN; this.#missing.size > 0; backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)) {
+      await pause(clock, backoffMs, signal)
+      if (signal.aborted) return
+      for (const missing of [...this.#missing.values()]) await this.#repairFile(missing)
+    }
+    // Synchronous with the loop's last check, so that nothing is added between the two.
+    this.#isRepairing = false
+  }
+
+  async #repairFile(missing: Missing): Promise<void> {
+    const { name } = missing.segment
+    while (missing.from < missing.to) {
+      const { segment, from, to } = missing
+      const count = Math.min(FETCH_PAGES_MAX, to - from)
+      // The sealer may still be at the pages in between.
+      if (this.#missing.get(name) !== missing || this.writtenOf(name) < from + count) return
+      if (!(await this.read(segment, from, count)).isFinal) return
+      if (missing.from === from) missing.from += count
+    }
+    if (this.#missing.get(name) === missing) this.#missing.delete(name)
+  }
+}

@@ -1,0 +1,170 @@
+/**
+ * The pages of a segment file. Their payloads, one after the other, are the records of the segment (record.ts).
+ *
+ *     0 u32 checksum   4 u16 bytes of the payload   6 u16 start   8 f64 offset   16 f64 wallMs   24 payload
+ *
+ * `start` is where the first record begins in the payload, or NO_START. `offset` and `wallMs` are the end offset and
+ * the time of the last record that began in an earlier page. So a search needs no index, and a reader finds its way
+ * after a lost page. The checksum is seeded with the file's name and the page's number.
+ *
+ * Each seal begins a new page, so a page is written once and never changes.
+ */
+import { crc32 } from 'node:zlib'
+import { viewOf } from '../../wire/frame.ts'
+import { PAGE_BYTES, PAGE_HEADER_BYTES, type Segment } from '../machine/index.ts'
+
+export const PAYLOAD_BYTES = PAGE_BYTES - PAGE_HEADER_BYTES
+const NO_START = 0xffff
+
+/** Consecutive pages of a segment. */
+export interface PageRange {
+  readonly name: string
+  readonly page: number
+  readonly count: number
+  /** Undefined: this node cannot produce them. */
+  readonly bytes: Uint8Array | undefined
+}
+
+export interface Page {
+  readonly start: number | undefined
+  readonly offset: number
+  readonly wallMs: number
+  readonly payload: Uint8Array
+}
+
+/** The `i`th page of these bytes. */
+export function pageBytes(bytes: Uint8Array, i: number, count = 1): Uint8Array {
+  return bytes.subarray(i * PAGE_BYTES, (i + count) * PAGE_BYTES)
+}
+
+/** The page must be intact. */
+export function readPage(bytes: Uint8Array): Page {
+  const view = viewOf(bytes)
+  const start = view.getUint16(6, true)
+  return {
+    start: start === NO_START ? undefined : start,
+    offset: view.getFloat64(8, true),
+    wallMs: view.getFloat64(16, true),
+    payload: bytes.subarray(PAGE_HEADER_BYTES, PAGE_HEADER_BYTES + view.getUint16(4, true)),
+  }
+}
+
+/** For each of `count` pages from `page` on, whether these bytes have it intact. */
+export function checkPages(name: string, page: number, count: number, bytes: Uint8Array): boolean[] {
+  const [seed, view] = [crc32(name), viewOf(bytes)]
+  return Array.from({ length: count }, (_, i) => {
+    const at = i * PAGE_BYTES
+    // No page is empty, so zeros are never mistaken for one.
+    if (at + PAGE_BYTES > bytes.length || view.getUint16(at + 4, true) === 0) return false
+    return view.getUint32(at, true) === checksumOf(pageBytes(bytes, i), seed, page + i)
+  })
+}
+
+/** Splits pages into ranges. Those for which `isHeld` is false get no bytes. */
+export function rangesOf(name: string, page: number, bytes: Uint8Array, isHeld: readonly boolean[]): PageRange[] {
+  const ranges: PageRange[] = []
+  for (let from = 0, to = 0; from < isHeld.length; from = to) {
+    while (to < isHeld.length && isHeld[to] === isHeld[from]) to++
+    const count = to - from
+    ranges.push({ name, page: page + from, count, bytes: isHeld[from] ? pageBytes(bytes, from, count) : undefined })
+  }
+  return ranges
+}
+
+function checksumOf(bytes: Uint8Array, seed: number, page: number): number {
+  return crc32(bytes.subarray(4), (seed + page) >>> 0)
+}
+
+/** Lays out the records of one seal. */
+export class PageWriter {
+  readonly #name: string
+  readonly #seed: number
+  readonly #bufferPages: number
+  /** The number of the buffer's first page in the file. */
+  #first: number
+  /** The pages at the end of the seal. */
+  readonly #end: number
+  #buffer = new Uint8Array(0)
+  #view = viewOf(this.#buffer)
+  /** For each page that was begun in the buffer, whether all its bytes are known. */
+  #isWhole: boolean[] = []
+  /** The bytes in the payload of the last page. */
+  #used = PAYLOAD_BYTES
+  #offset: number
+  #wallMs: number
+  #done: PageRange[] = []
+
+  constructor(before: Segment, endPages: number, bufferPages: number) {
+    this.#name = before.name
+    this.#seed = crc32(before.name)
+    this.#first = before.pages
+    this.#end = endPages
+    this.#bufferPages = bufferPages
+    this.#offset = before.next
+    this.#wallMs = before.lastWallMs
+  }
+
+  /** Begins a record, whose messages end before this offset. */
+  begin(next: number, wallMs: number): void {
+    if (this.#used === PAYLOAD_BYTES) this.#nextPage()
+    if (this.#view.getUint16(this.#pageAt + 6, true) === NO_START) {
+      this.#view.setUint16(this.#pageAt + 6, this.#used, true)
+    }
+    this.#offset = next
+    this.#wallMs = wallMs
+  }
+
+  /** Without `bytes`, the content is unknown, and so are the pages that have a part of it. */
+  put(length: number, bytes?: Uint8Array): void {
+    for (let at = 0; at < length; ) {
+      if (this.#used === PAYLOAD_BYTES) this.#nextPage()
+      const part = Math.min(length - at, PAYLOAD_BYTES - this.#used)
+      const to = this.#pageAt + PAGE_HEADER_BYTES + this.#used
+      if (bytes === undefined) this.#isWhole[this.#isWhole.length - 1] = false
+      else this.#buffer.set(part === bytes.length ? bytes : bytes.subarray(at, at + part), to)
+      this.#used += part
+      at += part
+    }
+  }
+
+  /** Call it after the last record. */
+  finish(): void {
+    this.#closePage()
+    this.#flush()
+  }
+
+  /** Returns the pages that were completed since the last call. */
+  take(): readonly PageRange[] {
+    return this.#done.length === 0 ? this.#done : this.#done.splice(0)
+  }
+
+  get #pageAt(): number {
+    return (this.#isWhole.length - 1) * PAGE_BYTES
+  }
+
+  #nextPage(): void {
+    if (this.#isWhole.length > 0) this.#closePage()
+    if (this.#isWhole.length * PAGE_BYTES === this.#buffer.length) {
+      this.#flush()
+      this.#buffer = new Uint8Array(PAGE_BYTES * Math.min(this.#bufferPages, this.#end - this.#first))
+      this.#view = viewOf(this.#buffer)
+    }
+    this.#isWhole.push(true)
+    this.#used = 0
+    this.#view.setUint16(this.#pageAt + 6, NO_START, true)
+    this.#view.setFloat64(this.#pageAt + 8, this.#offset, true)
+    this.#view.setFloat64(this.#pageAt + 16, this.#wallMs, true)
+  }
+
+  #closePage(): void {
+    const i = this.#isWhole.length - 1
+    this.#view.setUint16(this.#pageAt + 4, this.#used, true)
+    this.#view.setUint32(this.#pageAt, checksumOf(pageBytes(this.#buffer, i), this.#seed, this.#first + i), true)
+  }
+
+  #flush(): void {
+    this.#done.push(...rangesOf(this.#name, this.#first, this.#buffer, this.#isWhole))
+    this.#first += this.#isWhole.length
+    this.#isWhole = []
+  }
+}

@@ -1,0 +1,137 @@
+/**
+ * A record of a segment: one run of messages. It has no log index or term, so it means the same in any cluster.
+ *
+ *      0 u32 bytes of the record   4 u16 count   6 u8 flags   7 u8 priority   8 f64 first offset
+ *     16 f64 session   24 f64 first sequence   32 f64 time of the publish   40 f64 time at which it was stored
+ *     48 u16 bytes of the topic   50 u16 of the exchange   52 u16 of the key
+ *     54 topic | exchange | key | u32[count] size of each message | messages
+ */
+import { viewOf } from '../../wire/frame.ts'
+import type { PublishFrame } from '../../wire/frames/publish.ts'
+import { readyText, writeText } from '../../wire/values/utf8.ts'
+import { type Envelope, MESSAGE_HEADER_BYTES, RECORD_HEADER_BYTES, type StreamRun } from '../machine/index.ts'
+
+const HAS_EXCHANGE = 1
+const HAS_KEY = 2
+const HAS_PRIORITY = 4
+/** The only member had lost the messages when it wrote the record. It has zeros in their place. */
+const IS_LOST = 8
+
+const TEXT_LENGTHS_AT = 48
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
+
+/** The publish that a run came from. The id of a message consists of its session and its sequence. */
+export interface Origin {
+  readonly session: number
+  readonly sequence: number
+  readonly publishedMs: number
+}
+
+/** The messages of a run in the log. */
+export interface LoggedMessages extends Origin {
+  readonly frame: PublishFrame
+  readonly row: number
+}
+
+export interface StoredRun extends Origin {
+  readonly offset: number
+  readonly count: number
+  readonly wallMs: number
+  readonly envelope: Envelope
+  /** Views of the record. Undefined: they are lost. */
+  readonly messages: readonly Uint8Array[] | undefined
+}
+
+/** Returns the bytes before the messages. Without `logged`, the record says that they are lost. */
+export function encodeRecordHead(run: StreamRun, logged: LoggedMessages | undefined): Uint8Array {
+  const { topic, exchange, key, priority } = run.envelope
+  const texts = [readyText(topic), readyText(exchange ?? ''), readyText(key ?? '')]
+  const sizesAt = texts.reduce((sum, { length }) => sum + length, RECORD_HEADER_BYTES)
+  const head = Buffer.allocUnsafe(sizesAt + MESSAGE_HEADER_BYTES * run.count)
+  const flag = (value: unknown, bit: number) => (value === undefined ? 0 : bit)
+  head.writeUInt32LE(head.length + run.bytes, 0)
+  head.writeUInt16LE(run.count, 4)
+  head[6] = flag(exchange, HAS_EXCHANGE) + flag(key, HAS_KEY) + flag(priority, HAS_PRIORITY) + (logged ? 0 : IS_LOST)
+  head[7] = priority ?? 0
+  head.writeDoubleLE(run.offset, 8)
+  head.writeDoubleLE(logged?.session ?? 0, 16)
+  head.writeDoubleLE(logged?.sequence ?? 0, 24)
+  head.writeDoubleLE(logged?.publishedMs ?? 0, 32)
+  head.writeDoubleLE(run.wallMs, 40)
+  for (let i = 0, at = RECORD_HEADER_BYTES; i < texts.length; at += texts[i++]!.length) {
+    head.writeUInt16LE(texts[i]!.length, TEXT_LENGTHS_AT + 2 * i)
+    writeText(head, at, texts[i]!)
+  }
+  for (let i = 0; i < run.count; i++) {
+    head.writeUInt32LE(logged?.frame.size(logged.row + i) ?? 0, sizesAt + MESSAGE_HEADER_BYTES * i)
+  }
+  return head
+}
+
+/** Walks over records that have passed their checksums. The last one may be incomplete. */
+export class RecordReader {
+  readonly #bytes: Uint8Array
+  readonly #view: DataView
+  #at = 0
+
+  constructor(bytes: Uint8Array) {
+    this.#bytes = bytes
+    this.#view = viewOf(bytes)
+  }
+
+  /** The bytes that the current record lacks, or that its header does. */
+  get lacking(): number {
+    const left = this.#bytes.length - this.#at
+    return Math.max(0, (left < RECORD_HEADER_BYTES ? RECORD_HEADER_BYTES : this.length) - left)
+  }
+
+  get length(): number {
+    return this.#view.getUint32(this.#at, true)
+  }
+
+  /** The offset after the messages of the current record. */
+  get next(): number {
+    return this.#number(8) + this.#view.getUint16(this.#at + 4, true)
+  }
+
+  skip(): void {
+    this.#at += this.length
+  }
+
+  read(): StoredRun {
+    const [view, start] = [this.#view, this.#at]
+    const [count, flags] = [view.getUint16(start + 4, true), view.getUint8(start + 6)]
+    let at = start + RECORD_HEADER_BYTES
+    const text = (i: number) => {
+      const from = at
+      at += view.getUint16(start + TEXT_LENGTHS_AT + 2 * i, true)
+      return decoder.decode(this.#bytes.subarray(from, at))
+    }
+    const envelope = {
+      topic: text(0),
+      exchange: flags & HAS_EXCHANGE ? text(1) : undefined,
+      key: flags & HAS_KEY ? text(2) : undefined,
+      priority: flags & HAS_PRIORITY ? view.getUint8(start + 7) : undefined,
+    }
+    const messages: Uint8Array[] = []
+    for (let i = 0, from = at + MESSAGE_HEADER_BYTES * count; i < count; i++) {
+      const to = from + view.getUint32(at + MESSAGE_HEADER_BYTES * i, true)
+      messages.push(this.#bytes.subarray(from, to))
+      from = to
+    }
+    return {
+      offset: this.#number(8),
+      count,
+      session: this.#number(16),
+      sequence: this.#number(24),
+      publishedMs: this.#number(32),
+      wallMs: this.#number(40),
+      envelope,
+      messages: flags & IS_LOST ? undefined : messages,
+    }
+  }
+
+  #number(at: number): number {
+    return this.#view.getFloat64(this.#at + at, true)
+  }
+}

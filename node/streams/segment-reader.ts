@@ -1,0 +1,156 @@
+/** Finds messages in a segment by offset or time, with a binary search of its pages. */
+import { joinParts } from '../../wire/collections/byte-parts.ts'
+import { MeshError } from '../../wire/errors.ts'
+import type { Segment } from '../machine/index.ts'
+import { PAYLOAD_BYTES, type Page, pageBytes, readPage } from './page.ts'
+import type { PageStore } from './page-store.ts'
+import { RecordReader, type StoredRun } from './record.ts'
+
+/** The places of this many readers are kept, so that their next reads need no search. */
+const PLACES_MAX = 1_024
+/** The most pages that are read at once in search of one that is not lost. */
+const PROBE_PAGES_MAX = 64
+
+/** Consecutive runs, or the offset at which the messages continue after lost ones. */
+export type SegmentRead = { readonly runs: readonly StoredRun[] } | { readonly lostUntil: number }
+
+/** The last page that fits a search, and the first offset of the next page that is not lost. */
+interface Found {
+  readonly page: number | undefined
+  readonly offset: number
+  readonly nextOffset: number
+}
+
+/** All calls reject with Overloaded while a page is missing that another member may have. */
+export class SegmentReader {
+  readonly #pages: Pick<PageStore, 'read'>
+  readonly #reach: (segment: Segment) => Promise<void>
+  /** The page for a file and an offset. Oldest first. */
+  readonly #places = new Map<string, number>()
+
+  /** `reach` resolves when the segment is written. */
+  constructor(pages: Pick<PageStore, 'read'>, reach: (segment: Segment) => Promise<void>) {
+    this.#pages = pages
+    this.#reach = reach
+  }
+
+  /** Reads from the run that has this offset on, until the runs have `bytesMax` bytes or `countMax` messages. */
+  async read(segment: Segment, offset: number, bytesMax: number, countMax: number): Promise<SegmentRead> {
+    await this.#reach(segment)
+    const place = this.#places.get(placeOf(segment, offset))
+    this.#places.delete(placeOf(segment, offset))
+    const known = place === undefined ? undefined : await this.#readFrom(segment, place, offset, bytesMax, countMax)
+    if (known !== undefined) return known
+    const { page, nextOffset } = await this.#search(segment, (each) => each.offset <= offset)
+    const read = page === undefined ? undefined : await this.#readFrom(segment, page, offset, bytesMax, countMax)
+    return read ?? { lostUntil: nextOffset }
+  }
+
+  /** The first offset that was stored at this time or later. Lost messages count as later, so that a reader meets them. */
+  async offsetAtTime(segment: Segment, wallMs: number): Promise<number> {
+    await this.#reach(segment)
+    let { offset } = await this.#search(segment, (each) => each.wallMs < wallMs)
+    while (offset < segment.next) {
+      const read = await this.read(segment, offset, PAYLOAD_BYTES, Number.POSITIVE_INFINITY)
+      if (!('runs' in read)) break
+      for (const run of read.runs) {
+        if (run.wallMs >= wallMs) return offset
+        offset = run.offset + run.count
+      }
+    }
+    return offset
+  }
+
+  /** Undefined if a lost page has a part of the run with this offset. */
+  async #readFrom(
+    segment: Segment,
+    first: number,
+    offset: number,
+    bytesMax: number,
+    countMax: number,
+  ): Promise<SegmentRead | undefined> {
+    const pages: Page[] = []
+    for (let lacking = bytesMax; first + pages.length < segment.pages; ) {
+      const page = first + pages.length
+      const count = Math.min(Math.ceil(lacking / PAYLOAD_BYTES) + 1, segment.pages - page)
+      const { bytes, isIntact, isFinal } = await this.#pages.read(segment, page, count)
+      for (let i = 0; isIntact[i] === true; i++) pages.push(readPage(pageBytes(bytes, i)))
+      const records = recordsIn(pages)
+      while (records.lacking === 0 && records.next <= offset) records.skip()
+      if (records.lacking === 0) return this.#take(segment, records, bytesMax, countMax, { first, pages })
+      if (!isFinal) throw unavailable(segment)
+      if (isIntact.includes(false)) break
+      lacking = records.lacking
+    }
+    return undefined
+  }
+
+  #take(
+    segment: Segment,
+    records: RecordReader,
+    bytesMax: number,
+    countMax: number,
+    { first, pages }: { readonly first: number; readonly pages: readonly Page[] },
+  ): SegmentRead {
+    const runs: StoredRun[] = []
+    let next = 0
+    for (let bytes = 0, count = 0; records.lacking === 0 && bytes < bytesMax && count < countMax; records.skip()) {
+      const run = records.read()
+      if (run.messages === undefined && runs.length === 0) return { lostUntil: records.next }
+      if (run.messages === undefined) break
+      runs.push(run)
+      bytes += records.length
+      count += run.count
+      next = records.next
+    }
+    this.#places.set(placeOf(segment, next), first + pages.findLastIndex(({ offset }) => offset <= next))
+    if (this.#places.size > PLACES_MAX) this.#places.delete(this.#places.keys().next().value!)
+    return { runs }
+  }
+
+  /** `fits` holds for the leading pages of the segment. Lost pages are passed over. */
+  async #search(segment: Segment, fits: (page: Page) => boolean): Promise<Found> {
+    let found: Found = { page: undefined, offset: segment.first, nextOffset: segment.next }
+    for (let [low, high] = [0, segment.pages]; low < high; ) {
+      const middle = (low + high) >> 1
+      const probe = await this.#firstIntact(segment, middle, high)
+      if (probe !== undefined && fits(probe)) {
+        found = { ...found, page: probe.number, offset: probe.offset }
+        low = probe.number + 1
+      } else {
+        found = { ...found, nextOffset: probe?.offset ?? found.nextOffset }
+        high = middle
+      }
+    }
+    return found
+  }
+
+  async #firstIntact(segment: Segment, from: number, end: number): Promise<(Page & { number: number }) | undefined> {
+    for (let page = from, most = 1; page < end; page += most, most = PROBE_PAGES_MAX) {
+      const { bytes, isIntact, isFinal } = await this.#pages.read(segment, page, Math.min(most, end - page))
+      if (!isFinal) throw unavailable(segment)
+      const i = isIntact.indexOf(true)
+      if (i >= 0) return { ...readPage(pageBytes(bytes, i)), number: page + i }
+    }
+    return undefined
+  }
+}
+
+function placeOf({ name }: Segment, offset: number): string {
+  return `${name} ${offset}`
+}
+
+/** The records that begin in these consecutive pages. */
+function recordsIn(pages: readonly Page[]): RecordReader {
+  const first = pages.findIndex(({ start }) => start !== undefined)
+  if (first < 0) return new RecordReader(new Uint8Array(0))
+  const payloads = pages.slice(first).map(({ payload }) => payload)
+  return new RecordReader(joinParts(payloads).subarray(pages[first]!.start))
+}
+
+function unavailable({ name }: Segment): MeshError {
+  return new MeshError(
+    'Overloaded',
+    `a page of the segment ${name} is damaged or missing, and no member has sent it yet`,
+  )
+}

@@ -1,0 +1,192 @@
+/**
+ * Coordinates the segment files of a node: sealing, reading, repair, installs and removal (docs/internals/STORAGE.md).
+ *
+ * Invariants:
+ * 1. A checkpoint becomes durable only when every page that it names is synced here, or was left to the repair.
+ * 2. A file is removed only if neither the machine nor a checkpoint names it: a durable one, one that is being made or
+ *    installed, or one that a peer or a backup has pinned.
+ * 3. No file is removed before this process has made or installed a checkpoint. Until then the node may have lost the
+ *    state that names it.
+ */
+import { decodeMembership, type LogIndex, type Membership, type SnapshotMark } from '../../raft/index.ts'
+import { every } from '../base/clock.ts'
+import type { SegmentKeeper } from '../checkpointing/ports.ts'
+import type { SealWriter } from '../group/ports.ts'
+import { isSegmentName, type Machine, PAGE_BYTES, type Seal, type Segment } from '../machine/index.ts'
+import { FETCH_PAGES_MAX, type FetchAnswer, type PagesQuery } from '../peers/fetch-codec.ts'
+import { PageStore, type PageStoreOptions, PULLS_MAX } from './page-store.ts'
+import { scrub } from './scrubber.ts'
+import { Sealer, type SealerOptions } from './sealer.ts'
+import { SegmentReader } from './segment-reader.ts'
+
+/** How often files are looked for that only an expired pin has kept, milliseconds. */
+const SWEEP_MS = 30_000
+
+export interface SegmentsOptions
+  extends Omit<PageStoreOptions, 'others' | 'signal'>,
+    Pick<SealerOptions, 'entries' | 'onProgress'> {
+  readonly own: string
+  readonly random: () => number
+  readonly machine: Pick<Machine, 'segments' | 'streamTotals' | 'appliedIndex'>
+  /** The newest membership in the log. */
+  readonly membership: () => Membership | undefined
+  /** The segments that durable and pinned checkpoints name. */
+  readonly pinned: () => Iterable<Segment>
+  readonly isInstalling: () => boolean
+}
+
+export class Segments implements SealWriter, SegmentKeeper {
+  readonly pages: PageStore
+  readonly reader: SegmentReader
+  readonly #options: SegmentsOptions
+  readonly #sealer: Sealer
+  readonly #stop = new AbortController()
+  /** The segments of the checkpoints that are being made. */
+  readonly #held = new Set<readonly Segment[]>()
+  /** The segments of the last install. They outlive an attempt that fails, so the next one has less to fetch. */
+  #staged: { readonly index: LogIndex; readonly segments: readonly Segment[] } | undefined
+  /** The pages of all segments after the last entry. */
+  #pages: number
+  #maySweep = false
+  #isListed = false
+  #stopSweeping: (() => void) | undefined
+
+  /** The machine must still have the state of the durable checkpoint. */
+  constructor(options: SegmentsOptions) {
+    const { machine, membership } = options
+    const others = () => this.#othersIn(membership())
+    const onFatal = this.#onFatal
+    this.#options = options
+    this.pages = new PageStore({ ...options, others, signal: this.#stop.signal, onFatal })
+    this.#sealer = new Sealer({ ...options, pages: this.pages, isAlone: () => others().length === 0, onFatal })
+    this.reader = new SegmentReader(this.pages, (segment) => this.#sealer.reach(segment))
+    this.#pages = machine.streamTotals.pages
+    for (const { name, pages } of machine.segments()) this.pages.markWritten(name, pages)
+  }
+
+  /** The files are closed after the stop, which fails the calls that still run. */
+  readonly #onFatal = (error: unknown): void => {
+    if (!this.#stop.signal.aborted) this.#options.onFatal(error)
+  }
+
+  get isBehind(): boolean {
+    return this.#sealer.isBehind
+  }
+
+  /** Disk space that sealing needs before it frees any. */
+  get unsealedBytes(): number {
+    return this.#options.machine.streamTotals.tailBytes + this.#sealer.bytes
+  }
+
+  /** Compares the sizes of the files with the checkpoint. No page is read. */
+  start(): void {
+    const segments = this.#options.machine.segments()
+    if (segments.length === 0) return
+    this.#startUpkeep()
+    this.#checkSizes(segments).catch(this.#onFatal)
+  }
+
+  stop(): void {
+    this.#stop.abort()
+    this.#sealer.stop()
+    this.#stopSweeping?.()
+  }
+
+  seal(seal: Seal): void {
+    this.#startUpkeep()
+    this.#sealer.add(seal)
+  }
+
+  takeFreedBytes(): number {
+    const before = this.#pages
+    this.#pages = this.#options.machine.streamTotals.pages
+    return Math.max(0, before - this.#pages) * PAGE_BYTES
+  }
+
+  hold(): { isWritten(): boolean; release(): void } {
+    const segments = this.#options.machine.segments()
+    this.#held.add(segments)
+    return { isWritten: this.#sealer.barrier(), release: () => void this.#held.delete(segments) }
+  }
+
+  async fetch(segments: readonly Segment[], mark: SnapshotMark, signal: AbortSignal): Promise<boolean> {
+    const others = this.#othersIn(decodeMembership(mark.membership.data))
+    this.#staged = { index: mark.index, segments }
+    if (segments.length > 0) this.#startUpkeep()
+    const left = segments.values()
+    let isComplete = true
+    const pull = async () => {
+      for (const segment of left) if (!(await this.#copy(segment, others, signal))) isComplete = false
+    }
+    await Promise.all(Array.from({ length: PULLS_MAX }, pull))
+    return isComplete
+  }
+
+  restored(): void {
+    this.#sealer.clear()
+    this.takeFreedBytes()
+  }
+
+  checkpointed(): void {
+    this.#maySweep = true
+    this.#sweep().catch(this.#onFatal)
+  }
+
+  async answer({ name, index, page, count }: PagesQuery): Promise<FetchAnswer> {
+    const { files, isInstalling, machine } = this.#options
+    // A node that installs a checkpoint never applies the seal, so it gets the pages only from others.
+    const isFinal = isInstalling() || (machine.appliedIndex >= index && !this.#sealer.isPending(name, page + count))
+    const bytes = isSegmentName(name)
+      ? await files.read(name, page * PAGE_BYTES, count * PAGE_BYTES)
+      : new Uint8Array(0)
+    return { what: 'pages', isFinal, bytes }
+  }
+
+  #othersIn(membership: Membership | undefined): string[] {
+    const { voters = [], votersOutgoing = [], learners = [] } = membership ?? {}
+    const ids = new Set([...voters, ...votersOutgoing, ...learners].map(({ id }) => id))
+    return [...ids].filter((id) => id !== this.#options.own)
+  }
+
+  async #copy(segment: Segment, others: readonly string[], signal: AbortSignal): Promise<boolean> {
+    for (let page = this.pages.writtenOf(segment.name); page < segment.pages; page += FETCH_PAGES_MAX) {
+      const count = Math.min(FETCH_PAGES_MAX, segment.pages - page)
+      if (signal.aborted || !(await this.pages.copy(segment, page, count, others, signal))) return false
+      this.pages.markWritten(segment.name, page + count)
+    }
+    return true
+  }
+
+  async #checkSizes(segments: readonly Segment[]): Promise<void> {
+    for (const segment of segments) {
+      const pages = Math.floor((await this.#options.files.size(segment.name)) / PAGE_BYTES)
+      // The file may have been removed meanwhile.
+      if (pages >= segment.pages || this.pages.writtenOf(segment.name) === 0) continue
+      this.#options.logger.error('a segment of a stream is missing or too short', { name: segment.name })
+      this.pages.want(segment, pages, segment.pages)
+    }
+  }
+
+  /** A node without segments has no timers for them. */
+  #startUpkeep(): void {
+    const { clock, machine, random } = this.#options
+    const { signal } = this.#stop
+    if (this.#stopSweeping !== undefined || signal.aborted) return
+    this.#stopSweeping = every(clock, SWEEP_MS, () => this.#sweep().catch(this.#onFatal))
+    scrub({ clock, random, signal, pages: this.pages, segments: () => machine.segments() }).catch(this.#onFatal)
+  }
+
+  async #sweep(): Promise<void> {
+    const { files, machine, pinned } = this.#options
+    if (!this.#maySweep) return
+    if (!this.#isListed) {
+      this.#isListed = true
+      for (const name of (await files.names()).filter(isSegmentName)) this.pages.markWritten(name, 0)
+    }
+    if (this.#staged !== undefined && machine.appliedIndex >= this.#staged.index) this.#staged = undefined
+    const needed = [machine.segments(), [...pinned()], this.#staged?.segments ?? [], ...this.#held].flat()
+    const names = new Set(needed.map(({ name }) => name))
+    const unused = this.pages.names().filter((name) => !names.has(name) && !this.#sealer.isPending(name, Infinity))
+    await Promise.all(unused.map((name) => this.pages.remove(name)))
+  }
+}
