@@ -103,12 +103,13 @@ export type Socket = ClientSocket
 export type SocketHandlers = ClientSocketHandlers
 /** @deprecated Import `OpenClientSocket`. */
 export type OpenSocket = OpenClientSocket
-export type { PartitionStats, RetentionLimits } from '../wire/model/stream.ts'
+export type { GroupStats, PartitionStats, RetentionLimits } from '../wire/model/stream.ts'
 export type { AddVirtualHostOptions, RemoveVirtualHostOptions, VirtualHost } from './admin/virtual-hosts.ts'
 export type { AppendAck } from './publish/pending-items.ts'
 export type { TransactionOptions, TransactionResult } from './publish/pending-transaction.ts'
 export type { AppendOptions } from './publish/publish-options.ts'
 export type { Transaction } from './queue/transaction.ts'
+export type { Group, GroupLag, GroupOptions, SeekOptions, SeekResult } from './stream/group.ts'
 export type { ReadFrom, ReadOptions, StreamGap } from './stream/read-options.ts'
 export type { StreamReader } from './stream/reader.ts'
 export type { Retention, StreamStats } from './stream/stats.ts'

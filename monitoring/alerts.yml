@@ -174,6 +174,23 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: 'The queue {{ $labels.queue }} has been paused for more than an hour.'
+      - alert: MeshmqGroupLags
+        expr: max by (job, queue) (meshmq_group_lag_seconds) > 1800
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The group {{ $labels.queue }} is {{ $value | humanizeDuration }} behind its stream.'
+      - alert: MeshmqGroupBlocked
+        expr: max by (job, queue) (meshmq_group_blocked) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The group {{ $labels.queue }} is full of messages that wait for a key or a retry.'
+      - alert: MeshmqGroupMissedMessages
+        expr: max by (job, queue) (increase(meshmq_group_missed_total[15m])) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: 'Messages were removed from their stream before the group {{ $labels.queue }} took them.'
       - alert: MeshmqStreamsNearLimit
         expr: max by (job) (meshmq_stream_delayed_batches / meshmq_stream_delayed_batches_limit) >= 0.8
         for: 1m

@@ -24,6 +24,8 @@ export const FrameKind = {
   refusedPublish: 17,
   /** A log frame with a run of a schedule, which a leader proposes. A client may not send it. */
   fire: 18,
+  /** A log frame with messages of a segment for a group, which a leader proposes. A client may not send it. */
+  feed: 19,
   // client → node
   hello: 32,
   request: 33,

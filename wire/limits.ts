@@ -104,6 +104,11 @@ export const limits = {
   /** Bindings of one stream, and of all streams. */
   bindingsPerStreamMax: 1_024,
   streamBindingsMax: 8_192,
+  /** Groups of one stream, and of all streams. */
+  groupsPerStreamMax: 1_000,
+  groupsMax: 10_000,
+  /** Patterns in the `match` of a group. */
+  patternsPerGroupMax: 32,
   /** Delayed batches in all streams. A batch is up to 64 KiB of messages that were published together and are alike. */
   delayedBatchesMax: 500_000,
   /** The range of `segmentBytes` of a stream. The upper end is the default. */

@@ -6,7 +6,7 @@
 export interface Clock {
   /** Monotonic milliseconds. */
   now(): number
-  /** Milliseconds since 1970. Used only for the timestamps of requests and replies. */
+  /** Milliseconds since 1970. Used only for the timestamps of requests and replies, and for the lag of groups. */
   wallMs(): number
   /**
    * Calls `callback` once after `ms`. The returned function cancels the timer. A `periodic` timer belongs to a check that

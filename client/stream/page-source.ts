@@ -91,7 +91,11 @@ export class PageSource {
 }
 
 /** Throws if the start does not belong to this stream. */
-function startOffsets({ stream, partitions, offsetsAtTime }: StreamInfo, start: Start, source: string): number[] {
+export function startOffsets(
+  { stream, partitions, offsetsAtTime }: StreamInfo,
+  start: Start,
+  source: string,
+): number[] {
   if (start.kind === 'time') return [...offsetsAtTime!]
   if (start.kind !== 'after' && start.kind !== 'offset') {
     return partitions.map(({ first, next }) => (start.kind === 'first' ? first : next))

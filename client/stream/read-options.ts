@@ -58,7 +58,7 @@ export function readSettingsOf(options: ReadOptions = {}): ReadSettings {
   return { start: startOf(from), follow: flag('follow', follow, true), onGap, signal }
 }
 
-function startOf(from: ReadFrom): Start {
+export function startOf(from: ReadFrom): Start {
   if (from === 'first' || from === 'new') return { kind: from }
   if (isOptions(from) && Object.keys(from).length === 1) {
     if ('after' in from) return { kind: 'after', position: parsePosition(from.after) }

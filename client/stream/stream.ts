@@ -1,9 +1,10 @@
 /** The handle of a stream. The handle itself has no state. */
+
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import { limits } from '../../wire/limits.ts'
 import { checkPattern, checkStreamName } from '../../wire/model/name-checks.ts'
-import { type RetentionLimits, retentionProblem, STREAMS_VERSION, type StreamInfo } from '../../wire/model/stream.ts'
+import { type RetentionLimits, retentionProblem } from '../../wire/model/stream.ts'
 import { type CallOptions, signalOf } from '../base/abort.ts'
 import { defined, flag, integer, isOptions, rejectUnknown, type Settings } from '../base/options.ts'
 import type { Body } from '../message/message.ts'
@@ -11,9 +12,11 @@ import type { AppendAck } from '../publish/pending-items.ts'
 import type { AppendOptions } from '../publish/publish-options.ts'
 import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
 import type { Session } from '../session.ts'
+import { Group } from './group.ts'
 import { type ReadOptions, readSettingsOf } from './read-options.ts'
 import { Reader, type StreamReader } from './reader.ts'
 import { type Retention, type StreamStats, streamStatsOf } from './stats.ts'
+import { StreamCalls } from './stream-calls.ts'
 
 /** The settings for `stream.declare`. */
 export interface StreamOptions {
@@ -47,11 +50,13 @@ export class Stream<T = Body> {
   readonly name: string
   readonly #session: Session
   readonly #settings: Settings
+  readonly #calls: StreamCalls
 
   constructor(name: string, session: Session, settings: Settings) {
     this.name = name
     this.#session = session
     this.#settings = settings
+    this.#calls = new StreamCalls(name, session, settings)
   }
 
   /**
@@ -88,7 +93,7 @@ export class Stream<T = Body> {
     await this.#command({ type: 'unbindStream', stream: this.name, pattern }, options)
   }
 
-  /** Deletes the stream with all its messages, if it exists. Needs the permission `manage`. */
+  /** Deletes the stream with all its messages and groups, if it exists. Needs the permission `manage`. */
   async delete(options?: CallOptions): Promise<void> {
     await this.#command({ type: 'deleteStream', stream: this.name }, options)
   }
@@ -111,25 +116,18 @@ export class Stream<T = Body> {
   /** Returns the settings of the stream, and the offsets and sizes of its partitions. */
   async stats(options: StatsOptions = {}): Promise<StreamStats> {
     rejectUnknown('stats', options, STATS_OPTIONS)
-    const { signal } = options
-    const query = { name: this.name, consistent: flag('consistent', options.consistent, false) }
-    await this.#untilSupported(signal)
-    return streamStatsOf((await this.#session.requests.query('stream', query, { signal })) as StreamInfo)
+    const consistent = flag('consistent', options.consistent, false)
+    return streamStatsOf(await this.#calls.info({ consistent }, options.signal))
   }
 
-  /** Without a wait, the command keeps its place among the client's publishes. */
+  /** Returns the handle of a group, whose consumers share the messages of this stream. Nothing is sent until it is used. */
+  group(name: string): Group<T> {
+    if (typeof name !== 'string' || name === '') throw new MeshError('Validation', 'a group needs a name')
+    return new Group(this.name, name, this.#session, this.#settings)
+  }
+
   async #command(command: ControlCommand, options: CallOptions | undefined): Promise<void> {
-    const { machineVersion, publisher } = this.#session
-    const signal = signalOf(options)
-    checkStreamName(this.name)
-    const isSupported = machineVersion.isInForce(STREAMS_VERSION)
-    const leftMs = isSupported ? this.#settings.publishTimeoutMs : await this.#untilSupported(signal)
-    await publisher.command(command, leftMs, undefined, signal)
-  }
-
-  #untilSupported(signal: AbortSignal | undefined): Promise<number> {
-    checkStreamName(this.name)
-    return this.#session.machineVersion.until(STREAMS_VERSION, 'streams', this.#settings.publishTimeoutMs, signal)
+    await this.#calls.command(command, signalOf(options))
   }
 }
 

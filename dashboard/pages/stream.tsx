@@ -14,6 +14,7 @@ import { SECOND, usePoll } from '../poll.ts'
 import { linkTo, type Route } from '../route.ts'
 import { useClient } from '../session.ts'
 import { retentionText } from '../streams/retention-text.ts'
+import { StreamGroups } from '../streams/stream-groups.tsx'
 import { StreamMessages } from '../streams/stream-messages.tsx'
 
 const columns: readonly Column[] = [
@@ -55,7 +56,7 @@ function DeleteStream({ stream: { stream: name, messages, delayed } }: Pick<Stre
     location.hash = linkTo('streams')
     return `The stream ${name} is deleted.`
   }
-  const question = `Permanently deletes ${name} with ${counted(messages + delayed, 'message')}. Its readers fail.`
+  const question = `Permanently deletes ${name} with ${counted(messages + delayed, 'message')}, and its groups. Its readers fail.`
   return <Action label="Delete stream" isDangerous question={question} run={remove} />
 }
 
@@ -81,6 +82,7 @@ function Contents({ route, stream }: StreamProps) {
         <Detail label="Bindings">{bindings.length === 0 ? 'none' : <code>{bindings.join(' ')}</code>}</Detail>
         <Detail label="Oldest message">{oldest && <Time at={oldest} />}</Detail>
       </dl>
+      <StreamGroups stream={stream.stream} />
       <h2>Partitions</h2>
       <Partitions route={route} stream={stream} hasLinks={hasSeveral && mayRead} />
       <h2>{hasSeveral && mayRead ? `Messages of partition ${partition}` : 'Messages'}</h2>

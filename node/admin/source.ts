@@ -180,7 +180,18 @@ export interface StreamMetrics {
   readonly appended: number
 }
 
+export interface GroupMetrics {
+  /** The name of its queue. */
+  readonly name: string
+  readonly stream: string
+  readonly lag: number
+  readonly lagSeconds: number
+  readonly missed: number
+  readonly blocked: number
+}
+
 export interface StreamsMetrics {
+  readonly groups: readonly GroupMetrics[]
   /** `limits.partitionsMax` bounds their number. */
   readonly all: readonly StreamMetrics[]
   /** `limits.delayedBatchesMax` bounds them. */

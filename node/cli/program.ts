@@ -34,6 +34,7 @@ import { nameSources, nameSourcesOfUncaught } from './process/stack-traces.ts'
 import { addDefinitionCommands } from './queues/definitions.ts'
 import { addDlqCommands } from './queues/dlq.ts'
 import { addExchangeCommands } from './queues/exchange.ts'
+import { addGroupCommands } from './queues/group.ts'
 import { addMessageCommands } from './queues/message.ts'
 import { addQueueCommands } from './queues/queue.ts'
 import { addRouteCommand } from './queues/route.ts'
@@ -73,6 +74,7 @@ function createProgram(): Command {
   addMessageCommands(program)
   addDlqCommands(program)
   addStreamCommands(program)
+  addGroupCommands(program)
   addScheduleCommands(program)
   addExchangeCommands(program)
   addVhostCommands(program)

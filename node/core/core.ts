@@ -28,6 +28,7 @@ import { MembershipOperations } from '../members/membership-operations.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { MeshNode } from '../peers/ports.ts'
 import { Requests } from '../requests/requests.ts'
+import { Feeder } from '../streams/feeder.ts'
 import { Segments } from '../streams/segments.ts'
 import { DataLossGuard } from './data-loss-guard.ts'
 import type { NodeCoreOptions } from './options.ts'
@@ -44,6 +45,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
   readonly group: Group
   readonly dataLossGuard: DataLossGuard
   readonly segments: Segments
+  readonly feeder: Feeder
   readonly checkpointing: Checkpointing
   readonly backups: BackupSource
   readonly machineUpgrade: MachineUpgrade
@@ -83,6 +85,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       onFatal: this.#onFatal,
     })
     this.segments = this.#makeSegments()
+    this.feeder = this.#makeFeeder()
     this.checkpointing = this.#makeCheckpointing()
     this.backups = this.#makeBackups()
     this.machineUpgrade = this.#makeMachineUpgrade()
@@ -158,6 +161,19 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       pinned: () => this.checkpointing.pinnedSegments(),
       isInstalling: () => this.checkpointing.installing !== undefined,
       onProgress: () => driver.resume(),
+    })
+  }
+
+  #makeFeeder(): Feeder {
+    const { machine, proposer } = this.group
+    return new Feeder({
+      clock: this.#options.clock,
+      group: GROUP.id,
+      machine,
+      reader: this.segments.reader,
+      space: this.space,
+      propose: (frame) => proposer.gather(frame),
+      onFatal: this.#onFatal,
     })
   }
 

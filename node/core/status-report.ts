@@ -271,7 +271,7 @@ export class StatusReporter implements AdminSource, StatusReport {
         diskFull: disk.isFull,
       },
       state: group.registered
-        ? { ...stateMetrics(machine, gateway), schedules, streams: streamsMetrics(machine) }
+        ? { ...stateMetrics(machine, gateway), schedules, streams: streamsMetrics(machine, group.wallNow()) }
         : undefined,
       traffic: trafficMetrics(gateway),
       connections: gateway.connections,
@@ -294,7 +294,7 @@ function trafficMetrics({ congested, connections, sessions, traffic }: Gateway):
   return { received, confirmed, refused, deadLettered, clients }
 }
 
-function streamsMetrics(machine: Machine): StreamsMetrics {
+function streamsMetrics(machine: Machine, nowMs: number): StreamsMetrics {
   const all = machine.streams().map(({ stream, partitions, delayed }) => ({
     name: stream,
     messages: messageCount(partitions),
@@ -303,7 +303,17 @@ function streamsMetrics(machine: Machine): StreamsMetrics {
     appended: partitions.reduce((sum, { next }) => sum + next, 0),
   }))
   const { delayedRuns, segments, pages } = machine.streamTotals
-  return { all, delayedBatches: delayedRuns, segments, segmentBytes: pages * PAGE_BYTES }
+  const groups = Array.from(machine.groups(), ({ queue, stream, lag, oldestMs = nowMs, missed, isBlocked }) => {
+    return {
+      name: queue,
+      stream,
+      lag,
+      lagSeconds: Math.max(0, nowMs - oldestMs) / 1000,
+      missed,
+      blocked: Number(isBlocked),
+    }
+  })
+  return { all, groups, delayedBatches: delayedRuns, segments, segmentBytes: pages * PAGE_BYTES }
 }
 
 function stateMetrics(machine: Machine, { listings }: Gateway): StateMetrics<QueueSummary> {

@@ -239,6 +239,7 @@ export class Gateway implements ClientEffects {
       case 'failsOften':
       case 'scheduleChanged':
       case 'seal':
+      case 'feedable':
         return
       case 'streamChanged':
         return this.#queries.streams.wake(effect.stream)

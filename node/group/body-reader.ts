@@ -9,7 +9,14 @@ import type { OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import type { HandlerError } from '../../wire/frames/error-table.ts'
 import { settleFailure } from '../../wire/frames/settle.ts'
 import { deliveredDestination } from '../../wire/model/destination.ts'
-import { entryWallMs, positionFrame, positionMessage, StoredFrame, TRANSACTION_ERRORS_AT } from '../machine/index.ts'
+import {
+  entryWallMs,
+  lastOfTrailer,
+  positionFrame,
+  positionMessage,
+  StoredFrame,
+  TRANSACTION_ERRORS_AT,
+} from '../machine/index.ts'
 import { READ_BYTES_MAX, ReadAhead } from './read-ahead.ts'
 
 /** The maximum number of bytes of entries that are cached after a read, for consumers that follow close behind. */
@@ -198,7 +205,7 @@ export class MessageReader {
     return {
       session: logHeader.session(view, at),
       sequence: logHeader.sequence(view, at) + i,
-      wallMs: entryWallMs(view),
+      wallMs: logHeader.kind(view, at) === FrameKind.feed ? lastOfTrailer(view, at) : entryWallMs(view),
       topic,
       attempt,
       message: messages.message(row),

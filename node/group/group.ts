@@ -151,6 +151,7 @@ export class Group implements StateMachine {
       this.#clusterClock.refresh()
       this.proposer.checkClock()
       this.#schedules.check()
+      this.#node.feeder.check()
       this.driver.shrinkCache()
     })
   }
@@ -252,6 +253,7 @@ export class Group implements StateMachine {
     this.#endChecks()
     this.#failureDetector.stop()
     this.#schedules.stop()
+    this.#node.feeder.stop()
     this.proposer.end()
     this.driver.stop()
   }
@@ -334,8 +336,10 @@ export class Group implements StateMachine {
       this.#watchTimers()
       this.#failureDetector.start()
     } else if (!change.established) this.#failureDetector.stop()
-    if (change.role !== 'leader' || !change.established) this.#schedules.stop()
-    else if (!former.established) this.#schedules.start()
+    for (const task of [this.#schedules, this.#node.feeder]) {
+      if (change.role !== 'leader' || !change.established) task.stop()
+      else if (!former.established) task.start()
+    }
     this.#node.checkpointing.leaderChanged(change.leader)
     this.#node.readiness.onRole(change)
   }
@@ -361,6 +365,7 @@ export class Group implements StateMachine {
     gateway.perform(effect)
     requests.perform(effect)
     if (effect.type === 'seal') this.#node.segments.seal(effect)
+    if (effect.type === 'feedable') this.#node.feeder.wake(effect.queue)
     if (effect.type === 'scheduleChanged') this.#schedules.wake()
     if (effect.type === 'bootRefused') this.#bootRefused(effect)
     // Only the leader logs this, to avoid duplicates.

@@ -10,6 +10,7 @@ export interface GroupNode {
   readonly requests: SessionWatcher
   readonly checkpointing: CheckpointKeeper
   readonly segments: SealWriter
+  readonly feeder: GroupFeeder
   readonly readiness: GroupObserver
   readonly dataLossGuard: DoubtKeeper
   readonly machineUpgrade: VersionRegister
@@ -47,6 +48,17 @@ export interface SealWriter {
   seal(seal: Seal): void
   /** So many seals wait for the disk that no entry may be applied. The callee calls `RaftDriver.resume` afterwards. */
   readonly isBehind: boolean
+}
+
+/** `Feeder`: proposes messages from segments for the groups of streams. */
+export interface GroupFeeder {
+  /** This node leads, and its machine has caught up. */
+  start(): void
+  stop(): void
+  /** Looks at all groups, for feeds that have had no effect. Call about once a second. */
+  check(): void
+  /** The group with this id has changed. */
+  wake(id: number): void
 }
 
 /** `none`: not added yet, or removed. */

@@ -2,7 +2,7 @@
  * The frames that wait for the leader's log. Each session's frames keep their order. Large frames, which the log
  * accepts one or two at a time, wait in a separate list. This avoids head-of-line blocking of other sessions.
  */
-import { logHeader, viewOf } from '../../wire/frame.ts'
+import { FrameKind, logHeader, viewOf } from '../../wire/frame.ts'
 import { limits } from '../../wire/limits.ts'
 
 /** A large frame that has waited this long has priority over all others, milliseconds. */
@@ -91,7 +91,7 @@ function drainList(
   return from
 }
 
-/** Commands of nodes belong to no session. */
+/** Commands of nodes belong to no session. Feeds keep their order as if they had one of their own. */
 function sessionOf(frame: Uint8Array): number {
-  return logHeader.session(viewOf(frame), 0)
+  return frame[0] === FrameKind.feed ? -1 : logHeader.session(viewOf(frame), 0)
 }

@@ -13,6 +13,7 @@ import { byOrder, isBehind, type MessageRun } from './backlog/order-key.ts'
 import { AGE_CHECK_MS_MIN } from './base/constants.ts'
 import type { Timer } from './base/timers.ts'
 import { hasCredit, isDispatchable } from './delivery/dispatch.ts'
+import { canRefill } from './delivery/groups.ts'
 import { lackOfQueue, mayRespond } from './routing/authorize.ts'
 import { findRoute } from './routing/route.ts'
 import { ringsOf } from './state/consumer-ring.ts'
@@ -558,6 +559,21 @@ export const invariants: readonly Invariant[] = [
       }
       if (JSON.stringify(totals) !== JSON.stringify(streamTotals)) yield `the totals ${JSON.stringify(streamTotals)}`
       if (bindings !== streamBindings.size) yield `${bindings} bindings`
+    },
+  },
+  {
+    number: 33,
+    sentence: "a group's cursor is in its stream, and a group that could deliver more from the tail is dirty",
+    *violations(state) {
+      const listed = [...state.streams.values()].reduce((sum, { groups }) => sum + groups.size, 0)
+      if (listed !== state.groups.size) yield `${listed} groups in the streams`
+      for (const group of state.groups.values()) {
+        const { queue, stream, cursor } = group
+        const isKnown =
+          state.queues.get(queue.name)?.group === group && state.streams.get(stream.name)?.groups.has(group)
+        const isBeyond = cursor.offsets.some((offset, number) => offset > stream.partitions[number]!.next)
+        if (!isKnown || isBeyond || (!queue.isDirty && canRefill(state, group))) yield `the group '${queue.name}'`
+      }
     },
   },
 ]

@@ -20,9 +20,10 @@ import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { MessageState } from '../../wire/model/queued-message.ts'
 import type { QuotaUsage } from '../../wire/model/quotas.ts'
 import type { ScheduleProblem } from '../../wire/model/schedule.ts'
-import type { StreamCursor, StreamInfo } from '../../wire/model/stream.ts'
+import type { GroupStats, StreamCursor, StreamInfo } from '../../wire/model/stream.ts'
 import { applyControl } from './apply/control.ts'
 import { continueWork } from './apply/deferred-work.ts'
+import { applyFeed } from './apply/feed.ts'
 import { applyFire } from './apply/fire.ts'
 import { applyNodeCommand } from './apply/node-commands.ts'
 import { applyPublish, applyRefusedPublish } from './apply/publish.ts'
@@ -38,6 +39,7 @@ import { hashState } from './checkpoint/state-hash.ts'
 import { keepsDeadLetters } from './commands/rights.ts'
 import { createDeadLetterQueue } from './delivery/dead-letters.ts'
 import { dispatch } from './delivery/dispatch.ts'
+import { refillGroups } from './delivery/groups.ts'
 import { settleArrivals } from './delivery/overflow.ts'
 import { applyTtl } from './delivery/ttl.ts'
 import { DryRun } from './dry-run.ts'
@@ -53,6 +55,7 @@ import { definitionsOf } from './queries/definitions.ts'
 import { exchangeRows, exchangeState, infoOf } from './queries/exchanges.ts'
 import { type Destinations, destinationsOf, type ExchangeMessage } from './queries/explain-route.ts'
 import { findCopies, type MessageCopy } from './queries/find.ts'
+import { type FeedPlan, groupStatsOf, planFeed } from './queries/groups.ts'
 import { holdingsOf, type InFlightMessage } from './queries/in-flight.ts'
 import { type ListCursor, type ListedCopy, listCopies } from './queries/list.ts'
 import { type DeadLetterFilter, type PeekedMessages, peek } from './queries/peek.ts'
@@ -128,6 +131,7 @@ export class Machine {
     }
     dispatch(context)
     settleArrivals(context)
+    refillGroups(context)
     endWaits(context)
     for (const [reason, count] of context.deaths ?? []) context.effects.push({ type: 'deadLettered', reason, count })
     return context.effects
@@ -448,6 +452,28 @@ export class Machine {
     return planRead(stream, cursor, bytesMax, countMax)
   }
 
+  /** The ids of the queues of all groups. */
+  groupIds(): IterableIterator<number> {
+    return this.#state.groups.keys()
+  }
+
+  /** All groups, in the order in which they were made. Groups may come and go while they are listed. */
+  *groups(): IterableIterator<GroupStats & { readonly queue: string }> {
+    for (const group of this.#state.groups.values())
+      yield { queue: group.queue.name, ...groupStatsOf(this.#state, group) }
+  }
+
+  /** Undefined if the group needs no feed now. */
+  planFeed(id: number): FeedPlan | undefined {
+    const group = this.#state.groups.get(id)
+    return group && planFeed(this.#state, group)
+  }
+
+  cursorOf(id: number, partition: number): { readonly revision: number; readonly offset: number } | undefined {
+    const cursor = this.#state.groups.get(id)?.cursor
+    return cursor && { revision: cursor.revision, offset: cursor.offsetOf(partition) }
+  }
+
   get scheduleCount(): number {
     return this.#state.schedules.size
   }
@@ -609,12 +635,15 @@ export class Machine {
       if (isOurs) applyNodeCommand(context, data, view, at, length)
       return
     }
+    if (kind === FrameKind.feed && context.state.rules.hasStreams) {
+      if (isOurs) applyFeed(context, data, view, at)
+      return
+    }
     const epoch = logHeader.epoch(view, at)
     const session = context.state.sessions.get(logHeader.session(view, at))
     const to = session === undefined ? undefined : currentAttachment(session)
     if (session === undefined || to === undefined || to.epoch !== epoch) {
-      if (kind === FrameKind.fire && isOurs && context.state.rules.hasSchedules)
-        applyFire(context, data, view, at, length)
+      if (kind === FrameKind.fire && isOurs && context.state.rules.hasSchedules) applyFire(context, data, view, at)
       else context.effects.push({ type: 'staleFrame', session: logHeader.session(view, at), epoch })
       return
     }

@@ -126,6 +126,7 @@ class Scene {
       router: this.router,
       membership: { clusterId: 'k3x9q2ab.rest', voters: [], votersOutgoing: [], learners: [] },
       barrier: () => expect.unreachable(),
+      isAlone: true,
       wallNow: () => 0,
       get registered() {
         return isRegistered()

@@ -298,3 +298,26 @@ tests:
         exp_alerts:
           - exp_labels: { severity: warning, job: orders }
             exp_annotations: { summary: 'The cluster orders has refused 40 logins in 5 minutes.' }
+  - interval: 15s
+    input_series:
+      - { series: 'meshmq_group_lag_seconds{job="orders",instance="n1",queue="s.slow"}', values: '3600x40' }
+      - { series: 'meshmq_group_lag_seconds{job="orders",instance="n1",queue="s.fast"}', values: '1800x40' }
+      - { series: 'meshmq_group_blocked{job="orders",instance="n1",queue="s.slow"}', values: '1x40' }
+      - { series: 'meshmq_group_missed_total{job="orders",instance="n1",queue="s.slow"}', values: '0x10 5x30' }
+      - { series: 'meshmq_group_missed_total{job="orders",instance="n1",queue="s.fast"}', values: '7x40' }
+    alert_rule_test:
+      - alertname: MeshmqGroupLags
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: orders, queue: s.slow }
+            exp_annotations: { summary: 'The group s.slow is 1h 0m 0s behind its stream.' }
+      - alertname: MeshmqGroupBlocked
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: orders, queue: s.slow }
+            exp_annotations: { summary: 'The group s.slow is full of messages that wait for a key or a retry.' }
+      - alertname: MeshmqGroupMissedMessages
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: orders, queue: s.slow }
+            exp_annotations: { summary: 'Messages were removed from their stream before the group s.slow took them.' }

@@ -18,7 +18,7 @@ import type { MessageHandle, RememberedId } from '../model/queued-message.ts'
 import type { QuotaChanges } from '../model/quotas.ts'
 import type { DeniedPatterns, UserRights } from '../model/rights.ts'
 import type { ScheduleDefinition } from '../model/schedule.ts'
-import type { RetentionLimits } from '../model/stream.ts'
+import type { GroupStart, RetentionLimits } from '../model/stream.ts'
 import { decode, encode } from '../values/msgpack.ts'
 import type { DeathReason } from './deliver.ts'
 
@@ -171,6 +171,16 @@ export type ControlCommand =
   | { readonly type: 'bindStream'; readonly stream: string; readonly pattern: string }
   | { readonly type: 'unbindStream'; readonly stream: string; readonly pattern: string }
   | { readonly type: 'deleteStream'; readonly stream: string }
+  /** Creates a group of the stream, or changes it. `queue` is the name of its queue, and `settings` are as in `configureQueue`. */
+  | ({
+      readonly type: 'declareGroup'
+      readonly stream: string
+      readonly queue: string
+      readonly settings?: FixedSettings & SettingChanges
+      readonly match?: readonly string[] | undefined
+    } & GroupStart)
+  /** Result: { before, after }, the lag of the group. */
+  | ({ readonly type: 'seekGroup'; readonly queue: string; readonly dryRun?: boolean } & GroupStart)
   /** Creates or replaces a schedule. Only a changed rule moves its next due time. */
   | ({ readonly type: 'setSchedule' } & ScheduleDefinition)
   /** Result: { count }, 1 if the schedule existed and else 0. */

@@ -1,4 +1,5 @@
 /** The statistics of a queue that the state machine produces and the SDK returns. */
+import type { GroupStats } from './stream.ts'
 
 export interface BaseQueueStats {
   /** The name of the queue. */
@@ -19,4 +20,6 @@ export interface BaseQueueStats {
   readonly paused?: boolean
   /** When a pause ends by itself, in milliseconds since 1970. */
   readonly resumesAtMs?: number
+  /** Only if the queue is a group of a stream. `ready` then counts only the messages that it has taken from the stream. */
+  readonly group?: GroupStats
 }

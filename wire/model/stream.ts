@@ -59,6 +59,34 @@ export interface StreamInfo {
   readonly offsetsAtTime?: readonly number[]
 }
 
+/** Where the cursor of a group is put. */
+export interface GroupStart {
+  /** Default `'first'`. Partitions beyond a list of offsets begin at 0. */
+  readonly start?: 'first' | 'new' | readonly number[]
+  /** With offsets: the identity of the stream that they are from. */
+  readonly identity?: string
+  /** With offsets: one that the retention has removed stands for the oldest that is left. */
+  readonly orLater?: boolean
+}
+
+/** The place of a group in its stream. */
+export interface GroupStats {
+  /** The name of the stream. */
+  readonly stream: string
+  /** The patterns of the topics that the group takes, sorted. Empty: all. */
+  readonly match: readonly string[]
+  /** The messages that the group has still to deliver, without those in flight. With `match` it is an upper bound. */
+  readonly lag: number
+  /** About when the oldest of them was stored, in milliseconds since 1970. Undefined if there is none but retries. */
+  readonly oldestMs?: number
+  /** The messages that were removed or lost before the group took them. With `match` it is an upper bound. */
+  readonly missed: number
+  /** For each partition, the next offset that the group will take into its queue. */
+  readonly offsets: readonly number[]
+  /** True while the group takes no more, because all that it holds waits for a key or a retry. */
+  readonly isBlocked: boolean
+}
+
 /** In a `StreamCursor`, the oldest offset that the partition has at the time of the read. */
 export const OLDEST_OFFSET = -1
 

@@ -121,3 +121,8 @@ export function collectMembers(text: string, previous: Readonly<Record<string, s
   }
   return members
 }
+
+/** For a repeatable option whose values may have commas. */
+export function collect(text: string, previous: readonly string[] = []): string[] {
+  return [...previous, text]
+}

@@ -1,17 +1,14 @@
 /** `meshmq stream read`: prints the messages of a stream, which keeps them. */
-import { type Command, Option } from 'commander'
-import type { Client, ReadFrom, StreamMessage } from '../../../client/index.ts'
+import type { Command } from 'commander'
+import type { Client, StreamMessage } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { addSessionOptions, type SessionOptions, withStoppableClient } from '../connect/connect.ts'
 import { printHint } from '../io/output.ts'
-import { collectList, parseInteger, parseTime } from '../io/parse.ts'
+import { parseInteger } from '../io/parse.ts'
 import { addPrintOptions, type PrintOptions, printStreamMessage } from '../io/print-message.ts'
+import { addStartOptions, type StartOptions, startOf } from '../io/stream-start.ts'
 
-interface ReadCommandOptions extends SessionOptions, PrintOptions {
-  readonly from?: 'first' | 'new'
-  readonly offset?: readonly number[]
-  readonly time?: Date
-  readonly after?: string
+interface ReadCommandOptions extends SessionOptions, PrintOptions, StartOptions {
   readonly follow?: boolean
   readonly max?: number
 }
@@ -21,19 +18,7 @@ export function addReadCommand(stream: Command): void {
     .command('read')
     .description('print the messages of a stream; the stream keeps them')
     .argument('<name>', 'name of the stream')
-  const starts = [
-    new Option('--from <start>', 'begin at the oldest message (default), or wait for new ones').choices([
-      'first',
-      'new',
-    ]),
-    new Option('--offset <n,…>', 'begin at this offset; one for each partition').argParser(parseOffsets),
-    new Option('--time <time>', 'begin at this time, such as 2027-01-31T09:00').argParser(parseTime),
-    new Option('--after <position>', 'begin after the message with this position, which --json prints'),
-  ]
-  for (const start of starts) {
-    command.addOption(start.conflicts(starts.filter((other) => other !== start).map((other) => other.name())))
-  }
-  command
+  addStartOptions(command, 'begin at the oldest message (default), or wait for new ones')
     .option('-f, --follow', 'wait for new messages at the end')
     .option('--max <n>', 'exit after this many messages', parseInteger(1))
   addPrintOptions(
@@ -56,16 +41,6 @@ Bodies are printed as by 'meshmq sub'.`,
   command.action((name: string, options: ReadCommandOptions) =>
     withStoppableClient(options, (client, stop) => printMessages(client, name, options, stop)),
   )
-}
-
-function parseOffsets(text: string): number[] {
-  return collectList(text).map(parseInteger(0))
-}
-
-function startOf({ from = 'first', offset, time, after }: ReadCommandOptions): ReadFrom {
-  if (offset !== undefined) return { offset }
-  if (time !== undefined) return { time }
-  return after === undefined ? from : { after }
 }
 
 /** A signal is the normal end of a reader that follows. It interrupts any other one, whose output is incomplete. */

@@ -6,7 +6,7 @@ import { addSessionOptions, type SessionOptions, withClient } from '../connect/c
 import { confirm } from '../io/confirm.ts'
 import { nameMatches } from '../io/name-pattern.ts'
 import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
-import { parseInteger } from '../io/parse.ts'
+import { collect, parseInteger } from '../io/parse.ts'
 import { formatSize, parseSize } from '../io/size.ts'
 import { addAppendCommand } from '../messages/publish.ts'
 import { addReadCommand } from '../messages/read.ts'
@@ -39,7 +39,7 @@ export function addStreamCommands(program: Command): void {
   addReadOptions(info).action(showStream)
   const declare = addRetentionOptions(named('declare', 'create a stream, or add to it'))
     .alias('create')
-    .option('--bind <pattern>', 'store the messages whose topic matches; repeatable', collectPattern)
+    .option('--bind <pattern>', 'store the messages whose topic matches; repeatable', collect)
     .option('--partitions <n>', 'number of partitions (default: 1)', parseInteger(1, limits.partitionsMax))
     .option('--segment-bytes <size>', 'size of a segment file, from 16KiB to 128MiB (default: 128MiB)', parseSize)
     .addHelpText(
@@ -87,10 +87,6 @@ Examples:
   $ meshmq stream ls
   $ meshmq stream read orders --follow`,
   )
-}
-
-function collectPattern(pattern: string, previous: readonly string[] = []): string[] {
-  return [...previous, pattern]
 }
 
 async function listStreams(pattern: string | undefined, options: Flags): Promise<void> {

@@ -116,7 +116,9 @@ export function has({ first, count }: SentFrame, sequence: number): boolean {
   return sequence >= first && sequence < first + count
 }
 
-/** Returns the frames in which these sessions or schedules have published. */
+const KINDS_WITH_MESSAGES: readonly number[] = [FrameKind.publish, FrameKind.fire, FrameKind.feed]
+
+/** Returns the frames with messages of these sessions or schedules. */
 export function framesOf(entry: Entry, sessions: ReadonlySet<number>): SentFrame[] {
   const frames: SentFrame[] = []
   if (entry.type !== EntryType.command) return frames
@@ -124,10 +126,10 @@ export function framesOf(entry: Entry, sessions: ReadonlySet<number>): SentFrame
   for (const frame of StoredFrame.all(entry.data, view)) {
     const { at, number } = frame
     const [kind, session] = [logHeader.kind(view, at), logHeader.session(view, at)]
-    if ((kind !== FrameKind.publish && kind !== FrameKind.fire) || !sessions.has(session)) continue
+    if (!KINDS_WITH_MESSAGES.includes(kind) || !sessions.has(session)) continue
     const first = logHeader.sequence(view, at)
     // A leader proposes a schedule's run only after it has applied the previous one.
-    const seen = kind === FrameKind.fire ? first - 1 : logHeader.seen(view, at)
+    const seen = kind === FrameKind.publish ? logHeader.seen(view, at) : first - 1
     frames.push({ session, seen, entry, frame: number, first, count: frame.numbersEnd })
   }
   return frames

@@ -4,7 +4,8 @@
  *
  * A publisher's frame may be in the log more than once, and the queue refers to the one that took effect. A binary
  * search usually finds that one. Otherwise the entries that the queue refers to are scanned, a part in each query. The
- * search for a message ends at a frame in which its publisher says that it has seen the outcome.
+ * search for a message ends at a frame in which its publisher says that it has seen the outcome, unless there are
+ * streams: a feed puts a message into the log again.
  */
 import { MeshError } from '../../../wire/errors.ts'
 import type { Query } from '../../../wire/frames/session.ts'
@@ -134,7 +135,7 @@ async function scan({ machine, bodies, clock }: MessageSource, name: string, pro
       for (const id of ids) {
         if (id.session !== sent.session) continue
         if (has(sent, id.sequence)) candidates.push(candidateOf(id, sent))
-        else if (sent.seen >= id.sequence) ids = ids.filter((each) => each !== id)
+        else if (sent.seen >= id.sequence && machine.streamCount === 0) ids = ids.filter((each) => each !== id)
       }
     }
     from = nextFrom((entries.at(-1)?.index ?? progress.to) + 1)

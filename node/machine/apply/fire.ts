@@ -11,9 +11,9 @@ import { routeOfSchedule } from '../routing/schedules.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Schedule } from '../state/schedules.ts'
 
-export function applyFire(context: ApplyContext, bytes: Uint8Array, view: DataView, at: number, length: number): void {
+export function applyFire(context: ApplyContext, bytes: Uint8Array, view: DataView, at: number): void {
   const { schedules } = context.state
-  const firing = readFireFrame(bytes, view, at, length)
+  const firing = readFireFrame(bytes, view, at)
   const schedule = firing && schedules.withId(firing.id)
   if (firing === undefined || schedule === undefined || !isCurrent(firing, schedule)) return
   const { published, isSkipped } = firing

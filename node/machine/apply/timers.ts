@@ -7,12 +7,13 @@
  */
 
 import { Deque } from '../../../wire/collections/deque.ts'
-import { TIMER_RUN_MAX } from '../base/constants.ts'
+import { FEED_WAIT_MS, TIMER_RUN_MAX } from '../base/constants.ts'
 import type { Timer, Timers } from '../base/timers.ts'
 import { expire, routeDeferred } from '../delivery/dead-letters.ts'
 import { enqueueScheduled } from '../delivery/deliver-at.ts'
 import { endReservation, hasExpired, markDirty } from '../delivery/dispatch.ts'
 import { enqueueDelayed } from '../delivery/enqueue.ts'
+import { needsFeed } from '../delivery/groups.ts'
 import { dropFrom, isOverLimit } from '../delivery/overflow.ts'
 import { resumeQueue } from '../delivery/pause.ts'
 import { continueRedrive } from '../delivery/redrive.ts'
@@ -172,6 +173,11 @@ export function endWaits(context: ApplyContext): void {
     if (work.size > 0 || dirtyQueues.size > 0) return
     const { id, session, queue } = wait.due
     left--
+    // The queue of a group is not empty while a feed is on its way.
+    if (queue.group !== undefined && !queue.backlog.hasNext && needsFeed(state, queue.group)) {
+      waits.set(wait, timeMs + FEED_WAIT_MS)
+      continue
+    }
     if (queue.backlog.dueMs <= timeMs || queue.backlog.scheduledMs <= clockMs || hasExpired(state, queue)) {
       if (!isShared) return
       waits.set(wait, timeMs + 1)

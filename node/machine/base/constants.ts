@@ -113,3 +113,24 @@ export const ALL_TAILS_BYTES_MAX = 256 * 1024 * 1024
 
 /** With this many segments in all streams, further ones get the largest size, whatever `segmentBytes` says. */
 export const SMALL_SEGMENTS_MAX = 50_000
+
+/** Limits of the messages that a group has taken from its stream and that are not in flight. */
+export const GROUP_MESSAGES_MAX = 100_000
+export const GROUP_BYTES_MAX = 64 * 1024 * 1024
+
+/** A refill ends with the run that reaches this many messages, so that one `receive` can get its maximum. */
+export const REFILL_MESSAGES = 1_000
+
+/** The runs that one refill may visit, and all refills of one entry. Matching a topic counts once for each pattern. */
+export const REFILL_WORK_MAX = 2_048
+export const REFILL_WORK_PER_ENTRY_MAX = 16_384
+
+/** The leader feeds a group that has ready messages until it holds this much. */
+export const FEED_AHEAD_MESSAGES = 20_000
+export const FEED_AHEAD_BYTES = 8 * 1024 * 1024
+
+/** A receive that has timed out waits this much longer each time that it finds a feed on its way. */
+export const FEED_WAIT_MS = 100
+
+/** A seek ends at most this many deliveries. */
+export const SEEK_IN_FLIGHT_MAX = 16_384

@@ -33,6 +33,7 @@ import {
 import { DedupRows } from './dedup-ids.ts'
 import { captureExchanges } from './exchanges.ts'
 import { CHECKPOINT_VERSION, inSectionOrder, Section } from './format.ts'
+import { captureGroups } from './groups.ts'
 import { MessageColumnWriter } from './message-columns.ts'
 import { HeapRows, KeyedRows, OpenRows, OutcomeRows, ReadyRows, type Rows, TableRows } from './rows.ts'
 import { captureSchedules } from './schedules.ts'
@@ -90,6 +91,7 @@ export class Capture {
       ...this.#dedupRows(),
       this.#levelRows(),
       ...captureStreams(state, references),
+      ...captureGroups(state),
     ])
   }
 

@@ -224,6 +224,7 @@ export const storedQueues = stored<Queue>()(
     'isDirty',
     'length',
     'deadLetterOf',
+    'group',
     'exclusiveConsumers',
     'idleExpiry',
   ],

@@ -84,6 +84,8 @@ export const Section = {
   segments: 79,
   streamRuns: 77,
   delayedStreamRuns: 78,
+  groups: 80,
+  groupOffsets: 81,
   /** The last section. It has the number of chunks, this one included, and the number of rows before it. */
   end: 19,
 } as const

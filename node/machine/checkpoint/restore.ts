@@ -46,6 +46,7 @@ import {
 import { restoreDedupIds } from './dedup-ids.ts'
 import { restoreBinding, restoreExchange, restoreExchangeOptions, restoreVirtualHost } from './exchanges.ts'
 import { CHECKPOINT_VERSION, CheckpointFormatError, type ChunkReader, Section } from './format.ts'
+import { restoreGroup, restoreGroupOffset } from './groups.ts'
 import { MessageColumnReader, type MessageColumns } from './message-columns.ts'
 import { restoreSchedule } from './schedules.ts'
 import { StreamRestoration } from './streams.ts'
@@ -158,6 +159,10 @@ export class Restoration {
         return this.#streams.binding(from)
       case Section.partitions:
         return this.#streams.partition(from)
+      case Section.groups:
+        return restoreGroup(this.state, from)
+      case Section.groupOffsets:
+        return restoreGroupOffset(this.state, from)
       case Section.segments:
         return this.#streams.segment(from)
       case Section.handedOver:

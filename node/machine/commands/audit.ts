@@ -47,6 +47,7 @@ const laterChanges: readonly CommandType[] = [
   'setRetention',
   'unbindStream',
   'deleteStream',
+  'seekGroup',
 ]
 /** The field that names what a command is about, where this is not `queue`. */
 const subjects: ReadonlyMap<unknown, string> = new Map<CommandType, string>([
@@ -108,7 +109,8 @@ function reportRule(state: State, session: Session, fields: Fields): ReportRule 
   const isAboutQueue = action === 'unbindExchange' || !subjects.has(action)
   const queue = isAboutQueue && typeof fields.queue === 'string' ? fields.queue : ''
   const isListed = changes.includes(action) || removals.includes(action) || laterChanges.includes(action)
-  if (!isListed || isTemporary(state, session, queue)) return (code) => code === 'Forbidden'
+  const isDryRun = action === 'seekGroup' && fields.dryRun === true
+  if (!isListed || isDryRun || isTemporary(state, session, queue)) return (code) => code === 'Forbidden'
   // Applications declare their queues and schedules, and remove old bindings at each start. Only a change or a rejection is reported.
   if (action === 'configureQueue') {
     const hasChanged = watchSettings(state, queue)

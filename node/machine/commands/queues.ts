@@ -13,6 +13,7 @@ import {
 import { limitOf } from '../base/rules.ts'
 import { settingText } from '../base/setting-text.ts'
 import { markDirty } from '../delivery/dispatch.ts'
+import { moveCursor } from '../delivery/groups.ts'
 import { pauseQueue, resumeQueue } from '../delivery/pause.ts'
 import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
 import { applySettings } from '../lifecycle/apply-settings.ts'
@@ -27,6 +28,7 @@ import {
   releaseDeadLetterQueue,
   unbind,
 } from '../lifecycle/queues.ts'
+import { unreadFrom } from '../queries/groups.ts'
 import { countsOf } from '../queries/stats.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
@@ -194,7 +196,19 @@ export const countMessages = onQueue(({ state }, queue) => {
   return { result: countsOf(queue) }
 })
 
-export const dropMessages = onQueue((context, queue) => ({ result: purgeQueue(context.state, queue) }))
+/** A group also passes over the messages that it has not taken yet. They count as ready ones. */
+export const dropMessages = onQueue(({ state }, queue) => {
+  const { group } = queue
+  const { ready, delayed } = purgeQueue(state, queue)
+  if (group === undefined) return { result: { ready, delayed } }
+  const unread = unreadFrom(group.stream, group.cursor.offsets)
+  moveCursor(
+    state,
+    group,
+    group.stream.partitions.map(({ next }) => next),
+  )
+  return { result: { ready: ready + unread, delayed } }
+})
 
 export const pause = onQueue(({ state }, queue, _session, { forMs }) => {
   if (forMs !== undefined && !isIn(forMs, limits.ageMsMax)) return invalid(`forMs is not from 1 to ${limits.ageMsMax}`)

@@ -89,6 +89,13 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   unbindStream: useStream,
   setRetention: (state, session, fields) => lack(state, session, 'manage') && useStream(state, session, fields),
   deleteStream: (state, session) => lack(state, session, 'manage'),
+  declareGroup: (state, session, fields) =>
+    useStream(state, session, fields) ?? needs.configureQueue(state, session, fields),
+  // A seek reads the stream anew, which the right to one of its groups does not allow.
+  seekGroup: (state, session, fields) => {
+    const stream = typeof fields.queue === 'string' ? state.queues.get(fields.queue)?.group?.stream.name : undefined
+    return useQueue(state, session, fields) ?? useStream(state, session, { stream })
+  },
   bind: (state, session, fields) =>
     useQueue(state, session, fields) ?? lackOfPattern(state, session, 'subscribe', fields),
   unbind: useQueue,

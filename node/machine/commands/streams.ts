@@ -1,10 +1,12 @@
 /** Commands that create, change, bind and delete streams. */
+
 import { limits } from '../../../wire/limits.ts'
 import { patternProblem, streamNameProblem } from '../../../wire/model/names.ts'
 import { type RetentionLimits, retentionProblem } from '../../../wire/model/stream.ts'
 import { releaseDedupIds } from '../delivery/dedup.ts'
 import { applyRetention } from '../delivery/streams.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
+import { deleteQueue } from '../lifecycle/queues.ts'
 import { lack } from '../routing/authorize.ts'
 import { noSuchStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -13,6 +15,7 @@ import { quotaRejection } from '../state/quotas.ts'
 import { type Retention, type Session, type State, Stream } from '../state/state.ts'
 import { Partition } from '../stream/partition.ts'
 import { type Command, type CommandResult, invalid, isIn, limitExceeded, precondition } from './result.ts'
+import { deletionRejection } from './settings.ts'
 
 /**
  * Creates the stream, or adds to it: a longer retention, more partitions and more bindings. So no instance of a service
@@ -73,14 +76,18 @@ export const removeStreamBinding = onStream(({ state }, stream, _session, { patt
   return undefined
 })
 
-/** Deleting a stream that does not exist succeeds. */
+/** Deletes its groups too. Deleting a stream that does not exist succeeds. */
 export function deleteStream(context: ApplyContext, _session: Session, { stream: name }: Fields): CommandResult {
   const { state } = context
   const problem = typeof name === 'string' ? streamNameProblem(name) : 'the stream name is not a string'
   if (problem !== undefined) return invalid(problem)
   const stream = state.streams.get(name as string)
   if (stream === undefined) return undefined
-  state.walked += stream.bindings.size + stream.partitions.length
+  const queues = [...stream.groups].map(({ queue }) => queue)
+  state.walked += stream.bindings.size + stream.partitions.length + queues.length
+  const rejection = queues.map((queue) => deletionRejection(state, queue)).find((each) => each !== undefined)
+  if (rejection !== undefined) return rejection
+  for (const queue of queues) deleteQueue(state, queue)
   for (const pattern of stream.bindings) unbindStream(state, stream, pattern)
   state.streams.delete(stream.name)
   state.users.queues.add(stream.creator, -1)
@@ -94,7 +101,7 @@ export function deleteStream(context: ApplyContext, _session: Session, { stream:
   return undefined
 }
 
-function onStream(
+export function onStream(
   command: (context: ApplyContext, stream: Stream, session: Session, fields: Fields) => CommandResult,
 ): Command {
   return (context, session, fields) => {

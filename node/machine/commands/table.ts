@@ -11,6 +11,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import type { Session } from '../state/state.ts'
 import { cancel, consume, limitChannel, receive } from './consumers.ts'
 import { bindExchange, declareExchange, deleteExchange, unbindExchange } from './exchanges.ts'
+import { declareGroup, seekGroup } from './groups.ts'
 import { promoteMessages, redriveMessages, removeMessages } from './messages.ts'
 import { overrideSettings } from './overrides.ts'
 import {
@@ -63,6 +64,8 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   bindStream: { apply: addStreamBinding, machineVersion: 5 },
   unbindStream: { apply: removeStreamBinding, machineVersion: 5 },
   deleteStream: { apply: deleteStream, machineVersion: 5 },
+  declareGroup: { apply: declareGroup, machineVersion: 5 },
+  seekGroup: { apply: seekGroup, machineVersion: 5 },
   bind: { apply: addBinding },
   unbind: { apply: removeBinding },
   declareExchange: { apply: declareExchange, machineVersion: 4 },

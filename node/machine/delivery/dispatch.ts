@@ -116,7 +116,7 @@ export function releaseRole(state: State, consumer: Consumer): void {
 /**
  * Returns a consumer that may get messages now. With `singleActive` it stays the same until its deliveries have ended.
  */
-function nextConsumer(queue: Queue): Consumer | undefined {
+export function nextConsumer(queue: Queue): Consumer | undefined {
   const { active, reserved, policy } = queue
   const next = nextInRing(queue)
   if (policy?.singleActive !== true || active === undefined) return next
@@ -154,6 +154,7 @@ export function dispatch(context: ApplyContext): void {
     context.assignments -= dispatchQueue(context, queue, context.assignments)
     if (isDispatchable(context.state, queue)) return
     queue.isDirty = false
+    if (queue.group !== undefined) context.markDispatched(queue.group)
     dirtyQueues.shift()
   }
 }

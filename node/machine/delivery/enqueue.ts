@@ -79,6 +79,8 @@ export function enqueueDelayed(context: ApplyContext, queue: Queue, run: Message
 
 /** What happens when the queue is full. Runs for each publish, as `ttlOf` does. */
 export function overflowOf(state: State, queue: Queue): Overflow | undefined {
+  // The length limits of a group only bound what it takes from its stream.
+  if (queue.group !== undefined) return undefined
   if (state.overrides.size === 0) return queue.settings.overflow
   const overflow = settingOf(state, queue, 'overflow')
   if (overflow !== undefined) return overflow

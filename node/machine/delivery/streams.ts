@@ -1,4 +1,5 @@
 /** Stores messages in streams, at once or when they are due, and removes them by the stream's retention. */
+
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { limits } from '../../../wire/limits.ts'
 import { partitionPoint } from '../base/binary-search.ts'
@@ -12,6 +13,7 @@ import { envelopeOf } from '../stream/envelope.ts'
 import type { Partition } from '../stream/partition.ts'
 import { partitionOf } from '../stream/partitioner.ts'
 import { type LoggedRun, RUN_BYTES_MAX } from '../stream/tail.ts'
+import { markDirty } from './dispatch.ts'
 import { sealIfDue } from './sealing.ts'
 
 export const tooManyDelayed: Rejection = {
@@ -120,7 +122,9 @@ export function applyRetention(state: State, stream: Stream): number {
   }
   if (oldestMs + ageMs === Number.POSITIVE_INFINITY) state.timers.stop(stream.ageCheck)
   else state.timers.set(stream.ageCheck, Math.max(oldestMs + ageMs, state.timeMs + AGE_CHECK_MS_MIN))
-  return stream.partitions.length
+  // The next messages of a group may be in the tail now.
+  for (const { queue } of stream.groups) markDirty(state, queue)
+  return stream.partitions.length + stream.groups.size
 }
 
 function trimBySize({ retention: { count, bytes } }: Stream, partition: Partition): void {

@@ -72,6 +72,8 @@ export function deleteQueue(state: State, queue: Queue): void {
   countSettings(state, queue, -1)
   endRedrivesOf(state, queue)
   queue.deleted = true
+  queue.group?.stream.groups.delete(queue.group)
+  state.groups.delete(queue.id)
   state.queues.delete(queue.name)
   state.users.queues.add(queue.creator, -1)
   releaseDedupIds(state, queue)

@@ -64,6 +64,17 @@ export function removeMessage(context: ApplyContext, queue: Queue, message: Loca
   afterChange(state, queue)
 }
 
+/** Deletes all messages in flight. None may be being requeued. */
+export function removeInFlight(context: ApplyContext, queue: Queue): void {
+  for (const consumer of [...queue.consumers.values()]) {
+    const { open } = consumer
+    while (open.size > 0) {
+      const row = open.startRow
+      removeMessage(context, queue, { is: 'in-flight', run: open.runAt(row, row + 1), consumer, row })
+    }
+  }
+}
+
 /** Ends the delay of the message, as its timer would. Returns false if it is not delayed. */
 export function promoteMessage(context: ApplyContext, queue: Queue, message: Located): boolean {
   if (message.is !== 'pending' && message.is !== 'retrying') return false

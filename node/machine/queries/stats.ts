@@ -7,6 +7,7 @@ import type { BaseQueueStats } from '../../../wire/model/queue-stats.ts'
 import type { Attachment } from '../state/effect.ts'
 import { type Consumer, currentAttachment, type Queue, type Redrive, type Session, type State } from '../state/state.ts'
 import { boundTo } from './exchanges.ts'
+import { groupStatsOf } from './groups.ts'
 
 /** Includes the effective settings, whether declared or overridden. */
 export interface QueueStats extends QueueFigures {
@@ -98,6 +99,7 @@ export function figuresOf(state: State, queue: Queue): QueueFigures {
     delayed: queue.backlog.delayed,
     paused: queue.isPaused,
     ...(queue.resumption.slot >= 0 && { resumesAtMs: wallOf(state, queue.resumption.atMs) }),
+    ...(queue.group && { group: groupStatsOf(state, queue.group) }),
     ...queue.settings,
     ...overrides,
     ...(overridden.length > 0 && { overridden }),

@@ -9,17 +9,18 @@ import {
   ASSIGNMENTS_PER_ENTRY_MAX,
   COMMAND_WORK_PER_ENTRY_MAX,
   DEAD_LETTER_ROUTING_PER_ENTRY_MAX,
+  REFILL_WORK_PER_ENTRY_MAX,
   ROUTING_PER_ENTRY_MAX,
   WORK_PER_ENTRY_MAX,
 } from '../base/constants.ts'
 import { InvariantError } from '../base/invariant-error.ts'
 import { generateId } from '../entry/entry.ts'
 import type { Effect } from './effect.ts'
-import type { Queue, State, Stream } from './state.ts'
+import type { Group, Queue, State, Stream } from './state.ts'
 
 /** The work of one entry, beside that of reading its frames. base/constants.ts has a bound for each kind. */
 export type EntryWork = Readonly<
-  Record<'background' | 'routing' | 'deadLetterRouting' | 'commands' | 'settles' | 'assignments', number>
+  Record<'background' | 'routing' | 'deadLetterRouting' | 'commands' | 'settles' | 'assignments' | 'refills', number>
 >
 
 interface Receipt {
@@ -52,6 +53,8 @@ export class ApplyContext {
   settled = 0
   /** Number of deliveries that this entry may still dispatch. */
   assignments = ASSIGNMENTS_PER_ENTRY_MAX
+  /** Remaining budget for refills of groups. May go below 0 by one refill. */
+  refills = REFILL_WORK_PER_ENTRY_MAX
   /** Queues that may have exceeded their length limits. Their oldest messages are dropped at the end of the entry. */
   readonly overLimit = new Set<Queue>()
   /** Queues that got messages with a TTL of 0, which expire unless this entry delivers them. Mostly undefined. */
@@ -61,6 +64,8 @@ export class ApplyContext {
   /** The last outcome with offsets, and the number of its first message in the frame (apply/receipts.ts). */
   receipt: Receipt | undefined
   #changedStreams: Set<Stream> | undefined
+  #dispatchedGroups: Set<Group> | undefined
+  #feedableGroups: Set<Group> | undefined
 
   constructor(state: State, index: number) {
     this.state = state
@@ -82,7 +87,32 @@ export class ApplyContext {
       commands: COMMAND_WORK_PER_ENTRY_MAX - this.commandWork,
       settles: this.settled,
       assignments: ASSIGNMENTS_PER_ENTRY_MAX - this.assignments,
+      refills: REFILL_WORK_PER_ENTRY_MAX - this.refills,
     }
+  }
+
+  get changedStreams(): Iterable<Stream> {
+    return this.#changedStreams ?? []
+  }
+
+  /** The group has delivered what it could, and may need more messages at the end of this entry. */
+  markDispatched(group: Group): void {
+    this.#dispatchedGroups ??= new Set()
+    this.#dispatchedGroups.add(group)
+  }
+
+  takeDispatchedGroups(): Group[] {
+    const groups = [...(this.#dispatchedGroups ?? [])]
+    this.#dispatchedGroups = undefined
+    return groups
+  }
+
+  /** Makes the leader look at the group after this entry. */
+  markFeedable(group: Group): void {
+    this.#feedableGroups ??= new Set()
+    if (this.#feedableGroups.has(group)) return
+    this.#feedableGroups.add(group)
+    this.effects.push({ type: 'feedable', queue: group.queue.id })
   }
 
   /** Wakes the readers of the stream after this entry. */

@@ -118,6 +118,8 @@ export type Effect =
   /** The stream has new messages or was deleted, so its waiting readers have an answer. */
   | { readonly type: 'streamChanged'; readonly stream: string }
   | Seal
+  /** The group with this id may need a feed, or the leader's last one is applied. */
+  | { readonly type: 'feedable'; readonly queue: number }
   /** A schedule was set or has run, so the leader may have something to propose. */
   | { readonly type: 'scheduleChanged' }
   /** A user was created, changed or removed. Some of the user's connections may have to be closed. */

@@ -17,11 +17,14 @@ export function countSizes(
 ): void {
   if (!state.rules.estimatesSizes) return
   const bytes = frame.size(first, count)
-  for (const queue of queues) {
-    const wasEmpty = queue.length === count
-    queue.unsizedBytes = (wasEmpty ? 0 : queue.unsizedBytes) + bytes
-    queue.unsizedCount = (wasEmpty ? 0 : queue.unsizedCount) + count
-  }
+  for (const queue of queues) addSizes(queue, count, bytes)
+}
+
+/** Call it when the queue has got the messages. */
+export function addSizes(queue: Queue, count: number, bytes: number): void {
+  const wasEmpty = queue.length === count
+  queue.unsizedBytes = (wasEmpty ? 0 : queue.unsizedBytes) + bytes
+  queue.unsizedCount = (wasEmpty ? 0 : queue.unsizedCount) + count
 }
 
 /** The metadata of a message that leaves the queue for another one. */

@@ -23,6 +23,7 @@ import type { Runs } from '../base/ranges.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
 import { rulesOf } from '../base/rules.ts'
 import { Timer, Timers } from '../base/timers.ts'
+import { Cursor } from '../stream/cursor.ts'
 import { type DelayedRun, delayedRuns } from '../stream/delayed-runs.ts'
 import type { Partition } from '../stream/partition.ts'
 import { StreamTotals } from '../stream/totals.ts'
@@ -276,6 +277,8 @@ export class Queue {
   owner: Session | undefined
   /** The user for whose quota it counts. Empty: none. */
   creator = ''
+  /** Undefined unless it takes its messages from a stream. */
+  group: Group | undefined
   /**
    * The settings that applications have declared. `settingOf` returns the effective ones. Only `changeSettings` writes
    * it.
@@ -442,6 +445,8 @@ export class Stream {
   segmentBytes = limits.segmentBytesMax
   readonly bindings = new Set<string>()
   readonly partitions: Partition[] = []
+  /** In the order of their ids. */
+  readonly groups = new Set<Group>()
   /** Runs when the oldest messages have reached the age of the retention, or up to a second later. */
   readonly ageCheck: Timer<Due>
   readonly delays: { readonly machine: StreamDelay; readonly wall: StreamDelay }
@@ -459,6 +464,20 @@ export class Stream {
     }
     this.delays = { machine: delayBy('machine'), wall: delayBy('wall') }
   }
+}
+
+/** A queue that takes its messages from a stream (delivery/groups.ts). */
+export interface Group {
+  readonly queue: Queue
+  readonly stream: Stream
+  readonly cursor: Cursor
+}
+
+export function addGroup(state: State, queue: Queue, stream: Stream): Group {
+  queue.group = { queue, stream, cursor: new Cursor() }
+  stream.groups.add(queue.group)
+  state.groups.set(queue.id, queue.group)
+  return queue.group
 }
 
 export type QueueExchange = Exchange<Queue>
@@ -514,7 +533,7 @@ export interface Totals {
   returned: number
   /** Copies deleted with their queue, by a purge, or one by one. */
   dropped: number
-  /** Copies enqueued other than by a publish: dead letters, and redriven or moved messages. */
+  /** Copies enqueued other than by a publish: dead letters, redriven or moved messages, and those that groups take. */
   joined: number
   /** Failures: reported by a handler, by a visibility timeout, or by the crash of a consumer that held a suspect. */
   failed: number
@@ -558,6 +577,8 @@ export class State {
   /** In the order of their ids. No stream has the name of a queue. */
   readonly streams = new Map<string, Stream>()
   readonly streamBindings = new TopicTrie<Stream>()
+  /** By the ids of their queues. */
+  readonly groups = new Map<number, Group>()
   readonly streamTotals = new StreamTotals()
   /** False while entries are applied whose effects no node performs. It is not part of the state. */
   maySeal = true

@@ -1,7 +1,7 @@
 /** What a stream stores about a message beside its bytes. All messages of a run have the same envelope. */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
-import { deliveredDestination } from '../../../wire/model/destination.ts'
+import { deliveredDestination, exchangeDestination } from '../../../wire/model/destination.ts'
 import { MESSAGE_HEADER_BYTES, RECORD_HEADER_BYTES } from '../base/segment.ts'
 
 export interface Envelope {
@@ -14,6 +14,11 @@ export interface Envelope {
 export function envelopeOf(published: PublishFrame, i: number): Envelope {
   const { topic, exchange } = deliveredDestination(published.topic(published.topicNumber(i)))
   return { topic, exchange, key: published.keyOf(i), priority: published.priorityOf(i) }
+}
+
+/** A destination that consumers see as this topic and exchange. */
+export function envelopeDestination({ topic, exchange }: Envelope): string {
+  return exchange === undefined ? topic : exchangeDestination({ exchange, keys: [topic] })
 }
 
 export function isSameEnvelope(a: Envelope, b: Envelope): boolean {

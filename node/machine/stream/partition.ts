@@ -59,6 +59,14 @@ export class Partition {
     return this.#segmentAfter(({ next }) => next <= offset)
   }
 
+  /** When the message at this offset was stored, by the wall clock. In a segment, it is an estimate. */
+  wallMsAt(offset: number): number {
+    const segment = this.segmentAt(offset)
+    if (segment === undefined) return this.tail.run(this.tail.numberAt(offset)).wallMs
+    const { first, next, firstWallMs, lastWallMs } = segment
+    return firstWallMs + ((lastWallMs - firstWallMs) * (offset - first)) / (next - first)
+  }
+
   /** The first offset that was stored at this time of the wall clock or later, or the segment that has it. */
   findTime(wallMs: number): number | Segment {
     const segment = this.#segmentAfter(({ lastWallMs }) => lastWallMs < wallMs)

@@ -1,0 +1,133 @@
+/** The handle of a group: a queue that takes its messages from a stream. The handle itself has no state. */
+import { MeshError } from '../../wire/errors.ts'
+import { checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
+import { queueSettings } from '../../wire/model/queue-settings.ts'
+import type { GroupStart, StreamInfo } from '../../wire/model/stream.ts'
+import { type CallOptions, signalOf } from '../base/abort.ts'
+import { deeplyDefined, flag, rejectUnknown, type Settings } from '../base/options.ts'
+import type { Body } from '../message/message.ts'
+import { Queue, type QueueChanges, type StatsOptions } from '../queue/queue.ts'
+import { checkSetting } from '../queue/settings-diff.ts'
+import type { Session } from '../session.ts'
+import { startOffsets } from './page-source.ts'
+import { type ReadFrom, startOf } from './read-options.ts'
+import { StreamCalls } from './stream-calls.ts'
+
+/** The settings for `group.declare`: those of a queue, and these. */
+export type GroupOptions = QueueChanges & {
+  /** Where a new group begins. A group that exists ignores it. Default `'first'`. */
+  readonly start?: ReadFrom | undefined
+  /** The patterns of the topics that the group takes from now on, up to 32. `[]`: all. Default: as before, or all. */
+  readonly match?: string | readonly string[] | undefined
+}
+
+/** Options of `group.seek`. */
+export interface SeekOptions {
+  /** With `true` nothing changes, and the result says what would. Default `false`. */
+  readonly dryRun?: boolean | undefined
+  /** Aborts the call with `Aborted`. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** The result of `group.seek`. With `match`, both numbers are upper bounds. */
+export interface SeekResult {
+  /** The messages that the group had still to deliver. */
+  readonly before: number
+  /** The messages that it has to deliver from the new place. */
+  readonly after: number
+}
+
+/** The result of `group.lag`. With `match`, all three are upper bounds. */
+export interface GroupLag {
+  /** The messages that the group has still to deliver, without those in flight. */
+  readonly messages: number
+  /** About how long ago the oldest of them was stored, milliseconds. */
+  readonly ms: number
+  /** The messages that were removed or lost before the group took them. */
+  readonly missed: number
+}
+
+/**
+ * The handle of a group, returned by `stream.group(name)`. A group is a queue named `<stream>.<name>` that takes its
+ * messages from the stream. Its consumers share them, and all settings and calls of a queue apply.
+ */
+export class Group<T = Body> extends Queue<T> {
+  readonly #calls: StreamCalls
+  readonly #session: Session
+
+  constructor(stream: string, name: string, session: Session, settings: Settings) {
+    super(`${stream}.${name}`, undefined, session, settings)
+    this.#calls = new StreamCalls(stream, session, settings)
+    this.#session = session
+  }
+
+  /**
+   * Creates the group, or changes the settings that are named. Needs the permission `queues` for the stream too. Rejects
+   * with `NotFound` if there is no such stream, and with `Precondition` if another queue has the group's name.
+   */
+  override declare(settings?: GroupOptions, options?: CallOptions): Promise<void> {
+    return this.#session.allowUnawaited('declare', this.#declare(settings ?? {}, signalOf(options)))
+  }
+
+  /**
+   * Makes the group continue at another place. It drops the messages that it has taken, also those that wait for a retry.
+   * Those in flight get their `signal` aborted, as with `remove`. Needs the permission `queues` for the stream too. Rejects with
+   * `OffsetGone` for an offset or a position that the retention has removed.
+   */
+  async seek(to: ReadFrom, options: SeekOptions = {}): Promise<SeekResult> {
+    rejectUnknown('seek', options, ['dryRun', 'signal'])
+    checkQueueName(this.name)
+    const dryRun = flag('dryRun', options.dryRun, false)
+    const start = await this.#resolve(to, options.signal)
+    const command = { type: 'seekGroup', queue: this.name, dryRun, ...start } as const
+    return (await this.#calls.command(command, options.signal)) as unknown as SeekResult
+  }
+
+  /** Returns how far the group is behind its stream. Rejects with `NotFound` if there is no such group. */
+  async lag(options?: StatsOptions): Promise<GroupLag> {
+    const { group } = await this.stats(options)
+    if (group === undefined) throw new MeshError('Precondition', `the queue '${this.name}' is not a group of a stream`)
+    const { lag, oldestMs, missed } = group
+    return {
+      messages: lag,
+      ms: oldestMs === undefined ? 0 : Math.max(0, this.#session.clock.wallMs() - oldestMs),
+      missed,
+    }
+  }
+
+  async #declare(options: GroupOptions, signal: AbortSignal | undefined): Promise<void> {
+    rejectUnknown('declare', options, ['start', 'match', ...Object.keys(queueSettings)])
+    checkQueueName(this.name)
+    const { start = 'first', match: patterns, ...others } = options
+    const settings: QueueChanges = deeplyDefined(others)
+    for (const [name, value] of Object.entries(settings)) checkSetting(name, value)
+    const match = patterns === undefined ? undefined : [patterns].flat()
+    for (const pattern of match ?? []) checkPattern(pattern)
+    // Without a wait, the command keeps its place among the client's publishes.
+    const resolved = start === 'first' || start === 'new' ? { start } : await this.#resolveForNew(start, signal)
+    const command = { type: 'declareGroup', stream: this.#calls.name, queue: this.name, settings, match } as const
+    await this.#calls.command({ ...command, ...resolved }, signal)
+  }
+
+  /** A service keeps starting with the same `start`, also when it has become invalid. */
+  async #resolveForNew(from: ReadFrom, signal: AbortSignal | undefined): Promise<GroupStart> {
+    startOf(from)
+    try {
+      return await this.#resolve(from, signal)
+    } catch (error) {
+      const stats = await this.stats({ consistent: true, signal }).catch(() => undefined)
+      if (stats?.group === undefined) throw error
+      return {}
+    }
+  }
+
+  async #resolve(from: ReadFrom, signal: AbortSignal | undefined): Promise<GroupStart> {
+    const start = startOf(from)
+    if (start.kind === 'first' || start.kind === 'new') return { start: start.kind }
+    const query = { consistent: true, ...(start.kind === 'time' && { timeMs: start.timeMs }) }
+    const info: StreamInfo = await this.#calls.info(query, signal)
+    const { identity } = info
+    const offsets = startOffsets(info, start, this.#session.settles.idPrefix + identity)
+    return { start: offsets, identity, orLater: start.kind === 'time' }
+  }
+}

@@ -1,0 +1,39 @@
+/** Sends the commands and queries about one stream, as soon as the cluster supports streams. */
+import type { ControlCommand } from '../../wire/frames/control.ts'
+import type { Query } from '../../wire/frames/session.ts'
+import { checkStreamName } from '../../wire/model/name-checks.ts'
+import { STREAMS_VERSION, type StreamInfo } from '../../wire/model/stream.ts'
+import type { Settings } from '../base/options.ts'
+import type { Result } from '../publish/pending-items.ts'
+import type { Session } from '../session.ts'
+
+export class StreamCalls {
+  readonly name: string
+  readonly #session: Session
+  readonly #settings: Settings
+
+  constructor(name: string, session: Session, settings: Settings) {
+    this.name = name
+    this.#session = session
+    this.#settings = settings
+  }
+
+  /** Without a wait, the command keeps its place among the client's publishes. */
+  async command(command: ControlCommand, signal: AbortSignal | undefined): Promise<Result> {
+    const { machineVersion, publisher } = this.#session
+    checkStreamName(this.name)
+    const isSupported = machineVersion.isInForce(STREAMS_VERSION)
+    const leftMs = isSupported ? this.#settings.publishTimeoutMs : await this.#untilSupported(signal)
+    return await publisher.command(command, leftMs, undefined, signal)
+  }
+
+  async info(query: Pick<Query, 'consistent' | 'timeMs'>, signal: AbortSignal | undefined): Promise<StreamInfo> {
+    await this.#untilSupported(signal)
+    return (await this.#session.requests.query('stream', { name: this.name, ...query }, { signal })) as StreamInfo
+  }
+
+  #untilSupported(signal: AbortSignal | undefined): Promise<number> {
+    checkStreamName(this.name)
+    return this.#session.machineVersion.until(STREAMS_VERSION, 'streams', this.#settings.publishTimeoutMs, signal)
+  }
+}

@@ -1,0 +1,36 @@
+/** The options that name a place in a stream. */
+import { type Command, Option } from 'commander'
+import type { ReadFrom } from '../../../client/index.ts'
+import { collectList, parseInteger, parseTime } from './parse.ts'
+
+export interface StartOptions {
+  readonly from?: 'first' | 'new'
+  readonly offset?: readonly number[]
+  readonly time?: Date
+  readonly after?: string
+}
+
+/** `fromText` describes `--from`. */
+export function addStartOptions(command: Command, fromText: string): Command {
+  const starts = [
+    new Option('--from <start>', fromText).choices(['first', 'new']),
+    new Option('--offset <n,…>', 'begin at this offset; one for each partition').argParser(parseOffsets),
+    new Option('--time <time>', 'begin at this time, such as 2027-01-31T09:00').argParser(parseTime),
+    new Option('--after <position>', "begin after the message with this position, which 'stream read --json' prints"),
+  ]
+  for (const start of starts) {
+    command.addOption(start.conflicts(starts.filter((other) => other !== start).map((other) => other.name())))
+  }
+  return command
+}
+
+/** Undefined if none of the options is given. */
+export function startOf({ from, offset, time, after }: StartOptions): ReadFrom | undefined {
+  if (offset !== undefined) return { offset }
+  if (time !== undefined) return { time }
+  return after === undefined ? from : { after }
+}
+
+function parseOffsets(text: string): number[] {
+  return collectList(text).map(parseInteger(0))
+}

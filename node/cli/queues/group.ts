@@ -1,0 +1,130 @@
+/** `meshmq group`: creates the groups of streams, shows their lag, and moves their cursors. */
+
+import type { Command } from 'commander'
+import type { GroupStats, QueueStats } from '../../../client/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
+import { confirm } from '../io/confirm.ts'
+import { example, printJson, printLine, printTable } from '../io/output.ts'
+import { collect } from '../io/parse.ts'
+import { addStartOptions, type StartOptions, startOf } from '../io/stream-start.ts'
+import { addReadOptions } from './queue.ts'
+
+type Flags = SessionOptions & { readonly [Flag in 'json' | 'local' | 'yes' | 'dryRun']?: boolean }
+
+export function addGroupCommands(program: Command): void {
+  const group = program.command('group').description('manage the consumer groups of streams')
+  const named = (name: string, text: string) =>
+    group.command(name).description(text).argument('<stream>', 'name of the stream').argument('<group>', 'the group')
+  const list = group
+    .command('ls')
+    .alias('list')
+    .description('list groups with their lag')
+    .argument('[stream]', 'name of the stream; default: all')
+    .option('--json', 'print a JSON array')
+    .addHelpText('after', example('meshmq group ls orders'))
+  addReadOptions(list).action(listGroups)
+  const declare = addStartOptions(
+    named('declare', 'create a group'),
+    'begin at the oldest message (default), or the next',
+  )
+    .alias('create')
+    .option('--match <pattern>', 'take only the messages whose topic matches; repeatable', collect)
+    .addHelpText('after', example("meshmq group declare orders fraud --match 'orders.paid' --from new"))
+  addSessionOptions(declare).action(declareGroup)
+  const lag = named('lag', 'show how far a group is behind, in each partition')
+    .option('--json', 'print a JSON object')
+    .addHelpText('after', example('meshmq group lag orders fraud'))
+  addReadOptions(lag).action(showLag)
+  const seek = addStartOptions(
+    named('seek', 'make a group continue elsewhere'),
+    'begin at the oldest message, or the next',
+  )
+    .option('--dry-run', 'only show how the lag would change')
+    .option('-y, --yes', 'do not ask for confirmation')
+    .option('--json', 'print a JSON object')
+    .addHelpText('after', example('meshmq group seek orders fraud --time 2027-01-31T09:00 --dry-run'))
+  addSessionOptions(seek).action(seekGroup)
+  group.addHelpText(
+    'after',
+    `
+A group is a queue named STREAM.GROUP, so 'meshmq queue' pauses, changes and deletes it.
+
+Examples:
+  $ meshmq group declare orders fraud
+  $ meshmq group ls
+  $ meshmq group seek orders fraud --from first`,
+  )
+}
+
+/** The row of a group in the output. */
+function rowOf({ queue, group, unsettled, consumers }: QueueStats & { readonly group: GroupStats }) {
+  const { stream, oldestMs, ...rest } = group
+  const lagMs = oldestMs === undefined ? 0 : Math.max(0, Math.round(Date.now() - oldestMs))
+  return { stream, group: queue.slice(stream.length + 1), queue, ...rest, lagMs, unsettled, consumers }
+}
+
+function isGroup(stats: QueueStats): stats is QueueStats & { readonly group: GroupStats } {
+  return stats.group !== undefined
+}
+
+async function listGroups(stream: string | undefined, options: Flags): Promise<void> {
+  const queues = await withClient(options, (client) => client.admin.queues({ consistent: !options.local }))
+  const groups = queues
+    .filter(isGroup)
+    .map(rowOf)
+    .filter((row) => stream === undefined || row.stream === stream)
+  if (options.json) return printJson(groups)
+  if (groups.length === 0) return printLine(stream === undefined ? 'no groups' : `no groups of a stream '${stream}'`)
+  const rows = groups.map(({ stream, group, lag, lagMs, unsettled, missed, consumers, match }) => {
+    return [stream, group, lag, Math.floor(lagMs / 1000), unsettled, missed, consumers, match.join(' ')]
+  })
+  await printTable(['STREAM', 'GROUP', 'LAG', 'SECONDS', 'UNSETTLED', 'MISSED', 'CONSUMERS', 'MATCH'], rows)
+}
+
+function declareGroup(
+  stream: string,
+  name: string,
+  options: SessionOptions & StartOptions & { readonly match?: readonly string[] },
+): Promise<void> {
+  const settings = { start: startOf(options), match: options.match }
+  return withClient(options, (client) => client.stream(stream).group(name).declare(settings))
+}
+
+async function showLag(stream: string, name: string, options: Flags): Promise<void> {
+  const consistent = !options.local
+  const [stats, { partitions }] = await withClient(options, async (client) => {
+    const handle = client.stream(stream)
+    return [await handle.group(name).stats({ consistent }), await handle.stats({ consistent })] as const
+  })
+  if (!isGroup(stats)) throw new MeshError('Precondition', `the queue '${stats.queue}' is not a group of a stream`)
+  const row = rowOf(stats)
+  if (options.json) return printJson(row)
+  const { lag, lagMs, unsettled, missed, isBlocked, offsets } = row
+  const fields = { lag, seconds: Math.floor(lagMs / 1000), unsettled, missed, blocked: isBlocked ? 'yes' : 'no' }
+  await printTable(['GROUP', stats.queue], Object.entries(fields), ['GROUP'])
+  await printLine('')
+  const rows = offsets.map((offset, number) => {
+    const next = partitions[number]?.next ?? offset
+    return [number, offset, next, next - offset]
+  })
+  await printTable(['PARTITION', 'OFFSET', 'NEXT', 'UNREAD'], rows)
+}
+
+async function seekGroup(stream: string, name: string, options: Flags & StartOptions): Promise<void> {
+  const to = startOf(options)
+  if (to === undefined) throw new MeshError('Validation', 'a seek needs --from, --offset, --time or --after')
+  const { dryRun = false, json, yes } = options
+  const result = await withClient(options, async (client) => {
+    const group = client.stream(stream).group(name)
+    if (!dryRun && !yes && process.stdin.isTTY) {
+      const { before, after } = await group.seek(to, { dryRun: true })
+      await confirm(`Change the lag of '${group.name}' from ${before} to ${after} messages?`)
+    }
+    return await group.seek(to, { dryRun })
+  })
+  if (json) return printJson(result)
+  await printLine(
+    `the lag ${dryRun ? 'would change' : 'has changed'} from ${result.before} to ${result.after} messages`,
+  )
+}

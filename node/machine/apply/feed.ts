@@ -1,0 +1,30 @@
+/**
+ * Applies feed frames (entry/feed-frame.ts). A frame enqueues its messages and moves the cursor in one step, and only if
+ * the cursor is still as the leader saw it. So no message is fed twice, however many leaders propose it, and none after a
+ * seek. The leader decides whether the group has room.
+ */
+import { take } from '../delivery/groups.ts'
+import { messagePosition } from '../entry/entry.ts'
+import { readFeedFrame } from '../entry/feed-frame.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import { envelopeOf } from '../stream/envelope.ts'
+
+export function applyFeed(context: ApplyContext, bytes: Uint8Array, view: DataView, at: number): void {
+  const feed = readFeedFrame(bytes, view, at)
+  const group = feed && context.state.groups.get(feed.queue)
+  if (feed === undefined || group === undefined) return
+  const { cursor, stream } = group
+  const { partition, from, next, missed, published } = feed
+  const count = published?.count ?? 0
+  context.markFeedable(group)
+  if (feed.revision !== cursor.revision || from !== cursor.offsetOf(partition)) return
+  if (next <= from || next - from < missed + count || next > (stream.partitions[partition]?.next ?? 0)) return
+  cursor.moveTo(partition, next)
+  cursor.missed += missed
+  cursor.turn = (partition + 1) % stream.partitions.length
+  context.markDispatched(group)
+  if (published === undefined) return
+  const [index, position] = [context.index, messagePosition(context.frame, 0)]
+  cursor.takenMs = feed.publishedMs
+  take(context, group, { index, position, count, bytes: published.size(0, count), envelope: envelopeOf(published, 0) })
+}

@@ -1,0 +1,42 @@
+/** The cursors of groups in a checkpoint. Their queues are stored like all others. */
+import { addGroup, type State } from '../state/state.ts'
+import { CheckpointFormatError, type ChunkReader, Section } from './format.ts'
+import { type Rows, TableRows } from './rows.ts'
+
+const FIELDS = ['revision', 'missed', 'turn', 'takenMs', 'heldCount', 'heldBytes'] as const
+/** No pattern has this character. */
+const SEPARATOR = '\0'
+
+export function captureGroups({ groups }: State): Rows[] {
+  const cursors = new TableRows(Section.groups, FIELDS.length, groups.size, 3)
+  const offsets = new TableRows(Section.groupOffsets, 2)
+  for (const { queue, stream, cursor } of groups.values()) {
+    cursors.row()
+    for (const text of [queue.name, stream.name, cursor.match.join(SEPARATOR)]) cursors.text(text)
+    for (const field of FIELDS) cursors.put(cursor[field])
+    for (const offset of cursor.offsets) {
+      offsets.row()
+      offsets.put(queue.id)
+      offsets.put(offset)
+    }
+  }
+  return [cursors, offsets]
+}
+
+export function restoreGroup(state: State, from: ChunkReader): void {
+  const [queue, stream, match] = [state.queues.get(from.text()), state.streams.get(from.text()), from.text()]
+  if (queue === undefined || stream === undefined || queue.group !== undefined) {
+    throw new CheckpointFormatError('a group lacks its queue or its stream')
+  }
+  const { cursor } = addGroup(state, queue, stream)
+  cursor.match = match === '' ? [] : match.split(SEPARATOR)
+  for (const field of FIELDS) cursor[field] = from.number()
+}
+
+export function restoreGroupOffset({ groups }: State, from: ChunkReader): void {
+  const [group, offset] = [groups.get(from.integer()), from.integer()]
+  if (group === undefined || offset > (group.stream.partitions[group.cursor.offsets.length]?.next ?? -1)) {
+    throw new CheckpointFormatError('the offset of a group is not in its stream')
+  }
+  group.cursor.offsets.push(offset)
+}

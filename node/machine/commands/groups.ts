@@ -1,0 +1,98 @@
+/** Commands that create groups and move their cursors. All other commands about a group are those of queues. */
+import { limits } from '../../../wire/limits.ts'
+import { patternProblem, queueNameProblem } from '../../../wire/model/names.ts'
+import { SEEK_IN_FLIGHT_MAX } from '../base/constants.ts'
+import { moveCursor } from '../delivery/groups.ts'
+import type { Fields, Value } from '../entry/msgpack-reader.ts'
+import { purgeQueue } from '../lifecycle/queues.ts'
+import { removeInFlight } from '../lifecycle/single-messages.ts'
+import { lagOf, unreadFrom } from '../queries/groups.ts'
+import { identityOf } from '../queries/streams.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import { addGroup, type State, type Stream } from '../state/state.ts'
+import { configureQueue } from './queues.ts'
+import { invalid, limitExceeded, onQueue, precondition } from './result.ts'
+import { onStream } from './streams.ts'
+
+/** Creates the group, or changes its `match` and the settings that are named. `start` counts only for a new group. */
+export const declareGroup = onStream((context, stream, session, fields) => {
+  const { state } = context
+  const { queue: name, settings = {}, match } = fields
+  if (typeof name !== 'string' || !name.startsWith(`${stream.name}.`)) {
+    return invalid("the name of a group's queue must be that of its stream, a dot, and its own")
+  }
+  const problem = queueNameProblem(name) ?? (match === undefined ? undefined : matchProblem(match))
+  if (problem !== undefined) return invalid(problem)
+  const known = state.queues.get(name)
+  if (known !== undefined && known.group?.stream !== stream) return precondition(`'${name}' is the name of a queue`)
+  const offsets = known === undefined ? (lackOfRoom(state, stream) ?? offsetsOf(state, stream, fields)) : []
+  if ('code' in offsets) return offsets
+  const rejection = configureQueue(context, session, { queue: name, settings })
+  if (rejection !== undefined) return rejection
+  const { cursor } = known?.group ?? addGroup(state, state.queues.get(name)!, stream)
+  if (known === undefined) cursor.offsets = offsets
+  const patterns = match === undefined ? cursor.match : [...new Set(match as string[])].sort()
+  if (patterns.join('\0') !== cursor.match.join('\0')) cursor.revision++
+  cursor.match = patterns
+  return undefined
+})
+
+/** Moves the cursor, and drops all messages that the group has taken. The result is the lag before and after. */
+export const seekGroup = onQueue((context, queue, _session, fields) => {
+  const { state } = context
+  const { group, name } = queue
+  if (group === undefined) return precondition(`the queue '${name}' is not a group of a stream`)
+  const offsets = offsetsOf(state, group.stream, fields)
+  if ('code' in offsets) return offsets
+  const result = { before: lagOf(group), after: unreadFrom(group.stream, offsets) }
+  if (fields.dryRun === true) return { result }
+  if (queue.returning > 0) return { code: 'Overloaded', message: `the group '${name}' is still requeuing messages` }
+  if (queue.unsettled > SEEK_IN_FLIGHT_MAX) {
+    return limitExceeded(`the group '${name}' has more than ${SEEK_IN_FLIGHT_MAX} messages in flight; pause it first`)
+  }
+  state.walked += queue.consumers.size + queue.unsettled
+  removeInFlight(context, queue)
+  purgeQueue(state, queue)
+  moveCursor(state, group, offsets)
+  context.markDispatched(group)
+  return { result }
+})
+
+function matchProblem(match: Value): string | undefined {
+  const most = limits.patternsPerGroupMax
+  if (!Array.isArray(match) || match.length > most) return `match must be a list of up to ${most} patterns`
+  const problems = match.map((each) => (typeof each === 'string' ? patternProblem(each) : 'a pattern is not a string'))
+  return problems.find((problem) => problem !== undefined)
+}
+
+function lackOfRoom({ groups }: State, stream: Stream): Rejection | undefined {
+  if (groups.size >= limits.groupsMax) return limitExceeded(`there are ${limits.groupsMax} groups already`)
+  const most = limits.groupsPerStreamMax
+  return stream.groups.size < most ? undefined : limitExceeded(`the stream '${stream.name}' has ${most} groups already`)
+}
+
+/** Resolves `start`. Offsets count only in the stream whose `identity` is named. */
+function offsetsOf(state: State, stream: Stream, { start = 'first', identity, orLater }: Fields): number[] | Rejection {
+  const { name, partitions } = stream
+  state.walked += partitions.length
+  if (start === 'first' || start === 'new') return partitions.map(({ first, next }) => (start === 'new' ? next : first))
+  if (!Array.isArray(start) || start.length > partitions.length) {
+    return invalid(`start must be 'first', 'new', or up to ${partitions.length} offsets`)
+  }
+  if (identity !== identityOf(stream)) {
+    return precondition(`the stream '${name}' was created again or restored, so its offsets have changed`)
+  }
+  const offsets: number[] = []
+  for (const [number, { first, next }] of partitions.entries()) {
+    const offset = start[number] ?? 0
+    const where = `partition ${number} of the stream '${name}'`
+    if (!Number.isSafeInteger(offset) || offset < 0 || offset > next) {
+      return invalid(`the offset for ${where} must be a whole number from 0 to ${next}`)
+    }
+    if (offset < first && orLater !== true) {
+      return { code: 'OffsetGone', message: `the offsets ${offset} to ${first - 1} in ${where} have been removed` }
+    }
+    offsets.push(Math.max(offset, first))
+  }
+  return offsets
+}

@@ -1,0 +1,158 @@
+/**
+ * Refills groups. A group is a queue with a cursor in a stream. When one of its consumers has credit and nothing is ready,
+ * references move from the tail into its backlog. If the cursor is in a segment, the leader proposes the messages in feed
+ * frames. So all rules of queues hold for groups, and retention never removes a message that a group has taken.
+ */
+
+import { limits } from '../../../wire/limits.ts'
+import { withDestination } from '../backlog/message-metadata.ts'
+import {
+  FEED_AHEAD_BYTES,
+  FEED_AHEAD_MESSAGES,
+  GROUP_BYTES_MAX,
+  GROUP_MESSAGES_MAX,
+  REFILL_MESSAGES,
+  REFILL_WORK_MAX,
+} from '../base/constants.ts'
+import { storedDestinationOf } from '../routing/dead-letters.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import { orderedIn } from '../state/priorities.ts'
+import { addSizes } from '../state/size-estimate.ts'
+import { type Group, type Queue, queuedCopies, type State, settingOf } from '../state/state.ts'
+import { matchesAny } from '../stream/cursor.ts'
+import { envelopeDestination } from '../stream/envelope.ts'
+import type { LoggedRun } from '../stream/tail.ts'
+import { dispatch, markDirty, nextConsumer } from './dispatch.ts'
+import { enqueue } from './enqueue.ts'
+import { settleArrivals } from './overflow.ts'
+
+/** Call it at the end of an entry. What exceeds the entry's budget stays among the dirty queues. */
+export function refillGroups(context: ApplyContext): void {
+  const { state } = context
+  if (state.groups.size === 0) return
+  for (const stream of context.changedStreams) for (const { queue } of stream.groups) markDirty(state, queue)
+  const seen = new Set<Group>()
+  const waiting: Group[] = []
+  const served = new Set<Group>()
+  for (;;) {
+    dispatch(context)
+    settleArrivals(context)
+    const due = context.takeDispatchedGroups()
+    if (due.length === 0) break
+    for (const group of due) {
+      seen.add(group)
+      if (!canRefill(state, group)) continue
+      if (context.refills <= 0) waiting.push(group)
+      else {
+        refill(context, group)
+        served.add(group)
+        markDirty(state, group.queue)
+      }
+    }
+  }
+  // Those that got nothing come first in the next entry.
+  for (const { queue } of [...waiting.filter((group) => !served.has(group)), ...waiting]) markDirty(state, queue)
+  for (const group of seen) if (needsFeed(state, group)) context.markFeedable(group)
+}
+
+/** Whether a consumer waits, and the tail of some partition has messages for the group. */
+export function canRefill(state: State, group: Group): boolean {
+  const { queue, stream, cursor } = group
+  if (!isOpen(queue) || queue.returning > 0 || queue.backlog.hasNext || nextConsumer(queue) === undefined) return false
+  const hasMore = stream.partitions.some(({ first, next, tail }, number) => {
+    const offset = Math.max(first, cursor.offsetOf(number))
+    return offset >= tail.first && offset < next
+  })
+  return hasMore && roomIn(state, group) > 0
+}
+
+/** Whether the leader should propose messages from a segment. Feeds run ahead of the consumers, since they take time. */
+export function needsFeed(state: State, group: Group): boolean {
+  const { queue, cursor } = group
+  const { backlog } = queue
+  if (!isOpen(queue) || queue.consumers.size === 0 || sealedPartitionOf(group) === undefined) return false
+  const isAhead = backlog.length >= FEED_AHEAD_MESSAGES || cursor.bytesOf(backlog.length) >= FEED_AHEAD_BYTES
+  return !(isAhead && backlog.hasNext) && roomIn(state, group) > 0
+}
+
+/** The next partition in turn whose cursor is in a segment. */
+export function sealedPartitionOf({ stream: { partitions }, cursor }: Group): number | undefined {
+  for (let i = 0; i < partitions.length; i++) {
+    const number = (cursor.turn + i) % partitions.length
+    const { first, tail } = partitions[number]!
+    if (Math.max(first, cursor.offsetOf(number)) < tail.first) return number
+  }
+  return undefined
+}
+
+/** Makes the group continue at these offsets. Feeds that are under way take no effect. */
+export function moveCursor(state: State, { stream, cursor }: Group, offsets: number[]): void {
+  state.walked += stream.partitions.length
+  for (const [number, { first }] of stream.partitions.entries()) {
+    cursor.missed += Math.max(0, first - cursor.offsetOf(number))
+  }
+  cursor.offsets = offsets
+  cursor.revision++
+}
+
+function isOpen({ deleted, isPaused }: Queue): boolean {
+  return !deleted && !isPaused
+}
+
+/** How many more messages the group may take. A length limit drops none of its messages: it stays behind instead. */
+export function roomIn(state: State, { queue, cursor }: Group): number {
+  const { length } = queue.backlog
+  const most = Math.min(GROUP_MESSAGES_MAX, settingOf(state, queue, 'maxLength') ?? Number.POSITIVE_INFINITY)
+  const bytesMax = Math.min(GROUP_BYTES_MAX, settingOf(state, queue, 'maxBytes') ?? Number.POSITIVE_INFINITY)
+  // Nothing would wake an empty group that had no room.
+  if (length === 0) return Math.max(1, most)
+  const isFull = cursor.bytesOf(length) >= bytesMax || queuedCopies(state) >= limits.queuedMessagesMax
+  return isFull ? 0 : Math.max(0, most - length)
+}
+
+function refill(context: ApplyContext, group: Group): void {
+  const { stream, cursor } = group
+  const { partitions } = stream
+  let [taken, work] = [0, 0]
+  let last = { topic: undefined as string | undefined, isMatch: false }
+  const isDone = () => taken >= REFILL_MESSAGES || work >= REFILL_WORK_MAX || roomIn(context.state, group) === 0
+  for (let i = 0; i < partitions.length && !isDone(); i++) {
+    const number = cursor.turn % partitions.length
+    const { first, next, tail } = partitions[number]!
+    let offset = Math.max(first, cursor.offsetOf(number))
+    cursor.turn = (number + 1) % partitions.length
+    if (offset < tail.first || offset === next) continue
+    cursor.missed += offset - cursor.offsetOf(number)
+    for (let row = tail.numberAt(offset); offset < next && !isDone(); row++) {
+      const run = tail.run(row)
+      const { topic } = run.envelope
+      work += topic === last.topic ? 1 : 1 + cursor.match.length
+      if (topic !== last.topic) last = { topic, isMatch: matchesAny(cursor.match, topic) }
+      const skipped = offset - run.offset
+      const count = last.isMatch ? Math.min(run.count - skipped, roomIn(context.state, group)) : run.count - skipped
+      offset += count
+      if (!last.isMatch) continue
+      if (taken === 0) cursor.takenMs = run.wallMs
+      const bytes = Math.ceil((run.bytes * count) / run.count)
+      take(context, group, { index: run.index, position: run.position + skipped, count, bytes, envelope: run.envelope })
+      taken += count
+      if (skipped + count < run.count) break
+    }
+    cursor.moveTo(number, offset)
+  }
+  context.refills -= 1 + work + (partitions.length >> 4)
+}
+
+/** Enqueues messages of the stream. Their places in the log do not rise, so they get order keys. */
+export function take(context: ApplyContext, { queue, cursor }: Group, run: LoggedRun): void {
+  const { state } = context
+  const { index, position, count, bytes, envelope } = run
+  const ordered = orderedIn(state, queue.settings.maxPriority, envelope.key, envelope.priority)
+  const metadata =
+    storedDestinationOf(state, queue) === 'nothing' ? ordered : withDestination(ordered, envelopeDestination(envelope))
+  const { orderIndex, orderNumber } = context.nextOrderKey(count)
+  cursor.countTaken(queue.backlog.length, count, bytes)
+  state.totals.joined += count
+  enqueue(context, queue, { index, position, count, attempts: 0, orderIndex, orderNumber, metadata })
+  addSizes(queue, count, bytes)
+}

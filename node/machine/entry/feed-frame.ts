@@ -1,0 +1,58 @@
+/**
+ * Feed frames (leader-frame.ts): one run that the leader has read from a segment for a group, or no message if only the
+ * group's cursor moves.
+ *
+ *     trailer   f64 partition | f64 from | f64 next | f64 missed | f64 time of the publish
+ *
+ * In the header, session and sequence are those of the publish, so the messages keep their ids. The epoch is the id of
+ * the group's queue, and `seen` the revision of its cursor.
+ */
+import { FrameKind, logHeader } from '../../../wire/frame.ts'
+import { type PublishFrame, PublishFrameBuilder } from '../../../wire/frames/publish.ts'
+import { limits } from '../../../wire/limits.ts'
+import type { MessageAttributes } from '../../../wire/message/attributes.ts'
+import { encodeLeaderFrame, readLeaderFrame } from './leader-frame.ts'
+
+/** The frame takes effect only if the cursor still has this revision, and stands at `from`. */
+export interface Feed {
+  readonly queue: number
+  readonly revision: number
+  readonly partition: number
+  readonly from: number
+  /** Where the cursor stands afterwards. */
+  readonly next: number
+  /** How many of the offsets in between no longer exist. */
+  readonly missed: number
+}
+
+export interface FedMessages {
+  readonly session: number
+  readonly sequence: number
+  readonly publishedMs: number
+  readonly destination: string
+  readonly attributes: MessageAttributes
+  readonly messages: readonly Uint8Array[]
+}
+
+export function encodeFeedFrame(group: number, feed: Feed, fed?: FedMessages): Uint8Array {
+  const { queue, revision, partition, from, next, missed } = feed
+  const stamp = { group, session: fed?.session ?? 0, epoch: queue, sequence: fed?.sequence ?? 0, seen: revision }
+  const builder = new PublishFrameBuilder()
+  for (const message of fed?.messages ?? []) builder.add(fed!.destination, message, fed!.attributes)
+  return encodeLeaderFrame(FrameKind.feed, stamp, builder, [partition, from, next, missed, fed?.publishedMs ?? 0])
+}
+
+/** Returns undefined if the frame is malformed. Never throws. */
+export function readFeedFrame(
+  bytes: Uint8Array,
+  view: DataView,
+  at: number,
+): (Feed & { readonly publishedMs: number; readonly published: PublishFrame | undefined }) | undefined {
+  const frame = readLeaderFrame(bytes, view, at, { trailerLength: 5, countMax: limits.frameMessagesMax })
+  if (frame === undefined) return undefined
+  const [partition = 0, from = 0, next = 0, missed = 0, publishedMs = 0] = frame.trailer
+  const isCount = (value: number) => Number.isSafeInteger(value) && value >= 0
+  if (![partition, from, next, missed].every(isCount) || !Number.isFinite(publishedMs)) return undefined
+  const [queue, revision] = [logHeader.epoch(view, at), logHeader.seen(view, at)]
+  return { queue, revision, partition, from, next, missed, publishedMs, published: frame.published }
+}

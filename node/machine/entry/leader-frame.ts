@@ -1,0 +1,63 @@
+/**
+ * The layout of the frames in which a leader proposes messages: fire frames and feed frames. The messages are in the
+ * frame, since queues refer to bodies in the log.
+ *
+ *     a publish frame of another kind, which may have no message | f64[] trailer
+ *
+ * So the messages are read, and have ids, like any others. The header and the trailer say on which state the leader has
+ * built the frame, and it takes effect only if the state is still the same.
+ */
+import { type FrameKind, LOG_HEADER_BYTES, logHeader, viewOf } from '../../../wire/frame.ts'
+import { PublishFrame, type PublishFrameBuilder } from '../../../wire/frames/publish.ts'
+import { limits } from '../../../wire/limits.ts'
+import { ATTRIBUTE_BITS } from '../../../wire/message/attributes.ts'
+import { DESTINATION_BYTES_MAX } from '../../../wire/model/destination.ts'
+
+const NUMBER_BYTES = 8
+/** The lower 21 bits of `tableBytes` are the size of the topics, and the next ones flag attributes. */
+const TABLE_BYTES_END = 2 ** 21 * (ATTRIBUTE_BITS + 1)
+
+export function encodeLeaderFrame(
+  kind: FrameKind,
+  stamp: Parameters<PublishFrameBuilder['finish']>[0],
+  messages: PublishFrameBuilder,
+  trailer: readonly number[],
+): Uint8Array {
+  const { length } = messages
+  const frame = messages.finish(stamp, new Uint8Array(length + NUMBER_BYTES * trailer.length))
+  const view = viewOf(frame)
+  view.setUint8(0, kind)
+  view.setUint32(4, frame.length, true)
+  for (const [i, value] of trailer.entries()) view.setFloat64(length + NUMBER_BYTES * i, value, true)
+  return frame
+}
+
+export interface LeaderFrame {
+  /** Undefined if the frame has no message. */
+  readonly published: PublishFrame | undefined
+  readonly trailer: readonly number[]
+}
+
+/** Returns undefined if the frame is malformed. Never throws. */
+export function readLeaderFrame(
+  bytes: Uint8Array,
+  view: DataView,
+  at: number,
+  { trailerLength, countMax }: { readonly trailerLength: number; readonly countMax: number },
+): LeaderFrame | undefined {
+  const end = at + logHeader.length(view, at) - NUMBER_BYTES * trailerLength
+  const count = logHeader.count(view, at)
+  const isKnown = count <= countMax && logHeader.tableBytes(view, at) < TABLE_BYTES_END
+  if (end < at + LOG_HEADER_BYTES || !isKnown) return undefined
+  const published = count === 0 ? undefined : new PublishFrame(bytes, view, at)
+  if (published?.isValid(end, DESTINATION_BYTES_MAX, limits.messageBytesMax, limits.ttlMsMax) === false)
+    return undefined
+  const trailer: number[] = []
+  for (let i = 0; i < trailerLength; i++) trailer.push(view.getFloat64(end + NUMBER_BYTES * i, true))
+  return { published, trailer }
+}
+
+/** The last number of the trailer, in a frame that was checked before. */
+export function lastOfTrailer(view: DataView, at: number): number {
+  return view.getFloat64(at + logHeader.length(view, at) - NUMBER_BYTES, true)
+}

@@ -1,0 +1,44 @@
+/** How far a group has taken the messages of its stream into its queue. */
+import { topicMatches } from '../../../wire/model/topic-match.ts'
+
+export class Cursor {
+  /** The next offset of each partition. A partition that was added later begins at 0. */
+  offsets: number[] = []
+  /** The patterns of the topics that the group takes. Empty: all. */
+  match: readonly string[] = []
+  /** Rises with each seek and each change of `match`. */
+  revision = 0
+  /** The messages that were gone when the cursor passed them. */
+  missed = 0
+  /** The partition that the next refill begins with. */
+  turn = 0
+  /** When the first message of the last refill was stored, by the wall clock. */
+  takenMs = 0
+  /** The length of the backlog after the last refill, and an estimate of its size then. */
+  heldCount = 0
+  heldBytes = 0
+
+  offsetOf(partition: number): number {
+    return this.offsets[partition] ?? 0
+  }
+
+  moveTo(partition: number, offset: number): void {
+    while (this.offsets.length < partition) this.offsets.push(0)
+    this.offsets[partition] = offset
+  }
+
+  /** The estimated size of the backlog, which has this length now. */
+  bytesOf(length: number): number {
+    return length >= this.heldCount ? this.heldBytes : Math.ceil((this.heldBytes * length) / this.heldCount)
+  }
+
+  /** Call it before messages join a backlog of this length. */
+  countTaken(length: number, count: number, bytes: number): void {
+    this.heldBytes = this.bytesOf(length) + bytes
+    this.heldCount = length + count
+  }
+}
+
+export function matchesAny(patterns: readonly string[], topic: string): boolean {
+  return patterns.length === 0 || patterns.some((pattern) => topicMatches(pattern, topic))
+}

@@ -1,0 +1,132 @@
+/**
+ * Feeds the groups whose cursors are in segments, while this node leads: reads their next messages, and proposes them in
+ * feed frames (node/machine/apply/feed.ts). What to propose follows from the replicated state alone, so a new leader goes
+ * on where the old one stopped.
+ *
+ * One feed is under way at a time, and the groups take turns. So feeds leave most of the log to the clients.
+ */
+import type { Clock } from '../../raft/index.ts'
+import { MeshError } from '../../wire/errors.ts'
+import type { FreeSpace } from '../disk/free-space.ts'
+import type { GroupFeeder } from '../group/ports.ts'
+import { encodeFeedFrame, envelopeDestination, type FeedPlan, type Machine, matchesAny } from '../machine/index.ts'
+import type { SegmentRead, SegmentReader } from './segment-reader.ts'
+
+/** The limits of one feed. A larger message is alone in its feed. */
+const FEED_BYTES_MAX = 512 * 1024
+const FEED_MESSAGES_MAX = 4_096
+/** A feed that has not taken effect after this time is made again, milliseconds. */
+const RETRY_MS = 1_000
+
+export interface FeederOptions {
+  readonly clock: Clock
+  readonly group: number
+  readonly machine: Pick<Machine, 'groupIds' | 'planFeed' | 'cursorOf'>
+  readonly reader: Pick<SegmentReader, 'read'>
+  readonly space: Pick<FreeSpace, 'isShortFor'>
+  readonly propose: (frame: Uint8Array) => void
+  readonly onFatal: (error: unknown) => void
+}
+
+export class Feeder implements GroupFeeder {
+  readonly #options: FeederOptions
+  /** The ids of the groups that may need a feed, in turn. */
+  readonly #due = new Set<number>()
+  #isLeading = false
+  #isRunning = false
+  /** Ends the wait for the feed that is under way, if it has taken effect or cannot any more. */
+  #checkFeed: (() => void) | undefined
+
+  constructor(options: FeederOptions) {
+    this.#options = options
+  }
+
+  start(): void {
+    this.#isLeading = true
+    this.check()
+  }
+
+  stop(): void {
+    this.#isLeading = false
+    this.#due.clear()
+    this.#checkFeed?.()
+  }
+
+  check(): void {
+    if (this.#isLeading) for (const id of this.#options.machine.groupIds()) this.wake(id)
+  }
+
+  wake(id: number): void {
+    if (!this.#isLeading) return
+    this.#due.add(id)
+    this.#checkFeed?.()
+    if (this.#isRunning) return
+    this.#isRunning = true
+    this.#run().catch((error: unknown) => this.#isLeading && this.#options.onFatal(error))
+  }
+
+  async #run(): Promise<void> {
+    // A Set is iterated in the order of insertion, including what is added meanwhile.
+    for (const id of this.#due) {
+      this.#due.delete(id)
+      const plan = this.#options.machine.planFeed(id)
+      if (plan !== undefined && !this.#options.space.isShortFor(FEED_BYTES_MAX)) await this.#feed(plan)
+    }
+    this.#isRunning = false
+  }
+
+  async #feed(plan: FeedPlan): Promise<void> {
+    const { clock, group, machine, propose, reader } = this.#options
+    const read = await reader.read(plan.segment, plan.offset, FEED_BYTES_MAX, FEED_MESSAGES_MAX).catch((error) => {
+      // A page is missing. The next check tries again.
+      if (!(error instanceof MeshError)) throw error
+    })
+    if (read === undefined || !this.#isLeading) return
+    const { frames, next } = framesOf(group, plan, read)
+    for (const frame of frames) propose(frame)
+    await new Promise<void>((resolve) => {
+      const end = () => {
+        cancel()
+        this.#checkFeed = undefined
+        resolve()
+      }
+      const cancel = clock.setTimer(RETRY_MS, end)
+      this.#checkFeed = () => {
+        const cursor = machine.cursorOf(plan.queue, plan.partition)
+        if (!this.#isLeading || cursor?.revision !== plan.revision || cursor.offset >= next) end()
+      }
+    })
+  }
+}
+
+/** Returns a frame for each run that the group takes, and the offset after the last frame. */
+function framesOf(group: number, plan: FeedPlan, read: SegmentRead): { frames: Uint8Array[]; next: number } {
+  const { queue, revision, partition, match } = plan
+  const frames: Uint8Array[] = []
+  let { from, offset: next, room } = plan
+  let missed = next - from
+  const add = (fed?: Parameters<typeof encodeFeedFrame>[2]) => {
+    frames.push(encodeFeedFrame(group, { queue, revision, partition, from, next, missed }, fed))
+    ;[from, missed] = [next, 0]
+  }
+  if ('lostUntil' in read) [missed, next] = [read.lostUntil - from, read.lostUntil]
+  for (const { offset, count, envelope, session, sequence, publishedMs, ...run } of 'runs' in read ? read.runs : []) {
+    if (room === 0) break
+    const skipped = next - offset
+    const messages = matchesAny(match, envelope.topic) ? run.messages!.slice(skipped, skipped + room) : undefined
+    next += messages?.length ?? count - skipped
+    if (messages === undefined) continue
+    room -= messages.length
+    const attributes = { key: envelope.key, priority: envelope.priority }
+    add({
+      session,
+      sequence: sequence + skipped,
+      publishedMs,
+      destination: envelopeDestination(envelope),
+      attributes,
+      messages,
+    })
+  }
+  if (next > from) add()
+  return { frames, next }
+}
