@@ -31,7 +31,7 @@ import { Stream } from './stream/stream.ts'
 import { HandlerSubscription } from './subscribe/handler-subscription.ts'
 import { IterableSubscription } from './subscribe/iterable-subscription.ts'
 import { readSubscribeOptions, type SubscribeOptions } from './subscribe/subscribe-options.ts'
-import type { Handler, MessageIterator, Subscription } from './subscribe/subscription.ts'
+import type { Handler, JobHandler, MessageIterator, Subscription } from './subscribe/subscription.ts'
 
 /** Options of `client.drain`. */
 export interface DrainOptions {
@@ -228,7 +228,7 @@ export class Client implements AsyncDisposable {
    */
   subscribe<T = Body>(
     pattern: string | Topic<T, Body>,
-    handler: Handler<T>,
+    handler: JobHandler<T>,
     options?: SubscribeOptions,
   ): Promise<Subscription>
   /**
@@ -238,11 +238,15 @@ export class Client implements AsyncDisposable {
   subscribe<T = Body>(pattern: string | Topic<T, Body>, options?: SubscribeOptions): MessageIterator<T>
   subscribe(
     pattern: string | Topic,
-    second?: Handler | SubscribeOptions,
+    second?: JobHandler | SubscribeOptions,
     options?: SubscribeOptions,
   ): Promise<Subscription> | MessageIterator<Body> {
     if (typeof second === 'function') {
-      return this.#session.allowUnawaited('subscribe', this.#subscribeHandler(pattern, second, options), true)
+      return this.#session.allowUnawaited(
+        'subscribe',
+        this.#subscribeHandler(pattern, second as Handler, options),
+        true,
+      )
     }
     this.#session.checkOpen()
     if (typeof options === 'function')

@@ -21,6 +21,7 @@ export type {
   ProtocolSettings,
   QueueSettings,
   Rate,
+  ResultRule,
   RetryRule,
   SettingChanges,
 } from '../wire/model/queue-settings.ts'
@@ -54,15 +55,22 @@ export type { ClientTlsOptions } from './base/tls-options.ts'
 export type { Client, ClientCloseOptions, DrainOptions, DrainReport } from './client.ts'
 export { connectWith } from './connect.ts'
 export type { ReceiveOptions } from './consume/receive.ts'
-export type { Body, DeadLetter, Message } from './message/message.ts'
+export type { Body, DeadLetter, JobMessage, Message } from './message/message.ts'
 export type { SchemaIssue, SchemaResult, StandardSchema } from './message/schema.ts'
-export { type NackOptions, PermanentError, type RejectOptions, RetryAfterError } from './message/settlement.ts'
+export {
+  type AckOptions,
+  type NackOptions,
+  PermanentError,
+  type RejectOptions,
+  RetryAfterError,
+} from './message/settlement.ts'
 export { type BodyFor, type Exactly, type Topic, topic } from './message/topic.ts'
 export type { BatchMessage, BatchResult, PublishBatchOptions, SendBatchMessage } from './publish/batch.ts'
 export type { PubAck } from './publish/pending-items.ts'
 export type { MessageOptions, PublishOptions } from './publish/publish-options.ts'
 export type { MessageCopy, MessageWhereabouts } from './queue/find.ts'
 export type { HeldMessage, InFlightOptions } from './queue/in-flight.ts'
+export type { Job, JobsOptions, ResultOptions } from './queue/jobs.ts'
 export type { LastError, ListedMessage, ListOptions, MessagePage } from './queue/list.ts'
 export type { PeekOptions, StoredMessage } from './queue/peek.ts'
 export type {
@@ -81,7 +89,7 @@ export { Reply, type ReplyOptions, type RequestHandler, reply } from './request/
 export type { RequestOptions } from './request/requester.ts'
 export type { CronRule, IntervalRule, Schedule, ScheduleMessage, ScheduleRule } from './schedule/schedule.ts'
 export type { ConsumeOptions, SubscribeOptions } from './subscribe/subscribe-options.ts'
-export type { CloseOptions, Handler, MessageIterator, Subscription } from './subscribe/subscription.ts'
+export type { CloseOptions, Handler, JobHandler, MessageIterator, Subscription } from './subscribe/subscription.ts'
 export type {
   Processing,
   SendOperation,

@@ -74,7 +74,12 @@ export const errorKinds = {
   Cancelled: { meaning: 'the cluster has cancelled the consumer', retryable: false, outcome: 'not-applied' },
   Aborted: { meaning: 'the caller aborted the call', retryable: false, outcome: 'unknown' },
   Closed: { meaning: 'the client is closed', retryable: false, outcome: 'not-applied' },
-  Remote: { meaning: 'the responder failed; its message is in `cause`', retryable: false, outcome: 'applied' },
+  Remote: { meaning: 'the responder or the job failed; its error is in `cause`', retryable: false, outcome: 'applied' },
+  ResultOmitted: {
+    meaning: 'the job has completed, and its value was not stored',
+    retryable: false,
+    outcome: 'applied',
+  },
 } as const satisfies Record<string, ErrorKind>
 
 /** The kind of a failure. Match errors by this code, since their messages may change. */

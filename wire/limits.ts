@@ -117,6 +117,14 @@ export const limits = {
   scheduleEveryMsMin: 100,
   /** Missed runs that a schedule catches up on, and runs on request that may wait to be published. */
   scheduleBacklogMax: 1_000,
+  /** The encoded return value, error or progress of one job, bytes. */
+  resultBytesMax: 64 * 1024,
+  /** The results of all queues, bytes. Beyond it, the queue whose results are largest in total loses its oldest. */
+  resultsBytesMax: 1024 * 1024 * 1024,
+  /** A smaller result counts as this many bytes, so `resultsBytesMax` also bounds the number of results. */
+  resultBytesCountedMin: 2 * 1024,
+  /** The highest `results.max` of a queue. */
+  queueResultsMax: 500_000,
   /** The highest priority of a message. The lowest is 0. */
   priorityMax: 255,
   /** Longest deduplication window of a message, milliseconds. */

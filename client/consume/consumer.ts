@@ -16,9 +16,11 @@ import { Deque } from '../../wire/collections/deque.ts'
 import { SequenceMap } from '../../wire/collections/sequence-map.ts'
 import { MeshError } from '../../wire/errors.ts'
 import type { IncomingDelivery } from '../../wire/frames/deliver.ts'
+import { type JobReport, ReportKind } from '../../wire/frames/job-reports.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import type { Clock } from '../base/clock.ts'
+import { finalReport, reportOf } from '../message/job-report.ts'
 import { Delivery, type DeliveryHolder, type DeliveryOwner, type LeaseSettings } from '../message/message.ts'
 import type { RetrySettings } from '../message/settlement.ts'
 import { requeued, type Settlement } from '../message/settlement.ts'
@@ -179,6 +181,9 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
       if (!delivery.isOpen) continue
       this.#leases.onDispatch(delivery, nowMs)
       this.#dispatched++
+      // The cluster does not know the ids of messages. With this report, a timeout or a crash can end the job too.
+      if (delivery.row.keepsResults === true)
+        this.#settles.add(this.#reported(delivery, reportOf(delivery.row, ReportKind.started)))
       return delivery
     }
     return undefined
@@ -262,6 +267,15 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
 
   extend(delivery: Delivery, ms: number): Promise<void> {
     return this.#leases.extend(delivery, ms)
+  }
+
+  report(delivery: Delivery, report: JobReport): Promise<void> {
+    return this.#settles.settle(this.#reported(delivery, report))
+  }
+
+  reportAhead(delivery: Delivery, settlement: Settlement): Promise<void> | undefined {
+    const report = this.#finalReport(delivery, settlement)
+    return report && this.report(delivery, report)
   }
 
   retryOf({ lease }: Delivery): RetrySettings {
@@ -419,8 +433,28 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
     this.#callbacks.ready()
   }
 
-  #settleOf({ number }: Delivery, settlement: Settlement): Settle {
+  #reported({ number }: Delivery, report: JobReport): Settle {
+    return { consumer: this.#incarnation!, delivery: number, outcome: SettleOutcome.reported, ms: 0, report }
+  }
+
+  #finalReport(delivery: Delivery, settlement: Settlement): JobReport | undefined {
+    if (delivery.row.keepsResults !== true) return undefined
+    return finalReport(delivery.row, settlement, (error) => {
+      this.#settles.logger.warn('the result of a job is stored without its value', {
+        queue: this.#queue,
+        id: delivery.id,
+        error,
+      })
+    })
+  }
+
+  #settleOf(delivery: Delivery, settlement: Settlement): Settle {
+    const { number } = delivery
     const { outcome, ms, error } = settlement
+    if (delivery.row.keepsResults === true) {
+      const report = this.#finalReport(delivery, settlement)
+      return { ...settlement, result: undefined, consumer: this.#incarnation!, delivery: number, report }
+    }
     if (error !== undefined) return { ...settlement, consumer: this.#incarnation!, delivery: number }
     return { consumer: this.#incarnation!, delivery: number, outcome, ms, error }
   }

@@ -7,11 +7,13 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import { errorBytesMax } from '../../wire/frames/error-table.ts'
+import { type JobReport, reportBytes } from '../../wire/frames/job-reports.ts'
 import type { SettledNotice } from '../../wire/frames/session.ts'
 import { encodeSettleFrame, type SettleItem, SettleOutcome, staysOpen } from '../../wire/frames/settle.ts'
 import { splitIntoFrames } from '../../wire/frames/split.ts'
 import { limits } from '../../wire/limits.ts'
 import { Deadlines } from '../base/deadlines.ts'
+import type { Logger } from '../base/logger.ts'
 import { GROUP } from '../connection/session-identity.ts'
 import type { Message } from '../message/message.ts'
 import type { Settlement } from '../message/settlement.ts'
@@ -21,6 +23,7 @@ import type { SessionContext } from '../publish/session-context.ts'
 export interface Settle extends Settlement {
   readonly consumer: number
   readonly delivery: number
+  readonly report?: JobReport | undefined
 }
 
 /** The machine version that introduced the outcomes `failed` and `postponed`, and error texts in settles. */
@@ -85,6 +88,10 @@ export class SettleSender {
     return this.#context.identity.idPrefix
   }
 
+  get logger(): Logger {
+    return this.#context.logger
+  }
+
   /** Reports a settle to the telemetry, if there is one. */
   trace(message: Message, outcome: SettleOutcome, settled: Promise<void> | undefined): void {
     const { telemetry } = this.#context
@@ -96,6 +103,7 @@ export class SettleSender {
 
   /** Adds a settle whose confirmation no caller awaits. */
   add(settle: Settle): void {
+    if (settle.report !== undefined) return this.#addWithReport(settle)
     const { consumer, delivery, outcome, ms, error } = this.#downgrade(settle)
     if (error !== undefined) return this.#addWithError(settle)
     const last = this.#items[this.#items.length - 1]
@@ -106,7 +114,8 @@ export class SettleSender {
       last.firstDelivery + last.count === delivery &&
       last.outcome === outcome &&
       last.ms === ms &&
-      last.error === undefined
+      last.error === undefined &&
+      last.report === undefined
     ) {
       last.count++
       return
@@ -120,6 +129,12 @@ export class SettleSender {
     if (this.#items.length === 0) this.#context.scheduleFlush()
     const details = this.#context.machineVersion.isUsable(ERROR_DETAILS_VERSION) && { errorName, errorStack }
     this.#items.push({ consumer, firstDelivery: delivery, count: 1, outcome, ms, error, ...details })
+  }
+
+  /** Only a cluster that supports reports asks for them, so nothing needs a downgrade. */
+  #addWithReport({ consumer, delivery, outcome, ms, error, errorName, errorStack, report }: Settle): void {
+    if (this.#items.length === 0) this.#context.scheduleFlush()
+    this.#items.push({ consumer, firstDelivery: delivery, count: 1, outcome, ms, error, errorName, errorStack, report })
   }
 
   /** Resumes a suspended consumer. */
@@ -333,6 +348,8 @@ function merge(items: Mutable<SettleItem>[]): SettleItem[] {
       last.outcome === item.outcome &&
       last.ms === item.ms &&
       last.error === item.error &&
+      last.report === undefined &&
+      item.report === undefined &&
       (item.error === undefined || (last.errorName === item.errorName && last.errorStack === item.errorStack)) &&
       last.firstDelivery + last.count === item.firstDelivery
     ) {
@@ -348,5 +365,6 @@ function sortKey(outcome: SettleOutcome): number {
 
 /** The maximum number of bytes that an item takes in a frame. */
 function itemBytes(item: SettleItem): number {
-  return item.error === undefined ? ITEM_BYTES : ITEM_BYTES + errorBytesMax(item)
+  const bytes = item.error === undefined ? ITEM_BYTES : ITEM_BYTES + errorBytesMax(item)
+  return item.report === undefined ? bytes : bytes + reportBytes(item.report)
 }

@@ -3,16 +3,19 @@
 import type { Deque } from '../../wire/collections/deque.ts'
 import { MeshError } from '../../wire/errors.ts'
 import type { DeadLetterNotice, DeathReason, IncomingDelivery } from '../../wire/frames/deliver.ts'
+import { type JobReport, ReportKind } from '../../wire/frames/job-reports.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import { defaults } from '../../wire/limits.ts'
 import type { Headers } from '../../wire/message/message.ts'
 import { abortable, type CallOptions, signalOf } from '../base/abort.ts'
 import { bindOnAccess } from '../base/bound-methods.ts'
-import { defined, delay } from '../base/options.ts'
+import { defined, delay, isOptions } from '../base/options.ts'
+import { ProgressSender, reportOf } from './job-report.ts'
 import { LazyContent } from './lazy-content.ts'
 import type { RetrySettings } from './settlement.ts'
 import {
-  accepted,
+  type AckOptions,
+  acceptedWith,
   type NackOptions,
   nackSettlement,
   type RejectOptions,
@@ -122,8 +125,8 @@ export interface Message<T = unknown> {
    *   was aborted by `queue.remove`.
    */
   ack(): Promise<void>
-  /** The same with a `signal`, which stops the waiting. The message stays settled. */
-  ack(options: CallOptions): Promise<void>
+  /** The same with the `result` of the job, or with a `signal`, which stops the waiting. */
+  ack(options: AckOptions): Promise<void>
   /**
    * Requeues the message at its original position, to be redelivered after `delayMs` or the usual backoff. This counts
    * as a failure, as if the handler had thrown, unless `failed` is false. Rejects like `ack`, and with `Validation` for
@@ -140,6 +143,19 @@ export interface Message<T = unknown> {
    * with `Validation` for an invalid `ms`.
    */
   extend(ms: number, options?: CallOptions): Promise<void>
+  /** See `JobMessage`. Every message of the SDK has this method. It is optional for the messages that tests make up. */
+  progress?(value: unknown): Promise<void>
+}
+
+/** A message as a handler gets it. */
+export interface JobMessage<T = unknown> extends Message<T> {
+  /**
+   * Reports the progress of the job, which `queue.job` shows until this delivery ends. The value can be anything that a
+   * body can be, up to 64 KiB. The call need not be awaited, and of calls in quick succession only the first and the
+   * latest are sent. It does nothing unless the queue has the setting `results`. Rejects like `ack`, and with
+   * `Validation` or `PayloadTooLarge` for a value that cannot be sent.
+   */
+  progress(value: unknown): Promise<void>
 }
 
 /** The lease and backoff settings of a consumer or subscription. */
@@ -172,6 +188,10 @@ export interface DeliveryHolder {
   readonly idPrefix: string
   settle(delivery: Delivery, settlement: Settlement): Promise<void>
   extend(delivery: Delivery, ms: number): Promise<void>
+  /** Sends a report, and leaves the delivery open. */
+  report(delivery: Delivery, report: JobReport): Promise<void>
+  /** Reports the result of a settlement that a transaction will make. Undefined if the queue keeps no results. */
+  reportAhead(delivery: Delivery, settlement: Settlement): Promise<void> | undefined
   /** Whether this consumer uses this settle sender, and so belongs to the same client. */
   isOf(settles: object): boolean
   /** The reference to the delivery in a transaction frame. */
@@ -197,7 +217,7 @@ class RemovedError extends MeshError {
 const nothing = new Uint8Array(0)
 
 /** A message of a queue, held by a consumer until it is settled or lost. */
-export class Delivery extends LazyContent implements Message {
+export class Delivery extends LazyContent implements JobMessage {
   readonly number: number
   readonly holder: DeliveryHolder
   /** The message as it arrived. */
@@ -211,6 +231,7 @@ export class Delivery extends LazyContent implements Message {
   #state: 'open' | 'enlisted' | 'settled' | MeshError = 'open'
   /** Called when the message is no longer enlisted. */
   #afterTransaction: AfterTransaction[] = []
+  #progress: ProgressSender | undefined
   #controller: AbortController | undefined
   /**
    * When the message was dispatched; undefined while it is buffered. This time and the next ones are by the client's
@@ -232,7 +253,7 @@ export class Delivery extends LazyContent implements Message {
   isStartReported = false
 
   static {
-    bindOnAccess(Delivery.prototype, ['ack', 'nack', 'reject', 'extend'])
+    bindOnAccess(Delivery.prototype, ['ack', 'nack', 'reject', 'extend', 'progress'])
   }
 
   constructor(row: IncomingDelivery, holder: DeliveryHolder) {
@@ -319,8 +340,8 @@ export class Delivery extends LazyContent implements Message {
     return this.#state === 'open'
   }
 
-  ack(options?: CallOptions): Promise<void> {
-    return this.#settle('ack', () => accepted, signalOf(options))
+  ack(options?: AckOptions): Promise<void> {
+    return this.#settle('ack', () => acceptedWith(isOptions(options) ? options.result : undefined), signalOf(options))
   }
 
   nack(options?: NackOptions): Promise<void> {
@@ -334,6 +355,16 @@ export class Delivery extends LazyContent implements Message {
 
   extend(ms: number, options?: CallOptions): Promise<void> {
     return this.#attempt('extend', () => this.holder.extend(this, delay('ms', ms)), signalOf(options))
+  }
+
+  progress(value: unknown): Promise<void> {
+    if (this.row.keepsResults !== true) return Promise.resolve()
+    // A report that has waited for its turn is obsolete once the message is settled.
+    this.#progress ??= new ProgressSender(async (report) => {
+      if (this.isOpen) await this.holder.report(this, report)
+    })
+    const send = () => this.#progress!.add(reportOf(this.row, ReportKind.progress, value))
+    return this.#attempt('progress', send, undefined)
   }
 
   /** Settles the message with any outcome of the protocol. */
@@ -450,7 +481,7 @@ export interface RequestReplyFields {
 }
 
 /** A request or a reply. It was never in a queue, so there is nothing to settle. */
-export class RequestReplyMessage extends LazyContent implements Message {
+export class RequestReplyMessage extends LazyContent implements JobMessage {
   readonly id: string
   readonly topic: string
   readonly exchange = undefined
@@ -489,4 +520,5 @@ export class RequestReplyMessage extends LazyContent implements Message {
   async nack(): Promise<void> {}
   async reject(): Promise<void> {}
   async extend(): Promise<void> {}
+  async progress(): Promise<void> {}
 }

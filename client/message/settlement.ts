@@ -42,6 +42,16 @@ export interface Settlement extends HandlerError {
   readonly outcome: SettleOutcome
   /** The delay before the redelivery, milliseconds. */
   readonly ms: number
+  /** For an acknowledgement: the result of the job. */
+  readonly result?: unknown
+}
+
+/** Options of `message.ack`. */
+export interface AckOptions {
+  /** The result of the job, if the queue has the setting `results`. Any value that a body can be, up to 64 KiB. */
+  readonly result?: unknown
+  /** Aborts the call with `Aborted`. The message stays settled. */
+  readonly signal?: AbortSignal | undefined
 }
 
 /** Options of `message.nack`. */
@@ -81,6 +91,11 @@ const NACK_OPTIONS: readonly (keyof NackOptions)[] = ['delayMs', 'failed', 'erro
 export const accepted: Settlement = { outcome: SettleOutcome.accepted, ms: 0 }
 /** Requeues the message at once without counting a failure. */
 export const requeued: Settlement = { outcome: SettleOutcome.postponed, ms: 0 }
+
+/** The acknowledgement of a message whose job has this result. */
+export function acceptedWith(result: unknown): Settlement {
+  return result === undefined ? accepted : { outcome: SettleOutcome.accepted, ms: 0, result }
+}
 
 /** Errors that do not count as a failure of the handler that throws them. */
 const exempt = new WeakSet<object>()

@@ -178,18 +178,23 @@ export class Publisher {
     return this.#submit(message, timeoutMs, undefined, false, undefined, this.#untilSupported(message))
   }
 
-  /** Sends a transaction once the schemas have accepted its bodies and the cluster supports transactions. */
+  /** Sends a transaction once the schemas have accepted its bodies, and the cluster supports it and has its results. */
   transact(
     content: TransactionContent,
     options: TransactionOptions | undefined,
     validation: Promise<ValidationResult> | undefined,
+    reported?: Promise<unknown>,
   ): Promise<TransactionResult> {
     const timeoutMs = positive('timeoutMs', options?.timeoutMs, this.#settings.publishTimeoutMs)
     const signal = options?.signal
     const charge = content.builder.length + MESSAGE_OVERHEAD_BYTES * content.builder.count
-    const untilSupported = content.hasRejects
-      ? this.#untilInForce(REJECTS_VERSION, "'reject' in transactions")
-      : this.#untilInForce(TRANSACTIONS_VERSION, 'transactions')
+    // A cluster that keeps results supports every transaction.
+    const untilSupported =
+      reported !== undefined
+        ? this.#untilReported(reported)
+        : content.hasRejects
+          ? this.#untilInForce(REJECTS_VERSION, "'reject' in transactions")
+          : this.#untilInForce(TRANSACTIONS_VERSION, 'transactions')
     const enqueue = (leftMs: number, isAdmitted: boolean) =>
       this.#enqueueTransaction(content, charge, leftMs, signal, isAdmitted)
     const isBlocked = content.keys.some((key) => this.#keyOrder.isBlocked(key))
@@ -203,6 +208,12 @@ export class Publisher {
     const enqueuing = waiting.then((leftMs) => enqueue(leftMs, true), reject)
     waiting.then(release, release)
     return this.prepared(enqueuing)
+  }
+
+  #untilReported(reported: Promise<unknown>): Wait {
+    const passed = reported.then((value) => ({ value }))
+    const problem = 'the cluster did not confirm the results of the transaction'
+    return (leftMs, signal) => awaitValidation(passed, this.#clock, leftMs, signal, problem)
   }
 
   #enqueueTransaction(

@@ -29,8 +29,9 @@ import { closedError, type Session } from '../session.ts'
 import { HandlerSubscription } from '../subscribe/handler-subscription.ts'
 import { IterableSubscription } from '../subscribe/iterable-subscription.ts'
 import { type ConsumeOptions, readConsumeOptions } from '../subscribe/subscribe-options.ts'
-import type { Handler, MessageIterator, Subscription } from '../subscribe/subscription.ts'
+import type { Handler, JobHandler, MessageIterator, Subscription } from '../subscribe/subscription.ts'
 import { type HeldMessage, heldMessage, type InFlightOptions, readInFlightOptions } from './in-flight.ts'
+import { type Job, JobQueries, type JobsOptions, type ResultOptions } from './jobs.ts'
 import type { ListedMessage, ListOptions, MessagePage } from './list.ts'
 import { type IncomingStored, type PeekOptions, readPeekOptions, Stored, type StoredMessage } from './peek.ts'
 import { type MoveOptions, move, type RedriveOptions, redrive } from './redrive.ts'
@@ -160,14 +161,14 @@ export class Queue<T = Body, Given = T> {
    * Resolves when the consumer is set up, and rejects with `NotFound` if there is no such queue. Everything else is as
    * in `client.subscribe`.
    */
-  consume(handler: Handler<T>, options?: ConsumeOptions): Promise<Subscription>
+  consume(handler: JobHandler<T>, options?: ConsumeOptions): Promise<Subscription>
   /**
    * The same for a `for await` loop, which must settle each message. The loop throws `NotFound` if there is no such
    * queue.
    */
   consume(options?: ConsumeOptions): MessageIterator<T>
   consume(
-    first?: Handler<T> | ConsumeOptions,
+    first?: JobHandler<T> | ConsumeOptions,
     options: ConsumeOptions = {},
   ): Promise<Subscription> | MessageIterator<T> {
     if (typeof first === 'function') {
@@ -310,6 +311,35 @@ export class Queue<T = Body, Given = T> {
   }
 
   /**
+   * Waits until the message with this id has been handled, and resolves with what its handler returned. The queue needs
+   * the setting `results`; without it the call rejects with `Precondition`.
+   *
+   * Rejects with `Remote` if the message was rejected or has reached `maxAttempts`; the handler's error is the `cause`.
+   * Rejects with `ResultOmitted` if the job has completed and its value could not be stored, with `Timeout` if there is
+   * no result in time, and with `NotFound` if there is no such queue.
+   */
+  async result<R = Body>(id: string, options?: ResultOptions): Promise<R> {
+    return (await this.#jobs().result(id, options)) as R
+  }
+
+  /**
+   * Returns the progress of a running job or the outcome of one that has ended, without waiting. Undefined if the message
+   * is waiting in the queue, or if the queue has no result for it. The read is linearizable. Rejects with `NotFound` and
+   * `Precondition` like `result`.
+   */
+  async job<R = Body>(id: string, options?: CallOptions): Promise<Job<R> | undefined> {
+    return await this.#jobs().get(id, options)
+  }
+
+  /**
+   * Lists running jobs, and then the latest results, the newest first. The list ends after about 1 MiB of values.
+   * Rejects like `job`.
+   */
+  async jobs<R = Body>(options?: JobsOptions): Promise<Job<R>[]> {
+    return await this.#jobs().list(options)
+  }
+
+  /**
    * Lists the messages in flight with their consumers and leases, the oldest delivery first. Rejects with `NotFound` if
    * there is no such queue.
    */
@@ -356,6 +386,10 @@ export class Queue<T = Body, Given = T> {
    */
   move(options: MoveOptions): Promise<number> {
     return move(this.name, options, this.#session, this.#settings.publishTimeoutMs)
+  }
+
+  #jobs(): JobQueries {
+    return new JobQueries(this.name, this.#session, this.#settings)
   }
 
   #singleMessages(): SingleMessageCall {

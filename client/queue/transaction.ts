@@ -4,17 +4,24 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
+import { SettleOutcome } from '../../wire/frames/settle.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import { queueDestination } from '../../wire/model/destination.ts'
 import { checkQueueName, checkTopic } from '../../wire/model/name-checks.ts'
 import { bindOnAccess } from '../base/bound-methods.ts'
 import { callersTrace } from '../base/handler-context.ts'
-import { rejectUnknown, type Settings } from '../base/options.ts'
+import { isOptions, rejectUnknown, type Settings } from '../base/options.ts'
 import { isThenable } from '../base/timeouts.ts'
 import { encodeChecked } from '../message/encode.ts'
 import { type Body, Delivery, type Message } from '../message/message.ts'
 import { type StandardSchema, type ValidationResult, validateOutgoing } from '../message/schema.ts'
-import { handlerError, type RejectOptions } from '../message/settlement.ts'
+import {
+  type AckOptions,
+  acceptedWith,
+  handlerError,
+  type RejectOptions,
+  type Settlement,
+} from '../message/settlement.ts'
 import { type Exactly, partsOf, type Topic } from '../message/topic.ts'
 import type { Packed } from '../publish/pending-items.ts'
 import { contentOf, type TransactionOptions, type TransactionResult } from '../publish/pending-transaction.ts'
@@ -32,6 +39,8 @@ export interface Transaction {
    * `LeaseLost` if its lease has ended.
    */
   ack(message: Message): void
+  /** The same with the `result` of the job, which is stored if the transaction commits. */
+  ack(message: Message, options: Pick<AckOptions, 'result'>): void
   /** Makes such a message a dead letter, as `message.reject` does. Throws like `ack`. */
   reject(message: Message, options?: Pick<RejectOptions, 'error'>): void
   /** Publishes a message to all queues that are bound to the topic, as `client.publish` does. */
@@ -76,6 +85,8 @@ class Collector implements Transaction {
   readonly #messages: Packed[] = []
   readonly #deliveries: Delivery[] = []
   readonly #acks: DeliveryAck[] = []
+  /** For each of the deliveries. */
+  readonly #settlements: Settlement[] = []
   readonly #validations: Promise<ValidationResult>[] = []
   #isClosed = false
 
@@ -88,14 +99,19 @@ class Collector implements Transaction {
     this.#settings = settings
   }
 
-  ack(message: Message): void {
-    this.#acks.push(this.#enlist(message, 'acknowledges'))
+  /** Ignores an argument that is not an options object, as in `messages.forEach(tx.ack)`. */
+  ack(message: Message, options?: Pick<AckOptions, 'result'>): void {
+    const settlement = acceptedWith(isOptions(options) ? options.result : undefined)
+    this.#acks.push(this.#enlist(message, 'acknowledges', settlement))
   }
 
   reject(message: Message, options?: Pick<RejectOptions, 'error'>): void {
     rejectUnknown('reject', options, ['error'], 'second')
     const rejected = options?.error === undefined ? {} : handlerError(options.error)
-    this.#acks.push({ ...this.#enlist(message, 'rejects'), rejected })
+    this.#acks.push({
+      ...this.#enlist(message, 'rejects', { outcome: SettleOutcome.rejected, ms: 0, ...rejected }),
+      rejected,
+    })
   }
 
   publish(topic: string | Topic, body: unknown, options?: MessageOptions): void {
@@ -117,7 +133,16 @@ class Collector implements Transaction {
     if (messages === 0 && this.#acks.length === 0) return Promise.resolve({ ids: [] })
     const content = contentOf(this.#messages, this.#acks, (rejection) => this.decided(rejection))
     const validation = this.#validations.length === 0 ? undefined : Promise.all(this.#validations).then(firstInvalid)
-    return this.#session.publisher.transact(content, options, validation)
+    return this.#session.publisher.transact(content, options, validation, this.#reportResults())
+  }
+
+  /**
+   * Results travel only in settle frames, so they go ahead of the transaction. If a report fails, its delivery or the
+   * connection is lost, which the transaction finds out by itself.
+   */
+  #reportResults(): Promise<unknown> | undefined {
+    const reports = this.#deliveries.flatMap((each, i) => each.holder.reportAhead(each, this.#settlements[i]!) ?? [])
+    return reports.length === 0 ? undefined : Promise.allSettled(reports)
   }
 
   /** Passes the outcome on to the acknowledged messages. After a rejection they are open again. */
@@ -125,13 +150,14 @@ class Collector implements Transaction {
     for (const delivery of this.#deliveries) delivery.decided(rejection)
   }
 
-  #enlist(message: Message, verb: string): DeliveryAck {
+  #enlist(message: Message, verb: string, settlement: Settlement): DeliveryAck {
     this.#checkOpen()
     if (!(message instanceof Delivery) || !message.holder.isOf(this.#session.settles)) {
       throw new MeshError('Validation', `a transaction ${verb} only messages that this client got from a queue`)
     }
     const ack = message.enlist()
     this.#deliveries.push(message)
+    this.#settlements.push(settlement)
     return ack
   }
 

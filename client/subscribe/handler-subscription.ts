@@ -3,7 +3,7 @@ import type { MeshError } from '../../wire/errors.ts'
 import { runFor, type Task } from '../base/handler-context.ts'
 import { afterCallerResumes, isThenable } from '../base/timeouts.ts'
 import type { Delivery } from '../message/message.ts'
-import { accepted, RetryAfterError, type Settlement, thrownSettlement } from '../message/settlement.ts'
+import { acceptedWith, RetryAfterError, type Settlement, thrownSettlement } from '../message/settlement.ts'
 import { traceOf } from '../tracing/trace-context.ts'
 import { withTimeout } from './handler-timeout.ts'
 import type { SubscribeSettings } from './subscribe-options.ts'
@@ -50,9 +50,9 @@ export class HandlerSubscription extends BaseSubscription {
     try {
       const run = () => runFor(task, this.#handler, delivery)
       const returned = processing === undefined ? run() : processing.run(run)
-      if (!isThenable(returned)) return this.#handled(delivery, task)
+      if (!isThenable(returned)) return this.#handled(delivery, task, returned)
       returned.then(
-        () => this.#handled(delivery, task),
+        (result) => this.#handled(delivery, task, result),
         (error: unknown) => this.#failed(delivery, task, error),
       )
     } catch (error) {
@@ -62,10 +62,10 @@ export class HandlerSubscription extends BaseSubscription {
 
   protected ended(): void {}
 
-  #handled(delivery: Delivery, task: Task): void {
+  #handled(delivery: Delivery, task: Task, result: unknown): void {
     // The handler may not have awaited its transaction.
     this.#finish(delivery, task, (rejection) =>
-      rejection === undefined ? accepted : this.#settlementOf(delivery, rejection),
+      rejection === undefined ? acceptedWith(result) : this.#settlementOf(delivery, rejection),
     )
   }
 

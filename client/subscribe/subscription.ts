@@ -3,13 +3,14 @@
  * consumer setup (the resources in the cluster) with the consumer (the open deliveries), and closes both. The
  * dispatcher decides which messages a subscription gets.
  */
+
 import { MeshError } from '../../wire/errors.ts'
 import { onAbort } from '../base/abort.ts'
 import { closedFor, Tasks } from '../base/handler-context.ts'
 import { within } from '../base/timeouts.ts'
 import { Consumer } from '../consume/consumer.ts'
 import { type ConsumerContext, ConsumerSetup } from '../consume/consumer-setup.ts'
-import type { Delivery, Message } from '../message/message.ts'
+import type { Delivery, JobMessage, Message } from '../message/message.ts'
 import { requeued } from '../message/settlement.ts'
 import type { Dispatcher } from './dispatcher.ts'
 import type { Subscriber } from './pattern-buffers.ts'
@@ -18,7 +19,7 @@ import type { SubscribeSettings } from './subscribe-options.ts'
 /**
  * Handles one message. Delivery is at-least-once, so a handler should be idempotent.
  *
- * - If it returns or resolves, the message is acknowledged.
+ * - If it returns or resolves, the message is acknowledged. In a queue with `results`, the value is the job's result.
  * - If it throws or rejects, the message is redelivered after a backoff, and the attempt counts as a failure.
  * - After a `PermanentError` the message becomes a dead letter at once.
  * - After a `RetryAfterError` the message is redelivered later, and the attempt does not count as a failure.
@@ -26,6 +27,9 @@ import type { SubscribeSettings } from './subscribe-options.ts'
  * For `respond`, the return value is the reply.
  */
 export type Handler<T = unknown, R = unknown> = (message: Message<T>) => R
+
+/** A `Handler` for the messages of a queue, which may report their progress. */
+export type JobHandler<T = unknown> = (message: JobMessage<T>) => unknown
 
 /** Options of `subscription.close`. */
 export interface CloseOptions {

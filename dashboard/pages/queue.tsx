@@ -1,4 +1,5 @@
 /** One queue: its stats and charts, tabs for its messages, consumers, bindings and settings, and the actions on it. */
+
 import type { QueueStats } from '../../client/browser.ts'
 import { count, duration, rate } from '../format.ts'
 import { DeadLetterList, deadLettersFrom } from '../messages/dead-letter-list.tsx'
@@ -14,6 +15,7 @@ import { SECOND, usePoll } from '../poll.ts'
 import { Badges } from '../queues/badges.tsx'
 import { Bindings } from '../queues/bindings.tsx'
 import { Consumers } from '../queues/consumers.tsx'
+import { Jobs } from '../queues/jobs.tsx'
 import { QueueActions } from '../queues/queue-actions.tsx'
 import { deadLetterText, SettingsTable } from '../queues/settings.tsx'
 import type { Route } from '../route.ts'
@@ -108,6 +110,9 @@ function QueueTabs({ route, queue: stats, refresh }: QueueTabsProps) {
         </>
       ),
     },
+    ...(stats.results === undefined
+      ? []
+      : [{ id: 'results', label: 'Results', count: stats.storedResults, view: <Jobs queue={queue} /> }]),
     { id: 'consumers', label: 'Consumers', count: consumers, view: <Consumers queue={queue} /> },
     {
       id: 'bindings',

@@ -1,6 +1,8 @@
 /** The settings of a queue: as a table, and as the fields of dialogs. */
+
 import type { QueueChanges, QueueFigures, QueueOptions } from '../../client/browser.ts'
 import { defaults } from '../../wire/limits.ts'
+import { DEFAULT_RESULTS_MAX } from '../../wire/model/job.ts'
 import { defaultRetryRule, type QueueSettingName, type Rate } from '../../wire/model/queue-settings.ts'
 import { bytes, count, duration } from '../format.ts'
 import { Action } from '../parts/action.tsx'
@@ -56,6 +58,11 @@ const settings: { readonly [Name in QueueSettingName]: Setting<NonNullable<Queue
   singleActive: { label: 'Single active consumer', unset: 'no', text: yesOrNo },
   maxPriority: { label: 'Maximum priority', unset: 'no limit', text: count },
   expiresMs: { label: 'Expires when unused for', unset: 'never', text: duration, field: 'duration' },
+  results: {
+    label: 'Results of jobs',
+    unset: 'not kept',
+    text: ({ ttlMs, max = DEFAULT_RESULTS_MAX }) => `the last ${count(max)}, for ${duration(ttlMs)}`,
+  },
   durable: { label: 'Durable', text: yesOrNo },
   exclusive: { label: 'Exclusive', text: yesOrNo },
   amqp: { label: 'AMQP declaration', text: pairs },

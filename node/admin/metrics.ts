@@ -5,6 +5,7 @@
  * There is no process-wide state, since two nodes may share a process. A scrape runs in time slices, so that a node
  * with very many queues keeps serving clients meanwhile.
  */
+
 import { Histogram, Registry } from 'prom-client'
 import { deathReasons } from '../../wire/frames/deliver.ts'
 import { systemClock } from '../base/clock.ts'
@@ -12,6 +13,7 @@ import { nextTurn } from '../base/time-slice.ts'
 import { LoopStall } from './loop-stall.ts'
 import { addLoopDelays, addProcess, type DescriptorStats } from './process-metrics.ts'
 import { addQueues, QUEUE_SERIES_MAX } from './queue-metrics.ts'
+import { addResults } from './result-metrics.ts'
 import { addCounter, addCounters, addGauge, addGauges, type Sample } from './series.ts'
 import type { MessageTotals, MetricsSnapshot, RaftMetrics, StorageMetrics, TrafficMetrics } from './source.ts'
 import { addStreamPages, addStreams } from './stream-metrics.ts'
@@ -89,6 +91,7 @@ export class NodeMetrics {
     if (state !== undefined) {
       addTotals(scrape, state.totals)
       if (state.schedules !== undefined) addSchedules(scrape, state.schedules)
+      if (state.results !== undefined) addResults(scrape, state.results)
       await addQueues(scrape, state, queueSeriesMax)
       if (state.streams !== undefined) await addStreams(scrape, state.streams, queueSeriesMax)
     }

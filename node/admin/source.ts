@@ -190,6 +190,16 @@ export interface StreamsMetrics {
   readonly segmentBytes: number
 }
 
+export interface ResultMetrics {
+  /** The results of all queues, and the bytes that they count toward `limits.resultsBytesMax`. */
+  readonly count: number
+  readonly bytes: number
+  /** Counters for the whole cluster, since this node started. `omitted` is by reason. */
+  readonly stored: number
+  readonly evicted: number
+  readonly omitted: ReadonlyMap<string, number>
+}
+
 /** Monotonic counters of the replicated state. They are equal on every replica and survive restarts. */
 export interface MessageTotals {
   readonly published: number
@@ -260,6 +270,7 @@ export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
   /** The number of schedules, and the kind of problem of each one that has any. */
   readonly schedules?: { readonly count: number; readonly problems: readonly string[] }
   readonly streams?: StreamsMetrics
+  readonly results?: ResultMetrics
 }
 
 export interface MetricsSnapshot {

@@ -34,6 +34,7 @@ import { nameSources, nameSourcesOfUncaught } from './process/stack-traces.ts'
 import { addDefinitionCommands } from './queues/definitions.ts'
 import { addDlqCommands } from './queues/dlq.ts'
 import { addExchangeCommands } from './queues/exchange.ts'
+import { addJobCommands } from './queues/job.ts'
 import { addMessageCommands } from './queues/message.ts'
 import { addQueueCommands } from './queues/queue.ts'
 import { addRouteCommand } from './queues/route.ts'
@@ -72,6 +73,7 @@ function createProgram(): Command {
   addQueueCommands(program)
   addMessageCommands(program)
   addDlqCommands(program)
+  addJobCommands(program)
   addStreamCommands(program)
   addScheduleCommands(program)
   addExchangeCommands(program)

@@ -306,6 +306,12 @@ function streamsMetrics(machine: Machine): StreamsMetrics {
   return { all, delayedBatches: delayedRuns, segments, segmentBytes: pages * PAGE_BYTES }
 }
 
-function stateMetrics(machine: Machine, { listings }: Gateway): StateMetrics<QueueSummary> {
-  return { queues: machine.queueSummaries(), agesOf: (queues) => listings.agesOf(queues), totals: machine.totals }
+function stateMetrics(machine: Machine, { listings, traffic }: Gateway): StateMetrics<QueueSummary> {
+  const results = { ...machine.resultTotals, ...traffic.results }
+  return {
+    queues: machine.queueSummaries(),
+    agesOf: (queues) => listings.agesOf(queues),
+    totals: machine.totals,
+    results,
+  }
 }

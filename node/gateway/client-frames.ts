@@ -70,6 +70,7 @@ export function readQuery(frame: Uint8Array): Query {
     ...(typeof sort === 'string' && { sort }),
     ...(descending === true && { descending }),
     ...(isCount(offset) && { offset }),
+    ...(what === 'job' && isCount(fields.waitMs) && { waitMs: fields.waitMs }),
     ...(typeof secret === 'string' && { secret }),
     ...(typeof exchange === 'string' && { exchange }),
     ...(typeof headers === 'string' && { headers }),

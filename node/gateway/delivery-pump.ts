@@ -170,7 +170,14 @@ export class DeliveryPump {
     }
     if (row > first) {
       const { consumer, firstDelivery, fence } = effect
-      const frame = encodeDeliverFrame(group, consumer, firstDelivery + first, deliveries, fence)
+      const frame = encodeDeliverFrame(
+        group,
+        consumer,
+        firstDelivery + first,
+        deliveries,
+        fence,
+        bindings.keepsResults(consumer),
+      )
       this.#largestFrameBytes = Math.max(this.#largestFrameBytes, lengthOfParts(frame))
       sendParts(this.#socket, frame)
     } else if (isTooLarge) {

@@ -6,7 +6,7 @@
 import type { OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import type { Machine } from '../machine/index.ts'
 
-export type Bindings = Pick<Machine, 'queueOf' | 'isBound'>
+export type Bindings = Pick<Machine, 'queueOf' | 'isBound' | 'keepsResults'>
 
 /** Returns the delivery with its `dispatchTopic`, if it needs one. */
 export function withDispatchTopic(bindings: Bindings, consumer: number, delivery: OutgoingDelivery): OutgoingDelivery {

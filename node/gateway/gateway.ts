@@ -215,6 +215,7 @@ export class Gateway implements ClientEffects {
     this.#endHeartbeats()
     this.#listings.stop()
     this.#queries.streams.stop()
+    this.#queries.jobs.stop()
     await Promise.all([...this.#sockets].map((socket) => new Promise<void>((closed) => socket.onClose(closed))))
   }
 
@@ -242,6 +243,9 @@ export class Gateway implements ClientEffects {
         return
       case 'streamChanged':
         return this.#queries.streams.wake(effect.stream)
+      case 'resultStored':
+        if (this.#options.group.registered) this.#options.traffic.countResult(effect.omitted, effect.evicted)
+        return this.#queries.jobs.wake(effect.queue, effect)
       case 'userChanged':
         // Deferred: the client that made the change may be disconnected, and its result is the next effect.
         return nextTick(() => this.#checkLogins())

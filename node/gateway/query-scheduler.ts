@@ -17,17 +17,19 @@ export type Answering = () => number
 
 export class QueryScheduler {
   readonly #clock: Clock
+  readonly #openMax: number
   readonly #ready: Answering[] = []
   #open = 0
   #scheduled = false
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, openMax = QUERIES_OPEN_MAX) {
+    this.#openMax = openMax
     this.#clock = clock
   }
 
   /** Admits a query. Returns false when too many are pending; the caller then rejects it. */
   take(): boolean {
-    if (this.#open >= QUERIES_OPEN_MAX) return false
+    if (this.#open >= this.#openMax) return false
     this.#open++
     return true
   }

@@ -5,6 +5,7 @@
 
 import type { ErrorCode } from '../../wire/errors.ts'
 import type { DeathReason } from '../../wire/frames/deliver.ts'
+import type { Omission } from '../../wire/model/job.ts'
 
 /** Takes durations in seconds, one for each frame. */
 export interface DurationObserver {
@@ -26,6 +27,8 @@ export class Traffic {
   readonly refused = new Map<ErrorCode, number>()
   /** Messages that became dead letters while this node ran, in the whole cluster. */
   readonly deadLettered = new Map<DeathReason, number>()
+  /** Results of jobs while this node ran, in the whole cluster. */
+  readonly results = { stored: 0, evicted: 0, omitted: new Map<Omission, number>() }
 
   constructor(durations = noObserver) {
     this.durations = durations
@@ -33,6 +36,13 @@ export class Traffic {
 
   countRefused(code: ErrorCode): void {
     this.refused.set(code, (this.refused.get(code) ?? 0) + 1)
+  }
+
+  countResult(omitted: Omission | undefined, evicted: number): void {
+    const { results } = this
+    results.stored++
+    results.evicted += evicted
+    if (omitted !== undefined) results.omitted.set(omitted, (results.omitted.get(omitted) ?? 0) + 1)
   }
 
   countDead(reason: DeathReason, count: number): void {

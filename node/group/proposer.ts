@@ -7,9 +7,11 @@
  *
  * When leadership ends, the proposer drops its frames. The routers that hold them send them again (router.ts).
  */
+
 import type { Clock, RaftDriver } from '../../raft/index.ts'
 import { FrameKind, viewOf } from '../../wire/frame.ts'
 import { onlyAcknowledges } from '../../wire/frames/publish.ts'
+import { withoutValues } from '../../wire/frames/settle.ts'
 import type { FreeSpace } from '../disk/free-space.ts'
 import { encodeEntry, encodeNodeCommand, type Machine, refusePublishFrame, rulesOf } from '../machine/index.ts'
 import type { FrameInbox } from '../peers/ports.ts'
@@ -181,9 +183,10 @@ export class Proposer implements FrameInbox {
 
 /**
  * Rejects only publishes, which consume space. Settles, detaches and deletes free space. Other control commands are
- * small, and the machine's limits bound what they create.
+ * small, and the machine's limits bound what they create. A settle only loses the values of its jobs.
  */
 function withoutBodies(frame: Uint8Array): Uint8Array {
+  if (frame[0] === FrameKind.settle) return withoutValues(frame)
   if (frame[0] !== FrameKind.publish || onlyAcknowledges(viewOf(frame), 0)) return frame
   return refusePublishFrame(frame, 'DiskFull')
 }

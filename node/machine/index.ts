@@ -26,6 +26,7 @@ export {
   messagePosition,
   positionFrame,
   positionMessage,
+  REPORTS_AT,
   TRANSACTION_ERRORS_AT,
 } from './entry/entry.ts'
 export { StoredFrame } from './entry/entry-reader.ts'
@@ -37,6 +38,7 @@ export { type Listener, Machine, type QueueStats, type SessionSummary } from './
 export type { Destinations, ExchangeMessage } from './queries/explain-route.ts'
 export type { MessageCopy } from './queries/find.ts'
 export type { InFlightMessage } from './queries/in-flight.ts'
+export type { QueueJobs, StoredJob } from './queries/jobs.ts'
 export type { ListCursor } from './queries/list.ts'
 export type { DeadLetterFilter, PeekedMessages } from './queries/peek.ts'
 export type { QueueSummary } from './queries/queue-summary.ts'
@@ -44,6 +46,7 @@ export type { QueuedCopy } from './queries/queued-messages.ts'
 export type { QueueFigures } from './queries/stats.ts'
 export type { ReadPlan, SealedRange } from './queries/streams.ts'
 export type { Attachment, Effect, Seal } from './state/effect.ts'
+export { type JobId, jobKey } from './state/results.ts'
 export { destinationOf, type Schedule } from './state/schedules.ts'
 export type { Envelope } from './stream/envelope.ts'
 export { recordBytesOf } from './stream/envelope.ts'

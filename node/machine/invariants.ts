@@ -6,19 +6,29 @@
  * not run it. A check must never change the state.
  */
 
-import { defaults } from '../../wire/limits.ts'
+import { defaults, limits } from '../../wire/limits.ts'
 import { hasKey } from './backlog/keyed-messages.ts'
 import { isSuspect } from './backlog/message-metadata.ts'
 import { byOrder, isBehind, type MessageRun } from './backlog/order-key.ts'
 import { AGE_CHECK_MS_MIN } from './base/constants.ts'
 import type { Timer } from './base/timers.ts'
 import { hasCredit, isDispatchable } from './delivery/dispatch.ts'
+import { dueMsOf } from './delivery/results.ts'
 import { lackOfQueue, mayRespond } from './routing/authorize.ts'
 import { findRoute } from './routing/route.ts'
 import { ringsOf } from './state/consumer-ring.ts'
 import { DedupKey, nameText } from './state/dedup-key.ts'
+import { countedBytes } from './state/results.ts'
 import { bytesOf } from './state/schedules.ts'
-import { type Consumer, currentAttachment, Queue, queuedCopies, type Session, type State } from './state/state.ts'
+import {
+  type Consumer,
+  currentAttachment,
+  Queue,
+  queuedCopies,
+  type Session,
+  type State,
+  settingOf,
+} from './state/state.ts'
 import { StreamTotals } from './stream/totals.ts'
 
 interface Invariant {
@@ -281,6 +291,7 @@ export const invariants: readonly Invariant[] = [
         running.push(ageCheck, delays.machine.timer)
         scheduled.push(delays.wall.timer)
       }
+      for (const { results } of queues.values()) if (results !== undefined) running.push(results.timer)
       for (const { next } of redrives.values()) running.push(next)
       for (const { visibility, wait } of consumers.values()) {
         running.push(visibility)
@@ -558,6 +569,55 @@ export const invariants: readonly Invariant[] = [
       }
       if (JSON.stringify(totals) !== JSON.stringify(streamTotals)) yield `the totals ${JSON.stringify(streamTotals)}`
       if (bindings !== streamBindings.size) yield `${bindings} bindings`
+    },
+  },
+  {
+    number: 40,
+    sentence: 'only a queue with the setting has results, and its timer runs when the oldest must go, or before',
+    *violations(state) {
+      for (const queue of state.queues.values()) {
+        const { results } = queue
+        if (results === undefined) continue
+        const rule = settingOf(state, queue, 'results')
+        // A timer with more work than one run allows continues a millisecond later.
+        if (rule === undefined || results.size === 0 || results.timer.atMs > dueMsOf(state, queue, rule) + 1) {
+          yield nameOf(queue)
+        }
+      }
+    },
+  },
+  {
+    number: 41,
+    sentence: 'each result is found by its id and counted once, and all results together are within their limit',
+    *violations({ queues, results: totals }) {
+      let count = 0
+      let bytes = 0
+      for (const { results } of queues.values()) {
+        if (results === undefined) continue
+        const all = results.latest()
+        const own = all.reduce((sum, result) => sum + countedBytes(result), 0)
+        const isFound = all.every(
+          (each) => results.get(each) === each && (!each.message || results.failureOf(each.message) === each),
+        )
+        if (!isFound || all.length !== results.size || own !== results.bytes) yield nameOf(results.queue)
+        if (own > (totals.largest?.bytes ?? 0)) yield nameOf(results.queue)
+        count += all.length
+        bytes += own
+      }
+      if (count !== totals.count || bytes !== totals.bytes || bytes > limits.resultsBytesMax) {
+        yield `${count} results with ${bytes} bytes`
+      }
+    },
+  },
+  {
+    number: 42,
+    sentence: 'only unacked deliveries have reports',
+    *violations(state) {
+      for (const consumer of consumersOf(state)) {
+        if (!consumer.jobs?.size) continue
+        const open = new Set(Array.from(openRows(consumer), (row) => consumer.open.deliveryAt(row)))
+        if ([...consumer.jobs.keys()].some((delivery) => !open.has(delivery))) yield nameOf(consumer)
+      }
     },
   },
 ]

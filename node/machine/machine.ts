@@ -54,6 +54,7 @@ import { exchangeRows, exchangeState, infoOf } from './queries/exchanges.ts'
 import { type Destinations, destinationsOf, type ExchangeMessage } from './queries/explain-route.ts'
 import { findCopies, type MessageCopy } from './queries/find.ts'
 import { holdingsOf, type InFlightMessage } from './queries/in-flight.ts'
+import { QueueJobs } from './queries/jobs.ts'
 import { type ListCursor, type ListedCopy, listCopies } from './queries/list.ts'
 import { type DeadLetterFilter, type PeekedMessages, peek } from './queries/peek.ts'
 import { QueueSummary } from './queries/queue-summary.ts'
@@ -309,6 +310,24 @@ export class Machine {
   /** The name of the consumer's queue. Undefined if the consumer has ended. */
   queueOf(consumer: number): string | undefined {
     return this.#state.consumers.get(consumer)?.queue.name
+  }
+
+  /** Whether the consumer's queue has the setting `results`. */
+  keepsResults(consumer: number): boolean {
+    const queue = this.#state.consumers.get(consumer)?.queue
+    return queue !== undefined && settingOf(this.#state, queue, 'results') !== undefined
+  }
+
+  /** Undefined unless there is such a queue and it has the setting `results`. Do not keep it beyond the next entry. */
+  jobs(name: string): QueueJobs | undefined {
+    const queue = this.#state.queues.get(name)
+    return queue && settingOf(this.#state, queue, 'results') && new QueueJobs(this.#state, queue)
+  }
+
+  /** The results of all queues, and the bytes that they count toward `limits.resultsBytesMax`. */
+  get resultTotals(): { readonly count: number; readonly bytes: number } {
+    const { count, bytes } = this.#state.results
+    return { count, bytes }
   }
 
   /** Whether the queue is bound to a pattern that matches the topic. */

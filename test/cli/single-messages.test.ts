@@ -1,4 +1,4 @@
-/** Tests `meshmq message`, `meshmq schedule`, and the options of `meshmq dlq` for single dead letters. */
+/** Tests `meshmq message`, `meshmq schedule`, `meshmq job`, and the options of `meshmq dlq` for single dead letters. */
 import { rmSync } from 'node:fs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { type Client, connect, type QueueOptions } from '../../client/index.ts'
@@ -147,5 +147,26 @@ describe('meshmq schedule', () => {
       code: 2,
       stderr: expect.stringContaining(problem),
     })
+  })
+})
+
+describe('meshmq job', () => {
+  it('shows progress and results, and fails for a job that has failed', async () => {
+    expect((await mesh('queue', 'declare', 'renders', 'results=1h')).code).toBe(0)
+    const queue = client.queue('renders')
+    expect((await queue.stats()).results).toEqual({ ttlMs: HOUR_MS })
+    for (const body of [1, 2, 3]) await queue.send(body)
+    const [done, bad, running] = await queue.receive({ max: 3 })
+    await done!.ack({ result: { pages: 3 } })
+    await bad!.reject({ error: 'no font' })
+    await running!.progress!(40)
+    expect((await mesh('job', 'ls', 'renders')).stdout).toMatch(
+      /^MESSAGE +STATE +ATTEMPT +SINCE +VALUE\n.* running .* 40\n.* rejected .* no font\n.* completed .* {"pages":3}\n$/,
+    )
+    expect(await json('job', 'show', 'renders', running!.id)).toMatchObject({ state: 'running', progress: 40 })
+    expect(await mesh('job', 'result', 'renders', done!.id)).toMatchObject({ code: 0, stdout: '{"pages":3}\n' })
+    const failure = (text: RegExp) => ({ code: 1, stderr: expect.stringMatching(text) })
+    expect(await mesh('job', 'result', 'renders', bad!.id)).toMatchObject(failure(/Remote: .* no font/))
+    expect(await mesh('job', 'result', 'renders', running!.id, '--wait', '50ms')).toMatchObject(failure(/Timeout/))
   })
 })

@@ -272,6 +272,26 @@ describe('a disk that is nearly full', () => {
     expect(await client.queue('q').stats({ consistent: true })).toMatchObject({ ready: 1 })
     await agreedState(mesh.urls)
   })
+
+  it('lets consumers empty a queue that keeps results, which lose their values', async () => {
+    mesh = await DiskMesh.start({ diskReserveBytes: 100 * MIB }, 1)
+    const client = await mesh.client()
+    const jobs = client.queue('jobs')
+    await jobs.declare({ results: { ttlMs: 3_600_000 } })
+    const sent = [await jobs.send('returned'), await jobs.send('transaction')]
+    mesh.disks.get('n1')!.free = 99 * MIB
+    await eventually(async () => (await metricOf(mesh.url('n1'), 'meshmq_disk_full')) === 1)
+    const result = 'a value without room'
+    await jobs.consume(async (message) => {
+      await message.progress(result)
+      if (message.body === 'transaction') await client.transaction((tx) => tx.ack(message, { result }))
+      return result
+    })
+    for (const { id } of sent) await expect(jobs.result(id)).rejects.toMatchObject({ code: 'ResultOmitted' })
+    expect(await jobs.stats()).toMatchObject({ delivered: 2, settled: 2, unsettled: 0 })
+    expect(mesh.hasWritten('n1', result)).toBe(false)
+    expect(await metricOf(mesh.url('n1'), 'meshmq_results_omitted_total{reason="disk-full"}')).toBe(2)
+  })
 })
 
 describe('disks of followers that are nearly full', () => {

@@ -8,9 +8,9 @@
  * Delivery numbers are consecutive, from the first on. The publisher's session and sequence identify the message.
  *
  * Extras are optional fields that most messages do not have, in a MessagePack map. The map is present only if the frame
- * has such a field. `fence` applies to all messages of the frame. Each other extra is an array with a value for each
- * row, which is null for messages without the field. Clients ignore unknown extras, and clients of release 0.1.0 do
- * not read beyond the last message.
+ * has such a field. `fence` and `keepsResults` apply to all messages of the frame. Each other extra is an array with a
+ * value for each row, which is null for messages without the field. Clients ignore unknown extras, and clients of
+ * release 0.1.0 do not read beyond the last message.
  */
 import type { ByteParts } from '../collections/byte-parts.ts'
 import { FrameKind, PROTOCOL_VERSION, viewOf } from '../frame.ts'
@@ -31,6 +31,8 @@ export interface IncomingDelivery extends OutgoingDelivery {
   readonly delivery: number
   /** The fencing token: it increases with each new active consumer of a `singleActive` queue. Else undefined. */
   readonly fence?: number | undefined
+  /** True if the queue has the setting `results`, so the client reports on the delivery (job-reports.ts). */
+  readonly keepsResults?: boolean | undefined
 }
 
 /** The extras that a row may have, each with the check of its value. */
@@ -51,6 +53,7 @@ export function encodeDeliverFrame(
   firstDelivery: number,
   deliveries: readonly OutgoingDelivery[],
   fence?: number,
+  keepsResults = false,
 ): ByteParts {
   const topics = new Map<string, number>()
   const topicBytes: Uint8Array[] = []
@@ -91,15 +94,20 @@ export function encodeDeliverFrame(
     view.setUint16(at + 30, delivery.attempt, true)
     at += ROW_BYTES
   }
-  parts.push(encodeExtras(deliveries, fence))
+  parts.push(encodeExtras(deliveries, fence, keepsResults))
   return parts
 }
 
-/** The optional fields of a frame. Each but the fence has a value for each row. */
-type Extras = { fence?: number } & { [name in RowExtra]?: unknown[] }
+/** The optional fields of a frame. Each but the first two has a value for each row. */
+type Extras = { fence?: number; keepsResults?: boolean } & { [name in RowExtra]?: unknown[] }
 
-function encodeExtras(deliveries: readonly OutgoingDelivery[], fence: number | undefined): Uint8Array {
+function encodeExtras(
+  deliveries: readonly OutgoingDelivery[],
+  fence: number | undefined,
+  keepsResults: boolean,
+): Uint8Array {
   const extras: Extras = fence === undefined ? {} : { fence }
+  if (keepsResults) extras.keepsResults = true
   const { length } = deliveries
   for (let row = 0; row < length; row++) {
     const { deaths, key, priority, exchange, dispatchTopic } = deliveries[row]!
@@ -162,6 +170,7 @@ export function decodeDeliverFrame(frame: Uint8Array): { consumer: number; deliv
             attempt,
             message,
             fence: extras.fence,
+            keepsResults: extras.keepsResults,
             deaths: valueAt(extras.deaths, i),
             key: valueAt(extras.key, i),
             priority: valueAt(extras.priority, i),

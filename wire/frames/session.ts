@@ -164,6 +164,8 @@ export interface Query {
     | 'stream'
     | 'streams'
     | 'readStream'
+    | 'job'
+    | 'jobs'
     | 'consumers'
     | 'backup'
     | 'users'
@@ -207,7 +209,9 @@ export interface Query {
   readonly timeMs?: number
   /** Only for `readStream`. */
   readonly cursor?: StreamCursor
-  /** Only for `find`. */
+  /** Only for `job`: the node waits this many milliseconds for the result, and does not report a running job. */
+  readonly waitMs?: number
+  /** Only for `find` and `job`. */
   readonly message?: MessageSearch
   /** Only for `backup`: the cursor from the last response. Absent in the first query. */
   readonly place?: BackupCursor

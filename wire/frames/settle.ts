@@ -4,14 +4,16 @@
  * that the response echoes.
  *
  *     header | count × (f64 consumer, f64 first delivery, u32 deliveries, u8 outcome, 3 × u8 0, u32 milliseconds, u32 error)
- *            | errors (error-table.ts)
+ *            | errors (error-table.ts) | reports (job-reports.ts)
  *
  * An item refers to its error by the number in the table, from 1 on; 0 is no error. `tableBytes` in the header is the
  * size of the table. Errors exist since machine version 4.
  */
+
 import { FrameKind, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, viewOf, writeLogHeader } from '../frame.ts'
 import { limits } from '../limits.ts'
 import { ErrorTable, type HandlerError, readError } from './error-table.ts'
+import { type JobReport, type JobReports, readReports, reportsBytes, writeReports } from './job-reports.ts'
 
 const SETTLE_ITEM_BYTES = 32
 
@@ -40,12 +42,15 @@ export const SettleOutcome = {
   returned: 9,
   /** The suspended consumer accepts messages again. The item names no delivery: its `count` is 0. */
   resumed: 10,
+  /** The delivery is not settled. The item only carries a report. For any consumer, since machine version 5. */
+  reported: 11,
 } as const
 export type SettleOutcome = (typeof SettleOutcome)[keyof typeof SettleOutcome]
 
 /** Whether an item with this outcome leaves its deliveries in flight. */
 export function staysOpen(outcome: SettleOutcome): boolean {
-  return outcome === SettleOutcome.extended || outcome === SettleOutcome.kept || outcome === SettleOutcome.started
+  const { extended, kept, started, reported } = SettleOutcome
+  return outcome === extended || outcome === kept || outcome === started || outcome === reported
 }
 
 /** An item may have the error of its handler since machine version 4. */
@@ -58,19 +63,26 @@ export interface SettleItem extends HandlerError {
   readonly outcome: SettleOutcome
   /** The delay of a release, or the length of an extension; 0 otherwise. */
   readonly ms: number
+  /** A report on the first delivery. Since machine version 5. */
+  readonly report?: JobReport | undefined
 }
 
 /** An item as it is read. Instead of the error's text it has the number in the table of the frame. */
-export type ReadSettleItem = Omit<SettleItem, keyof HandlerError> & { readonly error: number }
+export type ReadSettleItem = Omit<SettleItem, keyof HandlerError | 'report'> & { readonly error: number }
 
 export function encodeSettleFrame(
   stamp: { group: number; session: number; epoch: number; tag: number; seen: number },
   items: readonly SettleItem[],
 ): Uint8Array {
   const errors = new ErrorTable()
-  for (const item of items) if (item.error !== undefined) errors.add(item)
+  let reports: Map<number, JobReport> | undefined
+  for (let i = 0; i < items.length; i++) {
+    const item = items[i]!
+    if (item.error !== undefined) errors.add(item)
+    if (item.report !== undefined) reports = (reports ?? new Map()).set(i, item.report)
+  }
   const itemsEnd = LOG_HEADER_BYTES + SETTLE_ITEM_BYTES * items.length
-  const length = itemsEnd + errors.size
+  const length = itemsEnd + errors.size + (reports === undefined ? 0 : reportsBytes(reports))
   const frame = new Uint8Array(length)
   const view = viewOf(frame)
   const { tag, ...rest } = stamp
@@ -87,24 +99,27 @@ export function encodeSettleFrame(
     at += SETTLE_ITEM_BYTES
   }
   errors.write(frame, view, itemsEnd)
+  if (reports !== undefined) writeReports(frame, view, itemsEnd + errors.size, reports)
   return frame
 }
 
 /**
  * Returns the number of items in the frame at `at`. Undefined if the frame is malformed. Never throws. Before machine
- * version 4 a frame with errors is malformed.
+ * version 4 a frame with errors is malformed, and before version 5 one with reports. `settleReports` checks those.
  */
 export function settleItemCount(
   view: DataView,
   at: number,
   length: number,
   mayHaveErrors: boolean,
+  mayHaveReports = false,
 ): number | undefined {
   if (length < LOG_HEADER_BYTES || at + length > view.byteLength) return undefined
   if (logHeader.version(view, at) !== LOG_FRAME_VERSION || logHeader.length(view, at) !== length) return undefined
   const count = logHeader.count(view, at)
   const tableBytes = mayHaveErrors ? logHeader.tableBytes(view, at) : 0
-  const isComplete = length === LOG_HEADER_BYTES + SETTLE_ITEM_BYTES * count + tableBytes
+  const errorsEnd = LOG_HEADER_BYTES + SETTLE_ITEM_BYTES * count + tableBytes
+  const isComplete = mayHaveReports ? length >= errorsEnd : length === errorsEnd
   return count > limits.frameSettlesMax || !isComplete ? undefined : count
 }
 
@@ -124,5 +139,41 @@ export function readSettleItem(view: DataView, at: number, i: number): ReadSettl
 /** Returns the error with this number in the frame at `at`, or undefined if there is none. Never throws. */
 export function settleFailure(bytes: Uint8Array, view: DataView, at: number, number: number): HandlerError | undefined {
   const start = at + LOG_HEADER_BYTES + SETTLE_ITEM_BYTES * logHeader.count(view, at)
-  return readError(bytes, view, start, at + logHeader.length(view, at), number)
+  return readError(bytes, view, start, start + logHeader.tableBytes(view, at), number)
+}
+
+const NO_REPORTS: JobReports = new Map()
+
+function reportsOffset(view: DataView, at: number): number {
+  return at + LOG_HEADER_BYTES + SETTLE_ITEM_BYTES * logHeader.count(view, at) + logHeader.tableBytes(view, at)
+}
+
+/** Returns the reports of a frame whose count was read before. Undefined if they are malformed. Never throws. */
+export function settleReports(view: DataView, at: number): JobReports | undefined {
+  const start = reportsOffset(view, at)
+  const end = at + logHeader.length(view, at)
+  return start >= end ? NO_REPORTS : readReports(view, start, end)
+}
+
+/** Returns a copy of a well-formed frame with other reports. With `isBare` the copy has neither items nor errors. */
+export function withReports(frame: Uint8Array, reports: JobReports, isBare = false): Uint8Array {
+  const start = isBare ? LOG_HEADER_BYTES : reportsOffset(viewOf(frame), 0)
+  const copy = new Uint8Array(start + reportsBytes(reports))
+  const view = viewOf(copy)
+  copy.set(frame.subarray(0, start))
+  view.setUint32(4, copy.length, true)
+  // The header ends with `count` and `tableBytes`.
+  if (isBare) copy.fill(0, LOG_HEADER_BYTES - 8, LOG_HEADER_BYTES)
+  writeReports(copy, view, start, reports)
+  return copy
+}
+
+/** Returns the frame to propose on a full disk: it settles the same, without the values of its reports. Never throws. */
+export function withoutValues(frame: Uint8Array): Uint8Array {
+  const view = viewOf(frame)
+  const reports = settleItemCount(view, 0, frame.length, true, true) && settleReports(view, 0)
+  if (!reports || reports.size === 0) return frame
+  const omit = (report: JobReport): JobReport =>
+    report.value.length === 0 ? report : { ...report, value: new Uint8Array(0), omitted: 'disk-full' }
+  return withReports(frame, new Map(Array.from(reports, ([item, report]) => [item, omit(report)])))
 }

@@ -86,6 +86,11 @@ export interface QueueSettings {
    */
   readonly expiresMs?: number | undefined
   /**
+   * The queue keeps the result of each message, for `queue.result`: what its handler returned, or its final error. A
+   * change also applies to stored results, and unsetting it deletes them. Default: no results are kept.
+   */
+  readonly results?: ResultRule | undefined
+  /**
    * Settings of another protocol that have no equivalent here. The adapter of that protocol writes and reads them; the
    * cluster only stores them. Default: none.
    */
@@ -124,6 +129,14 @@ export interface Rate {
   readonly count: number
   /** Milliseconds, from 1 to a day. */
   readonly perMs: number
+}
+
+/** How long a queue keeps results, and how many. */
+export interface ResultRule {
+  /** A result is deleted this long after its job has ended, or up to a second later. Milliseconds, up to ten years. */
+  readonly ttlMs: number
+  /** Beyond this number, the oldest results are deleted. From 1 to 500,000; default 100,000. */
+  readonly max?: number | undefined
 }
 
 /** The limits for the messages of one key. */
@@ -170,6 +183,7 @@ export interface QueueSetting {
     | 'priority'
     | 'opaque map'
     | 'protocol settings'
+    | 'result rule'
   /** True: the setting is given when the queue is created, and never changes. */
   readonly isFixed: boolean
   readonly machineVersion: number
@@ -193,6 +207,7 @@ export const queueSettings = {
   expiresMs: { type: 'age', isFixed: false, machineVersion: 4 },
   amqp: { type: 'opaque map', isFixed: true, machineVersion: 4 },
   protocol: { type: 'protocol settings', isFixed: false, machineVersion: 5 },
+  results: { type: 'result rule', isFixed: false, machineVersion: 5 },
 } as const satisfies Record<keyof QueueSettings, QueueSetting>
 
 export type QueueSettingName = keyof QueueSettings
@@ -266,6 +281,8 @@ export function queueSettingProblem(
       return rateProblem(name, value)
     case 'rule per key':
       return perKeyProblem(name, value)
+    case 'result rule':
+      return resultRuleProblem(name, value)
   }
 }
 
@@ -334,6 +351,14 @@ function perKeyProblem(name: string, value: unknown): string | undefined {
   const { concurrency = 1, rate } = value as { readonly [field: string]: unknown }
   const problem = numberProblem(`${name}.concurrency`, concurrency, 1, CONCURRENCY_MAX)
   return problem ?? (rate === undefined ? undefined : rateProblem(`${name}.rate`, rate))
+}
+
+function resultRuleProblem(name: string, value: unknown): string | undefined {
+  if (!isMap(value) || !['ttlMs', 'max,ttlMs'].includes(Object.keys(value).sort().join())) {
+    return `${name} must have ttlMs, may have max, and must have nothing else`
+  }
+  const problem = numberProblem(`${name}.ttlMs`, value.ttlMs, 1, limits.ttlMsMax)
+  return problem ?? ('max' in value ? numberProblem(`${name}.max`, value.max, 1, limits.queueResultsMax) : undefined)
 }
 
 function isMap(value: unknown): value is { readonly [field: string]: unknown } {

@@ -19,4 +19,6 @@ export interface BaseQueueStats {
   readonly paused?: boolean
   /** When a pause ends by itself, in milliseconds since 1970. */
   readonly resumesAtMs?: number
+  /** The number of results that the queue keeps. Undefined unless it has the setting `results`. */
+  readonly storedResults?: number
 }

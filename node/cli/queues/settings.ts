@@ -22,7 +22,8 @@ const changeable = all.filter((name) => !queueSettings[name].isFixed) as (keyof 
 const aboutSettings = `
 A duration has a unit, as in ttlMs=1h, or is milliseconds. retry=1s,2,1h is the backoff after a failure:
 the first delay, the factor by which it grows, and the longest delay. A setting with several fields
-can be JSON, as in 'rate={"count":10,"perMs":"1s"}'. setting=null unsets a setting.`.trim()
+can be JSON, as in 'rate={"count":10,"perMs":"1s"}'. setting=null unsets a setting.
+results=1h keeps the results of jobs for an hour.`.trim()
 
 /** Adds a hint to commander's error for an unknown option that is the name of a setting, such as `--max-attempts`. */
 export function withSettingHint(message: string): string {
@@ -127,6 +128,7 @@ function valueIn(name: QueueSettingName, text: string): unknown {
   if (text.startsWith('{')) return mapIn(text, type === 'opaque map' || type === 'protocol settings')
   if (type === 'dead letters') return text
   if (type === 'retry rule') return retryRuleIn(text)
+  if (type === 'result rule') return { ttlMs: fieldIn('ttlMs', numberIn(text)) }
   return fieldIn(name, numberIn(text))
 }
 

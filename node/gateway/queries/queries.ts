@@ -34,6 +34,7 @@ import { QueryAudit } from './audit.ts'
 import { DryRuns } from './dry-runs.ts'
 import { findMessage } from './find.ts'
 import { HELD_MESSAGES_MAX, readHeld } from './held-messages.ts'
+import { JobReads } from './jobs.ts'
 import { listMessages } from './list.ts'
 import type { Listings } from './listings.ts'
 import { locateMessages } from './locate.ts'
@@ -88,6 +89,7 @@ export interface QueriesNode {
 
 export class Queries implements QueryHandler {
   readonly streams: StreamReads
+  readonly jobs: JobReads
   readonly #group: Pick<Group, 'machine' | 'barrier' | 'wallNow' | 'isAlone'>
   readonly #bodies: BodyReader
   readonly #listings: Listings
@@ -119,6 +121,7 @@ export class Queries implements QueryHandler {
     this.#audit = new QueryAudit(access)
     this.#dryRuns = new DryRuns(clock)
     this.streams = new StreamReads({ group, bodies, segments: () => node.segments.reader, clock })
+    this.jobs = new JobReads(group.machine, bodies, clock)
   }
 
   answer(session: ClientSession, query: Query): void {
@@ -128,12 +131,13 @@ export class Queries implements QueryHandler {
       if ((error as MeshError).code === 'Forbidden') this.#audit.forbidden(session, query)
       return refuse(session, query, error as MeshError)
     }
-    if (!session.queryScheduler.take()) {
+    const scheduler = query.waitMs === undefined ? session.queryScheduler : this.jobs.schedulerOf(session)
+    if (!scheduler.take()) {
       refuse(session, query, new MeshError('Overloaded', 'too many queries are waiting for answers'))
       return
     }
     this.#audit.allowed(session, query)
-    const ready = (read: () => unknown) => session.queryScheduler.ready(() => this.#answerNow(session, query, read))
+    const ready = (read: () => unknown) => scheduler.ready(() => this.#answerNow(session, query, read))
     const fail = (failure: unknown) =>
       ready(() => {
         throw failure
@@ -145,7 +149,8 @@ export class Queries implements QueryHandler {
       else ready(() => this.#valueOf(session, query))
     }
     const { name = '', cursor } = query
-    const answer = cursor === undefined ? answerNow : () => this.streams.whenReadable(name, cursor, answerNow)
+    const whenEnded = query.waitMs === undefined ? answerNow : () => this.jobs.whenEnded(query, answerNow)
+    const answer = cursor === undefined ? whenEnded : () => this.streams.whenReadable(name, cursor, answerNow)
     if (query.consistent !== true) return answer()
     this.#group.barrier().then(answer, (failure) => fail(new MeshError('NoQuorum', String(failure))))
   }
@@ -209,6 +214,12 @@ export class Queries implements QueryHandler {
         return async () => {
           this.#rightsFor(session, query)
           return await this.streams.infoAt(name, query.timeMs!)
+        }
+      case 'job':
+      case 'jobs':
+        return async () => {
+          this.#rightsFor(session, query)
+          return await this.jobs.read(query)
         }
       case 'queuePage':
         return async () => {

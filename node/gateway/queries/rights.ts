@@ -56,6 +56,10 @@ export class QueryRights {
         if (!this.#hasDeadLettersIn(name)) return this.#refuseMessages(name)
         if (origin !== undefined && !this.seesOrigin(origin)) this.#refuseMessages(origin)
         return
+      case 'job':
+      case 'jobs':
+        if (!this.reads(name)) this.#refuseMessages(name)
+        return
       case 'queue':
       case 'deadLetters':
         if (!this.seesQueue(name) && !this.#hasDeadLettersIn(name)) this.#refuseStats(name)

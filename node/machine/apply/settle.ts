@@ -5,12 +5,14 @@
  *
  * The work depends on the number of unacked deliveries, and not on the length of the runs in the frame.
  */
+
 import { logHeader } from '../../../wire/frame.ts'
 import {
   type ReadSettleItem,
   readSettleItem,
   SettleOutcome,
   settleItemCount,
+  settleReports,
   staysOpen,
 } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -19,6 +21,7 @@ import { SETTLE_ROWS_EXTRA_MAX } from '../base/constants.ts'
 import { holdsRun } from '../base/ranges.ts'
 import { markDirty } from '../delivery/dispatch.ts'
 import { removeDelivered, requeueDelivered } from '../delivery/end-delivery.ts'
+import { noteReport } from '../delivery/results.ts'
 import { suspend, unsuspend } from '../delivery/suspension.ts'
 import { messagePosition } from '../entry/entry.ts'
 import { updateCredit } from '../lifecycle/consumers.ts'
@@ -37,8 +40,10 @@ export function applySettle(
   at: number,
   length: number,
 ): void {
-  const items = settleItemCount(view, at, length, context.state.rules.countsFailures)
-  if (items === undefined) {
+  const { countsFailures, hasResults } = context.state.rules
+  const items = settleItemCount(view, at, length, countsFailures, hasResults)
+  const reports = items === undefined ? undefined : settleReports(view, at)
+  if (items === undefined || reports === undefined) {
     rejectFrame(context, to, 0, 'a settle frame that does not decode')
     return
   }
@@ -54,6 +59,10 @@ export function applySettle(
     } else if (item.outcome === SettleOutcome.resumed) unsuspend(context.state, consumer)
     else {
       if (item.outcome === SettleOutcome.accepted) heldSinceMs = earlier(heldSinceMs, startOf(consumer, item))
+      const report = reports.size === 0 ? undefined : reports.get(i)
+      if (report !== undefined && item.count > 0 && isHeld(consumer, item.firstDelivery)) {
+        noteReport(context, consumer, item.firstDelivery, report, i)
+      }
       rowsLeft -= settleRun(context, consumer, item, stale)
     }
   }
@@ -80,7 +89,8 @@ function earlier(a: number, b: number): number {
 /** Whether the item has a valid delivery number and a known outcome. */
 function isSettle({ rules }: State, { reportsStarts }: Consumer, item: ReadSettleItem): boolean {
   const lastOutcome = SettleOutcome[reportsStarts ? 'resumed' : rules.countsFailures ? 'kept' : 'extended']
-  return isSequence(item.firstDelivery) && item.outcome >= SettleOutcome.accepted && item.outcome <= lastOutcome
+  const isKnown = item.outcome <= lastOutcome || (item.outcome === SettleOutcome.reported && rules.hasResults)
+  return isSequence(item.firstDelivery) && item.outcome >= SettleOutcome.accepted && isKnown
 }
 
 /** Whether the consumer has the delivery open. */

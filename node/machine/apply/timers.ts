@@ -16,6 +16,7 @@ import { enqueueDelayed } from '../delivery/enqueue.ts'
 import { dropFrom, isOverLimit } from '../delivery/overflow.ts'
 import { resumeQueue } from '../delivery/pause.ts'
 import { continueRedrive } from '../delivery/redrive.ts'
+import { expireResults } from '../delivery/results.ts'
 import { appendDue, applyRetention } from '../delivery/streams.ts'
 import { endConsumer, expireDeliveries } from '../lifecycle/consumers.ts'
 import { countUse } from '../lifecycle/queue-expiry.ts'
@@ -63,6 +64,7 @@ const rules: { readonly [T in Due['type']]: (context: ApplyContext, due: DueOf<T
     return checked
   },
   dedup: ({ state }, _due, most) => removeExpiredIds(state, most),
+  results: ({ state }, { queue }, most) => expireResults(state, queue, most),
   schedule: (context, { queue }, most) => enqueueScheduled(context, queue, most),
   idleExpiry({ state }, { queue }) {
     // A queue that gets the dead letters of others stays.

@@ -34,6 +34,7 @@ import { DedupRows } from './dedup-ids.ts'
 import { captureExchanges } from './exchanges.ts'
 import { CHECKPOINT_VERSION, inSectionOrder, Section } from './format.ts'
 import { MessageColumnWriter } from './message-columns.ts'
+import { captureResults } from './results.ts'
 import { HeapRows, KeyedRows, OpenRows, OutcomeRows, ReadyRows, type Rows, TableRows } from './rows.ts'
 import { captureSchedules } from './schedules.ts'
 import { captureStreams } from './streams.ts'
@@ -86,6 +87,7 @@ export class Capture {
       storedOverrides.capture(Section.overrides, [...state.overrides], state),
       captureSchedules(state),
       ...this.#deliveryRows(),
+      ...captureResults(this.#queues, this.#consumers, references),
       storedRedrives.capture(Section.redrives, [...state.redrives.values()], state),
       ...this.#dedupRows(),
       this.#levelRows(),

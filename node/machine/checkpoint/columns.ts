@@ -225,6 +225,7 @@ export const storedQueues = stored<Queue>()(
     'length',
     'deadLetterOf',
     'exclusiveConsumers',
+    'results',
     'idleExpiry',
   ],
 )
@@ -261,7 +262,7 @@ export const storedConsumers = stored<Consumer>()(
     reportsStarts: since(5, flag, false),
     isSuspended: since(5, flag, false),
   },
-  ['channel', 'isExclusive', 'priority', 'open', 'held', 'handedOver', 'kept', 'started', 'next', 'previous'],
+  ['channel', 'isExclusive', 'priority', 'open', 'held', 'handedOver', 'kept', 'started', 'jobs', 'next', 'previous'],
 )
 
 export const storedRedrives = stored<Redrive>()(

@@ -71,6 +71,9 @@ export const Section = {
   kept: 22,
   /** Unacked deliveries that a handler has started. */
   started: 70,
+  /** Unacked deliveries that have a report. */
+  runningJobs: 90,
+  results: 91,
   redrives: 23,
   pending: 24,
   scheduled: 25,

@@ -47,6 +47,7 @@ import { restoreDedupIds } from './dedup-ids.ts'
 import { restoreBinding, restoreExchange, restoreExchangeOptions, restoreVirtualHost } from './exchanges.ts'
 import { CHECKPOINT_VERSION, CheckpointFormatError, type ChunkReader, Section } from './format.ts'
 import { MessageColumnReader, type MessageColumns } from './message-columns.ts'
+import { restoreResults, restoreRunningJobs } from './results.ts'
 import { restoreSchedule } from './schedules.ts'
 import { StreamRestoration } from './streams.ts'
 import { UserRestoration } from './users.ts'
@@ -76,6 +77,10 @@ export class Restoration {
     if (section === Section.pending || section === Section.scheduled) return this.#pending(section, rows, from)
     if (section === Section.ready) return this.#ready(rows, from)
     if (section === Section.dedup) return restoreDedupIds(this.state, rows, from)
+    if (section === Section.runningJobs)
+      return restoreRunningJobs(known(this.#consumers, from.integer()), rows, from, this.references)
+    if (section === Section.results)
+      return restoreResults(this.state, known(this.#queues, from.integer()), rows, from, this.references)
     if (section === Section.keyed) return this.#keyed(rows, from)
     if (section === Section.streamRuns) return this.#streams.runs(rows, from)
     if (section === Section.delayedStreamRuns) return this.#streams.delayedRuns(rows, from)

@@ -4,6 +4,7 @@
  *
  * After it has ended deliveries, the caller updates the consumer's credit (`updateCredit` in lifecycle/consumers.ts).
  */
+
 import type { RetryRule } from '../../../wire/model/queue-settings.ts'
 import { type ErrorLocation, isSuspect, withCrash, withFailure } from '../backlog/message-metadata.ts'
 import { type MessageRun, partOf, withMetadata } from '../backlog/order-key.ts'
@@ -14,6 +15,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { type Consumer, type Queue, type State, settingOf } from '../state/state.ts'
 import { retryBackoffMs } from './backoff.ts'
 import { DEAD_LETTERS, expire, makeDeadLetters } from './dead-letters.ts'
+import { endJobs } from './results.ts'
 
 /** Why and how messages are requeued. */
 export interface Return {
@@ -51,7 +53,7 @@ export function requeueDelivered(
     const run = open.runAt(row, handedOver === undefined ? endRow : sameGroupEnd(open, handedOver, row, endRow))
     if (!isHandedOver) requeue(context, queue, { ...run, attempts: run.attempts - 1 }, how.dueMs, true)
     else if (!context.state.rules.countsFailures) requeue(context, queue, run, how.dueMs)
-    else applyFault(context, queue, run, how)
+    else applyFault(context, consumer, row, run, how)
     row += run.count
   }
   end(context, consumer, firstRow, endRow, how.why)
@@ -68,6 +70,9 @@ export function removeDelivered(
 ): void {
   const { open, queue } = consumer
   const isRejected = why === 'rejected' && context.state.rules.countsFailures
+  if (consumer.jobs !== undefined && why !== 'dropped') {
+    endJobs(context, consumer, firstRow, endRow, why === 'acked' ? 'completed' : 'rejected')
+  }
   for (let row = firstRow; isRejected && row < endRow; ) {
     const run = open.runAt(row, endRow)
     queue.backlog.release(run.metadata, run.count)
@@ -89,18 +94,28 @@ function sameGroupEnd(open: UnackedDeliveries, handedOver: Runs, firstRow: numbe
   return row
 }
 
-/** Counts a failure or a crash against the messages. Then requeues or dead-letters them. */
-function applyFault(context: ApplyContext, queue: Queue, run: MessageRun, how: Return): void {
+/** Counts a failure or a crash against the messages from `row` on. Then requeues or dead-letters them. */
+function applyFault(context: ApplyContext, consumer: Consumer, row: number, run: MessageRun, how: Return): void {
+  const { queue } = consumer
   const { fault, dueMs } = how
   // A dead letter counts no crashes, so it never becomes a suspect and stays where redrives and statistics find it.
   if (fault === 'none' || (fault === 'crash' && run.metadata?.isDead)) requeue(context, queue, run, dueMs, true)
-  else if (fault === 'failure') fail(context, queue, run, how, how.isByRule ? ruleOf(context.state, queue) : undefined)
+  else if (fault === 'failure')
+    fail(context, consumer, row, run, how, how.isByRule ? ruleOf(context.state, queue) : undefined)
   // A suspect was the only message of its consumer, so it caused the crash.
-  else if (isSuspect(run.metadata)) fail(context, queue, run, how, ruleOf(context.state, queue) ?? {})
+  else if (isSuspect(run.metadata)) fail(context, consumer, row, run, how, ruleOf(context.state, queue) ?? {})
   else requeue(context, queue, withMetadata(run, withCrash(run.metadata)), dueMs, true)
 }
 
-function fail(context: ApplyContext, queue: Queue, run: MessageRun, how: Return, rule: RetryRule | undefined): void {
+function fail(
+  context: ApplyContext,
+  consumer: Consumer,
+  row: number,
+  run: MessageRun,
+  how: Return,
+  rule: RetryRule | undefined,
+): void {
+  const { queue } = consumer
   const { state } = context
   const metadata = withFailure(run.metadata, state.rules.keepsLastErrors ? how.error : undefined)
   const { failures } = metadata
@@ -109,6 +124,7 @@ function fail(context: ApplyContext, queue: Queue, run: MessageRun, how: Return,
     queue.settled += run.count
     state.totals.died += run.count
     queue.backlog.release(run.metadata, run.count)
+    endJobs(context, consumer, row, row + run.count, 'failed')
     makeDeadLetters(context, queue, run, 'failed', how.error)
     return
   }
@@ -162,10 +178,11 @@ function end(
   endRow: number,
   why: Return['why'] | Departure,
 ): void {
-  const { open, queue, session, kept, started } = consumer
+  const { open, queue, session, kept, started, jobs } = consumer
   const count = endRow - firstRow
   for (let row = firstRow; kept.size > 0 && row < endRow; row++) kept.delete(open.deliveryAt(row))
   for (let row = firstRow; started.size > 0 && row < endRow; row++) started.delete(open.deliveryAt(row))
+  for (let row = firstRow; jobs !== undefined && row < endRow; row++) jobs.delete(open.deliveryAt(row))
   open.remove(firstRow, endRow)
   session.open -= count
   if (consumer.channel !== undefined) consumer.channel.open -= count

@@ -2,16 +2,19 @@
  * Appends messages to a queue: published ones, delayed ones that are due, dead letters, and redriven dead letters.
  * Their TTL counts from then.
  */
+
 import type { Overflow } from '../../../wire/model/queue-settings.ts'
 import { freshMetadata, type MessageMetadata, withEnqueueTime, withTtl } from '../backlog/message-metadata.ts'
 import { type MessageRun, withMetadata } from '../backlog/order-key.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 import { markDirty } from './dispatch.ts'
+import { forgetFailures } from './results.ts'
 
 /** Enqueues the messages. They expire after `ttlMs`, or after the queue's TTL if that is shorter. */
 export function enqueue(context: ApplyContext, queue: Queue, run: MessageRun, ttlMs = Number.POSITIVE_INFINITY): void {
   const { state } = context
+  if (queue.results !== undefined) forgetFailures(state, queue, run)
   const queueTtlMs = ttlOf(state, queue)
   const shortestMs = Math.min(ttlMs, queueTtlMs)
   if (shortestMs === Number.POSITIVE_INFINITY) {

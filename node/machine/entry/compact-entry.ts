@@ -5,14 +5,24 @@
  *
  * A compacted entry must never be applied: it lacks commands, and is not part of the log.
  */
+
 import { FrameKind, logHeader, viewOf } from '../../../wire/frame.ts'
 import { PublishFrameBuilder } from '../../../wire/frames/publish.ts'
-import type { Run, Runs } from '../base/ranges.ts'
-import { encodeEntry, markAsCut, positionFrame, positionMessage, readStamp, TRANSACTION_ERRORS_AT } from './entry.ts'
+import { settleReports, withReports } from '../../../wire/frames/settle.ts'
+import { holdsRun, type Run, type Runs } from '../base/ranges.ts'
+import {
+  encodeEntry,
+  markAsCut,
+  positionFrame,
+  positionMessage,
+  REPORTS_AT,
+  readStamp,
+  TRANSACTION_ERRORS_AT,
+} from './entry.ts'
 import { NUMBER_BYTES, StoredFrame } from './entry-reader.ts'
 
 /**
- * Returns a copy of the entry with only the messages and errors at the `needed` positions, which are normalized runs.
+ * Returns a copy of the entry with only the messages, errors and reports at the `needed` positions, which are normalized runs.
  * The entry may be compacted already. Returns the input if the copy would be no smaller.
  */
 export function compactEntry(data: Uint8Array, needed: Runs): Uint8Array {
@@ -23,6 +33,10 @@ export function compactEntry(data: Uint8Array, needed: Runs): Uint8Array {
     if (frame === undefined) continue
     const { at } = frame
     const bytes = data.subarray(at, at + logHeader.length(view, at))
+    if (logHeader.kind(view, at) === FrameKind.settle) {
+      frames.push(withNumbers(withNeededReports(bytes, runs), [number]))
+      continue
+    }
     // A copy of a transaction would lack its errors.
     if (
       logHeader.kind(view, at) !== FrameKind.publish ||
@@ -54,6 +68,14 @@ function runsByFrame(needed: Runs): Map<number, Run[]> {
     else runs.push(run)
   }
   return found
+}
+
+/** Returns the settle frame without the reports that are not needed. Its items and errors stay if an error is needed. */
+function withNeededReports(frame: Uint8Array, needed: Runs): Uint8Array {
+  const reports = settleReports(viewOf(frame), 0)
+  if (reports === undefined || reports.size === 0) return frame
+  const kept = [...reports].filter(([item]) => holdsRun(needed, REPORTS_AT + item))
+  return withReports(frame, new Map(kept), needed[0]![0] >= REPORTS_AT)
 }
 
 function numbersIn(runs: Runs): number[] {

@@ -159,6 +159,9 @@ export const TRANSACTION_ERRORS_AT = limits.frameMessagesMax
 /** Errors with higher numbers have no position, and are not kept. */
 export const TRANSACTION_ERRORS_MAX = POSITIONS_PER_FRAME - 1 - TRANSACTION_ERRORS_AT
 
+/** In a settle frame, the report of item n has this number plus n. Errors have lower numbers. */
+export const REPORTS_AT = POSITIONS_PER_FRAME / 2
+
 /** The position of a message in its entry, as one u32: the frame's number, and the message's number in the frame. */
 export function messagePosition(frame: number, message: number): number {
   return frame * POSITIONS_PER_FRAME + message

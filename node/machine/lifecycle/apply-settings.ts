@@ -1,7 +1,9 @@
 /** Makes changed settings of a queue take effect, whether an application or an operator has changed them. */
+
 import { SETTINGS_WORK } from '../base/constants.ts'
 import { markDirty } from '../delivery/dispatch.ts'
 import { overflowOf } from '../delivery/enqueue.ts'
+import { applyResultRule } from '../delivery/results.ts'
 import { applyTtl } from '../delivery/ttl.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
@@ -13,6 +15,7 @@ export function applySettings(context: ApplyContext, queue: Queue): void {
   state.walked += SETTINGS_WORK
   applyPolicy(state, queue)
   applyTtl(state, queue)
+  applyResultRule(state, queue)
   countUse(state, queue)
   markDirty(state, queue)
   if (overflowOf(state, queue) === 'drop-oldest') context.overLimit.add(queue)

@@ -100,6 +100,7 @@ export function endConsumer(state: State, consumer: Consumer, loss: Loss = {}): 
     session.open -= consumer.open.size
     if (channel !== undefined) channel.open -= consumer.open.size
     consumer.open.clear()
+    consumer.jobs = undefined
     if (channel !== undefined) useChannel(state, channel)
     return
   }

@@ -9,6 +9,7 @@ import { limitOf } from '../base/rules.ts'
 import { releaseDedupIds } from '../delivery/dedup.ts'
 import { endReservation } from '../delivery/dispatch.ts'
 import { endRedrivesOf } from '../delivery/redrive.ts'
+import { dropResults } from '../delivery/results.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
 import type { Binding } from '../state/exchanges.ts'
@@ -75,6 +76,7 @@ export function deleteQueue(state: State, queue: Queue): void {
   state.queues.delete(queue.name)
   state.users.queues.add(queue.creator, -1)
   releaseDedupIds(state, queue)
+  dropResults(state, queue)
   releaseDeadLetterQueue(state, queue.settings)
   state.walked += queue.bindings.size + state.exchanges.countTo(queue) + queue.backlog.keyRows
   for (const pattern of queue.bindings) state.bindings.remove(pattern, queue)

@@ -106,6 +106,7 @@ export function figuresOf(state: State, queue: Queue): QueueFigures {
     settled: queue.settled,
     redelivered: queue.redelivered,
     deadLettered: queue.deadLettered,
+    ...((overrides.results ?? queue.settings.results) !== undefined && { storedResults: queue.results?.size ?? 0 }),
     ...(redrives.length > 0 && { redrives }),
   }
 }

@@ -6,8 +6,10 @@
  *
  * Effects hold no functions, no bodies, and no references to anything that changes.
  */
+
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice, SettledNotice } from '../../../wire/frames/session.ts'
+import type { Omission } from '../../../wire/model/job.ts'
 import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
 import type { Segment } from '../base/segment.ts'
 import type { Tail } from '../stream/tail.ts'
@@ -118,6 +120,15 @@ export type Effect =
   /** The stream has new messages or was deleted, so its waiting readers have an answer. */
   | { readonly type: 'streamChanged'; readonly stream: string }
   | Seal
+  /** A job has ended. `evicted`: the number of older results that `limits.resultsBytesMax` has cost. */
+  | {
+      readonly type: 'resultStored'
+      readonly queue: string
+      readonly session: number
+      readonly sequence: number
+      readonly omitted?: Omission
+      readonly evicted: number
+    }
   /** A schedule was set or has run, so the leader may have something to propose. */
   | { readonly type: 'scheduleChanged' }
   /** A user was created, changed or removed. Some of the user's connections may have to be closed. */

@@ -30,6 +30,7 @@ import { DedupIds } from './dedup-ids.ts'
 import type { Attachment } from './effect.ts'
 import { type Exchange, Exchanges } from './exchanges.ts'
 import { Overrides } from './overrides.ts'
+import { type QueueResults, Results, type RunningJob } from './results.ts'
 import { Schedules } from './schedules.ts'
 import { TopicCache } from './topic-cache.ts'
 import { TopicTrie } from './topic-trie.ts'
@@ -47,6 +48,7 @@ export type Due =
   | { readonly type: 'resumption'; readonly queue: Queue }
   | { readonly type: 'throttle'; readonly queue: Queue }
   | { readonly type: 'dedup' }
+  | { readonly type: 'results'; readonly queue: Queue }
   | { readonly type: 'schedule'; readonly queue: Queue }
   | { readonly type: 'idleExpiry'; readonly queue: Queue }
   | { readonly type: 'streamDelay'; readonly stream: Stream; readonly clock: keyof Stream['delays'] }
@@ -68,9 +70,10 @@ const TIMER_ORDER: readonly Due['type'][] = [
   'idleExpiry',
   'streamDelay',
   'streamAge',
+  'results',
 ]
 
-function timerFor(due: Due, id: number): Timer<Due> {
+export function timerFor(due: Due, id: number): Timer<Due> {
   return new Timer(due, TIMER_ORDER.indexOf(due.type), id)
 }
 
@@ -226,6 +229,8 @@ export class Consumer {
   reportsStarts = false
   /** The unacked deliveries that were reported as started. */
   readonly started = new Set<number>()
+  /** The unacked deliveries that have a report, by their numbers. Undefined for most consumers. */
+  jobs: Map<number, RunningJob> | undefined
   /** It gets no messages (delivery/suspension.ts). */
   isSuspended = false
   /** Links in the ring of consumers with credit. Undefined while the consumer is not in a ring. */
@@ -340,6 +345,8 @@ export class Queue {
   unsizedCount = 0
   /** Messages that left this queue as dead letters. */
   deadLettered = 0
+  /** Undefined while it has no results. Only delivery/results.ts writes it. */
+  results: QueueResults<Queue, Due> | undefined
 
   /** Messages in it: ready, delayed, or delivered and not settled. */
   get length(): number {
@@ -598,6 +605,7 @@ export class State {
   readonly users = new Users()
   readonly schedules = new Schedules()
   readonly dedup = new DedupIds()
+  readonly results = new Results<Queue, Due>()
   /** Runs when dedup ids can be removed. */
   readonly dedupExpiry = timerFor({ type: 'dedup' }, 0)
   /** Outcomes that all sessions keep. */

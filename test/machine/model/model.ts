@@ -24,6 +24,7 @@ import { dropOldest, hasArrivals } from './limits.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem, topicProblem } from './names.ts'
 import { type CommandResult, create, deleteQueue, endConsumer, isTarget, use } from './queues.ts'
 import { excessOf } from './quotas.ts'
+import { expireResults, noteReport } from './results.ts'
 import { expiryOrder, nextThrottleEndMs } from './round-robin.ts'
 import { fire } from './schedules.ts'
 import { applyNodeCommand, close, endGrace, endLease } from './sessions.ts'
@@ -68,6 +69,7 @@ function needsVersion4(frame: TestFrame): boolean {
 }
 
 function needsVersion5(frame: TestFrame): boolean {
+  if (frame.kind === 'settle') return frame.items.some(({ report }) => report !== undefined)
   if (frame.kind !== 'publish') return false
   const hasAppends = frame.topics.some((_, i) => attributesOf(frame, i).stream !== undefined)
   return hasAppends || (frame.acks ?? []).some(({ rejected }) => rejected !== undefined)
@@ -103,6 +105,7 @@ export class Model extends ModelState {
     this.wallMs = this.machineVersion >= 5 ? clockMs : this.timeMs + WALL_AHEAD_MS
     this.clockMs = clockMs
     this.expected = []
+    this.storedResults = []
     this.failing = new Set()
     this.changedStreams = new Set()
     passTime(this)
@@ -110,6 +113,7 @@ export class Model extends ModelState {
       due.happen()
       this.endServed()
     }
+    expireResults(this)
     for (let next = this.nextScheduled(); next !== undefined && next.atMs <= clockMs; next = this.nextScheduled()) {
       arrive(this, next.message, next.ttlMs)
     }
@@ -595,10 +599,13 @@ export class Model extends ModelState {
 
   private settle(session: ModelSession, to: Attachment, { tag, items }: SettleFrame): void {
     const stale: [number, number, number][] = []
-    for (const item of items) {
+    for (const [number, item] of items.entries()) {
       const consumer = this.consumers.find((each) => each.id === item.consumer && each.session === session)
       const lastKnown = this.machineVersion >= 4 ? SettleOutcome.kept : SettleOutcome.extended
-      const isKnown = consumer?.reportsStarts || item.outcome <= lastKnown
+      const isKnown =
+        consumer?.reportsStarts ||
+        item.outcome <= lastKnown ||
+        (item.outcome === SettleOutcome.reported && this.machineVersion >= 5)
       // A cancelled consumer ends with its last delivery, also in the middle of a frame.
       const hasEnded = consumer === undefined || (consumer.served && this.openOf(consumer).length === 0)
       if (!hasEnded && isKnown && item.outcome === SettleOutcome.resumed) {
@@ -610,6 +617,8 @@ export class Model extends ModelState {
         const open = isKnown && consumer !== undefined ? this.openOf(consumer) : []
         const message = open.find((each) => each.state.delivery === delivery)
         if (message !== undefined) {
+          if (item.report !== undefined && delivery === item.firstDelivery)
+            noteReport(this, message, item.report, number)
           settle(this, message, item, this.placeOfError(item, items))
           staleRun = undefined
         } else if (staleRun !== undefined) {

@@ -69,6 +69,7 @@ const checks: Readonly<Record<keyof QueueSettings, Check>> = {
   singleActive: isBoolean,
   maxPriority: integer(0, 255),
   expiresMs: integer(1, DECADE_MS),
+  results: map({ ttlMs: integer(1, DECADE_MS), max: integer(1, 500_000) }, 'ttlMs'),
   amqp: isOpaque,
   protocol: map({ name: isTag, values: isOpaque }, 'name', 'values'),
 }
@@ -80,7 +81,7 @@ export const FIXED_SETTINGS: readonly string[] = ['durable', 'exclusive', 'maxPr
 export function areSettings(changes: object, machineVersion: number): boolean {
   return Object.entries(changes).every(([setting, value]) => {
     if (!Object.hasOwn(checks, setting)) return false
-    if (machineVersion < 5 && setting === 'protocol') return false
+    if (machineVersion < 5 && ['protocol', 'results'].includes(setting)) return false
     if (machineVersion < 5 && ['ttlMs', 'expiresMs'].includes(setting) && value > YEAR_MS) return false
     return value === null ? !FIXED_SETTINGS.includes(setting) : checks[setting as keyof QueueSettings](value)
   })

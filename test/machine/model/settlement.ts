@@ -1,8 +1,10 @@
 /** How deliveries end in the reference model: messages are requeued, dead-lettered or removed. */
+
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import { isFull, sizeOnLeaving } from './capacity.ts'
 import { deadLetterTargetOf, lastingPriority, trailAfter, withDeath } from './dead-letters.ts'
+import { endJob, forgetFailure } from './results.ts'
 import { mayHaveLettersOf } from './rights.ts'
 import { busy, isSuspect, joinTurns, undoTurn } from './round-robin.ts'
 import { backoffMs } from './settings.ts'
@@ -47,6 +49,7 @@ export function settle(model: ModelState, message: OpenMessage, item: SettleItem
   const { outcome, ms } = item
   switch (outcome) {
     case SettleOutcome.accepted:
+      endJob(model, message, 'completed')
       remove(model, message)
       model.totals.acked++
       return
@@ -144,6 +147,7 @@ export function remove(model: ModelState, message: ModelMessage): void {
 }
 
 export function deadLetter(model: ModelState, message: ModelMessage, reason: DeathReason, error?: ErrorLocation): void {
+  if (reason === 'rejected' || reason === 'failed') endJob(model, message, reason)
   remove(model, message)
   model.totals[reason === 'rejected' ? 'rejected' : 'died']++
   sendDeadLetter(model, message, reason, error)
@@ -223,6 +227,7 @@ export function join(
     state: { is: 'ready' } as const,
   }
   const message = { index, position, key, priority, sent, bytes, deaths, isDead, queue, expiresMs, ...fresh }
+  forgetFailure(queue, message)
   joinTurns(model, message)
   queue.mayBeFull = true
   model.messages.push(message)

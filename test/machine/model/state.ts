@@ -3,10 +3,12 @@
  * enough to be verified by reading. The rules are in the other files of this folder, and model.ts applies entries with
  * them.
  */
+
 import type { Attachment, Effect } from '../../../node/machine/index.ts'
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
+import type { Omission } from '../../../wire/model/job.ts'
 import type { ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import type { UserQuotas } from '../../../wire/model/quotas.ts'
@@ -79,6 +81,27 @@ export interface OpenState {
   isKept: boolean
   /** Its client has said that a handler has it. */
   isStarted?: boolean
+  /** What its client has reported. */
+  job?: { session: number; sequence: number; progress?: ModelValue; value?: ModelValue; error?: ModelValue }
+}
+
+/** The place of a job's value in the log, or why it has none. */
+export type ModelValue =
+  | { readonly index: number; readonly position: number; readonly bytes: number }
+  | Omission
+  | undefined
+
+export interface ModelResult {
+  readonly session: number
+  readonly sequence: number
+  readonly state: 'completed' | 'failed' | 'rejected'
+  readonly attempt: number
+  readonly timeMs: number
+  readonly wallMs: number
+  readonly value: ModelValue
+  /** The place of the message. */
+  readonly index: number
+  readonly position: number
 }
 
 export type OpenMessage = ModelMessage & { readonly state: OpenState }
@@ -115,6 +138,8 @@ export interface ModelQueue {
   /** What applications have declared. */
   settings: StoredQueueSettings
   deadLettered: number
+  /** The oldest first. */
+  results?: ModelResult[]
   /** The sizes that the machine has not stored, of the messages since it was last empty. */
   unsized?: readonly number[]
   /** The time of its last use. A queue with a consumer is in use. */
@@ -360,6 +385,8 @@ export class ModelState {
   /** Returns the handle that the message had after the last entry. Undefined: it had none. */
   handleOf: (message: ModelMessage) => MessageHandle | undefined = () => undefined
   expected: Effect[] = []
+  /** The effects for the results of this entry. Their order is not predicted. */
+  storedResults: Effect[] = []
   /** Queues in which a message has failed for the twentieth time in this entry. */
   failing = new Set<string>()
   /** Streams that got a message or were deleted in this entry. */
@@ -416,6 +443,7 @@ export class ModelState {
   noteChange(queue: ModelQueue): void {
     if (this.machineVersion < 5) return
     queue.changedMs = this.timeMs
+    if (this.settingOf(queue, 'results') === undefined) queue.results = []
     queue.ttlSinceMs = this.settingOf(queue, 'ttlMs') === undefined ? undefined : (queue.ttlSinceMs ?? this.timeMs)
   }
 

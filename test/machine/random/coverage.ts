@@ -25,6 +25,7 @@ const messageStates: Readonly<Record<string, (message: ModelMessage) => boolean>
   'a suspect failed': ({ crashCount, failures }) => crashCount === 2 && failures > 0,
   'a delivery is kept beyond the grace': ({ state }) =>
     state.is === 'open' && state.isKept && state.consumer.session.to === undefined && state.consumer.session.graceOver,
+  'a job has progress': ({ state }) => state.is === 'open' && state.job?.progress !== undefined,
   'a message is delayed': ({ state }) => state.is === 'pending',
   'a message waits for a time of the wall clock': ({ state }) => state.is === 'scheduled',
   'a message failed too often': ({ deaths }) => deaths[0]?.reason === 'failed',
@@ -45,6 +46,13 @@ const queueStates: Readonly<Record<string, (queue: ModelQueue, model: Model) => 
     nextOf(model, queue) === undefined && model.waitingIn(queue, 'ready').some(({ key }) => key),
   'a user redrives its own dead letters': (queue, model) =>
     model.redrives.some((each) => each.queue === queue && each.user !== undefined),
+  ...Object.fromEntries(
+    ['completed', 'failed', 'rejected'].map((state) => [
+      `a queue has the value of a job that has ${state}`,
+      ({ results = [] }: ModelQueue) => results.some((each) => each.state === state && typeof each.value === 'object'),
+    ]),
+  ),
+  'a result has no value': ({ results = [] }) => results.some(({ value }) => typeof value === 'string'),
   'a redrive is running': (queue, model) =>
     model.redrives.some((each) => each.queue === queue && each.moved > 0 && !each.isDone),
 }
@@ -96,6 +104,7 @@ const EFFECTS = [
     'userChanged',
     'streamChanged',
     'seal',
+    'resultStored',
   ],
   ...['DiskFull', 'Forbidden', 'HeadersNeeded', 'LeaseLost', 'NotFound'].map((code) => `outcome ${code}`),
   ...['Precondition', 'Protocol', 'QueueFull', 'Unroutable', 'Validation'].map((code) => `outcome ${code}`),

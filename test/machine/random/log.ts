@@ -2,10 +2,13 @@
  * Random logs for the property tests. An operation is a kind of frame and a seed. Its frame is drawn against the model
  * as the log is written, from tables with a row for each command (commands.ts), setting and attribute (settings.ts).
  */
+
 import type { NodeCommand } from '../../../node/machine/index.ts'
+import { type JobReport, ReportKind } from '../../../wire/frames/job-reports.ts'
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import type { DeliveryAck } from '../../../wire/frames/transaction-acks.ts'
+import { omissions } from '../../../wire/model/job.ts'
 import { fc } from '../../support/property.ts'
 import type { Model } from '../model/model.ts'
 import type { ModelSession } from '../model/state.ts'
@@ -176,7 +179,7 @@ function settleItem(draw: Draw): SettleItem {
     : { started: 0.1, returned: 0.1, resumed: 0.1 }
   const weights = isNew
     ? { failed: 3, accepted: 2, kept: 2 }
-    : { accepted: 3, released: 2, postponed: 0, failed: 0, kept: 0 }
+    : { accepted: 3, released: 2, postponed: 0, failed: 0, kept: 0, reported: 0 }
   const name = random.rowOf(SettleOutcome, { ...weights, ...reports, ...(consumer?.isSuspended && { resumed: 10 }) })
   const isExtension = name === 'extended' || name === 'kept'
   const isFinal = name === 'accepted' || name === 'rejected'
@@ -187,6 +190,19 @@ function settleItem(draw: Draw): SettleItem {
     outcome: SettleOutcome[name],
     ms: isExtension ? random.oneOf(0, 60, 3000, 3000) : isFinal ? 0 : random.oneOf(0, 0, 30, 500),
     error: isNew && !isExtension && name !== 'accepted' ? random.maybe(0.6, 'boom', 'bang') : undefined,
+    report: random.chance(model.machineVersion >= 5 ? 0.7 : 0.005) ? drawReport(random, name) : undefined,
+  }
+}
+
+/** Mostly of the kind that fits the outcome. Ids repeat, and a few reports are invalid. */
+function drawReport(random: Chooser, outcome: keyof typeof SettleOutcome): JobReport {
+  const fitting = outcome === 'accepted' ? 'value' : outcome === 'reported' ? 'progress' : 'error'
+  return {
+    kind: random.maybe(0.3, ...Object.values(ReportKind), 9 as ReportKind) ?? ReportKind[fitting],
+    session: random.maybe(0.03, 0, 0.5, Number.NaN) ?? 4096,
+    sequence: 1 + random.below(12),
+    value: new Uint8Array(random.maybe(0.01, 65_537) ?? random.oneOf(0, 3, 3, 2500)),
+    omitted: random.maybe(0.1, ...omissions),
   }
 }
 

@@ -87,6 +87,7 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
     ...users,
   ])
   if (model.machineVersion >= 5 && random.chance(0.7)) yield* firstStreams(model, random)
+  if (model.machineVersion >= 5 && random.chance(0.7)) yield* firstResults(model, random)
   if (users.length === 0) return
   yield* newSession(model, 'n1', 'ann', subscription('sub.1', 'w'))
   yield* newSession(model, 'n2', 'bob', [
@@ -118,6 +119,19 @@ function* firstStreams(model: Model, random: Chooser): Iterable<TestFrame> {
   yield { kind: 'publish', ...sender, sequence: lastSequence + 3, topics, attributes, sizes }
   // This queue gets every topic. Without its copies, only streams keep these messages in the log.
   yield { kind: 'control', ...sender, sequence: lastSequence + 7, command: { type: 'purgeQueue', queue: 'b.c' } }
+}
+
+/** The newest session makes the queues with consumers keep results. */
+function* firstResults(model: Model, random: Chooser): Iterable<TestFrame> {
+  const { id, to, lastSequence } = model.sessions.at(-1)!
+  const settings = { results: { ttlMs: random.oneOf(700, 60_000), max: random.oneOf(2, 50) } }
+  const commands: ControlCommand[] = [
+    { type: 'configureQueue', queue: 'a', settings },
+    { type: 'overrideSettings', queues: random.oneOf('#', '*', 'b.c'), settings },
+  ]
+  for (const [i, command] of commands.entries()) {
+    yield { kind: 'control', session: id, epoch: to!.epoch, seen: 0, sequence: lastSequence + 1 + i, command }
+  }
 }
 
 /** The user of the newest session tries to have more queues, dedup ids, schedules and connections than it may. */

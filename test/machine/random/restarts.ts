@@ -112,5 +112,7 @@ function outsideOf(machine: Machine): unknown[] {
     [...machine.bootsOf()],
     ['x.y', 'w'].map((topic) => machine.listeners(topic)),
     machine.queueNames().map((name) => machine.queueStats(name)),
+    machine.queueNames().map((name) => machine.jobs(name)?.latest(Infinity)),
+    machine.resultTotals,
   ]
 }

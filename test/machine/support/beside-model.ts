@@ -2,6 +2,7 @@
  * Applies random logs to the machine and to the model side by side. The model must predict everything that the machine
  * does.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import { expect } from 'vitest'
 import { type Effect, Machine } from '../../../node/machine/index.ts'
@@ -18,6 +19,7 @@ import { frameOf, type LogEntry, type Operation, randomOf } from '../random/log.
 import { opening, openingOfVersion4 } from '../random/opening.ts'
 import { encodeFrame, entryOf, partsOf, type TestFrame, WALL_AHEAD_MS } from './frames.ts'
 import { compareListings, handleIn } from './listings.ts'
+import { compareResults } from './results.ts'
 import { compareStreams, followSeal } from './streams.ts'
 
 const changeable = (Object.keys(queueSettings) as QueueSettingName[]).filter(
@@ -204,8 +206,19 @@ function compareEffects(model: Model, effects: readonly Effect[]): void {
   expectEqual([...new Set(failing)].sort(), [...model.failing].sort())
   const changed = effects.filter((effect) => effect.type === 'streamChanged').map(({ stream }) => stream)
   expectEqual(changed.sort(), [...model.changedStreams].map(({ name }) => name).sort())
+  const textsOf = (list: readonly Effect[]) => list.map((effect) => JSON.stringify(effect)).sort()
+  expectEqual(textsOf(effects.filter(({ type }) => type === 'resultStored')), textsOf(model.storedResults))
   for (const effect of effects) if (effect.type === 'seal') followSeal(model, effect)
-  const apart = ['streamChanged', 'seal', 'deliver', 'received', 'failsOften', 'deadLettered', 'audited']
+  const apart = [
+    'resultStored',
+    'streamChanged',
+    'seal',
+    'deliver',
+    'received',
+    'failsOften',
+    'deadLettered',
+    'audited',
+  ]
   const others = effects.filter(({ type }) => !apart.includes(type)).map(withoutMeasures)
   followTexts(model.expected, others)
   expectEqual(others, model.expected)
@@ -238,6 +251,7 @@ function compareStates(machine: Machine, model: Model): void {
   expectEqual(machine.brokenInvariants(), [])
   compareQueues(machine, model)
   compareStreams(machine, model)
+  compareResults(machine, model)
   compareUsers(machine, model)
   compareSessions(machine, model)
   expectEqual(machine.schedules(), model.schedules)

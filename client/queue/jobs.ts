@@ -1,0 +1,179 @@
+/** Reads the results and the progress of a queue's jobs. */
+import { MeshError } from '../../wire/errors.ts'
+import type { HandlerError } from '../../wire/frames/error-table.ts'
+import type { Query } from '../../wire/frames/session.ts'
+import { limits } from '../../wire/limits.ts'
+import { decodeBody, decodeMessage } from '../../wire/message/message.ts'
+import { type JobRow, LISTED_JOBS_MAX, RESULTS_VERSION } from '../../wire/model/job.ts'
+import { checkQueueName } from '../../wire/model/name-checks.ts'
+import { abortable, type CallOptions } from '../base/abort.ts'
+import { integer, positive, rejectUnknown, type Settings } from '../base/options.ts'
+import type { Body } from '../message/message.ts'
+import type { Session } from '../session.ts'
+import { readId } from './find.ts'
+
+/** The pause before a failed query is repeated, milliseconds. */
+const RETRY_MS = 250
+const LISTED_BY_DEFAULT = 20
+
+/** Options of `queue.result`. */
+export interface ResultOptions {
+  /** How long to wait for the job to end, in milliseconds; may be `Infinity`. Default: the client's `requestTimeoutMs`. */
+  readonly timeoutMs?: number | undefined
+  /** Aborts the call with `Aborted`. The job is not affected. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** Options of `queue.jobs`. */
+export interface JobsOptions {
+  /** The maximum number of running jobs, and of results, from 1 to 100. Default 20. */
+  readonly max?: number | undefined
+  /** Aborts the call with `Aborted`. */
+  readonly signal?: AbortSignal | undefined
+}
+
+/** A message of a queue with the setting `results`, from the start of its handler on. */
+export interface Job<R = Body> {
+  /** The id of the message. */
+  readonly id: string
+  /** `failed`: the message has reached `maxAttempts`. `rejected`: a consumer has rejected it. */
+  readonly state: 'running' | 'completed' | 'failed' | 'rejected'
+  /** The number of the present or last delivery, starting at 1. */
+  readonly attempt: number
+  /** When the job ended, or when a running one was delivered. */
+  readonly timestamp: Date
+  /** For a running job: the latest value of `message.progress` in this attempt. */
+  readonly progress?: Body
+  /** For a completed job: what its handler returned. */
+  readonly result?: R
+  /** For a failed or rejected job: the text of its error. Undefined if it had none, as after a visibility timeout. */
+  readonly error?: string
+  /** The name of that error, such as `TypeError`. */
+  readonly errorName?: string
+  /** The stack trace of that error, up to 4,096 characters. */
+  readonly errorStack?: string
+  /** Set if the job had a result or an error that is not available, with the reason. */
+  readonly omitted?: 'too-large' | 'not-encodable' | 'disk-full' | 'unreadable'
+}
+
+const omissionTexts: Readonly<Record<NonNullable<Job['omitted']>, string>> = {
+  'too-large': `it was larger than ${limits.resultBytesMax} bytes`,
+  'not-encodable': 'it could not be encoded',
+  'disk-full': 'the cluster was out of disk space',
+  unreadable: 'it cannot be read',
+}
+
+export class JobQueries {
+  readonly #queue: string
+  readonly #session: Session
+  readonly #settings: Settings
+
+  /** Throws MeshError Validation. */
+  constructor(queue: string, session: Session, settings: Settings) {
+    checkQueueName(queue)
+    this.#queue = queue
+    this.#session = session
+    this.#settings = settings
+  }
+
+  async list(options: JobsOptions | undefined): Promise<Job[]> {
+    rejectUnknown('jobs', options, ['max', 'signal'])
+    const max = integer('max', options?.max, LISTED_BY_DEFAULT, LISTED_JOBS_MAX)
+    await this.#untilSupported(this.#settings.publishTimeoutMs, options?.signal)
+    return await this.#query('jobs', { max }, options?.signal)
+  }
+
+  async get(id: string, options: CallOptions | undefined): Promise<Job | undefined> {
+    rejectUnknown('job', options, ['signal'], 'second')
+    await this.#untilSupported(this.#settings.publishTimeoutMs, options?.signal)
+    return (await this.#query('job', { message: this.#read(id) }, options?.signal))[0]
+  }
+
+  /** A node holds a query for a few seconds only. So it is repeated, and the wait outlasts an outage. */
+  async result(id: string, options: ResultOptions | undefined): Promise<unknown> {
+    rejectUnknown('result', options, ['timeoutMs', 'signal'], 'second')
+    const { requestTimeoutMs, publishTimeoutMs } = this.#settings
+    const { clock } = this.#session
+    const signal = options?.signal
+    const timeoutMs = positive('timeoutMs', options?.timeoutMs, requestTimeoutMs)
+    const deadlineMs = clock.now() + timeoutMs
+    await this.#untilSupported(Math.min(timeoutMs, publishTimeoutMs), signal)
+    let cause: MeshError | undefined
+    for (let leftMs = deadlineMs - clock.now(); leftMs > 0; leftMs = deadlineMs - clock.now()) {
+      const query = { message: this.#read(id), waitMs: Math.ceil(Math.min(leftMs, requestTimeoutMs / 2)) }
+      try {
+        const [job] = await this.#query('job', query, signal, leftMs)
+        if (job !== undefined) return resultOf(job)
+        cause = undefined
+      } catch (error) {
+        if (!(error instanceof MeshError && error.retryable)) throw error
+        cause = error.code === 'Timeout' ? undefined : error
+        const pauseMs = Math.min(RETRY_MS, deadlineMs - clock.now())
+        if (pauseMs > 0) await abortable(signal, () => new Promise<void>((resolve) => clock.setTimer(pauseMs, resolve)))
+      }
+    }
+    const problem = `the queue '${this.#queue}' had no result for ${id} within ${timeoutMs} ms`
+    throw new MeshError('Timeout', cause === undefined ? problem : `${problem}; ${cause.message}`, { cause })
+  }
+
+  #read(id: string): { session: number; sequence: number } {
+    const read = readId(id, this.#session.settles.idPrefix)
+    if (Number.isSafeInteger(read.session) && Number.isSafeInteger(read.sequence)) return read
+    throw new MeshError('Validation', `'${id}' is not the id of a message`)
+  }
+
+  #untilSupported(timeoutMs: number, signal: AbortSignal | undefined): Promise<number> {
+    return this.#session.machineVersion.until(RESULTS_VERSION, 'job results', timeoutMs, signal)
+  }
+
+  async #query(
+    what: 'job' | 'jobs',
+    fields: Omit<Query, 'id' | 'what'>,
+    signal: AbortSignal | undefined,
+    timeoutMsMax = Number.POSITIVE_INFINITY,
+  ): Promise<Job[]> {
+    const { requests, settles } = this.#session
+    const { idPrefix } = settles
+    const query = { ...fields, name: this.#queue, consistent: true }
+    const rows = (await requests.query(what, query, { signal, timeoutMsMax })) as readonly JobRow[]
+    // A query is sent again after a reconnect, and another cluster may have a job with the same numbers.
+    if (settles.idPrefix !== idPrefix)
+      throw new MeshError('Precondition', 'the client is now connected to another cluster')
+    return rows.map((row) => jobOf(row, idPrefix))
+  }
+}
+
+function jobOf({ session, sequence, state, attempt, wallMs, value, omitted }: JobRow, idPrefix: string): Job {
+  const job = { id: `${idPrefix}${session}-${sequence}`, state, attempt, timestamp: new Date(wallMs) }
+  if (value === undefined) return omitted === undefined ? job : { ...job, omitted }
+  try {
+    const decoded = decodeBody(decodeMessage(value).body)
+    if (state === 'running') return { ...job, progress: decoded }
+    return state === 'completed' ? { ...job, result: decoded } : { ...job, ...errorIn(decoded as HandlerError) }
+  } catch {
+    return { ...job, omitted: 'unreadable' }
+  }
+}
+
+/** A client in another language may have stored anything. */
+function errorIn({ error, errorName, errorStack }: HandlerError): Pick<Job, keyof HandlerError> {
+  return Object.fromEntries(
+    Object.entries({ error, errorName, errorStack }).filter(([, text]) => typeof text === 'string'),
+  )
+}
+
+function resultOf({ id, state, attempt, result, error, errorName, errorStack, omitted }: Job): unknown {
+  const why = omitted && (omissionTexts[omitted] ?? omitted)
+  if (state === 'completed') {
+    if (why === undefined) return result
+    throw new MeshError('ResultOmitted', `the job ${id} has completed, but its result is not available: ${why}`)
+  }
+  const what = `the job ${id} ${state === 'failed' ? 'has failed' : 'was rejected'} in attempt ${attempt}`
+  if (error === undefined) {
+    throw new MeshError('Remote', why ? `${what}, and its error is not available: ${why}` : `${what}, without an error`)
+  }
+  const cause = new Error(error)
+  if (errorName !== undefined) cause.name = errorName
+  if (errorStack !== undefined) cause.stack = errorStack
+  throw new MeshError('Remote', `${what}: ${error}`, { cause })
+}

@@ -1,0 +1,70 @@
+/** `meshmq job`: the progress and the results of the jobs of a queue that keeps results. */
+import type { Command } from 'commander'
+import type { Job } from '../../../client/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import { limits } from '../../../wire/limits.ts'
+import { LISTED_JOBS_MAX } from '../../../wire/model/job.ts'
+import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
+import { parseDuration } from '../io/duration.ts'
+import { example, formatBody, printJson, printLine, printTable } from '../io/output.ts'
+import { parseInteger } from '../io/parse.ts'
+import { describeBody } from '../io/print-message.ts'
+
+interface JobOptions extends SessionOptions {
+  readonly json?: boolean
+}
+
+const DEFAULT_WAIT_MS = 60_000
+
+export function addJobCommands(program: Command): void {
+  const job = program
+    .command('job')
+    .description('show the progress and the results of jobs')
+    .addHelpText('after', example('meshmq job ls renders', 'The queue needs the setting results, as in results=1h.'))
+  const add = (name: string, text: string) =>
+    job.command(name).description(text).argument('<queue>', 'name of the queue')
+  const list = add('ls', 'list running jobs with their progress, and the latest results')
+    .alias('list')
+    .option('--max <n>', 'maximum number of running jobs, and of results', parseInteger(1, LISTED_JOBS_MAX), 20)
+    .option('--json', 'print a JSON array')
+    .addHelpText('after', example('meshmq job ls renders'))
+  addSessionOptions(list).action(listJobs)
+  const show = add('show', 'show the progress, the result or the error of one job, without waiting')
+    .argument('<id>', 'id of the message')
+    .option('--json', 'print a JSON object')
+    .addHelpText('after', example('meshmq job show renders qm2x9k4c-0-40960-17'))
+  addSessionOptions(show).action(showJob)
+  const result = add('result', 'wait until a job has ended, and print its result; fails if the job has failed')
+    .argument('<id>', 'id of the message')
+    .option('--wait <duration>', 'how long to wait', parseDuration(1, limits.ageMsMax), DEFAULT_WAIT_MS)
+    .option('--json', 'print a JSON object: id and result')
+    .addHelpText('after', example('meshmq job result renders qm2x9k4c-0-40960-17 --wait 10m'))
+  addSessionOptions(result).action(printResult)
+}
+
+async function listJobs(name: string, options: JobOptions & { readonly max: number }): Promise<void> {
+  const jobs = await withClient(options, (client) => client.queue(name).jobs({ max: options.max }))
+  if (options.json) return printJson(jobs)
+  if (jobs.length === 0) return printLine('no running jobs, and no results')
+  const rows = jobs.map((job) => [job.id, job.state, job.attempt, job.timestamp.toISOString(), summaryOf(job)])
+  await printTable(['MESSAGE', 'STATE', 'ATTEMPT', 'SINCE', 'VALUE'], rows, ['MESSAGE', 'STATE'])
+}
+
+function summaryOf({ progress, result = progress, error, omitted }: Job): string {
+  if (omitted !== undefined) return `(omitted: ${omitted})`
+  return (error ?? (result === undefined ? '' : formatBody(result))).replace(/\s+/g, ' ')
+}
+
+async function showJob(name: string, id: string, options: JobOptions): Promise<void> {
+  const job = await withClient(options, (client) => client.queue(name).job(id))
+  if (job === undefined) throw new MeshError('NotFound', `the queue '${name}' neither runs ${id} nor has its result`)
+  if (options.json) return printJson(job)
+  const fields = Object.entries({ ...job, timestamp: job.timestamp.toISOString() })
+  await printLine(fields.map(([field, value]) => `${field}: ${formatBody(value)}`).join('\n'))
+}
+
+async function printResult(name: string, id: string, options: JobOptions & { readonly wait: number }): Promise<void> {
+  const result = await withClient(options, (client) => client.queue(name).result(id, { timeoutMs: options.wait }))
+  if (options.json) return printJson({ id, result })
+  if (result !== undefined) await printLine(describeBody(result))
+}

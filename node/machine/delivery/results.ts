@@ -1,0 +1,148 @@
+/**
+ * The setting `results` of a queue. A consumer reports on a delivery while it is in flight, at the latest in the item
+ * that settles it. When the delivery ends for good, the report becomes the result. Nothing here can reject a settle.
+ */
+import { type JobReport, ReportKind } from '../../../wire/frames/job-reports.ts'
+import { limits } from '../../../wire/limits.ts'
+import { DEFAULT_RESULTS_MAX, type FinalState } from '../../../wire/model/job.ts'
+import type { ResultRule } from '../../../wire/model/queue-settings.ts'
+import type { MessageRun } from '../backlog/order-key.ts'
+import { messagePosition, REPORTS_AT } from '../entry/entry.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import { type JobResult, QueueResults, type ReportedValue } from '../state/results.ts'
+import { type Consumer, type Queue, type State, settingOf, timerFor } from '../state/state.ts'
+
+/** Results expire at multiples of this time, so that expiry needs at most one log entry a second. */
+const EXPIRY_STEP_MS = 1_000
+
+/** Records the report of item number `item` of the current frame. The delivery must be open. */
+export function noteReport(
+  context: ApplyContext,
+  consumer: Consumer,
+  delivery: number,
+  report: JobReport,
+  item: number,
+): void {
+  const { kind, session, sequence } = report
+  const isValid = isIdPart(session) && isIdPart(sequence) && kind >= ReportKind.started && kind <= ReportKind.error
+  if (!isValid || settingOf(context.state, consumer.queue, 'results') === undefined) return
+  consumer.jobs ??= new Map()
+  const former = consumer.jobs.get(delivery)
+  const reported = locate(context, report, item)
+  consumer.jobs.set(delivery, {
+    session,
+    sequence,
+    // Progress that could not be stored leaves the former one in place.
+    progress: kind === ReportKind.progress && typeof reported !== 'string' ? reported : former?.progress,
+    value: kind === ReportKind.value ? reported : former?.value,
+    error: kind === ReportKind.error ? reported : former?.error,
+  })
+}
+
+function isIdPart(value: number): boolean {
+  return Number.isSafeInteger(value) && value > 0
+}
+
+function locate(
+  { index, frame }: ApplyContext,
+  { value, omitted }: JobReport,
+  item: number,
+): ReportedValue | undefined {
+  if (omitted !== undefined || value.length === 0) return omitted
+  if (value.length > limits.resultBytesMax) return 'too-large'
+  return { index, position: messagePosition(frame, REPORTS_AT + item), bytes: value.length }
+}
+
+/** Stores the results of the deliveries in these open rows. Call it before their messages become dead letters. */
+export function endJobs(
+  context: ApplyContext,
+  { jobs, open, queue }: Consumer,
+  firstRow: number,
+  endRow: number,
+  state: FinalState,
+): void {
+  const rule = jobs === undefined || queue.deleted ? undefined : settingOf(context.state, queue, 'results')
+  if (rule === undefined) return
+  const { timeMs, wallMs } = context.state
+  for (let row = firstRow; row < endRow; row++) {
+    const job = jobs!.get(open.deliveryAt(row))
+    if (job === undefined) continue
+    const { session, sequence } = job
+    const { index, position, attempts: attempt } = open.runAt(row, row + 1)
+    const value = state === 'completed' ? job.value : job.error
+    const message = state === 'completed' ? undefined : { index, position }
+    // A queue may have had two copies of the message, as dead letters of two other queues.
+    deleteResult(context.state, queue, queue.results?.failureOf({ index, position }))
+    store(context, queue, rule, { session, sequence, state, attempt, timeMs, wallMs, value, message })
+  }
+}
+
+function store({ state, effects }: ApplyContext, queue: Queue, rule: ResultRule, result: JobResult): void {
+  deleteResult(state, queue, queue.results?.get(result))
+  addResult(state, queue, result)
+  if (queue.results!.size > maxOf(rule)) deleteResult(state, queue, queue.results!.oldest)
+  let evicted = 0
+  for (; state.results.bytes > limits.resultsBytesMax; evicted++) {
+    const largest = state.results.largest!
+    deleteResult(state, largest.queue, largest.oldest)
+  }
+  if (queue.results !== undefined) state.timers.setNoLater(queue.results.timer, dueMsOf(state, queue, rule))
+  const { session, sequence, value } = result
+  const omission = typeof value === 'string' && { omitted: value }
+  effects.push({ type: 'resultStored', queue: queue.name, session, sequence, ...omission, evicted })
+}
+
+/** Appends the result. The caller sets the timer. */
+export function addResult(state: State, queue: Queue, result: JobResult): void {
+  queue.results ??= new QueueResults(queue, timerFor({ type: 'results', queue }, queue.id))
+  state.results.add(queue.results, result)
+}
+
+function deleteResult(state: State, queue: Queue, result: JobResult | undefined): void {
+  if (result === undefined) return
+  state.results.delete(queue.results!, result)
+  if (queue.results!.size === 0) dropResults(state, queue)
+}
+
+export function dropResults(state: State, queue: Queue): void {
+  if (queue.results === undefined) return
+  state.timers.stop(queue.results.timer)
+  state.results.drop(queue.results)
+  queue.results = undefined
+}
+
+/** Messages that come back to the queue, as by a redrive, run again. So their failures are no longer final. */
+export function forgetFailures(state: State, queue: Queue, { index, position, count }: MessageRun): void {
+  for (let i = 0; i < count && queue.results?.hasFailures; i++) {
+    deleteResult(state, queue, queue.results.failureOf({ index, position: position + i }))
+  }
+}
+
+/** Call it when the settings of the queue may have changed. */
+export function applyResultRule(state: State, queue: Queue): void {
+  if (queue.results === undefined) return
+  const rule = settingOf(state, queue, 'results')
+  if (rule === undefined) dropResults(state, queue)
+  else state.timers.set(queue.results.timer, dueMsOf(state, queue, rule))
+}
+
+/** Deletes up to `most` results that are too old or too many. Returns their number. */
+export function expireResults(state: State, queue: Queue, most: number): number {
+  const rule = settingOf(state, queue, 'results')!
+  let deleted = 0
+  for (; deleted < most && queue.results !== undefined && dueMsOf(state, queue, rule) <= state.timeMs; deleted++) {
+    deleteResult(state, queue, queue.results.oldest)
+  }
+  applyResultRule(state, queue)
+  return deleted
+}
+
+/** When the oldest result must go. The queue must have results. */
+export function dueMsOf({ timeMs }: State, { results }: Queue, rule: ResultRule): number {
+  if (results!.size > maxOf(rule)) return timeMs
+  return Math.max(timeMs, Math.ceil((results!.oldest!.timeMs + rule.ttlMs) / EXPIRY_STEP_MS) * EXPIRY_STEP_MS)
+}
+
+function maxOf({ max = DEFAULT_RESULTS_MAX }: ResultRule): number {
+  return max
+}

@@ -1,0 +1,175 @@
+/**
+ * The results of jobs, and the reports on the jobs that are running. The values stay in the settle frames of the log,
+ * and these rows refer to them. delivery/results.ts has the rules.
+ */
+import { limits } from '../../../wire/limits.ts'
+import type { FinalState, Omission } from '../../../wire/model/job.ts'
+import { Heap } from '../base/heap.ts'
+import type { Timer } from '../base/timers.ts'
+
+/** The publisher's session and sequence of a message, as its consumer has reported them. */
+export interface JobId {
+  readonly session: number
+  readonly sequence: number
+}
+
+export interface LogPlace {
+  readonly index: number
+  readonly position: number
+}
+
+/** A value in the log, or the reason why the log does not have it. */
+export type ReportedValue = (LogPlace & { readonly bytes: number }) | Omission
+
+/** What a consumer has reported on an unacked delivery. */
+export interface RunningJob extends JobId {
+  readonly progress: ReportedValue | undefined
+  /** Becomes the result if the delivery is acknowledged. */
+  readonly value: ReportedValue | undefined
+  /** Becomes the result if the delivery ends with a dead letter. */
+  readonly error: ReportedValue | undefined
+}
+
+export interface JobResult extends JobId {
+  readonly state: FinalState
+  readonly attempt: number
+  /** When the job ended, by machine time and by the wall clock. */
+  readonly timeMs: number
+  readonly wallMs: number
+  /** The return value or the error. */
+  readonly value: ReportedValue | undefined
+  /** Unless the job has completed: the place of its message, which may come back to the queue. */
+  readonly message: LogPlace | undefined
+}
+
+interface Link {
+  readonly result: JobResult
+  older: Link | undefined
+  newer: Link | undefined
+}
+
+export function jobKey({ session, sequence }: JobId): string {
+  return `${session}-${sequence}`
+}
+
+function placeKey({ index, position }: LogPlace): string {
+  return `${index}-${position}`
+}
+
+/** The bytes that the result counts toward `limits.resultsBytesMax`. */
+export function countedBytes({ value }: JobResult): number {
+  return Math.max(limits.resultBytesCountedMin, typeof value === 'object' ? value.bytes : 0)
+}
+
+/** The results of one queue, in the order in which they were stored. Only `Results` changes them. */
+export class QueueResults<Queue, Due> {
+  readonly queue: Queue
+  /** Runs when results must be deleted, or before. */
+  readonly timer: Timer<Due>
+  /** The sum of `countedBytes`. */
+  bytes = 0
+  /** Position in the heap of `Results`. */
+  slot = -1
+  readonly #byId = new Map<string, Link>()
+  readonly #failures = new Map<string, JobResult>()
+  // A Map finds its first entry only after passing the deleted ones, so the order is a list of its own.
+  #oldest: Link | undefined
+  #newest: Link | undefined
+
+  constructor(queue: Queue, timer: Timer<Due>) {
+    this.queue = queue
+    this.timer = timer
+  }
+
+  get size(): number {
+    return this.#byId.size
+  }
+
+  get oldest(): JobResult | undefined {
+    return this.#oldest?.result
+  }
+
+  get hasFailures(): boolean {
+    return this.#failures.size > 0
+  }
+
+  get(id: JobId): JobResult | undefined {
+    return this.#byId.get(jobKey(id))?.result
+  }
+
+  /** The failure of the message at this place. */
+  failureOf(message: LogPlace): JobResult | undefined {
+    return this.#failures.get(placeKey(message))
+  }
+
+  /** Returns up to `most` results, the newest first. */
+  latest(most = Number.POSITIVE_INFINITY): JobResult[] {
+    const results: JobResult[] = []
+    for (let link = this.#newest; link !== undefined && results.length < most; link = link.older)
+      results.push(link.result)
+    return results
+  }
+
+  /** No other result may have its id or its message. */
+  add(result: JobResult): void {
+    const link: Link = { result, older: this.#newest, newer: undefined }
+    if (this.#newest === undefined) this.#oldest = link
+    else this.#newest.newer = link
+    this.#newest = link
+    this.#byId.set(jobKey(result), link)
+    if (result.message !== undefined) this.#failures.set(placeKey(result.message), result)
+    this.bytes += countedBytes(result)
+  }
+
+  delete(result: JobResult): void {
+    const key = jobKey(result)
+    const { older, newer } = this.#byId.get(key)!
+    if (older === undefined) this.#oldest = newer
+    else older.newer = newer
+    if (newer === undefined) this.#newest = older
+    else newer.older = older
+    this.#byId.delete(key)
+    if (result.message !== undefined) this.#failures.delete(placeKey(result.message))
+    this.bytes -= countedBytes(result)
+  }
+}
+
+/** The totals over all queues, and the queues with results in the order of their bytes. */
+export class Results<Queue extends { readonly id: number }, Due> {
+  count = 0
+  bytes = 0
+  readonly #queues = new Heap<QueueResults<Queue, Due>>(
+    {
+      of: ({ slot }) => slot,
+      set(results, slot) {
+        results.slot = slot
+      },
+    },
+    (a, b) => (a.bytes === b.bytes ? a.queue.id < b.queue.id : a.bytes > b.bytes),
+  )
+
+  get largest(): QueueResults<Queue, Due> | undefined {
+    return this.#queues.first
+  }
+
+  add(to: QueueResults<Queue, Due>, result: JobResult): void {
+    to.add(result)
+    this.count++
+    this.bytes += countedBytes(result)
+    this.#queues.put(to)
+  }
+
+  delete(from: QueueResults<Queue, Due>, result: JobResult): void {
+    from.delete(result)
+    this.count--
+    this.bytes -= countedBytes(result)
+    this.#queues.put(from)
+  }
+
+  /** Forgets all results of a queue, in constant time. */
+  drop(results: QueueResults<Queue, Due>): void {
+    this.count -= results.size
+    this.bytes -= results.bytes
+    this.#queues.remove(results)
+  }
+}

@@ -1,0 +1,32 @@
+/** Jobs: the messages of a queue with the setting `results`, as nodes describe them to clients. */
+
+/** The machine version that introduced results. */
+export const RESULTS_VERSION = 5
+
+/** The default of `results.max`. */
+export const DEFAULT_RESULTS_MAX = 100_000
+
+/** The most jobs that one query lists. */
+export const LISTED_JOBS_MAX = 100
+
+/** How a job can end. `failed`: it has reached `maxAttempts`. Checkpoints store the index, so never reorder. */
+export const finalStates = ['completed', 'failed', 'rejected'] as const
+export type FinalState = (typeof finalStates)[number]
+
+/** The reasons for storing a result without its value. Frames and checkpoints store the index plus 1, so never reorder. */
+export const omissions = ['too-large', 'not-encodable', 'disk-full'] as const
+export type Omission = (typeof omissions)[number]
+
+export interface JobRow {
+  /** The publisher's session and sequence, which make up the id of the message. */
+  readonly session: number
+  readonly sequence: number
+  readonly state: 'running' | FinalState
+  readonly attempt: number
+  /** When the job ended, or when a running one was delivered. Wall clock, milliseconds. */
+  readonly wallMs: number
+  /** The progress, the return value or the `HandlerError`, encoded as a message. Absent if there is none. */
+  readonly value?: Uint8Array
+  /** `unreadable`: the node could not read the value from its log. */
+  readonly omitted?: Omission | 'unreadable'
+}
