@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { ordered, withCrash } from '../../node/machine/backlog/message-metadata.ts'
 import type { MessageRun } from '../../node/machine/backlog/order-key.ts'
+import { addResult, applyResultRule } from '../../node/machine/delivery/results.ts'
 import { CheckpointReader, Machine, type Schedule } from '../../node/machine/index.ts'
 import { brokenInvariants, invariants } from '../../node/machine/invariants.ts'
 import { DedupKey } from '../../node/machine/state/dedup-key.ts'
@@ -70,6 +71,15 @@ function firstOf({ backlog }: Queue): MessageRun {
 
 function bindToExchange({ exchanges }: State, to: Queue): void {
   exchanges.bind({ from: exchanges.get('amq.direct')!, to, key: 'k', arguments: '{}' })
+}
+
+/** Gives the queue a result that breaks no invariant. */
+function keepResult({ state, queue }: Scene): NonNullable<Queue['results']> {
+  queue.settings = { results: { ttlMs: 5000 } }
+  const ended = { state: 'completed', attempt: 1, timeMs: state.timeMs, wallMs: 0 } as const
+  addResult(state, queue, { session: 7, sequence: 1, ...ended, value: undefined, message: undefined })
+  applyResultRule(state, queue)
+  return queue.results!
 }
 
 /** Adds a stream that breaks no invariant, with two runs of one message and ten bytes each. */
@@ -238,12 +248,24 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
     ({ state }) => Object.assign(addStream(state).retention, { bytes: 10 }),
     ({ state }) => Object.assign(addStream(state).retention, { ageMs: 5 }),
   ],
+  40: [
+    (made) => Object.assign(keepResult(made).queue, { settings: {} }),
+    (made) => made.state.timers.set(keepResult(made).timer, 1e12),
+  ],
+  41: [(made) => keepResult(made).bytes++, ({ state }) => state.results.count++],
+  42: [
+    ({ busy }) => {
+      busy.jobs = new Map([[1, { session: 7, sequence: 1, progress: undefined, value: undefined, error: undefined }]])
+    },
+  ],
 }
 
 it('no invariant is broken by a state that the machine made', () => {
-  const { state } = scene()
+  const made = scene()
+  const { state } = made
   expect(brokenInvariants(state)).toEqual([])
   addStream(state)
+  keepResult(made)
   expect(brokenInvariants(state)).toEqual([])
 })
 

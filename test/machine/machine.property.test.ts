@@ -8,7 +8,6 @@ import { overload } from './random/overload.ts'
 import { applyWithRestarts, logAndUpgrades, type Restart } from './random/restarts.ts'
 import { attributeValues } from './random/settings.ts'
 import { applyToBoth } from './support/beside-model.ts'
-import { expectResultReferences } from './support/results.ts'
 import { expectStreamReferences } from './support/streams.ts'
 
 /** Logs are added in batches until they have reached everything. So a change of the machine needs no other seed. */
@@ -28,7 +27,6 @@ describe('random logs of all features together', () => {
         (machine, model, index) => {
           coverage.seeState(model)
           if (model.streams.length > 0 && index % REFERENCES_EVERY === 0) expectStreamReferences(machine, model)
-          if (index % REFERENCES_EVERY === 0) expectResultReferences(machine, model)
         },
         upgrades,
       )

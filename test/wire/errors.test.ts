@@ -32,6 +32,7 @@ describe('the registry of errors', () => {
       'Aborted false unknown',
       'Closed false not-applied',
       'Remote false applied',
+      'ResultOmitted false applied',
     ])
   })
 

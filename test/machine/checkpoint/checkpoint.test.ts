@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { WORK_PER_ENTRY_MAX } from '../../../node/machine/base/constants.ts'
+import { holdsRun } from '../../../node/machine/base/ranges.ts'
 import { CheckpointReader, type Effect, IndexSet, type Machine } from '../../../node/machine/index.ts'
 import { limits } from '../../../wire/limits.ts'
 import { expectEqual } from '../../support/equal.ts'
@@ -9,6 +10,7 @@ import { logAndUpgrades } from '../random/restarts.ts'
 import { applyToBoth } from '../support/beside-model.ts'
 import { bytesOf, hexOf, MirroredWorld, restoredFrom } from '../support/checkpoints.ts'
 import type { TestFrame } from '../support/frames.ts'
+import { valuesOfJobs } from '../support/results.ts'
 import { type Client, deliveriesOf, messagesOf, World } from '../support/world.ts'
 
 const NEVER_MS = limits.delayMsMax
@@ -231,7 +233,7 @@ describe('the bytes of a checkpoint', () => {
 })
 
 describe('the references of a checkpoint', () => {
-  it('are the entries of all messages and errors that are left', () => {
+  it('are the entries of all messages, errors and values of jobs that are left', () => {
     const check = (machine: Machine, model: Model) => {
       const needed = model.messages.flatMap(({ index, lastError, deaths }) => [
         index,
@@ -246,11 +248,15 @@ describe('the references of a checkpoint', () => {
         )
         needed.push(...held.map(({ index }) => index), ...delayed.map(({ message }) => message.index))
       }
+      const values = valuesOfJobs(model)
+      needed.push(...values.map(({ index }) => index))
       const expected = [...new Set(needed.filter((each) => each !== undefined))].sort((a, b) => a - b)
       const captured = machine.checkpoint()
       bytesOf(captured)
       expectEqual([...captured.references()], expected)
       expectEqual(captured.references().size, expected.length)
+      for (const { index, position } of values)
+        expectEqual(holdsRun(captured.references().messages(index), position), true)
     }
     const property = fc.property(logAndUpgrades, ({ log, upgrades }) => {
       applyToBoth(log, check, upgrades)

@@ -29,23 +29,11 @@ export function compareResults(machine: Machine, model: ModelState): void {
   expectEqual(machine.resultTotals.count, count)
 }
 
-/** Expects that a checkpoint keeps every value of a job in the log. */
-export function expectResultReferences(machine: Machine, model: ModelState): void {
+/** The places of the values that the log must keep. */
+export function valuesOfJobs(model: ModelState): Extract<ModelValue, object>[] {
   const values = model.queues.flatMap((queue): ModelValue[] => [
     ...(queue.results ?? []).map(({ value }) => value),
     ...runningIn(model, queue).flatMap(({ progress, value, error }) => [progress, value, error]),
   ])
-  const needed = values.filter((value) => typeof value === 'object')
-  if (needed.length === 0) return
-  const checkpoint = machine.checkpoint()
-  for (const _ of checkpoint.chunks());
-  const isLive = ({ index, position }: (typeof needed)[number]) =>
-    checkpoint
-      .references()
-      .messages(index)
-      .some(([at, count]) => position >= at && position < at + count)
-  expectEqual(
-    needed.filter((value) => !isLive(value)),
-    [],
-  )
+  return values.filter((value) => typeof value === 'object')
 }
