@@ -35,6 +35,7 @@ import { addDefinitionCommands } from './queues/definitions.ts'
 import { addDlqCommands } from './queues/dlq.ts'
 import { addExchangeCommands } from './queues/exchange.ts'
 import { addGroupCommands } from './queues/group.ts'
+import { addJobCommands } from './queues/job.ts'
 import { addMessageCommands } from './queues/message.ts'
 import { addQueueCommands } from './queues/queue.ts'
 import { addRouteCommand } from './queues/route.ts'
@@ -73,6 +74,7 @@ function createProgram(): Command {
   addQueueCommands(program)
   addMessageCommands(program)
   addDlqCommands(program)
+  addJobCommands(program)
   addStreamCommands(program)
   addGroupCommands(program)
   addScheduleCommands(program)

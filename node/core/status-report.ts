@@ -316,6 +316,12 @@ function streamsMetrics(machine: Machine, nowMs: number): StreamsMetrics {
   return { all, groups, delayedBatches: delayedRuns, segments, segmentBytes: pages * PAGE_BYTES }
 }
 
-function stateMetrics(machine: Machine, { listings }: Gateway): StateMetrics<QueueSummary> {
-  return { queues: machine.queueSummaries(), agesOf: (queues) => listings.agesOf(queues), totals: machine.totals }
+function stateMetrics(machine: Machine, { listings, traffic }: Gateway): StateMetrics<QueueSummary> {
+  const results = { ...machine.resultTotals, ...traffic.results }
+  return {
+    queues: machine.queueSummaries(),
+    agesOf: (queues) => listings.agesOf(queues),
+    totals: machine.totals,
+    results,
+  }
 }

@@ -22,4 +22,6 @@ export interface BaseQueueStats {
   readonly resumesAtMs?: number
   /** Only if the queue is a group of a stream. `ready` then counts only the messages that it has taken from the stream. */
   readonly group?: GroupStats
+  /** The number of results that the queue keeps. Undefined unless it has the setting `results`. */
+  readonly storedResults?: number
 }
