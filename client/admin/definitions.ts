@@ -7,8 +7,9 @@ import {
   type ExchangeSource,
   exchangeKinds,
 } from '../../wire/model/exchange.ts'
-import { checkExchangeName, checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
+import { checkExchangeName, checkPattern, checkQueueName, checkStreamName } from '../../wire/model/name-checks.ts'
 import {
+  type AmqpDeclaration,
   type ChangeableSettings,
   isQueueSetting,
   type QueueSettingName,
@@ -24,10 +25,12 @@ import {
   WRAPPED_PASSWORD_HASH,
 } from '../../wire/model/rights.ts'
 import { type ScheduleDefinition, scheduleDefinitionProblem } from '../../wire/model/schedule.ts'
+import { retentionProblem } from '../../wire/model/stream.ts'
 import type { CallOptions } from '../base/abort.ts'
-import { rejectUnknown } from '../base/options.ts'
+import { isOptions, rejectUnknown } from '../base/options.ts'
 import { checkSetting } from '../queue/settings-diff.ts'
 import type { Session } from '../session.ts'
+import type { Retention } from '../stream/stats.ts'
 import { checkPermissions } from './users.ts'
 import { checkVirtualHost } from './virtual-hosts.ts'
 
@@ -50,6 +53,21 @@ export interface Definitions {
     readonly bindings?: readonly string[]
     /** The bindings from exchanges to the queue. */
     readonly boundTo?: readonly ExchangeSource[]
+  }[]
+  /** The streams. An import declares them, so it never shortens a retention or removes a partition. */
+  readonly streams?: readonly {
+    /** The name of the stream. */
+    readonly stream: string
+    /** How long each partition keeps its messages. */
+    readonly retention: Retention
+    /** The number of partitions. Default 1. */
+    readonly partitions?: number
+    /** The topic patterns that the stream is bound to. */
+    readonly bindings?: readonly string[]
+    /** The bindings from exchanges to the stream. */
+    readonly boundTo?: readonly ExchangeSource[]
+    /** The arguments with which an AMQP client has declared it. */
+    readonly amqp?: AmqpDeclaration
   }[]
   /** The AMQP exchanges. Each needs a `kind`. */
   readonly exchanges?: readonly (Partial<ExchangeSettings> & {
@@ -108,6 +126,8 @@ const SCHEDULE_FIELDS = [
   'owner',
 ]
 
+const STREAM_FIELDS = ['stream', 'retention', 'partitions', 'bindings', 'boundTo', 'amqp']
+
 const USER_FIELDS = ['user', 'password', 'tokens', 'rights', 'denied', 'quotas']
 
 export async function exportDefinitions({ requests }: Session, signal: AbortSignal | undefined): Promise<Definitions> {
@@ -122,9 +142,13 @@ export async function exportDefinitions({ requests }: Session, signal: AbortSign
     after = part.after
   }
   const { virtualHosts, exchanges = [], settings = [], users = [] } = first ?? {}
+  const streams = first?.streams?.map((each) => {
+    return { ...each, retention: Object.keys(each.retention).length === 0 ? ('forever' as const) : each.retention }
+  })
   return {
     ...(virtualHosts && { virtualHosts }),
     queues,
+    ...(streams && { streams }),
     ...(exchanges.length > 0 && { exchanges }),
     settings: settings.map(withSortedSettings),
     users,
@@ -146,8 +170,12 @@ function withSortedSettings<Row extends { readonly settings: object }>(row: Row)
 
 /** Throws MeshError Validation if the value is not valid definitions. */
 export function readDefinitions(value: unknown): Definitions {
-  const known = ['virtualHosts', 'queues', 'exchanges', 'settings', 'users', 'schedules']
-  const { virtualHosts, queues, exchanges, settings, users, schedules } = fieldsOf('the definitions', value, known)
+  const known = ['virtualHosts', 'queues', 'streams', 'exchanges', 'settings', 'users', 'schedules']
+  const { virtualHosts, queues, streams, exchanges, settings, users, schedules } = fieldsOf(
+    'the definitions',
+    value,
+    known,
+  )
   for (const name of listOf('virtualHosts', virtualHosts)) checkVirtualHost(name)
   for (const each of listOf('queues', queues)) {
     const {
@@ -161,6 +189,7 @@ export function readDefinitions(value: unknown): Definitions {
     for (const pattern of listOf(`bindings of '${queue}'`, bindings)) checkPattern(pattern)
     checkSettings(`settings of '${queue}'`, declared)
   }
+  for (const each of listOf('streams', streams)) checkStream(fieldsOf('a stream', each, STREAM_FIELDS))
   for (const each of listOf('exchanges', exchanges)) {
     const { exchange, kind, boundTo } = fieldsOf('an exchange', each, EXCHANGE_FIELDS)
     checkExchangeName(exchange)
@@ -192,6 +221,28 @@ export function readDefinitions(value: unknown): Definitions {
     if (problem !== undefined) throw new MeshError('Validation', `the schedule '${fields.schedule}': ${problem}`)
   }
   return value as Definitions
+}
+
+function checkStream({
+  stream,
+  retention,
+  partitions = 1,
+  bindings,
+  boundTo,
+  amqp,
+}: Readonly<Record<string, unknown>>): void {
+  checkStreamName(stream)
+  checkSources(`'${stream}'`, boundTo)
+  for (const pattern of listOf(`bindings of '${stream}'`, bindings)) checkPattern(pattern)
+  if (amqp !== undefined) checkSetting('amqp', amqp)
+  const hasLimits = isOptions(retention) && Object.keys(retention).length > 0
+  const problems = [
+    hasLimits ? retentionProblem(retention) : undefined,
+    hasLimits || retention === 'forever' ? undefined : "retention must be 'forever', or have ageMs, bytes or count",
+    Number.isInteger(partitions) && Number(partitions) >= 1 ? undefined : 'partitions must be a whole number from 1 on',
+  ]
+  const problem = problems.find((each) => each !== undefined)
+  if (problem !== undefined) throw new MeshError('Validation', `the stream '${stream}': ${problem}`)
 }
 
 function checkUser(fields: Readonly<Record<string, unknown>>): void {

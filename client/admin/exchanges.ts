@@ -33,7 +33,11 @@ export interface TopicRoute {
     readonly boundTo?: readonly ExchangeSource[]
   }[]
   /** The streams that store each message, with their matching bindings. Absent if there are none. */
-  readonly streams?: readonly { readonly stream: string; readonly patterns: readonly string[] }[]
+  readonly streams?: readonly {
+    readonly stream: string
+    readonly patterns: readonly string[]
+    readonly boundTo?: readonly ExchangeSource[]
+  }[]
   /** The responders that share the requests. `node` is undefined while the client has no connection. */
   readonly responders: readonly {
     /** The client's name; empty if it has none. */

@@ -112,7 +112,15 @@ function* groupsOf<T>(all: readonly T[], bytesOf: (each: T) => number): Generato
 }
 
 async function untilSupported(
-  { virtualHosts = [], queues = [], exchanges = [], settings: overrides = [], users = [], schedules = [] }: Definitions,
+  {
+    virtualHosts = [],
+    queues = [],
+    streams = [],
+    exchanges = [],
+    settings: overrides = [],
+    users = [],
+    schedules = [],
+  }: Definitions,
   session: Session,
   settings: Settings,
   signal: AbortSignal | undefined,
@@ -124,6 +132,7 @@ async function untilSupported(
   for (const user of users) await untilLimitsApply(session, settings, user, signal)
   const features = {
     schedules: schedules.length > 0,
+    streams: streams.length > 0,
     'virtual hosts': virtualHosts.length > 0,
     'delayed and consistent-hash exchanges': exchanges.some(
       ({ kind, delayed }) => delayed || kind === 'consistent-hash',
@@ -156,6 +165,7 @@ async function checkCronRules(
 function setupParts({
   virtualHosts = [],
   queues = [],
+  streams = [],
   exchanges = [],
   settings: overrides = [],
   schedules = [],
@@ -182,6 +192,11 @@ function setupParts({
   for (const { queue, bindings = [], boundTo = [] } of queues) {
     for (const pattern of bindings) add('queue', queue, { type: 'bind', queue, pattern })
     for (const source of boundTo) add('queue', queue, { type: 'bindExchange', queue, ...source })
+  }
+  for (const { stream, retention, partitions, bindings: bind, boundTo = [], amqp } of streams) {
+    const settings = { retention: retention === 'forever' ? {} : retention, ...defined({ partitions, bind, amqp }) }
+    add('stream', stream, { type: 'declareStream', stream, ...settings })
+    for (const source of boundTo) add('stream', stream, { type: 'bindExchange', queue: stream, ...source })
   }
   for (const each of schedules) add('schedule', each.schedule, { type: 'setSchedule', ...each })
   return parts

@@ -20,7 +20,7 @@ export interface AddVirtualHostOptions {
 
 /** Options of `admin.removeVirtualHost`. */
 export interface RemoveVirtualHostOptions {
-  /** Deletes its queues, with their messages, and its exchanges first. Default false. */
+  /** Deletes its queues and streams, with their messages, and its exchanges first. Default false. */
   readonly force?: boolean | undefined
   /** Leaves its queues and exchanges to `/`, under their full names. This reverses `adopt`. Default false. */
   readonly keep?: boolean | undefined
@@ -64,13 +64,14 @@ export class VirtualHosts {
   async #empty(name: string, signal: AbortSignal | undefined): Promise<void> {
     for (let before = Number.POSITIVE_INFINITY; ; ) {
       const query = this.#session.requests.query('virtualHosts', { name, consistent: true }, { signal })
-      const { queues, exchanges, total, obstacle } = (await query) as VirtualHostContents
+      const { queues, streams = [], exchanges, total, obstacle } = (await query) as VirtualHostContents
       if (obstacle !== undefined)
         throw new MeshError('Precondition', `cannot remove the virtual host '${name}': ${obstacle}`)
       if (total === 0 || total >= before) return
       before = total
       const deletions = await Promise.allSettled([
         ...queues.map((queue) => this.#command({ type: 'deleteQueue', queue }, signal)),
+        ...streams.map((stream) => this.#command({ type: 'deleteStream', stream }, signal)),
         ...exchanges.map((exchange) => this.#command({ type: 'deleteExchange', exchange }, signal)),
       ])
       // A dead-letter queue can be deleted in the next round, after the queues that name it.

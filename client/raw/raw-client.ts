@@ -49,6 +49,11 @@ export class RawClient {
     return this.#session.machineVersion.isUsable(LONG_TTL_VERSION) ? limits.ttlMsMax : limits.ageMsMax
   }
 
+  /** The start of the ids of the cluster's messages. */
+  get idPrefix(): string {
+    return this.#session.settles.idPrefix
+  }
+
   /** `onResult` is called when the command is applied, before any later frame from the cluster is processed. */
   command(command: ControlCommand, onResult?: OnResult): Promise<Result> {
     return this.#session.publisher.command(command, this.#context.commandTimeoutMs, onResult)

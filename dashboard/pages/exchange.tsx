@@ -1,7 +1,8 @@
 /** One exchange: its settings and bindings, and the operator's actions. */
 import type { Exchange } from '../../client/browser.ts'
 import { RawClient } from '../../client/raw/index.ts'
-import { builtInExchanges, TOPICS_EXCHANGE } from '../../wire/model/exchange.ts'
+import type { ExchangeBinding } from '../../wire/frames/control.ts'
+import { builtInExchanges, type ExchangeTarget, TOPICS_EXCHANGE } from '../../wire/model/exchange.ts'
 import { ExchangeBadges } from '../exchanges/badges.tsx'
 import { Bind, BindingCondition, Unbind } from '../exchanges/binding.tsx'
 import { counted } from '../format.ts'
@@ -66,21 +67,13 @@ export function ExchangePage({ route }: PageProps) {
             {exchange.bindings.slice(offset, offset + limit).map((binding) => (
               <tr key={JSON.stringify(binding)}>
                 <td class="name">
-                  {binding.queue === undefined ? 'Exchange ' : 'Queue '}
-                  <a
-                    href={linkTo(
-                      binding.queue === undefined ? 'exchanges' : 'queues',
-                      binding.queue ?? binding.toExchange,
-                    )}
-                  >
-                    {binding.queue ?? binding.toExchange}
-                  </a>
+                  <Destination binding={binding} />
                 </td>
                 <td class="name">
                   <BindingCondition binding={binding} />
                 </td>
                 <td class="number">
-                  <Unbind binding={{ ...binding, exchange: name }} refresh={refresh} />
+                  <Unbind binding={commandOf(name, binding)} refresh={refresh} />
                 </td>
               </tr>
             ))}
@@ -127,4 +120,24 @@ function DeleteExchange({ exchange: { exchange, bindings } }: { readonly exchang
       run={remove}
     />
   )
+}
+
+function Destination({ binding: { queue, stream, toExchange } }: { readonly binding: ExchangeTarget }) {
+  const name = queue ?? stream ?? toExchange
+  const [label, page] =
+    queue !== undefined
+      ? (['Queue', 'queues'] as const)
+      : stream !== undefined
+        ? (['Stream', 'streams'] as const)
+        : (['Exchange', 'exchanges'] as const)
+  return (
+    <>
+      {label} <a href={linkTo(page, name)}>{name}</a>
+    </>
+  )
+}
+
+/** Commands name a stream in the field `queue`. */
+function commandOf(exchange: string, { stream, ...binding }: ExchangeTarget): ExchangeBinding {
+  return { ...binding, exchange, ...(stream !== undefined && { queue: stream }) }
 }

@@ -1,5 +1,5 @@
 /**
- * Applies commands to a copy of the definitions: virtual hosts, queues, exchanges, bindings, overrides, schedules and users, without any message.
+ * Applies commands to a copy of the definitions: virtual hosts, queues, streams, exchanges, bindings, overrides, schedules and users, without any message.
  * An import of definitions uses it to learn whether the cluster would reject a part, before it changes anything. The
  * real command handlers run, so no rule is written twice.
  */
@@ -8,6 +8,7 @@ import { LOG_HEADER_BYTES, viewOf } from '../../wire/frame.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import { invalid } from './commands/result.ts'
 import { lackOfRight } from './commands/rights.ts'
+import { declareStream } from './commands/streams.ts'
 import { commandOf } from './commands/table.ts'
 import { readFields } from './entry/msgpack-reader.ts'
 import { bind, changeSettings } from './lifecycle/queues.ts'
@@ -26,6 +27,7 @@ const COMMANDS: readonly unknown[] = [
   'overrideSettings',
   'setUser',
   'setSchedule',
+  'declareStream',
 ] satisfies ControlCommand['type'][]
 
 export class DryRun {
@@ -47,14 +49,10 @@ export class DryRun {
     copy.appliedIndex = state.appliedIndex
     copy.overrides.replaceAll([...state.overrides])
     for (const schedule of state.schedules) copy.schedules.set(schedule)
-    // No command of a dry run changes a stream. They only see its name, and count it for quotas.
-    for (const stream of state.streams.values()) {
-      copy.streams.set(stream.name, stream)
-      copy.users.queues.add(stream.creator, 1)
-    }
     yield* copyUsers(state, copy)
     const stranger = new Session(0, '', 0, 0, 0)
     yield* copyQueues(state, copy, (owner) => (owner === session ? run.#session : stranger))
+    yield* copyStreams(state, copy, stranger)
     yield* copyExchanges(state, copy)
     return run
   }
@@ -98,13 +96,25 @@ function* copyQueues(state: State, copy: State, ownerFor: (owner: Session) => Se
   }
 }
 
-function* copyExchanges(state: State, { exchanges: copies, queues }: State): Generator<undefined> {
+/** `anybody` has no user, so neither rights nor quotas apply. */
+function* copyStreams(state: State, copy: State, anybody: Session): Generator<undefined> {
+  for (const { name, creator, partitions, bindings } of [...state.streams.values()]) {
+    const context = new ApplyContext(copy, ++copy.appliedIndex)
+    context.frame = 0
+    declareStream(context, anybody, { stream: name, retention: {}, partitions: partitions.length, bind: [...bindings] })
+    copy.users.queues.add(creator, 1)
+    yield
+  }
+}
+
+function* copyExchanges(state: State, { exchanges: copies, queues, streams }: State): Generator<undefined> {
   const exchanges = [...state.exchanges]
   for (const prefix of state.exchanges.virtualHosts) copies.addVirtualHost(prefix)
   for (const each of exchanges) if (copies.get(each.name) === undefined) copies.add(new Exchange(each.name, each))
   for (const { name, bindings } of exchanges) {
     for (const binding of [...bindings]) {
-      const to = (binding.to instanceof Queue ? queues : copies).get(binding.to.name)
+      const table = binding.to instanceof Exchange ? copies : binding.to instanceof Queue ? queues : streams
+      const to = table.get(binding.to.name)
       if (to !== undefined) copies.bind({ ...binding, from: copies.get(name)!, to })
       yield
     }

@@ -18,7 +18,7 @@ import { findRoute } from './routing/route.ts'
 import { ringsOf } from './state/consumer-ring.ts'
 import { DedupKey, nameText } from './state/dedup-key.ts'
 import { bytesOf } from './state/schedules.ts'
-import { type Consumer, currentAttachment, Queue, queuedCopies, type Session, type State } from './state/state.ts'
+import { type Consumer, currentAttachment, type Queue, queuedCopies, type Session, type State } from './state/state.ts'
 
 interface Invariant {
   readonly number: number
@@ -497,18 +497,18 @@ export const invariants: readonly Invariant[] = [
   {
     number: 30,
     sentence: 'the source and the target of a binding both exist and list it',
-    *violations({ exchanges, queues }) {
+    *violations({ exchanges, queues, streams }) {
       let listed = 0
       for (const exchange of exchanges) {
         for (const binding of exchange.bindings) {
           const { from, to } = binding
-          const isThere = to instanceof Queue ? queues.get(to.name) === to : exchanges.get(to.name) === to
+          const isThere = [queues, streams, exchanges].some((table) => table.get(to.name) === to)
           if (from !== exchange || !isThere || !exchanges.has(binding)) yield `the exchange '${exchange.name}'`
           listed++
         }
       }
       let leading = 0
-      for (const target of [...queues.values(), ...exchanges]) leading += exchanges.countTo(target)
+      for (const target of [...queues.values(), ...streams.values(), ...exchanges]) leading += exchanges.countTo(target)
       if (listed !== exchanges.bindings || leading !== listed) yield `${exchanges.bindings} bindings, not ${listed}`
     },
   },

@@ -20,7 +20,7 @@ import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { MessageState } from '../../wire/model/queued-message.ts'
 import type { QuotaUsage } from '../../wire/model/quotas.ts'
 import type { ScheduleProblem } from '../../wire/model/schedule.ts'
-import type { StreamCursor, StreamInfo } from '../../wire/model/stream.ts'
+import type { StreamBrief, StreamCursor, StreamInfo } from '../../wire/model/stream.ts'
 import { applyControl } from './apply/control.ts'
 import { continueWork } from './apply/deferred-work.ts'
 import { applyFire } from './apply/fire.ts'
@@ -67,6 +67,7 @@ import {
   statsOf,
   summaryOf,
 } from './queries/stats.ts'
+import { streamBriefOf } from './queries/stream-briefs.ts'
 import { identityOf, planRead, type ReadPlan, streamInfoOf } from './queries/streams.ts'
 import { contentsOf, virtualHostRows } from './queries/virtual-hosts.ts'
 import { mayHaveDeadLettersOf } from './routing/authorize.ts'
@@ -296,6 +297,22 @@ export class Machine {
   queueBrief(name: string): ReturnType<typeof briefOf> | undefined {
     const queue = this.#state.queues.get(name)
     return queue && briefOf(this.#state, queue)
+  }
+
+  /** Whether a queue or a stream has this name. */
+  kindOf(name: string): 'queue' | 'stream' | undefined {
+    if (this.#state.queues.has(name)) return 'queue'
+    return this.#state.streams.has(name) ? 'stream' : undefined
+  }
+
+  streamBrief(name: string): StreamBrief | undefined {
+    const stream = this.#state.streams.get(name)
+    return stream && streamBriefOf(stream)
+  }
+
+  /** All streams, in the order in which they were made. Streams may come and go while they are listed. */
+  *streamBriefs(): IterableIterator<StreamBrief> {
+    for (const stream of this.#state.streams.values()) yield streamBriefOf(stream)
   }
 
   /** Whether a message to this destination reaches a queue or a stream. */

@@ -37,6 +37,7 @@ const broker = {
   bindings: [
     { vhost: 'shop', source: 'later', destination: 'spread', destination_type: 'exchange', routing_key: 'order.*' },
     { vhost: 'shop', source: 'spread', destination: 'new orders', destination_type: 'queue', routing_key: '1' },
+    { vhost: 'shop', source: 'later', destination: 'clicks', destination_type: 'queue', routing_key: '#' },
   ],
   policies: [{ name: 'short', vhost: 'shop', pattern: 'orders', definition: { 'max-length': 1 } }],
 }
@@ -71,8 +72,7 @@ it('imports a broker whose users then log in and redeclare, and changes nothing 
   const { run, exported, open, environment } = await start()
   const { stdout, stderr } = await run(broker, '--require-login')
   expect(stderr).toBe('')
-  expect(stdout).toContain('Imported 1 virtual host, 2 exchanges, 1 queue, 2 bindings, 1 override, 2 users.')
-  expect(stdout).toContain("queue 'clicks' in 'shop': streams are not supported")
+  expect(stdout).toContain('Imported 1 virtual host, 2 exchanges, 1 queue, 1 stream, 3 bindings, 1 override, 2 users.')
   expect(stdout).toContain('The cluster now requires a login. Admins: ops')
 
   const channel = await open('ops', 'old secret', 'shop')
@@ -83,6 +83,9 @@ it('imports a broker whose users then log in and redeclare, and changes nothing 
   for (const body of ['1', '2']) channel.publish('later', 'order.new', Buffer.from(body), { headers: { h: body } })
   await channel.waitForConfirms()
   expect(await channel.get('new orders')).toMatchObject({ content: Buffer.from('2') })
+  expect(await channel.assertQueue('clicks', { arguments: { 'x-queue-type': 'stream' } })).toMatchObject({
+    messageCount: 2,
+  })
 
   await (await open('app', 'plain', '/')).assertQueue('own')
   await expect(open('app', 'plain', 'shop')).rejects.toThrow('ConnectionClose')

@@ -47,6 +47,12 @@ async function start(args: readonly string[], ready: string, env = {}): Promise<
   return child
 }
 
+it('a program with pika declares a stream on one node, publishes on another, and reads it again and again', async () => {
+  const { stdout } = await run(PYTHON, ['read_stream.py', brokers[1]!, brokers[2]!], { cwd: folder })
+  const from = (first: number) => [0, 1, 2, 3, 4].slice(first).map((offset) => [offset, offset])
+  expect(JSON.parse(stdout)).toEqual([0, 3, 4, 0, 0].map(from))
+})
+
 it('a program with pika and one with the SDK work on each other’s messages', async () => {
   const client = await mesh.client('n1')
   const invoices: Message[] = []

@@ -13,7 +13,7 @@ import {
   writeLogHeader,
 } from '../frame.ts'
 import type { ExchangeSettings } from '../model/exchange.ts'
-import type { FixedSettings, SettingChanges } from '../model/queue-settings.ts'
+import type { AmqpDeclaration, FixedSettings, SettingChanges } from '../model/queue-settings.ts'
 import type { MessageHandle, RememberedId } from '../model/queued-message.ts'
 import type { QuotaChanges } from '../model/quotas.ts'
 import type { DeniedPatterns, UserRights } from '../model/rights.ts'
@@ -25,6 +25,7 @@ import type { DeathReason } from './deliver.ts'
 /** A binding from an exchange to a queue or to another exchange. Exactly one of `queue` and `toExchange` is set. */
 export interface ExchangeBinding {
   readonly exchange: string
+  /** The name of a queue or of a stream. */
   readonly queue?: string
   readonly toExchange?: string
   /** Any string without the character NUL. Topic exchanges treat it as a pattern. */
@@ -165,11 +166,15 @@ export type ControlCommand =
       readonly retention: RetentionLimits
       readonly partitions?: number
       readonly bind?: readonly string[]
+      /** The arguments of an AMQP client. Only a new stream stores them. */
+      readonly amqp?: AmqpDeclaration
+      /** An existing stream stays as it is. */
+      readonly ifAbsent?: boolean
     }
   | { readonly type: 'setRetention'; readonly stream: string; readonly retention: RetentionLimits }
   | { readonly type: 'bindStream'; readonly stream: string; readonly pattern: string }
   | { readonly type: 'unbindStream'; readonly stream: string; readonly pattern: string }
-  | { readonly type: 'deleteStream'; readonly stream: string }
+  | { readonly type: 'deleteStream'; readonly stream: string; readonly ifEmpty?: boolean }
   /** Creates or replaces a schedule. Only a changed rule moves its next due time. */
   | ({ readonly type: 'setSchedule' } & ScheduleDefinition)
   /** Result: { count }, 1 if the schedule existed and else 0. */

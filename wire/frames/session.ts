@@ -7,12 +7,12 @@
 import type { ErrorCode } from '../errors.ts'
 import { FrameKind, viewOf } from '../frame.ts'
 import type { ExchangeSettings, ExchangeSource, ExchangeTarget } from '../model/exchange.ts'
-import type { ChangeableSettings } from '../model/queue-settings.ts'
+import type { AmqpDeclaration, ChangeableSettings } from '../model/queue-settings.ts'
 import type { MessageRef, MessageState } from '../model/queued-message.ts'
 import type { QuotaUsage, UserQuotas } from '../model/quotas.ts'
 import type { DeniedPatterns, UserRights } from '../model/rights.ts'
 import type { ScheduleDefinition, ScheduleRule } from '../model/schedule.ts'
-import type { StreamCursor } from '../model/stream.ts'
+import type { RetentionLimits, StreamCursor } from '../model/stream.ts'
 import { decode, encode } from '../values/msgpack.ts'
 import { truncate } from '../values/truncate.ts'
 import type { DeadLetterNotice, DeathReason } from './deliver.ts'
@@ -336,7 +336,7 @@ export interface VirtualHostRow {
   readonly name: string
   /** The first word of the full names of its queues and exchanges. */
   readonly prefix: string
-  /** The number of its queues. */
+  /** The number of its queues and streams. */
   readonly queues: number
   /** The number of its exchanges, without the built-in ones. */
   readonly exchanges: number
@@ -346,6 +346,8 @@ export interface VirtualHostRow {
 export interface VirtualHostContents {
   /** Some of its shared queues, by their full names. */
   readonly queues: readonly string[]
+  /** Some of its streams. Absent: none. */
+  readonly streams?: readonly string[]
   /** Some of its declared exchanges. */
   readonly exchanges: readonly string[]
   /** The number of all of them. */
@@ -365,9 +367,19 @@ export interface DefinedQueue {
   readonly boundTo?: readonly ExchangeSource[]
 }
 
+/** A stream without its messages. */
+export interface DefinedStream extends Pick<DefinedQueue, 'bindings' | 'boundTo'> {
+  readonly stream: string
+  readonly retention: RetentionLimits
+  readonly partitions: number
+  readonly amqp?: AmqpDeclaration
+}
+
 /** The result of `definitions`: one page of queues. */
 export interface Definitions {
   readonly queues: readonly DefinedQueue[]
+  /** Only on the first page, and absent if there is none. */
+  readonly streams?: readonly DefinedStream[]
   /** Only on the first page. Built-in exchanges are included only if other exchanges are bound to them. */
   readonly exchanges?: readonly DefinedExchange[]
   /** The names of the virtual hosts other than `/`. Only on the first page, and absent if there is none. */

@@ -42,10 +42,12 @@ export const builtInExchanges: Readonly<Record<string, ExchangeKind>> = {
   'amq.match': 'headers',
 }
 
-/** A binding, as its source exchange lists it. Exactly one of `queue` and `toExchange` is set. */
+/** A binding, as its source exchange lists it. Exactly one of `queue`, `stream` and `toExchange` is set. */
 export interface ExchangeTarget {
   /** The destination, if it is a queue. */
   readonly queue?: string
+  /** The destination, if it is a stream. */
+  readonly stream?: string
   /** The destination, if it is an exchange. */
   readonly toExchange?: string
   /** The binding key. */
@@ -54,7 +56,7 @@ export interface ExchangeTarget {
   readonly arguments?: string
 }
 
-/** A binding, as its destination queue or exchange lists it. */
+/** A binding, as its destination queue, stream or exchange lists it. */
 export interface ExchangeSource {
   /** The source exchange. */
   readonly exchange: string

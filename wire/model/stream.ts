@@ -1,4 +1,5 @@
 /** Streams: their retention, and what the queries about them answer. The error texts are part of the replicated state. */
+import type { AmqpDeclaration } from './queue-settings.ts'
 
 /** The machine version that introduced streams. */
 export const STREAMS_VERSION = 5
@@ -51,6 +52,19 @@ export interface StreamInfo {
   readonly oldestMs?: number
   /** Only if the query has `timeMs`: for each partition, the first offset that was stored at that time or later. */
   readonly offsetsAtTime?: readonly number[]
+}
+
+/** The settings of a stream, and the sums over its partitions. */
+export interface StreamBrief {
+  readonly name: string
+  readonly retention: RetentionLimits
+  /** The arguments with which an AMQP client has created it. */
+  readonly amqp?: AmqpDeclaration
+  /** The messages that can be read. */
+  readonly messages: number
+  /** All messages that have got an offset, also the removed ones. */
+  readonly appended: number
+  readonly delayed: number
 }
 
 /** In a `StreamCursor`, the oldest offset that the partition has at the time of the read. */

@@ -21,6 +21,11 @@ export function locked(host: Namespace, queue: string): AmqpError {
   return new AmqpError(405, `cannot obtain exclusive access to locked ${named(host, 'queue', queue)}: ${reason}`)
 }
 
+/** The error for a method or an option that streams do not have. */
+export function notForStreams(host: Namespace, what: string, queue: string): AmqpError {
+  return new AmqpError(540, `${what} not supported by stream ${named(host, 'queue', queue)}`)
+}
+
 export function reserved(what: 'queue' | 'exchange', name: string): AmqpError {
   return new AmqpError(403, `${what} name '${name}' contains reserved prefix 'amq.*'`)
 }

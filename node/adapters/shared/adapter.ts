@@ -9,6 +9,7 @@ import type { Client } from '../../../client/index.ts'
 import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
 import type { QueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { Permissions } from '../../../wire/model/rights.ts'
+import type { StreamBrief } from '../../../wire/model/stream.ts'
 import type { Access } from '../../auth/access.ts'
 import type { AdapterOptions, NodeConfig, OptionChecks } from '../../config/config.ts'
 import type { Login } from './login.ts'
@@ -59,6 +60,9 @@ export interface Replica {
   hashesHeader(name: string): boolean
   /** Undefined: there is no such user. */
   user(name: string): Permissions | undefined
+  /** Whether a queue or a stream has this name. */
+  kindOf(name: string): 'queue' | 'stream' | undefined
+  streamBrief(name: string): StreamBrief | undefined
   queueBrief(name: string): (QueueSettings & { readonly ready: number }) | undefined
   /** Takes longer than `queueBrief`, since it counts the consumers. */
   queueFigures(name: string): { readonly ready: number; readonly consumers: number } | undefined

@@ -1,7 +1,8 @@
-/** A queue as RabbitMQ's management API describes it. */
+/** A queue or stream as RabbitMQ's management API describes it. */
 import type { QueueSettings } from '../../../wire/model/queue-settings.ts'
+import type { StreamBrief } from '../../../wire/model/stream.ts'
 import type { Call } from './source.ts'
-import { depthFields, messageStats } from './stats.ts'
+import { depthFields, messageStats, summaryOfStream } from './stats.ts'
 import type { HostedQueue } from './view.ts'
 
 /** The settings that monitoring tools compare a queue with, and their keys in a policy. An argument has `x-` in front. */
@@ -22,6 +23,10 @@ export function queueRows({ report, source }: Call): (queue: HostedQueue) => obj
     online: voters.filter(({ connected }) => connected).map(({ id }) => id),
   }
   return ({ vhost, name, summary }) => {
+    if (summary.id === undefined) {
+      const stream = source.group.machine.streamBrief(summary.name)
+      return stream && { name, vhost, node: leader, ...streamFields(stream), ...replicas }
+    }
     const figures = source.group.machine.queueFigures(summary.name)
     if (figures === undefined) return undefined
     const { amqp, exclusive } = figures as Pick<QueueSettings, 'amqp' | 'exclusive'>
@@ -58,5 +63,22 @@ export function queueRows({ report, source }: Call): (queue: HostedQueue) => obj
       ...depthFields(figures),
       ...(type === 'quorum' && replicas),
     }
+  }
+}
+
+function streamFields(stream: StreamBrief): object {
+  const { durable: _, autoDelete: __, hasDefaultType: ___, ...declared } = stream.amqp ?? {}
+  return {
+    type: 'stream',
+    state: 'running',
+    paused: false,
+    durable: true,
+    auto_delete: false,
+    exclusive: false,
+    arguments: { ...declared, 'x-queue-type': 'stream' },
+    effective_policy_definition: {},
+    consumers: 0,
+    message_stats: { publish: stream.appended },
+    ...depthFields(summaryOfStream(stream)),
   }
 }

@@ -1,10 +1,20 @@
 /** Message counts and rates under RabbitMQ's field names, for one queue or summed over several. */
 import type { QueueRates } from '../../../wire/frames/session.ts'
+import type { StreamBrief } from '../../../wire/model/stream.ts'
 import type { QueueSummary } from '../../machine/index.ts'
 import type { ManagementSource } from './source.ts'
 
 type Depth = Pick<QueueSummary, 'ready' | 'unsettled' | 'delayed'>
 type Counters = Pick<QueueSummary, 'published' | 'delivered' | 'redelivered' | 'settled'>
+
+/** The figures of a queue, or of a stream. A stream has no `id`, and no rates. */
+export type Summary = Depth & Counters & Pick<QueueSummary, 'name' | 'consumers'> & { readonly id?: number }
+
+/** All stored messages count as ready. The cluster does not know the readers of a stream. */
+export function summaryOfStream({ name, messages, appended, delayed }: StreamBrief): Summary {
+  const unknown = { unsettled: 0, delivered: 0, redelivered: 0, settled: 0, consumers: 0 }
+  return { name, ready: messages, delayed, published: appended, ...unknown }
+}
 
 /** `messages` omits delayed messages, which no consumer can get yet. An autoscaler would keep idle workers for them. */
 export function depthFields({ ready, unsettled, delayed }: Depth): object {
@@ -50,9 +60,10 @@ export class QueueTotals {
   /** Undefined if the rates of a queue are unknown. */
   rates: Record<keyof QueueRates, number> | undefined = { published: 0, delivered: 0, settled: 0 }
 
-  add(queue: QueueSummary, source: ManagementSource): void {
+  add(queue: Summary, source: ManagementSource): void {
     this.queues++
     for (const field of summed) this.sums[field] += queue[field]
+    if (queue.id === undefined) return
     const rates = source.rates.ratesOf(queue.id)
     if (rates === undefined || this.rates === undefined) this.rates = undefined
     else for (const field of ['published', 'delivered', 'settled'] as const) this.rates[field] += rates[field]

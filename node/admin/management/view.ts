@@ -1,4 +1,4 @@
-/** The virtual hosts and queues that the user of a request may see. */
+/** The virtual hosts, queues and streams that the user of a request may see. */
 import { decodeName } from '../../../wire/model/name-escape.ts'
 import { missingRight } from '../../../wire/model/rights.ts'
 import {
@@ -9,16 +9,17 @@ import {
   prefixOf,
   ROOT_HOST,
 } from '../../../wire/model/virtual-host.ts'
-import type { Machine, QueueSummary } from '../../machine/index.ts'
+import type { Machine } from '../../machine/index.ts'
 import { notFound, notPermitted } from './errors.ts'
 import { visitAll } from './slices.ts'
 import type { Call } from './source.ts'
+import { type Summary, summaryOfStream } from './stats.ts'
 
-/** A queue, with the names that AMQP clients use. */
+/** A queue or stream, with the names that AMQP clients use. */
 export interface HostedQueue {
   readonly vhost: string
   readonly name: string
-  readonly summary: QueueSummary
+  readonly summary: Summary
 }
 
 export class View {
@@ -62,18 +63,24 @@ export class View {
     if (!this.observes && !access.may(user, 'queues', fullName)) {
       throw notPermitted(missingRight(user.name, 'queues', fullName))
     }
-    const summary = this.#machine.queueSummary(fullName)
+    const stream = this.#machine.streamBrief(fullName)
+    const summary = stream === undefined ? this.#machine.queueSummary(fullName) : summaryOfStream(stream)
     if (summary === undefined || !this.#seesQueue(fullName)) throw notFound()
     return { vhost, name, summary }
   }
 
-  /** Visits the user's queues in time slices: all of them, or those of one virtual host. */
+  /** Visits the user's queues and streams in time slices: all of them, or those of one virtual host. */
   visitQueues(visit: (queue: HostedQueue) => void, only?: string): Promise<void> {
-    return visitAll(this.#machine.queueSummaries(), (summary) => {
+    return visitAll(this.#summaries(), (summary) => {
       const vhost = this.#hostOf(summary.name)
       if ((only !== undefined && vhost !== only) || !this.#seesQueue(summary.name)) return
       visit({ vhost, name: this.#namespaceOf(vhost).localName(summary.name), summary })
     })
+  }
+
+  *#summaries(): Iterable<Summary> {
+    yield* this.#machine.queueSummaries()
+    for (const stream of this.#machine.streamBriefs()) yield summaryOfStream(stream)
   }
 
   /** An exclusive queue belongs to another connection, so its name matching a pattern is not enough. */

@@ -22,7 +22,7 @@ interface ImportOptions extends SessionOptions {
 export function addDefinitionCommands(program: Command): void {
   const definitions = program
     .command('definitions')
-    .description('export and import queues, bindings, settings and users as JSON, without messages')
+    .description('export and import queues, streams, bindings, settings and users as JSON, without messages')
   addSessionOptions(definitions.command('export').description('print the definitions of the cluster')).action(
     (options: SessionOptions) =>
       withClient(options, async (client) =>
@@ -144,15 +144,16 @@ async function printResult(
   omissions: readonly Omission[],
   options: ImportOptions,
 ): Promise<void> {
-  const { virtualHosts = [], exchanges = [], queues = [], settings = [], users = [], schedules } = definitions
+  const { virtualHosts = [], exchanges = [], queues = [], settings = [], users = [], streams, schedules } = definitions
   const bindings = [
     ...exchanges.flatMap((each) => each.boundTo ?? []),
-    ...queues.flatMap(({ bindings = [], boundTo = [] }) => [...bindings, ...boundTo]),
+    ...[...queues, ...(streams ?? [])].flatMap(({ bindings = [], boundTo = [] }) => [...bindings, ...boundTo]),
   ]
   const lists = Object.entries({
     virtualHosts,
     exchanges,
     queues,
+    ...(streams && { streams }),
     bindings,
     overrides: settings,
     users,

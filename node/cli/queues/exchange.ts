@@ -19,8 +19,8 @@ async function listExchanges(options: SessionOptions & { readonly json?: boolean
   if (options.json) return printJson(exchanges)
   const rows = exchanges.map(({ exchange, kind, alternate = '', bindings, ...flags }) => {
     const set = (['autoDelete', 'internal', 'delayed'] as const).filter((flag) => flags[flag])
-    const targets = bindings.map(({ queue = '', toExchange, ...source }) => {
-      return `${formatBinding(source)}->${toExchange === undefined ? queue : `exchange:${toExchange}`}`
+    const targets = bindings.map(({ queue, stream, toExchange, ...source }) => {
+      return `${formatBinding(source)}->${queue ?? (stream === undefined ? `exchange:${toExchange}` : `stream:${stream}`)}`
     })
     return [
       exchange,

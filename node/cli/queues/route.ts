@@ -39,7 +39,9 @@ async function showRoute(topic: string, options: RouteCommandOptions): Promise<v
   const queues = route.queues.map(({ queue, patterns, boundTo = [] }) => {
     return ['queue', queue, '', [...patterns, ...boundTo.map(formatBinding)].join(' ')]
   })
-  const streams = (route.streams ?? []).map(({ stream, patterns }) => ['stream', stream, '', patterns.join(' ')])
+  const streams = (route.streams ?? []).map(({ stream, patterns, boundTo = [] }) => {
+    return ['stream', stream, '', [...patterns, ...boundTo.map(formatBinding)].join(' ')]
+  })
   const responders = route.responders.map(({ client, node = 'not connected', patterns }) => {
     return ['responder', client || '(no name)', node, patterns.join(' ')]
   })

@@ -29,7 +29,7 @@ export function addVhostCommands(program: Command): void {
     .alias('remove')
     .description('remove an empty virtual host, and close its connections')
     .argument('<name>', 'name of the virtual host')
-    .option('--force', 'delete its queues, with their messages, and its exchanges')
+    .option('--force', 'delete its queues and streams, with their messages, and its exchanges')
     .option('--keep', 'leave its queues and exchanges to /, under their full names')
     .option('-y, --yes', 'with --force: do not ask for confirmation')
     .addHelpText('after', example('meshmq vhost rm shop --force'))

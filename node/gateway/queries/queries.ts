@@ -393,7 +393,8 @@ function routeOf(machine: Machine, topic: string, to: ExchangeMessage | undefine
     bytes += ROUTE_BYTES_MIN
     for (const pattern of patterns) bytes += pattern.length
   }
-  for (const { boundTo = [] } of route.queues) for (const source of boundTo) bytes += ROUTE_BYTES_MIN + lengthOf(source)
+  for (const { boundTo = [] } of [...route.queues, ...(route.streams ?? [])])
+    for (const source of boundTo) bytes += ROUTE_BYTES_MIN + lengthOf(source)
   if (bytes > ANSWER_BYTES_MAX) throw tooLong()
   return route
 }

@@ -36,6 +36,7 @@ import { CHECKPOINT_VERSION, inSectionOrder, Section } from './format.ts'
 import { MessageColumnWriter } from './message-columns.ts'
 import { HeapRows, KeyedRows, OpenRows, OutcomeRows, ReadyRows, type Rows, TableRows } from './rows.ts'
 import { captureSchedules } from './schedules.ts'
+import { captureStreamDeclarations } from './stream-declarations.ts'
 import { captureStreams } from './streams.ts'
 import { captureUsers } from './users.ts'
 
@@ -79,6 +80,7 @@ export class Capture {
       ...this.#sessionRows(),
       ...this.#queueRows(),
       ...captureExchanges(state),
+      captureStreamDeclarations(state),
       ...this.#keyRows(),
       ...this.#consumerRows(),
       ...this.#orderRows(),

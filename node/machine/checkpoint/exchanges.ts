@@ -4,7 +4,7 @@
  */
 import { exchangeKinds } from '../../../wire/model/exchange.ts'
 import { Exchange } from '../state/exchanges.ts'
-import { Queue, type QueueExchange, type State } from '../state/state.ts'
+import { Queue, type State } from '../state/state.ts'
 import { CheckpointFormatError, type ChunkReader, Section } from './format.ts'
 import { type Rows, TableRows } from './rows.ts'
 
@@ -35,9 +35,10 @@ export function captureExchanges({ exchanges }: State): Rows[] {
       for (const flag of ['durable', 'autoDelete', 'internal'] as const) all.put(Number(exchange[flag]))
     }
     for (const { to, key, arguments: values } of exchange.bindings) {
+      // A queue is stored by its id, an exchange by its name, and a stream by both.
       bindings.row()
       for (const text of [exchange.name, to instanceof Queue ? '' : to.name, key, values]) bindings.text(text)
-      bindings.put(to instanceof Queue ? to.id : 0)
+      bindings.put(to instanceof Exchange ? 0 : to.id)
     }
   }
   return [hosts, all, options, bindings]
@@ -67,11 +68,15 @@ export function restoreExchange({ exchanges }: State, from: ChunkReader): void {
   exchanges.add(new Exchange(name, { kind, durable, autoDelete, internal, alternate }))
 }
 
-export function restoreBinding({ exchanges }: State, queues: ReadonlyMap<number, Queue>, from: ChunkReader): void {
+export function restoreBinding(
+  { exchanges, streams }: State,
+  queues: ReadonlyMap<number, Queue>,
+  from: ChunkReader,
+): void {
   const [source, target, key, values] = [from.text(), from.text(), from.text(), from.text()]
-  const queue = from.integer()
+  const id = from.integer()
   const exchange = exchanges.get(source)
-  const to: Queue | QueueExchange | undefined = queue === 0 ? exchanges.get(target) : queues.get(queue)
+  const to = id === 0 ? exchanges.get(target) : target === '' ? queues.get(id) : streams.get(target)
   if (exchange === undefined || to === undefined) {
     throw new CheckpointFormatError(`a binding of the exchange '${source}' leads from or to nothing`)
   }

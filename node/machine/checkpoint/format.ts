@@ -41,6 +41,9 @@ export const Section = {
   listeners: 7,
   queues: 8,
   bindings: 9,
+  streams: 74,
+  /** Streams that AMQP clients have created. */
+  streamDeclarations: 95,
   virtualHosts: 71,
   exchanges: 39,
   /** Exchanges that have `hashHeader` or `delayed`. */
@@ -78,7 +81,6 @@ export const Section = {
   /** Messages with keys, key by key. */
   keyed: 31,
   priorityLevels: 33,
-  streams: 74,
   streamBindings: 75,
   partitions: 76,
   streamRuns: 77,

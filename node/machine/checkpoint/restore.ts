@@ -48,6 +48,7 @@ import { restoreBinding, restoreExchange, restoreExchangeOptions, restoreVirtual
 import { CHECKPOINT_VERSION, CheckpointFormatError, type ChunkReader, Section } from './format.ts'
 import { MessageColumnReader, type MessageColumns } from './message-columns.ts'
 import { restoreSchedule } from './schedules.ts'
+import { restoreStreamDeclaration } from './stream-declarations.ts'
 import { StreamRestoration } from './streams.ts'
 import { UserRestoration } from './users.ts'
 
@@ -124,6 +125,8 @@ export class Restoration {
         return this.#binding(from)
       case Section.exchanges:
         return restoreExchange(this.state, from)
+      case Section.streamDeclarations:
+        return restoreStreamDeclaration(this.state, from)
       case Section.virtualHosts:
         return restoreVirtualHost(this.state, from)
       case Section.exchangeOptions:

@@ -16,11 +16,12 @@ import { bind, lackOfBindings, unbindExchange as removeBinding, unbind } from '.
 import { noSuchExchange } from '../routing/exchanges.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { weightProblem } from '../state/consistent-hash.ts'
-import { type Binding, Exchange } from '../state/exchanges.ts'
+import { Exchange } from '../state/exchanges.ts'
 import { argumentsProblem, matchProblem } from '../state/header-matcher.ts'
 import type { Rejection } from '../state/outcomes.ts'
-import { Queue, type QueueExchange, type Session, type State } from '../state/state.ts'
+import { type Queue, type QueueBinding, type QueueExchange, type Session, type State, Stream } from '../state/state.ts'
 import { type CommandResult, invalid, limitExceeded, noSuchQueue, notYours } from './result.ts'
+import { addStreamBinding, removeStreamBinding } from './streams.ts'
 
 const flags = ['durable', 'autoDelete', 'internal'] as const
 const compared = ['kind', ...flags, 'alternate', 'hashHeader', 'delayed'] as const
@@ -104,45 +105,49 @@ function reserved(state: State, name: string): Rejection {
   }
 }
 
-export function bindExchange({ state }: ApplyContext, session: Session, fields: Fields): CommandResult {
+export function bindExchange(context: ApplyContext, session: Session, fields: Fields): CommandResult {
+  const { state } = context
   const binding = bindingOf(state, session, fields)
   if ('code' in binding) return binding
   const { to } = binding
   if (isOfTopics(binding)) {
+    if (to instanceof Stream) return addStreamBinding(context, session, { stream: to.name, pattern: binding.key })
     const full = bind(state, to as Queue, binding.key)
     return full === undefined ? undefined : limitExceeded(full)
   }
   const problem = conditionProblem(binding)
   if (problem !== undefined) return invalid(problem)
   if (state.exchanges.has(binding)) return undefined
-  const full = lackOfBindings(state, to instanceof Queue ? to : undefined)
+  const full = lackOfBindings(state, to instanceof Exchange ? undefined : to)
   if (full !== undefined) return limitExceeded(full)
   state.exchanges.bind(binding)
   state.routes.clear()
   return undefined
 }
 
-function conditionProblem({ from, key, arguments: values }: Binding<Queue>): string | undefined {
+function conditionProblem({ from, key, arguments: values }: QueueBinding): string | undefined {
   if (from.kind === 'headers') return matchProblem(values)
   return from.kind === 'consistent-hash' ? weightProblem(key) : undefined
 }
 
-export function unbindExchange({ state }: ApplyContext, session: Session, fields: Fields): CommandResult {
+export function unbindExchange(context: ApplyContext, session: Session, fields: Fields): CommandResult {
+  const { state } = context
   const binding = bindingOf(state, session, fields)
   if ('code' in binding) return binding
-  if (isOfTopics(binding)) unbind(state, binding.to as Queue, binding.key)
-  else removeBinding(state, binding)
+  const { to, key } = binding
+  if (!isOfTopics(binding)) removeBinding(state, binding)
+  else if (to instanceof Stream) return removeStreamBinding(context, session, { stream: to.name, pattern: key })
+  else unbind(state, to as Queue, key)
   return undefined
 }
 
-/** Whether this is an ordinary binding of a queue to topics. Those are shared with clients that know no exchanges. */
-function isOfTopics({ from, to, key, arguments: values }: Binding<Queue>): boolean {
-  return (
-    from.name === TOPICS_EXCHANGE && to instanceof Queue && values === NO_HEADERS && patternProblem(key) === undefined
-  )
+/** Whether this is an ordinary binding of a queue or stream to topics, as clients that know no exchanges make them. */
+function isOfTopics({ from, to, key, arguments: values }: QueueBinding): boolean {
+  if (to instanceof Exchange) return false
+  return from.name === TOPICS_EXCHANGE && values === NO_HEADERS && patternProblem(key) === undefined
 }
 
-function bindingOf(state: State, session: Session, fields: Fields): Binding<Queue> | Rejection {
+function bindingOf(state: State, session: Session, fields: Fields): QueueBinding | Rejection {
   const { exchange: name, key, arguments: values = NO_HEADERS } = fields as { [K in keyof ExchangeBinding]?: unknown }
   if (typeof name !== 'string') return invalid('the exchange name is not a string')
   if (typeof key !== 'string') return invalid('the routing key is not a string')
@@ -156,17 +161,13 @@ function bindingOf(state: State, session: Session, fields: Fields): Binding<Queu
   return 'code' in to ? to : { from, to, key, arguments: values }
 }
 
-function targetOf(
-  state: State,
-  session: Session,
-  { queue: name, toExchange }: Fields,
-): Queue | QueueExchange | Rejection {
+function targetOf(state: State, session: Session, { queue: name, toExchange }: Fields): QueueBinding['to'] | Rejection {
   if (typeof toExchange === 'string' && name === undefined) {
     return state.exchanges.get(toExchange) ?? noSuchExchange(toExchange)
   }
   if (typeof name !== 'string' || toExchange !== undefined)
     return invalid('a binding leads to one queue or one exchange')
   const queue = state.queues.get(name)
-  if (queue === undefined) return noSuchQueue(name)
+  if (queue === undefined) return state.streams.get(name) ?? noSuchQueue(name)
   return queue.owner !== undefined && queue.owner !== session ? notYours(queue) : queue
 }

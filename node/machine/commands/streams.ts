@@ -1,6 +1,7 @@
 /** Commands that create, change, bind and delete streams. */
 import { limits } from '../../../wire/limits.ts'
 import { patternProblem, streamNameProblem } from '../../../wire/model/names.ts'
+import { type AmqpDeclaration, queueSettingProblem } from '../../../wire/model/queue-settings.ts'
 import { type RetentionLimits, retentionProblem } from '../../../wire/model/stream.ts'
 import { releaseDedupIds } from '../delivery/dedup.ts'
 import { applyRetention } from '../delivery/streams.ts'
@@ -16,7 +17,7 @@ import { type Command, type CommandResult, invalid, isIn, limitExceeded, precond
 
 /**
  * Creates the stream, or adds to it: a longer retention, more partitions and more bindings. So no instance of a service
- * can remove messages by starting with older settings.
+ * can remove messages by starting with older settings. With `ifAbsent`, an existing stream stays as it is.
  */
 export function declareStream(context: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { state } = context
@@ -24,10 +25,13 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   if (typeof name !== 'string') return invalid('the stream name is not a string')
   const problem = streamNameProblem(name) ?? retentionProblem(fields.retention)
   if (problem !== undefined) return invalid(problem)
+  const badDeclaration = fields.amqp === undefined ? undefined : queueSettingProblem('amqp', fields.amqp)
+  if (badDeclaration !== undefined) return invalid(badDeclaration)
   if (!isIn(partitions, limits.partitionsMax)) {
     return invalid(`partitions must be a whole number from 1 to ${limits.partitionsMax}`)
   }
   const known = state.streams.get(name)
+  if (known !== undefined && fields.ifAbsent === true) return undefined
   const added = newBindings(state, session, known, patterns)
   if ('code' in added) return added
   if (state.queues.has(name)) return precondition(`'${name}' is the name of a queue`)
@@ -40,6 +44,7 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
 
   const retention = retentionOf(fields.retention as RetentionLimits)
   const stream = known ?? addStream(state, new Stream(context.generateId(), name, session.user, retention))
+  if (known === undefined) stream.amqp = fields.amqp as AmqpDeclaration | undefined
   stream.retention = longerOf(stream.retention, retention)
   for (let i = 0; i < morePartitions; i++) stream.partitions.push(new Partition())
   for (const pattern of added) bindStream(state, stream, pattern)
@@ -70,13 +75,20 @@ export const removeStreamBinding = onStream(({ state }, stream, _session, { patt
 })
 
 /** Deleting a stream that does not exist succeeds. */
-export function deleteStream(context: ApplyContext, _session: Session, { stream: name }: Fields): CommandResult {
+export function deleteStream(context: ApplyContext, _session: Session, fields: Fields): CommandResult {
   const { state } = context
+  const { stream: name, ifEmpty } = fields
   const problem = typeof name === 'string' ? streamNameProblem(name) : 'the stream name is not a string'
   if (problem !== undefined) return invalid(problem)
   const stream = state.streams.get(name as string)
   if (stream === undefined) return undefined
   state.walked += stream.bindings.size + stream.partitions.length
+  if (ifEmpty === true && (stream.delayed > 0 || stream.partitions.some(({ first, next }) => first < next))) {
+    return precondition(`the stream '${stream.name}' has messages`)
+  }
+  state.walked += state.exchanges.countTo(stream)
+  if (state.exchanges.countTo(stream) > 0) state.routes.clear()
+  state.exchanges.forget(stream)
   for (const pattern of stream.bindings) unbindStream(state, stream, pattern)
   state.streams.delete(stream.name)
   state.users.queues.add(stream.creator, -1)

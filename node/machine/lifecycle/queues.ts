@@ -11,8 +11,7 @@ import { endReservation } from '../delivery/dispatch.ts'
 import { endRedrivesOf } from '../delivery/redrive.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
-import type { Binding } from '../state/exchanges.ts'
-import { Queue, type Session, type State } from '../state/state.ts'
+import { Queue, type QueueBinding, type Session, type State, type Stream } from '../state/state.ts'
 import { countUse } from './queue-expiry.ts'
 
 export function createQueue(
@@ -123,16 +122,19 @@ export function bind(state: State, queue: Queue, pattern: string): string | unde
 }
 
 /** Removes a binding from an exchange. */
-export function unbindExchange(state: State, binding: Binding<Queue>): void {
+export function unbindExchange(state: State, binding: QueueBinding): void {
   state.exchanges.unbind(binding)
   state.routes.clear()
 }
 
-/** Returns an error message if one more binding to the queue, or to an exchange, would exceed a limit. */
-export function lackOfBindings({ bindings, exchanges, rules }: State, queue: Queue | undefined): string | undefined {
+/** Returns an error message if one more binding to the queue or stream, or to an exchange, would exceed a limit. */
+export function lackOfBindings(
+  { bindings, exchanges, rules }: State,
+  queue: Queue | Stream | undefined,
+): string | undefined {
   const most = limitOf(rules, 'bindingsPerQueueMax')
   if (queue !== undefined && queue.bindings.size + exchanges.countTo(queue) >= most) {
-    return `the queue '${queue.name}' has ${most} bindings already`
+    return `the ${queue instanceof Queue ? 'queue' : 'stream'} '${queue.name}' has ${most} bindings already`
   }
   return bindings.size + exchanges.bindings >= limits.bindingsMax
     ? `there are ${limits.bindingsMax} bindings already`

@@ -1,9 +1,10 @@
-/** Exports the definitions: queues, bindings, settings, users and schedules, without any message. */
+/** Exports the definitions: queues, streams, bindings, settings, users and schedules, without any message. */
 
 import type { DefinedQueue, Definitions } from '../../../wire/frames/session.ts'
 import type { State } from '../state/state.ts'
 import { boundTo, definedExchanges } from './exchanges.ts'
 import { definedSchedules } from './schedules.ts'
+import { definedStreams } from './stream-briefs.ts'
 import { virtualHostNames } from './virtual-hosts.ts'
 
 /** Begins the cursor of a page of schedules. No queue name does. */
@@ -11,7 +12,7 @@ const SCHEDULES_MARK = '#'
 
 /**
  * Returns the shared queues whose names come after the given one, at most `most`. Exclusive queues belong to their
- * clients. Settings and users come with the first queues, and schedules on pages of their own after the last ones.
+ * clients. Streams, settings and users come with the first queues, and schedules on pages of their own after the last ones.
  */
 export function definitionsOf(state: State, after: string, most: number): Definitions {
   if (after.startsWith(SCHEDULES_MARK)) {
@@ -39,5 +40,6 @@ export function definitionsOf(state: State, after: string, most: number): Defini
     ...(Object.keys(quotas).length > 0 && { quotas }),
   }))
   const hosts = state.exchanges.virtualHosts.size > 0 && { virtualHosts: virtualHostNames(state) }
-  return { queues, ...hosts, exchanges: definedExchanges(state), settings, users, ...rest }
+  const streams = state.streams.size > 0 && { streams: definedStreams(state) }
+  return { queues, ...streams, ...hosts, exchanges: definedExchanges(state), settings, users, ...rest }
 }

@@ -3,8 +3,8 @@
 import type { DefinedExchange, ExchangeInfo, ExchangeRow, ExchangeState } from '../../../wire/frames/session.ts'
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 import type { ExchangeSource, ExchangeTarget } from '../../../wire/model/exchange.ts'
-import type { Binding } from '../state/exchanges.ts'
-import { Queue, type QueueExchange, type State } from '../state/state.ts'
+import { Exchange } from '../state/exchanges.ts'
+import { Queue, type QueueBinding, type QueueExchange, type State, Stream } from '../state/state.ts'
 
 /** Undefined: there is no such exchange. */
 export function exchangeState(state: State, name: string): ExchangeState | undefined {
@@ -29,12 +29,12 @@ export function definedExchanges(state: State): DefinedExchange[] {
   return all.filter(({ exchange, boundTo }) => boundTo.length > 0 || !state.exchanges.get(exchange)!.isBuiltIn)
 }
 
-/** The bindings that lead from exchanges to the queue or exchange, sorted. */
-export function boundTo({ exchanges }: State, target: Queue | QueueExchange): ExchangeSource[] {
+/** The bindings that lead from exchanges to the queue, stream or exchange, sorted. */
+export function boundTo({ exchanges }: State, target: QueueBinding['to']): ExchangeSource[] {
   return [...exchanges.leadingTo(target)].map(sourceOf).sort(byTexts)
 }
 
-export function sourceOf(binding: Binding<Queue>): ExchangeSource {
+export function sourceOf(binding: QueueBinding): ExchangeSource {
   return { exchange: binding.from.name, ...conditionOf(binding) }
 }
 
@@ -44,11 +44,12 @@ export function infoOf(exchange: QueueExchange): ExchangeInfo {
   return { exchange: name, kind, durable, autoDelete, internal, ...options, ...(delayed && { delayed }) }
 }
 
-function targetOf({ to }: Binding<Queue>): Pick<ExchangeTarget, 'queue' | 'toExchange'> {
+function targetOf({ to }: QueueBinding): Pick<ExchangeTarget, 'queue' | 'stream' | 'toExchange'> {
+  if (to instanceof Stream) return { stream: to.name }
   return to instanceof Queue ? { queue: to.name } : { toExchange: to.name }
 }
 
-function conditionOf({ key, arguments: values }: Binding<Queue>): Pick<ExchangeTarget, 'key' | 'arguments'> {
+function conditionOf({ key, arguments: values }: QueueBinding): Pick<ExchangeTarget, 'key' | 'arguments'> {
   return { key, ...(values !== NO_HEADERS && { arguments: values }) }
 }
 
@@ -63,7 +64,7 @@ function reachesHeaders({ exchanges }: State, from: QueueExchange): boolean {
   const reached = new Set([from])
   for (const each of reached) {
     if (each.needsHeaders) return true
-    for (const { to } of each.bindings) if (!(to instanceof Queue)) reached.add(to)
+    for (const { to } of each.bindings) if (to instanceof Exchange) reached.add(to)
     const alternate = exchanges.get(each.alternate)
     if (alternate !== undefined) reached.add(alternate)
   }

@@ -7,9 +7,8 @@ import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 import { type ExchangeSource, TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { mayRespond } from '../routing/authorize.ts'
 import { spread } from '../routing/exchanges.ts'
-import type { Binding } from '../state/exchanges.ts'
 import { Headers } from '../state/header-matcher.ts'
-import { currentAttachment, type Queue, type State } from '../state/state.ts'
+import { currentAttachment, type Queue, type QueueBinding, type State, type Stream } from '../state/state.ts'
 import { sourceOf } from './exchanges.ts'
 
 /** A queue that gets a copy of each message on the topic. */
@@ -34,7 +33,7 @@ export interface Destinations {
   /** Sorted by name. */
   readonly queues: readonly RoutedQueue[]
   /** The streams that get it, sorted by name. Absent: none. */
-  readonly streams?: readonly { readonly stream: string; readonly patterns: readonly string[] }[]
+  readonly streams?: readonly (Omit<RoutedQueue, 'queue'> & { readonly stream: string })[]
   /** In the order in which the clients connected first. */
   readonly responders: readonly RoutedResponder[]
 }
@@ -50,21 +49,22 @@ export function destinationsOf(state: State, topic: string, to?: ExchangeMessage
   const from = state.exchanges.get(to?.exchange ?? TOPICS_EXCHANGE)
   if (from === undefined) return undefined
   const headers = to?.headers ?? NO_HEADERS
-  const { queues, exchanges } = spread(state, from, [topic], headers)
-  const taken = new Set<Binding<Queue>>()
+  const { queues, streams: bound, exchanges } = spread(state, from, [topic], headers)
+  const taken = new Set<QueueBinding>()
   for (const each of exchanges) {
     for (const binding of each.match([topic], new Headers(headers)).bindings) taken.add(binding)
   }
   const isOnTopic = [...exchanges].some(({ name }) => name === TOPICS_EXCHANGE)
   const patternsOf = isOnTopic ? state.bindings.matchPatterns(topic) : new Map<Queue, string[]>()
-  const routed = [...queues].map((queue): RoutedQueue => {
-    const sources = [...state.exchanges.leadingTo(queue)].filter((binding) => taken.has(binding)).map(sourceOf)
-    const patterns = (patternsOf.get(queue) ?? []).sort()
-    return { queue: queue.name, patterns, ...(sources.length > 0 && { boundTo: sources }) }
-  })
+  const bindingsOf = (target: Queue | Stream, patterns: string[] = []) => {
+    const sources = [...state.exchanges.leadingTo(target)].filter((binding) => taken.has(binding)).map(sourceOf)
+    return { patterns: patterns.sort(), ...(sources.length > 0 && { boundTo: sources }) }
+  }
+  const routed = [...queues].map((queue) => ({ queue: queue.name, ...bindingsOf(queue, patternsOf.get(queue)) }))
   const responders = to === undefined ? respondersOf(state, topic) : []
-  const streams = [...(isOnTopic ? state.streamBindings.matchPatterns(topic) : [])]
-    .map(([{ name }, patterns]) => ({ stream: name, patterns: patterns.sort() }))
+  const streamPatterns = isOnTopic ? state.streamBindings.matchPatterns(topic) : new Map<Stream, string[]>()
+  const streams = [...new Set([...bound, ...streamPatterns.keys()])]
+    .map((stream) => ({ stream: stream.name, ...bindingsOf(stream, streamPatterns.get(stream)) }))
     .sort((a, b) => (a.stream < b.stream ? -1 : 1))
   return {
     queues: routed.sort((a, b) => (a.queue < b.queue ? -1 : 1)),

@@ -5,7 +5,7 @@ import { prefixIn, prefixOf } from '../../../wire/model/virtual-host.ts'
 import { Tally } from '../base/tally.ts'
 import type { State } from '../state/state.ts'
 
-/** The maximum number of queues, and of exchanges, that `contentsOf` names. */
+/** The maximum number of queues, of streams and of exchanges that `contentsOf` names. */
 const NAMES_MAX = 1_000
 
 /** The names of the virtual hosts other than `/`, sorted. */
@@ -16,7 +16,8 @@ export function virtualHostNames({ exchanges }: State): string[] {
 export function virtualHostRows(state: State): VirtualHostRow[] {
   const { virtualHosts } = state.exchanges
   const [queues, exchanges] = [new Tally(), new Tally()]
-  for (const name of state.queues.keys()) queues.add(prefixIn(name, virtualHosts) ?? '', 1)
+  for (const name of [...state.queues.keys(), ...state.streams.keys()])
+    queues.add(prefixIn(name, virtualHosts) ?? '', 1)
   for (const { name } of state.exchanges.declared) exchanges.add(prefixIn(name, virtualHosts) ?? '', 1)
   return virtualHostNames(state).map((name) => {
     const prefix = prefixOf(name)
@@ -35,12 +36,21 @@ export function contentsOf(state: State, name: string): VirtualHostContents | un
   const exchanges = [...state.exchanges.declared].filter(isInside)
   const names = (all: readonly { readonly name: string }[]) => all.slice(0, NAMES_MAX).map((each) => each.name)
   const obstacle = obstacleOf(state, prefix)
-  const total = queues.length + exchanges.length
-  return { queues: names(queues), exchanges: names(exchanges), total, ...(obstacle !== undefined && { obstacle }) }
+  const streams = [...state.streams.values()].filter(isInside)
+  const total = queues.length + streams.length + exchanges.length
+  return {
+    queues: names(queues),
+    ...(streams.length > 0 && { streams: names(streams) }),
+    exchanges: names(exchanges),
+    total,
+    ...(obstacle !== undefined && { obstacle }),
+  }
 }
 
-function obstacleOf({ queues, exchanges, overrides }: State, prefix: string): string | undefined {
-  const escaped = [...queues.values(), ...exchanges.declared].find(({ name }) => name.startsWith(`${prefix}%2E`))
+function obstacleOf({ queues, streams, exchanges, overrides }: State, prefix: string): string | undefined {
+  const escaped = [...queues.values(), ...streams.values(), ...exchanges.declared].find(({ name }) =>
+    name.startsWith(`${prefix}%2E`),
+  )
   if (escaped !== undefined)
     return `'${escaped.name}' belongs to '/', whose clients would no longer find it; delete it first`
   const isInside = (name: unknown) => typeof name === 'string' && name.startsWith(`${prefix}.`)

@@ -29,6 +29,7 @@ import {
 import { DEAD_LETTER_COPIES_MAX, DEAD_LETTER_RECORDS_MAX } from '../base/constants.ts'
 import { type Queue, type QueueExchange, type State, settingOf } from '../state/state.ts'
 import { arrivesWithoutRight, routeExchange } from './exchanges.ts'
+import { withBoundStreams } from './streams.ts'
 
 /** Maximum length of the destination that a message stores. Routing keys that do not fit are dropped from the end. */
 const SENT_CHARS_MAX = 8192
@@ -134,7 +135,7 @@ export function hasTooManyHops({ transfer }: MessageMetadata): boolean {
 /**
  * Returns the queues that get a dead letter, whose latest record has its destination, and the cost of finding them.
  * `queues` is undefined if the route depends on headers that the message does not store, has too many hops, makes too
- * many copies, or leads to topics for which no user was authorized.
+ * many copies, leads to topics for which no user was authorized, or leads only to streams, which take no dead letters.
  */
 export function deadLetterRoute(
   state: State,
@@ -144,7 +145,9 @@ export function deadLetterRoute(
   const { exchange, keys } = asExchangeDestination(deaths[0]!.to!)
   const headers = sent && destinedExchange(sent)?.headers
   const reached = new Set<QueueExchange>()
-  const route = routeExchange(state, exchange, keys, headers ?? NO_HEADERS, reached)
+  const found = routeExchange(state, exchange, keys, headers ?? NO_HEADERS, reached)
+  const mayReachStreams = !('code' in found) && found.reachesTopics && state.streamBindings.size > 0
+  const route = mayReachStreams ? withBoundStreams(state, found, keys) : found
   const cost = 1 + (route.cost ?? 0)
   if ('code' in route) return { queues: [], cost }
   const target = { exchange, keys, headers }
@@ -156,6 +159,7 @@ export function deadLetterRoute(
   if (headers === undefined && route.usesHeaders && route.queues.length === 0) return { queues: undefined, cost }
   const passed = queuesPassed(metadata) ?? queuesSinceRejection(deaths)
   const queues = route.queues.filter(({ name }) => !passed.has(name))
+  if (queues.length === 0 && route.streams !== undefined) return { queues: undefined, cost }
   const leadsBack = queues.length < route.queues.length
   const isTooMany =
     transfer !== undefined &&

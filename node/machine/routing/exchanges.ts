@@ -1,5 +1,5 @@
 /**
- * Routes a message from an exchange to queues. The route may lead through other exchanges. Each is visited once, so
+ * Routes a message from an exchange to queues and streams. The route may lead through other exchanges. Each is visited once, so
  * cycles do no harm. An exchange passes a message that matches none of its bindings to its alternate exchange.
  *
  * The exchange `amq.topic` has the topic bindings in addition to its own. So a message on a topic takes the same route
@@ -13,7 +13,7 @@ import { DEFAULT_EXCHANGE, TOPICS_EXCHANGE } from '../../../wire/model/exchange.
 import { exchangeNameProblem, routingKeyProblem } from '../../../wire/model/names.ts'
 import { Headers } from '../state/header-matcher.ts'
 import type { Rejection } from '../state/outcomes.ts'
-import { Queue, type QueueExchange, type Route, type State } from '../state/state.ts'
+import { Queue, type QueueExchange, type Route, type State, Stream } from '../state/state.ts'
 
 /** A rejection, with the routing work that was spent on it. */
 export type RoutingRejection = Rejection & { readonly cost?: number }
@@ -24,8 +24,8 @@ const headersNeeded: Rejection = {
 }
 
 /**
- * Returns the queues that get a message with these routing keys from the exchange, each once, in the order of their
- * ids. `headers` is a string from `headersText`. Without it, a message that reaches a headers exchange is rejected. The
+ * Returns the queues and streams that get a message with these routing keys from the exchange, each once, in the order of
+ * their ids, but not the streams that are bound to topics. `headers` is a string from `headersText`. Without it, a message that reaches a headers exchange is rejected. The
  * exchanges that the message reaches are added to `reached`, which must be empty.
  */
 export function routeExchange(
@@ -36,13 +36,15 @@ export function routeExchange(
   reached?: Set<QueueExchange>,
 ): Route | RoutingRejection {
   const names = namedQueues(state, name, keys)
-  if (names !== undefined) return { queues: queuesNamed(state, names), cost: keys.length }
+  if (names !== undefined)
+    return { queues: named(state.queues, names), streams: someOf(named(state.streams, names)), cost: keys.length }
   const exchange = state.exchanges.get(name)
   if (exchange === undefined) return noSuchExchange(name)
-  const { queues, exchanges, cost, usesHeaders } = spread(state, exchange, keys, headers, reached)
+  const { queues, streams, exchanges, cost, usesHeaders } = spread(state, exchange, keys, headers, reached)
   if (usesHeaders && headers === undefined) return { ...headersNeeded, cost }
   const reachesTopics = exchanges.has(state.exchanges.get(TOPICS_EXCHANGE)!)
-  return { queues: [...queues].sort((a, b) => a.id - b.id), cost: cost + queues.size, usesHeaders, reachesTopics }
+  const takers = { queues: byId(queues), streams: someOf(byId(streams)) }
+  return { ...takers, cost: cost + queues.size + streams.size, usesHeaders, reachesTopics }
 }
 
 /**
@@ -70,7 +72,7 @@ export function arrivesWithoutRight(
   return !keys.every((key) => last.some((each) => leadsThere(each, [key])))
 }
 
-/** The full names of the queues that the keys of a default exchange stand for. Undefined for any other exchange. */
+/** The full names of the queues and streams that the keys of a default exchange stand for. Undefined for any other exchange. */
 export function namedQueues(state: State, exchange: string, keys: readonly string[]): readonly string[] | undefined {
   if (exchange === DEFAULT_EXCHANGE) return keys
   const host = state.exchanges.hostOfDefault(exchange)
@@ -81,22 +83,32 @@ export function isDefaultExchange(state: State, exchange: string): boolean {
   return namedQueues(state, exchange, []) !== undefined
 }
 
-/** A key that is the name of no queue leads nowhere. */
-function queuesNamed({ queues }: State, names: readonly string[]): Queue[] {
-  const found = new Set(names.map((name) => queues.get(name)))
-  return [...found].filter((queue) => queue !== undefined).sort((a, b) => a.id - b.id)
+/** A name that the table does not have leads nowhere. */
+function named<T extends Queue | Stream>(table: ReadonlyMap<string, T>, names: readonly string[]): T[] {
+  if (table.size === 0) return []
+  return byId(new Set(names.map((name) => table.get(name)).filter((each) => each !== undefined)))
 }
 
-/** The queues and exchanges that a message reaches. */
+function byId<T extends Queue | Stream>(all: ReadonlySet<T>): T[] {
+  return [...all].sort((a, b) => a.id - b.id)
+}
+
+function someOf(streams: readonly Stream[]): Route['streams'] {
+  return streams.length === 0 ? undefined : streams
+}
+
+/** The queues, streams and exchanges that a message reaches. */
 interface Spread {
   readonly queues: ReadonlySet<Queue>
+  /** Without those that only their topic patterns lead to. */
+  readonly streams: ReadonlySet<Stream>
   readonly exchanges: ReadonlySet<QueueExchange>
   readonly cost: number
   /** True: some of the exchanges compare headers. Without headers, the route is then incomplete. */
   readonly usesHeaders: boolean
 }
 
-/** Finds all queues and exchanges that a message reaches from the exchange. */
+/** Finds all queues, streams and exchanges that a message reaches from the exchange. */
 export function spread(
   state: State,
   from: QueueExchange,
@@ -105,6 +117,7 @@ export function spread(
   exchanges = new Set<QueueExchange>(),
 ): Spread {
   const queues = new Set<Queue>()
+  const streams = new Set<Stream>()
   const read = new Headers(headers ?? NO_HEADERS)
   let cost = 1
   let usesHeaders = false
@@ -119,13 +132,14 @@ export function spread(
     for (const { to } of match.bindings) {
       isPassedOn = true
       if (to instanceof Queue) queues.add(to)
+      else if (to instanceof Stream) streams.add(to)
       else exchanges.add(to)
     }
     if (each.name === TOPICS_EXCHANGE) cost += addBound(state, keys, queues)
     const alternate = isPassedOn ? undefined : state.exchanges.get(each.alternate)
     if (alternate !== undefined) exchanges.add(alternate)
   }
-  return { queues, exchanges, cost, usesHeaders }
+  return { queues, streams, exchanges, cost, usesHeaders }
 }
 
 /** Returns the route of a message that is published to an exchange, or why it is rejected. */

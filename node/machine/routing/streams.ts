@@ -6,7 +6,8 @@ import type { Route, State } from '../state/state.ts'
 /** Adds the streams that are bound to one of the topics. */
 export function withBoundStreams({ streamBindings }: State, route: Route, topics: readonly string[]): Route {
   const visits = streamBindings.visits
-  const streams = [...new Set(topics.flatMap((topic) => [...streamBindings.match(topic)]))].sort((a, b) => a.id - b.id)
+  const bound = topics.flatMap((topic) => [...streamBindings.match(topic)])
+  const streams = [...new Set([...(route.streams ?? []), ...bound])].sort((a, b) => a.id - b.id)
   const cost = route.cost + streamBindings.visits - visits + streams.length
   return streams.length === 0 ? { ...route, cost } : { ...route, cost, streams }
 }

@@ -2,7 +2,7 @@
  * The table of exchanges, with their outgoing bindings. Each exchange finds the bindings that match a message, by the
  * rule of its kind. routing/exchanges.ts follows a message through several exchanges.
  *
- * `Q` is the type of a queue.
+ * `Q` is the type of a queue or stream.
  */
 
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
@@ -20,7 +20,7 @@ interface Named {
 /** The most exchanges and bindings that `mayReachHeaders` visits. */
 const SEARCH_VISITS_MAX = 10_000
 
-/** A binding that leads from an exchange to a queue or to another exchange. */
+/** A binding that leads from an exchange to a queue, a stream or another exchange. */
 export interface Binding<Q extends Named> {
   readonly from: Exchange<Q>
   readonly to: Q | Exchange<Q>
@@ -264,7 +264,7 @@ export class Exchanges<Q extends Named> {
     }
   }
 
-  /** Removes the bindings to a deleted queue. */
+  /** Removes the bindings to a deleted queue or stream. */
   forget(queue: Q): void {
     for (const binding of this.leadingTo(queue)) this.unbind(binding)
   }

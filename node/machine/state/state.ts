@@ -13,7 +13,7 @@ import { Deque } from '../../../wire/collections/deque.ts'
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
-import type { ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
+import type { AmqpDeclaration, ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
 import { Backlog } from '../backlog/backlog.ts'
 import { UnackedDeliveries } from '../backlog/unacked.ts'
@@ -26,7 +26,7 @@ import { type DelayedRun, delayedRuns } from '../stream/delayed-runs.ts'
 import type { Partition } from '../stream/partition.ts'
 import { DedupIds } from './dedup-ids.ts'
 import type { Attachment } from './effect.ts'
-import { type Exchange, Exchanges } from './exchanges.ts'
+import { type Binding, type Exchange, Exchanges } from './exchanges.ts'
 import { Overrides } from './overrides.ts'
 import { Schedules } from './schedules.ts'
 import { TopicCache } from './topic-cache.ts'
@@ -438,6 +438,8 @@ export class Stream {
   retention: Retention
   readonly bindings = new Set<string>()
   readonly partitions: Partition[] = []
+  /** The arguments with which an AMQP client has created it. */
+  amqp: AmqpDeclaration | undefined
   /** Runs when the oldest messages have reached the age of the retention, or up to a second later. */
   readonly ageCheck: Timer<Due>
   readonly delays: { readonly machine: StreamDelay; readonly wall: StreamDelay }
@@ -463,7 +465,8 @@ export class Stream {
   }
 }
 
-export type QueueExchange = Exchange<Queue>
+export type QueueExchange = Exchange<Queue | Stream>
+export type QueueBinding = Binding<Queue | Stream>
 
 /** The queues and streams that get the messages with a topic or a routing key. */
 export interface Route {
@@ -562,7 +565,7 @@ export class State {
   readonly streamBindings = new TopicTrie<Stream>()
   /** The runs of all streams. */
   streamRuns = 0
-  readonly exchanges = new Exchanges<Queue>()
+  readonly exchanges = new Exchanges<Queue | Stream>()
   readonly listening = new TopicTrie<Listening>()
   readonly timers = new Timers<Due>()
   /** Timers that run by `clockMs`. */

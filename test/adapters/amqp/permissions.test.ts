@@ -3,6 +3,8 @@ import amqp from 'amqplib'
 import { expect, it } from 'vitest'
 import { TestMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
+import { eventually } from '../../support/eventually.ts'
+import { Scene } from './stream-cases.ts'
 
 it.each([
   ['amq.topic', { subscribe: ['payroll.#'] }],
@@ -70,4 +72,34 @@ it('the errors of basic.consume do not reveal a queue to a user without permissi
     expect(await errorOf('secret', options)).toContain('403')
     expect(await errorOf('secret', options)).toBe(await errorOf('absent', options))
   }
+})
+
+it('a stream needs the permissions of a queue, and its consumers end when they lose them', async () => {
+  const mesh = closeAfterTest(await TestMesh.start({ tokens: ['root-token'], amqp: { listen: '127.0.0.1:0' } }, 1))
+  const root = await mesh.client('n1', { token: 'root-token' })
+  await root.admin.setUser('root', { password: 'root-password', rights: { admin: true } })
+  await root.admin.setUser('ann', { password: 'ann-password', rights: { queues: ['stream.#'] } })
+  await root.stream('secret').declare({ retention: 'forever' })
+  const connection = await amqp.connect(`amqp://ann:ann-password@127.0.0.1:${mesh.node('n1').amqpPort}`)
+  const own = await (await (await Scene.on(connection.setMaxListeners(0))).declare()).fill(2)
+  const forbidden: ((s: Scene) => Promise<unknown>)[] = [
+    (s) => s.declare({}, {}, 'secret'),
+    (s) => s.channel.checkQueue('secret'),
+    (s) => s.channel.consume('secret', () => {}),
+    (s) => s.channel.get('secret'),
+    (s) => s.channel.purgeQueue('secret'),
+    (s) => s.channel.unbindQueue('secret', 'amq.direct', ''),
+    (s) => Promise.all([s.channel.sendToQueue('secret', Buffer.from('a')), s.channel.waitForConfirms()]),
+    (s) => s.channel.bindQueue(own.name, 'amq.topic', '#'),
+    (s) => s.channel.deleteQueue(own.name),
+  ]
+  for (const act of forbidden) {
+    const s = await Scene.on(connection)
+    expect(await s.codeOf(act(s)), String(act)).toBe(403)
+  }
+  const [waiting, withoutCredit] = [await own.read('next'), await own.read('first', 1)]
+  await root.admin.setUser('ann', { denied: { queues: [own.name] } })
+  await root.stream(own.name).append('t', 'not for ann')
+  await eventually(() => waiting.isCancelled && withoutCredit.isCancelled)
+  expect([waiting.offsets, withoutCredit.offsets]).toEqual([[], [0]])
 })

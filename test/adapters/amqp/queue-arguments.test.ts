@@ -71,7 +71,7 @@ describe('An argument', () => {
     ['of queue type classic', { 'x-queue-type': 'classic', 'x-delivery-limit': 3 }],
     ['of queue type quorum', { ...quorum, 'x-queue-mode': 'lazy' }],
     ['of queue type classic', { 'x-max-age': '7D' }],
-    ['there are no streams here', { 'x-queue-type': 'stream', 'x-max-age': '7D' }],
+    ['invalid_max_age', { 'x-queue-type': 'stream', 'x-max-age': '7d' }],
   ])('is rejected: %s', (text, table) => {
     expect(() => settingsOf(table)).toThrow(
       expect.objectContaining({ code: 406, replyText: expect.stringContaining(text) }),

@@ -45,6 +45,26 @@ describe('a queue', () => {
     expect(namesOf(await search('^GRÖßE #'))).toEqual([name])
   })
 
+  it('is listed with the type stream if it is one', async () => {
+    const channel = await openChannel(mesh)
+    const declared = { 'x-queue-type': 'stream', 'x-max-age': '7D' }
+    await channel.assertQueue('click log', { arguments: declared })
+    for (let i = 0; i < 3; i++) channel.sendToQueue('click log', Buffer.from('x'))
+    await channel.waitForConfirms()
+    const { body } = await api('queues/%2F/click%20log')
+    expect(body).toMatchObject({
+      name: 'click log',
+      type: 'stream',
+      durable: true,
+      messages: 3,
+      messages_ready: 3,
+      members: ['n1'],
+    })
+    expect(body.arguments).toEqual(declared)
+    expect((await search('^click')).body.items).toEqual([body])
+    await channel.deleteQueue('click log')
+  })
+
   it('is transient if it was declared so', async () => {
     await (await openChannel(mesh)).assertQueue('transient', { durable: false, exclusive: true, autoDelete: true })
     const { body } = await api('queues/%2F/transient')

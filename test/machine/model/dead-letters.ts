@@ -2,7 +2,14 @@
 
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { DeadLetterRoute, QueueSettings } from '../../../wire/model/queue-settings.ts'
-import { carriesUnauthorizedKey, needsHeaders, queuesReached, reachesTopics, readsHeaders } from './exchanges.ts'
+import {
+  carriesUnauthorizedKey,
+  needsHeaders,
+  queuesReached,
+  reachesTopics,
+  readsHeaders,
+  streamsReached,
+} from './exchanges.ts'
 import { destinedExchange, destinedQueue, exchangeDestination } from './names.ts'
 import { hostOf, isBuiltIn, localName, rootName } from './namespaces.ts'
 import { has } from './rights.ts'
@@ -104,7 +111,8 @@ function published(
   if (trail !== undefined) {
     const queues = reached.filter(({ name }) => !trail.queues.includes(name))
     const isTooMany = trail.copies > 1 && queues.length > 1 && trail.copies * queues.length > 256
-    return { queues: isTooMany ? common : queues, to }
+    const isForStreams = queues.length === 0 && streamsReached(model, { exchange, keys, headers }).length > 0
+    return { queues: isTooMany || isForStreams ? common : queues, to }
   }
   // A path is a cycle if it returns to a queue without a rejection by a consumer.
   const path = [

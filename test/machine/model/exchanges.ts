@@ -87,16 +87,17 @@ function applyBindingCommand(
   },
 ): CommandResult | undefined {
   const queue = name === undefined ? undefined : model.queueNamed(name)
-  if (queue === undefined && (toExchange === undefined || exchangeNamed(model, toExchange) === undefined)) {
+  const target = queue ?? model.streamNamed(name)
+  if (target === undefined && (toExchange === undefined || exchangeNamed(model, toExchange) === undefined)) {
     return rejected(name !== undefined && queueNameProblem(name) ? 'Validation' : 'NotFound')
   }
   if (queue?.owner !== undefined && queue.owner !== session) return rejected('Precondition')
-  if (from === 'amq.topic' && queue !== undefined && values === NO_VALUES && patternProblem(key) === undefined) {
-    if (type === 'bindExchange') queue.patterns.add(key)
-    else queue.patterns.delete(key)
+  if (from === 'amq.topic' && target !== undefined && values === NO_VALUES && patternProblem(key) === undefined) {
+    if (type === 'bindExchange') target.patterns.add(key)
+    else target.patterns.delete(key)
     return undefined
   }
-  const way = { from, to: queue === undefined ? `*${toExchange}` : `#${name}`, key, values }
+  const way = { from, to: target === undefined ? `*${toExchange}` : `#${name}`, key, values }
   const isThere = (each: ModelBinding) => {
     return each.from === from && each.to === way.to && each.key === key && each.values === values
   }
@@ -145,25 +146,27 @@ export function readsHeaders({ kind, hashHeader }: ModelExchange): boolean {
 }
 
 /** All queues that a message reaches from the exchange. */
-export function queuesReached(
-  model: ModelState,
-  { exchange, keys, headers = NO_VALUES }: ExchangeDestination,
-): ModelQueue[] {
-  const names = namedQueues(model, exchange, keys)
-  if (names !== undefined) return model.queues.filter(({ name }) => names.includes(name))
-  const reached = exchangesReached(model, exchange, keys, headers)
-  const bindings = reached.flatMap((name) => matchingBindings(model, name, keys, headers))
-  return model.queues.filter(({ name, patterns }) => {
-    const hasTopic = keys.some((key) => [...patterns].some((pattern) => matchesKey(pattern, key)))
-    return bindings.some(({ to }) => to === `#${name}`) || (reached.includes('amq.topic') && hasTopic)
-  })
+export function queuesReached(model: ModelState, destination: ExchangeDestination): ModelQueue[] {
+  return reachedAmong(model.queues, model, destination)
 }
 
-/** The streams that are bound to a key with which the message reaches `amq.topic`. */
+/** All streams that a message reaches from the exchange. */
 export function streamsReached(model: ModelState, destination: ExchangeDestination): ModelStream[] {
-  return model.streams.filter(({ patterns }) => {
-    const hasTopic = destination.keys.some((key) => [...patterns].some((pattern) => matchesKey(pattern, key)))
-    return hasTopic && reachesTopics(model, destination)
+  return reachedAmong(model.streams, model, destination)
+}
+
+function reachedAmong<T extends ModelQueue | ModelStream>(
+  all: readonly T[],
+  model: ModelState,
+  { exchange, keys, headers = NO_VALUES }: ExchangeDestination,
+): T[] {
+  const names = namedQueues(model, exchange, keys)
+  if (names !== undefined) return all.filter(({ name }) => names.includes(name))
+  const reached = exchangesReached(model, exchange, keys, headers)
+  const bindings = reached.flatMap((name) => matchingBindings(model, name, keys, headers))
+  return all.filter(({ name, patterns }) => {
+    const hasTopic = keys.some((key) => [...patterns].some((pattern) => matchesKey(pattern, key)))
+    return bindings.some(({ to }) => to === `#${name}`) || (reached.includes('amq.topic') && hasTopic)
   })
 }
 

@@ -7,7 +7,7 @@ import type { Attachment, Effect } from '../../../node/machine/index.ts'
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
-import type { ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
+import type { AmqpDeclaration, ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import type { UserQuotas } from '../../../wire/model/quotas.ts'
 import type { DeniedPatterns, UserRights } from '../../../wire/model/rights.ts'
@@ -256,6 +256,7 @@ export interface ModelStream {
   readonly id: number
   readonly name: string
   readonly creator: string
+  readonly amqp: AmqpDeclaration | undefined
   retention: RetentionLimits
   readonly patterns: Set<string>
   readonly partitions: ModelPartition[]

@@ -3,6 +3,7 @@ import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
+import { removeBindings } from './exchanges.ts'
 import { positiveMurmur2 } from './murmur2.ts'
 import { destinedExchange, destinedQueue, patternProblem, queueNameProblem } from './names.ts'
 import { excessOf } from './quotas.ts'
@@ -47,6 +48,8 @@ export function applyStreamCommand(
   if (stream === undefined) return command.type === 'deleteStream' ? undefined : rejected('NotFound')
   switch (command.type) {
     case 'deleteStream':
+      if (command.ifEmpty && hasMessages(stream)) return rejected('Precondition')
+      removeBindings(model, ({ to }) => to === `#${stream.name}`)
       model.streams = model.streams.filter((each) => each !== stream)
       model.changedStreams.add(stream)
       return undefined
@@ -70,17 +73,33 @@ export function applyStreamCommand(
 function declare(
   model: ModelState,
   session: ModelSession,
-  { stream: name, retention, partitions = 1, bind = [] }: Extract<StreamCommand, { type: 'declareStream' }>,
+  {
+    stream: name,
+    retention,
+    partitions = 1,
+    bind = [],
+    amqp,
+    ifAbsent,
+  }: Extract<StreamCommand, { type: 'declareStream' }>,
 ): CommandResult | undefined {
   if (!isRetention(retention) || partitions < 1) return rejected('Validation')
+  if (Object.values(amqp ?? {}).some((value) => typeof value === 'object')) return rejected('Validation')
   const known = model.streamNamed(name)
+  if (known !== undefined && ifAbsent) return undefined
   const rejection =
     bind.map((pattern) => rejectionOfPattern(model, session, pattern)).find((each) => each !== undefined) ??
     (model.queueNamed(name) && rejected('Precondition')) ??
     (known === undefined ? excessOf(model, session.user, 'queues') : undefined)
   if (rejection !== undefined) return rejection
   const empty = { patterns: new Set<string>(), partitions: [], delayed: [] }
-  const stream: ModelStream = known ?? { id: model.generatedId(), name, creator: session.user, retention, ...empty }
+  const stream: ModelStream = known ?? {
+    id: model.generatedId(),
+    name,
+    creator: session.user,
+    amqp,
+    retention,
+    ...empty,
+  }
   if (known === undefined) model.streams.push(stream)
   const higher = Object.entries(stream.retention).map(([limit, value]) => {
     return [limit, Math.max(value!, retention[limit as keyof RetentionLimits] ?? Infinity)]
@@ -89,6 +108,15 @@ function declare(
   while (stream.partitions.length < partitions) stream.partitions.push({ messages: [], first: 0, firstMax: 0 })
   for (const pattern of bind) stream.patterns.add(pattern)
   return undefined
+}
+
+function hasMessages({ partitions, delayed }: ModelStream): boolean {
+  return delayed.length > 0 || partitions.some(({ messages, first }) => first < messages.length)
+}
+
+/** Whether it is up to the machine if the stream is empty: its last messages may stay for a while after their age. */
+export function mayBeEmpty(stream: ModelStream): boolean {
+  return stream.delayed.length === 0 && hasMessages(stream) && stream.retention.ageMs !== undefined
 }
 
 function isRetention(retention: RetentionLimits): boolean {

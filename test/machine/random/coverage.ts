@@ -71,12 +71,21 @@ const streamStates: Readonly<Record<string, (stream: ModelStream, model: Model) 
   'a message for a stream waits for the wall clock': ({ delayed }) => delayed.some(({ clock }) => clock === 'clockMs'),
   'a delayed message got its offset after a later one': ({ partitions }) =>
     partitions.some(({ messages }) => messages.some(({ index }, i) => index < (messages[i - 1]?.index ?? 0))),
+  'an exchange is bound to a stream': ({ name }, { bindings }) => bindings.some(({ to }) => to === `#${name}`),
   'a stream counts for a user': ({ creator }) => creator !== '',
   'a dedup id counts for a stream': (stream, { published }) => published.some((each) => each.stream === stream),
 }
 
 /** The kinds of frames that must have stored a message in a stream. */
-const STREAM_SOURCES = ['a topic', 'an exchange', 'an append', 'a transaction', 'a schedule', 'a full queue']
+const STREAM_SOURCES = [
+  'a topic',
+  'an exchange',
+  'the default exchange',
+  'an append',
+  'a transaction',
+  'a schedule',
+  'a full queue',
+]
 
 const EFFECTS = [
   ...['attached', 'attachRefused Precondition', 'attachRefused SessionLost', 'bootRefused', 'staleFrame', 'gap'],
@@ -220,6 +229,7 @@ function sourcesOf({ frame, isAccepted }: SentFrame, i: number): string[] {
   const isExchange = frame.topics[i]!.startsWith('*')
   return [
     isExchange ? 'an exchange' : attributesOf(frame, i).stream === undefined ? 'a topic' : 'an append',
+    ...(frame.topics[i]!.startsWith('*\0') ? ['the default exchange'] : []),
     ...(frame.acks === undefined ? [] : ['a transaction']),
     // Only a full queue rejects a message that is stored elsewhere.
     ...(frame.topics.length === 1 && !isAccepted ? ['a full queue'] : []),

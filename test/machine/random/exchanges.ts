@@ -20,7 +20,7 @@ const EXCHANGES = [
 ]
 /** The first two are prefixes of queues and exchanges. */
 const HOSTS = ['b', 'b', 'b', 'z', 'x', 'amq']
-const KEYS = ['x.y', 'x.y', '', 'x.*', '#', 'x..y', 'x.z', 'c']
+const KEYS = ['x.y', 'x.y', '', 'x.*', '#', 'x..y', 'x.z', 'c', 's']
 const WEIGHTS = ['1', '2', '10', '0']
 const ARGUMENTS = [{ a: 1 }, { 'x-match': 'any', a: 1, b: null }, { a: 1, b: 2 }].map(headersText)
 const HEADERS = [{ a: 1 }, { b: 2, c: 3 }, { a: 1, b: 2 }].map(headersText)
@@ -59,6 +59,10 @@ function drawKind(random: Chooser): Fields<Pick<ExchangeSettings, 'kind' | 'hash
   return { kind, hashHeader: random.maybe(kind === 'consistent-hash' ? 0.6 : 0.03, 'a', 'b') }
 }
 
+function queueOrStreamOf(draw: Draw): string {
+  return draw.random.maybe(0.3, ...draw.model.streams)?.name ?? queueOf(draw)
+}
+
 function drawBinding(draw: Draw): Fields<ExchangeBinding> {
   const { random, model } = draw
   const exchange = random.pick(EXCHANGES)
@@ -66,7 +70,7 @@ function drawBinding(draw: Draw): Fields<ExchangeBinding> {
   const toExchange = random.maybe(0.3, ...EXCHANGES)
   return {
     exchange,
-    queue: toExchange === undefined ? queueOf(draw) : undefined,
+    queue: toExchange === undefined ? queueOrStreamOf(draw) : undefined,
     toExchange,
     key: random.pick(isHashed && random.chance(0.9) ? WEIGHTS : KEYS),
     arguments: random.maybe(0.4, ...ARGUMENTS),
@@ -75,7 +79,8 @@ function drawBinding(draw: Draw): Fields<ExchangeBinding> {
 
 export function drawExchangeDestination(draw: Draw): string {
   const { random } = draw
-  if (random.chance(0.1)) return exchangeDestination({ exchange: '', keys: [queueOf(draw), queueOf(draw)] })
+  if (random.chance(0.1))
+    return exchangeDestination({ exchange: '', keys: [queueOrStreamOf(draw), queueOrStreamOf(draw)] })
   const keys = random.chance(0.15) ? [random.pick(KEYS), random.pick(KEYS)] : [random.pick(KEYS)]
   return exchangeDestination({
     exchange: random.chance(0.1) ? 'b.amq.default' : random.pick(EXCHANGES),

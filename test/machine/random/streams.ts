@@ -1,11 +1,14 @@
 /** Streams in random logs: the commands about them, and the streams that appends name. */
+import type { AmqpDeclaration } from '../../../wire/model/queue-settings.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
-import type { StreamCommand } from '../model/streams.ts'
+import { mayBeEmpty, type StreamCommand } from '../model/streams.ts'
 import { type Chooser, type Draw, PATTERNS, type Rows, withoutUndefined } from './draws.ts'
 
 /** Some are names of queues too, or begin with the prefix of a virtual host. */
 export const STREAMS = ['s', 's', 'b.s', 'b.s', 'z.s', 'd', 'f', 'no good']
 const WRONG_RETENTIONS = [{ count: 0 }, { ageMs: 0.5 }, { bytes: -1 }, { size: 1 }] as RetentionLimits[]
+const DECLARATIONS: AmqpDeclaration[] = [{}, { 'x-queue-type': 'stream', durable: true, 'x-max-length-bytes': 42 }]
+const WRONG_DECLARATION = { nested: {} } as unknown as AmqpDeclaration
 
 /** Mostly a stream that exists. */
 export function streamOf({ random, model }: Pick<Draw, 'random' | 'model'>): string {
@@ -28,6 +31,8 @@ export const streamRows: Rows<StreamCommand> = {
   declareStream: ({ random }) => ({
     stream: random.pick(STREAMS),
     retention: drawAnyRetention(random),
+    amqp: random.maybe(0.02, WRONG_DECLARATION) ?? random.maybe(0.4, ...DECLARATIONS),
+    ifAbsent: random.maybe(0.3, true, true, false),
     partitions: random.maybe(0.5, 1, 2, 2, 3, 3, 5, 0),
     bind: random.maybe(
       0.7,
@@ -41,5 +46,9 @@ export const streamRows: Rows<StreamCommand> = {
     const bound = draw.model.streamNamed(stream)?.patterns ?? []
     return { stream, pattern: draw.random.maybe(0.6, ...bound) ?? draw.random.pick(PATTERNS) }
   },
-  deleteStream: (draw) => ({ stream: streamOf(draw) }),
+  deleteStream: (draw) => {
+    const stream = streamOf(draw)
+    const isKnown = !draw.model.streams.some(mayBeEmpty)
+    return { stream, ifEmpty: draw.random.maybe(isKnown ? 0.4 : 0, true, true, false) }
+  },
 }

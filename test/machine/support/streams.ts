@@ -47,6 +47,7 @@ export function compareStreams(machine: Machine, model: ModelState): void {
     const { name, retention, patterns, partitions, delayed } = stream
     const info = machine.stream(name)!
     expectFields(info, { retention, bindings: [...patterns].sort(), delayed: delayed.length })
+    expectEqual(machine.streamBrief(name)!.amqp, stream.amqp)
     expectEqual(
       info.partitions.map(({ next }) => next),
       partitions.map(({ messages }) => messages.length),

@@ -13,6 +13,7 @@ import type { Table, Value } from '../codec/types.ts'
 import type { Expression } from './expression.ts'
 import type { FilePolicy } from './file.ts'
 import { beginsWithWildcard, DEAD_LETTERS, type Host } from './host.ts'
+import { setsRetention } from './stream-policies.ts'
 import { settingsOf } from './topology.ts'
 
 /** The keys of which the lower value wins. Each key here is the queue argument without its `x-`. */
@@ -20,7 +21,7 @@ const LIMITS = ['message-ttl', 'expires', 'max-length', 'max-length-bytes', 'del
 const KEYS = [...LIMITS, 'overflow', 'dead-letter-exchange', 'dead-letter-routing-key']
 /** Keys that tune replication and storage, which no client can observe. */
 const IRRELEVANT =
-  /^(ha-.*|queue-(mode|version|master-locator|leader-locator)|max-in-memory-.*|(target-group|initial-cluster)-size|dead-letter-strategy)$/
+  /^(ha-.*|queue-(mode|version|master-locator|leader-locator)|max-in-memory-.*|(target-group|initial-cluster)-size|dead-letter-strategy|stream-(max-segment|filter)-size-bytes)$/
 /**
  * All that a pattern may set. It would replace a later queue's own `x-overflow` or dead-letter exchange, and so drop
  * messages that RabbitMQ keeps. A length limit cannot be set without `overflow`.
@@ -95,6 +96,10 @@ function readPolicy(host: Host, kind: Policy['kind'], policy: FilePolicy, names:
   const table: Record<string, Value> = {}
   for (const [key, value] of Object.entries(policy.definition)) {
     if (IRRELEVANT.test(key)) continue
+    if (setsRetention(policy, key) && !(isForQueues && KEYS.includes(key))) {
+      omit(`only the streams that this import creates get its '${key}'`)
+      continue
+    }
     const problem = keyProblem(host, key, value) ?? (isForQueues ? undefined : `it applies to ${policy['apply-to']}`)
     if (problem === undefined) table[`x-${key}`] = value
     else omit(`'${key}' is left out: ${problem}`)

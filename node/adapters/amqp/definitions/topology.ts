@@ -1,5 +1,5 @@
 /**
- * Translates the exchanges, queues and bindings of a virtual host, with the mapping that the adapter applies to AMQP
+ * Translates the exchanges, queues, streams and bindings of a virtual host, with the mapping that the adapter applies to AMQP
  * declarations. So applications can redeclare them.
  */
 
@@ -17,28 +17,40 @@ import {
 } from '../../../../wire/model/exchange.ts'
 import { exchangeNameProblem, queueNameProblem, routingKeyProblem } from '../../../../wire/model/names.ts'
 import {
+  type AmqpDeclaration,
   type QueueSettingName,
   type QueueSettings,
   queueSettingProblem,
 } from '../../../../wire/model/queue-settings.ts'
 import { AmqpError } from '../codec/errors.ts'
+import type { Table } from '../codec/types.ts'
 import { readExchange } from '../mapping/exchange-arguments.ts'
 import { readDeclaration, unknownArguments } from '../mapping/queue-arguments.ts'
+import { isStream, retentionOf } from '../mapping/stream-arguments.ts'
 import { sourceOf } from '../methods/bindings.ts'
 import type { FileHost } from './file.ts'
 import type { Host } from './host.ts'
 
 type FileQueue = FileHost['queues'][number]
 type Exchange = NonNullable<Definitions['exchanges']>[number]
+type Stream = Omit<NonNullable<Definitions['streams']>[number], 'stream' | 'boundTo'>
 
-/** The queues and exchanges of a cluster, and the bindings that the file adds. All by full names. */
+/** The queues, streams and exchanges of a cluster, and the bindings that the file adds. All by full names. */
 export class Topology {
   readonly queues = new Map<string, QueueSettings>()
+  readonly streams = new Map<string, Stream>()
+  /** The streams that the cluster does not have yet. */
+  readonly newStreams = new Set<string>()
   readonly exchanges = new Map<string, Omit<Exchange, 'exchange' | 'boundTo'>>()
-  /** The queues and exchanges to import, with their bindings. */
-  readonly imported = { queue: new Map<string, ExchangeSource[]>(), exchange: new Map<string, ExchangeSource[]>() }
+  /** The queues, streams and exchanges to import, with their bindings. */
+  readonly imported = {
+    queue: new Map<string, ExchangeSource[]>(),
+    stream: new Map<string, ExchangeSource[]>(),
+    exchange: new Map<string, ExchangeSource[]>(),
+  }
 
-  constructor({ queues = [], exchanges = [] }: Definitions) {
+  constructor({ queues = [], streams = [], exchanges = [] }: Definitions) {
+    for (const { stream, retention, amqp } of streams) this.streams.set(stream, { retention, ...(amqp && { amqp }) })
     for (const { queue, durable = true, settings } of queues) this.queues.set(queue, { durable, ...settings })
     for (const { exchange, boundTo: _, ...settings } of exchanges) this.exchanges.set(exchange, settings)
   }
@@ -88,13 +100,12 @@ export class Topology {
     const given = [queue.arguments['x-queue-type'], queue.type?.replace(/^rabbit_(.*)_queue$/, '$1')]
     const type =
       given.find((each) => each != null && each !== 'undefined') ?? (canBeDefault ? defaultQueueType : undefined)
-    if (type === 'stream') return 'streams are not supported'
     const { 'x-queue-type': _, ...others } = queue.arguments
     const declared = settingsOf(host, {
       ...queue,
       arguments: type === undefined ? others : { ...others, 'x-queue-type': type },
     })
-    const hasDefaultType = type === 'quorum' && defaultQueueType === 'quorum'
+    const hasDefaultType = (type === 'quorum' || type === 'stream') && type === defaultQueueType
     const settings = { ...declared, amqp: { ...declared.amqp, ...(hasDefaultType && { hasDefaultType }) } }
     const problems = Object.entries(settings).map(([name, value]) =>
       queueSettingProblem(name as QueueSettingName, value),
@@ -102,10 +113,22 @@ export class Topology {
     const problem = reservedProblem(queue.name) ?? queueNameProblem(full) ?? problems.find(Boolean)
     if (problem !== undefined) return problem
     for (const name of unknownArguments(others)) host.omit('queue', queue.name, `the argument '${name}' has no effect`)
+    if (isStream(settings.amqp) || this.streams.has(full)) return this.#addStream(full, settings.amqp)
     const existing = this.queues.get(full)
     if (existing === undefined) this.queues.set(full, settings)
     this.#bindingsOf('queue', full)
     return existing && !isDeepStrictEqual(existing.amqp, settings.amqp) ? DIFFERS : undefined
+  }
+
+  #addStream(name: string, amqp: AmqpDeclaration): string | undefined {
+    if (this.queues.has(name)) return DIFFERS
+    const existing = this.streams.get(name)
+    if (existing === undefined) {
+      this.streams.set(name, { retention: definedRetention(amqp), amqp })
+      this.newStreams.add(name)
+    }
+    this.#bindingsOf('stream', name)
+    return existing && !isDeepStrictEqual(existing.amqp, amqp) ? DIFFERS : undefined
   }
 
   #addBinding({ namespace }: Host, binding: FileHost['bindings'][number]): string | undefined {
@@ -119,22 +142,29 @@ export class Topology {
     const from = sourceOf(namespace, source, key, binding.arguments)
     const to = namespace.fullName(destination)
     if (!this.exchanges.has(from.exchange)) return `there is no exchange '${source}'`
-    if (!(type === 'queue' ? this.queues : this.exchanges).has(to)) return `there is no ${type} '${destination}'`
+    const kind = type === 'queue' && this.streams.has(to) ? 'stream' : type
+    if (!this[`${kind}s`].has(to)) return `there is no ${type} '${destination}'`
     if ((from.arguments?.length ?? 0) > limits.bindingArgumentCharsMax) return 'its arguments are too long'
     const problem =
       routingKeyProblem(from.key) ??
       conditionProblem(this.exchanges.get(from.exchange)!.kind, { ...binding, routing_key: key })
-    if (problem === undefined) this.#bindingsOf(type, to).push(from)
+    if (problem === undefined) this.#bindingsOf(kind, to).push(from)
     return problem
   }
 
-  #bindingsOf(type: 'queue' | 'exchange', name: string): ExchangeSource[] {
+  #bindingsOf(type: keyof Topology['imported'], name: string): ExchangeSource[] {
     if (!this.imported[type].has(name)) this.imported[type].set(name, [])
     return this.imported[type].get(name)!
   }
 }
 
 const DIFFERS = 'it exists already with other settings, and keeps them'
+
+/** The retention of a stream with these arguments, as definitions have it. */
+export function definedRetention(table: Table): Stream['retention'] {
+  const limits = retentionOf(table)
+  return Object.keys(limits).length === 0 ? 'forever' : limits
+}
 
 /** The settings that a declaration over AMQP gives the queue. Throws AmqpError. */
 export function settingsOf(host: Host, queue: Omit<FileQueue, 'vhost'>): QueueSettings {

@@ -10,6 +10,7 @@ import { isReplyAddress } from '../methods/reply-address.ts'
 import type { FileHost, RabbitFile } from './file.ts'
 import { Host, type Omission } from './host.ts'
 import { type Overrides, translatePolicies } from './policies.ts'
+import { applyStreamPolicies } from './stream-policies.ts'
 import { Topology } from './topology.ts'
 import { translateUsers } from './users.ts'
 
@@ -20,7 +21,8 @@ export type { Omission } from './host.ts'
 const CLUSTER_LABELS = ['cluster_name', 'cluster_tags', 'internal_cluster_id', 'imported_definition_hash_value']
 
 export interface Translation {
-  readonly definitions: Required<Pick<Definitions, 'virtualHosts' | 'exchanges' | 'queues' | 'settings' | 'users'>>
+  readonly definitions: Required<Pick<Definitions, 'virtualHosts' | 'exchanges' | 'queues' | 'settings' | 'users'>> &
+    Pick<Definitions, 'streams'>
   readonly omissions: readonly Omission[]
 }
 
@@ -37,6 +39,7 @@ export async function translate(file: RabbitFile, current: Definitions, keepsOpe
   const hosts = accepted.map((host) => new Host(host, prefixes, omissions))
   const topology = new Topology(current)
   for (const host of hosts) topology.add(host)
+  for (const host of hosts) applyStreamPolicies(host, topology)
   const taken = new Set(current.settings?.map(({ queues }) => queues))
   const overrides = hosts.map((host) => {
     const { namespace } = host
@@ -49,6 +52,9 @@ export async function translate(file: RabbitFile, current: Definitions, keepsOpe
   const queues = [...topology.imported.queue].map(([queue, boundTo]) => {
     const { durable = true, ...own }: QueueSettings = topology.queues.get(queue)!
     return { queue, durable, settings: { ...own, ...ownChanges.get(queue) } as ChangeableSettings, boundTo }
+  })
+  const streams = [...topology.imported.stream].map(([stream, boundTo]) => {
+    return { stream, ...topology.streams.get(stream)!, boundTo }
   })
   const exchanges = [...topology.imported.exchange].map(([exchange, boundTo]) => {
     return { exchange, ...topology.exchanges.get(exchange), boundTo }
@@ -65,7 +71,10 @@ export async function translate(file: RabbitFile, current: Definitions, keepsOpe
       omissions.push({ kind: 'global parameter', name, reason: 'it is not supported' })
   }
   for (const name of file.unknownSections) omissions.push({ kind: 'section', name, reason: 'it is not known' })
-  return { definitions: { virtualHosts, exchanges, queues, settings, users }, omissions }
+  return {
+    definitions: { virtualHosts, exchanges, queues, ...(streams.length > 0 && { streams }), settings, users },
+    omissions,
+  }
 }
 
 function isAccepted({ name, isListed }: FileHost, existing: readonly string[], omissions: Omission[]): boolean {

@@ -25,7 +25,7 @@ export function deliveredContent(host: Namespace, delivery: RawDelivery, withCou
 /** Returns the exchange and routing key of a message that was delivered from `queue`. */
 export function originOf(
   host: Namespace,
-  { row }: RawDelivery,
+  { row }: { readonly row: Pick<RawDelivery['row'], 'topic' | 'exchange'> },
   queue: string,
 ): { readonly exchange: string; readonly routingKey: string } {
   const { topic } = row

@@ -6,11 +6,13 @@
 import { isDeepStrictEqual } from 'node:util'
 import { limits } from '../../../../wire/limits.ts'
 import type { AmqpDeclaration, QueueSettings } from '../../../../wire/model/queue-settings.ts'
+import type { StreamBrief } from '../../../../wire/model/stream.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Methods, Table, Value } from '../codec/types.ts'
 import { inequivalent, named } from '../errors.ts'
 import { encodeKey, keyOfValue } from './routing-keys.ts'
+import { intervalOf, isStream, retentionOf } from './stream-arguments.ts'
 
 type QueueType = 'classic' | 'quorum' | 'stream'
 
@@ -21,6 +23,8 @@ interface Argument {
   readonly setting?: keyof QueueSettings
   /** The only queue type that accepts the argument. */
   readonly type?: QueueType
+  /** Streams accept the argument too. They accept no other one that lacks a `type`. */
+  readonly isForStreams?: true
   /** The argument is not compared with later declarations. */
   readonly isUncompared?: true
   /** The value is stored although it is not compared, because consumers need it. */
@@ -32,6 +36,9 @@ const PRIORITY_MAX = 255
 const ATTEMPTS_MAX = 10_000
 /** RabbitMQ 4 gives quorum queues this `x-delivery-limit`. */
 const USUAL_DELIVERY_LIMIT = 20
+/** RabbitMQ's limits for arguments of streams that have no effect here. */
+const SEGMENT_BYTES_MAX = 3_000_000_000
+const FILTER_BYTES = [16, 255] as const
 
 const knownArguments: Readonly<Record<string, Argument>> = {
   'x-expires': { setting: 'expiresMs', problem: (value) => (value === 0 ? '{value_zero,0}' : msProblem(value)) },
@@ -39,7 +46,7 @@ const knownArguments: Readonly<Record<string, Argument>> = {
   'x-dead-letter-exchange': { setting: 'deadLetter', problem: textProblem },
   'x-dead-letter-routing-key': { setting: 'deadLetter', problem: textProblem },
   'x-max-length': { setting: 'maxLength', problem: numberProblem },
-  'x-max-length-bytes': { setting: 'maxBytes', problem: numberProblem },
+  'x-max-length-bytes': { setting: 'maxBytes', problem: numberProblem, isForStreams: true },
   'x-max-priority': { setting: 'maxPriority', problem: priorityProblem },
   'x-overflow': {
     setting: 'overflow',
@@ -52,16 +59,18 @@ const knownArguments: Readonly<Record<string, Argument>> = {
   },
   'x-queue-type': {
     problem: oneOf(['classic', 'quorum', 'stream'], (value) => `"unsupported queue type '${value}'"`),
+    isForStreams: true,
   },
   'x-queue-mode': {
     problem: oneOf(['default', 'lazy'], (value) => `"unsupported queue mode '${value}'"`),
     type: 'classic',
   },
-  'x-consumer-timeout': { problem: numberProblem, isUncompared: true, isKept: true },
+  'x-consumer-timeout': { problem: numberProblem, isUncompared: true, isKept: true, isForStreams: true },
   'x-queue-version': { problem: numberProblem, type: 'classic', isUncompared: true },
   'x-queue-master-locator': { problem: textProblem, type: 'classic', isUncompared: true },
   'x-queue-leader-locator': {
     problem: oneOf(['client-local', 'balanced', 'random', 'least-leaders'], () => 'invalid_queue_locator_arg'),
+    isForStreams: true,
     isUncompared: true,
   },
   'x-dead-letter-strategy': {
@@ -72,10 +81,10 @@ const knownArguments: Readonly<Record<string, Argument>> = {
   'x-quorum-initial-group-size': { problem: numberProblem, type: 'quorum', isUncompared: true },
   'x-max-in-memory-length': { problem: numberProblem, type: 'quorum', isUncompared: true },
   'x-max-in-memory-bytes': { problem: numberProblem, type: 'quorum', isUncompared: true },
-  'x-max-age': { problem: textProblem, type: 'stream' },
-  'x-stream-max-segment-size-bytes': { problem: numberProblem, type: 'stream' },
-  'x-stream-filter-size-bytes': { problem: numberProblem, type: 'stream' },
-  'x-initial-cluster-size': { problem: numberProblem, type: 'stream' },
+  'x-max-age': { problem: ageProblem, type: 'stream' },
+  'x-stream-max-segment-size-bytes': { problem: between(0, SEGMENT_BYTES_MAX), type: 'stream' },
+  'x-stream-filter-size-bytes': { problem: between(...FILTER_BYTES), type: 'stream', isUncompared: true },
+  'x-initial-cluster-size': { problem: between(1, Number.MAX_SAFE_INTEGER), type: 'stream' },
 }
 
 const overflows = {
@@ -91,15 +100,16 @@ export function unknownArguments(table: Table): string[] {
   return Object.keys(table).filter((name) => !Object.hasOwn(knownArguments, name))
 }
 
-/** Throws AmqpError 406 if an argument has a bad value or is for queues of another type. */
+/**
+ * Throws AmqpError 406 if an argument has a bad value or is for queues of another type. For a stream, only `amqp` of the
+ * result counts.
+ */
 export function readDeclaration(host: Namespace, queue: string, method: Methods['queue.declare']): QueueSettings {
   const { durable, autoDelete, exclusive } = method
   const declared = readArguments(host, queue, method.arguments)
   const type = method.arguments['x-queue-type']
-  if (type === 'stream')
-    throw new AmqpError(406, `cannot declare ${named(host, 'queue', queue)}: there are no streams here`)
-  const problem = durable ? (exclusive ? 'exclusive-owner' : autoDelete ? 'auto-delete' : undefined) : 'non-durable'
-  if (type === 'quorum' && problem !== undefined) {
+  const problem = autoDelete ? 'auto-delete' : exclusive ? 'exclusive-owner' : durable ? undefined : 'non-durable'
+  if ((type === 'quorum' || type === 'stream') && problem !== undefined) {
     throw new AmqpError(406, `invalid property '${problem}' for ${named(host, 'queue', queue)}`)
   }
   const amqp = { durable: durable && !exclusive, autoDelete, ...declared }
@@ -125,7 +135,7 @@ function readArguments(host: Namespace, queue: string, table: Table): AmqpDeclar
     // `classic` is the default type.
     const isUsual = name === 'x-queue-type' && value === 'classic'
     const isKept = argument.isKept ?? !argument.isUncompared
-    if (isKept && !isUsual) declared[name] = typeof value === 'bigint' ? Number(value) : (value as string)
+    if (isKept && !isUsual) declared[name] = typeof value === 'bigint' ? safeNumber(value) : (value as string)
   }
   if (declared['x-dead-letter-routing-key'] !== undefined && declared['x-dead-letter-exchange'] === undefined) {
     throw invalid(host, queue, 'x-dead-letter-routing-key', 'routing_key_but_no_dlx_defined')
@@ -133,9 +143,15 @@ function readArguments(host: Namespace, queue: string, table: Table): AmqpDeclar
   return declared
 }
 
+/** The cluster stores no larger numbers, and no limit is ever reached there. */
+function safeNumber(value: bigint): number {
+  return Math.min(Number(value), Number.MAX_SAFE_INTEGER)
+}
+
 /** A queue without a type takes the arguments of classic and of quorum queues. */
 function isFor(argument: Argument, type: Value | undefined): boolean {
-  if (argument.type === undefined || argument.type === type) return true
+  if (argument.type === undefined) return type !== 'stream' || argument.isForStreams === true
+  if (argument.type === type) return true
   return type === undefined && argument.type !== 'stream'
 }
 
@@ -221,11 +237,32 @@ export function checkEquivalence(
  * Settings without an argument are not compared.
  */
 export function checkCompatible(host: Namespace, queue: string, current: QueueSettings, wanted: QueueSettings): void {
+  if (isStream(wanted.amqp)) throw inequivalent('x-queue-type', named(host, 'queue', queue), "'stream'", "'classic'")
   for (const [name, value] of Object.entries(wanted.amqp ?? {})) {
     const setting = knownArguments[name]?.setting
     if (setting === undefined) continue
     const [is, requested] = [JSON.stringify(current[setting]), JSON.stringify(wanted[setting])]
     if (is !== requested) throw inequivalent(name, named(host, 'queue', queue), shown(value), is ?? 'none')
+  }
+}
+
+/**
+ * Throws AmqpError 406 if the declaration differs from that of the stream. If an SDK client has created the stream, only
+ * the type, the flags and the given limits are compared.
+ */
+export function checkStream(host: Namespace, queue: string, stream: StreamBrief, wanted: QueueSettings): void {
+  if (stream.amqp !== undefined) return checkEquivalence(host, queue, { amqp: stream.amqp }, wanted)
+  const amqp = { ...wanted.amqp, durable: true, autoDelete: false, 'x-queue-type': 'stream' }
+  checkEquivalence(host, queue, { amqp }, wanted)
+  const requested = retentionOf(amqp)
+  for (const [name, limit] of [
+    ['x-max-age', 'ageMs'],
+    ['x-max-length-bytes', 'bytes'],
+  ] as const) {
+    const is = stream.retention[limit]
+    if (requested[limit] === undefined || requested[limit] === is) continue
+    const current = is === undefined ? 'none' : `${limit}: ${is}`
+    throw inequivalent(name, named(host, 'queue', queue), shown(wanted.amqp![name]), current)
   }
 }
 
@@ -254,6 +291,17 @@ function msProblem(value: Value): string | undefined {
 
 function priorityProblem(value: Value): string | undefined {
   return numberProblem(value) ?? (Number(value) > PRIORITY_MAX ? `{max_value_exceeded,${value}}` : undefined)
+}
+
+function between(least: number, most: number): Argument['problem'] {
+  return (value) => {
+    const isWithin = () => Number(value) >= least && Number(value) <= most
+    return numberProblem(value) ?? (isWithin() ? undefined : `it must be from ${least} to ${most}`)
+  }
+}
+
+function ageProblem(value: Value): string | undefined {
+  return textProblem(value) ?? (intervalOf(value) === undefined ? 'invalid_max_age' : undefined)
 }
 
 function textProblem(value: Value): string | undefined {

@@ -11,21 +11,28 @@ import type { MeshError } from '../../../../wire/errors.ts'
 import { SettleOutcome } from '../../../../wire/frames/settle.ts'
 import { limits } from '../../../../wire/limits.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
+import type { StreamBrief } from '../../../../wire/model/stream.ts'
 import { VIRTUAL_HOSTS_VERSION } from '../../../../wire/model/virtual-host.ts'
 import type { Replica } from '../../shared/adapter.ts'
 import type { ChannelContext } from '../channel-context.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
-import { named, ofQueue } from '../errors.ts'
+import { hasCode, named, notForStreams, notFound, ofQueue } from '../errors.ts'
 import { ackTimeoutOf, priorityIn } from '../mapping/consumer-arguments.ts'
 import { deliveredContent, hasDeliveryCount, originOf } from '../mapping/delivery.ts'
 import { generatedName } from '../mapping/generated-name.ts'
+import { readStreamConsumer } from '../mapping/stream-arguments.ts'
 import { AckTimeouts } from './ack-timeouts.ts'
 import { REPLY_TO, type ReplyAddress } from './reply-address.ts'
+import { StreamConsumer, type StreamDelivery } from './stream-consumer.ts'
+import { StreamReader, streamBehind } from './stream-reader.ts'
 import { Unacknowledged } from './unacknowledged.ts'
 
 /** How a client settles a delivery. `requeue` returns the message to its position in the queue. */
 export type AmqpSettlement = 'ack' | 'reject' | 'requeue'
+
+/** A delivery from a queue or from a stream. */
+export type OpenDelivery = RawDelivery | StreamDelivery
 
 const settlements: Readonly<Record<AmqpSettlement, Settlement>> = {
   ack: accepted,
@@ -49,14 +56,15 @@ interface DeliverySettings {
 }
 
 export class Consumers {
-  readonly unacknowledged = new Unacknowledged<RawDelivery>()
+  readonly unacknowledged = new Unacknowledged<OpenDelivery>()
   readonly #context: ChannelContext
   readonly #raw: RawClient
   readonly #replica: Replica
   readonly #number: number
   readonly #replies: ReplyAddress
   readonly #consumers = new Map<string, RawConsumer>()
-  readonly #ackTimeouts: AckTimeouts<RawDelivery>
+  readonly #streamConsumers = new Map<string, StreamConsumer>()
+  readonly #ackTimeouts: AckTimeouts<OpenDelivery>
   /** The prefetch for new consumers; 0: no limit. */
   #prefetch = 0
   #lastTag = 0
@@ -87,13 +95,15 @@ export class Consumers {
   /** `queue` is the resolved name, since the method may leave it empty. */
   async consume(queue: string, method: Methods['basic.consume']): Promise<Method> {
     const consumerTag = method.consumerTag === '' ? generatedName('amq.ctag') : method.consumerTag
-    if (this.#consumers.has(consumerTag)) throw new AmqpError(530, `attempt to reuse consumer tag '${consumerTag}'`)
+    if (this.#consumers.has(consumerTag) || this.#streamConsumers.has(consumerTag))
+      throw new AmqpError(530, `attempt to reuse consumer tag '${consumerTag}'`)
     const { noAck } = method
     const source = queue === REPLY_TO ? await this.#openReplies(noAck) : queue
     const most = this.#replica.version < VIRTUAL_HOSTS_VERSION ? limits.prefetchMax : limits.consumerPrefetchMax
     const prefetch = noAck ? NO_ACK_PREFETCH : Math.min(this.#prefetch || most, most)
     const name = this.#context.host.fullName(source)
     const settings = this.#replica.queueBrief(name) ?? (await this.#awaitQueue(source))
+    if ('retention' in settings) return await this.#consumeStream(source, settings, consumerTag, method)
     const { priority, ackTimeoutMs } = await this.#readOptions(source, settings, method)
     const deliverySettings = { consumerTag, noAck, queue: name, withCount: hasDeliveryCount(settings), ackTimeoutMs }
     const callbacks = {
@@ -118,6 +128,8 @@ export class Consumers {
 
   /** The consumer's deliveries stay unacknowledged. An unknown consumer tag is not an error. */
   async cancel({ consumerTag }: Methods['basic.cancel']): Promise<Method> {
+    this.#streamConsumers.get(consumerTag)?.close()
+    this.#streamConsumers.delete(consumerTag)
     const consumer = this.#consumers.get(consumerTag)
     await consumer?.cancel()
     this.#consumers.delete(consumerTag)
@@ -128,6 +140,7 @@ export class Consumers {
   async get(queue: string, { noAck }: Methods['basic.get']): Promise<Method | undefined> {
     const name = this.#context.host.fullName(queue)
     const delivery = await this.#raw.receive(name).catch((error: unknown) => {
+      if (streamBehind(this.#replica, name, error)) throw notForStreams(this.#context.host, 'basic.get', queue)
       throw ofQueue(this.#context.host, error, queue)
     })
     if (delivery === undefined) return { name: 'basic.get-empty' }
@@ -140,7 +153,7 @@ export class Consumers {
     return undefined
   }
 
-  settle(delivery: RawDelivery, settlement: AmqpSettlement): void {
+  settle(delivery: OpenDelivery, settlement: AmqpSettlement): void {
     delivery.end(settlements[settlement])
   }
 
@@ -148,6 +161,8 @@ export class Consumers {
   async close(): Promise<void> {
     this.#ackTimeouts.stop()
     this.#replies.close()
+    for (const consumer of this.#streamConsumers.values()) consumer.close()
+    this.#streamConsumers.clear()
     const consumers = [...this.#consumers.values()]
     this.#consumers.clear()
     await Promise.all(consumers.map((consumer) => consumer.close()))
@@ -158,13 +173,53 @@ export class Consumers {
     if (this.#isLimited) await this.#limitChannel(0).catch(() => {})
   }
 
-  /** The queue may have just been declared through another node. Throws AmqpError if it does not exist. */
-  async #awaitQueue(queue: string): Promise<QueueSettings> {
+  async #consumeStream(
+    queue: string,
+    stream: StreamBrief,
+    consumerTag: string,
+    { noAck, arguments: table }: Methods['basic.consume'],
+  ): Promise<Method> {
+    const { host } = this.#context
+    const what = named(host, 'queue', queue)
+    const given = readStreamConsumer(what, table, Date.now())
+    const ackTimeoutMs = ackTimeoutOf(stream, table)
+    if (this.#prefetch === 0) throw new AmqpError(406, `consumer prefetch count is not set for stream ${what}`)
+    if (noAck) throw notForStreams(host, 'automatic acknowledgement', queue)
+    if (this.#isLimited) throw notForStreams(host, 'global qos', queue)
+    const reader = new StreamReader(this.#raw, stream.name, what)
+    const consumer = new StreamConsumer(this.#context, reader, given, this.#prefetch, {
+      deliver: (message, content, delivery) => {
+        const fields = { consumerTag, deliveryTag: ++this.#lastTag, redelivered: false }
+        this.#track(fields.deliveryTag, delivery, ackTimeoutMs)
+        this.#context.send({ name: 'basic.deliver', ...fields, ...originOf(host, message, stream.name) }, content)
+      },
+      cancelled: () => {
+        this.#streamConsumers.delete(consumerTag)
+        if (this.#context.supportsCancelNotify) this.#context.send({ name: 'basic.cancel', consumerTag, noWait: true })
+      },
+    })
+    await consumer.begin().catch((error: unknown) => {
+      // The stream was deleted meanwhile, and perhaps created again.
+      throw hasCode(error, 'NotFound') || hasCode(error, 'Precondition') ? notFound(host, 'queue', queue) : error
+    })
+    this.#streamConsumers.set(consumerTag, consumer)
+    return { name: 'basic.consume-ok', consumerTag }
+  }
+
+  /**
+   * The queue or stream may have just been declared through another node. Throws AmqpError if it does not exist. The
+   * replica then also has all earlier publishes of the connection, which the start of a stream's consumer needs.
+   */
+  async #awaitQueue(queue: string): Promise<QueueSettings | StreamBrief> {
     const { host } = this.#context
     const name = host.fullName(queue)
-    await this.#raw.command({ type: 'countQueue', queue: name }).catch((error: unknown) => {
-      throw ofQueue(host, error, queue)
-    })
+    try {
+      await this.#raw.command({ type: 'countQueue', queue: name })
+    } catch (error) {
+      const stream = streamBehind(this.#replica, name, error)
+      if (stream === undefined) throw ofQueue(host, error, queue)
+      return stream
+    }
     return this.#replica.queueBrief(name) ?? {}
   }
 
@@ -210,13 +265,16 @@ export class Consumers {
     ackTimeoutMs: number,
   ): { readonly deliveryTag: number; readonly redelivered: boolean } {
     const deliveryTag = ++this.#lastTag
-    if (!noAck) {
-      this.unacknowledged.add(deliveryTag, delivery)
-      if (ackTimeoutMs !== Number.POSITIVE_INFINITY) this.#ackTimeouts.begin(delivery, ackTimeoutMs)
-    } else if (!this.#context.isCongested) delivery.end(accepted)
+    if (!noAck) this.#track(deliveryTag, delivery, ackTimeoutMs)
+    else if (!this.#context.isCongested) delivery.end(accepted)
     // The delayed acknowledgement keeps the prefetch full until the client has caught up.
     else this.#context.onDrain(() => delivery.end(accepted))
     return { deliveryTag, redelivered: delivery.attempt > 1 }
+  }
+
+  #track(deliveryTag: number, delivery: OpenDelivery, ackTimeoutMs: number): void {
+    this.unacknowledged.add(deliveryTag, delivery)
+    if (ackTimeoutMs !== Number.POSITIVE_INFINITY) this.#ackTimeouts.begin(delivery, ackTimeoutMs)
   }
 
   /** Closes the channel, which requeues its messages. */

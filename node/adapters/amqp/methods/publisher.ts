@@ -8,6 +8,8 @@ import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
 import type { MessageAttributes } from '../../../../wire/message/attributes.ts'
 import { headersText } from '../../../../wire/message/header-text.ts'
 import { exchangeDestination, queueDestination } from '../../../../wire/model/destination.ts'
+import { streamNameProblem } from '../../../../wire/model/names.ts'
+import { STREAMS_VERSION } from '../../../../wire/model/stream.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import type { Replica } from '../../shared/adapter.ts'
 import type { ChannelContext } from '../channel-context.ts'
@@ -186,6 +188,10 @@ export class Publisher {
         this.#learn(exchange, true)
         return await this.#store(publication, true)
       }
+      // A stream has replaced the queue that the replica knew.
+      if (exchange === '' && hasCode(error, 'NotFound') && this.#isStream(method.routingKey)) {
+        return await this.#store(publication, withHeaders)
+      }
       // On the default exchange of `/`, the key names no queue or is not a valid queue name, such as the empty key.
       const isNoQueue =
         exchange === '' &&
@@ -207,10 +213,23 @@ export class Publisher {
     const { host } = this.#context
     const { method, keys } = publication
     if (method.exchange === '' && host.prefix === undefined) {
-      return keys.length === 1 ? queueDestination(host.fullName(keys[0]!)) : queuesDestination(host, keys)
+      const name = keys.length === 1 ? host.fullName(keys[0]!) : undefined
+      return name === undefined || this.#mayBeStream(name) ? queuesDestination(host, keys) : queueDestination(name)
     }
     const headers = withHeaders ? headersText(this.#routedHeaders(publication)) : undefined
     return exchangeDestination({ exchange: host.fullExchange(method.exchange), keys: keys.map(encodeKey), headers })
+  }
+
+  /** A message to a queue by name reaches no stream. The replica may not have a stream that was just declared. */
+  #mayBeStream(name: string): boolean {
+    if (this.#replica.kindOf(name) === 'queue') return false
+    return this.#replica.version >= STREAMS_VERSION && streamNameProblem(name) === undefined
+  }
+
+  /** Whether this is a stream of `/`. */
+  #isStream(queue: string): boolean {
+    const { host } = this.#context
+    return host.prefix === undefined && this.#replica.kindOf(host.fullName(queue)) === 'stream'
   }
 
   /** The headers of the message, and those of its properties that an exchange hashes. */
@@ -263,7 +282,7 @@ export function detached(publication: Publication): Publication {
   return { ...publication, bytes, content, forwarded, headers }
 }
 
-/** The destination for the queues of `/` that have these local names. */
+/** The destination for the queues and streams of `/` that have these local names. */
 function queuesDestination(host: Namespace, names: readonly string[]): string {
   return exchangeDestination({ exchange: '', keys: names.map((name) => host.fullName(name)) })
 }

@@ -1,18 +1,20 @@
-/** The AMQP methods that declare, bind, purge and delete queues. */
+/** The AMQP methods that declare, bind, purge and delete queues. A queue of the type `stream` is a stream. */
 
 import type { RawClient } from '../../../../client/raw/index.ts'
-import type { ControlCommand } from '../../../../wire/frames/control.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
+import { STREAMS_VERSION, type StreamBrief } from '../../../../wire/model/stream.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import type { Replica } from '../../shared/adapter.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
-import { hasCode, locked, named, notFound, ofQueue, reserved } from '../errors.ts'
+import { hasCode, locked, named, notForStreams, notFound, ofQueue, reserved } from '../errors.ts'
 import { generatedName } from '../mapping/generated-name.ts'
-import { checkCompatible, checkEquivalence, readDeclaration } from '../mapping/queue-arguments.ts'
+import { checkCompatible, checkEquivalence, checkStream, readDeclaration } from '../mapping/queue-arguments.ts'
+import { isStream, retentionOf } from '../mapping/stream-arguments.ts'
 import type { UnknownArguments } from '../mapping/unknown-arguments.ts'
 import { checkNotDefault, sourceOf } from './bindings.ts'
 import { isReplyAddress, REPLY_TO } from './reply-address.ts'
+import { streamBehind } from './stream-reader.ts'
 
 /** The ready messages and the consumers of a queue. */
 interface Counts {
@@ -85,10 +87,14 @@ export class Queues {
 
   async purge({ queue: name }: Methods['queue.purge']): Promise<Method> {
     const queue = this.resolve(name)
-    const purged = (await this.#on(queue, { type: 'purgeQueue', queue: this.#host.fullName(queue) })) as {
-      ready: number
-    }
-    return { name: 'queue.purge-ok', messageCount: purged.ready }
+    const purged = await this.#raw
+      .command({ type: 'purgeQueue', queue: this.#host.fullName(queue) })
+      .catch((error: unknown) => {
+        throw this.#streamOf(queue, error)
+          ? notForStreams(this.#host, 'queue.purge', queue)
+          : ofQueue(this.#host, error, queue)
+      })
+    return { name: 'queue.purge-ok', messageCount: purged.ready as number }
   }
 
   async delete({ queue: name, ifUnused, ifEmpty }: Methods['queue.delete']): Promise<Method> {
@@ -102,6 +108,7 @@ export class Queues {
     const [counted, deleted] = await Promise.allSettled([counting, deleting])
     if (counted.status === 'rejected') throw counted.reason
     const { ready, consumers } = counted.value ?? none
+    if (deleted.status === 'rejected' && this.#streamOf(queue, deleted.reason)) await this.#deleteStream(queue, ifEmpty)
     if (deleted.status === 'rejected' && !hasCode(deleted.reason, 'NotFound')) {
       if (!hasCode(deleted.reason, 'Precondition')) throw deleted.reason
       if (ifUnused && consumers > 0) throw new AmqpError(406, `${named(this.#host, 'queue', queue)} in use`)
@@ -111,6 +118,17 @@ export class Queues {
     return { name: 'queue.delete-ok', messageCount: ready }
   }
 
+  /** The cluster does not know the consumers of a stream, so it cannot check `if-unused`. Nor does RabbitMQ. */
+  async #deleteStream(queue: string, ifEmpty: boolean): Promise<void> {
+    await this.#raw
+      .command({ type: 'deleteStream', stream: this.#host.fullName(queue), ifEmpty })
+      .catch((error: unknown) => {
+        throw hasCode(error, 'Precondition')
+          ? new AmqpError(406, `${named(this.#host, 'queue', queue)} not empty`)
+          : error
+      })
+  }
+
   /**
    * Creates the queue, or checks that the existing one matches. `given` is the client's name for it, possibly empty.
    */
@@ -118,6 +136,7 @@ export class Queues {
     if (given.startsWith('amq.')) throw reserved('queue', given)
     const settings = readDeclaration(this.#host, queue, method)
     this.#unknown.log(this.#host.fullName(queue), method.arguments)
+    if (isStream(settings.amqp)) return await this.#makeStream(queue, given, settings)
     const command = { type: 'configureQueue', queue: this.#host.fullName(queue), settings, mustMatch: true } as const
     await this.#raw.command(command).catch(async (error: unknown) => {
       if (!hasCode(error, 'Precondition')) throw error
@@ -125,10 +144,29 @@ export class Queues {
     })
   }
 
-  /** The queue's settings differ from `wanted`. Throws AmqpError unless the difference is invisible to AMQP clients. */
+  async #makeStream(queue: string, given: string, settings: QueueSettings): Promise<void> {
+    if (given === '') throw new AmqpError(406, 'cannot declare a server-named queue of type stream')
+    if (this.#replica.version < STREAMS_VERSION) {
+      throw new AmqpError(406, "the queue type 'stream' needs a cluster whose nodes all run 0.3.0 or later")
+    }
+    const amqp = settings.amqp!
+    const stream = this.#host.fullName(queue)
+    await this.#raw
+      .command({ type: 'declareStream', stream, retention: retentionOf(amqp), amqp, ifAbsent: true })
+      .catch((error: unknown) => {
+        // A queue has the name.
+        if (!hasCode(error, 'Precondition')) throw error
+      })
+    await this.#compare(queue, settings)
+  }
+
+  /** Throws AmqpError if the queue or stream differs from `wanted` in a way that AMQP clients can see. */
   async #compare(queue: string, wanted: QueueSettings): Promise<void> {
     // Rejects if the queue belongs to another connection.
     await this.#counts(queue)
+    const stream = this.#replica.streamBrief(this.#host.fullName(queue))
+    if (stream !== undefined && wanted.exclusive) throw locked(this.#host, queue)
+    if (stream !== undefined) return checkStream(this.#host, queue, stream, wanted)
     const current = this.#replica.queueBrief(this.#host.fullName(queue))
     if (current === undefined) throw notFound(this.#host, 'queue', queue)
     if (current.exclusive !== wanted.exclusive) throw locked(this.#host, queue)
@@ -151,14 +189,17 @@ export class Queues {
   }
 
   async #count(queue: string): Promise<Counts> {
-    return (await this.#on(queue, { type: 'countQueue', queue: this.#host.fullName(queue) })) as unknown as Counts
+    try {
+      return (await this.#raw.command({ type: 'countQueue', queue: this.#host.fullName(queue) })) as unknown as Counts
+    } catch (error) {
+      const stream = this.#streamOf(queue, error)
+      if (stream === undefined) throw ofQueue(this.#host, error, queue)
+      return { ready: stream.messages, consumers: 0 }
+    }
   }
 
-  /** Sends a command on a queue that must exist. */
-  async #on(queue: string, command: ControlCommand): Promise<unknown> {
-    return await this.#raw.command(command).catch((error: unknown) => {
-      throw ofQueue(this.#host, error, queue)
-    })
+  #streamOf(queue: string, error: unknown): StreamBrief | undefined {
+    return streamBehind(this.#replica, this.#host.fullName(queue), error)
   }
 
   /** A binding that names neither a queue nor a key has the name of the last queue as its key. */

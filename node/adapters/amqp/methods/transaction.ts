@@ -2,13 +2,13 @@
  * A channel in transaction mode. Its publishes and acknowledgements are buffered until the commit, and then applied
  * atomically as one transaction of the cluster.
  */
-import type { RawDelivery } from '../../../../client/raw/index.ts'
 import { acksSize } from '../../../../wire/frames/transaction-acks.ts'
 import { limits } from '../../../../wire/limits.ts'
 import type { MemoryBudget } from '../../shared/memory-budget.ts'
 import { AmqpError } from '../codec/errors.ts'
-import type { AmqpSettlement, Consumers } from './consumers.ts'
+import type { AmqpSettlement, Consumers, OpenDelivery } from './consumers.ts'
 import { detached, type Publication, type Publisher } from './publisher.ts'
+import { StreamDelivery } from './stream-consumer.ts'
 import type { Tagged } from './unacknowledged.ts'
 
 /** The estimated memory of a buffered publish in addition to its message, bytes. */
@@ -19,7 +19,7 @@ export class Transaction {
   readonly #consumers: Consumers
   readonly #budget: MemoryBudget
   #published: Publication[] = []
-  #settled: { readonly taken: Tagged<RawDelivery>; readonly settlement: AmqpSettlement }[] = []
+  #settled: { readonly taken: Tagged<OpenDelivery>; readonly settlement: AmqpSettlement }[] = []
   #messageBytes = 0
   #acks = 0
 
@@ -47,7 +47,7 @@ export class Transaction {
   }
 
   /** Throws AmqpError 406 if the acknowledgements exceed the size limit. `rollBack` then returns the deliveries. */
-  settle(deliveries: readonly Tagged<RawDelivery>[], settlement: AmqpSettlement): void {
+  settle(deliveries: readonly Tagged<OpenDelivery>[], settlement: AmqpSettlement): void {
     for (const taken of deliveries) this.#settled.push({ taken, settlement })
     if (settlement === 'ack') this.#acks += deliveries.length
     this.#checkSize(0)
@@ -60,9 +60,14 @@ export class Transaction {
     const acknowledged = settled
       .filter(({ settlement }) => settlement === 'ack')
       .map(({ taken: [, delivery] }) => delivery)
-    const open = acknowledged.filter(({ isOpen }) => isOpen)
+    const open = acknowledged.flatMap((each) => (each instanceof StreamDelivery || !each.isOpen ? [] : [each]))
     await this.#publisher.sendAll(published, open).finally(() => this.#budget.add(-charged))
-    for (const { taken, settlement } of settled) if (settlement !== 'ack') this.#consumers.settle(taken[1], settlement)
+    for (const {
+      taken: [, delivery],
+      settlement,
+    } of settled) {
+      if (settlement !== 'ack' || delivery instanceof StreamDelivery) this.#consumers.settle(delivery, settlement)
+    }
   }
 
   /** Discards the messages. The deliveries are unacknowledged again, and the client may settle them anew. */

@@ -60,7 +60,11 @@ describe('the file', () => {
     const { queues, exchanges, listed } = await translated(
       {
         exchanges: [{ name: 'random', type: 'x-random' }, { name: 'amq.direct' }, { name: 'old', type: 'topic' }],
-        queues: [{ name: 'a', arguments: [] }, { name: 'log', type: 'stream' }, queue('bad', { 'x-expires': '5' })],
+        queues: [
+          { name: 'a', arguments: [] },
+          { name: 'log', type: 'stream', durable: false },
+          queue('bad', { 'x-expires': '5' }),
+        ],
         bindings: [binding('random', 'a'), binding('amq.direct', 'log'), binding('old', 'a')],
         parameters: [{ name: 'copy', component: 'shovel', value: {} }],
       },
@@ -299,5 +303,66 @@ describe('permissions', () => {
     expect(result.listed).toMatch(
       /^user ann: .*not a salted sha256 hash.*\nuser guest: .*\nuser ops: it exists already/,
     )
+  })
+})
+
+describe('streams', () => {
+  const stream = (name: string, table: Json = {}) => queue(name, { 'x-queue-type': 'stream', ...table })
+  const HOUR_MS = 3_600_000
+
+  it('keep their arguments and bindings, and may be the default type', async () => {
+    const { streams, queues } = await translated({
+      vhosts: [{ name: '/' }, { name: 'shop', default_queue_type: 'stream' }],
+      queues: [
+        { ...stream('a', { 'x-max-age': '1h' }), vhost: '/' },
+        { name: 'b', vhost: 'shop' },
+      ],
+      bindings: [{ vhost: '/', source: 'amq.direct', destination: 'a', destination_type: 'queue', routing_key: 'k' }],
+    })
+    expect(queues).toEqual([])
+    expect(streams).toMatchObject([
+      {
+        stream: 'a',
+        retention: { ageMs: HOUR_MS },
+        amqp: { 'x-max-age': '1h' },
+        boundTo: [{ exchange: 'amq.direct', key: 'k' }],
+      },
+      { stream: 'shop.b', retention: 'forever', amqp: { hasDefaultType: true } },
+    ])
+  })
+
+  it('get the retention of their policies', async () => {
+    const { streams, listed } = await translated(
+      {
+        queues: [stream('a', { 'x-max-age': '1h', 'x-max-length-bytes': 5 }), stream('b'), stream('c'), stream('d')],
+        policies: [
+          policy('long', '^[ab]', { 'max-age': '2h', 'max-length-bytes': 900 }, 2, 'streams'),
+          policy('beaten', '^[ac]', { 'max-age': '1s' }, 1, 'all'),
+          policy('tied', '^c', { 'max-age': '2s' }, 1),
+          policy('other type', '.*', { 'max-length-bytes': 1 }, 3, 'classic_queues'),
+        ],
+        parameters: [operatorPolicy('cap', '^b', { 'max-length-bytes': 700 })],
+      },
+      {},
+      '/',
+    )
+    expect(streams!.map(({ retention }) => retention)).toEqual([
+      { ageMs: 2 * HOUR_MS, bytes: 900 },
+      { ageMs: 2 * HOUR_MS, bytes: 700 },
+      'forever',
+      'forever',
+    ])
+    expect(listed).toContain("queue c: it gets the retention of neither 'beaten' nor 'tied'")
+  })
+
+  it('and queues that exist stay as they are', async () => {
+    const current = {
+      queues: [{ queue: 'a' }],
+      streams: ['b', 'c'].map((name) => ({ stream: name, retention: { count: 1 } })),
+    }
+    const file = { queues: [stream('a'), queue('b'), stream('c')], policies: [policy('p', '.*', { 'max-age': '1h' })] }
+    const { streams, queues, listed } = await translated(file, current, '/')
+    expect([queues, streams]).toMatchObject([[], current.streams])
+    expect(listed.match(/^queue .(?=: it exists already)/gm)).toEqual(['queue a', 'queue b', 'queue c'])
   })
 })

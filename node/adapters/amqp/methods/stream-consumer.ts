@@ -1,0 +1,174 @@
+/**
+ * A consumer of a stream. The cluster does not know it: it reads like any reader, and its prefetch and its
+ * acknowledgements only control how fast this node sends the messages. It buffers one page at most.
+ */
+import type { Client } from '../../../../client/index.ts'
+import { MeshError } from '../../../../wire/errors.ts'
+import type { ChannelContext } from '../channel-context.ts'
+import { AmqpError } from '../codec/errors.ts'
+import { editHeaders } from '../codec/properties.ts'
+import type { Content } from '../codec/types.ts'
+import { asAmqpError } from '../errors.ts'
+import { contentOf } from '../mapping/message.ts'
+import type { StreamConsumerArguments } from '../mapping/stream-arguments.ts'
+import type { StreamMessage, StreamReader } from './stream-reader.ts'
+
+/** Each has a page in memory and a pending query, and a session may have only 1,024 of those. */
+export const STREAM_CONSUMERS_PER_CONNECTION_MAX = 256
+/** How often a consumer that cannot take messages checks that its stream is still there. */
+const CHECK_MS = 1_000
+/** The pause before a query is repeated. */
+const RETRY_MS = 250
+
+/** The consumers of each connection, which has one client. */
+const consumersOf = new WeakMap<Client, Set<StreamConsumer>>()
+
+/** An unacknowledged delivery from a stream. Settling it in any way returns its credit, and changes nothing else. */
+export class StreamDelivery {
+  readonly end: () => void
+
+  constructor(end: () => void) {
+    this.end = end
+  }
+}
+
+export interface StreamConsumerCallbacks {
+  deliver(message: StreamMessage, content: Content, delivery: StreamDelivery): void
+  /** The stream was deleted, or the user may no longer read it. The consumer has ended. */
+  cancelled(): void
+}
+
+export class StreamConsumer {
+  readonly #context: ChannelContext
+  readonly #reader: StreamReader
+  readonly #arguments: StreamConsumerArguments
+  readonly #callbacks: StreamConsumerCallbacks
+  /** How many more deliveries may be unacknowledged. */
+  #credit: number
+  #page: readonly StreamMessage[] = []
+  #taken = 0
+  #isOver = false
+  #awaitsDrain = false
+  /** Ends the current pause of `#run`. */
+  #wake = () => {}
+
+  constructor(
+    context: ChannelContext,
+    reader: StreamReader,
+    given: StreamConsumerArguments,
+    prefetch: number,
+    callbacks: StreamConsumerCallbacks,
+  ) {
+    this.#context = context
+    this.#reader = reader
+    this.#arguments = given
+    this.#credit = prefetch
+    this.#callbacks = callbacks
+  }
+
+  /** Resolves when the start is fixed. Deliveries begin in a later turn, so after the caller's reply. */
+  async begin(): Promise<void> {
+    const { client, clock } = this.#context
+    const others = consumersOf.get(client) ?? new Set()
+    if (others.size >= STREAM_CONSUMERS_PER_CONNECTION_MAX) {
+      throw new AmqpError(406, `the connection has ${STREAM_CONSUMERS_PER_CONNECTION_MAX} consumers of streams already`)
+    }
+    consumersOf.set(client, others.add(this))
+    try {
+      this.#page = await this.#reader.open(this.#arguments.start)
+    } catch (error) {
+      this.close()
+      throw error
+    }
+    clock.defer(() => void this.#run().catch((error: unknown) => this.#failed(error)))
+  }
+
+  /** Its deliveries can still be settled. */
+  close(): void {
+    this.#isOver = true
+    this.#page = []
+    consumersOf.get(this.#context.client)?.delete(this)
+    this.#wake()
+  }
+
+  async #run(): Promise<void> {
+    const { clock } = this.#context
+    let checkAtMs = clock.now() + CHECK_MS
+    while (!this.#isOver) {
+      this.#deliverSome()
+      try {
+        if (this.#taken >= this.#page.length) await this.#read()
+        else if (clock.now() < checkAtMs) {
+          await this.#pause(checkAtMs - clock.now())
+          continue
+        } else await this.#reader.check()
+        checkAtMs = clock.now() + CHECK_MS
+      } catch (error) {
+        if (this.#isOver || !(error instanceof MeshError && error.retryable)) throw error
+        await this.#pause(RETRY_MS)
+      }
+    }
+  }
+
+  async #read(): Promise<void> {
+    this.#page = []
+    this.#taken = 0
+    const page = await this.#reader.next()
+    if (!this.#isOver) this.#page = page
+  }
+
+  /** Delivers buffered messages while the client has credit and keeps up. */
+  #deliverSome(): void {
+    const context = this.#context
+    const { filter } = this.#arguments
+    while (this.#credit > 0 && this.#taken < this.#page.length && !context.isClosing) {
+      if (context.isCongested) return this.#wakeOnDrain()
+      const message = this.#page[this.#taken++]!
+      const content = contentOf(context.host, message)
+      if (filter?.(content) === false) continue
+      // Clients expect 64 bits.
+      const headers = {
+        'x-stream-offset': BigInt(message.offset),
+        ...(message.partition !== undefined && { 'x-stream-partition': message.partition }),
+      }
+      this.#credit--
+      const properties = editHeaders(content.properties, headers)
+      this.#callbacks.deliver(message, { ...content, properties }, new StreamDelivery(this.#returnCredit))
+    }
+  }
+
+  readonly #returnCredit = (): void => {
+    this.#credit++
+    this.#wake()
+  }
+
+  #wakeOnDrain(): void {
+    if (this.#awaitsDrain) return
+    this.#awaitsDrain = true
+    this.#context.onDrain(() => {
+      this.#awaitsDrain = false
+      this.#wake()
+    })
+  }
+
+  #pause(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      const cancel = this.#context.clock.setTimer(ms, () => this.#wake())
+      this.#wake = () => {
+        this.#wake = () => {}
+        cancel()
+        resolve()
+      }
+    })
+  }
+
+  /** Any other error than the loss of the stream closes the channel, so that the client does not wait in vain. */
+  #failed(error: unknown): void {
+    if (this.#isOver) return
+    this.close()
+    if (this.#context.isClosing) return
+    const isLost = error instanceof MeshError && ['NotFound', 'Precondition', 'Forbidden'].includes(error.code)
+    if (isLost) this.#callbacks.cancelled()
+    else this.#context.fail(asAmqpError(error) as AmqpError)
+  }
+}

@@ -1,0 +1,115 @@
+/** Reads the pages of a stream for one consumer, with the queries that the SDK's readers use too. */
+import type { RawClient } from '../../../../client/raw/index.ts'
+import { decodeDeliverFrame, type IncomingDelivery } from '../../../../wire/frames/deliver.ts'
+import { OLDEST_OFFSET, type StreamBrief, type StreamInfo, type StreamPage } from '../../../../wire/model/stream.ts'
+import type { Replica } from '../../shared/adapter.ts'
+import { AmqpError } from '../codec/errors.ts'
+import { hasCode } from '../errors.ts'
+import type { StreamStart } from '../mapping/stream-arguments.ts'
+
+/** How long the node may hold a read while there are no messages. It is well below the timeout of a query. */
+const WAIT_MS = 2_000
+
+export interface StreamMessage {
+  readonly id: string
+  readonly row: IncomingDelivery
+  readonly offset: number
+  /** Undefined if the stream has only one. */
+  readonly partition: number | undefined
+}
+
+/**
+ * Returns the stream of this name if a command on a queue has failed because the name is that of a stream. The command
+ * has checked the permission, and the replica has applied it.
+ */
+export function streamBehind(replica: Replica, name: string, error: unknown): StreamBrief | undefined {
+  return hasCode(error, 'NotFound') ? replica.streamBrief(name) : undefined
+}
+
+export class StreamReader {
+  /** The full name of the stream. */
+  readonly name: string
+  readonly #raw: RawClient
+  /** Names the stream in errors. */
+  readonly #what: string
+  #identity = ''
+  /** The next offset of each partition. */
+  #offsets: readonly number[] = []
+
+  constructor(raw: RawClient, name: string, what: string) {
+    this.name = name
+    this.#raw = raw
+    this.#what = what
+  }
+
+  /** Fixes the start, and returns the first messages without waiting for any. Rejects with AmqpError or MeshError. */
+  async open(start: StreamStart): Promise<StreamMessage[]> {
+    const info = await this.#info(typeof start === 'object' && 'timeMs' in start ? start : {})
+    this.#identity = info.identity
+    this.#offsets = this.#offsetsOf(start, info)
+    for (;;) {
+      const page = await this.#page(0)
+      const gone = page.gap?.[0]
+      if (gone === undefined) return this.#take(page)
+      // As in RabbitMQ, a consumer whose start has been removed begins at the oldest message.
+      if (this.#offsets[gone] === OLDEST_OFFSET) throw this.#gapError(page)
+      this.#offsets = this.#offsets.with(gone, OLDEST_OFFSET)
+    }
+  }
+
+  /** Returns the next messages, or none after a while. Rejects with AmqpError 406 if they have been removed. */
+  async next(): Promise<StreamMessage[]> {
+    const page = await this.#page(WAIT_MS)
+    if (page.gap !== undefined) throw this.#gapError(page)
+    return this.#take(page)
+  }
+
+  /** Reads nothing, but rejects as `next` does if the stream was deleted, or the user may no longer read it. */
+  async check(): Promise<void> {
+    const cursor = { identity: this.#identity, offsets: this.#offsets, ends: this.#offsets, waitMs: 0 }
+    await this.#raw.query('readStream', { name: this.name, cursor })
+  }
+
+  #offsetsOf(start: StreamStart, { partitions, offsetsAtTime }: StreamInfo): readonly number[] {
+    if (start === 'first') return partitions.map(() => OLDEST_OFFSET)
+    if (start === 'last') return partitions.map(({ first, next }) => Math.max(first, next - 1))
+    if (start === 'next') return partitions.map(({ next }) => next)
+    if ('timeMs' in start) return offsetsAtTime!
+    if (partitions.length === 1) return [start.offset]
+    const why = `it has ${partitions.length} partitions, each with its own offsets`
+    throw new AmqpError(406, `invalid arg 'x-stream-offset' for ${this.#what}: ${why}`)
+  }
+
+  async #info(query: { readonly timeMs?: number }): Promise<StreamInfo> {
+    return (await this.#raw.query('stream', { name: this.name, ...query })) as StreamInfo
+  }
+
+  async #page(waitMs: number): Promise<StreamPage> {
+    const cursor = { identity: this.#identity, offsets: this.#offsets, waitMs }
+    return (await this.#raw.query('readStream', { name: this.name, cursor })) as StreamPage
+  }
+
+  /** Moves the offsets behind the page. */
+  #take(page: StreamPage): StreamMessage[] {
+    const rows = page.messages === undefined ? [] : decodeDeliverFrame(page.messages).deliveries
+    const offsets = [...page.offsets]
+    const { idPrefix } = this.#raw
+    const messages: StreamMessage[] = []
+    for (const [number, first, count] of page.ranges) {
+      const partition = offsets.length > 1 ? number : undefined
+      for (let offset = first; offset < first + count; offset++) {
+        const row = rows[messages.length]!
+        messages.push({ id: `${idPrefix}${row.session}-${row.sequence}`, row, offset, partition })
+      }
+      offsets[number] = first + count
+    }
+    this.#offsets = offsets
+    return messages
+  }
+
+  #gapError({ gap }: StreamPage): AmqpError {
+    const [, offset, count] = gap!
+    const removed = `the offsets ${offset} to ${offset + count - 1} were removed before the consumer got them`
+    return new AmqpError(406, `${removed} from stream ${this.#what}`)
+  }
+}
