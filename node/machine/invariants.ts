@@ -24,7 +24,7 @@ import { bytesOf } from './state/schedules.ts'
 import {
   type Consumer,
   currentAttachment,
-  Queue,
+  type Queue,
   queuedCopies,
   type Session,
   type State,
@@ -510,18 +510,18 @@ export const invariants: readonly Invariant[] = [
   {
     number: 30,
     sentence: 'the source and the target of a binding both exist and list it',
-    *violations({ exchanges, queues }) {
+    *violations({ exchanges, queues, streams }) {
       let listed = 0
       for (const exchange of exchanges) {
         for (const binding of exchange.bindings) {
           const { from, to } = binding
-          const isThere = to instanceof Queue ? queues.get(to.name) === to : exchanges.get(to.name) === to
+          const isThere = [queues, streams, exchanges].some((table) => table.get(to.name) === to)
           if (from !== exchange || !isThere || !exchanges.has(binding)) yield `the exchange '${exchange.name}'`
           listed++
         }
       }
       let leading = 0
-      for (const target of [...queues.values(), ...exchanges]) leading += exchanges.countTo(target)
+      for (const target of [...queues.values(), ...streams.values(), ...exchanges]) leading += exchanges.countTo(target)
       if (listed !== exchanges.bindings || leading !== listed) yield `${exchanges.bindings} bindings, not ${listed}`
     },
   },

@@ -38,6 +38,7 @@ import { MessageColumnWriter } from './message-columns.ts'
 import { captureResults } from './results.ts'
 import { HeapRows, KeyedRows, OpenRows, OutcomeRows, ReadyRows, type Rows, TableRows } from './rows.ts'
 import { captureSchedules } from './schedules.ts'
+import { captureStreamDeclarations } from './stream-declarations.ts'
 import { captureStreams } from './streams.ts'
 import { captureUsers } from './users.ts'
 
@@ -81,6 +82,7 @@ export class Capture {
       ...this.#sessionRows(),
       ...this.#queueRows(),
       ...captureExchanges(state),
+      captureStreamDeclarations(state),
       ...this.#keyRows(),
       ...this.#consumerRows(),
       ...this.#orderRows(),

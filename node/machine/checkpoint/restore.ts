@@ -50,6 +50,7 @@ import { restoreGroup, restoreGroupOffset } from './groups.ts'
 import { MessageColumnReader, type MessageColumns } from './message-columns.ts'
 import { restoreResults, restoreRunningJobs } from './results.ts'
 import { restoreSchedule } from './schedules.ts'
+import { restoreStreamDeclaration } from './stream-declarations.ts'
 import { StreamRestoration } from './streams.ts'
 import { UserRestoration } from './users.ts'
 
@@ -130,6 +131,8 @@ export class Restoration {
         return this.#binding(from)
       case Section.exchanges:
         return restoreExchange(this.state, from)
+      case Section.streamDeclarations:
+        return restoreStreamDeclaration(this.state, from)
       case Section.virtualHosts:
         return restoreVirtualHost(this.state, from)
       case Section.exchangeOptions:

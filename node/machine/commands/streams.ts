@@ -2,6 +2,7 @@
 
 import { limits } from '../../../wire/limits.ts'
 import { patternProblem, streamNameProblem } from '../../../wire/model/names.ts'
+import { type AmqpDeclaration, queueSettingProblem } from '../../../wire/model/queue-settings.ts'
 import { type RetentionLimits, retentionProblem } from '../../../wire/model/stream.ts'
 import { releaseDedupIds } from '../delivery/dedup.ts'
 import { applyRetention } from '../delivery/streams.ts'
@@ -19,7 +20,7 @@ import { deletionRejection } from './settings.ts'
 
 /**
  * Creates the stream, or adds to it: a longer retention, more partitions and more bindings. So no instance of a service
- * can remove messages by starting with older settings.
+ * can remove messages by starting with older settings. With `ifAbsent`, an existing stream stays as it is.
  */
 export function declareStream(context: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { state } = context
@@ -27,6 +28,8 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   if (typeof name !== 'string') return invalid('the stream name is not a string')
   const problem = streamNameProblem(name) ?? retentionProblem(fields.retention)
   if (problem !== undefined) return invalid(problem)
+  const badDeclaration = fields.amqp === undefined ? undefined : queueSettingProblem('amqp', fields.amqp)
+  if (badDeclaration !== undefined) return invalid(badDeclaration)
   if (!isIn(partitions, limits.partitionsMax)) {
     return invalid(`partitions must be a whole number from 1 to ${limits.partitionsMax}`)
   }
@@ -34,6 +37,7 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
     return invalid(`segmentBytes must be a whole number from ${limits.segmentBytesMin} to ${limits.segmentBytesMax}`)
   }
   const known = state.streams.get(name)
+  if (known !== undefined && fields.ifAbsent === true) return undefined
   const added = newBindings(state, session, known, patterns)
   if ('code' in added) return added
   if (state.queues.has(name)) return precondition(`'${name}' is the name of a queue`)
@@ -46,6 +50,7 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
 
   const retention = retentionOf(fields.retention as RetentionLimits)
   const stream = known ?? addStream(state, new Stream(context.generateId(), name, session.user, retention))
+  if (known === undefined) stream.amqp = fields.amqp as AmqpDeclaration | undefined
   stream.retention = longerOf(stream.retention, retention)
   stream.segmentBytes = segmentBytes ?? stream.segmentBytes
   for (let i = 0; i < morePartitions; i++) stream.partitions.push(new Partition())
@@ -77,17 +82,24 @@ export const removeStreamBinding = onStream(({ state }, stream, _session, { patt
 })
 
 /** Deletes its groups too. Deleting a stream that does not exist succeeds. */
-export function deleteStream(context: ApplyContext, _session: Session, { stream: name }: Fields): CommandResult {
+export function deleteStream(context: ApplyContext, _session: Session, fields: Fields): CommandResult {
   const { state } = context
+  const { stream: name, ifEmpty } = fields
   const problem = typeof name === 'string' ? streamNameProblem(name) : 'the stream name is not a string'
   if (problem !== undefined) return invalid(problem)
   const stream = state.streams.get(name as string)
   if (stream === undefined) return undefined
+  if (ifEmpty === true && (stream.delayed > 0 || stream.partitions.some(({ first, next }) => first < next))) {
+    return precondition(`the stream '${stream.name}' has messages`)
+  }
   const queues = [...stream.groups].map(({ queue }) => queue)
   state.walked += stream.bindings.size + stream.partitions.length + queues.length
   const rejection = queues.map((queue) => deletionRejection(state, queue)).find((each) => each !== undefined)
   if (rejection !== undefined) return rejection
   for (const queue of queues) deleteQueue(state, queue)
+  state.walked += state.exchanges.countTo(stream)
+  if (state.exchanges.countTo(stream) > 0) state.routes.clear()
+  state.exchanges.forget(stream)
   for (const pattern of stream.bindings) unbindStream(state, stream, pattern)
   state.streams.delete(stream.name)
   state.users.queues.add(stream.creator, -1)

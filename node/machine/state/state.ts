@@ -14,7 +14,7 @@ import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
-import type { ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
+import type { AmqpDeclaration, ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
 import { Backlog } from '../backlog/backlog.ts'
 import { UnackedDeliveries } from '../backlog/unacked.ts'
@@ -29,7 +29,7 @@ import type { Partition } from '../stream/partition.ts'
 import { StreamTotals } from '../stream/totals.ts'
 import { DedupIds } from './dedup-ids.ts'
 import type { Attachment } from './effect.ts'
-import { type Exchange, Exchanges } from './exchanges.ts'
+import { type Binding, type Exchange, Exchanges } from './exchanges.ts'
 import { Overrides } from './overrides.ts'
 import { type QueueResults, Results, type RunningJob } from './results.ts'
 import { Schedules } from './schedules.ts'
@@ -454,6 +454,8 @@ export class Stream {
   readonly partitions: Partition[] = []
   /** In the order of their ids. */
   readonly groups = new Set<Group>()
+  /** The arguments with which an AMQP client has created it. */
+  amqp: AmqpDeclaration | undefined
   /** Runs when the oldest messages have reached the age of the retention, or up to a second later. */
   readonly ageCheck: Timer<Due>
   readonly delays: { readonly machine: StreamDelay; readonly wall: StreamDelay }
@@ -487,7 +489,8 @@ export function addGroup(state: State, queue: Queue, stream: Stream): Group {
   return queue.group
 }
 
-export type QueueExchange = Exchange<Queue>
+export type QueueExchange = Exchange<Queue | Stream>
+export type QueueBinding = Binding<Queue | Stream>
 
 /** The queues and streams that get the messages with a topic or a routing key. */
 export interface Route {
@@ -589,7 +592,7 @@ export class State {
   readonly streamTotals = new StreamTotals()
   /** False while entries are applied whose effects no node performs. It is not part of the state. */
   maySeal = true
-  readonly exchanges = new Exchanges<Queue>()
+  readonly exchanges = new Exchanges<Queue | Stream>()
   readonly listening = new TopicTrie<Listening>()
   readonly timers = new Timers<Due>()
   /** Timers that run by `clockMs`. */

@@ -74,6 +74,7 @@ export function compareStreams(machine: Machine, model: ModelState): void {
     const { name, retention, segmentBytes, patterns, partitions, delayed } = stream
     const info = machine.stream(name)!
     expectFields(info, { retention, segmentBytes, bindings: [...patterns].sort(), delayed: delayed.length })
+    expectEqual(machine.streamBrief(name)!.amqp, stream.amqp)
     expectEqual(
       info.partitions.map(({ next }) => next),
       partitions.map(({ messages }) => messages.length),
