@@ -27,6 +27,7 @@ import type { RequestOptions } from './request/requester.ts'
 import type { Schedule, ScheduleMessage, ScheduleRule } from './schedule/schedule.ts'
 import { Schedules } from './schedule/schedules.ts'
 import { closedError, Session } from './session.ts'
+import { Store } from './stream/store.ts'
 import { Stream } from './stream/stream.ts'
 import { HandlerSubscription } from './subscribe/handler-subscription.ts'
 import { IterableSubscription } from './subscribe/iterable-subscription.ts'
@@ -368,6 +369,11 @@ export class Client implements AsyncDisposable {
   /** Returns the handle of a stream. Nothing is sent until one of its methods is called. */
   stream<T = Body>(name: string): Stream<T> {
     return new Stream(name, this.#session, this.#settings)
+  }
+
+  /** Returns the handle of a key-value store. Nothing is sent until one of its methods is called. */
+  store<T = Body>(name: string): Store<T> {
+    return new Store(name, this.#session, this.#settings)
   }
 
   /**

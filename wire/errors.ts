@@ -71,6 +71,7 @@ export const errorKinds = {
   SessionLost: { meaning: 'the session expired or never existed here', retryable: false, outcome: 'unknown' },
   LeaseLost: { meaning: 'the message is no longer in flight to this consumer', retryable: false, outcome: 'unknown' },
   OffsetGone: { meaning: 'the stream no longer has the next messages', retryable: false, outcome: 'not-applied' },
+  Conflict: { meaning: 'the key is not at the expected offset or revision', retryable: false, outcome: 'not-applied' },
   Cancelled: { meaning: 'the cluster has cancelled the consumer', retryable: false, outcome: 'not-applied' },
   Aborted: { meaning: 'the caller aborted the call', retryable: false, outcome: 'unknown' },
   Closed: { meaning: 'the client is closed', retryable: false, outcome: 'not-applied' },
@@ -101,6 +102,8 @@ export class MeshError extends Error {
   readonly outcome: Outcome
   /** For a move or redrive that stopped early: the number of messages that it has moved. */
   declare readonly moved?: number
+  /** For `Conflict`: the offset or revision that the key has. Null if it has none. */
+  declare readonly offset?: number | null
 
   constructor(code: ErrorCode, message: string, options: { outcome?: Outcome; cause?: unknown; moved?: number } = {}) {
     super(message, options.cause === undefined ? undefined : { cause: options.cause })

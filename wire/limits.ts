@@ -104,6 +104,10 @@ export const limits = {
   /** Bindings of one stream, and of all streams. */
   bindingsPerStreamMax: 1_024,
   streamBindingsMax: 8_192,
+  /** The sums of `maxKeys` and of `maxBytes` of all streams and stores, and the length of all their keys. */
+  keysMax: 2_000_000,
+  latestBytesMax: 4 * 1024 * 1024 * 1024,
+  keyCharactersMax: 64 * 1024 * 1024,
   /** Groups of one stream, and of all streams. */
   groupsPerStreamMax: 1_000,
   groupsMax: 10_000,
@@ -156,4 +160,6 @@ export const defaults = {
   prefetch: 100,
   priority: 4,
   dedupMs: 5 * 60 * 1000,
+  maxKeys: 100_000,
+  maxBytes: 64 * 1024 * 1024,
 } as const

@@ -1,5 +1,6 @@
 /** Definitions: the configuration of a cluster, in a form that can be stored in a file and imported elsewhere. */
 import { MeshError } from '../../wire/errors.ts'
+import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { DefinedQueue, Definitions as Part } from '../../wire/frames/session.ts'
 import {
   type ExchangeKind,
@@ -25,12 +26,12 @@ import {
   WRAPPED_PASSWORD_HASH,
 } from '../../wire/model/rights.ts'
 import { type ScheduleDefinition, scheduleDefinitionProblem } from '../../wire/model/schedule.ts'
-import { retentionProblem } from '../../wire/model/stream.ts'
 import type { CallOptions } from '../base/abort.ts'
-import { isOptions, rejectUnknown } from '../base/options.ts'
+import { rejectUnknown } from '../base/options.ts'
 import { checkSetting } from '../queue/settings-diff.ts'
 import type { Session } from '../session.ts'
-import type { Retention } from '../stream/stats.ts'
+import { declarationOf } from '../stream/declaration.ts'
+import { type Retention, retentionOf } from '../stream/stats.ts'
 import { checkPermissions } from './users.ts'
 import { checkVirtualHost } from './virtual-hosts.ts'
 
@@ -53,8 +54,10 @@ export interface Definitions {
     readonly bindings?: readonly string[]
     /** The bindings from exchanges to the queue. */
     readonly boundTo?: readonly ExchangeSource[]
+    /** Only if the queue is a group: its stream and its patterns. An imported group begins at the first message. */
+    readonly group?: { readonly stream: string; readonly match?: readonly string[] }
   }[]
-  /** The streams. An import declares them, so it never shortens a retention or removes a partition. */
+  /** The streams and stores. An import declares them, so it never shortens a retention or removes a partition. */
   readonly streams?: readonly {
     /** The name of the stream. */
     readonly stream: string
@@ -62,6 +65,12 @@ export interface Definitions {
     readonly retention: Retention
     /** The number of partitions. Default 1. */
     readonly partitions?: number
+    /** The size up to which a segment file grows. */
+    readonly segmentBytes?: number
+    /** Only if the stream keeps keys: their limit. */
+    readonly maxKeys?: number
+    /** Only with the retention `'latest'`: the limit of its size. */
+    readonly maxBytes?: number
     /** The topic patterns that the stream is bound to. */
     readonly bindings?: readonly string[]
     /** The bindings from exchanges to the stream. */
@@ -126,7 +135,17 @@ const SCHEDULE_FIELDS = [
   'owner',
 ]
 
-const STREAM_FIELDS = ['stream', 'retention', 'partitions', 'bindings', 'boundTo', 'amqp']
+const STREAM_FIELDS = [
+  'stream',
+  'retention',
+  'partitions',
+  'segmentBytes',
+  'maxKeys',
+  'maxBytes',
+  'bindings',
+  'boundTo',
+  'amqp',
+]
 
 const USER_FIELDS = ['user', 'password', 'tokens', 'rights', 'denied', 'quotas']
 
@@ -142,9 +161,7 @@ export async function exportDefinitions({ requests }: Session, signal: AbortSign
     after = part.after
   }
   const { virtualHosts, exchanges = [], settings = [], users = [] } = first ?? {}
-  const streams = first?.streams?.map((each) => {
-    return { ...each, retention: Object.keys(each.retention).length === 0 ? ('forever' as const) : each.retention }
-  })
+  const streams = first?.streams?.map((each) => ({ ...each, retention: retentionOf(each) }))
   return {
     ...(virtualHosts && { virtualHosts }),
     queues,
@@ -183,8 +200,10 @@ export function readDefinitions(value: unknown): Definitions {
       bindings,
       settings: declared,
       boundTo,
-    } = fieldsOf('a queue', each, ['queue', 'durable', 'settings', 'bindings', 'boundTo'])
+      group,
+    } = fieldsOf('a queue', each, ['queue', 'durable', 'settings', 'bindings', 'boundTo', 'group'])
     checkQueueName(queue)
+    if (group !== undefined) checkGroup(`the group '${queue}'`, group)
     checkSources(`'${queue}'`, boundTo)
     for (const pattern of listOf(`bindings of '${queue}'`, bindings)) checkPattern(pattern)
     checkSettings(`settings of '${queue}'`, declared)
@@ -208,12 +227,7 @@ export function readDefinitions(value: unknown): Definitions {
   }
   for (const each of listOf('users', users)) {
     const fields = fieldsOf('a user', each, USER_FIELDS)
-    try {
-      checkUser(fields)
-    } catch (error) {
-      if (!(error instanceof MeshError)) throw error
-      throw new MeshError(error.code, `the user '${fields.user}': ${error.message}`)
-    }
+    about(`the user '${fields.user}'`, () => checkUser(fields))
   }
   for (const each of listOf('schedules', schedules)) {
     const fields = fieldsOf('a schedule', each, SCHEDULE_FIELDS)
@@ -223,26 +237,38 @@ export function readDefinitions(value: unknown): Definitions {
   return value as Definitions
 }
 
-function checkStream({
-  stream,
-  retention,
-  partitions = 1,
-  bindings,
-  boundTo,
-  amqp,
-}: Readonly<Record<string, unknown>>): void {
+/** Throws MeshError Validation. */
+export function streamCommandOf(definition: NonNullable<Definitions['streams']>[number]): ControlCommand {
+  const { stream, bindings: bind, boundTo, amqp, ...settings } = definition
+  return {
+    ...declarationOf(stream, { ...settings, bind, keys: settings.maxKeys !== undefined }),
+    ...(amqp && { amqp }),
+  }
+}
+
+function checkStream(fields: Readonly<Record<string, unknown>>): void {
+  const { stream, bindings, boundTo, amqp } = fields
   checkStreamName(stream)
   checkSources(`'${stream}'`, boundTo)
-  for (const pattern of listOf(`bindings of '${stream}'`, bindings)) checkPattern(pattern)
+  listOf(`bindings of '${stream}'`, bindings)
   if (amqp !== undefined) checkSetting('amqp', amqp)
-  const hasLimits = isOptions(retention) && Object.keys(retention).length > 0
-  const problems = [
-    hasLimits ? retentionProblem(retention) : undefined,
-    hasLimits || retention === 'forever' ? undefined : "retention must be 'forever', or have ageMs, bytes or count",
-    Number.isInteger(partitions) && Number(partitions) >= 1 ? undefined : 'partitions must be a whole number from 1 on',
-  ]
-  const problem = problems.find((each) => each !== undefined)
-  if (problem !== undefined) throw new MeshError('Validation', `the stream '${stream}': ${problem}`)
+  about(`the stream '${stream}'`, () => streamCommandOf(fields as Parameters<typeof streamCommandOf>[0]))
+}
+
+function checkGroup(what: string, group: unknown): void {
+  const { stream, match } = fieldsOf(what, group, ['stream', 'match'])
+  checkStreamName(stream)
+  for (const pattern of listOf(`match of ${what}`, match)) checkPattern(pattern)
+}
+
+/** Adds the subject to the error of a check. */
+function about(subject: string, check: () => unknown): void {
+  try {
+    check()
+  } catch (error) {
+    if (!(error instanceof MeshError)) throw error
+    throw new MeshError(error.code, `${subject}: ${error.message}`)
+  }
 }
 
 function checkUser(fields: Readonly<Record<string, unknown>>): void {

@@ -15,7 +15,7 @@ import { encode } from '../../wire/values/msgpack.ts'
 import { defined, type Settings } from '../base/options.ts'
 import { optionalQuery } from '../request/optional-query.ts'
 import type { Session } from '../session.ts'
-import type { Definitions } from './definitions.ts'
+import { type Definitions, streamCommandOf } from './definitions.ts'
 import { preventLockout, untilLimitsApply } from './users.ts'
 
 type Queue = NonNullable<Definitions['queues']>[number]
@@ -178,7 +178,10 @@ function setupParts({
     if (Object.hasOwn(builtInExchanges, rest.exchange)) continue
     add('exchange', rest.exchange, { type: 'declareExchange', ...rest, kind: kind! })
   }
-  for (const { queue, durable, settings } of deadLetterQueuesFirst(queues)) {
+  for (const each of streams) add('stream', each.stream, streamCommandOf(each))
+  for (const { queue, durable, settings, group } of deadLetterQueuesFirst(queues)) {
+    if (group !== undefined)
+      add('group', queue, { type: 'declareGroup', queue, ...group, settings: {}, start: 'first' })
     add('queue', queue, { type: 'configureQueue', queue, settings: defined({ durable, ...settings }) })
   }
   // Of two patterns that are alike otherwise, the later one wins.
@@ -193,9 +196,7 @@ function setupParts({
     for (const pattern of bindings) add('queue', queue, { type: 'bind', queue, pattern })
     for (const source of boundTo) add('queue', queue, { type: 'bindExchange', queue, ...source })
   }
-  for (const { stream, retention, partitions, bindings: bind, boundTo = [], amqp } of streams) {
-    const settings = { retention: retention === 'forever' ? {} : retention, ...defined({ partitions, bind, amqp }) }
-    add('stream', stream, { type: 'declareStream', stream, ...settings })
+  for (const { stream, boundTo = [] } of streams) {
     for (const source of boundTo) add('stream', stream, { type: 'bindExchange', queue: stream, ...source })
   }
   for (const each of schedules) add('schedule', each.schedule, { type: 'setSchedule', ...each })

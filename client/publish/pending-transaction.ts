@@ -29,8 +29,8 @@ export interface TransactionContent {
   readonly messages: number
   /** The keys of those messages. */
   readonly keys: readonly string[]
-  /** Whether it rejects any delivery. */
-  readonly hasRejects: boolean
+  /** What it uses of machine version 5, if anything. */
+  readonly newFeature: string | undefined
   /**
    * Called once, when the cluster has applied the transaction, or when it is certain that it never will. `rejection` is
    * the reason in that case.
@@ -57,11 +57,13 @@ export function contentOf(
     throw new MeshError('PayloadTooLarge', `the transaction has more than ${most}`)
   }
   const keys = messages.flatMap(({ attributes }) => attributes?.key ?? [])
+  const hasRejects = acks.some(({ rejected }) => rejected !== undefined)
+  const hasAppends = messages.some(({ attributes }) => attributes?.stream !== undefined)
   return {
     builder,
     messages: messages.length,
     keys,
-    hasRejects: acks.some(({ rejected }) => rejected !== undefined),
+    newFeature: hasRejects ? "'reject'" : hasAppends ? 'streams' : undefined,
     decided,
   }
 }

@@ -66,7 +66,13 @@ export interface PublishOptions extends MessageOptions {
 }
 
 /** Options of `stream.append`. `priority` and `ttlMs` apply only in the queues that get the message too. */
-export interface AppendOptions extends Omit<PublishOptions, 'delayMs' | 'deliverAt' | 'requireQueue'> {}
+export interface AppendOptions extends Omit<PublishOptions, 'delayMs' | 'deliverAt' | 'requireQueue'> {
+  /**
+   * The append fails with `Conflict` unless the last message with its `key` has this offset. `null`: unless the key has
+   * no message. The error's `offset` is the real one. Needs a stream with `keys`.
+   */
+  readonly expectedOffset?: number | null | undefined
+}
 
 export const MESSAGE_OPTIONS: readonly (keyof MessageOptions)[] = [
   'headers',
@@ -85,9 +91,10 @@ export const MESSAGE_OPTIONS: readonly (keyof MessageOptions)[] = [
 
 export const PUBLISH_OPTIONS: readonly (keyof PublishOptions)[] = [...MESSAGE_OPTIONS, 'signal', 'timeoutMs']
 
-export const APPEND_OPTIONS: readonly string[] = PUBLISH_OPTIONS.filter(
-  (name) => name !== 'delayMs' && name !== 'deliverAt' && name !== 'requireQueue',
-)
+export const APPEND_OPTIONS: readonly string[] = [
+  ...PUBLISH_OPTIONS.filter((name) => name !== 'delayMs' && name !== 'deliverAt' && name !== 'requireQueue'),
+  'expectedOffset',
+]
 
 /**
  * Returns undefined if the message has no attributes, which is the common case. `requiresQueue` is the default of

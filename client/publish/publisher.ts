@@ -44,6 +44,7 @@ import {
 } from './publish-options.ts'
 import { type Outgoing, Sequencer } from './sequencer.ts'
 import type { SessionContext } from './session-context.ts'
+import { appendAttributes } from './stream-writes.ts'
 import { TopicCheckCache } from './topic-check-cache.ts'
 
 /** The share of the client's buffer that a batch may fill. The rest is for calls that fail if the buffer is full. */
@@ -56,8 +57,6 @@ const ATTRIBUTES_VERSION = 4
 const LARGE_MESSAGES_VERSION = 4
 const SEND_VERSION = 4
 const TRANSACTIONS_VERSION = 4
-/** The machine version that introduced `reject` in transactions. */
-const REJECTS_VERSION = 5
 
 type Item = PublishItem | CommandItem | PendingTransaction
 
@@ -157,13 +156,17 @@ export class Publisher {
       this.#streams.check(stream)
       this.#topics.check(topic)
       const bytes = encodeChecked(body, options, callersTrace())
-      const message = { destination: topic, bytes, attributes: { ...attributesOf(options, false), stream } }
-      const timeoutMs = positive('timeoutMs', options?.timeoutMs, this.#settings.publishTimeoutMs)
-      const wait = this.#untilInForce(STREAMS_VERSION, 'streams')
-      return this.#submit(message, timeoutMs, options?.signal, false, undefined, wait)
+      return this.write({ destination: topic, bytes, attributes: appendAttributes(stream, options) }, options)
     } catch (error) {
       return Promise.reject(error)
     }
+  }
+
+  /** Sends an encoded message that names its stream. Throws Validation for an invalid timeout. */
+  write(message: Packed, options: Pick<PublishOptions, 'timeoutMs' | 'signal'> | undefined): Promise<AppendAck> {
+    const timeoutMs = positive('timeoutMs', options?.timeoutMs, this.#settings.publishTimeoutMs)
+    const wait = this.#untilInForce(STREAMS_VERSION, 'streams')
+    return this.#submit(message, timeoutMs, options?.signal, false, undefined, wait) as Promise<AppendAck>
   }
 
   /** Sends a message that is encoded already. */
@@ -192,8 +195,8 @@ export class Publisher {
     const untilSupported =
       reported !== undefined
         ? this.#untilReported(reported)
-        : content.hasRejects
-          ? this.#untilInForce(REJECTS_VERSION, "'reject' in transactions")
+        : content.newFeature !== undefined
+          ? this.#untilInForce(STREAMS_VERSION, `${content.newFeature} in transactions`)
           : this.#untilInForce(TRANSACTIONS_VERSION, 'transactions')
     const enqueue = (leftMs: number, isAdmitted: boolean) =>
       this.#enqueueTransaction(content, charge, leftMs, signal, isAdmitted)

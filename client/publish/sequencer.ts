@@ -248,6 +248,7 @@ export class Sequencer {
       const item = frame.items[sequence - frame.first]
       if (item === undefined) continue
       const error = code === undefined ? undefined : meshErrorOf(code, message, { outcome: 'not-applied' })
+      if (code === 'Conflict') Object.assign(error!, { offset: result?.keyEnd ? Number(result.keyEnd) - 1 : null })
       if (code !== undefined || result !== undefined) this.#countOutcome(sequence)
       item.complete(sequence, error, result)
       if (!frame.isControl && typeof result?.offset === 'number') completeAppends(frame, sequence, result)

@@ -7,7 +7,7 @@ import { MeshError } from '../../wire/errors.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
 import type { DeliveryAck } from '../../wire/frames/transaction-acks.ts'
 import { queueDestination } from '../../wire/model/destination.ts'
-import { checkQueueName, checkTopic } from '../../wire/model/name-checks.ts'
+import { checkQueueName, checkStreamName, checkTopic } from '../../wire/model/name-checks.ts'
 import { bindOnAccess } from '../base/bound-methods.ts'
 import { callersTrace } from '../base/handler-context.ts'
 import { isOptions, rejectUnknown, type Settings } from '../base/options.ts'
@@ -25,7 +25,14 @@ import {
 import { type Exactly, partsOf, type Topic } from '../message/topic.ts'
 import type { Packed } from '../publish/pending-items.ts'
 import { contentOf, type TransactionOptions, type TransactionResult } from '../publish/pending-transaction.ts'
-import { attributesOf, MESSAGE_OPTIONS, type MessageOptions } from '../publish/publish-options.ts'
+import {
+  APPEND_OPTIONS,
+  type AppendOptions,
+  attributesOf,
+  MESSAGE_OPTIONS,
+  type MessageOptions,
+} from '../publish/publish-options.ts'
+import { appendAttributes, type SetOptions, storeWrite } from '../publish/stream-writes.ts'
 import type { Session } from '../session.ts'
 import { Queue } from './queue.ts'
 
@@ -50,9 +57,19 @@ export interface Transaction {
    * name, the queue's type and schema apply.
    */
   send<Given = unknown>(queue: string | Queue<Body, Given>, body: Exactly<Given>, options?: MessageOptions): void
+  /** Appends a message to a stream, as `stream.append` does. A `Conflict` fails the whole transaction. */
+  append(
+    stream: string | { readonly name: string },
+    topic: string,
+    body: unknown,
+    options?: Omit<AppendOptions, 'signal' | 'timeoutMs'>,
+  ): void
+  /** Gives a key of a store a value, as `store.set` does. A `Conflict` fails the whole transaction. */
+  set(store: string | { readonly name: string }, key: string, value: unknown, options?: SetOptions): void
 }
 
 const TRANSACTION_OPTIONS: readonly (keyof TransactionOptions)[] = ['signal', 'timeoutMs']
+const TRANSACTION_APPEND_OPTIONS = APPEND_OPTIONS.filter((name) => name !== 'signal' && name !== 'timeoutMs')
 
 export function transact(
   collect: (transaction: Transaction) => void,
@@ -91,7 +108,7 @@ class Collector implements Transaction {
   #isClosed = false
 
   static {
-    bindOnAccess(Collector.prototype, ['ack', 'reject', 'publish', 'send'])
+    bindOnAccess(Collector.prototype, ['ack', 'reject', 'publish', 'send', 'append', 'set'])
   }
 
   constructor(session: Session, settings: Settings) {
@@ -124,6 +141,25 @@ class Collector implements Transaction {
     const { name, schema } = Queue.partsOf(queue)
     checkQueueName(name)
     this.#add(queueDestination(name), body, options, false, schema, `the message to the queue '${name}'`)
+  }
+
+  append(stream: string | { readonly name: string }, topic: string, body: unknown, options?: AppendOptions): void {
+    this.#checkOpen()
+    rejectUnknown('append', options, TRANSACTION_APPEND_OPTIONS)
+    const name = nameOf(stream)
+    checkStreamName(name)
+    checkTopic(topic)
+    this.#messages.push({
+      destination: topic,
+      bytes: this.#encode(body, options),
+      attributes: appendAttributes(name, options),
+    })
+  }
+
+  set(store: string | { readonly name: string }, key: string, value: unknown, options?: SetOptions): void {
+    this.#checkOpen()
+    rejectUnknown('set', options, ['ttlMs', 'ifRevision'])
+    this.#messages.push(storeWrite(nameOf(store), 'set', key, value, options))
   }
 
   /** Sends what was collected. Throws PayloadTooLarge if one frame cannot hold it. */
@@ -173,14 +209,25 @@ class Collector implements Transaction {
     rejectUnknown('a message of a transaction', options, MESSAGE_OPTIONS, 'third')
     const validation = schema && validateOutgoing(schema, body, subject)
     if (validation !== undefined) this.#validations.push(validation)
+    this.#messages.push({
+      destination,
+      bytes: this.#encode(body, options),
+      attributes: attributesOf(options, requiresQueue),
+    })
+  }
+
+  #encode(body: unknown, options: MessageOptions | undefined): Uint8Array {
     const from = callersTrace()
-    const bytes = encodeChecked(body, options, this.#settings.telemetry?.activeTrace?.(from) ?? from)
-    this.#messages.push({ destination, bytes, attributes: attributesOf(options, requiresQueue) })
+    return encodeChecked(body, options, this.#settings.telemetry?.activeTrace?.(from) ?? from)
   }
 
   #checkOpen(): void {
     if (this.#isClosed) throw new MeshError('Validation', 'the transaction is sent already: its function has returned')
   }
+}
+
+function nameOf(named: string | { readonly name: string }): string {
+  return typeof named === 'string' ? named : named?.name
 }
 
 function firstInvalid(results: readonly ValidationResult[]): ValidationResult {

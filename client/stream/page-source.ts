@@ -9,7 +9,7 @@ import {
   type StreamPage,
 } from '../../wire/model/stream.ts'
 import { abortable } from '../base/abort.ts'
-import type { Settings } from '../base/options.ts'
+import { defined, type Settings } from '../base/options.ts'
 import type { Session } from '../session.ts'
 import type { ReadSettings, Start } from './read-options.ts'
 
@@ -17,7 +17,7 @@ import type { ReadSettings, Start } from './read-options.ts'
 const RETRY_MS = 250
 
 /** Where a reader begins and ends. It is fixed once, by a linearizable read. */
-export interface Opening extends Pick<StreamCursor, 'identity' | 'offsets' | 'ends'> {
+export interface Opening extends Pick<StreamCursor, 'identity' | 'offsets' | 'ends' | 'snapshotAt'> {
   /** The start of the ids of the cluster's messages. */
   readonly idPrefix: string
   /** The `source` of the reader's positions. */
@@ -32,6 +32,8 @@ export class PageSource {
   readonly #settings: Settings
   readonly #read: ReadSettings
   readonly #signal: AbortSignal
+  /** For a reader of one key: the offsets at which the parts of its chain end, the earliest last. */
+  readonly #keyEnds: number[] = []
 
   constructor(name: string, session: Session, settings: Settings, read: ReadSettings, signal: AbortSignal) {
     this.#name = name
@@ -50,7 +52,11 @@ export class PageSource {
     const { identity, partitions } = info
     const { idPrefix } = settles
     const source = idPrefix + identity
-    const resolved = startOffsets(info, start, source)
+    if (this.#read.key !== undefined && info.maxKeys === undefined) {
+      throw new MeshError('Precondition', `a read by key needs keys, which the stream '${this.#name}' does not keep`)
+    }
+    const isSnapshot = start.kind === 'first' && info.maxBytes !== undefined
+    const resolved = isSnapshot ? [0] : startOffsets(info, start, source)
     // Retention may remove the oldest messages before the first read. That is no gap.
     const offsets = start.kind === 'first' ? resolved.map(() => OLDEST_OFFSET) : resolved
     return {
@@ -59,12 +65,29 @@ export class PageSource {
       source,
       offsets,
       resolved,
+      ...(isSnapshot && { snapshotAt: partitions[0]!.next }),
       ...(!follow && { ends: partitions.map(({ next }) => next) }),
     }
   }
 
-  async page({ identity, ends, idPrefix }: Opening, offsets: readonly number[]): Promise<StreamPage> {
-    const cursor = { identity, offsets, ...(ends && { ends }), waitMs: Math.floor(this.#settings.requestTimeoutMs / 2) }
+  async page(opening: Opening, offsets: readonly number[]): Promise<StreamPage> {
+    const keyEnds = this.#keyEnds
+    while (keyEnds.length > 0 && keyEnds.at(-1)! < offsets[0]!) keyEnds.pop()
+    for (;;) {
+      const page = await this.#fetch(opening, offsets, keyEnds.at(-1))
+      if (page.earlier === undefined) return page
+      keyEnds.push(page.earlier)
+    }
+  }
+
+  async #fetch(
+    { identity, ends, snapshotAt, idPrefix }: Opening,
+    offsets: readonly number[],
+    keyEnd?: number,
+  ): Promise<StreamPage> {
+    const { key, prefix } = this.#read
+    const waitMs = Math.floor(this.#settings.requestTimeoutMs / 2)
+    const cursor = { identity, offsets, waitMs, ...defined({ ends, snapshotAt, key, prefix, keyEnd }) }
     const page = await this.#query('readStream', { cursor }).catch((error: MeshError) => {
       // The node may be so far behind that it does not know the stream yet.
       if (error.code !== 'NotFound' && error.code !== 'Precondition') throw error

@@ -1,5 +1,7 @@
 /** The options of `stream.read`. */
+
 import { MeshError } from '../../wire/errors.ts'
+import { checkText } from '../../wire/model/name-checks.ts'
 import { flag, isOptions, rejectUnknown, time, wholeNumber } from '../base/options.ts'
 import { type Position, parsePosition } from './position.ts'
 
@@ -28,6 +30,8 @@ export interface StreamGap {
 export interface ReadOptions {
   /** Where the reader begins. Default `'first'`. */
   readonly from?: ReadFrom | undefined
+  /** Only the messages with this key. Needs a stream with `keys`. Default: all messages. */
+  readonly key?: string | undefined
   /** With `false` the reader ends after the messages that were confirmed when it began. Default `true`: it waits for more. */
   readonly follow?: boolean | undefined
   /**
@@ -45,17 +49,20 @@ export type Start =
   | { readonly kind: 'offset'; readonly offsets: readonly number[] }
   | { readonly kind: 'time'; readonly timeMs: number }
 
-export interface ReadSettings extends Pick<ReadOptions, 'onGap' | 'signal'> {
+export interface ReadSettings extends Pick<ReadOptions, 'key' | 'onGap' | 'signal'> {
+  /** Only for stores. */
+  readonly prefix?: string
   readonly start: Start
   readonly follow: boolean
 }
 
 /** Throws MeshError Validation. */
 export function readSettingsOf(options: ReadOptions = {}): ReadSettings {
-  rejectUnknown('read', options, ['from', 'follow', 'onGap', 'signal'])
+  rejectUnknown('read', options, ['from', 'key', 'follow', 'onGap', 'signal'])
   const { from = 'first', follow, onGap, signal } = options
   if (onGap !== undefined && typeof onGap !== 'function') throw new MeshError('Validation', 'onGap must be a function')
-  return { start: startOf(from), follow: flag('follow', follow, true), onGap, signal }
+  const key = options.key === undefined ? undefined : checkText('key', options.key)
+  return { start: startOf(from), key, follow: flag('follow', follow, true), onGap, signal }
 }
 
 export function startOf(from: ReadFrom): Start {

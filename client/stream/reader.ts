@@ -98,7 +98,7 @@ export class Reader<T> implements StreamReader<T> {
     const { gap } = page
     if (gap !== undefined) await this.#pass(gap)
     const offsets = offsetsAfter(gap === undefined ? page : { offsets: page.offsets, ranges: [gap] })
-    const isAtEnd = opening.ends?.every((end, partition) => offsets[partition]! >= end)
+    const isAtEnd = page.isAtEnd !== false && opening.ends?.every((end, partition) => offsets[partition]! >= end)
     this.#ahead = isAtEnd ? Promise.resolve(undefined) : handled(this.#source.page(opening, offsets))
     this.#messages = messagesOf(page, opening.source, opening.idPrefix)
     this.#taken = 0

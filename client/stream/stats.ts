@@ -1,8 +1,8 @@
 /** The statistics of a stream. */
 import { messageCount, type PartitionStats, type RetentionLimits, type StreamInfo } from '../../wire/model/stream.ts'
 
-/** How long a stream keeps its messages: without a limit, or with at least one. */
-export type Retention = 'forever' | RetentionLimits
+/** How long a stream keeps its messages: without a limit, with at least one, or until their keys get new ones. */
+export type Retention = 'forever' | 'latest' | RetentionLimits
 
 /** The result of `stream.stats`, and a row of `admin.streams`. */
 export interface StreamStats {
@@ -18,6 +18,12 @@ export interface StreamStats {
   readonly messages: number
   /** The sum of the partitions' `bytes`. */
   readonly bytes: number
+  /** Only if the stream keeps keys: their number. */
+  readonly keys?: number
+  /** The limit of `keys`. */
+  readonly maxKeys?: number
+  /** Only with the retention `'latest'`: the limit of `bytes`. */
+  readonly maxBytes?: number
   /** Messages that were published with a delay, and have no offset yet. */
   readonly delayed: number
   /** When the oldest message was stored, or the first one of its segment. Undefined if the stream is empty. */
@@ -26,15 +32,22 @@ export interface StreamStats {
   readonly partitions: readonly PartitionStats[]
 }
 
+export function retentionOf({ retention, maxBytes }: Pick<StreamInfo, 'retention' | 'maxBytes'>): Retention {
+  if (maxBytes !== undefined) return 'latest'
+  return Object.keys(retention).length === 0 ? 'forever' : retention
+}
+
 export function streamStatsOf(info: StreamInfo): StreamStats {
-  const { stream, retention, segmentBytes, bindings, partitions, delayed, oldestMs } = info
+  const { stream, segmentBytes, bindings, partitions, delayed, oldestMs, keys = 0, maxKeys, maxBytes } = info
   return {
     stream,
-    retention: Object.keys(retention).length === 0 ? 'forever' : retention,
+    retention: retentionOf(info),
     segmentBytes,
     bindings,
     messages: messageCount(partitions),
     bytes: partitions.reduce((sum, { bytes }) => sum + bytes, 0),
+    ...(maxKeys !== undefined && { keys, maxKeys }),
+    ...(maxBytes !== undefined && { maxBytes }),
     delayed,
     oldest: oldestMs === undefined ? undefined : new Date(oldestMs),
     partitions,

@@ -28,8 +28,16 @@ export class StreamCalls {
   }
 
   async info(query: Pick<Query, 'consistent' | 'timeMs'>, signal: AbortSignal | undefined): Promise<StreamInfo> {
+    return (await this.query('stream', query, signal)) as StreamInfo
+  }
+
+  async query(
+    what: Query['what'],
+    query: Omit<Query, 'id' | 'what'>,
+    signal: AbortSignal | undefined,
+  ): Promise<unknown> {
     await this.#untilSupported(signal)
-    return (await this.#session.requests.query('stream', { name: this.name, ...query }, { signal })) as StreamInfo
+    return await this.#session.requests.query(what, { name: this.name, ...query }, { signal })
   }
 
   #untilSupported(signal: AbortSignal | undefined): Promise<number> {

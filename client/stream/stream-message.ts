@@ -1,6 +1,8 @@
 /** The messages that readers of a stream get. */
+
 import { decodeDeliverFrame, type OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import type { StreamPage } from '../../wire/model/stream.ts'
+import { encodeChecked } from '../message/encode.ts'
 import { LazyContent } from '../message/lazy-content.ts'
 import type { Body, Message } from '../message/message.ts'
 import { formatPosition } from './position.ts'
@@ -15,15 +17,19 @@ export interface StreamMessage<T = Body>
   readonly timestamp: Date
   /** The partition of the message, counted from 0. */
   readonly partition: number
-  /** The number of the message in its partition, counted from 0 without gaps. */
+  /** The number of the message in its partition, counted from 0. Only the retention `'latest'` leaves gaps. */
   readonly offset: number
+  /** With the retention `'latest'`: the message says that its `key` was deleted or has expired. Its body is null. */
+  readonly deleted: boolean
   /** An opaque text. A reader with `from: { after: position }` continues after this message, in all partitions. */
   readonly position: string
 }
 
+const NULL_MESSAGE = encodeChecked(null, undefined, undefined)
+
 /** What all messages of a page share. */
 interface PageContext {
-  readonly page: Pick<StreamPage, 'offsets' | 'ranges'>
+  readonly page: StreamPage
   readonly source: string
   readonly idPrefix: string
 }
@@ -34,13 +40,16 @@ class ReadMessage extends LazyContent implements StreamMessage<unknown> {
   readonly key: string | undefined
   readonly partition: number
   readonly offset: number
+  readonly deleted: boolean
   readonly #row: OutgoingDelivery
   readonly #context: PageContext
   /** The number of the message's range in the page. */
   readonly #range: number
 
   constructor(row: OutgoingDelivery, context: PageContext, range: number, offset: number) {
-    super(row.message)
+    const deleted = row.message.length === 0 && context.page.isAtEnd !== undefined
+    super(deleted ? NULL_MESSAGE : row.message)
+    this.deleted = deleted
     this.topic = row.topic
     this.exchange = row.exchange
     this.key = row.key
@@ -71,8 +80,8 @@ class ReadMessage extends LazyContent implements StreamMessage<unknown> {
   }
 
   protected override shownFields(): object {
-    const { partition, offset, key } = this
-    return { partition, offset, ...(key !== undefined && { key }) }
+    const { partition, offset, key, deleted } = this
+    return { partition, offset, ...(key !== undefined && { key }), ...(deleted && { deleted }) }
   }
 }
 

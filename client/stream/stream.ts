@@ -2,39 +2,20 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
-import { limits } from '../../wire/limits.ts'
 import { checkPattern, checkStreamName } from '../../wire/model/name-checks.ts'
-import { type RetentionLimits, retentionProblem } from '../../wire/model/stream.ts'
 import { type CallOptions, signalOf } from '../base/abort.ts'
-import { defined, flag, integer, isOptions, rejectUnknown, type Settings } from '../base/options.ts'
+import { flag, rejectUnknown, type Settings } from '../base/options.ts'
 import type { Body } from '../message/message.ts'
 import type { AppendAck } from '../publish/pending-items.ts'
 import type { AppendOptions } from '../publish/publish-options.ts'
 import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
 import type { Session } from '../session.ts'
+import { declarationOf, limitsOf, type StreamOptions } from './declaration.ts'
 import { Group } from './group.ts'
 import { type ReadOptions, readSettingsOf } from './read-options.ts'
 import { Reader, type StreamReader } from './reader.ts'
 import { type Retention, type StreamStats, streamStatsOf } from './stats.ts'
 import { StreamCalls } from './stream-calls.ts'
-
-/** The settings for `stream.declare`. */
-export interface StreamOptions {
-  /** How long each partition keeps its messages: `'forever'`, or at least one of `ageMs`, `bytes` and `count`. */
-  readonly retention: Retention
-  /** The patterns of the topics whose messages the stream gets. Default: none, so it gets only its own appends. */
-  readonly bind?: string | readonly string[] | undefined
-  /**
-   * The number of partitions, up to 1,000 in all streams together. Messages are ordered within a partition, and their key
-   * chooses it. Default 1.
-   */
-  readonly partitions?: number | undefined
-  /**
-   * The size up to which a segment file grows, from 16 KiB to 128 MiB. The retention removes whole segments. Default: the
-   * stream's present value, or 128 MiB.
-   */
-  readonly segmentBytes?: number | undefined
-}
 
 /**
  * The handle of a stream, returned by `client.stream(name)`. A stream keeps its messages in order for as long as its
@@ -64,20 +45,11 @@ export class Stream<T = Body> {
    * partitions keep the higher value, and existing bindings stay. Rejects with `Precondition` if a queue has this name.
    */
   async declare(settings: StreamOptions, options?: CallOptions): Promise<void> {
-    rejectUnknown('declare', settings, ['retention', 'bind', 'partitions', 'segmentBytes'])
-    const retention = limitsOf(settings?.retention)
-    const bind = [settings.bind ?? []].flat()
-    for (const pattern of bind) checkPattern(pattern)
-    const partitions = integer('partitions', settings.partitions, 1, limits.partitionsMax)
-    const segmentBytes = integer('segmentBytes', settings.segmentBytes, limits.segmentBytesMin, limits.segmentBytesMax)
-    await this.#command(
-      { type: 'declareStream', stream: this.name, retention, partitions, segmentBytes, bind },
-      options,
-    )
+    await this.#command(declarationOf(this.name, settings), options)
   }
 
   /** Replaces the retention. Messages that the new one does not keep are removed at once. */
-  async setRetention(retention: Retention, options?: CallOptions): Promise<void> {
+  async setRetention(retention: Exclude<Retention, 'latest'>, options?: CallOptions): Promise<void> {
     await this.#command({ type: 'setRetention', stream: this.name, retention: limitsOf(retention) }, options)
   }
 
@@ -129,14 +101,4 @@ export class Stream<T = Body> {
   async #command(command: ControlCommand, options: CallOptions | undefined): Promise<void> {
     await this.#calls.command(command, signalOf(options))
   }
-}
-
-/** Throws MeshError Validation. */
-function limitsOf(retention: Retention | undefined): RetentionLimits {
-  if (retention === 'forever') return {}
-  const given = isOptions(retention) ? defined(retention) : {}
-  const isEmpty = Object.keys(given).length === 0
-  const problem = isEmpty ? "retention must be 'forever', or have ageMs, bytes or count" : retentionProblem(given)
-  if (problem !== undefined) throw new MeshError('Validation', problem)
-  return given
 }

@@ -1,4 +1,5 @@
 /** One stream: its stats and settings, its partitions, the messages of one of them, and its deletion. */
+
 import type { StreamStats } from '../../client/browser.ts'
 import { bytes, count, counted } from '../format.ts'
 import { isNotFound } from '../not-found.ts'
@@ -14,6 +15,7 @@ import { SECOND, usePoll } from '../poll.ts'
 import { linkTo, type Route } from '../route.ts'
 import { useClient } from '../session.ts'
 import { retentionText } from '../streams/retention-text.ts'
+import { StoreValues } from '../streams/store-values.tsx'
 import { StreamGroups } from '../streams/stream-groups.tsx'
 import { StreamMessages } from '../streams/stream-messages.tsx'
 
@@ -61,7 +63,8 @@ function DeleteStream({ stream: { stream: name, messages, delayed } }: Pick<Stre
 }
 
 function Contents({ route, stream }: StreamProps) {
-  const { retention, bindings, partitions, oldest } = stream
+  const { retention, bindings, partitions, oldest, maxKeys, maxBytes } = stream
+  const isStore = retention === 'latest'
   const mayRead = useMay()('queues', stream.stream)
   const chosen = Number(route.params.get('partition'))
   const partition = partitions[chosen] === undefined ? 0 : chosen
@@ -79,14 +82,22 @@ function Contents({ route, stream }: StreamProps) {
         <Detail label="Retention">
           {`${retentionText(retention)}${hasSeveral && retention !== 'forever' ? ' in each partition' : ''}`}
         </Detail>
+        <Detail label="Keys">{maxKeys && `${count(stream.keys!)} of ${count(maxKeys)}`}</Detail>
+        <Detail label="Size limit">{maxBytes && bytes(maxBytes)}</Detail>
         <Detail label="Bindings">{bindings.length === 0 ? 'none' : <code>{bindings.join(' ')}</code>}</Detail>
         <Detail label="Oldest message">{oldest && <Time at={oldest} />}</Detail>
       </dl>
-      <StreamGroups stream={stream.stream} />
-      <h2>Partitions</h2>
-      <Partitions route={route} stream={stream} hasLinks={hasSeveral && mayRead} />
-      <h2>{hasSeveral && mayRead ? `Messages of partition ${partition}` : 'Messages'}</h2>
-      {mayRead ? (
+      {!isStore && (
+        <>
+          <StreamGroups stream={stream.stream} />
+          <h2>Partitions</h2>
+          <Partitions route={route} stream={stream} hasLinks={hasSeveral && mayRead} />
+        </>
+      )}
+      <h2>{hasSeveral && mayRead ? `Messages of partition ${partition}` : isStore ? 'Values' : 'Messages'}</h2>
+      {mayRead && isStore ? (
+        <StoreValues route={route} store={stream.stream} />
+      ) : mayRead ? (
         <StreamMessages key={partition} route={route} stream={stream} partition={partition} />
       ) : (
         <Nothing>Reading the messages takes the permission ‘queues’ for this stream.</Nothing>

@@ -70,7 +70,7 @@ export function StreamMessages({ route, stream, partition }: StreamMessagesProps
 }
 
 /** The start of the body, which opens to the whole message. */
-function Content({ message }: { readonly message: StreamMessage }) {
+export function Content({ message }: { readonly message: StreamMessage }) {
   const [isOpen, setOpen] = useState(false)
   return (
     <details onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>

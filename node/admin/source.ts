@@ -178,6 +178,9 @@ export interface StreamMetrics {
   readonly delayed: number
   /** Counts the messages that got an offset since the stream was declared. */
   readonly appended: number
+  /** Only if the stream keeps keys: their number, and the larger of the shares that it uses of `maxKeys` and `maxBytes`. */
+  readonly keys?: number
+  readonly usage?: number
 }
 
 export interface GroupMetrics {

@@ -6,7 +6,7 @@ import { nextTurn } from '../base/time-slice.ts'
 import { addCounter, addCounters, addGauge, addGauges, OTHERS, type Sample } from './series.ts'
 import type { GroupMetrics, StorageMetrics, StreamMetrics, StreamsMetrics } from './source.ts'
 
-type Field = Exclude<keyof StreamMetrics, 'name'>
+type Field = Exclude<keyof StreamMetrics, 'name' | 'keys' | 'usage'>
 
 /** Metric name → field of the statistics, and help. */
 const gaugesOf: Readonly<Record<string, readonly [Field, string]>> = {
@@ -40,6 +40,16 @@ export async function addStreams(
   const limit = 'Batches at which delayed publishes to streams fail'
   addGauge(registry, 'meshmq_stream_delayed_batches_limit', limit, limits.delayedBatchesMax)
   addGroups(registry, groups, seriesMax)
+  addKeys(registry, all, seriesMax)
+}
+
+/** Of the stores and the streams that keep keys, only the fullest have series. */
+function addKeys(registry: Registry, all: readonly StreamMetrics[], seriesMax: number): void {
+  const keyed = all.filter(({ usage }) => usage !== undefined)
+  const fullest = keyed.sort((a, b) => b.usage! - a.usage! || (a.name < b.name ? -1 : 1)).slice(0, seriesMax)
+  const samples = (field: 'keys' | 'usage') => fullest.map((each): Sample => [{ stream: each.name }, each[field]!])
+  addGauges(registry, 'meshmq_stream_keys', 'Keys of the store or stream', samples('keys'))
+  addGauges(registry, 'meshmq_stream_limit_usage_ratio', 'Share of maxKeys or maxBytes that is used', samples('usage'))
 }
 
 /** Only the groups that are furthest behind have series. */

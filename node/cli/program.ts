@@ -41,6 +41,7 @@ import { addQueueCommands } from './queues/queue.ts'
 import { addRouteCommand } from './queues/route.ts'
 import { addScheduleCommands } from './queues/schedule.ts'
 import { withSettingHint } from './queues/settings.ts'
+import { addStoreCommands } from './queues/store.ts'
 import { addStreamCommands } from './queues/stream.ts'
 import { addTopCommand } from './queues/top.ts'
 import { addVhostCommands } from './queues/vhost.ts'
@@ -77,6 +78,7 @@ function createProgram(): Command {
   addJobCommands(program)
   addStreamCommands(program)
   addGroupCommands(program)
+  addStoreCommands(program)
   addScheduleCommands(program)
   addExchangeCommands(program)
   addVhostCommands(program)

@@ -295,12 +295,13 @@ function trafficMetrics({ congested, connections, sessions, traffic }: Gateway):
 }
 
 function streamsMetrics(machine: Machine, nowMs: number): StreamsMetrics {
-  const all = machine.streams().map(({ stream, partitions, delayed }) => ({
+  const all = machine.streams().map(({ stream, partitions, delayed, keys = 0, maxKeys, maxBytes = Infinity }) => ({
     name: stream,
     messages: messageCount(partitions),
     bytes: partitions.reduce((sum, { bytes }) => sum + bytes, 0),
     delayed,
     appended: partitions.reduce((sum, { next }) => sum + next, 0),
+    ...(maxKeys !== undefined && { keys, usage: Math.max(keys / maxKeys, partitions[0]!.bytes / maxBytes) }),
   }))
   const { delayedRuns, segments, pages } = machine.streamTotals
   const groups = Array.from(machine.groups(), ({ queue, stream, lag, oldestMs = nowMs, missed, isBlocked }) => {

@@ -83,6 +83,7 @@ export function readQuery(frame: Uint8Array): Query {
     // The query checks the fields of the rule, and answers with Validation.
     ...(typeof rule === 'object' && rule !== null && { rule }),
     ...(typeof timeMs === 'number' && { timeMs }),
+    ...(typeof fields.key === 'string' && { key: fields.key }),
     ...(what === 'readStream' && { cursor: readCursor(cursor) }),
     ...(place !== undefined && { place: readPlace(place) }),
   }
@@ -98,7 +99,9 @@ function readRefs(value: unknown): MessageRef[] {
 }
 
 function readCursor(value: unknown): StreamCursor {
-  const { identity, offsets, ends, waitMs } = (value ?? {}) as Readonly<Record<string, unknown>>
+  const { identity, offsets, ends, waitMs, key, prefix, keyEnd, snapshotAt } = (value ?? {}) as Readonly<
+    Record<string, unknown>
+  >
   const isOffset = (offset: unknown) => offset === OLDEST_OFFSET || isCount(offset)
   const isList = (list: unknown): list is number[] => {
     return Array.isArray(list) && list.length <= limits.partitionsMax && list.every(isOffset)
@@ -106,7 +109,16 @@ function readCursor(value: unknown): StreamCursor {
   if (typeof identity !== 'string' || !isList(offsets) || !(ends === undefined || isList(ends)) || !isCount(waitMs)) {
     throw new MeshError('Protocol', 'the query has no valid cursor')
   }
-  return { identity, offsets, ...(ends && { ends }), waitMs }
+  return {
+    identity,
+    offsets,
+    ...(ends && { ends }),
+    waitMs,
+    ...(typeof key === 'string' && { key }),
+    ...(typeof prefix === 'string' && { prefix }),
+    ...(isCount(keyEnd) && { keyEnd }),
+    ...(isCount(snapshotAt) && { snapshotAt }),
+  }
 }
 
 function readPlace(value: unknown): BackupCursor {

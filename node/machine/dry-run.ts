@@ -15,7 +15,7 @@ import { bind, changeSettings } from './lifecycle/queues.ts'
 import { ApplyContext } from './state/apply-context.ts'
 import { Exchange } from './state/exchanges.ts'
 import type { Rejection } from './state/outcomes.ts'
-import { Queue, Session, State } from './state/state.ts'
+import { addGroup, keepKeys, Queue, Session, State } from './state/state.ts'
 
 /** The commands that create or change definitions. */
 const COMMANDS: readonly unknown[] = [
@@ -28,6 +28,7 @@ const COMMANDS: readonly unknown[] = [
   'setUser',
   'setSchedule',
   'declareStream',
+  'declareGroup',
 ] satisfies ControlCommand['type'][]
 
 export class DryRun {
@@ -98,12 +99,17 @@ function* copyQueues(state: State, copy: State, ownerFor: (owner: Session) => Se
 
 /** `anybody` has no user, so neither rights nor quotas apply. */
 function* copyStreams(state: State, copy: State, anybody: Session): Generator<undefined> {
-  for (const { name, creator, partitions, bindings } of [...state.streams.values()]) {
+  for (const { name, creator, partitions, bindings, maxKeys, maxBytes } of [...state.streams.values()]) {
     const context = new ApplyContext(copy, ++copy.appliedIndex)
     context.frame = 0
     declareStream(context, anybody, { stream: name, retention: {}, partitions: partitions.length, bind: [...bindings] })
+    if (maxKeys > 0) keepKeys(copy, copy.streams.get(name)!, maxKeys, maxBytes)
     copy.users.queues.add(creator, 1)
     yield
+  }
+  for (const { queue, stream } of state.groups.values()) {
+    const [ownQueue, ownStream] = [copy.queues.get(queue.name), copy.streams.get(stream.name)]
+    if (ownQueue !== undefined && ownStream !== undefined) addGroup(copy, ownQueue, ownStream)
   }
 }
 

@@ -9,6 +9,7 @@ export {
   MESSAGE_HEADER_BYTES,
   PAGE_BYTES,
   PAGE_HEADER_BYTES,
+  PREVIOUS_BYTES,
   RECORD_HEADER_BYTES,
   type Segment,
 } from './base/segment.ts'
@@ -47,7 +48,7 @@ export type { DeadLetterFilter, PeekedMessages } from './queries/peek.ts'
 export type { QueueSummary } from './queries/queue-summary.ts'
 export type { QueuedCopy } from './queries/queued-messages.ts'
 export type { QueueFigures } from './queries/stats.ts'
-export type { ReadPlan, SealedRange } from './queries/streams.ts'
+export type { PlannedRun, ReadPlan, SealedRange } from './queries/streams.ts'
 export type { Attachment, Effect, Seal } from './state/effect.ts'
 export { type JobId, jobKey } from './state/results.ts'
 export { destinationOf, type Schedule } from './state/schedules.ts'

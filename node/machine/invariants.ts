@@ -14,6 +14,7 @@ import { AGE_CHECK_MS_MIN } from './base/constants.ts'
 import type { Timer } from './base/timers.ts'
 import { hasCredit, isDispatchable } from './delivery/dispatch.ts'
 import { canRefill } from './delivery/groups.ts'
+import { dueMsOf as latestDueMs } from './delivery/latest.ts'
 import { dueMsOf } from './delivery/results.ts'
 import { lackOfQueue, mayRespond } from './routing/authorize.ts'
 import { findRoute } from './routing/route.ts'
@@ -567,6 +568,7 @@ export const invariants: readonly Invariant[] = [
         }
         for (const { runs } of waiting) totals.delayedRuns += runs.size
         bindings += stream.bindings.size
+        totals.keyCharacters += (stream.keys ?? stream.latest)?.characters ?? 0
       }
       if (JSON.stringify(totals) !== JSON.stringify(streamTotals)) yield `the totals ${JSON.stringify(streamTotals)}`
       if (bindings !== streamBindings.size) yield `${bindings} bindings`
@@ -584,6 +586,28 @@ export const invariants: readonly Invariant[] = [
           state.queues.get(queue.name)?.group === group && state.streams.get(stream.name)?.groups.has(group)
         const isBeyond = cursor.offsets.some((offset, number) => offset > stream.partitions[number]!.next)
         if (!isKnown || isBeyond || (!queue.isDirty && canRefill(state, group))) yield `the group '${queue.name}'`
+      }
+    },
+  },
+  {
+    number: 34,
+    sentence: "the counts of a stream's keys agree with its rows, and its timer runs when a value expires, or before",
+    *violations(state) {
+      for (const { name, keys, latest, maxKeys, maxBytes, ageCheck } of state.streams.values()) {
+        const keyRows = [...(keys?.rows.from(0) ?? [])]
+        const isFound = keyRows.every(({ key, offset }) => keys!.get(key) === offset)
+        if (!isFound || keyRows.length !== (keys?.rows.size ?? 0)) yield `the keys of '${name}'`
+        if (latest === undefined) continue
+        const rows = [...latest.rows.from(0)]
+        const values = rows.filter((row) => latest.get(row.key) === row)
+        const bytesOf = (all: typeof rows) => all.reduce((sum, { bytes }) => sum + bytes, 0)
+        const counts = [rows.length, bytesOf(rows), values.length, bytesOf(values)]
+        const counted = [latest.rows.size, latest.bytes, latest.values, latest.valueBytes]
+        // Only values may exceed the limits, if they were delayed or scheduled.
+        const isOver =
+          (rows.length > maxKeys && rows.length > values.length) || latest.bytes > Math.max(maxBytes, latest.valueBytes)
+        if (counts.join() !== counted.join() || isOver) yield `the values of '${name}'`
+        if (ageCheck.atMs > Math.max(latestDueMs(state, latest), state.timeMs + 1)) yield `the timer of '${name}'`
       }
     },
   },

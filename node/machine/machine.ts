@@ -40,6 +40,7 @@ import { keepsDeadLetters } from './commands/rights.ts'
 import { createDeadLetterQueue } from './delivery/dead-letters.ts'
 import { dispatch } from './delivery/dispatch.ts'
 import { refillGroups } from './delivery/groups.ts'
+import { lastOffsetOf } from './delivery/key-writes.ts'
 import { settleArrivals } from './delivery/overflow.ts'
 import { applyTtl } from './delivery/ttl.ts'
 import { DryRun } from './dry-run.ts'
@@ -73,6 +74,7 @@ import {
   summaryOf,
 } from './queries/stats.ts'
 import { streamBriefOf } from './queries/stream-briefs.ts'
+import { latestOffsetAtTime, placeOf, planLatest, type StoreView, storeViewOf } from './queries/stream-keys.ts'
 import { identityOf, planRead, type ReadPlan, streamInfoOf } from './queries/streams.ts'
 import { contentsOf, virtualHostRows } from './queries/virtual-hosts.ts'
 import { mayHaveDeadLettersOf } from './routing/authorize.ts'
@@ -88,6 +90,7 @@ import { usageOf } from './state/quotas.ts'
 import type { Schedule } from './state/schedules.ts'
 import { currentAttachment, type Listener, State, settingOf, type Totals } from './state/state.ts'
 import type { StoredUser } from './state/users.ts'
+import type { StreamRun } from './stream/tail.ts'
 import type { StreamTotals } from './stream/totals.ts'
 
 export type { QueueStats, SessionSummary } from './queries/stats.ts'
@@ -478,14 +481,34 @@ export class Machine {
 
   /** For each partition, the first offset that was stored at this time or later, or the segment that has it. */
   findTime(name: string, wallMs: number): (number | Segment)[] | undefined {
-    return this.#state.streams.get(name)?.partitions.map((partition) => partition.findTime(wallMs))
+    const stream = this.#state.streams.get(name)
+    if (stream?.latest !== undefined) return [latestOffsetAtTime(stream, wallMs)]
+    return stream?.partitions.map((partition) => partition.findTime(wallMs))
   }
 
   /** Finds the next messages for a reader. Undefined: no stream has this name and the identity of the cursor. */
   planRead(name: string, cursor: StreamCursor, bytesMax: number, countMax: number): ReadPlan | undefined {
     const stream = this.#state.streams.get(name)
     if (stream === undefined || identityOf(stream) !== cursor.identity) return undefined
-    return planRead(stream, cursor, bytesMax, countMax)
+    return (stream.latest === undefined ? planRead : planLatest)(stream, cursor, bytesMax, countMax)
+  }
+
+  /** The offset of the last message of a key. Undefined if there is none, or if the stream keeps no keys. */
+  lastOffsetOf(name: string, key: string): number | undefined {
+    const stream = this.#state.streams.get(name)
+    return stream && lastOffsetOf(stream, key)
+  }
+
+  /** Where a message of the first partition is. Undefined: it is gone. */
+  placeOf(name: string, offset: number): StreamRun | Segment | undefined {
+    const stream = this.#state.streams.get(name)
+    return stream && placeOf(stream, offset)
+  }
+
+  /** Undefined unless the stream has the retention 'latest'. */
+  storeOf(name: string): StoreView | undefined {
+    const latest = this.#state.streams.get(name)?.latest
+    return latest && storeViewOf(latest)
   }
 
   /** The ids of the queues of all groups. */

@@ -4,18 +4,25 @@
  *      0 u32 bytes of the record   4 u16 count   6 u8 flags   7 u8 priority   8 f64 first offset
  *     16 f64 session   24 f64 first sequence   32 f64 time of the publish   40 f64 time at which it was stored
  *     48 u16 bytes of the topic   50 u16 of the exchange   52 u16 of the key
- *     54 topic | exchange | key | u32[count] size of each message | messages
+ *     54 topic | exchange | key | f64 former offset of the key, if flagged | u32[count] size of each message | messages
  */
 import { viewOf } from '../../wire/frame.ts'
 import type { PublishFrame } from '../../wire/frames/publish.ts'
 import { readyText, writeText } from '../../wire/values/utf8.ts'
-import { type Envelope, MESSAGE_HEADER_BYTES, RECORD_HEADER_BYTES, type StreamRun } from '../machine/index.ts'
+import {
+  type Envelope,
+  MESSAGE_HEADER_BYTES,
+  PREVIOUS_BYTES,
+  RECORD_HEADER_BYTES,
+  type StreamRun,
+} from '../machine/index.ts'
 
 const HAS_EXCHANGE = 1
 const HAS_KEY = 2
 const HAS_PRIORITY = 4
 /** The only member had lost the messages when it wrote the record. It has zeros in their place. */
 const IS_LOST = 8
+const HAS_PREVIOUS = 16
 
 const TEXT_LENGTHS_AT = 48
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
@@ -38,6 +45,7 @@ export interface StoredRun extends Origin {
   readonly count: number
   readonly wallMs: number
   readonly envelope: Envelope
+  readonly previous: number | undefined
   /** Views of the record. Undefined: they are lost. */
   readonly messages: readonly Uint8Array[] | undefined
 }
@@ -46,12 +54,18 @@ export interface StoredRun extends Origin {
 export function encodeRecordHead(run: StreamRun, logged: LoggedMessages | undefined): Uint8Array {
   const { topic, exchange, key, priority } = run.envelope
   const texts = [readyText(topic), readyText(exchange ?? ''), readyText(key ?? '')]
-  const sizesAt = texts.reduce((sum, { length }) => sum + length, RECORD_HEADER_BYTES)
+  const textsEnd = texts.reduce((sum, { length }) => sum + length, RECORD_HEADER_BYTES)
+  const sizesAt = textsEnd + (run.previous === undefined ? 0 : PREVIOUS_BYTES)
   const head = Buffer.allocUnsafe(sizesAt + MESSAGE_HEADER_BYTES * run.count)
   const flag = (value: unknown, bit: number) => (value === undefined ? 0 : bit)
   head.writeUInt32LE(head.length + run.bytes, 0)
   head.writeUInt16LE(run.count, 4)
-  head[6] = flag(exchange, HAS_EXCHANGE) + flag(key, HAS_KEY) + flag(priority, HAS_PRIORITY) + (logged ? 0 : IS_LOST)
+  head[6] =
+    flag(exchange, HAS_EXCHANGE) +
+    flag(key, HAS_KEY) +
+    flag(priority, HAS_PRIORITY) +
+    (logged ? 0 : IS_LOST) +
+    flag(run.previous, HAS_PREVIOUS)
   head[7] = priority ?? 0
   head.writeDoubleLE(run.offset, 8)
   head.writeDoubleLE(logged?.session ?? 0, 16)
@@ -62,6 +76,7 @@ export function encodeRecordHead(run: StreamRun, logged: LoggedMessages | undefi
     head.writeUInt16LE(texts[i]!.length, TEXT_LENGTHS_AT + 2 * i)
     writeText(head, at, texts[i]!)
   }
+  if (run.previous !== undefined) head.writeDoubleLE(run.previous, textsEnd)
   for (let i = 0; i < run.count; i++) {
     head.writeUInt32LE(logged?.frame.size(logged.row + i) ?? 0, sizesAt + MESSAGE_HEADER_BYTES * i)
   }
@@ -113,6 +128,8 @@ export class RecordReader {
       key: flags & HAS_KEY ? text(2) : undefined,
       priority: flags & HAS_PRIORITY ? view.getUint8(start + 7) : undefined,
     }
+    const previous = flags & HAS_PREVIOUS ? view.getFloat64(at, true) : undefined
+    if (previous !== undefined) at += PREVIOUS_BYTES
     const messages: Uint8Array[] = []
     for (let i = 0, from = at + MESSAGE_HEADER_BYTES * count; i < count; i++) {
       const to = from + view.getUint32(at + MESSAGE_HEADER_BYTES * i, true)
@@ -127,6 +144,7 @@ export class RecordReader {
       publishedMs: this.#number(32),
       wallMs: this.#number(40),
       envelope,
+      previous,
       messages: flags & IS_LOST ? undefined : messages,
     }
   }

@@ -73,7 +73,7 @@ class SealJob {
     const [run, writer] = [this.run!, this.#writer]
     const { offset, count, bytes, envelope, wallMs } = run
     writer.begin(offset + count, wallMs)
-    if (logged === undefined && !isAlone()) writer.put(recordBytesOf(envelope, count, bytes))
+    if (logged === undefined && !isAlone()) writer.put(recordBytesOf(envelope, count, bytes, run.previous))
     else {
       const head = encodeRecordHead(run, logged)
       writer.put(head.length, head)

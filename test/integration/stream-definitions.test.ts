@@ -44,7 +44,7 @@ it('an import with a stream that is invalid or would be rejected changes nothing
     [{ bindings: ['a..b'] }, 'pattern'],
     [{ amqp: { a: [] } }, 'amqp must have'],
     [{ boundTo: [{ exchange: 'absent', key: '' }] }, "no exchange 'absent'"],
-    [{ stream: 'jobs' }, 'the name of a queue'],
+    [{ stream: 'jobs' }, 'the name of a stream'],
   ]
   for (const [fields, text] of cases) {
     const definitions = { queues: [{ queue: 'jobs' }], streams: [{ stream: 'new', retention: 'forever', ...fields }] }

@@ -43,6 +43,7 @@ describe('a stream', () => {
     }
     expect(await orders.stats()).toMatchObject({
       retention: 'forever',
+      segmentBytes: 128 * 1024 * 1024,
       bindings: ['orders.#'],
       messages: 2,
       oldest: mesh.now,

@@ -164,6 +164,11 @@ export type ControlCommand =
       readonly type: 'declareStream'
       readonly stream: string
       readonly segmentBytes?: number | undefined
+      /** The stream keeps the last offset of each key. With `latest`, it keeps only the last message of each. */
+      readonly keys?: boolean | undefined
+      readonly latest?: boolean | undefined
+      readonly maxKeys?: number | undefined
+      readonly maxBytes?: number | undefined
       readonly retention: RetentionLimits
       readonly partitions?: number
       readonly bind?: readonly string[]
@@ -175,7 +180,7 @@ export type ControlCommand =
   | { readonly type: 'setRetention'; readonly stream: string; readonly retention: RetentionLimits }
   | { readonly type: 'bindStream'; readonly stream: string; readonly pattern: string }
   | { readonly type: 'unbindStream'; readonly stream: string; readonly pattern: string }
-  | { readonly type: 'deleteStream'; readonly stream: string; readonly ifEmpty?: boolean }
+  | { readonly type: 'deleteStream'; readonly stream: string; readonly ifEmpty?: boolean; readonly ifLatest?: boolean }
   /** Creates a group of the stream, or changes it. `queue` is the name of its queue, and `settings` are as in `configureQueue`. */
   | ({
       readonly type: 'declareGroup'

@@ -164,6 +164,8 @@ export interface Query {
     | 'stream'
     | 'streams'
     | 'readStream'
+    | 'storeValue'
+    | 'storeKeys'
     | 'job'
     | 'jobs'
     | 'consumers'
@@ -207,6 +209,8 @@ export interface Query {
   readonly reason?: DeathReason
   /** Only for `stream`: the answer then has the offsets at this time of the wall clock. */
   readonly timeMs?: number
+  /** Only for `storeValue`. `storeKeys` takes a prefix as `search`, and the `next` of the last answer as `offset`. */
+  readonly key?: string
   /** Only for `readStream`. */
   readonly cursor?: StreamCursor
   /** Only for `job`: the node waits this many milliseconds for the result, and does not report a running job. */
@@ -369,6 +373,8 @@ export interface DefinedQueue {
   readonly bindings: readonly string[]
   /** Its bindings from exchanges. Absent: none. */
   readonly boundTo?: readonly ExchangeSource[]
+  /** Only if it is a group of a stream. */
+  readonly group?: { readonly stream: string; readonly match: readonly string[] }
 }
 
 /** A stream without its messages. */
@@ -376,6 +382,12 @@ export interface DefinedStream extends Pick<DefinedQueue, 'bindings' | 'boundTo'
   readonly stream: string
   readonly retention: RetentionLimits
   readonly partitions: number
+  /** Absent for the default. */
+  readonly segmentBytes?: number
+  /** Absent if it keeps no keys. */
+  readonly maxKeys?: number
+  /** Only with the retention 'latest'. */
+  readonly maxBytes?: number
   readonly amqp?: AmqpDeclaration
 }
 

@@ -39,6 +39,8 @@ export interface MessageAttributes {
   readonly dedupMs?: number | undefined
   /** The stream that takes the message whatever its bindings, and whose offset the sender learns. Since machine version 5. */
   readonly stream?: string | undefined
+  /** With `stream`: the offset that the key must have, and whether the key is deleted (wire/model/stream.ts). */
+  readonly keyWrite?: number | undefined
 }
 
 /** The attributes in which consecutive messages usually differ. They usually share the others. */
@@ -64,6 +66,7 @@ const types: Readonly<Record<AttributeName, AttributeType>> = {
   dedupId: { max: limits.nameBytesMax, isText: true },
   dedupMs: { max: limits.dedupMsMax },
   stream: { max: limits.nameBytesMax, isText: true },
+  keyWrite: { max: Number.MAX_SAFE_INTEGER - 1 },
 }
 const names = Object.keys(types) as AttributeName[]
 const VALUE_BYTES = 8
@@ -91,7 +94,7 @@ export class AttributeWriter {
 
   /** A loop over the names would take several times as long. */
   add(message: number, attributes: MessageAttributes): void {
-    const { ttlMs, delayMs, deliverAtMs, priority, requireQueue, key, dedupId, dedupMs, stream } = attributes
+    const { ttlMs, delayMs, deliverAtMs, priority, requireQueue, key, dedupId, dedupMs, stream, keyWrite } = attributes
     if (ttlMs !== undefined) this.#put(message, indexes.ttlMs, ttlMs + 1)
     if (delayMs !== undefined) this.#put(message, indexes.delayMs, delayMs + 1)
     if (deliverAtMs !== undefined) this.#put(message, indexes.deliverAtMs, deliverAtMs + 1)
@@ -101,6 +104,7 @@ export class AttributeWriter {
     if (dedupId !== undefined) this.#put(message, indexes.dedupId, this.#addText(dedupId))
     if (dedupMs !== undefined) this.#put(message, indexes.dedupMs, dedupMs + 1)
     if (stream !== undefined) this.#put(message, indexes.stream, this.#numberOf(stream))
+    if (keyWrite !== undefined) this.#put(message, indexes.keyWrite, keyWrite + 1)
   }
 
   #put(message: number, index: number, value: number): void {
@@ -228,7 +232,7 @@ export class AttributeReader {
 
   /** Like `of`, but faster, since it skips key, priority and `dedupId`. */
   commonOf(message: number) {
-    const { ttlMs, delayMs, deliverAtMs, requireQueue, dedupMs, stream } = this.#columns
+    const { ttlMs, delayMs, deliverAtMs, requireQueue, dedupMs, stream, keyWrite } = this.#columns
     return {
       ttlMs: this.#numberIn(ttlMs, message),
       delayMs: this.#numberIn(delayMs, message),
@@ -236,6 +240,7 @@ export class AttributeReader {
       requireQueue: this.#numberIn(requireQueue, message),
       dedupMs: this.#numberIn(dedupMs, message),
       stream: this.#frequentTextIn(stream, message),
+      keyWrite: this.#numberIn(keyWrite, message),
     } satisfies Record<keyof CommonAttributes, unknown>
   }
 
@@ -245,7 +250,7 @@ export class AttributeReader {
   }
 
   get hasAppends(): boolean {
-    return this.#columns.stream > 0
+    return this.#columns.stream + this.#columns.keyWrite > 0
   }
 
   get hasDedupIds(): boolean {

@@ -1,4 +1,6 @@
 /** Streams: their retention, and what the queries about them answer. The error texts are part of the replicated state. */
+import { exchangeDestination } from './destination.ts'
+import { DEFAULT_EXCHANGE } from './exchange.ts'
 import type { AmqpDeclaration } from './queue-settings.ts'
 
 /** The machine version that introduced streams. */
@@ -36,11 +38,13 @@ export interface PartitionStats {
   readonly next: number
   /** The size of the stored messages. It may include removed messages that share a segment or a batch with `first`. */
   readonly bytes: number
+  /** Only with the retention `'latest'`, whose offsets have gaps: the number of keys that have a message. */
+  readonly count?: number
 }
 
 /** The number of messages that can be read. */
 export function messageCount(partitions: readonly PartitionStats[]): number {
-  return partitions.reduce((sum, { first, next }) => sum + next - first, 0)
+  return partitions.reduce((sum, { first, next, count }) => sum + (count ?? next - first), 0)
 }
 
 /** The answer to the query `stream`, and a row of `streams`. */
@@ -52,6 +56,11 @@ export interface StreamInfo {
   readonly segmentBytes: number
   readonly bindings: readonly string[]
   readonly partitions: readonly PartitionStats[]
+  /** Only if the stream keeps its keys: their number, and its limit. */
+  readonly keys?: number
+  readonly maxKeys?: number
+  /** Only with the retention 'latest'. */
+  readonly maxBytes?: number
   /** Messages that were published with a delay, and have no offset yet. */
   readonly delayed: number
   /** When the oldest message was stored, or the first one of its segment. Absent: the stream is empty. */
@@ -111,6 +120,13 @@ export interface StreamCursor {
   readonly offsets: readonly number[]
   /** For each partition, the offset before which the reader stops. */
   readonly ends?: readonly number[]
+  /** Only the messages with this key. With the retention 'latest', also all those whose keys have a `prefix`. */
+  readonly key?: string
+  readonly prefix?: string
+  /** With `key`: the offset of a message with that key, after which the reader stops for now. It is a page's `earlier`. */
+  readonly keyEnd?: number
+  /** With the retention 'latest': below this offset, only the messages that were the values of their keys then. */
+  readonly snapshotAt?: number
   /** How long the node may wait for a message before it answers with none. */
   readonly waitMs: number
 }
@@ -128,4 +144,55 @@ export interface StreamPage {
   readonly messages?: Uint8Array
   /** The next messages of a partition, which no longer exist. Such an answer has no messages. */
   readonly gap?: OffsetRange
+  /** The key has too many messages for one answer, which has none. Those up to this offset must be read first. */
+  readonly earlier?: number
+  /** Only with the retention 'latest': the stream had no further message. A tombstone is a message without bytes. */
+  readonly isAtEnd?: boolean
+}
+
+/** The answer to the query `storeValue`, unless the key has no value. */
+export interface StoredValue {
+  readonly offset: number
+  readonly wallMs: number
+  /** By the wall clock. Absent without a TTL. */
+  readonly expiresMs?: number
+  readonly message: Uint8Array
+}
+
+/** The answer to the query `storeKeys`. `next` is the `offset` of the query for the rest. */
+export interface StoreKeys {
+  readonly keys: readonly string[]
+  readonly next?: number
+}
+
+const KEY_WRITE_KINDS = ['set', 'delete', 'update'] as const
+
+/** What an append demands of its key, and does to it. */
+export interface KeyWrite {
+  /** The offset of the key's last message. Null: it has none. Undefined: any. */
+  readonly expected: number | null | undefined
+  /** An update is a set that keeps the time at which the key's value expires, if it has a value. */
+  readonly kind: (typeof KEY_WRITE_KINDS)[number]
+}
+
+/** The highest offset that an append may expect. */
+export const EXPECTED_OFFSET_MAX = 2 ** 50
+
+/** Returns the attribute `keyWrite`. Undefined: the message needs none. */
+export function keyWriteOf({ expected, kind }: KeyWrite): number | undefined {
+  const condition = expected === undefined ? 0 : expected === null ? 1 : expected + 2
+  return 4 * condition + KEY_WRITE_KINDS.indexOf(kind) || undefined
+}
+
+export function readKeyWrite(keyWrite: number): KeyWrite {
+  const condition = Math.floor(keyWrite / 4)
+  return {
+    expected: condition === 0 ? undefined : condition === 1 ? null : condition - 2,
+    kind: KEY_WRITE_KINDS[keyWrite % 4] ?? 'set',
+  }
+}
+
+/** The destination of the writes to a store, which reach nothing else. */
+export function storeDestination(name: string): string {
+  return exchangeDestination({ exchange: DEFAULT_EXCHANGE, keys: [name] })
 }

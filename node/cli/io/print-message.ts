@@ -68,8 +68,10 @@ export function printStreamMessage(message: StreamMessage, { json, raw }: PrintO
       correlationId,
       key,
       body,
+      ...(message.deleted && { deleted: true }),
     })
   }
+  if (message.deleted) return printLine(`${partition}:${offset} (the key ${key} is deleted)`)
   const details = describeDetails(headers, { id, key, correlationId })
   return printLine(`${partition}:${offset} ${topic} ${describeBody(body)}${details}`)
 }

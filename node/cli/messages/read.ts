@@ -11,6 +11,7 @@ import { addStartOptions, type StartOptions, startOf } from '../io/stream-start.
 interface ReadCommandOptions extends SessionOptions, PrintOptions, StartOptions {
   readonly follow?: boolean
   readonly max?: number
+  readonly key?: string
 }
 
 export function addReadCommand(stream: Command): void {
@@ -19,6 +20,7 @@ export function addReadCommand(stream: Command): void {
     .description('print the messages of a stream; the stream keeps them')
     .argument('<name>', 'name of the stream')
   addStartOptions(command, 'begin at the oldest message (default), or wait for new ones')
+    .option('--key <key>', 'only the messages with this key; the stream must keep keys')
     .option('-f, --follow', 'wait for new messages at the end')
     .option('--max <n>', 'exit after this many messages', parseInteger(1))
   addPrintOptions(
@@ -46,7 +48,7 @@ Bodies are printed as by 'meshmq sub'.`,
 /** A signal is the normal end of a reader that follows. It interrupts any other one, whose output is incomplete. */
 async function printMessages(client: Client, name: string, options: ReadCommandOptions, stop: AbortSignal) {
   const follow = options.follow === true || options.from === 'new'
-  const reader = client.stream(name).read({ from: startOf(options), follow, signal: stop })
+  const reader = client.stream(name).read({ from: startOf(options), key: options.key, follow, signal: stop })
   let last: StreamMessage | undefined
   let printed = 0
   try {

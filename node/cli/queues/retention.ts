@@ -28,7 +28,7 @@ export function addRetentionOptions(command: Command): Command {
 }
 
 /** Throws MeshError Validation. */
-export function retentionOf({ maxAge, maxBytes, maxCount, forever }: RetentionOptions): Retention {
+export function retentionOf({ maxAge, maxBytes, maxCount, forever }: RetentionOptions): Exclude<Retention, 'latest'> {
   if (forever) return 'forever'
   if ((maxAge ?? maxBytes ?? maxCount) !== undefined) return { ageMs: maxAge, bytes: maxBytes, count: maxCount }
   throw new MeshError('Validation', 'a stream needs a retention: --max-age, --max-bytes, --max-count or --forever')
@@ -36,14 +36,14 @@ export function retentionOf({ maxAge, maxBytes, maxCount, forever }: RetentionOp
 
 /** Whether a limit of `retention` is lower than that of `other`. An absent limit is the highest. */
 export function keepsLess(retention: Retention, other: Retention): boolean {
-  if (retention === 'forever') return false
-  const limits = other === 'forever' ? {} : other
+  if (typeof retention === 'string') return false
+  const limits = typeof other === 'string' ? {} : other
   return RETENTION_LIMITS.some((name) => (retention[name] ?? Infinity) < (limits[name] ?? Infinity))
 }
 
-/** Has no spaces, so that it is one column for scripts: `forever`, or `age=7d,bytes=10GiB,count=1000`. */
+/** Has no spaces, so that it is one column for scripts: `forever`, `latest`, or `age=7d,bytes=10GiB,count=1000`. */
 export function formatRetention(retention: Retention): string {
-  if (retention === 'forever') return retention
+  if (typeof retention === 'string') return retention
   const { ageMs, bytes, count } = retention
   const limits = [
     ageMs && `age=${formatDuration(ageMs)}`,

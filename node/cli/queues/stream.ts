@@ -1,6 +1,6 @@
 /** `meshmq stream`: shows, creates, binds and deletes streams, and changes their retention. */
 
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { limits } from '../../../wire/limits.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
@@ -19,6 +19,9 @@ interface DeclareOptions extends SessionOptions, RetentionOptions {
   readonly bind?: readonly string[]
   readonly partitions?: number
   readonly segmentBytes?: number
+  readonly keys?: boolean
+  readonly latest?: boolean
+  readonly maxKeys?: number
 }
 
 export function addStreamCommands(program: Command): void {
@@ -42,6 +45,19 @@ export function addStreamCommands(program: Command): void {
     .option('--bind <pattern>', 'store the messages whose topic matches; repeatable', collect)
     .option('--partitions <n>', 'number of partitions (default: 1)', parseInteger(1, limits.partitionsMax))
     .option('--segment-bytes <size>', 'size of a segment file, from 16KiB to 128MiB (default: 128MiB)', parseSize)
+    .option('--keys', 'keep the last offset of each key, for reads by key and expected offsets')
+    .addOption(
+      new Option('--latest', 'keep the last message of each key, up to --max-bytes').conflicts([
+        'maxAge',
+        'maxCount',
+        'forever',
+      ]),
+    )
+    .option(
+      '--max-keys <n>',
+      'the most keys, with --keys or --latest (default: 100000)',
+      parseInteger(1, limits.keysMax),
+    )
     .addHelpText(
       'after',
       example(
@@ -110,21 +126,29 @@ async function showStream(name: string, options: Flags): Promise<void> {
     bindings: stats.bindings.join(' '),
     messages,
     bytes,
+    ...(stats.maxKeys !== undefined && { keys: `${stats.keys} of ${stats.maxKeys}` }),
     delayed,
     oldest: stats.oldest?.toISOString() ?? '',
   })
   await printTable(['STREAM', name], fields, ['STREAM'])
   await printLine('')
-  const rows = stats.partitions.map(({ first, next, bytes }, number) => [number, first, next, next - first, bytes])
+  const rows = stats.partitions.map(({ first, next, bytes, count }, number) => [
+    number,
+    first,
+    next,
+    count ?? next - first,
+    bytes,
+  ])
   await printTable(['PARTITION', 'FIRST', 'NEXT', 'MESSAGES', 'BYTES'], rows)
 }
 
 async function declareStream(name: string, options: DeclareOptions): Promise<void> {
-  const { bind, partitions, segmentBytes } = options
-  const retention = retentionOf(options)
+  const { bind, partitions, segmentBytes, keys, maxKeys, latest } = options
+  const retention = latest ? 'latest' : retentionOf(options)
+  const maxBytes = latest ? options.maxBytes : undefined
   await withClient(options, async (client) => {
     const stream = client.stream(name)
-    await stream.declare({ retention, bind, partitions, segmentBytes })
+    await stream.declare({ retention, bind, partitions, segmentBytes, keys, maxKeys, maxBytes })
     const stats = await stream.stats({ consistent: true })
     if (keepsLess(retention, stats.retention)) {
       printNote(`the retention is ${formatRetention(stats.retention)}: only 'meshmq stream retention' lowers a limit`)

@@ -52,6 +52,7 @@ const LARGE_ANSWERS: readonly Query['what'][] = [
   'list',
   'locate',
   'readStream',
+  'storeValue',
   'backup',
   'queue',
   'definitions',
@@ -209,6 +210,11 @@ export class Queries implements QueryHandler {
           this.#rightsFor(session, query)
           return await this.streams.read(name, query.cursor!)
         }
+      case 'storeValue':
+        return async () => {
+          this.#rightsFor(session, query)
+          return await this.streams.storedValue(name, query.key ?? '')
+        }
       case 'stream':
         if (query.timeMs === undefined) return undefined
         return async () => {
@@ -322,6 +328,8 @@ export class Queries implements QueryHandler {
         if (stream === undefined) throw noStream(name)
         return stream
       }
+      case 'storeKeys':
+        return this.streams.store(name).keys(query.search ?? '', query.offset ?? 0)
       case 'streams':
         return machine.streams().filter(({ stream }) => rights.seesQueue(stream))
       case 'schedules':

@@ -76,6 +76,8 @@ export class QueryRights {
         if (!session.may('observe')) session.require('queues', name)
         return
       case 'readStream':
+      case 'storeValue':
+      case 'storeKeys':
         return session.require('queues', name)
       case 'hashPassword':
         // Each user may change its own password.

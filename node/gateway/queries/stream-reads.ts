@@ -2,42 +2,39 @@
  * Serves the readers of streams. A reader is no replicated state: it asks its own node for the messages from an offset
  * on, and the node holds the query while there are none.
  */
-import type { Clock, Entry } from '../../../raft/index.ts'
 import { joinParts } from '../../../wire/collections/byte-parts.ts'
 import { MeshError } from '../../../wire/errors.ts'
-import { encodeDeliverFrame, type OutgoingDelivery } from '../../../wire/frames/deliver.ts'
-import { rowBytes } from '../../../wire/frames/split.ts'
+import { encodeDeliverFrame } from '../../../wire/frames/deliver.ts'
 import { streamNameProblem } from '../../../wire/model/names.ts'
-import type { OffsetRange, StreamCursor, StreamInfo, StreamPage } from '../../../wire/model/stream.ts'
-import { type BodyReader, MessageReader } from '../../group/body-reader.ts'
-import type { Machine, ReadPlan, SealedRange } from '../../machine/index.ts'
-import type { SegmentReader } from '../../streams/segment-reader.ts'
+import type { OffsetRange, StoredValue, StreamCursor, StreamInfo, StreamPage } from '../../../wire/model/stream.ts'
+import type { Machine, ReadPlan } from '../../machine/index.ts'
+import { readChain } from './key-chain.ts'
+import {
+  type Bodies,
+  PAGE_BYTES_MAX,
+  PAGE_MESSAGES_MAX,
+  StreamBodies,
+  type StreamBodiesOptions,
+} from './stream-bodies.ts'
 
-/** The limits of one answer. A larger message is alone in its answer. */
-const PAGE_BYTES_MAX = 512 * 1024
-const PAGE_MESSAGES_MAX = 4_096
 /** The longest time for which a query is held. So the query of a client that has gone does not stay. */
 const WAIT_MS_MAX = 5_000
 
-/** How long a read waits for an entry that is fetched from a peer. The peers may have sealed and dropped it. */
-const ENTRY_WAIT_MS = 2_000
+type Reads = 'planRead' | 'stream' | 'findTime' | 'lastOffsetOf' | 'placeOf' | 'storeOf'
 
-export interface StreamReadsOptions {
-  readonly group: { readonly machine: Pick<Machine, 'planRead' | 'stream' | 'findTime'>; readonly isAlone: boolean }
-  readonly bodies: BodyReader
-  readonly segments: () => SegmentReader
-  readonly clock: Clock
+export interface StreamReadsOptions extends StreamBodiesOptions {
+  readonly group: { readonly machine: Pick<Machine, Reads>; readonly isAlone: boolean }
 }
 
 export class StreamReads {
   readonly #options: StreamReadsOptions
-  /** The entries that are being read or fetched, so that repeated queries share one wait. */
-  readonly #entries = new Map<number, Promise<Entry | undefined>>()
-  /** For each stream, the functions that end the waits of its readers. */
-  readonly #waiting = new Map<string, Set<() => void>>()
+  readonly #bodies: StreamBodies
+  /** For each stream, the functions that end the waits of its readers: at once, or if there is something to read. */
+  readonly #waiting = new Map<string, Set<(isOver: boolean) => void>>()
 
   constructor(options: StreamReadsOptions) {
     this.#options = options
+    this.#bodies = new StreamBodies(options)
   }
 
   get #machine(): StreamReadsOptions['group']['machine'] {
@@ -58,43 +55,80 @@ export class StreamReads {
 
   /** Calls `done` as soon as a read would have a result or an error, and after the cursor's `waitMs` at the latest. */
   whenReadable(name: string, cursor: StreamCursor, done: () => void): void {
-    const plan = this.#machine.planRead(name, cursor, 1, 1)
-    if (plan === undefined || (plan.gap ?? plan.sealed) !== undefined || plan.runs.length > 0) return done()
-    if (cursor.ends?.every((end, partition) => plan.offsets[partition]! >= end)) return done()
+    let unseen = cursor
+    const isReadable = () => {
+      const plan = this.#machine.planRead(name, unseen, 1, 1)
+      if (plan === undefined || (plan.gap ?? plan.sealed ?? plan.isIncomplete) !== undefined) return true
+      // The next search begins where this one has ended.
+      if (plan.searched !== undefined) unseen = { ...cursor, offsets: plan.offsets }
+      if (plan.runs.length > 0 || plan.searched?.isAtEnd === false) return true
+      return cursor.ends?.every((end, partition) => plan.offsets[partition]! >= end) === true
+    }
+    if (isReadable()) return done()
     const waiting = this.#waiting.get(name) ?? new Set()
-    const end = () => {
+    const end = (isOver: boolean) => {
+      if (!isOver && !isReadable()) return
       cancel()
       waiting.delete(end)
       if (waiting.size === 0) this.#waiting.delete(name)
       done()
     }
-    const cancel = this.#options.clock.setTimer(Math.min(cursor.waitMs, WAIT_MS_MAX), end)
+    const cancel = this.#options.clock.setTimer(Math.min(cursor.waitMs, WAIT_MS_MAX), () => end(true))
     this.#waiting.set(name, waiting.add(end))
   }
 
   /** The stream has new messages, or was deleted. */
-  wake(name: string): void {
-    for (const end of [...(this.#waiting.get(name) ?? [])]) end()
+  wake(name: string, isOver = false): void {
+    for (const end of [...(this.#waiting.get(name) ?? [])]) end(isOver)
   }
 
   /** Ends all waits. */
   stop(): void {
-    for (const name of [...this.#waiting.keys()]) this.wake(name)
+    for (const name of [...this.#waiting.keys()]) this.wake(name, true)
   }
 
   async read(name: string, cursor: StreamCursor): Promise<StreamPage> {
     const plan = this.#plan(name, cursor)
-    const { offsets, gap, sealed } = plan
+    const { offsets, gap, sealed, searched, runs } = plan
+    if (plan.isIncomplete) throw incomplete(name)
+    if (cursor.key !== undefined && searched === undefined) return this.#readKey(name, cursor, cursor.key)
     if (gap !== undefined) return { offsets, ranges: [], gap }
-    const { messages, ranges, missing } = await (sealed ? this.#readSealed(sealed) : this.#bodiesOf(plan))
-    if (messages.length > 0) return { offsets, ranges, messages: joinParts(encodeDeliverFrame(0, 0, 0, messages)) }
-    if (missing === undefined) return { offsets, ranges }
+    const bodies = await (sealed ? this.#bodies.sealed(sealed) : this.#bodies.logged(runs))
+    const { messages, ranges, missing } = bodies
+    if (searched !== undefined && messages.length === runs.length) {
+      return { ...pageOf(offsets, bodies, searched.end), isAtEnd: searched.isAtEnd }
+    }
+    if (messages.length > 0 || missing === undefined)
+      return { ...pageOf(offsets, bodies), ...(searched && { isAtEnd: false }) }
     // Meanwhile the messages may have been sealed, or removed.
     const now = this.#plan(name, cursor)
     const isMoved = now.sealed?.segment.name !== sealed?.segment.name || now.offsets[missing[0]] !== missing[1]
     if (isMoved || now.gap !== undefined) return this.read(name, cursor)
     if (sealed !== undefined || this.#options.group.isAlone) return { offsets, ranges, gap: missing }
-    throw new MeshError('Overloaded', `this node lacks the next messages of the stream '${name}', and is fetching them`)
+    throw lacking(name)
+  }
+
+  /** Null: the key has no value. */
+  async storedValue(name: string, key: string): Promise<StoredValue | null> {
+    const row = this.store(name).get(key)
+    if (row === undefined) return null
+    const { offset, index, position, timeMs, wallMs, expiresMs } = row
+    const { messages } = await this.#bodies.logged([{ partition: 0, offset, count: 1, index, position }])
+    if (messages[0] !== undefined) {
+      const expiry = Number.isFinite(expiresMs) && { expiresMs: wallMs + expiresMs - timeMs }
+      return { offset, wallMs, ...expiry, message: messages[0].message }
+    }
+    if (this.store(name).get(key)?.offset !== offset) return this.storedValue(name, key)
+    if (!this.#options.group.isAlone) throw lacking(name)
+    throw new MeshError('OffsetGone', `the value of the key '${key}' of '${name}' is lost; set or delete the key`)
+  }
+
+  store(name: string): NonNullable<ReturnType<Machine['storeOf']>> {
+    const store = this.#machine.storeOf(name)
+    if (store !== undefined) return store
+    if (this.#machine.stream(name) !== undefined)
+      throw new MeshError('Precondition', `the stream '${name}' is not a store`)
+    throw new MeshError('NotFound', streamNameProblem(name) ?? `there is no store '${name}'`)
   }
 
   #plan(name: string, cursor: StreamCursor): ReadPlan {
@@ -103,66 +137,37 @@ export class StreamReads {
     return plan
   }
 
-  async #readSealed({ partition, segment, offset: from, end }: SealedRange): Promise<Bodies> {
-    const read = await this.#options.segments().read(segment, from, PAGE_BYTES_MAX, PAGE_MESSAGES_MAX)
-    if (!('runs' in read)) {
-      return { messages: [], ranges: [], missing: [partition, from, Math.min(end, read.lostUntil) - from] }
+  async #readKey(name: string, cursor: StreamCursor, key: string): Promise<StreamPage> {
+    const machine = this.#machine
+    const { maxKeys, partitions } = machine.stream(name)!
+    if (maxKeys === undefined) throw new MeshError('Precondition', `the stream '${name}' does not keep keys`)
+    const { offsets } = this.#plan(name, cursor)
+    const { keyEnd, ends = [] } = cursor
+    const [from = 0, { next } = { next: 0 }] = [offsets[0], partitions[0]]
+    if (keyEnd !== undefined && keyEnd >= next) throw lacking(name)
+    const end = Math.max(from, Math.min(keyEnd === undefined ? next : keyEnd + 1, ends[0] ?? next))
+    const source = { machine, bodies: this.#bodies, segments: this.#options.segments() }
+    const last = keyEnd ?? machine.lastOffsetOf(name, key)
+    const chain = await readChain(source, { stream: name, key, from, end, last })
+    // Meanwhile the stream may have been replaced, and its messages sealed or removed.
+    const now = this.#plan(name, cursor)
+    if ('earlier' in chain) return { offsets, ranges: [], earlier: chain.earlier }
+    if ('messages' in chain) {
+      if (!chain.isWhole && now.gap !== undefined) return { offsets, ranges: [], gap: now.gap }
+      return pageOf(offsets, chain, end)
     }
-    const messages: OutgoingDelivery[] = []
-    for (const { offset, count, session, sequence, publishedMs: wallMs, envelope, ...run } of read.runs) {
-      const { topic, exchange, key, priority } = envelope
-      for (let i = Math.max(0, from - offset); i < Math.min(count, end - offset); i++) {
-        const message = run.messages![i]!
-        messages.push({ session, sequence: sequence + i, wallMs, topic, attempt: 1, message, exchange, key, priority })
-      }
-    }
-    return { messages, ranges: [[partition, from, messages.length]] }
-  }
-
-  /** Undefined if this node does not hold the entry, and no peer has sent it in time. */
-  #entryAt(index: number): Promise<Entry | undefined> {
-    const { bodies, clock } = this.#options
-    const reading = this.#entries.get(index) ?? bodies.entryAt(index).finally(() => this.#entries.delete(index))
-    this.#entries.set(index, reading)
-    return new Promise((resolve) => {
-      // The only member fetches nothing, so its answer is final however long its disk takes.
-      const cancel = this.#options.group.isAlone ? undefined : clock.setTimer(ENTRY_WAIT_MS, () => resolve(undefined))
-      void reading.then(resolve).finally(cancel)
-    })
-  }
-
-  /** Reads up to the first message that the log does not have. */
-  async #bodiesOf({ runs }: ReadPlan): Promise<Bodies> {
-    const reader = new MessageReader()
-    const messages: OutgoingDelivery[] = []
-    const ranges: [partition: number, offset: number, count: number][] = []
-    let bytes = 0
-    for (const { partition, offset, count, index, position } of runs) {
-      const entry = this.#options.bodies.get(index) ?? (await this.#entryAt(index))
-      for (let i = 0; i < count; i++) {
-        const message = entry && reader.read(entry, position + i, 1)
-        if (message === undefined) return { messages, ranges, missing: [partition, offset + i, count - i] }
-        bytes += rowBytes(message.message, message.topic, message.key) + (message.exchange?.length ?? 0)
-        if (bytes > PAGE_BYTES_MAX && messages.length > 0) return { messages, ranges }
-        // A view would keep its whole entry in memory, and a page may need thousands of entries.
-        const isSparse = SPARSE_FACTOR * count * message.message.length < entry!.data.length
-        messages.push(isSparse ? { ...message, message: new Uint8Array(message.message) } : message)
-        const last = ranges.at(-1)
-        if (last?.[0] === partition) last[2]++
-        else ranges.push([partition, offset + i, 1])
-      }
-    }
-    return { messages, ranges }
+    const place = machine.placeOf(name, chain.lostUntil - 1)
+    if (place === undefined || !(chain.isFinal || 'envelope' in place)) return this.#readKey(name, cursor, key)
+    if (!chain.isFinal && !this.#options.group.isAlone) throw lacking(name)
+    return { offsets, ranges: [], gap: [0, from, Math.min(chain.lostUntil, end) - from] }
   }
 }
 
-/** A message is copied if its entry is this many times larger than its run. */
-const SPARSE_FACTOR = 32
-
-interface Bodies {
-  readonly messages: readonly OutgoingDelivery[]
-  readonly ranges: readonly OffsetRange[]
-  readonly missing?: OffsetRange
+/** `end`: the reader has no further messages below this offset of the first partition. */
+function pageOf(offsets: readonly number[], { messages, ranges }: Bodies, end?: number): StreamPage {
+  const all: readonly OffsetRange[] = end === undefined ? ranges : [...ranges, [0, end, 0]]
+  if (messages.length === 0) return { offsets, ranges: all }
+  return { offsets, ranges: all, messages: joinParts(encodeDeliverFrame(0, 0, 0, messages)) }
 }
 
 export function noStream(name: string): MeshError {
@@ -173,5 +178,16 @@ function replaced(name: string): MeshError {
   return new MeshError(
     'Precondition',
     `the stream '${name}' was created again or restored, so its offsets have changed`,
+  )
+}
+
+function lacking(name: string): MeshError {
+  return new MeshError('Overloaded', `this node lacks the next messages of the stream '${name}', and is fetching them`)
+}
+
+function incomplete(name: string): MeshError {
+  return new MeshError(
+    'OffsetGone',
+    `'${name}' has forgotten deletions that the reader has not seen; read it from 'first'`,
   )
 }

@@ -23,6 +23,7 @@ import {
   storeMax,
 } from '../delivery/admit.ts'
 import { dedupPrefix, dedupProblem, duplicateOf, remember } from '../delivery/dedup.ts'
+import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
 import { findFull, mayReject } from '../delivery/overflow.ts'
 import { appendRoute } from '../routing/append.ts'
 import { publishAuthorizer } from '../routing/authorize.ts'
@@ -194,6 +195,7 @@ function publishRun(
   const invalid = rejectionOf(state, routed, topic, attributes)
   // A full queue may reject this message and accept the next one. Delayed messages are not enqueued yet.
   const mayBeFull = mayReject(state, queues) && !isLater(state, attributes)
+  const hasKeys = invalid === undefined && keepsKeys(routed)
   const isPlain = !mayBeFull && invalid === undefined && takers === queues.length
   const isFast = isPlain && isFastPath(state, queues, attributes)
   const name = frame.hasDedupIds ? new DedupKey(dedupPrefix(routed, topic)) : undefined
@@ -213,13 +215,15 @@ function publishRun(
         continue
       }
     }
-    const end = mayBeFull ? i + 1 : Math.min(frame.orderedEnd(i, runEnd), i + storeMax(context, routed, attributes))
+    const end =
+      mayBeFull || hasKeys ? i + 1 : Math.min(frame.orderedEnd(i, runEnd), i + storeMax(context, routed, attributes))
     const dedupRejection = hasId && takers > 0 ? dedupProblem(state, session, 1, name!.characters) : undefined
-    const full =
-      mayBeFull && (invalid ?? dedupRejection) === undefined
-        ? findFull(context, queues, frame.countedSize(i))
-        : undefined
-    const rejection = invalid ?? dedupRejection ?? full?.rejection
+    const problem =
+      invalid ??
+      dedupRejection ??
+      (hasKeys ? new KeyWrites(state).take(routed, frame, i, attributes, isLater(state, attributes)) : undefined)
+    const full = mayBeFull && problem === undefined ? findFull(context, queues, frame.countedSize(i)) : undefined
+    const rejection = problem ?? full?.rejection
     const taken = rejection === undefined ? Math.min(end - i, capacityOn(state, routed, attributes)) : 0
     const runs = taken > 0 ? store(context, routed, frame, i, taken, attributes) : 0
     if (taken > 0 && target !== undefined) reportOffsets(context, session, to, target, frame, i, taken)
@@ -286,11 +290,11 @@ function reject(
   to: Attachment,
   from: number,
   end: number,
-  { code, message }: Rejection,
+  { code, message, result }: Rejection,
 ): number {
   for (let i = from; i < end; i++) {
     if (!canRetainOutcome(context.state, session)) return i
-    retainOutcome(context, session, to, { sequence: ++session.lastSequence, code, message })
+    retainOutcome(context, session, to, { sequence: ++session.lastSequence, code, message, ...(result && { result }) })
   }
   return end
 }

@@ -14,6 +14,7 @@ import { enqueueScheduled } from '../delivery/deliver-at.ts'
 import { endReservation, hasExpired, markDirty } from '../delivery/dispatch.ts'
 import { enqueueDelayed } from '../delivery/enqueue.ts'
 import { needsFeed } from '../delivery/groups.ts'
+import { expireLatest } from '../delivery/latest.ts'
 import { dropFrom, isOverLimit } from '../delivery/overflow.ts'
 import { resumeQueue } from '../delivery/pause.ts'
 import { continueRedrive } from '../delivery/redrive.ts'
@@ -75,7 +76,8 @@ const rules: { readonly [T in Due['type']]: (context: ApplyContext, due: DueOf<T
     return 1
   },
   streamDelay: (context, { stream, clock }, most) => appendDue(context, stream, clock, most),
-  streamAge: ({ state }, { stream }) => applyRetention(state, stream),
+  streamAge: (context, { stream }, most) =>
+    stream.latest === undefined ? applyRetention(context.state, stream) : expireLatest(context, stream, most),
 }
 
 /** Runs the timers that the entry's stamp has passed. */

@@ -13,6 +13,7 @@ import { roundedSize } from '../backlog/message-metadata.ts'
 import { ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
 import { isLater, rejectionOf, store } from '../delivery/admit.ts'
 import { dedupPrefix, dedupProblem, duplicateOf, remember } from '../delivery/dedup.ts'
+import { KeyWrites } from '../delivery/key-writes.ts'
 import { type Ahead, findFull, mayReject } from '../delivery/overflow.ts'
 import { tooManyDelayed } from '../delivery/streams.ts'
 import { TRANSACTION_ERRORS_AT, TRANSACTION_ERRORS_MAX } from '../entry/entry.ts'
@@ -131,6 +132,7 @@ function validate(
   if (isEmpty) return [undefined]
   const authorize = publishAuthorizer(state, session)
   const capacity = new Capacity(context, session, acks)
+  const keys = new KeyWrites(state)
   const own = new Map<string, FirstMessage>()
   let characters = 0
   const routes: (Route | RoutingRejection)[] = []
@@ -169,6 +171,7 @@ function validate(
     }
     const problem =
       rejectionOf(state, routed, destination, attributes) ??
+      keys.take(routed, frame, i, attributes, isLater(state, attributes)) ??
       capacity.take(routed, frame.countedSize(i), isLater(state, attributes))
     rejection = problem && inTransaction(problem, i)
   }
@@ -176,8 +179,8 @@ function validate(
   return rejection ?? (own.size > 0 ? dedupProblem(state, session, own.size, characters) : undefined) ?? messages
 }
 
-function inTransaction({ code, message }: Rejection, i: number): Rejection {
-  return { code, message: `message ${i + 1} of the transaction: ${message}` }
+function inTransaction({ code, message, result }: Rejection, i: number): Rejection {
+  return { code, message: `message ${i + 1} of the transaction: ${message}`, ...(result && { result }) }
 }
 
 /** The capacity of queues and streams, less what the messages validated so far will use. */

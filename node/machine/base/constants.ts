@@ -134,3 +134,7 @@ export const FEED_WAIT_MS = 100
 
 /** A seek ends at most this many deliveries. */
 export const SEEK_IN_FLIGHT_MAX = 16_384
+
+/** How long a stream with the retention 'latest' keeps replaced messages and tombstones, if its limits leave room. */
+export const REPLACED_KEPT_MS = 5 * 60_000
+export const TOMBSTONE_KEPT_MS = 24 * 3_600_000

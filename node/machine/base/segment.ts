@@ -6,6 +6,8 @@
 export const PAGE_BYTES = 4096
 export const PAGE_HEADER_BYTES = 24
 export const RECORD_HEADER_BYTES = 54
+/** A record of a stream with keys may have the former offset of its key. */
+export const PREVIOUS_BYTES = 8
 /** A record has the size of each message. */
 export const MESSAGE_HEADER_BYTES = 4
 

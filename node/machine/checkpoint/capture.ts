@@ -39,6 +39,7 @@ import { captureResults } from './results.ts'
 import { HeapRows, KeyedRows, OpenRows, OutcomeRows, ReadyRows, type Rows, TableRows } from './rows.ts'
 import { captureSchedules } from './schedules.ts'
 import { captureStreamDeclarations } from './stream-declarations.ts'
+import { captureStreamKeys } from './stream-keys.ts'
 import { captureStreams } from './streams.ts'
 import { captureUsers } from './users.ts'
 
@@ -96,6 +97,7 @@ export class Capture {
       this.#levelRows(),
       ...captureStreams(state, references),
       ...captureGroups(state),
+      ...captureStreamKeys(state, references),
     ])
   }
 

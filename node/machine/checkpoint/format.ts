@@ -91,6 +91,10 @@ export const Section = {
   delayedStreamRuns: 78,
   groups: 80,
   groupOffsets: 81,
+  /** Streams that keep their keys. */
+  streamKeys: 82,
+  keyOffsets: 83,
+  latestMessages: 84,
   /** The last section. It has the number of chunks, this one included, and the number of rows before it. */
   end: 19,
 } as const

@@ -51,6 +51,7 @@ import { MessageColumnReader, type MessageColumns } from './message-columns.ts'
 import { restoreResults, restoreRunningJobs } from './results.ts'
 import { restoreSchedule } from './schedules.ts'
 import { restoreStreamDeclaration } from './stream-declarations.ts'
+import { restoreKeyOffsets, restoreLatest, restoreStreamKeys } from './stream-keys.ts'
 import { StreamRestoration } from './streams.ts'
 import { UserRestoration } from './users.ts'
 
@@ -84,6 +85,8 @@ export class Restoration {
     if (section === Section.results)
       return restoreResults(this.state, known(this.#queues, from.integer()), rows, from, this.references)
     if (section === Section.keyed) return this.#keyed(rows, from)
+    if (section === Section.keyOffsets) return restoreKeyOffsets(this.state, rows, from)
+    if (section === Section.latestMessages) return restoreLatest(this.state, this.references, rows, from)
     if (section === Section.streamRuns) return this.#streams.runs(rows, from)
     if (section === Section.delayedStreamRuns) return this.#streams.delayedRuns(rows, from)
     for (let row = 0; row < rows; row++) this.#row(section, from)
@@ -167,6 +170,8 @@ export class Restoration {
         return this.#streams.binding(from)
       case Section.partitions:
         return this.#streams.partition(from)
+      case Section.streamKeys:
+        return restoreStreamKeys(this.state, from)
       case Section.groups:
         return restoreGroup(this.state, from)
       case Section.groupOffsets:
@@ -547,13 +552,11 @@ function readOutcome(from: ChunkReader): OutcomeNotice {
   const code = from.text()
   const message = from.text()
   const fields = from.integer()
-  if (code !== '') {
-    if (!isErrorCode(code) || fields > 0) throw new CheckpointFormatError(`'${code}' is no code of an outcome`)
-    return { sequence, code, message }
-  }
   const result: Record<string, number> = {}
   for (let field = 0; field < fields; field++) result[from.text()] = from.number()
-  return { sequence, result }
+  if (code === '') return { sequence, result }
+  if (!isErrorCode(code)) throw new CheckpointFormatError(`'${code}' is no code of an outcome`)
+  return { sequence, code, message, ...(fields > 0 && { result }) }
 }
 
 /** Field by field: a spread object takes 40 times as long to make, and there may be millions. */

@@ -52,7 +52,7 @@ export function captureStreams({ streams }: State, references: LiveMessages): Ro
       }
       const rowAt = (row: number) => {
         const run = tail.run(row)
-        return { run, more: [run.timeMs, run.wallMs] }
+        return { run, more: [run.timeMs, run.wallMs, run.previous === undefined ? 0 : run.offset - run.previous] }
       }
       runs.push(new RunRows(Section.streamRuns, [id, number], tail.runs, rowAt, references))
     }
@@ -195,7 +195,10 @@ export class StreamRestoration {
   runs(rows: number, from: ChunkReader): void {
     const stream = this.#streamAt(from)
     const partition = known(stream.partitions, from.integer())
-    for (const run of this.#runsOf(rows, from)) partition.append(run, from.number(), from.number())
+    for (const run of this.#runsOf(rows, from)) {
+      const [timeMs, wallMs, back] = [from.number(), from.number(), from.integer()]
+      partition.append(run, timeMs, wallMs, back === 0 ? undefined : partition.next - back)
+    }
   }
 
   delayedRuns(rows: number, from: ChunkReader): void {

@@ -23,6 +23,7 @@ export const declareGroup = onStream((context, stream, session, fields) => {
   }
   const problem = queueNameProblem(name) ?? (match === undefined ? undefined : matchProblem(match))
   if (problem !== undefined) return invalid(problem)
+  if (stream.latest !== undefined) return precondition(`'${stream.name}' has the retention 'latest', and so no groups`)
   const known = state.queues.get(name)
   if (known !== undefined && known.group?.stream !== stream) return precondition(`'${name}' is the name of a queue`)
   const offsets = known === undefined ? (lackOfRoom(state, stream) ?? offsetsOf(state, stream, fields)) : []

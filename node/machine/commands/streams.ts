@@ -3,20 +3,22 @@
 import { limits } from '../../../wire/limits.ts'
 import { patternProblem, streamNameProblem } from '../../../wire/model/names.ts'
 import { type AmqpDeclaration, queueSettingProblem } from '../../../wire/model/queue-settings.ts'
-import { type RetentionLimits, retentionProblem } from '../../../wire/model/stream.ts'
+import { messageCount, type RetentionLimits, retentionProblem } from '../../../wire/model/stream.ts'
 import { releaseDedupIds } from '../delivery/dedup.ts'
 import { applyRetention } from '../delivery/streams.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { deleteQueue } from '../lifecycle/queues.ts'
+import { partitionStatsOf } from '../queries/streams.ts'
 import { lack } from '../routing/authorize.ts'
 import { noSuchStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { quotaRejection } from '../state/quotas.ts'
-import { type Retention, type Session, type State, Stream } from '../state/state.ts'
+import { keepKeys, type Retention, type Session, type State, Stream } from '../state/state.ts'
 import { Partition } from '../stream/partition.ts'
 import { type Command, type CommandResult, invalid, isIn, limitExceeded, precondition } from './result.ts'
 import { deletionRejection } from './settings.ts'
+import { keyLimitsOf } from './stream-keys.ts'
 
 /**
  * Creates the stream, or adds to it: a longer retention, more partitions and more bindings. So no instance of a service
@@ -41,6 +43,8 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   const added = newBindings(state, session, known, patterns)
   if ('code' in added) return added
   if (state.queues.has(name)) return precondition(`'${name}' is the name of a queue`)
+  const keyLimits = keyLimitsOf(state, known, fields)
+  if ('code' in keyLimits) return keyLimits
   const morePartitions = Math.max(0, partitions - (known?.partitions.length ?? 0))
   if (morePartitions > 0 && partitionCount(state) + morePartitions > limits.partitionsMax) {
     return limitExceeded(`all streams together would have more than ${limits.partitionsMax} partitions`)
@@ -54,6 +58,7 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   stream.retention = longerOf(stream.retention, retention)
   stream.segmentBytes = segmentBytes ?? stream.segmentBytes
   for (let i = 0; i < morePartitions; i++) stream.partitions.push(new Partition())
+  if (keyLimits.maxKeys > 0) keepKeys(state, stream, keyLimits.maxKeys, keyLimits.maxBytes)
   for (const pattern of added) bindStream(state, stream, pattern)
   state.walked += applyRetention(state, stream)
   return undefined
@@ -62,6 +67,8 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
 export const setRetention = onStream(({ state }, stream, _session, { retention }) => {
   const problem = retentionProblem(retention)
   if (problem !== undefined) return invalid(problem)
+  if (stream.latest !== undefined)
+    return precondition(`'${stream.name}' has the retention 'latest', which cannot change`)
   stream.retention = retentionOf(retention as RetentionLimits)
   state.walked += applyRetention(state, stream)
   return undefined
@@ -89,7 +96,9 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   if (problem !== undefined) return invalid(problem)
   const stream = state.streams.get(name as string)
   if (stream === undefined) return undefined
-  if (ifEmpty === true && (stream.delayed > 0 || stream.partitions.some(({ first, next }) => first < next))) {
+  if (fields.ifLatest === true && stream.latest === undefined)
+    return precondition(`the stream '${name}' is not a store`)
+  if (ifEmpty === true && stream.delayed + messageCount(partitionStatsOf(stream)) > 0) {
     return precondition(`the stream '${stream.name}' has messages`)
   }
   const queues = [...stream.groups].map(({ queue }) => queue)
@@ -104,6 +113,7 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   state.streams.delete(stream.name)
   state.users.queues.add(stream.creator, -1)
   for (const partition of stream.partitions) state.streamTotals.count(partition, -1)
+  state.streamTotals.keyCharacters -= (stream.keys ?? stream.latest)?.characters ?? 0
   state.streamTotals.delayedRuns -= stream.delays.machine.runs.size + stream.delays.wall.runs.size
   state.timers.stop(stream.ageCheck)
   state.timers.stop(stream.delays.machine.timer)

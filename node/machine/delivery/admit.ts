@@ -84,7 +84,9 @@ export function store(
   const known: { [M in StoredDestination]?: readonly Part[] } = {}
   let plainBySize: readonly MessageRun[] | undefined
   let runs =
-    streams === undefined ? 0 : storeInStreams(context, streams, published, first, count, dueOf(state, attributes))
+    streams === undefined
+      ? 0
+      : storeInStreams(context, streams, published, first, count, dueOf(state, attributes), attributes)
   const storeAll = (queue: Queue, all: Iterable<MessageRun>) => {
     for (const run of all) {
       storeRun(context, queue, run, attributes)

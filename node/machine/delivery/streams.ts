@@ -2,6 +2,8 @@
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { limits } from '../../../wire/limits.ts'
+import type { CommonAttributes } from '../../../wire/message/attributes.ts'
+import { readKeyWrite } from '../../../wire/model/stream.ts'
 import { partitionPoint } from '../base/binary-search.ts'
 import { AGE_CHECK_MS_MIN } from '../base/constants.ts'
 import { messagePosition } from '../entry/entry.ts'
@@ -14,6 +16,7 @@ import type { Partition } from '../stream/partition.ts'
 import { partitionOf } from '../stream/partitioner.ts'
 import { type LoggedRun, RUN_BYTES_MAX } from '../stream/tail.ts'
 import { markDirty } from './dispatch.ts'
+import { latestKeyOf, putLatest } from './latest.ts'
 import { sealIfDue } from './sealing.ts'
 
 export const tooManyDelayed: Rejection = {
@@ -45,6 +48,7 @@ export function storeInStreams(
   first: number,
   count: number,
   due: DueTime | undefined,
+  attributes: CommonAttributes | undefined,
 ): number {
   const envelope = envelopeOf(published, first)
   let runs = 0
@@ -54,7 +58,7 @@ export function storeInStreams(
     const run = { index: context.index, position, count: fitting, bytes: published.size(from, fitting), envelope }
     for (const stream of streams) {
       const partition = partitionFor(stream, published, from)
-      if (due === undefined) append(context, stream, partition, run)
+      if (due === undefined) append(context, stream, partition, run, attributes)
       else delay(context.state, stream, due.clock, { ...run, partition, dueMs: due.atMs, slot: -1 })
     }
     from += fitting
@@ -67,16 +71,41 @@ function countThatFits(published: PublishFrame, first: number, count: number): n
   return partitionPoint(count, (more) => published.size(first, more + 1) <= RUN_BYTES_MAX) || 1
 }
 
-function append(context: ApplyContext, stream: Stream, number: number, run: LoggedRun): void {
+function append(
+  context: ApplyContext,
+  stream: Stream,
+  number: number,
+  run: LoggedRun,
+  attributes?: CommonAttributes,
+): void {
+  if (stream.latest !== undefined) return appendLatest(context, stream, run, attributes)
   const { state } = context
   const partition = stream.partitions[number]!
+  const key = stream.keys && run.envelope.key
+  const previous = key === undefined ? undefined : stream.keys!.get(key)
   state.streamTotals.count(partition, -1)
-  partition.append(run, state.timeMs, state.wallMs)
+  partition.append(run, state.timeMs, state.wallMs, previous)
+  if (key !== undefined) stream.keys!.set(key, partition.next - 1)
   trimBySize(stream, partition)
   state.streamTotals.count(partition, 1)
   sealIfDue(context, stream, number)
   state.timers.setNoLater(stream.ageCheck, state.timeMs + Math.max(stream.retention.ageMs, AGE_CHECK_MS_MIN))
   context.markChanged(stream)
+}
+
+/** Such a stream gets its messages one by one. Only an append to it may have a TTL, or delete its key. */
+function appendLatest(context: ApplyContext, stream: Stream, run: LoggedRun, attributes?: CommonAttributes): void {
+  const { keyWrite = 0, ttlMs = Number.POSITIVE_INFINITY } = attributes?.stream === stream.name ? attributes : {}
+  const key = latestKeyOf(run.envelope)
+  const { index, position, bytes } = run
+  const { kind } = readKeyWrite(keyWrite)
+  const expiresMs = (kind === 'update' ? stream.latest!.get(key)?.expiresMs : undefined) ?? context.state.timeMs + ttlMs
+  putLatest(
+    context,
+    stream,
+    key,
+    kind === 'delete' ? undefined : { index, position, bytes: bytes + key.length, expiresMs },
+  )
 }
 
 export function delay(state: State, stream: Stream, clock: DueTime['clock'], run: DelayedRun): void {
@@ -111,6 +140,7 @@ export function timersOf(state: State, clock: DueTime['clock']): State['timers']
 
 /** Removes all messages that the retention does not keep, and plans the next check. Returns the work that it did. */
 export function applyRetention(state: State, stream: Stream): number {
+  if (stream.latest !== undefined) return 1
   const { ageMs } = stream.retention
   let oldestMs = Number.POSITIVE_INFINITY
   for (const partition of stream.partitions) {

@@ -22,10 +22,11 @@ export function definitionsOf(state: State, after: string, most: number): Defini
   const names = [...state.queues.keys()].filter((name) => name > after).sort()
   const queues: DefinedQueue[] = []
   for (const name of names.slice(0, most)) {
-    const { bindings, durable, owner, settings } = state.queues.get(name)!
+    const { bindings, durable, owner, settings, group } = state.queues.get(name)!
     if (owner !== undefined) continue
     const sources = boundTo(state, state.queues.get(name)!)
-    const defined = { queue: name, durable, settings, bindings: [...bindings].sort() }
+    const ofStream = group && { group: { stream: group.stream.name, match: group.cursor.match } }
+    const defined = { queue: name, durable, settings, bindings: [...bindings].sort(), ...ofStream }
     queues.push(sources.length === 0 ? defined : { ...defined, boundTo: sources })
   }
   const rest = names.length > most ? { after: names[most - 1]! } : state.schedules.size > 0 && { after: SCHEDULES_MARK }

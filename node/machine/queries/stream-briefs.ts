@@ -1,15 +1,18 @@
 /** Streams as AMQP clients and the management API see them, and as definitions list them. */
 import type { DefinedStream } from '../../../wire/frames/session.ts'
-import type { StreamBrief } from '../../../wire/model/stream.ts'
+import { limits } from '../../../wire/limits.ts'
+import { messageCount, type StreamBrief } from '../../../wire/model/stream.ts'
 import type { State, Stream } from '../state/state.ts'
 import { boundTo } from './exchanges.ts'
+import { partitionStatsOf } from './streams.ts'
 
-export function streamBriefOf({ name, retention, amqp, partitions, delayed }: Stream): StreamBrief {
+export function streamBriefOf(stream: Stream): StreamBrief {
+  const { name, retention, amqp, partitions, delayed } = stream
   return {
     name,
     retention: Object.fromEntries(Object.entries(retention).filter(([, limit]) => Number.isFinite(limit))),
     ...(amqp && { amqp }),
-    messages: partitions.reduce((sum, { first, next }) => sum + next - first, 0),
+    messages: messageCount(partitionStatsOf(stream)),
     appended: partitions.reduce((sum, { next }) => sum + next, 0),
     delayed,
   }
@@ -26,6 +29,9 @@ export function definedStreams(state: State): DefinedStream[] {
       retention,
       partitions: stream.partitions.length,
       bindings: [...stream.bindings].sort(),
+      ...(stream.segmentBytes < limits.segmentBytesMax && { segmentBytes: stream.segmentBytes }),
+      ...(stream.maxKeys > 0 && { maxKeys: stream.maxKeys }),
+      ...(stream.latest && { maxBytes: stream.maxBytes }),
       ...(sources.length > 0 && { boundTo: sources }),
       // A restored node has the arguments in another order.
       ...(amqp && { amqp: Object.fromEntries(Object.entries(amqp).sort(([a], [b]) => (a < b ? -1 : 1))) }),

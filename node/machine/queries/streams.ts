@@ -1,5 +1,11 @@
 /** Read-only views of streams: their statistics, and the places of the messages that a reader needs next. */
-import { type OffsetRange, OLDEST_OFFSET, type StreamCursor, type StreamInfo } from '../../../wire/model/stream.ts'
+import {
+  type OffsetRange,
+  OLDEST_OFFSET,
+  type PartitionStats,
+  type StreamCursor,
+  type StreamInfo,
+} from '../../../wire/model/stream.ts'
 import type { Segment } from '../base/segment.ts'
 import type { Stream } from '../state/state.ts'
 import type { Partition } from '../stream/partition.ts'
@@ -9,16 +15,26 @@ export function identityOf({ id, epoch }: Stream): string {
   return `${id}-${epoch}`
 }
 
+export function partitionStatsOf({ partitions, latest }: Stream): PartitionStats[] {
+  if (latest === undefined) return partitions.map(({ first, next, bytes }) => ({ first, next, bytes }))
+  const { next } = partitions[0]!
+  return [{ first: latest.rows.first?.offset ?? next, next, bytes: latest.valueBytes, count: latest.values }]
+}
+
 export function streamInfoOf(stream: Stream): StreamInfo {
-  const { name, retention, segmentBytes, bindings, partitions, delayed } = stream
-  const oldestMs = Math.min(...partitions.map(({ oldest }) => oldest?.firstWallMs ?? Infinity))
+  const { name, retention, segmentBytes, bindings, partitions, delayed, keys, latest, maxKeys, maxBytes } = stream
+  const oldestMs = Math.min(
+    ...partitions.map(({ oldest }) => oldest?.firstWallMs ?? latest?.rows.first?.wallMs ?? Infinity),
+  )
   return {
     stream: name,
     identity: identityOf(stream),
     retention: Object.fromEntries(Object.entries(retention).filter(([, limit]) => Number.isFinite(limit))),
     segmentBytes,
     bindings: [...bindings].sort(),
-    partitions: partitions.map(({ first, next, bytes }) => ({ first, next, bytes })),
+    partitions: partitionStatsOf(stream),
+    ...(maxKeys > 0 && { keys: latest?.values ?? keys!.rows.size, maxKeys }),
+    ...(latest && { maxBytes }),
     delayed,
     ...(Number.isFinite(oldestMs) && { oldestMs }),
   }
@@ -31,6 +47,8 @@ export interface PlannedRun {
   readonly count: number
   readonly index: number
   readonly position: number
+  /** The message is the tombstone of a key, which is not in the log. */
+  readonly tombstone?: { readonly key: string; readonly wallMs: number }
 }
 
 /** The messages of a segment from `offset` on and below `end`. */
@@ -46,6 +64,10 @@ export interface ReadPlan {
   readonly offsets: readonly number[]
   /** Messages that the reader needs next and that retention has removed. There are no runs then. */
   readonly gap?: OffsetRange
+  /** Tombstones that the reader has not seen are gone. There are no runs then. */
+  readonly isIncomplete?: true
+  /** Only with the retention 'latest': the runs are all that the reader needs below `end`. */
+  readonly searched?: { readonly end: number; readonly isAtEnd: boolean }
   /** The next messages are in a segment. There are no runs then. */
   readonly sealed?: SealedRange
   readonly runs: readonly PlannedRun[]

@@ -1,7 +1,9 @@
 /** The route of an append: that of its topic, and the stream that it names. */
+
 import type { CommonAttributes } from '../../../wire/message/attributes.ts'
 import { destinedExchange, destinedQueue } from '../../../wire/model/destination.ts'
 import { streamNameProblem } from '../../../wire/model/names.ts'
+import { readKeyWrite, storeDestination } from '../../../wire/model/stream.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Route, Session, State } from '../state/state.ts'
 import { lack } from './authorize.ts'
@@ -15,14 +17,24 @@ export function appendRoute(
   destination: string,
   attributes: CommonAttributes | undefined,
 ): Route | Rejection {
-  if (attributes?.stream === undefined) return route
-  const { stream: name, delayMs, deliverAtMs } = attributes
+  if (attributes?.stream === undefined) {
+    return attributes?.keyWrite === undefined
+      ? route
+      : { code: 'Validation', message: 'only an append writes to a key' }
+  }
+  const { stream: name, keyWrite, delayMs, deliverAtMs } = attributes
   const forbidden = streamNameProblem(name) === undefined ? lack(state, session, 'queues', name) : undefined
   if (forbidden !== undefined) return forbidden
   const target = state.streams.get(name)
   if (target === undefined) return noSuchStream(name)
-  if (destinedQueue(destination) !== undefined || destinedExchange(destination) !== undefined) {
+  const isTopic = (destinedQueue(destination) ?? destinedExchange(destination)) === undefined
+  if (!isTopic && destination !== storeDestination(name))
     return { code: 'Validation', message: 'an append needs a topic' }
+  if (target.latest === undefined && (!isTopic || readKeyWrite(keyWrite ?? 0).kind !== 'set')) {
+    return { code: 'Precondition', message: `the stream '${name}' is not a store` }
+  }
+  if (keyWrite !== undefined && target.maxKeys === 0) {
+    return { code: 'Precondition', message: `expectedOffset needs keys, which the stream '${name}' does not keep` }
   }
   if (delayMs !== undefined || deliverAtMs !== undefined) {
     return { code: 'Validation', message: 'an append cannot be delayed, since it returns the offset' }

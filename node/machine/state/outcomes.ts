@@ -19,6 +19,8 @@ import type { Session, State } from './state.ts'
 export interface Rejection {
   readonly code: ErrorCode
   readonly message: string
+  /** Numbers that a program needs to react. */
+  readonly result?: OutcomeNotice['result']
 }
 
 export function isSequence(value: number): boolean {

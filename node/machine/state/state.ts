@@ -25,6 +25,8 @@ import { rulesOf } from '../base/rules.ts'
 import { Timer, Timers } from '../base/timers.ts'
 import { Cursor } from '../stream/cursor.ts'
 import { type DelayedRun, delayedRuns } from '../stream/delayed-runs.ts'
+import { KeyOffsets } from '../stream/key-offsets.ts'
+import { Latest } from '../stream/latest.ts'
 import type { Partition } from '../stream/partition.ts'
 import { StreamTotals } from '../stream/totals.ts'
 import { DedupIds } from './dedup-ids.ts'
@@ -454,9 +456,15 @@ export class Stream {
   readonly partitions: Partition[] = []
   /** In the order of their ids. */
   readonly groups = new Set<Group>()
+  /** The limit of its keys. 0: it keeps none. Otherwise it has one partition, and `keys` or `latest`. */
+  maxKeys = 0
+  keys: KeyOffsets | undefined
+  /** With the retention 'latest': its messages, and the limit of their size. Its partition only counts the offsets. */
+  latest: Latest | undefined
+  maxBytes = 0
   /** The arguments with which an AMQP client has created it. */
   amqp: AmqpDeclaration | undefined
-  /** Runs when the oldest messages have reached the age of the retention, or up to a second later. */
+  /** Runs when the oldest messages have reached the age of the retention, or up to a second later, and when a value expires. */
   readonly ageCheck: Timer<Due>
   readonly delays: { readonly machine: StreamDelay; readonly wall: StreamDelay }
   /** The number of messages in `delays`. */
@@ -473,6 +481,14 @@ export class Stream {
     }
     this.delays = { machine: delayBy('machine'), wall: delayBy('wall') }
   }
+}
+
+/** Sets the limits of a stream that keeps its keys. With `maxBytes`, it has the retention 'latest'. */
+export function keepKeys({ streamTotals }: State, stream: Stream, maxKeys: number, maxBytes: number): void {
+  stream.maxKeys = maxKeys
+  stream.maxBytes = maxBytes
+  if (maxBytes > 0) stream.latest ??= new Latest(streamTotals)
+  else stream.keys ??= new KeyOffsets(streamTotals)
 }
 
 /** A queue that takes its messages from a stream (delivery/groups.ts). */

@@ -2,7 +2,7 @@
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { deliveredDestination, exchangeDestination } from '../../../wire/model/destination.ts'
-import { MESSAGE_HEADER_BYTES, RECORD_HEADER_BYTES } from '../base/segment.ts'
+import { MESSAGE_HEADER_BYTES, PREVIOUS_BYTES, RECORD_HEADER_BYTES } from '../base/segment.ts'
 
 export interface Envelope {
   readonly topic: string
@@ -26,9 +26,16 @@ export function isSameEnvelope(a: Envelope, b: Envelope): boolean {
 }
 
 /** The size of the record of `count` messages that have `bytes` together. */
-export function recordBytesOf({ topic, exchange = '', key = '' }: Envelope, count: number, bytes: number): number {
+export function recordBytesOf(
+  { topic, exchange = '', key = '' }: Envelope,
+  count: number,
+  bytes: number,
+  previous?: number,
+): number {
   const texts = utf8Length(topic) + utf8Length(exchange) + utf8Length(key)
-  return RECORD_HEADER_BYTES + texts + MESSAGE_HEADER_BYTES * count + bytes
+  return (
+    RECORD_HEADER_BYTES + texts + (previous === undefined ? 0 : PREVIOUS_BYTES) + MESSAGE_HEADER_BYTES * count + bytes
+  )
 }
 
 /** The text was decoded from UTF-8, so its surrogates come in pairs. */

@@ -89,10 +89,16 @@ export class Partition {
     return this.tail.offsetKeeping(bytes)
   }
 
-  append(run: LoggedRun, timeMs: number, wallMs: number): void {
+  append(run: LoggedRun, timeMs: number, wallMs: number, previous?: number): void {
     const { tail } = this
     const latestMs = tail.runs > 0 ? tail.lastWallMs : (this.#segments.at(-1)?.lastWallMs ?? wallMs)
-    tail.append(run, timeMs, Math.max(wallMs, latestMs))
+    tail.append(run, timeMs, Math.max(wallMs, latestMs), previous)
+  }
+
+  /** Returns the next offset, for a stream that keeps its messages elsewhere. The partition stays empty. */
+  takeOffset(): number {
+    this.tail.skip()
+    return this.#first++
   }
 
   /** Adds the segment, or replaces the last one if that begins at the same offset. Its runs leave the tail. */

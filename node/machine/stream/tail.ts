@@ -19,7 +19,9 @@ const INDEX = 3
 const POSITION = 4
 const TIME_MS = 5
 const WALL_MS = 6
-const WIDTH = 7
+/** -1: there is none. */
+const PREVIOUS = 7
+const WIDTH = 8
 const ROWS_MIN = 4
 
 /** Neighbouring messages of one frame in the log. */
@@ -37,6 +39,8 @@ export interface StreamRun extends LoggedRun {
   readonly timeMs: number
   /** The same by the wall clock, but never less than that of the run before. */
   readonly wallMs: number
+  /** In a stream with keys, the offset of the last earlier message with the same key. */
+  readonly previous: number | undefined
 }
 
 export class Tail {
@@ -83,6 +87,7 @@ export class Tail {
   /** Returns the run with this number, counted from the oldest. */
   run(number: number): StreamRun {
     const offset = this.#value(number, OFFSET)
+    const previous = this.#value(number, PREVIOUS)
     return {
       offset,
       index: this.#value(number, INDEX),
@@ -92,6 +97,7 @@ export class Tail {
       envelope: this.#envelopes[this.#start + number]!,
       timeMs: this.#value(number, TIME_MS),
       wallMs: this.#value(number, WALL_MS),
+      previous: previous < 0 ? undefined : previous,
     }
   }
 
@@ -119,12 +125,13 @@ export class Tail {
   }
 
   /** Gives the messages the next offsets. They extend the last run if they continue it and fit. */
-  append(run: LoggedRun, timeMs: number, wallMs: number): void {
+  append(run: LoggedRun, timeMs: number, wallMs: number, previous?: number): void {
     const { count, bytes, envelope } = run
     const sums = this.#sums
     const last = this.runs > 0 ? this.#envelopes[this.#end - 1]! : undefined
     const isAlike = last !== undefined && isSameEnvelope(last, envelope)
-    if (isAlike && this.#continues(run, timeMs)) sums[RECORD_BYTES] += MESSAGE_HEADER_BYTES * count + bytes
+    if (isAlike && wallMs === this.lastWallMs && this.#continues(run, timeMs))
+      sums[RECORD_BYTES] += MESSAGE_HEADER_BYTES * count + bytes
     else {
       if (WIDTH * this.#end === this.#rows.length) this.#reallocate()
       const at = WIDTH * this.#end++
@@ -136,11 +143,17 @@ export class Tail {
       rows[at + POSITION] = run.position
       rows[at + TIME_MS] = timeMs
       rows[at + WALL_MS] = wallMs
+      rows[at + PREVIOUS] = previous ?? -1
       this.#envelopes.push(isAlike ? last : envelope)
-      sums[RECORD_BYTES] += recordBytesOf(envelope, count, bytes)
+      sums[RECORD_BYTES] += recordBytesOf(envelope, count, bytes, previous)
     }
     sums[OFFSET] += count
     sums[BYTES] += bytes
+  }
+
+  /** Uses up an offset. The tail must be empty. */
+  skip(): void {
+    this.#sums[OFFSET]++
   }
 
   /** Removes this many of the oldest runs. */

@@ -104,7 +104,8 @@ export class StreamReader {
       offsets[number] = first + count
     }
     this.#offsets = offsets
-    return messages
+    // AMQP has no form for the tombstones of a store.
+    return page.isAtEnd === undefined ? messages : messages.filter(({ row }) => row.message.length > 0)
   }
 
   #gapError({ gap }: StreamPage): AmqpError {

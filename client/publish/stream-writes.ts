@@ -1,0 +1,42 @@
+/** Encodes the messages that name their stream: appends, and writes to stores. All calls throw MeshError Validation. */
+import { MeshError } from '../../wire/errors.ts'
+import { checkStreamName, checkText } from '../../wire/model/name-checks.ts'
+import { EXPECTED_OFFSET_MAX, type KeyWrite, keyWriteOf, storeDestination } from '../../wire/model/stream.ts'
+import { callersTrace } from '../base/handler-context.ts'
+import { wholeNumber } from '../base/options.ts'
+import { encodeChecked } from '../message/encode.ts'
+import type { Packed } from './pending-items.ts'
+import { type AppendOptions, attributesOf } from './publish-options.ts'
+
+/** Options of `store.set` and `tx.set`. */
+export interface SetOptions {
+  /** The key is deleted after this many milliseconds, up to a year. Default: never, also if its former value had a TTL. */
+  readonly ttlMs?: number | undefined
+  /** The write fails with `Conflict` unless the value of the key has this revision. `null`: unless the key has no value. */
+  readonly ifRevision?: number | null | undefined
+}
+
+export function appendAttributes(stream: string, options: AppendOptions | undefined): Packed['attributes'] {
+  const expected = expectedOf('expectedOffset', options?.expectedOffset)
+  if (expected !== undefined && options?.key === undefined)
+    throw new MeshError('Validation', 'expectedOffset needs a key')
+  return { ...attributesOf(options, false), stream, keyWrite: keyWriteOf({ expected, kind: 'set' }) }
+}
+
+export function storeWrite(
+  store: string,
+  kind: KeyWrite['kind'],
+  key: string,
+  value: unknown,
+  options?: SetOptions,
+): Packed {
+  checkStreamName(store)
+  const keyWrite = keyWriteOf({ expected: expectedOf('ifRevision', options?.ifRevision), kind })
+  const attributes = attributesOf({ key: checkText('key', key), ttlMs: options?.ttlMs }, false)
+  const bytes = kind === 'delete' ? new Uint8Array(0) : encodeChecked(value, undefined, callersTrace())
+  return { destination: storeDestination(store), bytes, attributes: { ...attributes, stream: store, keyWrite } }
+}
+
+function expectedOf(name: string, value: number | null | undefined): number | null | undefined {
+  return value === undefined || value === null ? value : wholeNumber(name, value, 0, EXPECTED_OFFSET_MAX)
+}

@@ -1,0 +1,71 @@
+/** The settings of a stream, and their conversion to commands. All calls throw MeshError Validation. */
+import { MeshError } from '../../wire/errors.ts'
+import type { ControlCommand } from '../../wire/frames/control.ts'
+import { limits } from '../../wire/limits.ts'
+import { checkPattern } from '../../wire/model/name-checks.ts'
+import { type RetentionLimits, retentionProblem } from '../../wire/model/stream.ts'
+import { defined, flag, integer, isOptions, rejectUnknown, wholeNumber } from '../base/options.ts'
+import type { Retention } from './stats.ts'
+
+/** The settings for `stream.declare`. */
+export interface StreamOptions {
+  /**
+   * How long each partition keeps its messages: `'forever'`, or at least one of `ageMs`, `bytes` and `count`. With
+   * `'latest'` the stream keeps the last message of each key, and that cannot be changed later.
+   */
+  readonly retention: Retention
+  /** The patterns of the topics whose messages the stream gets. Default: none, so it gets only its own appends. */
+  readonly bind?: string | readonly string[] | undefined
+  /**
+   * The number of partitions, up to 1,000 in all streams together. Messages are ordered within a partition, and their key
+   * chooses it. Default 1.
+   */
+  readonly partitions?: number | undefined
+  /**
+   * The size up to which a segment file grows, from 16 KiB to 128 MiB. The retention removes whole segments. Default: the
+   * stream's present value, or 128 MiB.
+   */
+  readonly segmentBytes?: number | undefined
+  /**
+   * With `true` the stream keeps the last offset of each key, for `expectedOffset` and for reads by key. It must have one
+   * partition, and must not have had messages without this setting. `'latest'` implies it. Default: as before, or `false`.
+   */
+  readonly keys?: boolean | undefined
+  /** The most keys of such a stream, out of 2,000,000 for all streams and stores. Default: as before, or 100,000. */
+  readonly maxKeys?: number | undefined
+  /** The most bytes with the retention `'latest'`, out of 4 GiB for all such streams. Default: as before, or 64 MiB. */
+  readonly maxBytes?: number | undefined
+}
+
+type Declaration = Extract<ControlCommand, { type: 'declareStream' }>
+
+export function declarationOf(stream: string, settings: StreamOptions): Declaration {
+  rejectUnknown('declare', settings, ['retention', 'bind', 'partitions', 'segmentBytes', 'keys', 'maxKeys', 'maxBytes'])
+  const isLatest = settings?.retention === 'latest'
+  const retention = isLatest ? {} : limitsOf(settings?.retention)
+  const bind = [settings.bind ?? []].flat()
+  for (const pattern of bind) checkPattern(pattern)
+  const given = (name: 'segmentBytes' | 'maxKeys' | 'maxBytes', min: number, max: number) =>
+    settings[name] === undefined ? undefined : wholeNumber(name, settings[name], min, max)
+  const optional = defined({
+    partitions: integer('partitions', settings.partitions, 1, limits.partitionsMax),
+    segmentBytes: given('segmentBytes', limits.segmentBytesMin, limits.segmentBytesMax),
+    keys: flag('keys', settings.keys, false) || undefined,
+    latest: isLatest || undefined,
+    maxKeys: given('maxKeys', 1, limits.keysMax),
+    maxBytes: given('maxBytes', 1, limits.latestBytesMax),
+  })
+  return { type: 'declareStream', stream, retention, bind, ...optional }
+}
+
+export function limitsOf(retention: Retention | undefined): RetentionLimits {
+  if (retention === 'forever') return {}
+  if (retention === 'latest') throw new MeshError('Validation', "only a new stream can get the retention 'latest'")
+  const given = isOptions(retention) ? defined(retention) : {}
+  const isEmpty = Object.keys(given).length === 0
+  const problem = isEmpty
+    ? "retention must be 'forever' or 'latest', or have ageMs, bytes or count"
+    : retentionProblem(given)
+  if (problem !== undefined) throw new MeshError('Validation', problem)
+  return given
+}

@@ -1,0 +1,220 @@
+/** The handle of a store: a stream with the retention 'latest', used by key. The handle itself has no state. */
+import { MeshError } from '../../wire/errors.ts'
+import { checkText } from '../../wire/model/name-checks.ts'
+import type { StoredValue, StoreKeys } from '../../wire/model/stream.ts'
+import { abortable, type CallOptions, signalOf } from '../base/abort.ts'
+import { flag, isOptions, rejectUnknown, type Settings } from '../base/options.ts'
+import { LazyContent } from '../message/lazy-content.ts'
+import type { Body } from '../message/message.ts'
+import type { AppendAck } from '../publish/pending-items.ts'
+import { type SetOptions, storeWrite } from '../publish/stream-writes.ts'
+import { STATS_OPTIONS, type StatsOptions } from '../queue/queue.ts'
+import type { Session } from '../session.ts'
+import { declarationOf } from './declaration.ts'
+import { readSettingsOf } from './read-options.ts'
+import { Reader } from './reader.ts'
+import { StreamCalls } from './stream-calls.ts'
+
+/** The bounds of the random pause before `increment` tries again, milliseconds. */
+const BACKOFF_MS_MIN = 2
+const BACKOFF_MS_MAX = 250
+
+/** The settings for `store.declare`. Each store reserves its limits out of those of the cluster. */
+export interface StoreOptions {
+  /** The most keys. All stores and streams together may have 2,000,000. Default: as before, or 100,000. */
+  readonly maxKeys?: number | undefined
+  /** The most bytes of keys and values. All stores together may have 4 GiB. Default: as before, or 64 MiB. */
+  readonly maxBytes?: number | undefined
+}
+
+/** The result of `store.get`. */
+export interface StoreEntry<T = Body> {
+  /** The value of the key. */
+  readonly value: T
+  /** Grows with each write to the store. It is the `ifRevision` of a write that must replace this very value. */
+  readonly revision: number
+  /** When the value was set. */
+  readonly timestamp: Date
+  /** About when the value expires. Undefined if it has no TTL. */
+  readonly expiresAt: Date | undefined
+}
+
+/** What `store.watch` yields: a value of a key, or its deletion or expiry. */
+export type StoreChange<T = Body> = { readonly key: string; readonly revision: number } & (
+  | { readonly deleted: false; readonly value: T }
+  | { readonly deleted: true; readonly value: undefined }
+)
+
+/** The result of `store.stats`. */
+export interface StoreStats {
+  /** The name of the store. */
+  readonly store: string
+  /** The number of keys that have a value. */
+  readonly keys: number
+  /** The size of these keys and their values. */
+  readonly bytes: number
+  /** The limit of `keys`. */
+  readonly maxKeys: number
+  /** The limit of `bytes`. */
+  readonly maxBytes: number
+}
+
+/**
+ * The handle of a store, returned by `client.store(name)`. A store keeps one value for each key, replicated and durable
+ * like messages. All calls on one key are linearizable. A key is a string of up to 255 bytes.
+ *
+ * Stores, streams and queues share one namespace, the permission `queues` and the quota for queues. All calls but
+ * `declare` and `drop` reject with `NotFound` if the store does not exist.
+ */
+export class Store<T = Body> {
+  /** The name of the store. */
+  readonly name: string
+  readonly #session: Session
+  readonly #settings: Settings
+  readonly #calls: StreamCalls
+
+  constructor(name: string, session: Session, settings: Settings) {
+    this.name = name
+    this.#session = session
+    this.#settings = settings
+    this.#calls = new StreamCalls(name, session, settings)
+  }
+
+  /** Creates the store, or raises its limits. Rejects with `Precondition` if a queue or a stream has this name. */
+  async declare(settings: StoreOptions = {}, options?: CallOptions): Promise<void> {
+    rejectUnknown('declare', settings, ['maxKeys', 'maxBytes'])
+    await this.#calls.command(declarationOf(this.name, { ...settings, retention: 'latest' }), signalOf(options))
+  }
+
+  /** Resolves with undefined if the key has no value. It sees every write that was confirmed before the call. */
+  async get(key: string, options?: CallOptions): Promise<StoreEntry<T> | undefined> {
+    const query = { key: checkText('key', key), consistent: true }
+    const stored = (await this.#calls.query('storeValue', query, signalOf(options))) as StoredValue | null
+    if (stored === null) return undefined
+    const { offset: revision, expiresMs } = stored
+    const { body, timestamp } = new StoredMessage(this.name, key, stored)
+    return {
+      value: body as T,
+      revision,
+      timestamp,
+      expiresAt: expiresMs === undefined ? undefined : new Date(expiresMs),
+    }
+  }
+
+  /**
+   * Gives the key a value, and resolves with its revision. Rejects with `Conflict` if `ifRevision` does not hold, and
+   * with `LimitExceeded` if the store is full.
+   */
+  async set(key: string, value: T, options?: SetOptions & CallOptions): Promise<{ readonly revision: number }> {
+    rejectUnknown('set', options, ['ttlMs', 'ifRevision', 'signal'], 'third')
+    return { revision: (await this.#write('set', key, value, options)).offset! }
+  }
+
+  /** Removes the value of the key, if it has one. It works in a full store and with a full disk. */
+  async delete(key: string, options?: Pick<SetOptions, 'ifRevision'> & CallOptions): Promise<void> {
+    rejectUnknown('delete', options, ['ifRevision', 'signal'], 'second')
+    await this.#write('delete', key, undefined, options)
+  }
+
+  /**
+   * Adds to the number that the key has, or to 0, and resolves with the sum. `ttlMs` applies only if the key had no
+   * value. After a conflict with another writer it tries again, and rejects with `Conflict` after `publishTimeoutMs`.
+   * It never tries again after an unknown outcome, so it never counts twice.
+   */
+  async increment(key: string, by = 1, options?: Pick<SetOptions, 'ttlMs'> & CallOptions): Promise<number> {
+    rejectUnknown('increment', options, ['ttlMs', 'signal'], 'third')
+    if (!Number.isFinite(by)) throw new MeshError('Validation', 'increment takes a finite number')
+    const { clock } = this.#session
+    const { ttlMs, signal } = options ?? {}
+    const deadlineMs = clock.now() + this.#settings.publishTimeoutMs
+    for (let backoffMs = BACKOFF_MS_MIN; ; backoffMs = Math.min(2 * backoffMs, BACKOFF_MS_MAX)) {
+      const { value, revision } = (await this.get(key, { signal })) ?? { value: 0, revision: null }
+      if (typeof value !== 'number')
+        throw new MeshError('Precondition', `the value of the key '${key}' is not a number`)
+      try {
+        await this.#write('update', key, value + by, { ttlMs, signal, ifRevision: revision })
+        return value + by
+      } catch (error) {
+        if (!(error instanceof MeshError && error.code === 'Conflict') || clock.now() >= deadlineMs) throw error
+      }
+      await abortable(signal, () => new Promise<void>((resolve) => clock.setTimer(backoffMs * clock.random(), resolve)))
+    }
+  }
+
+  /** Lists the keys that begin with the prefix, sorted. It has every key that had a value during the whole call. */
+  async keys(prefix = '', options?: CallOptions): Promise<string[]> {
+    const keys = new Set<string>()
+    for (let offset: number | undefined = 0; offset !== undefined; ) {
+      const query = { search: prefixOf(prefix), offset, consistent: true }
+      const page = (await this.#calls.query('storeKeys', query, signalOf(options))) as StoreKeys
+      for (const key of page.keys) keys.add(key)
+      offset = page.next
+    }
+    return [...keys].sort()
+  }
+
+  /**
+   * Yields the present values of a key, of the keys with a prefix, or of all keys, and then their changes. A slow
+   * watcher may miss a value that has been replaced, but never the last one. It fails with `OffsetGone` if it may have
+   * missed a deletion. It ends with its signal, and when the client is closed.
+   */
+  async *watch(
+    keys?: string | { readonly prefix: string },
+    options?: CallOptions,
+  ): AsyncGenerator<StoreChange<T>, void> {
+    const filter = isOptions(keys) ? { prefix: prefixOf(keys.prefix) } : {}
+    const read = readSettingsOf({ key: isOptions(keys) ? undefined : keys, signal: signalOf(options) })
+    await this.stats({ consistent: true, signal: read.signal }).catch((error: MeshError) => {
+      // The reader outlasts an outage, but would also read a stream that is no store.
+      if (error.code === 'Precondition' || error.code === 'Validation') throw error
+    })
+    for await (const message of new Reader<T>(this.name, this.#session, this.#settings, { ...read, ...filter })) {
+      const { key = message.topic, offset: revision } = message
+      yield message.deleted
+        ? { key, revision, deleted: true, value: undefined }
+        : { key, revision, deleted: false, value: message.body }
+    }
+  }
+
+  /** Returns the size and the limits of the store. */
+  async stats(options: StatsOptions = {}): Promise<StoreStats> {
+    rejectUnknown('stats', options, STATS_OPTIONS)
+    const consistent = flag('consistent', options.consistent, false)
+    const { keys = 0, maxKeys = 0, maxBytes, partitions } = await this.#calls.info({ consistent }, options.signal)
+    if (maxBytes === undefined) throw new MeshError('Precondition', `the stream '${this.name}' is not a store`)
+    return { store: this.name, keys, bytes: partitions[0]!.bytes, maxKeys, maxBytes }
+  }
+
+  /** Deletes the store with all its keys, if it exists. Needs the permission `manage`. */
+  async drop(options?: CallOptions): Promise<void> {
+    await this.#calls.command({ type: 'deleteStream', stream: this.name, ifLatest: true }, signalOf(options))
+  }
+
+  #write(
+    kind: 'set' | 'update' | 'delete',
+    key: string,
+    value: unknown,
+    options?: SetOptions & CallOptions,
+  ): Promise<AppendAck> {
+    return this.#session.publisher.write(storeWrite(this.name, kind, key, value, options), options)
+  }
+}
+
+/** Decodes a value as a message is decoded, since a publish may have written it. */
+class StoredMessage extends LazyContent {
+  readonly id: string
+  readonly topic: string
+  readonly attempt = 1
+  readonly timestamp: Date
+
+  constructor(store: string, key: string, { message, wallMs }: StoredValue) {
+    super(message)
+    this.id = `'${key}'`
+    this.topic = store
+    this.timestamp = new Date(wallMs)
+  }
+}
+
+function prefixOf(prefix: unknown): string {
+  return prefix === '' ? '' : checkText('prefix', prefix)
+}

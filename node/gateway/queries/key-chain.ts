@@ -1,0 +1,83 @@
+/** Reads the messages of one key. Each names the offset of the one before it, so the read goes backwards and never scans. */
+import { MeshError } from '../../../wire/errors.ts'
+import type { OutgoingDelivery } from '../../../wire/frames/deliver.ts'
+import type { OffsetRange } from '../../../wire/model/stream.ts'
+import type { Machine } from '../../machine/index.ts'
+import type { SegmentReader } from '../../streams/segment-reader.ts'
+import { messageOf, PAGE_BYTES_MAX, pageBytesOf, type StreamBodies } from './stream-bodies.ts'
+
+/** The most links that one query follows. One in a segment takes a binary search of its pages. */
+const LINKS_MAX = 256
+
+export interface ChainSource {
+  readonly machine: Pick<Machine, 'placeOf'>
+  readonly bodies: StreamBodies
+  readonly segments: SegmentReader
+}
+
+/** The messages of the key from the offset `from` on and below `end`. `last` is the offset of a message with the key. */
+export interface ChainQuery {
+  readonly stream: string
+  readonly key: string
+  readonly from: number
+  readonly end: number
+  readonly last: number | undefined
+}
+
+export type Chain =
+  | {
+      readonly messages: readonly OutgoingDelivery[]
+      readonly ranges: readonly OffsetRange[]
+      /** Whether the chain has reached an offset below `from`. If not, retention may have removed its beginning. */
+      readonly isWhole: boolean
+    }
+  /** The chain is too long for one answer, and continues at this offset. */
+  | { readonly earlier: number }
+  /** The chain is broken below this offset: in a segment for good, or in the log of this node. */
+  | { readonly lostUntil: number; readonly isFinal: boolean }
+
+interface Link {
+  readonly message: OutgoingDelivery
+  readonly previous: number | undefined
+}
+
+export async function readChain(source: ChainSource, { stream, key, from, end, last }: ChainQuery): Promise<Chain> {
+  const messages: OutgoingDelivery[] = []
+  const ranges: OffsetRange[] = []
+  let [offset, bytes] = [last, 0]
+  for (let links = 0; offset !== undefined && offset >= from; links++) {
+    if (links === LINKS_MAX) return { earlier: offset }
+    const link = await linkAt(source, stream, offset)
+    if (link === undefined) break
+    if ('lostUntil' in link) return link
+    if (link.message.key !== key) throw new MeshError('Validation', `the message at offset ${offset} has another key`)
+    if (offset < end) {
+      bytes += pageBytesOf(link.message)
+      if (bytes > PAGE_BYTES_MAX && messages.length > 0) return { earlier: offset }
+      messages.push(link.message)
+      ranges.push([0, offset, 1])
+    }
+    offset = link.previous
+  }
+  return { messages: messages.reverse(), ranges: ranges.reverse(), isWhole: offset !== undefined && offset < from }
+}
+
+/** Undefined: the retention has removed the message. */
+async function linkAt({ machine, bodies, segments }: ChainSource, stream: string, offset: number) {
+  const place = machine.placeOf(stream, offset)
+  if (place === undefined) return undefined
+  const linked = (message: OutgoingDelivery, run: { offset: number; previous: number | undefined }): Link => {
+    return { message, previous: offset > run.offset ? offset - 1 : run.previous }
+  }
+  if ('envelope' in place) {
+    const position = place.position + offset - place.offset
+    const { messages } = await bodies.logged([{ partition: 0, offset, count: 1, index: place.index, position }])
+    return messages[0] === undefined ? { lostUntil: offset + 1, isFinal: false } : linked(messages[0], place)
+  }
+  const read = await segments.read(place, offset, 1, 1)
+  if (!('runs' in read)) return { lostUntil: offset + 1, isFinal: true }
+  const run = read.runs[0]!
+  const message = messageOf(run, offset - run.offset)
+  // A view would keep all the pages that were read for it.
+  return linked({ ...message, message: new Uint8Array(message.message) }, run)
+}

@@ -1,0 +1,106 @@
+/** Reads the messages of streams from where they are: in the log, or in segments. */
+import type { Clock, Entry } from '../../../raft/index.ts'
+import type { OutgoingDelivery } from '../../../wire/frames/deliver.ts'
+import { rowBytes } from '../../../wire/frames/split.ts'
+import type { OffsetRange } from '../../../wire/model/stream.ts'
+import { type BodyReader, MessageReader } from '../../group/body-reader.ts'
+import type { PlannedRun, SealedRange } from '../../machine/index.ts'
+import type { StoredRun } from '../../streams/record.ts'
+import type { SegmentReader } from '../../streams/segment-reader.ts'
+
+/** The limits of one answer. A larger message is alone in its answer. */
+export const PAGE_BYTES_MAX = 512 * 1024
+export const PAGE_MESSAGES_MAX = 4_096
+
+/** How long a read waits for an entry that is fetched from a peer. The peers may have sealed and dropped it. */
+const ENTRY_WAIT_MS = 2_000
+/** A message is copied if its entry is this many times larger than its run. */
+const SPARSE_FACTOR = 32
+const NO_BYTES = new Uint8Array(0)
+
+export interface StreamBodiesOptions {
+  readonly group: { readonly isAlone: boolean }
+  readonly bodies: BodyReader
+  readonly segments: () => SegmentReader
+  readonly clock: Clock
+}
+
+export interface Bodies {
+  readonly messages: readonly OutgoingDelivery[]
+  readonly ranges: readonly OffsetRange[]
+  /** The next messages, which this node does not have. */
+  readonly missing?: OffsetRange
+}
+
+export class StreamBodies {
+  readonly #options: StreamBodiesOptions
+  /** The entries that are being read or fetched, so that repeated queries share one wait. */
+  readonly #entries = new Map<number, Promise<Entry | undefined>>()
+
+  constructor(options: StreamBodiesOptions) {
+    this.#options = options
+  }
+
+  async sealed({ partition, segment, offset: from, end }: SealedRange): Promise<Bodies> {
+    const read = await this.#options.segments().read(segment, from, PAGE_BYTES_MAX, PAGE_MESSAGES_MAX)
+    if (!('runs' in read)) {
+      return { messages: [], ranges: [], missing: [partition, from, Math.min(end, read.lostUntil) - from] }
+    }
+    const messages: OutgoingDelivery[] = []
+    for (const run of read.runs) {
+      const { offset, count } = run
+      for (let i = Math.max(0, from - offset); i < Math.min(count, end - offset); i++) messages.push(messageOf(run, i))
+    }
+    return { messages, ranges: [[partition, from, messages.length]] }
+  }
+
+  /** Reads up to the first message that the log does not have. A tombstone is a message without bytes. */
+  async logged(runs: readonly PlannedRun[]): Promise<Bodies> {
+    const reader = new MessageReader()
+    const messages: OutgoingDelivery[] = []
+    const ranges: [partition: number, offset: number, count: number][] = []
+    let bytes = 0
+    for (const { partition, offset, count, index, position, tombstone } of runs) {
+      const entry = tombstone ? undefined : (this.#options.bodies.get(index) ?? (await this.#entryAt(index)))
+      for (let i = 0; i < count; i++) {
+        const message = tombstone ? tombstoneOf(tombstone, offset) : entry && reader.read(entry, position + i, 1)
+        if (message === undefined) return { messages, ranges, missing: [partition, offset + i, count - i] }
+        bytes += pageBytesOf(message)
+        if (bytes > PAGE_BYTES_MAX && messages.length > 0) return { messages, ranges }
+        // A view would keep its whole entry in memory, and a page may need thousands of entries.
+        const isSparse = entry !== undefined && SPARSE_FACTOR * count * message.message.length < entry.data.length
+        messages.push(isSparse ? { ...message, message: new Uint8Array(message.message) } : message)
+        const last = ranges.at(-1)
+        if (last?.[0] === partition && last[1] + last[2] === offset + i) last[2]++
+        else ranges.push([partition, offset + i, 1])
+      }
+    }
+    return { messages, ranges }
+  }
+
+  /** Undefined if this node does not hold the entry, and no peer has sent it in time. */
+  #entryAt(index: number): Promise<Entry | undefined> {
+    const { bodies, clock } = this.#options
+    const reading = this.#entries.get(index) ?? bodies.entryAt(index).finally(() => this.#entries.delete(index))
+    this.#entries.set(index, reading)
+    return new Promise((resolve) => {
+      // The only member fetches nothing, so its answer is final however long its disk takes.
+      const cancel = this.#options.group.isAlone ? undefined : clock.setTimer(ENTRY_WAIT_MS, () => resolve(undefined))
+      void reading.then(resolve).finally(cancel)
+    })
+  }
+}
+
+export function pageBytesOf({ message, topic, key, exchange }: OutgoingDelivery): number {
+  return rowBytes(message, topic, key) + (exchange?.length ?? 0)
+}
+
+export function messageOf(run: StoredRun, i: number): OutgoingDelivery {
+  const { session, sequence, publishedMs: wallMs, messages } = run
+  const { topic, exchange, key, priority } = run.envelope
+  return { session, sequence: sequence + i, wallMs, topic, attempt: 1, message: messages![i]!, exchange, key, priority }
+}
+
+function tombstoneOf({ key, wallMs }: NonNullable<PlannedRun['tombstone']>, offset: number): OutgoingDelivery {
+  return { session: 0, sequence: offset, wallMs, topic: '', attempt: 1, message: NO_BYTES, key }
+}

@@ -1,0 +1,60 @@
+/** The settings of `declareStream` that make a stream keep its keys. Each such stream reserves its limits for itself. */
+import { defaults, limits } from '../../../wire/limits.ts'
+import type { Fields } from '../entry/msgpack-reader.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import type { State, Stream } from '../state/state.ts'
+import { invalid, isIn, limitExceeded, precondition } from './result.ts'
+
+/** 0: the stream keeps no keys, or has not the retention 'latest'. */
+export interface KeyLimits {
+  readonly maxKeys: number
+  readonly maxBytes: number
+}
+
+/** Returns the limits that the stream has after the command. Like all its limits, they only grow. */
+export function keyLimitsOf(state: State, known: Stream | undefined, fields: Fields): KeyLimits | Rejection {
+  const { maxKeys, maxBytes, partitions = 1 } = fields
+  const isLatest = fields.latest === true
+  const wantsKeys = isLatest || fields.keys === true
+  const problem = problemOf(fields, isLatest, wantsKeys)
+  if (problem !== undefined) return invalid(problem)
+  const had = { maxKeys: known?.maxKeys ?? 0, maxBytes: known?.maxBytes ?? 0 }
+  if (known !== undefined && isLatest !== (known.latest !== undefined)) {
+    return precondition(
+      `'${known.name}' ${isLatest ? 'is not' : 'is'} a store, or a stream with the retention 'latest'`,
+    )
+  }
+  if (!wantsKeys && had.maxKeys === 0) return had
+  if (partitions !== 1 || (known?.partitions.length ?? 1) > 1) return invalid('a stream with keys has one partition')
+  if (known !== undefined && had.maxKeys === 0 && known.partitions[0]!.next > 0) {
+    return precondition(`the stream '${known.name}' has had messages, so it cannot get keys any more`)
+  }
+  const grown = (given: unknown, before: number, initial: number) =>
+    given === undefined ? before || initial : Math.max(before, given as number)
+  const wanted = {
+    maxKeys: grown(maxKeys, had.maxKeys, defaults.maxKeys),
+    maxBytes: isLatest ? grown(maxBytes, had.maxBytes, defaults.maxBytes) : 0,
+  }
+  state.walked += state.streams.size
+  for (const [name, most] of [['maxKeys', limits.keysMax] as const, ['maxBytes', limits.latestBytesMax] as const]) {
+    const reserved = [...state.streams.values()].reduce((sum, stream) => sum + stream[name], 0)
+    if (reserved - had[name] + wanted[name] <= most) continue
+    return limitExceeded(`streams and stores have reserved ${reserved} of ${most} for ${name}; declare a lower ${name}`)
+  }
+  return wanted
+}
+
+function problemOf(
+  { maxKeys, maxBytes, retention }: Fields,
+  isLatest: boolean,
+  wantsKeys: boolean,
+): string | undefined {
+  if (isLatest && Object.keys(retention as object).length > 0) return "the retention 'latest' has no other limits"
+  if (maxKeys !== undefined && !(wantsKeys && isIn(maxKeys, limits.keysMax))) {
+    return `maxKeys needs keys, and must be a whole number from 1 to ${limits.keysMax}`
+  }
+  if (maxBytes !== undefined && !(isLatest && isIn(maxBytes, limits.latestBytesMax))) {
+    return `maxBytes needs the retention 'latest', and must be a whole number from 1 to ${limits.latestBytesMax}`
+  }
+  return undefined
+}

@@ -1,0 +1,116 @@
+/** Checks messages against the streams that keep their keys: the offsets that appends expect, and the limits. */
+import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import { limits } from '../../../wire/limits.ts'
+import type { CommonAttributes } from '../../../wire/message/attributes.ts'
+import { readKeyWrite } from '../../../wire/model/stream.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import type { Route, State, Stream } from '../state/state.ts'
+import { envelopeOf } from '../stream/envelope.ts'
+import { latestKeyOf } from './latest.ts'
+
+/** The last message of a key. */
+interface Last {
+  readonly offset: number
+  readonly bytes: number
+}
+
+/** What the messages that have passed will do to a stream. */
+interface Planned {
+  next: number
+  keys: number
+  bytes: number
+  /** Undefined: the key is deleted. */
+  readonly lasts: Map<string, Last | undefined>
+}
+
+export function keepsKeys({ streams }: Route): boolean {
+  return streams?.some(({ maxKeys }) => maxKeys > 0) === true
+}
+
+/** The offset of the last message of the key. A key is forgotten with its last message. */
+export function lastOffsetOf({ keys, latest, partitions }: Stream, key: string): number | undefined {
+  const offset = latest === undefined ? keys?.get(key) : latest.get(key)?.offset
+  return latest === undefined && offset !== undefined && offset < partitions[0]!.first ? undefined : offset
+}
+
+/** Checks one message after the other, each as if those that have passed were stored. */
+export class KeyWrites {
+  readonly #state: State
+  readonly #planned = new Map<Stream, Planned>()
+  #characters = 0
+
+  constructor(state: State) {
+    this.#state = state
+  }
+
+  /** `isLater`: the message is delayed. It must fit now, and is taken when it is due, whatever the limits say then. */
+  take(route: Route, frame: PublishFrame, i: number, attributes: CommonAttributes | undefined, isLater: boolean) {
+    for (const stream of route.streams ?? []) {
+      if (stream.maxKeys === 0) continue
+      const keyWrite = stream === route.target ? attributes?.keyWrite : undefined
+      const rejection = this.#take(stream, frame, i, keyWrite, isLater)
+      if (rejection !== undefined) return rejection
+    }
+    return undefined
+  }
+
+  #take(stream: Stream, frame: PublishFrame, i: number, keyWrite = 0, isLater: boolean): Rejection | undefined {
+    const { name, latest, maxKeys, maxBytes } = stream
+    const planned = this.#plannedFor(stream)
+    const key = latest === undefined ? frame.keyOf(i) : latestKeyOf(envelopeOf(frame, i))
+    const { expected, kind } = readKeyWrite(keyWrite)
+    const isDelete = kind === 'delete'
+    if (key === undefined) {
+      if (expected !== undefined) return { code: 'Validation', message: 'expectedOffset needs a key' }
+      planned.next += Number(!isLater)
+      return undefined
+    }
+    const last = planned.lasts.has(key) ? planned.lasts.get(key) : lastOf(stream, key)
+    if (expected !== undefined && expected !== (last?.offset ?? null)) return conflict(name, key, expected, last)
+    const bytes = latest === undefined || isDelete ? 0 : frame.size(i) + key.length
+    const [moreKeys, moreBytes] = [Number(!isDelete) - Number(last !== undefined), bytes - (last?.bytes ?? 0)]
+    if (moreKeys > 0 && planned.keys >= maxKeys) return full(`'${name}' has ${maxKeys} keys, which is its maxKeys`)
+    if (moreBytes > 0 && planned.bytes + moreBytes > maxBytes) {
+      return full(`the values of '${name}' would have more than ${maxBytes} bytes, which is its maxBytes`)
+    }
+    if (moreKeys > 0) this.#characters += key.length
+    if (moreKeys > 0 && this.#state.streamTotals.keyCharacters + this.#characters > limits.keyCharactersMax) {
+      return full(`the keys of all streams and stores would have more than ${limits.keyCharactersMax} characters`)
+    }
+    if (isLater) return undefined
+    planned.lasts.set(key, isDelete ? undefined : { offset: planned.next, bytes })
+    planned.next++
+    planned.keys += moreKeys
+    planned.bytes += moreBytes
+    return undefined
+  }
+
+  #plannedFor(stream: Stream): Planned {
+    const { keys, latest, partitions } = stream
+    const { first, next } = partitions[0]!
+    // Each message makes room for its own key, if there is one to forget.
+    keys?.forgetBelow(first, 2)
+    const known = this.#planned.get(stream)
+    if (known !== undefined) return known
+    const planned = { next, keys: latest?.values ?? keys!.rows.size, bytes: latest?.valueBytes ?? 0, lasts: new Map() }
+    this.#planned.set(stream, planned)
+    return planned
+  }
+}
+
+function lastOf(stream: Stream, key: string): Last | undefined {
+  if (stream.latest !== undefined) return stream.latest.get(key)
+  const offset = lastOffsetOf(stream, key)
+  return offset === undefined ? undefined : { offset, bytes: 0 }
+}
+
+/** The result has the offset after the last message of the key, or 0. */
+function conflict(name: string, key: string, expected: number | null, last: Last | undefined): Rejection {
+  const text = (offset: number | null | undefined) => (typeof offset === 'number' ? `at offset ${offset}` : 'absent')
+  const message = `the key '${key}' of '${name}' is ${text(last?.offset)}, not ${text(expected)}`
+  return { code: 'Conflict', message, result: { keyEnd: (last?.offset ?? -1) + 1 } }
+}
+
+function full(message: string): Rejection {
+  return { code: 'LimitExceeded', message }
+}

@@ -1,0 +1,52 @@
+/** The offset of the last message of each key, in a stream with `keys`. */
+import { OffsetList, type OffsetRow } from './offset-list.ts'
+import type { StreamTotals } from './totals.ts'
+
+export interface KeyRow extends OffsetRow {
+  readonly key: string
+}
+
+export class KeyOffsets {
+  readonly rows = new OffsetList<KeyRow>()
+  readonly #byKey = new Map<string, KeyRow>()
+  readonly #totals: StreamTotals
+  #characters = 0
+
+  constructor(totals: StreamTotals) {
+    this.#totals = totals
+  }
+
+  /** The length of all keys. */
+  get characters(): number {
+    return this.#characters
+  }
+
+  /** The result may be below the partition's `first`, until `forgetBelow` has reached the key. */
+  get(key: string): number | undefined {
+    return this.#byKey.get(key)?.offset
+  }
+
+  set(key: string, offset: number): void {
+    const former = this.#byKey.get(key)
+    if (former === undefined) this.#count(key.length)
+    else this.rows.remove(former)
+    const row = { key: former?.key ?? key, offset, removal: Number.POSITIVE_INFINITY }
+    this.rows.push(row)
+    this.#byKey.set(key, row)
+  }
+
+  /** Removes up to `most` keys whose messages are all gone. */
+  forgetBelow(first: number, most: number): void {
+    for (let left = most, row = this.rows.first; row !== undefined && row.offset < first && left > 0; left--) {
+      this.rows.remove(row)
+      this.#byKey.delete(row.key)
+      this.#count(-row.key.length)
+      row = this.rows.first
+    }
+  }
+
+  #count(characters: number): void {
+    this.#characters += characters
+    this.#totals.keyCharacters += characters
+  }
+}

@@ -1,0 +1,190 @@
+/** Stores through the SDK, on the virtual clock. */
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import type { Client, Store, StoreChange } from '../../client/index.ts'
+import { TestMesh } from '../../node/testing/index.ts'
+
+const MINUTE = 60_000
+const upTo = (count: number) => Array.from({ length: count }, (_, n) => n)
+
+let mesh: TestMesh
+let client: Client
+let store: Store
+
+beforeEach(async () => {
+  mesh = await TestMesh.start()
+  client = await mesh.connect({ logger: false })
+  store = client.store('marks')
+})
+
+afterEach(() => mesh.close())
+
+async function take(changes: AsyncIterator<StoreChange>, count: number) {
+  const taken = []
+  while (taken.length < count) {
+    const { key, value, deleted } = (await changes.next()).value as StoreChange
+    taken.push(deleted ? [key] : [key, value])
+  }
+  return taken
+}
+
+describe('a store', () => {
+  it('keeps the last value of each key, and passes none on to a queue', async () => {
+    const all = client.queue('all')
+    await all.declare()
+    await all.bind('#')
+    await store.declare()
+    await store.set('b', 1)
+    const { revision } = await store.set('b', { n: 2 })
+    await store.set('a.1', null)
+    await store.set('a.2', Uint8Array.of(1))
+    await store.delete('a.2')
+    await store.delete('absent')
+    expect(await store.get('b')).toEqual({ value: { n: 2 }, revision, timestamp: mesh.now, expiresAt: undefined })
+    expect(await store.get('a.1')).toMatchObject({ value: null })
+    expect(await store.get('a.2')).toBeUndefined()
+    expect([await store.keys(), await store.keys('a.')]).toEqual([['a.1', 'b'], ['a.1']])
+    expect(await store.stats()).toMatchObject({ store: 'marks', keys: 2, maxKeys: 100_000 })
+    expect(await all.stats({ consistent: true })).toMatchObject({ published: 0 })
+    await store.drop()
+    await expect(store.get('b')).rejects.toThrow("there is no store 'marks'")
+  })
+
+  it('lets one of several claims win, and tells the others the revision', async () => {
+    await store.declare()
+    const claims = await Promise.allSettled(upTo(3).map((n) => store.set('lock', n, { ifRevision: null })))
+    const lost = { status: 'rejected', reason: { code: 'Conflict', offset: 0, outcome: 'not-applied' } }
+    expect(claims).toMatchObject([{ value: { revision: 0 } }, lost, lost])
+    await expect(store.delete('lock', { ifRevision: 1 })).rejects.toMatchObject(lost.reason)
+    await store.delete('lock', { ifRevision: 0 })
+    await expect(store.set('lock', 1, { ifRevision: 0 })).rejects.toMatchObject({ code: 'Conflict', offset: null })
+    expect(await store.set('lock', 1, { ifRevision: null })).toEqual({ revision: 2 })
+  })
+
+  it('expires a value unless it was replaced, and keeps the expiry of a counter', async () => {
+    await store.declare()
+    const expiresAt = new Date(mesh.now.getTime() + MINUTE)
+    for (const key of ['short', 'kept']) await store.set(key, 1, { ttlMs: MINUTE })
+    await store.increment('count', 1, { ttlMs: MINUTE })
+    await mesh.advance(MINUTE / 2)
+    await store.set('kept', 2)
+    expect(await store.increment('count', 4, { ttlMs: MINUTE })).toBe(5)
+    expect(await store.get('count')).toMatchObject({ expiresAt })
+    await mesh.advance(MINUTE / 2 + 1000)
+    expect(await store.keys()).toEqual(['kept'])
+    await store.set('text', 'a')
+    await expect(store.increment('text')).rejects.toThrow('is not a number')
+  })
+
+  it('refuses what exceeds its limits, and takes what makes room', async () => {
+    await store.declare({ maxKeys: 2, maxBytes: 1000 })
+    await store.set('a', 'x'.repeat(600))
+    await expect(store.set('b', 'x'.repeat(600))).rejects.toThrow('its maxBytes')
+    await store.set('b', 1)
+    await expect(store.set('c', 1)).rejects.toThrow('its maxKeys')
+    for (const n of upTo(5)) await store.set('a', String(n).repeat(900))
+    await store.delete('b')
+    await store.set('c', 1)
+    await store.declare({ maxKeys: 1 })
+    expect(await store.stats()).toMatchObject({ keys: 2, maxKeys: 2, maxBytes: 1000 })
+    await expect(client.store('huge').declare({ maxKeys: 2_000_000 })).rejects.toMatchObject({ code: 'LimitExceeded' })
+  })
+
+  it('is no queue, and a stream is no store', async () => {
+    await store.declare()
+    await client.stream('log').declare({ retention: 'forever', keys: true })
+    const log = client.store('log')
+    const calls = [log.declare(), log.get('a'), log.set('a', 1), log.delete('a'), log.keys(), log.stats(), log.drop()]
+    const others = [client.queue('marks').declare(), client.stream('marks').group('g').declare(), log.watch().next()]
+    for (const outcome of await Promise.allSettled([...calls, ...others])) {
+      expect(outcome).toMatchObject({ reason: { code: 'Precondition' } })
+    }
+  })
+
+  it('lists and reads more keys than one answer has', async () => {
+    await store.declare()
+    const keys = upTo(5_000).map((n) => `k${n}`)
+    await Promise.all(keys.map((key) => store.set(key, 1)))
+    expect(await store.keys()).toEqual(keys.toSorted())
+    expect((await take(store.watch(), keys.length)).map(([key]) => key)).toEqual(keys)
+  })
+})
+
+describe('a watcher', () => {
+  it('gets the present values of its keys, and then their changes', async () => {
+    await store.declare()
+    for (const [key, value] of [
+      ['u.1', 1],
+      ['other', 1],
+      ['u.2', 1],
+      ['u.1', 2],
+      ['u.3', 1],
+    ] as const)
+      await store.set(key, value)
+    await store.delete('u.2')
+    const [some, one] = [store.watch({ prefix: 'u.' }), store.watch('u.3')]
+    expect(await take(some, 2)).toEqual([
+      ['u.1', 2],
+      ['u.3', 1],
+    ])
+    expect(await take(one, 1)).toEqual([['u.3', 1]])
+    await store.set('other', 2)
+    await store.set('u.3', 2, { ttlMs: 1000 })
+    await mesh.advance(2000)
+    for (const watcher of [some, one]) expect(await take(watcher, 2)).toEqual([['u.3', 2], ['u.3']])
+  })
+
+  it('fails rather than miss a deletion', async () => {
+    await store.declare({ maxKeys: 2 })
+    await store.set('a', 1)
+    const stream = client.stream('marks')
+    const after = await stream.read({ from: 'new', follow: false }).position()
+    await store.delete('a')
+    expect((await stream.read({ from: { after } }).next()).value).toMatchObject({ key: 'a', deleted: true, body: null })
+    for (const key of ['b', 'c']) await store.set(key, 1)
+    await expect(stream.read({ from: { after } }).next()).rejects.toMatchObject({ code: 'OffsetGone' })
+    expect(await take(store.watch(), 2)).toEqual([
+      ['b', 1],
+      ['c', 1],
+    ])
+  })
+
+  it('that does not follow misses no key whose value is replaced meanwhile', async () => {
+    await store.declare({ maxKeys: 4 })
+    const keys = ['a', 'b', 'c', 'd']
+    for (const key of keys) await store.set(key, 'x'.repeat(400_000))
+    const read = new Map()
+    for await (const { key, body } of client.stream('marks').read({ follow: false })) {
+      if (key === 'a') await store.set('d', 'new')
+      read.set(key, body)
+    }
+    expect([[...read.keys()], read.get('d')]).toEqual([keys, 'new'])
+  })
+})
+
+describe('a transaction', () => {
+  it('writes keys, appends and acknowledges together, or does none of it', async () => {
+    const [jobs, log] = [client.queue('jobs'), client.stream('log')]
+    await Promise.all([store.declare(), jobs.declare(), log.declare({ retention: 'forever', keys: true })])
+    await Promise.all([jobs.send(1), jobs.send(2)])
+    const [first, second] = await jobs.receive({ max: 2 })
+    await client.transaction((tx) => {
+      tx.append(log, 'a', 1, { key: 'k', expectedOffset: null })
+      tx.append('log', 'a', 2, { key: 'k', expectedOffset: 0 })
+      tx.set(store, 'done', 1, { ifRevision: null })
+      tx.ack(first!)
+    })
+    const again = client.transaction((tx) => {
+      tx.append(log, 'a', 3)
+      tx.set('marks', 'other', 1)
+      tx.set(store, 'done', 2, { ifRevision: null })
+      tx.ack(second!)
+    })
+    await expect(again).rejects.toMatchObject({
+      code: 'Conflict',
+      offset: 0,
+      message: expect.stringContaining('message 3'),
+    })
+    expect([await store.keys(), (await log.stats()).messages]).toEqual([['done'], 2])
+    expect(await jobs.stats({ consistent: true })).toMatchObject({ unacked: 1, settled: 1 })
+  })
+})
