@@ -102,3 +102,12 @@ it('A schedule is added, run and removed', async () => {
   await runAction(page, 'Remove')
   expect(await client.schedules()).toMatchObject([{ id: 'sync' }])
 })
+
+it('An exchange shows its binding to a stream, which can be removed', async () => {
+  const { admin } = await mesh.clientOf([url])
+  const boundTo = [{ exchange: 'amq.direct', key: 'click' }]
+  await admin.importDefinitions({ streams: [{ stream: 'clicks', retention: 'forever', boundTo }] })
+  const page = await openDashboard(url, 'exchanges/amq.direct')
+  await runAction(page.getByRole('row', { name: 'Stream clicks' }), 'Unbind')
+  expect(await admin.route('click', { exchange: 'amq.direct' })).not.toHaveProperty('streams')
+})

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest'
 import { exchangeDestination } from '../../../wire/model/destination.ts'
+import { bytesOf, restoredFrom } from '../support/checkpoints.ts'
 import { streamScene } from '../support/stream-scene.ts'
 
 it.each(['stream', 'exchange'])(
@@ -17,3 +18,10 @@ it.each(['stream', 'exchange'])(
     expect(held().next).toBe(first === 'stream' ? 1 : 0)
   },
 )
+
+it('a checkpoint keeps the AMQP declaration that has created a stream', () => {
+  const { world, client } = streamScene()
+  for (const age of ['1h', '2h'])
+    client.control({ type: 'declareStream', stream: 's', retention: {}, amqp: { 'x-max-age': age } })
+  expect(restoredFrom(bytesOf(world.machine.checkpoint())).streamBrief('s')!.amqp).toEqual({ 'x-max-age': '1h' })
+})
