@@ -114,10 +114,10 @@ export class PageStore {
     // A file that was removed meanwhile is not fetched again.
     if (!isIntact.includes(false) || !this.#written.has(name)) return { bytes, isIntact, isFinal: true }
     const pages = await this.#fetch(segment, page, { bytes, isIntact }, this.#options.others(), this.#options.signal)
-    if (!this.#written.has(name)) return pages
     const isFetched = pages.isIntact.map((isHeld, i) => isHeld && !isIntact[i])
     const fetched = isFetched.filter(Boolean).length
     await this.#write(rangesOf(name, page, bytes, isFetched))
+    if (!this.#written.has(name)) return pages
     this.#repaired += fetched
     if (fetched > 0) this.#options.logger.warn('fetched pages of a stream that were damaged or missing here', { name })
     if (!pages.isFinal) this.want(segment, page + pages.isIntact.indexOf(false), page + count)
@@ -153,7 +153,9 @@ export class PageStore {
 
   async #write(ranges: readonly PageRange[]): Promise<void> {
     for (const { name, page, bytes } of ranges) {
-      if (bytes !== undefined) await this.#options.files.write(name, page * PAGE_BYTES, bytes)
+      // A write would create a file again that was removed meanwhile.
+      if (bytes !== undefined && this.#written.has(name))
+        await this.#options.files.write(name, page * PAGE_BYTES, bytes)
     }
   }
 
