@@ -225,12 +225,15 @@ export class Installer {
 
   /**
    * Fetches pages until all are here or the install is aborted. This may take longer than the leader keeps its log. The
-   * next install then has only the newer pages to fetch.
+   * next install then has only the newer pages to fetch. A member that does not answer may have been removed since, which
+   * only a newer checkpoint tells.
    */
-  async #fetchSegments({ offer, controller: { signal } }: Install, { segments = [] }: References): Promise<boolean> {
-    while (!(await this.#options.segments.fetch(segments, offer.mark, signal))) {
+  async #fetchSegments(install: Install, { segments = [] }: References): Promise<boolean> {
+    const { offer, controller } = install
+    const { signal } = controller
+    while (!(await this.#options.segments.fetch(segments, offer, signal))) {
       await pause(this.#options.clock, RETRY_MS, signal)
-      if (signal.aborted || this.#isStale(offer)) return false
+      if (signal.aborted || this.#isStale(offer) || install.newestIndex > offer.mark.index) return false
     }
     return !signal.aborted
   }

@@ -1,5 +1,5 @@
 /** What checkpointing needs from the rest of a node. */
-import type { Clock, SnapshotMark } from '../../raft/index.ts'
+import type { Clock, InstallOffer } from '../../raft/index.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { Segment } from '../machine/index.ts'
 import type { FetchAnswer, PagesQuery } from '../peers/fetch-codec.ts'
@@ -20,7 +20,7 @@ export interface SegmentKeeper {
   /** Keeps the segments of the machine's present state until `release`. `isWritten`: all their pages are synced. */
   hold(): { isWritten(): boolean; release(): void }
   /** Fetches the pages that this node lacks. Resolves with false if some are left that a member may still send. */
-  fetch(segments: readonly Segment[], mark: SnapshotMark, signal: AbortSignal): Promise<boolean>
+  fetch(segments: readonly Segment[], offer: InstallOffer, signal: AbortSignal): Promise<boolean>
   /** An installed state has replaced that of the machine. */
   restored(): void
   /** Another checkpoint is durable, so files may be unused. */

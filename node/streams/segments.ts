@@ -8,7 +8,7 @@
  * 3. No file is removed before this process has made or installed a checkpoint. Until then the node may have lost the
  *    state that names it.
  */
-import { decodeMembership, type LogIndex, type Membership, type SnapshotMark } from '../../raft/index.ts'
+import { decodeMembership, type InstallOffer, type LogIndex, type Membership } from '../../raft/index.ts'
 import { every } from '../base/clock.ts'
 import type { SegmentKeeper } from '../checkpointing/ports.ts'
 import type { SealWriter } from '../group/ports.ts'
@@ -109,8 +109,9 @@ export class Segments implements SealWriter, SegmentKeeper {
     return { isWritten: this.#sealer.barrier(), release: () => void this.#held.delete(segments) }
   }
 
-  async fetch(segments: readonly Segment[], mark: SnapshotMark, signal: AbortSignal): Promise<boolean> {
-    const others = this.#othersIn(decodeMembership(mark.membership.data))
+  async fetch(segments: readonly Segment[], { from, mark }: InstallOffer, signal: AbortSignal): Promise<boolean> {
+    // The leader may have joined after the mark. It is asked first, since its pin lasts only while it gets queries.
+    const others = [...new Set([from.id, ...this.#othersIn(decodeMembership(mark.membership.data))])]
     this.#staged = { index: mark.index, segments }
     if (segments.length > 0) this.#startUpkeep()
     const left = segments.values()
