@@ -73,7 +73,7 @@ const projects = [
     name: 'quick',
     include: files(
       '{client,machine,raft,sim,storage,tidy,wire}/**/*',
-      '{auth,checkpointing,core,disk,gateway,group,listeners,members,net,peers,requests}/**/*',
+      '{auth,checkpointing,core,disk,gateway,group,listeners,members,net,peers,requests,streams}/**/*',
       'tidy',
       'adapters/amqp/{ack-timeouts,codec,errors,large-bodies,local-replies,login,message,queue-arguments,unknown-arguments}',
       'adapters/amqp/definitions/*',

@@ -17,7 +17,7 @@ import type { Installation, Program } from './program.ts'
 import { releasedProgram } from './released-program.ts'
 import type { Release } from './swarm.ts'
 
-const presentProgram: Program = {
+export const presentProgram: Program = {
   DamagedLogError,
   DamagedValueError,
   IdentityError,

@@ -1,0 +1,190 @@
+/** Seals beside checkpoints, power failures, damaged logs and full disks, on whole simulated nodes. */
+import { describe, expect, it } from 'vitest'
+import { verifyBackup } from '../../node/offline/backups.ts'
+import { hasAllRuns } from '../support/property.ts'
+import { differenceOfSegments } from '../system/segment-files.ts'
+import { Cluster, corruptInLog, namesOn } from './support/cluster.ts'
+import { holdSegmentWrites } from './support/held-writes.ts'
+
+/** No checkpoint becomes due by the size of the log. */
+const NEVER = 64 * 1024 * 1024
+const DEFAULT_RESERVE = 256 * 1024 * 1024
+
+describe('a checkpoint that names new pages', () => {
+  it('waits for them, so that a power failure loses nothing', async () => {
+    const cluster = await Cluster.start({ nodes: 1 })
+    const node = cluster.leader
+    const release = holdSegmentWrites(node.disk.files)
+    await cluster.append(6)
+    await cluster.pass(1_000)
+    const { mark } = node.core!.checkpointing.checkpointer.durable
+    node.crash()
+    release()
+    await cluster.restart()
+    expect(await cluster.gapsAt(node)).toEqual([])
+    expect(mark?.index ?? 0).toBeLessThan(cluster.segments[0]!.index)
+  })
+
+  it.each([1, 3])('loses nothing if the power of all %i nodes fails at any step of the seal', async (nodes) => {
+    const cluster = await Cluster.start({ nodes })
+    const made = () => cluster.nodes.map(({ core }) => core!.checkpointing.status.made)
+    let failures = 0
+    for (let steps = 0, isOver = false; !isOver; steps += hasAllRuns ? 1 : 2 * nodes - 1, failures++) {
+      await cluster.checkpoint()
+      // A repair would hide the loss of a node.
+      for (const { core } of cluster.nodes)
+        expect(core!.segments.pages.counts).toMatchObject({ missing: 0, repaired: 0 })
+      const before = made()
+      // This is sealed at once and makes a checkpoint due. Every other seal begins a file.
+      await cluster.append(1, 6_000)
+      await cluster.steps(steps)
+      isOver = made().every((count, i) => count > before[i]!)
+      for (const node of cluster.nodes) node.crash()
+      await cluster.restart()
+    }
+    await cluster.checkpoint()
+    expect(differenceOfSegments(cluster.nodes)).toBeUndefined()
+    expect([await cluster.gapsAt(cluster.leader), failures > 5]).toEqual([[], true])
+  })
+})
+
+describe('a message that is damaged in the log of a tail', () => {
+  async function damagedOn(nodes: number, damaged: number) {
+    const cluster = await Cluster.start({ nodes })
+    await cluster.append(3, 1_000)
+    await cluster.checkpoint()
+    const victims = [...cluster.followers, cluster.leader].slice(0, damaged)
+    for (const node of victims) corruptInLog(node, cluster.confirmed[1]!)
+    return { cluster, node: victims[0]! }
+  }
+
+  it('is not left out of the segment, but fetched as pages', async () => {
+    const { cluster, node } = await damagedOn(3, 1)
+    await cluster.append(4)
+    await cluster.checkpoint()
+    await cluster.pass(1_000)
+    expect(node.core!.segments.pages.counts).toMatchObject({ missing: 0, repaired: 1 })
+    expect([differenceOfSegments(cluster.nodes), await cluster.gapsAt(node)]).toEqual([undefined, []])
+  })
+
+  it('reaches a reader that waits for it while the peers seal it and drop its entry', async () => {
+    const { cluster, node } = await damagedOn(3, 1)
+    const client = await cluster.connect([node])
+    // The node's queries for the entry arrive only when the peers have dropped it.
+    const peers = cluster.nodes.filter((each) => each !== node).map(({ core }) => core!.checkpointing)
+    for (const peer of peers) peer.onFetchRequest = () => {}
+    const first = client
+      .stream('s')
+      .read({ from: { offset: 1 } })
+      .next()
+    await cluster.pass(500)
+    await cluster.append(4)
+    await cluster.checkpoint()
+    for (const peer of peers) Reflect.deleteProperty(peer, 'onFetchRequest')
+    expect((await cluster.run(first)).value?.body).toBe(cluster.confirmed[1])
+  })
+
+  it.each([
+    [1, [1]],
+    [3, [0, 1]],
+  ])('on all %i members becomes a gap, and blocks no checkpoint', async (nodes, gaps) => {
+    const { cluster, node } = await damagedOn(nodes, nodes)
+    await cluster.append(1, 1_000)
+    await cluster.append(4)
+    await cluster.checkpoint()
+    expect(await cluster.gapsAt(node)).toEqual(gaps)
+  })
+})
+
+describe('a file that retention has freed', () => {
+  it('stays while the durable checkpoint names it', async () => {
+    const cluster = await Cluster.start({ nodes: 1, checkpointBytes: NEVER })
+    const node = cluster.leader
+    await cluster.append(8)
+    await cluster.checkpoint()
+    const names = namesOn(node)
+    await cluster.run(cluster.client.stream('s').setRetention({ count: 1 }))
+    await cluster.pass(35_000)
+    expect([cluster.segments, namesOn(node)]).toEqual([[], names])
+    await cluster.checkpoint()
+    expect(namesOn(node)).toEqual([])
+  })
+
+  it('stays while a backup names it', async () => {
+    const cluster = await Cluster.start({ nodes: 1 })
+    await cluster.append(8)
+    const backup = cluster.client.admin.backup()[Symbol.asyncIterator]()
+    const first = await cluster.run(backup.next())
+    await cluster.run(cluster.client.stream('s').delete())
+    await cluster.checkpoint()
+    async function* all() {
+      for (let part = first; !part.done; part = await backup.next()) yield part.value
+    }
+    const verification = { isStateVerified: true, missingEntries: 0, streams: 1, streamMessages: 8 }
+    expect(await cluster.run(verifyBackup(all()))).toEqual(verification)
+    await cluster.pass(120_000, () => namesOn(cluster.leader).length === 0)
+    expect(namesOn(cluster.leader)).toEqual([])
+  })
+
+  it('makes a checkpoint due by its size', async () => {
+    const cluster = await Cluster.start({ nodes: 1, checkpointBytes: 16_384 })
+    await cluster.append(8)
+    await cluster.checkpoint()
+    await cluster.run(cluster.client.stream('s').delete())
+    await cluster.pass(1_000)
+    expect(namesOn(cluster.leader)).toEqual([])
+  })
+})
+
+describe('a full disk', () => {
+  it('counts the tails against its free space, since a seal needs room before it frees any', async () => {
+    const cluster = await Cluster.start({ nodes: 1, checkpointBytes: NEVER })
+    const { disk, core } = cluster.leader
+    await cluster.run(cluster.client.stream('s').declare({ retention: 'forever', segmentBytes: 1 << 20 }))
+    disk.files.free = DEFAULT_RESERVE + 100_000
+    await cluster.pass(10_000)
+    expect(core!.space.disk.isFull).toBe(false)
+    disk.fill(false)
+    await cluster.pass(2_000)
+    await cluster.append(3, 50_000)
+    disk.files.free = DEFAULT_RESERVE + 100_000
+    await cluster.pass(10_000)
+    await expect(cluster.append(1, 20)).rejects.toMatchObject({ code: 'DiskFull' })
+  })
+
+  it('gets the files of an idle stream back when its messages reach their age', async () => {
+    const cluster = await Cluster.start({ checkpointBytes: NEVER, retention: { ageMs: 8_000 } })
+    await cluster.append(8)
+    await cluster.checkpoint()
+    for (const { disk } of cluster.nodes) disk.fill(true)
+    await cluster.pass(6_000)
+    await expect(cluster.append(1)).rejects.toMatchObject({ code: 'DiskFull' })
+    expect(cluster.nodes.map((node) => namesOn(node).length)).toEqual([2, 2, 2])
+    await cluster.pass(10_000)
+    expect(cluster.nodes.flatMap(namesOn)).toEqual([])
+  })
+})
+
+it('A node applies no entries while its sealer is behind, and continues by itself afterwards', async () => {
+  const cluster = await Cluster.start({ nodes: 1 })
+  const { disk, core } = cluster.leader
+  const { segments, group } = core!
+  const release = holdSegmentWrites(disk.files)
+  // Each seal waits as if it had 300 MB, which would be too much for a test.
+  const seal = segments.seal.bind(segments)
+  segments.seal = (each) => {
+    Object.defineProperty(each.runs, 'recordBytes', { value: 300e6 })
+    seal(each)
+  }
+  await cluster.append(1, 5_000)
+  const { appliedIndex } = group.machine
+  const sent = cluster.send(20)
+  await cluster.pass(1_000)
+  expect([group.machine.appliedIndex, group.driver.status().commitIndex]).toEqual([appliedIndex, appliedIndex + 1])
+  release()
+  await cluster.until(() => !segments.isBehind)
+  // That is less than a tick, which would wake the driver too.
+  await cluster.pass(0)
+  expect(group.machine.appliedIndex).toBe(appliedIndex + 1)
+  await cluster.run(sent)
+})

@@ -1,0 +1,231 @@
+/** Damaged and missing pages are fetched from a peer, or reported as a gap. They never yield wrong messages. */
+import { describe, expect, it } from 'vitest'
+import { PAGE_BYTES, PAGE_HEADER_BYTES, recordBytesOf, type Segment } from '../../node/machine/index.ts'
+import { PAYLOAD_BYTES } from '../../node/streams/page.ts'
+import { SCRUB_PAUSE_MS, SCRUB_START_MS } from '../../node/streams/scrubber.ts'
+import { hasAllRuns, sweep } from '../support/property.ts'
+import { holdSegmentWrites } from './support/held-writes.ts'
+import { bodyOf, type Read, type Replica, Replicas } from './support/replicas.ts'
+
+/** The first segment gets two seals. One record spans three pages, and the other pages have several records. */
+const SIZES = [100, 900, 50, 8_500, 300, 700, 2_000, 1_500, 600, 3_000, 2_500]
+/** The log index of the message at offset 0. */
+const FIRST_INDEX = 3
+
+async function sealedOn(nodes: number, prepare: (world: Replicas) => void = () => {}) {
+  const world = new Replicas({ nodes, segmentBytes: 32_768 })
+  prepare(world)
+  world.publishEach(SIZES)
+  await world.sealed()
+  const segment = world.machine.segments()[0]!
+  const [n1, n2, n3] = world.nodes as [Replica, Replica, Replica]
+  /** The bodies of the segment, without the runs that have a part in these pages. */
+  const without = (...pages: number[]) => {
+    const isLost = (first: number, last: number) => pages.some((page) => page >= first && page <= last)
+    return pagesOfRuns(world, segment).map((span, i) => (isLost(...span) ? undefined : bodyOf(i + 2, SIZES[i]!)))
+  }
+  return { world, segment, n1, n2, n3, without }
+}
+
+/** The first and the last page of each run. */
+function pagesOfRuns({ seals }: Replicas, { name }: Segment): [first: number, last: number][] {
+  return seals.flatMap(({ before, runs }) => {
+    let at = before.pages * PAYLOAD_BYTES
+    return Array.from({ length: before.name === name ? runs.runs : 0 }, (_, i): [number, number] => {
+      const { envelope, count, bytes } = runs.run(i)
+      const first = Math.floor(at / PAYLOAD_BYTES)
+      at += recordBytesOf(envelope, count, bytes)
+      return [first, Math.floor((at - 1) / PAYLOAD_BYTES)]
+    })
+  })
+}
+
+/** Each read costs a restart, so the quick run thins out the positions in the payloads further. */
+function positionsIn({ length }: Uint8Array): number[] {
+  return [...sweep(0, length)].filter((at, i) => hasAllRuns || at % PAGE_BYTES < PAGE_HEADER_BYTES || i % 13 === 0)
+}
+
+const bodies = async (read: Promise<Read[]>) => (await read).map(({ body }) => body)
+const isSame = (a: Uint8Array, b: Uint8Array) => Buffer.compare(a, b) === 0
+const pagesFrom = (first: number, { pages }: Segment) => Array.from({ length: pages - first }, (_, i) => first + i)
+
+describe.each([
+  ['a flipped bit', (bytes: Uint8Array, at: number) => bytes.with(at, bytes[at]! ^ (1 << (at % 8))), false],
+  ['a cut', (bytes: Uint8Array, at: number) => bytes.subarray(0, at), true],
+])('%s at any byte of a segment', (_, damage, isCut) => {
+  it('is repaired from a peer', async () => {
+    const { segment, n1, n2, without } = await sealedOn(2)
+    const [whole, expected] = [n2.file(segment), without().join()]
+    for (const at of positionsIn(whole)) {
+      n1.disk.setContents(`/streams/${segment.name}`, damage(whole, at))
+      n1.restart()
+      const isRead = (await bodies(n1.read(segment))).join() === expected
+      // The zeros at the end of a page read the same when they are cut off.
+      const isRepaired = isSame(n1.file(segment), whole.subarray(0, Math.max(at, n1.file(segment).length)))
+      if (!isRead || !isRepaired) expect.fail(`byte ${at}`)
+    }
+  })
+
+  it('is a gap for the runs in its page, if no peer has the page', async () => {
+    const { segment, n1, without } = await sealedOn(1)
+    const whole = n1.file(segment)
+    const expected = pagesFrom(0, segment).map((page) => without(...(isCut ? pagesFrom(page, segment) : [page])).join())
+    for (const at of positionsIn(whole)) {
+      n1.disk.setContents(`/streams/${segment.name}`, damage(whole, at))
+      n1.restart()
+      const page = Math.floor(at / PAGE_BYTES)
+      const isPadding = isCut && whole.subarray(at, (page + 1) * PAGE_BYTES).every((byte) => byte === 0)
+      const wanted = expected[isPadding ? page + 1 : page] ?? without().join()
+      if ((await bodies(n1.read(segment))).join() !== wanted) expect.fail(`byte ${at}`)
+    }
+  })
+})
+
+it('With any set of lost pages, a reader from any offset or time gets all other runs', async () => {
+  const { world, segment, n1, without } = await sealedOn(1)
+  const times = (await n1.read(segment)).map(({ wallMs }) => wallMs!)
+  expect(segment.pages).toBe(5)
+  for (let set = 0; set < 2 ** segment.pages; set++) {
+    const lost = pagesFrom(0, segment).filter((page) => set & (1 << page))
+    const expected = without(...lost)
+    for (const page of lost) n1.corrupt(segment, page)
+    for (const [offset, wallMs] of times.entries()) {
+      expect(await bodies(n1.read(segment, offset, 1, 1))).toEqual(expected.slice(offset))
+      // The times of lost messages are unknown, so a reader may begin with the gap before its time.
+      const found = await world.run(() => n1.segments.reader.offsetAtTime(segment, wallMs))
+      expect([found <= offset, expected.slice(found, offset).filter(Boolean)]).toEqual([true, []])
+    }
+    for (const page of lost) n1.corrupt(segment, page)
+  }
+})
+
+it('An intact page in the wrong place or the wrong file counts as damaged', async () => {
+  const { world, segment, n1, without } = await sealedOn(1)
+  const expected = without(0, 3)
+  world.publishEach([30_000, 100])
+  await world.sealed()
+  const [file, other] = [n1.file(segment), n1.file(world.machine.segments().at(-1)!)]
+  file.copyWithin(3 * PAGE_BYTES, 4 * PAGE_BYTES, 5 * PAGE_BYTES)
+  file.set(other.subarray(0, PAGE_BYTES))
+  expect(await bodies(n1.read(segment))).toEqual(expected)
+})
+
+describe('a page that this node lacks', () => {
+  it('comes from whichever peer has it', async () => {
+    const { segment, n1, n2, n3, without } = await sealedOn(3)
+    n1.disk.lose(`/streams/${segment.name}`)
+    for (const page of [0, 3]) n2.corrupt(segment, page)
+    for (const page of [1, 4]) n3.corrupt(segment, page)
+    expect(await bodies(n1.read(segment))).toEqual(without())
+    expect(n1.segments.pages.counts).toEqual({ missing: 0, lost: 0, repaired: segment.pages })
+  })
+
+  it('is no gap while a member is away, and is fetched without a reader when that member is back', async () => {
+    const { world, segment, n1, n2, n3 } = await sealedOn(3)
+    for (const node of [n1, n2]) node.corrupt(segment, 0)
+    n3.isConnected = false
+    await expect(n1.read(segment)).rejects.toMatchObject({ code: 'Overloaded' })
+    await world.pass(5_000)
+    expect(n1.segments.pages.counts).toEqual({ missing: 1, lost: 0, repaired: 0 })
+    n3.isConnected = true
+    await world.pass(4_000)
+    expect(n1.segments.pages.counts).toEqual({ missing: 0, lost: 0, repaired: 1 })
+    expect(isSame(n1.file(segment), n3.file(segment))).toBe(true)
+  })
+
+  it('is no gap while a peer has yet to write it', async () => {
+    const world = new Replicas({ nodes: 2, segmentBytes: 32_768 })
+    const [n1, n2] = world.nodes as [Replica, Replica]
+    const release = holdSegmentWrites(n2.disk)
+    n1.lacks.add(FIRST_INDEX)
+    world.publishEach(SIZES)
+    const segment = world.machine.segments()[0]!
+    await expect(n1.read(segment)).rejects.toMatchObject({ code: 'Overloaded' })
+    release()
+    await world.sealed()
+    expect(await bodies(n1.read(segment))).not.toContain(undefined)
+  })
+
+  it('is reported once as lost if all lack it, and is back when one node gets a copy of the file', async () => {
+    const { world, segment, n1, n2, n3, without } = await sealedOn(3)
+    for (const node of world.nodes) node.corrupt(segment, 3)
+    for (let i = 0; i < 2; i++) expect(await bodies(n1.read(segment))).toEqual(without(3))
+    expect([n1.errors, n1.segments.pages.counts.lost]).toEqual([[expect.stringContaining('no member has')], 1])
+    n3.corrupt(segment, 3)
+    await world.pass(SCRUB_START_MS + 1_000)
+    expect([n1, n2].map((node) => isSame(node.file(segment), n3.file(segment)))).toEqual([true, true])
+    expect(n1.segments.pages.counts.lost).toBe(0)
+  })
+
+  it('is fetched at a start if its file is missing or short', async () => {
+    const { world, segment, n1, n2, n3 } = await sealedOn(3)
+    n1.disk.lose(`/streams/${segment.name}`)
+    n2.disk.setContents(`/streams/${segment.name}`, n2.file(segment).subarray(0, PAGE_BYTES + 1))
+    for (const node of [n1, n2]) node.restart()
+    await world.pass(SCRUB_START_MS / 2)
+    expect([n1, n2].map((node) => isSame(node.file(segment), n3.file(segment)))).toEqual([true, true])
+    expect(n1.errors).toEqual(['a segment of a stream is missing or too short'])
+  })
+
+  it('leaves no file and no alarm if its segment is removed at any step of the repair', async () => {
+    for (let steps = 1, isRead = false; !isRead; steps++) {
+      const { world, segment, n1, n2, n3 } = await sealedOn(3)
+      for (const page of [0, 2, 4]) n1.corrupt(segment, page)
+      n2.corrupt(segment, 4)
+      n3.isConnected = steps % 2 === 0
+      n3.corrupt(segment, 4)
+      void n1.segments.pages.read(segment, 0, segment.pages).then(() => (isRead = true))
+      n1.segments.checkpointed()
+      const end = world.scheduler.steps + steps
+      await world.pass(1_000, () => world.scheduler.steps >= end)
+      world.client.control({ type: 'deleteStream', stream: 's' })
+      n1.segments.checkpointed()
+      await world.pass(1_000)
+      expect([steps, n1.names, n1.segments.pages.counts]).toMatchObject([steps, [], { missing: 0, lost: 0 }])
+      isRead &&= steps > 30
+    }
+  })
+})
+
+describe('a run that the log lacks at its seal', () => {
+  it('is fetched as pages, so that the files are the same', async () => {
+    const { world, segment, n1, n2 } = await sealedOn(2, ({ nodes }) => nodes[0]!.lacks.add(FIRST_INDEX + 3))
+    expect(n1.segments.pages.counts.missing).toBe(1)
+    await world.pass(1_000)
+    expect([isSame(n1.file(segment), n2.file(segment)), n1.segments.pages.counts.missing]).toEqual([true, 0])
+  })
+
+  it('is a gap on the only member, and its neighbours are not', async () => {
+    const { segment, n1, without } = await sealedOn(1, ({ nodes }) => nodes[0]!.lacks.add(FIRST_INDEX + 1))
+    expect(await bodies(n1.read(segment))).toEqual(without().with(1, undefined))
+  })
+
+  it('is a gap if all members lack it', async () => {
+    const { segment, n1, without } = await sealedOn(3, ({ nodes }) => {
+      for (const { lacks } of nodes) lacks.add(FIRST_INDEX + 1)
+    })
+    expect(await bodies(n1.read(segment))).toEqual(without(0))
+  })
+})
+
+it('A node whose entry differs in size from the run writes no page of its own for it', async () => {
+  const world = new Replicas({ nodes: 2, segmentBytes: 32_768 })
+  const other = new Replicas({ segmentBytes: 32_768 })
+  const [n1, n2] = world.nodes as [Replica, Replica]
+  world.publishEach(SIZES)
+  other.publishEach([SIZES[0]! - 1])
+  n1.replaced.set(FIRST_INDEX, other.entry(FIRST_INDEX))
+  await world.pass(1_000)
+  const segment = world.machine.segments()[0]!
+  expect([isSame(n1.file(segment), n2.file(segment)), n1.segments.pages.counts.repaired]).toEqual([true, 1])
+})
+
+it('The scrub repairs a page that decays on one node after the other, while nobody reads', async () => {
+  const { world, segment, n1, without } = await sealedOn(3)
+  for (const node of world.nodes) {
+    node.corrupt(segment, 4)
+    await world.pass(SCRUB_PAUSE_MS)
+  }
+  expect(world.nodes.map(({ segments }) => segments.pages.counts.repaired)).toEqual([1, 1, 1])
+  expect(await bodies(n1.read(segment))).toEqual(without())
+})
