@@ -4,7 +4,7 @@ import { verifyBackup } from '../../node/offline/backups.ts'
 import { hasAllRuns } from '../support/property.ts'
 import { differenceOfSegments } from '../system/segment-files.ts'
 import { Cluster, corruptInLog, namesOn } from './support/cluster.ts'
-import { holdSegmentWrites } from './support/held-writes.ts'
+import { delaySegmentWrites, holdSegmentWrites } from './support/held-writes.ts'
 
 /** No checkpoint becomes due by the size of the log. */
 const NEVER = 64 * 1024 * 1024
@@ -27,6 +27,9 @@ describe('a checkpoint that names new pages', () => {
 
   it.each([1, 3])('loses nothing if the power of all %i nodes fails at any step of the seal', async (nodes) => {
     const cluster = await Cluster.start({ nodes })
+    // Otherwise the pages would be synced first anyway.
+    const delay = () => new Promise<void>((resolve) => cluster.scheduler.after(15, resolve))
+    for (const { disk } of cluster.nodes) delaySegmentWrites(disk.files, delay)
     const made = () => cluster.nodes.map(({ core }) => core!.checkpointing.status.made)
     let failures = 0
     for (let steps = 0, isOver = false; !isOver; steps += hasAllRuns ? 1 : 2 * nodes - 1, failures++) {

@@ -13,7 +13,7 @@ import { Violation } from '../simulation/violation.ts'
 import { Random } from '../support/random.ts'
 import type { ActorContext, SteadySettings } from './actors.ts'
 import { drawFeatures, type Features } from './features.ts'
-import type { CheckContext } from './final-checks/context.ts'
+import type { CheckContext, FinalCheck } from './final-checks/context.ts'
 import { runFinalCheck, runTrial } from './final-checks/index.ts'
 import { Ledger } from './ledger.ts'
 import { MembershipWatch } from './membership-watch.ts'
@@ -69,14 +69,23 @@ const backoffsOverWithinMs = 20_000
 const traceLinesOfFailure = 80
 const checkEveryMs = 500
 
+/** A further fault and a further check, for a guest. */
+export interface Extension {
+  /** Called when the faults begin. They end when `shared.isBusy` becomes false. */
+  disturb(context: Pick<CheckContext, 'network' | 'nodes' | 'shared'>): void
+  /** Runs on the healed cluster, before the other final checks. */
+  readonly check: FinalCheck
+}
+
 /** `guest` is a further client beside the usual workload. */
 export async function runSeed(
   seed: number,
   options: RunOptions = {},
   guest?: ActorClass,
+  extension?: Extension,
 ): Promise<RunResult<RunCounts>> {
   const run = new Run(seed, options, await installations(), guest)
-  return run.execute()
+  return run.execute(extension)
 }
 
 class Run {
@@ -182,12 +191,12 @@ class Run {
     this.#error ??= { error }
   }
 
-  async execute(): Promise<RunResult<RunCounts>> {
+  async execute(extension: Extension | undefined): Promise<RunResult<RunCounts>> {
     let failure: Failure | undefined
     process.on('uncaughtException', this.#fail)
     process.on('unhandledRejection', this.#fail)
     try {
-      await this.#execute()
+      await this.#execute(extension)
     } catch (error) {
       failure = failureOf(error, this.#trace, traceLinesOfFailure)
     } finally {
@@ -198,7 +207,7 @@ class Run {
     return { seed: this.#seed, traceHash: hash, counts: this.#counts(), healedMs: this.#healedMs, failure }
   }
 
-  async #execute(): Promise<void> {
+  async #execute(extension: Extension | undefined): Promise<void> {
     for (const node of this.#nodes) node.start()
     this.#workload.start()
     if (this.#swarm.bootstrapsFirst) {
@@ -206,6 +215,7 @@ class Run {
       if (!this.#workload.isBootstrapped) throw new Violation('a cluster without faults bootstraps', this.#describe())
     }
     this.#nemesis.start()
+    extension?.disturb({ network: this.#network, nodes: this.#nodes, shared: this.#shared })
     const { elections } = this.#oracle
     await this.#advance(this.#swarm.faultMs)
     const isFaultFree = this.#swarm.faults.length === 0 && this.#swarm.upgrade === undefined
@@ -225,6 +235,7 @@ class Run {
       run: (ms, until) => this.#advance(ms, until),
       conclude: () => this.#conclude(),
     }
+    if (extension !== undefined) await extension.check(context)
     const { trial } = this.#features
     if (trial !== undefined && this.#shared.isUpgraded()) await runTrial(trial, context)
     await runFinalCheck(this.#swarm.finalCheck, context)

@@ -13,7 +13,8 @@ export function differenceOfSegments(nodes: readonly SimulatedNode[]): string | 
     let first: Uint8Array | undefined
     for (const { id, disk } of nodes) {
       if (!disk.files.paths('/streams').includes(path)) return `${id} lacks ${name}`
-      const bytes = disk.files.contents(path).subarray(0, pages * PAGE_BYTES)
+      // A file that has lost only the zeros at the end of a page reads the same.
+      const bytes = Buffer.concat([disk.files.contents(path)], pages * PAGE_BYTES)
       const page = checkPages(name, 0, pages, bytes).indexOf(false)
       if (page >= 0) return `${id} lacks page ${page} of ${name}`
       first ??= bytes

@@ -124,6 +124,11 @@ export class Workload {
     return role.actor as Redriver
   }
 
+  /** Starts a client that a test has defined. */
+  startGuest(name: string, Guest: ActorClass): void {
+    this.#start(this.#add(name, (process, random) => new Guest(process, this.#options.shared, random)))
+  }
+
   /** Names of all clients' machines. */
   get machines(): readonly string[] {
     return this.#roles.flatMap(({ actor }) => (actor === undefined ? [] : [actor.process.name]))
@@ -165,8 +170,8 @@ export class Workload {
     for (const queue of shared.ledger.queues) {
       add(`${queue}r`, work.receiversPerQueue, (process, random) => new Receiver(process, shared, random, queue))
     }
-    const { guest: Guest } = this.#options
-    if (Guest !== undefined) add('guest', 1, (process, random) => new Guest(process, shared, random))
+    const { guest } = this.#options
+    if (guest !== undefined) this.startGuest('guest1', guest)
   }
 
   #add(name: string, create: CreateActor): Role {

@@ -161,7 +161,7 @@ export class Cluster {
   async send(size: number): Promise<void> {
     const body = `message ${this.#appends++} `.padEnd(size, `${this.#appends}.`)
     const { offset } = await this.client.stream('s').append('t', body)
-    this.confirmed[offset] = body
+    this.confirmed[offset!] = body
   }
 
   /** Appends so many messages, each in an entry of its own. */

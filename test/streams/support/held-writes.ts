@@ -1,20 +1,22 @@
 /** A disk that is slow for segment files only, so that the log and the checkpoints can get ahead of them. */
 import type { SimulatedFiles } from '../../simulation/simulated-files.ts'
 
+/** Each write to a segment waits for `delay` before it begins. */
+export function delaySegmentWrites(disk: SimulatedFiles, delay: () => Promise<void>): void {
+  const open = disk.open.bind(disk)
+  disk.open = async (path, options) => {
+    const file = await open(path, options)
+    if (!path.endsWith('.seg')) return file
+    return { ...file, writeDurable: (...write) => delay().then(() => file.writeDurable(...write)) }
+  }
+}
+
 /** No write to a segment begins until the returned function is called. */
 export function holdSegmentWrites(disk: SimulatedFiles): () => void {
-  const { open } = disk
   let release = () => {}
   const released = new Promise<void>((resolve) => {
     release = resolve
   })
-  disk.open = async (path, options) => {
-    const file = await open.call(disk, path, options)
-    if (!path.endsWith('.seg')) return file
-    return { ...file, writeDurable: (...write) => released.then(() => file.writeDurable(...write)) }
-  }
-  return () => {
-    disk.open = open
-    release()
-  }
+  delaySegmentWrites(disk, () => released)
+  return release
 }
