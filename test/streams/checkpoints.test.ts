@@ -107,7 +107,9 @@ describe('a file that retention has freed', () => {
     await cluster.checkpoint()
     const names = namesOn(node)
     await cluster.run(cluster.client.stream('s').setRetention({ count: 1 }))
-    await cluster.pass(35_000)
+    // This looks for unused files, as the node's timer does.
+    node.core!.segments.checkpointed()
+    await cluster.pass(1_000)
     expect([cluster.segments, namesOn(node)]).toEqual([[], names])
     await cluster.checkpoint()
     expect(namesOn(node)).toEqual([])

@@ -104,6 +104,22 @@ it('Sealed messages are read by offset and by time as they were in the log, from
   expect([...seen].sort()).toEqual(['exchange', 'isDelayed', 'key', 'priority'])
 })
 
+it.each([
+  [{ destination: 'tópic.€.𝄞' }, 'tópic.€.𝄞'],
+  [{ key: '\ufeffключ🔑', priority: 0 }, 't\ufeffключ🔑'],
+  [{ destination: VIA_EXCHANGE }, 'amq.topicé.x'],
+])('The machine knows the size of a record with %j to the byte', async (envelope, texts) => {
+  for (const more of [0, 1]) {
+    const world = new Replicas()
+    world.publish([
+      { ...envelope, size: 2 * PAYLOAD_BYTES - RECORD_HEADER_BYTES - 4 - Buffer.byteLength(texts) + more },
+    ])
+    const [segment] = world.machine.segments()
+    expect(segment!.pages).toBe(2 + more)
+    expect(await world.nodes[0]!.read(segment!)).toEqual(inLog(world, segment!))
+  }
+})
+
 it('A seal that is larger than the buffer of the sealer is written in parts', async () => {
   const world = new Replicas({ segmentBytes: 4 << 20 })
   world.publishEach([100, 1_200_000, 100])
