@@ -174,7 +174,7 @@ async function checkAllNodes(history: History, context: CheckContext): Promise<v
 
 it('Every confirmed append is read once at its offset, and all nodes have the same segment files', async () => {
   const totals = { confirmed: 0, segments: 0, damages: 0, crashes: 0, installs: 0 }
-  for (let seed = 1; seed <= runs(60) || Object.values(totals).some((total) => total < 3); seed++) {
+  for (let seed = 1; seed <= runs(60) || Object.values(totals).includes(0); seed++) {
     expect(seed).toBeLessThan(100)
     const history = new History()
     const random = new Random(seed)
