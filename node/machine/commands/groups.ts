@@ -25,12 +25,14 @@ export const declareGroup = onStream((context, stream, session, fields) => {
   if (problem !== undefined) return invalid(problem)
   const known = state.queues.get(name)
   if (known !== undefined && known.group?.stream !== stream) return precondition(`'${name}' is the name of a queue`)
-  const offsets = known === undefined ? (lackOfRoom(state, stream) ?? offsetsOf(state, stream, fields)) : []
-  if ('code' in offsets) return offsets
+  const start = (known === undefined ? lackOfRoom(state, stream) : undefined) ?? offsetsOf(state, stream, fields)
+  if (known === undefined && 'code' in start) return start
   const rejection = configureQueue(context, session, { queue: name, settings })
   if (rejection !== undefined) return rejection
-  const { cursor } = known?.group ?? addGroup(state, state.queues.get(name)!, stream)
-  if (known === undefined) cursor.offsets = offsets
+  // Taking over an exclusive group that is not durable deletes it, and makes a new queue.
+  const queue = state.queues.get(name)!
+  const { cursor } = queue.group ?? addGroup(state, queue, stream)
+  if (queue !== known) cursor.offsets = 'code' in start ? known!.group!.cursor.offsets : start
   const patterns = match === undefined ? cursor.match : [...new Set(match as string[])].sort()
   if (patterns.join('\0') !== cursor.match.join('\0')) cursor.revision++
   cursor.match = patterns
