@@ -195,12 +195,16 @@ export function expireDeliveries(context: ApplyContext, consumer: Consumer): num
   const isOpen = (row: number) => open.isOpen(row) && (held === undefined || holdsRun(held, open.deliveryAt(row)))
   const forcedFailureRow = forcedFailureRowOf(consumer)
   let nextMs = Number.POSITIVE_INFINITY
+  let hasTimedOut = false
   for (let row = open.startRow; row < end; row++) {
     const first = row
     while (row < end && isOpen(row) && open.deadlineAt(row) <= state.timeMs) row++
     if (row > first) expireRows(context, consumer, first, row, forcedFailureRow)
+    hasTimedOut ||= row > first
     if (row < end && isOpen(row)) nextMs = Math.min(nextMs, open.deadlineAt(row))
   }
+  // After all rows, since a restart changes how they are grouped.
+  if (hasTimedOut) suspend(context, consumer)
   if (nextMs === Number.POSITIVE_INFINITY) state.timers.stop(consumer.visibility)
   else state.timers.set(consumer.visibility, nextMs)
   updateCredit(state, consumer)
@@ -230,7 +234,6 @@ function expireRows(
       isByRule: true,
     })
   }
-  suspend(context, consumer)
 }
 
 /** The row whose timeout is a failure even without a report, or -1. Later deliveries may only have waited behind it. */
