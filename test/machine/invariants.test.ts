@@ -5,7 +5,14 @@ import { addResult, applyResultRule } from '../../node/machine/delivery/results.
 import { CheckpointReader, Machine, type Schedule } from '../../node/machine/index.ts'
 import { brokenInvariants, invariants } from '../../node/machine/invariants.ts'
 import { DedupKey } from '../../node/machine/state/dedup-key.ts'
-import { type Consumer, type Queue, type Session, type State, Stream } from '../../node/machine/state/state.ts'
+import {
+  addGroup,
+  type Consumer,
+  type Queue,
+  type Session,
+  type State,
+  Stream,
+} from '../../node/machine/state/state.ts'
 import { Partition } from '../../node/machine/stream/partition.ts'
 import { isInvariantError } from '../../raft/index.ts'
 import { World } from './support/world.ts'
@@ -247,6 +254,14 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
     ({ state }) => Object.assign(addStream(state).retention, { count: 1 }),
     ({ state }) => Object.assign(addStream(state).retention, { bytes: 10 }),
     ({ state }) => Object.assign(addStream(state).retention, { ageMs: 5 }),
+  ],
+  33: [
+    ({ state, queue }) => addGroup(state, queue, addStream(state)).stream.groups.clear(),
+    ({ state, queue }) => addGroup(state, queue, addStream(state)).cursor.moveTo(0, 1e6),
+    ({ state, queue }) => {
+      state.streams.delete(addGroup(state, queue, addStream(state)).stream.name)
+    },
+    ({ state, idle }) => addGroup(state, idle.queue, addStream(state)),
   ],
   40: [
     (made) => Object.assign(keepResult(made).queue, { settings: {} }),

@@ -21,6 +21,7 @@ function expectBounded({ lastWork }: Machine, settleFrames = 0) {
     commands: constants.COMMAND_WORK_PER_ENTRY_MAX + OVERRUN,
     settles: settleFrames * (SIZE + 1),
     assignments: constants.ASSIGNMENTS_PER_ENTRY_MAX,
+    refills: constants.REFILL_WORK_PER_ENTRY_MAX + OVERRUN,
   }
   expect(Object.entries(lastWork!).filter(([kind, work]) => work > bounds[kind as keyof typeof bounds])).toEqual([])
 }

@@ -16,6 +16,7 @@ export function sizeOnLeaving({ bytes, queue: { unsized = [] } }: Pick<ModelMess
 
 /** What happens when the queue is full. */
 export function overflowOf(model: ModelState, queue: ModelQueue): Overflow | undefined {
+  if (queue.group !== undefined) return undefined
   const overflow = model.settingOf(queue, 'overflow')
   if (overflow !== undefined) return overflow
   // An operator's limit relied on the application's `overflow`, which has been unset since.

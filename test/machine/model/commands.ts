@@ -2,6 +2,7 @@
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { applyExchangeCommand, isExchangeCommand } from './exchanges.ts'
+import { declareGroup, purgeGroup, seekGroup } from './groups.ts'
 import { patternProblem, queueNameProblem } from './names.ts'
 import {
   type CommandResult,
@@ -52,7 +53,7 @@ export function applyCommand(
 ): CommandResult | undefined {
   if (model.machineVersion < 4 && sinceVersion4.includes(command.type)) return invalid('no such command')
   if (model.machineVersion < 5 && 'virtualHost' in command) return invalid('no such command')
-  if (model.machineVersion < 5 && /(Messages|Schedule|Stream|Retention)$/.test(command.type))
+  if (model.machineVersion < 5 && /(Messages|Schedule|Stream|Retention|Group)$/.test(command.type))
     return invalid('no such command')
   if (!mayCommand(model, session, command)) return { code: 'Forbidden', message: ANY_TEXT }
   if (isExchangeCommand(command)) return applyExchangeCommand(model, session, command)
@@ -62,6 +63,8 @@ export function applyCommand(
       return declare(model, session, command.queue, command)
     case 'configureQueue':
       return configure(model, session, command.queue, command.settings, command.mustMatch)
+    case 'declareGroup':
+      return declareGroup(model, session, command)
     case 'overrideSettings': {
       const problem = patternProblem(command.queues)
       return problem === undefined ? override(model, session, command.queues, command.settings) : invalid(problem)
@@ -132,7 +135,10 @@ function applyOnQueue(
   model: ModelState,
   session: ModelSession,
   queue: ModelQueue,
-  command: Exclude<Extract<ControlCommand, { queue: string }>, CommandOf<'declareQueue' | 'configureQueue'>>,
+  command: Exclude<
+    Extract<ControlCommand, { queue: string }>,
+    CommandOf<'declareQueue' | 'configureQueue' | 'declareGroup'>
+  >,
 ): CommandResult | undefined {
   switch (command.type) {
     case 'bind': {
@@ -157,7 +163,9 @@ function applyOnQueue(
       use(model, queue)
       return { result: countsOf(model, queue) }
     case 'purgeQueue':
-      return { result: purge(model, queue) }
+      return queue.group === undefined ? { result: purge(model, queue) } : purgeGroup(model, queue.group)
+    case 'seekGroup':
+      return seekGroup(model, queue, command)
     case 'pauseQueue':
       queue.pausedUntilMs = model.timeMs + (command.forMs ?? Number.POSITIVE_INFINITY)
       return undefined

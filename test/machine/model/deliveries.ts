@@ -4,6 +4,7 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Effect } from '../../../node/machine/index.ts'
+import { feedWaitEndMs } from './groups.ts'
 import { countTurn, groupOf, isSuspect, nextOf } from './round-robin.ts'
 import type { ModelConsumer, ModelMessage, ModelQueue, ModelState, OpenState } from './state.ts'
 
@@ -290,6 +291,11 @@ export function endReceives(model: ModelState): Received[] {
     const mayGetMore =
       model.hasExpired(queue) || model.messages.some((each) => each.queue === queue && isDue(each, model.timeMs))
     if (lastDelivery === 0 && waitUntilMs > model.timeMs) continue
+    const feedWaitEnd = lastDelivery === 0 ? feedWaitEndMs(model, queue) : undefined
+    if (feedWaitEnd !== undefined) {
+      consumer.waitUntilMs = feedWaitEnd
+      continue
+    }
     if (lastDelivery === 0 && mayGetMore) {
       if (model.machineVersion >= 4) consumer.waitUntilMs = model.timeMs + 1
       continue

@@ -2,7 +2,7 @@
  * The reference model: the state machine as arrays and plain loops. The property tests run it beside the machine.
  *
  * The model predicts every effect. Where the machine has a choice, the model validates the choice and adopts it: which
- * consumer gets a message (deliveries.ts), and the texts of some rejections.
+ * consumer gets a message (deliveries.ts), whether a group is refilled (groups.ts), and the texts of some rejections.
  *
  * Not modelled: the numbered limits and the bound on work per entry, which the random logs never reach.
  */
@@ -14,12 +14,13 @@ import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import type { DeliveryAck } from '../../../wire/frames/transaction-acks.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
-import { attributesOf, errorsOf, messageOf, type TestFrame, WALL_AHEAD_MS } from '../support/frames.ts'
+import { attributesOf, errorsOf, type FeedFrame, messageOf, type TestFrame, WALL_AHEAD_MS } from '../support/frames.ts'
 import { isFull, overflowOf, rejects, roundedBytes } from './capacity.ts'
 import { applyCommand } from './commands.ts'
 import { lastingPriority, rememberedBy } from './dead-letters.ts'
 import { acceptDeliveries, endReceives } from './deliveries.ts'
 import { queuesReached, rejectionOfExchange, streamsReached } from './exchanges.ts'
+import { applyFeed, type CursorOf, followRefills } from './groups.ts'
 import { dropOldest, hasArrivals } from './limits.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem, topicProblem } from './names.ts'
 import { type CommandResult, create, deleteQueue, endConsumer, isTarget, use } from './queues.ts'
@@ -33,6 +34,7 @@ import {
   ANY_TEXT,
   DEAD_LETTERS,
   type ErrorLocation,
+  type ModelMessage,
   type ModelQueue,
   type ModelSession,
   ModelState,
@@ -108,6 +110,7 @@ export class Model extends ModelState {
     this.storedResults = []
     this.failing = new Set()
     this.changedStreams = new Set()
+    this.fedGroups = new Set()
     passTime(this)
     for (let due = this.nextDue(); due !== undefined && due.atMs <= this.timeMs; due = this.nextDue()) {
       due.happen()
@@ -125,33 +128,40 @@ export class Model extends ModelState {
     this.receipt = undefined
     if (frame.kind === 'node') applyNodeCommand(this, frame.command)
     else if (frame.kind === 'fire') this.fire(frame)
+    else if (frame.kind === 'feed') this.feed(frame)
     else this.applyClientFrame(frame)
     this.finish()
   }
 
   /** Validates the entry's deliveries and adopts them. Returns the violations. */
-  acceptDeliveries(deliveries: readonly Extract<Effect, { type: 'deliver' }>[]): string[] {
+  acceptDeliveries(deliveries: readonly Extract<Effect, { type: 'deliver' }>[], cursorOf: CursorOf): string[] {
     const problems: string[] = []
     let left = deliveries
-    // Consumers come first. Then full queues drop messages, and other consumers may get these at once.
+    // Consumers come first. Then full queues drop messages, and other consumers may get these at once. Groups are
+    // refilled last.
     do {
-      const next = left.filter((each) => this.isThere(each))
+      const taken = new Set<ModelMessage>()
+      const next = left.filter((each) => this.isThere(each, taken))
       left = left.filter((each) => !next.includes(each))
       problems.push(...acceptDeliveries(this, next))
-    } while (dropOldest(this))
+    } while (dropOldest(this) || followRefills(this, cursorOf))
     return left.length === 0 ? problems : [...problems, 'a message was delivered that does not wait']
   }
 
-  /** Whether all messages of the delivery wait in the consumer's queue. */
-  private isThere({ consumer, indexes, positions, deaths }: Extract<Effect, { type: 'deliver' }>): boolean {
+  /** Whether all messages of the delivery wait in the consumer's queue, beside those that are `taken`. Adds them there. */
+  private isThere(
+    { consumer, indexes, positions, deaths }: Extract<Effect, { type: 'deliver' }>,
+    taken: Set<ModelMessage>,
+  ): boolean {
     const queue = this.consumers.find(({ id }) => id === consumer)?.queue
     const waiting = queue === undefined ? [] : this.waitingIn(queue, 'ready')
-    return indexes.every((index, i) =>
-      waiting.some((each) => {
-        const isSame = each.index === index && each.position === positions[i]
+    return indexes.every((index, i) => {
+      const message = waiting.find((each) => {
+        const isSame = each.index === index && each.position === positions[i] && !taken.has(each)
         return isSame && isDeepStrictEqual(each.deaths, deaths?.[i] ?? [])
-      }),
-    )
+      })
+      return message !== undefined && taken.add(message)
+    })
   }
 
   /** The receives that end in this entry, in the order of consumers. Call it after the deliveries are accepted. */
@@ -189,6 +199,10 @@ export class Model extends ModelState {
   needsOwnEntry(frame: TestFrame): boolean {
     // A command comes after the effects of all that was published before.
     if (frame.kind === 'control' && hasArrivals(this)) return true
+    // The model learns only after an entry which messages the retention has removed.
+    const command = frame.kind === 'control' ? frame.command : undefined
+    if (command?.type === 'declareGroup' || command?.type === 'seekGroup') return this.streams.length > 0
+    if (command?.type === 'purgeQueue') return this.queueNamed(command.queue)?.group !== undefined
     const topics =
       frame.kind === 'publish' ? frame.topics : frame.kind === 'fire' ? [frame.message?.destination ?? 'none'] : []
     if (this.machineVersion < 4) return false
@@ -283,7 +297,13 @@ export class Model extends ModelState {
     })
   }
 
-  private applyClientFrame(frame: Exclude<TestFrame, { kind: 'node' | 'fire' }>): void {
+  /** Before version 5 it is a frame of an unknown session. */
+  private feed(frame: FeedFrame): void {
+    if (this.machineVersion >= 5) applyFeed(this, frame)
+    else this.expected.push({ type: 'staleFrame', session: frame.fed?.session ?? 0, epoch: frame.feed.queue })
+  }
+
+  private applyClientFrame(frame: Exclude<TestFrame, { kind: 'node' | 'fire' | 'feed' }>): void {
     const session = this.sessions.find((each) => each.id === frame.session)
     const to = session?.to
     if (session === undefined || to === undefined || to.epoch !== frame.epoch) {

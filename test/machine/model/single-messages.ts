@@ -58,7 +58,7 @@ export function applyToMessages(
 /** Returns the field of the result that counts the message. */
 type Action = (model: ModelState, message: ModelMessage, to?: ModelQueue) => 'count' | 'full' | 'orphaned' | undefined
 
-const drop: Action = (model, message) => {
+export const drop: Action = (model, message) => {
   const { state } = message
   const to = state.is === 'open' ? state.consumer.session.to : undefined
   if (state.is === 'open' && to !== undefined) {

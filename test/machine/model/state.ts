@@ -162,6 +162,24 @@ export interface ModelQueue {
   active?: { readonly consumer: ModelConsumer; readonly fence: number } | undefined
   /** Undefined: it is not paused. Infinity: until it is resumed. */
   pausedUntilMs?: number | undefined
+  group?: ModelGroup
+}
+
+export interface ModelGroup {
+  readonly queue: ModelQueue
+  readonly stream: ModelStream
+  /** The next offset of each partition. A partition that was added later begins at 0. */
+  offsets: number[]
+  match: readonly string[]
+  revision: number
+  /** The offsets that were gone when the cursor passed them. */
+  missed: number
+  /** The partition that the next refill begins with. */
+  turn: number
+  /** The length of the queue when it last took messages, and the estimate of its size then. */
+  held: readonly [count: number, bytes: number]
+  /** After the last entry a consumer waited for a feed. */
+  waitsForFeed?: boolean
 }
 
 export interface ModelConsumer {
@@ -392,6 +410,8 @@ export class ModelState {
   failing = new Set<string>()
   /** Streams that got a message or were deleted in this entry. */
   changedStreams = new Set<ModelStream>()
+  /** The ids of the groups that a feed frame of this entry has named. */
+  fedGroups = new Set<number>()
   /** Effects that come after all others of the frame. */
   cancelled: Effect[] = []
 

@@ -6,6 +6,7 @@ import type { RetentionLimits } from '../../../wire/model/stream.ts'
 import { removeBindings } from './exchanges.ts'
 import { positiveMurmur2 } from './murmur2.ts'
 import { destinedExchange, destinedQueue, patternProblem, queueNameProblem } from './names.ts'
+import { deleteQueue, isTarget } from './queues.ts'
 import { excessOf } from './quotas.ts'
 import { has } from './rights.ts'
 import {
@@ -18,7 +19,7 @@ import {
 } from './state.ts'
 
 type CommandResult = Omit<OutcomeNotice, 'sequence'>
-export type StreamCommand = Extract<ControlCommand, { readonly stream: string }>
+export type StreamCommand = Exclude<Extract<ControlCommand, { readonly stream: string }>, { readonly queue: string }>
 
 const LIMITS = ['ageMs', 'bytes', 'count']
 /** A message may stay for this long after its age is reached. */
@@ -31,7 +32,7 @@ function rejected(code: NonNullable<CommandResult['code']>): CommandResult {
 }
 
 export function isStreamCommand(command: ControlCommand): command is StreamCommand {
-  return 'stream' in command
+  return 'stream' in command && command.type !== 'declareGroup'
 }
 
 /** An invalid name needs no right, since it is rejected anyway. */
@@ -49,12 +50,16 @@ export function applyStreamCommand(
   const stream = model.streamNamed(command.stream)
   if (stream === undefined) return command.type === 'deleteStream' ? undefined : rejected('NotFound')
   switch (command.type) {
-    case 'deleteStream':
-      if (command.ifEmpty && hasMessages(stream)) return rejected('Precondition')
+    case 'deleteStream': {
+      const groups = model.queues.filter(({ group }) => group?.stream === stream)
+      const isNeeded = groups.some((queue) => isTarget(model, queue))
+      if (isNeeded || (command.ifEmpty && hasMessages(stream))) return rejected('Precondition')
+      for (const queue of groups) deleteQueue(model, queue)
       removeBindings(model, ({ to }) => to === `#${stream.name}`)
       model.streams = model.streams.filter((each) => each !== stream)
       model.changedStreams.add(stream)
       return undefined
+    }
     case 'setRetention':
       if (!isRetention(command.retention)) return rejected('Validation')
       stream.retention = command.retention
@@ -212,13 +217,15 @@ function retain(model: ModelState, { partitions, retention, segmentBytes }: Mode
   }
 }
 
+/** Whether the message at this offset is stored in one run with the one before it. */
+export function isInBatch(messages: ModelPartition['messages'], offset: number): boolean {
+  const [a, b] = [messages[offset - 1]!, messages[offset]!]
+  return a.index === b.index && a.position + 1 === b.position && a.timeMs === b.timeMs && a.envelope === b.envelope
+}
+
 /** The offset of the newest messages that have this many bytes, and of the rest of their batch. */
 function firstKeeping({ messages }: ModelPartition, bytes: number): number {
-  const isInBatch = (offset: number) => {
-    const [a, b] = [messages[offset - 1]!, messages[offset]!]
-    return a.index === b.index && a.position + 1 === b.position && a.timeMs === b.timeMs && a.envelope === b.envelope
-  }
   let first = messages.length
-  for (let kept = 0; first > 0 && (kept < bytes || isInBatch(first)); ) kept += messages[--first]!.bytes
+  for (let kept = 0; first > 0 && (kept < bytes || isInBatch(messages, first)); ) kept += messages[--first]!.bytes
   return first
 }

@@ -119,6 +119,15 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Co
       return (command.exclusive === true && isFree(command.queue)) || uses(command.queue)
     case 'configureQueue':
       return uses(command.queue) && mayDeadLetterTo(model, session, command.settings.deadLetter)
+    case 'declareGroup':
+      return (
+        mayUseStream(model, session, command.stream) &&
+        mayCommand(model, session, { settings: {}, ...command, type: 'configureQueue' })
+      )
+    case 'seekGroup': {
+      const stream = model.queueNamed(command.queue)?.group?.stream
+      return uses(command.queue) && (stream === undefined || mayUseStream(model, session, stream.name))
+    }
     case 'overrideSettings':
       return (
         has(model, session, 'manage') &&

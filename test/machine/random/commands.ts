@@ -5,6 +5,7 @@ import { isFull } from '../model/capacity.ts'
 import type { ModelMessage } from '../model/state.ts'
 import { consumerOf, type Draw, PATTERNS, QUEUES, queueOf, type Rows, withoutUndefined } from './draws.ts'
 import { exchangeRows } from './exchanges.ts'
+import { groupRows } from './groups.ts'
 import { scheduleRows } from './schedules.ts'
 import { drawSettings } from './settings.ts'
 import { streamRows } from './streams.ts'
@@ -17,6 +18,7 @@ export const commandRows: Rows<ControlCommand> = {
   ...userRows,
   ...scheduleRows,
   ...streamRows,
+  ...groupRows,
   declareQueue: ({ random, model }) => {
     // Subscriptions make such queues for themselves.
     const own = random.maybe(0.15, 'sub.1', 'sub.2')
@@ -170,6 +172,8 @@ const weights = {
   cancel: 2,
   declareStream: 2,
   deleteStream: 0.7,
+  declareGroup: 2.5,
+  seekGroup: 2.5,
   removeUser: 0.5,
   removeVirtualHost: 0.5,
   closeSession: 0.7,

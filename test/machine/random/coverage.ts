@@ -7,9 +7,10 @@ import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { queueSettings } from '../../../wire/model/queue-settings.ts'
 import { quotaNouns } from '../../../wire/model/quotas.ts'
 import { patternRights, plainRights } from '../../../wire/model/rights.ts'
+import { groupsOf, roomIn } from '../model/groups.ts'
 import { Model } from '../model/model.ts'
 import { nextOf, nextThrottleEndMs } from '../model/round-robin.ts'
-import type { ModelMessage, ModelQueue, ModelSchedule, ModelStream } from '../model/state.ts'
+import type { ModelGroup, ModelMessage, ModelQueue, ModelSchedule, ModelStream } from '../model/state.ts'
 import type { Applied, SentFrame } from '../support/beside-model.ts'
 import { attributesOf } from '../support/frames.ts'
 import { commandRows } from './commands.ts'
@@ -86,6 +87,19 @@ const streamStates: Readonly<Record<string, (stream: ModelStream, model: Model) 
   'a dedup id counts for a stream': (stream, { published }) => published.some((each) => each.stream === stream),
 }
 
+const groupStates: Readonly<Record<string, (group: ModelGroup, model: Model) => boolean>> = {
+  'a group has passed messages that were gone': ({ missed }) => missed > 0,
+  'a group has taken messages of several partitions': ({ offsets, revision }) =>
+    revision === 0 && offsets.filter((offset) => offset > 0).length > 1,
+  'a group is full': (group, model) => roomIn(model, group) === 0,
+  'a group waits for a feed': ({ waitsForFeed }) => waitsForFeed === true,
+  'a group has a message of a feed': ({ queue }, { messages, fedGroups, index }) =>
+    fedGroups.has(queue.id) && messages.some((each) => each.queue === queue && each.index === index),
+  'a receive waits for a feed': ({ queue, waitsForFeed }, { consumers }) =>
+    waitsForFeed === true && consumers.some((each) => each.queue === queue && each.waitUntilMs !== undefined),
+  'a group has dead-lettered a message': ({ queue }) => queue.deadLettered > 0,
+}
+
 /** The kinds of frames that must have stored a message in a stream. */
 const STREAM_SOURCES = [
   'a topic',
@@ -113,9 +127,10 @@ const EFFECTS = [
     'userChanged',
     'streamChanged',
     'seal',
+    'feedable',
     'resultStored',
   ],
-  ...['DiskFull', 'Forbidden', 'HeadersNeeded', 'LeaseLost', 'NotFound'].map((code) => `outcome ${code}`),
+  ...['DiskFull', 'Forbidden', 'HeadersNeeded', 'LeaseLost', 'NotFound', 'OffsetGone'].map((code) => `outcome ${code}`),
   ...['Precondition', 'Protocol', 'QueueFull', 'Unroutable', 'Validation'].map((code) => `outcome ${code}`),
 ]
 
@@ -131,6 +146,7 @@ export class Coverage {
     ...Object.keys(queueStates),
     ...Object.keys(scheduleStates),
     ...Object.keys(streamStates),
+    ...Object.keys(groupStates),
     ...texts('a stream got a message with', STREAM_SOURCES),
     ...texts('a rejection by the quota for', Object.values(quotaNouns)),
     ...countsOf({ count: 1, full: 1, orphaned: 1, partition: 1, offset: 1 }),
@@ -147,6 +163,9 @@ export class Coverage {
       if (model.schedules.some(holds)) this.missing.delete(state)
     for (const [state, holds] of Object.entries(streamStates)) {
       if (this.missing.has(state) && model.streams.some((stream) => holds(stream, model))) this.missing.delete(state)
+    }
+    for (const [state, holds] of Object.entries(groupStates)) {
+      if (this.missing.has(state) && groupsOf(model).some((group) => holds(group, model))) this.missing.delete(state)
     }
     for (const [state, holds] of Object.entries(queueStates)) {
       if (this.missing.has(state) && model.queues.some((queue) => holds(queue, model))) this.missing.delete(state)
@@ -259,7 +278,7 @@ function rowsOf({ frame }: SentFrame): string[] {
     const attributes = frame.topics.flatMap((_, i) => Object.keys(attributesOf(frame, i)))
     return [...texts('attribute', attributes), ...('acks' in frame && frame.acks?.length ? ['transaction'] : [])]
   }
-  if (frame.kind === 'fire') return []
+  if (frame.kind === 'fire' || frame.kind === 'feed') return []
   const { command } = frame
   const settings = Object.entries(('settings' in command && command.settings) || {})
   return [

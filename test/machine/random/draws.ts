@@ -50,7 +50,7 @@ export function withoutUndefined<T extends object>(fields: object): T {
   return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined)) as T
 }
 
-export const QUEUES = ['a', 'a', 'a', 'b.c', 'b.c', 'd', 'd', 'e', 'e', 'f', DEAD_LETTERS, 'no good']
+export const QUEUES = ['a', 'a', 'a', 'b.c', 'b.c', 'd', 'd', 'e', 'e', 'f', 's.h', DEAD_LETTERS, 'no good']
 export const PATTERNS = ['x.*', 'x.#', '#', 'x.y', '*.y', '#.z.#', 'x..y']
 
 /** Mostly a queue that exists and that the session may use. */

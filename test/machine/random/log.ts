@@ -16,6 +16,7 @@ import type { TestFrame } from '../support/frames.ts'
 import { drawCommand } from './commands.ts'
 import { Chooser, consumerOf, type Draw, type Fields, queueOf, withoutUndefined } from './draws.ts'
 import { drawExchangeDestination } from './exchanges.ts'
+import { feedFrame } from './groups.ts'
 import { latestBoot } from './opening.ts'
 import { fireFrame } from './schedules.ts'
 import { drawAttributes } from './settings.ts'
@@ -92,6 +93,8 @@ export function randomOf(log: readonly LogEntry[]): Chooser {
 /** The frame that an operation means in this state; undefined if it means nothing. */
 export function frameOf(model: Model, { type, seed }: Operation): TestFrame | undefined {
   const random = new Chooser(seed)
+  const feed = type === 'node' && random.chance(0.4) ? feedFrame(model, random) : undefined
+  if (feed !== undefined) return feed
   if (type === 'node') return (random.chance(0.35) ? fireFrame(model, random) : undefined) ?? nodeFrame(model, random)
   const session = sessionOf(model, random, (each) => {
     return (

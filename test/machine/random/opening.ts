@@ -8,6 +8,7 @@ import type { Model } from '../model/model.ts'
 import type { ModelSession } from '../model/state.ts'
 import type { TestFrame } from '../support/frames.ts'
 import type { Chooser } from './draws.ts'
+import { drawMatch } from './groups.ts'
 import { MESSAGES } from './schedules.ts'
 import { drawSettings } from './settings.ts'
 import { drawRetention } from './streams.ts'
@@ -87,6 +88,7 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
     ...users,
   ])
   if (model.machineVersion >= 5 && random.chance(0.7)) yield* firstStreams(model, random)
+  if (model.streams.length > 0 && random.chance(0.8)) yield* firstGroups(model, random)
   if (model.machineVersion >= 5 && random.chance(0.7)) yield* firstResults(model, random)
   if (users.length === 0) return
   yield* newSession(model, 'n1', 'ann', subscription('sub.1', 'w'))
@@ -119,6 +121,28 @@ function* firstStreams(model: Model, random: Chooser): Iterable<TestFrame> {
   yield { kind: 'publish', ...sender, sequence: lastSequence + 3, topics, attributes, sizes }
   // This queue gets every topic. Without its copies, only streams keep these messages in the log.
   yield { kind: 'control', ...sender, sequence: lastSequence + 7, command: { type: 'purgeQueue', queue: 'b.c' } }
+}
+
+/** The newest session declares a group of each stream, mostly with consumers. */
+function* firstGroups(model: Model, random: Chooser): Iterable<TestFrame> {
+  const { id, to, lastSequence } = model.sessions.at(-1)!
+  const commands = model.streams.flatMap(({ name: stream }): ControlCommand[] => {
+    const queue = `${stream}.g`
+    const settings = random.chance(0.7) ? drawSettings(random, 0) : {}
+    const consumers = Array.from({ length: random.oneOf(0, 1, 1, 2) }, () => {
+      return { type: 'consume', queue, prefetch: random.oneOf(1, 3), visibilityTimeoutMs: 1000 } as const
+    })
+    return [
+      { type: 'declareGroup', stream, queue, settings, match: random.maybe(0.3, drawMatch(random)) ?? [] },
+      ...consumers,
+      ...(random.chance(0.5)
+        ? [{ type: 'receive', queue, max: 2, waitMs: 0, visibilityTimeoutMs: 1000 } as const]
+        : []),
+    ]
+  })
+  for (const [i, command] of commands.entries()) {
+    yield { kind: 'control', session: id, epoch: to!.epoch, seen: 0, sequence: lastSequence + 1 + i, command }
+  }
 }
 
 /** The newest session makes the queues with consumers keep results. */

@@ -10,6 +10,7 @@ import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { type ChangeableSettings, type QueueSettingName, queueSettings } from '../../../wire/model/queue-settings.ts'
 import { expectEqual, expectFields } from '../../support/equal.ts'
 import { followTies } from '../model/deliveries.ts'
+import type { CursorOf } from '../model/groups.ts'
 import { Model } from '../model/model.ts'
 import { usageOf } from '../model/quotas.ts'
 import { deadLettersIn } from '../model/settlement.ts'
@@ -18,9 +19,10 @@ import { mayRespond } from '../model/users.ts'
 import { frameOf, type LogEntry, type Operation, randomOf } from '../random/log.ts'
 import { opening, openingOfVersion4 } from '../random/opening.ts'
 import { encodeFrame, entryOf, partsOf, type TestFrame, WALL_AHEAD_MS } from './frames.ts'
+import { compareFeedable, compareGroups } from './groups.ts'
 import { compareListings, handleIn } from './listings.ts'
 import { compareResults } from './results.ts'
-import { compareStreams, followSeal } from './streams.ts'
+import { compareStreams, followRetention, followSeal } from './streams.ts'
 
 const changeable = (Object.keys(queueSettings) as QueueSettingName[]).filter(
   (name): name is keyof ChangeableSettings => !queueSettings[name].isFixed,
@@ -129,7 +131,7 @@ function write(log: readonly LogEntry[], upgrades: Upgrades, after: Observer): A
       entries.push(entry)
       versions.push(machine.version)
       effects.push(machine.apply(entries.length, 1, entry))
-      compareEffects(model, effects.at(-1)!)
+      compareEffects(machine, model, effects.at(-1)!)
       followDeaths(machine, model, effects.at(-1)!)
       applied = [...model.messages]
       after(machine, model, entries.length)
@@ -180,7 +182,7 @@ function* framesOf(model: Model, operations: readonly Operation[]): Iterable<Tes
 }
 
 function send(model: Model, frame: TestFrame): SentFrame {
-  const session = frame.kind === 'node' ? undefined : model.sessions.find(({ id }) => id === frame.session)
+  const session = 'session' in frame ? model.sessions.find(({ id }) => id === frame.session) : undefined
   const isNew = !('sequence' in frame) || frame.sequence - 1 === session?.lastSequence
   const before = model.expected.length
   model.apply(frame)
@@ -199,7 +201,7 @@ function isRejection(effect: Effect): boolean {
 }
 
 /** Compares the effects, and makes the model adopt the machine's choices. */
-function compareEffects(model: Model, effects: readonly Effect[]): void {
+function compareEffects(machine: Machine, model: Model, effects: readonly Effect[]): void {
   const deliveries = effects.filter((effect) => effect.type === 'deliver')
   const received = effects.filter((effect) => effect.type === 'received')
   const failing = effects.filter((effect) => effect.type === 'failsOften').map(({ queue }) => queue)
@@ -209,7 +211,9 @@ function compareEffects(model: Model, effects: readonly Effect[]): void {
   const textsOf = (list: readonly Effect[]) => list.map((effect) => JSON.stringify(effect)).sort()
   expectEqual(textsOf(effects.filter(({ type }) => type === 'resultStored')), textsOf(model.storedResults))
   for (const effect of effects) if (effect.type === 'seal') followSeal(model, effect)
+  followRetention(machine, model)
   const apart = [
+    'feedable',
     'resultStored',
     'streamChanged',
     'seal',
@@ -222,7 +226,9 @@ function compareEffects(model: Model, effects: readonly Effect[]): void {
   const others = effects.filter(({ type }) => !apart.includes(type)).map(withoutMeasures)
   followTexts(model.expected, others)
   expectEqual(others, model.expected)
-  expectEqual(model.acceptDeliveries(deliveries), [])
+  const cursorOf: CursorOf = ({ queue }, partition) => machine.cursorOf(queue.id, partition)?.offset ?? 0
+  expectEqual(model.acceptDeliveries(deliveries, cursorOf), [])
+  compareFeedable(model, effects)
   expectEqual(
     received.sort((a, b) => a.consumer - b.consumer),
     model.endReceives(),
@@ -251,6 +257,7 @@ function compareStates(machine: Machine, model: Model): void {
   expectEqual(machine.brokenInvariants(), [])
   compareQueues(machine, model)
   compareStreams(machine, model)
+  compareGroups(machine, model)
   compareResults(machine, model)
   compareUsers(machine, model)
   compareSessions(machine, model)

@@ -1,4 +1,5 @@
 /** Frames as plain objects for tests, and their encoding. */
+import { encodeFeedFrame, type FedMessages, type Feed } from '../../../node/machine/entry/feed-frame.ts'
 import { encodeFireFrame, type FiredMessage, type Firing } from '../../../node/machine/entry/fire-frame.ts'
 import { encodeEntry, encodeNodeCommand, type NodeCommand } from '../../../node/machine/index.ts'
 import { type ControlCommand, encodeControlFrame } from '../../../wire/frames/control.ts'
@@ -29,6 +30,15 @@ interface Published extends Sender {
   readonly attributes?: MessageAttributes | readonly MessageAttributes[]
 }
 
+/** A leader's proposal for a group. */
+export interface FeedFrame {
+  readonly kind: 'feed'
+  readonly feed: Feed
+  readonly fed?: FedMessages | undefined
+  /** Some number of `feed` is no count. */
+  readonly isMalformed?: boolean
+}
+
 export type TestFrame =
   /** With `acks` it is a transaction. */
   | ({ readonly kind: 'publish'; readonly acks?: readonly DeliveryAck[] | undefined } & Published)
@@ -49,6 +59,7 @@ export type TestFrame =
   /** A leader's proposal for a schedule, whose generated id and revision stand for session and epoch. */
   | ({ readonly kind: 'fire'; readonly sequence: number; readonly message?: FiredMessage | undefined } & Sender &
       Pick<Firing, 'dueMs' | 'nextMs' | 'scheduledForMs' | 'isSkipped'>)
+  | FeedFrame
   | { readonly kind: 'node'; readonly command: NodeCommand }
 
 /** The errors of a settle frame or a transaction, in the order in which its table has them. */
@@ -82,6 +93,7 @@ export function messageOf({ sizes, protocol }: Published, i: number): Uint8Array
 
 export function encodeFrame(frame: TestFrame, group = 0): Uint8Array {
   if (frame.kind === 'node') return encodeNodeCommand(group, frame.command)
+  if (frame.kind === 'feed') return encodeFeedFrame(group, frame.feed, frame.fed)
   if (frame.kind === 'fire') {
     return encodeFireFrame(
       group,

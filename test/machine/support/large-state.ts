@@ -49,6 +49,9 @@ export function largeState(size: number) {
   control(each((i) => ({ ...declaring, stream: `streams.${i}`, bind: ['streamed'] })).slice(0, streams - 1))
   client.control({ ...declaring, stream: 'long', partitions: streams, bind: each((i) => `long.${i}`).slice(0, 1000) })
   world.apply({ ...client.publishFrame(...each(() => 'long.0')), attributes: each((i) => ({ key: `${i}` })) })
+  const groups = each((i) => `long.${i}`).slice(0, Math.min(size / 20, limits.groupsPerStreamMax - 1))
+  control(groups.map((queue) => ({ type: 'declareGroup', stream: 'long', queue })))
+  control(groups.map((queue) => ({ type: 'consume', queue, ...consuming })))
   const opening = {
     type: 'openSession',
     connection: 1,
@@ -119,6 +122,10 @@ export function largeState(size: number) {
       { stream: 'long', retention: {} },
       { stream: 'last', retention: {}, bind: each((i) => `last.${i}`).slice(0, 1000) },
     ],
+    declareGroup: [
+      { stream: 'long', queue: 'long.last', match: each((i) => `#.${i}`).slice(0, limits.patternsPerGroupMax) },
+    ],
+    seekGroup: [{ queue: 'long.0' }, { queue: 'long.1', dryRun: true }],
     setRetention: [{ stream: 'long', retention: { count: 1, ageMs: 1 } }],
     bindStream: [{ stream: 'long', pattern: 'streamed' }],
     unbindStream: [{ stream: 'long', pattern: 'long.1' }],

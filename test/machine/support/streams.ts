@@ -79,13 +79,19 @@ export function compareStreams(machine: Machine, model: ModelState): void {
       info.partitions.map(({ next }) => next),
       partitions.map(({ messages }) => messages.length),
     )
-    for (const [number, partition] of partitions.entries()) followAge(partition, info.partitions[number]!.first)
     compareReads(machine, model, stream)
     compareTimes(machine, stream, info)
   }
 }
 
 /** Adopts the machine's choice of when a message that has reached its age is removed. */
+export function followRetention(machine: Machine, model: ModelState): void {
+  for (const { name, partitions } of model.streams) {
+    const held = machine.stream(name)!.partitions
+    for (const [number, partition] of partitions.entries()) followAge(partition, held[number]!.first)
+  }
+}
+
 function followAge(partition: ModelPartition, first: number): void {
   if (first < partition.first) expect(first).toBeGreaterThanOrEqual(partition.first)
   if (first > partition.firstMax) expect(first).toBeLessThanOrEqual(partition.firstMax)

@@ -1,0 +1,264 @@
+/**
+ * Groups in the reference model. A group's cursor passes each offset once, and the message there is enqueued, left out by
+ * `match`, or counted as missed. The machine chooses whether it refills a group, and the model follows its cursor.
+ */
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import type { GroupStart } from '../../../wire/model/stream.ts'
+import type { FeedFrame } from '../support/frames.ts'
+import { sumOf } from './capacity.ts'
+import { rememberedBy } from './dead-letters.ts'
+import { exchangeDestination, patternProblem, queueNameProblem } from './names.ts'
+import { type CommandResult, configure, purge } from './queues.ts'
+import { isSuspect, nextOf } from './round-robin.ts'
+import { join } from './settlement.ts'
+import { drop } from './single-messages.ts'
+import {
+  ANY_TEXT,
+  type LoggedMessage,
+  type ModelGroup,
+  type ModelQueue,
+  type ModelSession,
+  type ModelState,
+  type ModelStream,
+  matches,
+} from './state.ts'
+import { envelopeText, isInBatch } from './streams.ts'
+
+type CommandOf<T extends ControlCommand['type']> = Extract<ControlCommand, { readonly type: T }>
+
+/** The next offset of a partition in the machine's cursor, after the entry. */
+export type CursorOf = (group: ModelGroup, partition: number) => number
+
+const FEED_WAIT_MS = 100
+
+function rejected(code: NonNullable<CommandResult['code']>): CommandResult {
+  return { code, message: ANY_TEXT }
+}
+
+export function groupsOf({ queues }: ModelState): ModelGroup[] {
+  return queues.flatMap(({ group }) => group ?? [])
+}
+
+export function declareGroup(
+  model: ModelState,
+  session: ModelSession,
+  command: CommandOf<'declareGroup'>,
+): CommandResult | undefined {
+  const { queue: name, settings = {}, match } = command
+  const stream = model.streamNamed(command.stream)
+  if (stream === undefined) return rejected(queueNameProblem(command.stream) === undefined ? 'NotFound' : 'Validation')
+  const isWrong = queueNameProblem(name) !== undefined || match?.some((each) => patternProblem(each) !== undefined)
+  if (isWrong || !name.startsWith(`${stream.name}.`)) return rejected('Validation')
+  const known = model.queueNamed(name)
+  if (known !== undefined && known.group?.stream !== stream) return rejected('Precondition')
+  const start = offsetsOf(stream, command)
+  // A group that is taken over may be deleted and made again.
+  const offsets = Array.isArray(start) ? start : known?.group?.offsets
+  if (offsets === undefined) return start as CommandResult
+  const rejection = configure(model, session, name, settings)
+  if (rejection !== undefined) return rejection
+  const queue = model.queueNamed(name)!
+  queue.group ??= { queue, stream, offsets, match: [], revision: 0, missed: 0, turn: 0, held: [0, 0] }
+  const patterns = [...new Set(match ?? queue.group.match)].sort()
+  if (patterns.join() !== queue.group.match.join()) queue.group.revision++
+  queue.group.match = patterns
+  return undefined
+}
+
+export function seekGroup(model: ModelState, queue: ModelQueue, command: CommandOf<'seekGroup'>): CommandResult {
+  const { group } = queue
+  if (group === undefined) return rejected('Precondition')
+  const offsets = offsetsOf(group.stream, command)
+  if (!Array.isArray(offsets)) return offsets
+  const result = { before: lagOf(model, group), after: unreadFrom(group.stream, offsets) }
+  if (command.dryRun) return { result }
+  const consumers = model.consumers.filter((each) => each.queue === queue)
+  for (const message of consumers.flatMap((each) => model.openOf(each))) drop(model, message)
+  purge(model, queue)
+  moveCursor(group, offsets)
+  return { result }
+}
+
+/** The messages that the group has not taken count as ready ones. */
+export function purgeGroup(model: ModelState, group: ModelGroup): CommandResult {
+  const { ready, delayed } = purge(model, group.queue)
+  const unread = unreadFrom(group.stream, group.offsets)
+  moveCursor(group, offsetsOf(group.stream, { start: 'new' }) as number[])
+  return { result: { ready: ready + unread, delayed } }
+}
+
+function offsetsOf({ id, partitions }: ModelStream, { start = 'first', identity, orLater }: GroupStart) {
+  if (typeof start === 'string') return partitions.map((each) => (start === 'new' ? each.messages.length : each.first))
+  if (start.length > partitions.length) return rejected('Validation')
+  if (identity !== `${id}-0`) return rejected('Precondition')
+  for (const [number, { first, messages }] of partitions.entries()) {
+    const offset = start[number] ?? 0
+    if (!Number.isInteger(offset) || offset < 0 || offset > messages.length) return rejected('Validation')
+    if (offset < first && !orLater) return rejected('OffsetGone')
+  }
+  return partitions.map(({ first }, number) => Math.max(first, start[number] ?? 0))
+}
+
+function moveCursor(group: ModelGroup, offsets: number[]): void {
+  Object.assign(group, { missed: missedOf(group), offsets, revision: group.revision + 1 })
+}
+
+/** The next offset of each partition that still has a message, or will have one. */
+export function nextOffsetsOf({ stream, offsets }: Pick<ModelGroup, 'stream' | 'offsets'>): number[] {
+  return stream.partitions.map(({ first }, number) => Math.max(first, offsets[number] ?? 0))
+}
+
+function unreadFrom(stream: ModelStream, offsets: number[]): number {
+  return sumOf(stream.partitions.map(({ messages }) => messages.length)) - sumOf(nextOffsetsOf({ stream, offsets }))
+}
+
+export function missedOf(group: ModelGroup): number {
+  return group.missed + sumOf(nextOffsetsOf(group)) - sumOf(group.offsets)
+}
+
+export function lagOf(model: ModelState, { queue, stream, offsets }: ModelGroup): number {
+  return lengthOf(model, queue) + unreadFrom(stream, offsets)
+}
+
+function lengthOf(model: ModelState, queue: ModelQueue): number {
+  return model.messages.filter((each) => each.queue === queue && each.state.is !== 'open').length
+}
+
+/** The estimated size of what the group holds: it shrinks in proportion as messages leave. */
+function bytesOf({ held: [count, bytes] }: ModelGroup, length: number): number {
+  return length >= count ? bytes : Math.ceil((bytes * length) / count)
+}
+
+/** How many more messages the group may take. An empty one takes one, whatever its limits are. */
+export function roomIn(model: ModelState, group: ModelGroup): number {
+  const length = lengthOf(model, group.queue)
+  const most = model.settingOf(group.queue, 'maxLength') ?? Infinity
+  if (length === 0) return Math.max(1, most)
+  return bytesOf(group, length) >= (model.settingOf(group.queue, 'maxBytes') ?? Infinity)
+    ? 0
+    : Math.max(0, most - length)
+}
+
+export function isMatch({ match }: ModelGroup, { envelope }: LoggedMessage): boolean {
+  const [topic] = JSON.parse(envelope) as [string]
+  return match.length === 0 || match.some((pattern) => matches(pattern.split('.'), topic.split('.')))
+}
+
+/** The destination and the attributes with which a group gets a message of its stream. */
+export function envelopeOf({ envelope }: LoggedMessage) {
+  const [topic, exchange, key, priority] = JSON.parse(envelope) as [string, ...([string?, string?, number?] | null[])]
+  const destination = typeof exchange === 'string' ? exchangeDestination({ exchange, keys: [topic] }) : topic
+  return { destination, attributes: { key: key ?? undefined, priority: priority ?? undefined } }
+}
+
+/** Enqueues messages of one batch, whose size together is taken to be `bytes`. */
+function take(model: ModelState, group: ModelGroup, messages: readonly LoggedMessage[], bytes: number): void {
+  const { queue } = group
+  const length = lengthOf(model, queue)
+  group.held = [length + messages.length, bytesOf(group, length) + bytes]
+  const sizes = model.messages.some((each) => each.queue === queue) ? (queue.unsized ?? []) : []
+  queue.unsized = [...sizes, ...messages.map((_, i) => (i === 0 ? bytes : 0))]
+  for (const message of messages) {
+    const { destination, attributes } = envelopeOf(message)
+    const sent = rememberedBy(model, model.settingOf(queue, 'deadLetter'), destination, 0) && destination
+    const { index, position } = message
+    join(model, { index, position, ...attributes, sent, bytes: 0, deaths: [], isDead: false }, queue, undefined)
+    model.totals.joined++
+  }
+}
+
+export function applyFeed(model: ModelState, { feed, fed, isMalformed }: FeedFrame): void {
+  const group = groupsOf(model).find(({ queue }) => queue.id === feed.queue)
+  if (group === undefined || isMalformed) return
+  model.fedGroups.add(feed.queue)
+  const { revision, partition, from, next, missed } = feed
+  const bodies = fed?.messages ?? []
+  if (revision !== group.revision || from !== (group.offsets[partition] ?? 0)) return
+  const end = group.stream.partitions[partition]?.messages.length ?? 0
+  if (next <= from || next > end || missed + bodies.length > next - from) return
+  moveTo(group, partition, next)
+  group.missed += missed
+  group.turn = (partition + 1) % group.stream.partitions.length
+  if (fed === undefined) return
+  const envelope = envelopeText(fed.destination, fed.attributes)
+  const messages = bodies.map(({ length: bytes }, i) => {
+    return { index: model.index, position: model.frame * 2 ** 20 + i, bytes, envelope }
+  })
+  take(model, group, messages, sumOf(messages.map(({ bytes }) => bytes)))
+}
+
+function moveTo(group: ModelGroup, partition: number, offset: number): void {
+  group.offsets = group.stream.partitions.map((_, number) =>
+    number === partition ? offset : (group.offsets[number] ?? 0),
+  )
+}
+
+/** Refills once each group whose cursor is behind that of the machine. Returns whether any cursor has moved. */
+export function followRefills(model: ModelState, cursorOf: CursorOf): boolean {
+  const moved = groupsOf(model).filter((group) => {
+    const isBehind = group.stream.partitions.some((_, number) => (group.offsets[number] ?? 0) < cursorOf(group, number))
+    const before = sumOf(group.offsets)
+    if (isBehind && isOpen(model, group)) refill(model, group)
+    return sumOf(group.offsets) > before
+  })
+  return moved.length > 0
+}
+
+/** Takes what the tails have, partitions in turn, while there is room. */
+function refill(model: ModelState, group: ModelGroup): void {
+  const { partitions } = group.stream
+  for (let i = 0; i < partitions.length && roomIn(model, group) > 0; i++) {
+    const number = group.turn % partitions.length
+    const { messages, sealed } = partitions[number]!
+    let offset = nextOffsetsOf(group)[number]!
+    group.turn = (number + 1) % partitions.length
+    if (offset < sealed || offset === messages.length) continue
+    group.missed += offset - (group.offsets[number] ?? 0)
+    while (offset < messages.length && roomIn(model, group) > 0) {
+      let [start, end] = [offset, offset + 1]
+      while (start > 0 && isInBatch(messages, start)) start--
+      while (end < messages.length && isInBatch(messages, end)) end++
+      const count = isMatch(group, messages[offset]!) ? Math.min(end - offset, roomIn(model, group)) : 0
+      const bytes = sumOf(messages.slice(start, end).map((each) => each.bytes))
+      if (count > 0)
+        take(model, group, messages.slice(offset, offset + count), Math.ceil((bytes * count) / (end - start)))
+      offset = count > 0 ? offset + count : end
+      if (offset < end) break
+    }
+    moveTo(group, number, offset)
+  }
+}
+
+function isOpen(model: ModelState, group: ModelGroup): boolean {
+  const { queue } = group
+  const hasConsumers = model.consumers.some((each) => each.queue === queue)
+  return hasConsumers && queue.pausedUntilMs === undefined && roomIn(model, group) > 0
+}
+
+/** No log is long enough for feeds to get as far ahead as they may. */
+export function needsFeed(model: ModelState, group: ModelGroup): boolean {
+  return isOpen(model, group) && nextOffsetsOf(group).some((offset, i) => offset < group.stream.partitions[i]!.sealed)
+}
+
+/** Whether the group has nothing ready, and a consumer that would certainly get a message. */
+export function isStarved(model: ModelState, group: ModelGroup): boolean {
+  const { queue } = group
+  if (!isOpen(model, group) || model.waitingIn(queue, 'ready').length > 0) return false
+  return model.consumers.some((each) => {
+    const open = model.openOf(each)
+    const isPlain = each.channel === undefined && (queue.active?.consumer ?? each) === each
+    const isThere = each.queue === queue && each.session.to !== undefined && !each.isSuspended && !each.served
+    return isPlain && isThere && open.length < each.prefetch && !open.some(isSuspect)
+  })
+}
+
+/** When a receive that has timed out is looked at again. Undefined: no feed is on its way. */
+export function feedWaitEndMs(model: ModelState, { group }: ModelQueue): number | undefined {
+  if (group === undefined || !needsFeed(model, group)) return undefined
+  // A rate limit of the queue does not hide its next message.
+  const { deliveryTimes } = group.queue
+  group.queue.deliveryTimes = deliveryTimes.filter(({ key }) => key !== undefined)
+  const hasNext = nextOf(model, group.queue) !== undefined
+  group.queue.deliveryTimes = deliveryTimes
+  return hasNext ? undefined : model.timeMs + FEED_WAIT_MS
+}

@@ -1,0 +1,101 @@
+/** Groups in random logs: the commands about them, and the feed frames of leaders. */
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import type { GroupStart } from '../../../wire/model/stream.ts'
+import { envelopeOf, groupsOf, isMatch, needsFeed, nextOffsetsOf } from '../model/groups.ts'
+import type { Model } from '../model/model.ts'
+import type { ModelGroup, ModelStream } from '../model/state.ts'
+import { isInBatch } from '../model/streams.ts'
+import type { FeedFrame } from '../support/frames.ts'
+import { type Chooser, PATTERNS, queueOf, type Rows } from './draws.ts'
+import { drawSettings } from './settings.ts'
+import { streamOf } from './streams.ts'
+
+export const groupRows: Rows<Extract<ControlCommand, { type: `${string}Group` }>> = {
+  declareGroup: (draw) => {
+    const { random, model } = draw
+    const stream = streamOf(draw)
+    const queue = random.maybe(0.05, 'a', `${stream}.`) ?? `${stream}.${random.oneOf('g', 'h')}`
+    return {
+      stream,
+      queue,
+      settings: random.maybe(0.6, drawSettings(random, model.queueNamed(queue) === undefined ? 1 : 0.7)),
+      match: random.maybe(0.4, drawMatch(random)),
+      ...drawStart(random, model.streamNamed(stream)),
+    }
+  },
+  seekGroup: (draw) => {
+    const group = draw.random.maybe(0.9, ...groupsOf(draw.model))
+    return {
+      queue: group?.queue.name ?? queueOf(draw),
+      dryRun: draw.random.maybe(0.3, true, false),
+      ...drawStart(draw.random, group?.stream),
+    }
+  },
+}
+
+export function drawMatch(random: Chooser): string[] {
+  return Array.from({ length: random.below(3) }, () => random.oneOf('v', 'v', ...PATTERNS))
+}
+
+function drawStart(random: Chooser, stream: ModelStream | undefined) {
+  const offsets = stream?.partitions.map(({ messages }) => random.below(messages.length + 1)) ?? [0]
+  const wrong = random.maybe(0.1, [...offsets, 0], [-1], [0.5], [2 ** 30], [])
+  return {
+    start: random.maybe<GroupStart['start']>(0.85, 'first', 'first', 'new', wrong ?? offsets, wrong ?? offsets),
+    identity: random.maybe(0.95, `${stream?.id}-${Number(random.chance(0.05))}`),
+    orLater: random.maybe(0.5, true, true, false),
+  }
+}
+
+/** The feeds that each group has had, for a former leader to propose them again. */
+const proposed = new WeakMap<ModelGroup, FeedFrame[]>()
+
+/** Mostly the next feed of a group that needs one. Undefined if no group is behind. */
+export function feedFrame(model: Model, random: Chooser): FeedFrame | undefined {
+  const groups = groupsOf(model)
+  const group = random.pick(groups.filter((each) => needsFeed(model, each))) ?? random.maybe(0.2, ...groups)
+  if (group === undefined) return undefined
+  const former = proposed.get(group) ?? []
+  const frame = random.maybe(0.2, ...former) ?? nextFeed(group, random)
+  if (frame === undefined) return undefined
+  proposed.set(group, [...former, frame])
+  const { feed } = frame
+  const wrong = random.maybe(
+    0.2,
+    { queue: 5 },
+    { revision: feed.revision + 1 },
+    { partition: 7 },
+    { from: feed.from + 1, next: feed.next + 1 },
+    { next: feed.from },
+    { next: 2 ** 30 },
+    { missed: feed.next - feed.from + 1 },
+  )
+  const malformed = random.maybe(0.05, { next: feed.next - 0.5 }, { missed: -1 }, { partition: Number.NaN })
+  return { ...frame, feed: { ...feed, ...wrong, ...malformed }, isMalformed: malformed !== undefined }
+}
+
+/** Passes over what is gone or does not match, and has a part of the next batch. Some feeds report lost pages. */
+function nextFeed(group: ModelGroup, random: Chooser): FeedFrame | undefined {
+  const { queue, stream, revision } = group
+  const offsets = nextOffsetsOf(group)
+  const behind = (end: (partition: ModelStream['partitions'][number]) => number) =>
+    random.pick([...offsets.keys()].filter((i) => offsets[i]! < end(stream.partitions[i]!)))
+  // The machine does not ask where the leader has read the messages.
+  const partition = behind(({ sealed }) => sealed) ?? behind(({ messages }) => messages.length)
+  if (partition === undefined) return undefined
+  const { messages } = stream.partitions[partition]!
+  const from = group.offsets[partition] ?? 0
+  let next = offsets[partition]! + Number(random.chance(0.1))
+  const feed = { queue: queue.id, revision, partition, from, missed: next - from }
+  while (next < messages.length && !isMatch(group, messages[next]!)) next++
+  const start = next
+  while (next < messages.length && (next === start || (isInBatch(messages, next) && random.chance(0.8)))) next++
+  if (next === start) return { kind: 'feed', feed: { ...feed, next } }
+  const bodies = messages.slice(start, next).map(({ bytes }) => new Uint8Array(bytes))
+  const sender = { session: 4096, sequence: 1 + start, publishedMs: messages[start]!.wallMs }
+  return {
+    kind: 'feed',
+    feed: { ...feed, next },
+    fed: { ...sender, ...envelopeOf(messages[start]!), messages: bodies },
+  }
+}

@@ -1,0 +1,46 @@
+/** Compares the groups of a machine with those of the model. */
+import type { Effect, Machine } from '../../../node/machine/index.ts'
+import { expectEqual, expectFields } from '../../support/equal.ts'
+import { groupsOf, isStarved, lagOf, missedOf, needsFeed, nextOffsetsOf, roomIn } from '../model/groups.ts'
+import type { ModelState } from '../model/state.ts'
+
+/** Expects that the leader is woken by each feed and for each group that begins to starve, and else only with a cause. */
+export function compareFeedable(model: ModelState, effects: readonly Effect[]): void {
+  const woken = effects.flatMap((effect) => (effect.type === 'feedable' ? [effect.queue] : []))
+  const [allowed, required] = [[...model.fedGroups], [...model.fedGroups]]
+  for (const group of groupsOf(model)) {
+    const isDue = needsFeed(model, group)
+    const waits = isDue && isStarved(model, group)
+    if (isDue) allowed.push(group.queue.id)
+    if (waits && !group.waitsForFeed) required.push(group.queue.id)
+    group.waitsForFeed = waits
+  }
+  expectEqual({ unneeded: woken.filter((id, i) => !allowed.includes(id) || woken.indexOf(id) < i) }, { unneeded: [] })
+  expectEqual({ notWoken: required.filter((id) => !woken.includes(id)) }, { notWoken: [] })
+}
+
+export function compareGroups(machine: Machine, model: ModelState): void {
+  const groups = groupsOf(model)
+  expectEqual(
+    [...machine.groupIds()],
+    groups.map(({ queue }) => queue.id),
+  )
+  for (const group of groups) {
+    const { queue, stream, match, revision } = group
+    const offsets = nextOffsetsOf(group)
+    const stats = { stream: stream.name, match, offsets, lag: lagOf(model, group), missed: missedOf(group) }
+    expectFields(machine.queueStats(queue.name)!.group!, stats)
+    expectEqual(machine.cursorOf(queue.id, 0), { revision, offset: group.offsets[0] ?? 0 })
+    const hasMore = stream.partitions.some(
+      ({ sealed, messages }, i) => offsets[i]! >= sealed && offsets[i]! < messages.length,
+    )
+    expectEqual({ isStuck: hasMore && isStarved(model, group) }, { isStuck: false })
+    const plan = machine.planFeed(queue.id)
+    expectEqual(plan !== undefined, needsFeed(model, group))
+    if (plan === undefined) continue
+    const { partition, segment, offset } = plan
+    const room = Math.min(roomIn(model, group), 100_000)
+    expectFields(plan, { revision, match, from: group.offsets[partition] ?? 0, offset: offsets[partition] })
+    expectEqual([segment.first <= offset, offset < segment.next, plan.room > 0, plan.room <= room], Array(4).fill(true))
+  }
+}
