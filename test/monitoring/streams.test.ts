@@ -53,3 +53,24 @@ it('the longest streams have their own series, and the others are summed', async
   await orders.append('new', 'x'.repeat(10_000))
   expect(await scrape()).toMatchObject({ stream_segments: 1, stream_segment_bytes: 3 * 4096 })
 })
+
+it('the groups that are furthest behind have series', async () => {
+  const mesh = closeAfterTest(await TestMesh.start({ queueSeriesMax: 1 }, 1))
+  const orders = (await mesh.client('n1')).stream('orders')
+  await orders.declare({ retention: { count: 4 } })
+  const slow = orders.group('slow')
+  await slow.declare({ maxLength: 1, overflow: 'reject' })
+  for (let i = 0; i < 7; i++) await orders.append('new', i, { key: 'one' })
+  await orders.group('fast').declare({ start: 'new' })
+  expect([...(await slow.receive()), ...(await slow.receive())]).toMatchObject([{ body: 3 }])
+  const text = await (await get(mesh.url('n1'), '/metrics')).text()
+  const labels = '{stream="orders",queue="orders.slow"}'
+  expect(
+    Object.fromEntries([...text.matchAll(/^meshmq_group_(\S+) (\S+)$/gm)].map(([, name, n]) => [name, +n!])),
+  ).toEqual({
+    [`lag_messages${labels}`]: 3,
+    [`lag_seconds${labels}`]: expect.any(Number),
+    [`blocked${labels}`]: 1,
+    [`missed_total${labels}`]: 3,
+  })
+})

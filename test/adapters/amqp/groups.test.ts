@@ -1,0 +1,41 @@
+/** AMQP clients consume the groups of streams as queues. */
+import type { ConsumeMessage } from 'amqplib'
+import { expect, it } from 'vitest'
+import { eventually } from '../../support/eventually.ts'
+import { newName, openChannel, sdk } from './rabbit.ts'
+
+it.each([
+  ['the tail', undefined],
+  ['segments', 16_384],
+])('A group delivers from %s what was published, again after a nack and after a seek', async (_, segmentBytes) => {
+  const [channel, stream] = [await openChannel(), (await sdk()).stream(newName())]
+  const queue = `${stream.name}.g`
+  await stream.declare({ retention: 'forever', segmentBytes })
+  await channel.bindQueue(stream.name, 'amq.direct', stream.name)
+  const properties = { headers: { tenant: 'acme' }, correlationId: 'c' }
+  channel.publish('amq.direct', stream.name, Buffer.from('a'), properties)
+  channel.sendToQueue(stream.name, Buffer.from('b'.repeat(10_000)))
+  await channel.waitForConfirms()
+  await stream.group('g').declare()
+
+  const got = await channel.get(queue)
+  expect(got).toMatchObject({
+    fields: { exchange: 'amq.direct', routingKey: stream.name, redelivered: false },
+    properties,
+  })
+  channel.nack(got as ConsumeMessage)
+  const seen: ConsumeMessage[] = []
+  await channel.consume(queue, (message) => seen.push(message!))
+  await eventually(() => seen.length >= 2)
+  await stream.group('g').seek({ offset: 1 })
+  await eventually(() => seen.length >= 3)
+  // This acknowledges the deliveries that the seek has ended too.
+  channel.ack(seen[2]!, true)
+  await eventually(async () => (await stream.group('g').stats()).unsettled === 0)
+  expect(await channel.checkQueue(queue)).toMatchObject({ messageCount: 0, consumerCount: 1 })
+  expect(seen.map(({ content, fields }) => [content.length, fields.exchange, fields.redelivered])).toEqual([
+    [1, 'amq.direct', true],
+    [10_000, '', false],
+    [10_000, '', false],
+  ])
+})

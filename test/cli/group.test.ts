@@ -1,0 +1,92 @@
+/** Tests `meshmq group`, and that a backup has the groups. */
+import { rmSync } from 'node:fs'
+import path from 'node:path'
+import { afterAll, afterEach, beforeAll, beforeEach, expect, it, onTestFinished } from 'vitest'
+import { type Client, connect, type Stream } from '../../client/index.ts'
+import { TestMesh } from '../integration/mesh.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
+import { realDiskFolder } from '../support/place.ts'
+import { runCli } from './run-cli.ts'
+
+let cluster: TestMesh
+let client: Client
+let orders: Stream
+
+const mesh = (...args: string[]) => runCli(args, { environment: { MESHMQ_SERVERS: cluster.url('n1') } })
+const linesOf = async (...args: string[]) =>
+  (await mesh('group', ...args)).stdout.replace(/ +/g, ' ').trim().split('\n')
+
+beforeAll(async () => {
+  cluster = await TestMesh.start({}, 1)
+  client = await connect(cluster.url('n1'), { logger: false })
+  orders = client.stream('orders')
+})
+
+beforeEach(async () => {
+  await orders.declare({ retention: 'forever', segmentBytes: 16_384 })
+  await Promise.all([0, 1, 2, 3].map((n) => orders.append(n < 3 ? 'paid' : 'new', n)))
+})
+
+afterEach(() => orders.delete())
+
+afterAll(async () => {
+  await client.close()
+  await cluster.close()
+})
+
+it('declares a group, and shows its lag', async () => {
+  const declared = await mesh(...'group declare orders fraud --offset 1 --match paid --match x.#'.split(' '))
+  expect(declared).toEqual({ code: 0, stdout: '', stderr: '' })
+  await orders.setRetention({ count: 2 })
+  const [listed, lag, json, none] = await Promise.all([
+    linesOf('ls'),
+    linesOf('lag', 'orders', 'fraud'),
+    linesOf('ls', 'orders', '--json'),
+    linesOf('ls', 'other'),
+  ])
+  expect(listed[1]).toMatch(/^orders fraud 2 \d+ 0 1 0 paid x\.#$/)
+  expect(lag).toEqual(expect.arrayContaining(['lag 2', 'missed 1', 'blocked no', expect.stringMatching(/^ ?0 2 4 2$/)]))
+  expect(JSON.parse(json.join(''))).toMatchObject([{ group: 'fraud', queue: 'orders.fraud', lag: 2, offsets: [2] }])
+  expect(none).toEqual(["no groups of a stream 'other'"])
+})
+
+it('seeks only to a place that is named, and not in a dry run', async () => {
+  const group = orders.group('g')
+  await group.declare({ start: 'new' })
+  const seek = (...args: string[]) => mesh('group', 'seek', 'orders', 'g', ...args)
+  const [nowhere, beyond, dry] = await Promise.all([
+    seek(),
+    seek('--offset', '9'),
+    seek('--from', 'first', '--dry-run'),
+  ])
+  expect([nowhere.code > 0, nowhere.stderr]).toEqual([true, expect.stringContaining('a seek needs --from')])
+  expect([beyond.code > 0, beyond.stderr]).toEqual([true, expect.stringContaining('offset')])
+  expect(dry.stdout).toBe('the lag would change from 0 to 4 messages\n')
+  expect(JSON.parse((await seek('--offset', '3', '--json')).stdout)).toEqual({ before: 0, after: 1 })
+  expect(await group.receive({ max: 5 })).toMatchObject([{ body: 3 }])
+})
+
+it('a restored group has what it had taken, and goes on at its cursor', async () => {
+  const folder = realDiskFolder()
+  onTestFinished(() => rmSync(folder, { recursive: true, force: true }))
+  const file = path.join(folder, 'backup')
+  await orders.append('filler', 'x'.repeat(10_000))
+  await orders.append('paid', 4)
+  const group = orders.group('g')
+  await group.declare({ match: 'paid', maxLength: 2, overflow: 'reject' })
+  const [done, held] = await group.receive({ max: 2 })
+  await done!.ack()
+  expect((await mesh('backup', file)).code).toBe(0)
+
+  const restored = closeAfterTest(await TestMesh.prepare({}, 1))
+  const place = ['--id', 'n1', '--cluster', `n1=${restored.url('n1')}`, '--data', restored.dataDir('n1')]
+  expect((await runCli(['restore', file, ...place])).code).toBe(0)
+  await restored.startNode('n1')
+  await restored.ready()
+  const messages = []
+  for await (const message of (await restored.client('n1')).stream('orders').group('g').consume()) {
+    await message.ack()
+    if (messages.push(message) === 3) break
+  }
+  expect(messages).toMatchObject([{ id: held!.id, body: 1, timestamp: held!.timestamp }, { body: 2 }, { body: 4 }])
+})
