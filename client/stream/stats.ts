@@ -18,7 +18,7 @@ export interface StreamStats {
   readonly messages: number
   /** The sum of the partitions' `bytes`. */
   readonly bytes: number
-  /** Only if the stream keeps keys: their number. */
+  /** Only if the stream keeps keys: their number. Keys whose messages are gone count until later appends free them. */
   readonly keys?: number
   /** The limit of `keys`. */
   readonly maxKeys?: number

@@ -8,6 +8,7 @@ import { DedupKey } from '../../node/machine/state/dedup-key.ts'
 import {
   addGroup,
   type Consumer,
+  keepKeys,
   type Queue,
   type Session,
   type State,
@@ -262,6 +263,18 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
       state.streams.delete(addGroup(state, queue, addStream(state)).stream.name)
     },
     ({ state, idle }) => addGroup(state, idle.queue, addStream(state)),
+  ],
+  34: [
+    ({ state }) => {
+      const stream = addStream(state)
+      keepKeys(state, stream, 5, 0)
+      stream.keys!.rows.push({ key: 'k', offset: 0, removal: Infinity })
+    },
+    ({ state }) => {
+      const stream = addStream(state)
+      keepKeys(state, stream, 5, 50)
+      stream.latest!.put({ offset: 0, key: 'k', index: 1, position: 0, bytes: 9, timeMs: 0, wallMs: 0, expiresMs: 5 })
+    },
   ],
   40: [
     (made) => Object.assign(keepResult(made).queue, { settings: {} }),

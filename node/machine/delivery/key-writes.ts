@@ -8,6 +8,9 @@ import type { Route, State, Stream } from '../state/state.ts'
 import { envelopeOf } from '../stream/envelope.ts'
 import { latestKeyOf } from './latest.ts'
 
+/** The most keys without messages that one message frees. */
+const FORGOTTEN_KEYS_MAX = 16
+
 /** The last message of a key. */
 interface Last {
   readonly offset: number
@@ -17,7 +20,7 @@ interface Last {
 /** What the messages that have passed will do to a stream. */
 interface Planned {
   next: number
-  keys: number
+  moreKeys: number
   bytes: number
   /** Undefined: the key is deleted. */
   readonly lasts: Map<string, Last | undefined>
@@ -45,17 +48,16 @@ export class KeyWrites {
 
   /** `isLater`: the message is delayed. It must fit now, and is taken when it is due, whatever the limits say then. */
   take(route: Route, frame: PublishFrame, i: number, attributes: CommonAttributes | undefined, isLater: boolean) {
-    for (const stream of route.streams ?? []) {
-      if (stream.maxKeys === 0) continue
-      const keyWrite = stream === route.target ? attributes?.keyWrite : undefined
-      const rejection = this.#take(stream, frame, i, keyWrite, isLater)
-      if (rejection !== undefined) return rejection
-    }
-    return undefined
+    const { target, streams = [] } = route
+    // A conflict is reported before the limit of another stream.
+    let rejection = target && this.#take(target, frame, i, attributes?.keyWrite, isLater)
+    for (const stream of streams) if (stream !== target) rejection ??= this.#take(stream, frame, i, 0, isLater)
+    return rejection
   }
 
   #take(stream: Stream, frame: PublishFrame, i: number, keyWrite = 0, isLater: boolean): Rejection | undefined {
     const { name, latest, maxKeys, maxBytes } = stream
+    if (maxKeys === 0) return undefined
     const planned = this.#plannedFor(stream)
     const key = latest === undefined ? frame.keyOf(i) : latestKeyOf(envelopeOf(frame, i))
     const { expected, kind } = readKeyWrite(keyWrite)
@@ -69,7 +71,8 @@ export class KeyWrites {
     if (expected !== undefined && expected !== (last?.offset ?? null)) return conflict(name, key, expected, last)
     const bytes = latest === undefined || isDelete ? 0 : frame.size(i) + key.length
     const [moreKeys, moreBytes] = [Number(!isDelete) - Number(last !== undefined), bytes - (last?.bytes ?? 0)]
-    if (moreKeys > 0 && planned.keys >= maxKeys) return full(`'${name}' has ${maxKeys} keys, which is its maxKeys`)
+    const keys = (latest?.values ?? stream.keys!.rows.size) + planned.moreKeys
+    if (moreKeys > 0 && keys >= maxKeys) return full(`'${name}' has ${maxKeys} keys, which is its maxKeys`)
     if (moreBytes > 0 && planned.bytes + moreBytes > maxBytes) {
       return full(`the values of '${name}' would have more than ${maxBytes} bytes, which is its maxBytes`)
     }
@@ -80,7 +83,7 @@ export class KeyWrites {
     if (isLater) return undefined
     planned.lasts.set(key, isDelete ? undefined : { offset: planned.next, bytes })
     planned.next++
-    planned.keys += moreKeys
+    planned.moreKeys += moreKeys
     planned.bytes += moreBytes
     return undefined
   }
@@ -89,10 +92,10 @@ export class KeyWrites {
     const { keys, latest, partitions } = stream
     const { first, next } = partitions[0]!
     // Each message makes room for its own key, if there is one to forget.
-    keys?.forgetBelow(first, 2)
+    keys?.forgetBelow(first, FORGOTTEN_KEYS_MAX)
     const known = this.#planned.get(stream)
     if (known !== undefined) return known
-    const planned = { next, keys: latest?.values ?? keys!.rows.size, bytes: latest?.valueBytes ?? 0, lasts: new Map() }
+    const planned = { next, moreKeys: 0, bytes: latest?.valueBytes ?? 0, lasts: new Map() }
     this.#planned.set(stream, planned)
     return planned
   }

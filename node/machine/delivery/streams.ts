@@ -16,7 +16,7 @@ import type { Partition } from '../stream/partition.ts'
 import { partitionOf } from '../stream/partitioner.ts'
 import { type LoggedRun, RUN_BYTES_MAX } from '../stream/tail.ts'
 import { markDirty } from './dispatch.ts'
-import { latestKeyOf, putLatest } from './latest.ts'
+import { expireLatest, latestKeyOf, putLatest } from './latest.ts'
 import { sealIfDue } from './sealing.ts'
 
 export const tooManyDelayed: Rejection = {
@@ -121,7 +121,8 @@ export function appendDue(context: ApplyContext, stream: Stream, clock: DueTime[
   const { state } = context
   const { runs, timer }: StreamDelay = stream.delays[clock]
   const nowMs = clock === 'wall' ? state.clockMs : state.timeMs
-  let appended = 0
+  // Values that have expired by now go first, whichever timer is the earlier one.
+  let appended = stream.latest === undefined ? 0 : expireLatest(context, stream, most)
   for (let run = runs.first; run !== undefined && run.dueMs <= nowMs && appended < most; run = runs.first) {
     runs.remove(run)
     stream.delayed -= run.count

@@ -50,7 +50,7 @@ export function declareGroup(
   const isWrong = queueNameProblem(name) !== undefined || match?.some((each) => patternProblem(each) !== undefined)
   if (isWrong || !name.startsWith(`${stream.name}.`)) return rejected('Validation')
   const known = model.queueNamed(name)
-  if (known !== undefined && known.group?.stream !== stream) return rejected('Precondition')
+  if (stream.maxBytes > 0 || (known !== undefined && known.group?.stream !== stream)) return rejected('Precondition')
   const start = offsetsOf(stream, command)
   // A group that is taken over may be deleted and made again.
   const offsets = Array.isArray(start) ? start : known?.group?.offsets

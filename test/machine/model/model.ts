@@ -40,6 +40,7 @@ import {
   ModelState,
   type ModelStream,
 } from './state.ts'
+import { expiriesOf, KeyJudge } from './stream-keys.ts'
 import { dueTimesOf, envelopeText, partitionOf, passTime, rejectionOfAppend, storeIn } from './streams.ts'
 import { attributesAsRead } from './texts.ts'
 import { mayPublish } from './users.ts'
@@ -73,7 +74,9 @@ function needsVersion4(frame: TestFrame): boolean {
 function needsVersion5(frame: TestFrame): boolean {
   if (frame.kind === 'settle') return frame.items.some(({ report }) => report !== undefined)
   if (frame.kind !== 'publish') return false
-  const hasAppends = frame.topics.some((_, i) => attributesOf(frame, i).stream !== undefined)
+  const hasAppends = frame.topics.some(
+    (_, i) => (attributesOf(frame, i).stream ?? attributesOf(frame, i).keyWrite) !== undefined,
+  )
   return hasAppends || (frame.acks ?? []).some(({ rejected }) => rejected !== undefined)
 }
 
@@ -175,7 +178,7 @@ export class Model extends ModelState {
   dueMs(): number | undefined {
     const waits = this.consumers.filter((each) => !each.served && each.waitUntilMs !== undefined)
     const times = [this.nextDue()?.atMs, ...waits.map((each) => each.waitUntilMs)].filter((each) => each !== undefined)
-    times.push(...dueTimesOf(this, 'timeMs'))
+    times.push(...dueTimesOf(this, 'timeMs'), ...expiriesOf(this))
     return times.length === 0 ? undefined : Math.min(...times)
   }
 
@@ -359,7 +362,7 @@ export class Model extends ModelState {
     const attributes = attributesAsRead(attributesOf(frame, i), this.machineVersion)
     const bytes = bytesOf(frame, i)
     const { length } = messageOf(frame, i)
-    const rejection = this.rejectionOf(session, topic, attributes, bytes)
+    const rejection = this.rejectionOf(session, frame, i, this.isTransacting ? undefined : new KeyJudge())
     const former = this.formerOf(topic, attributes)
     if (rejection !== undefined) {
       this.keep(session, to, { sequence, ...rejection })
@@ -438,12 +441,13 @@ export class Model extends ModelState {
   private firstRejection(session: ModelSession, frame: PublishFrame): CommandResult | undefined {
     const ahead = new Map<ModelQueue, number[]>()
     const ids = new Set<string>()
+    const keys = new KeyJudge()
     for (const [i, topic] of frame.topics.entries()) {
       const attributes = attributesAsRead(attributesOf(frame, i), this.machineVersion)
       const id = this.nameOf(topic, attributes)
       const rejection = ids.has(id)
         ? this.rejectionOfDestination(session, topic, attributes)
-        : this.rejectionOf(session, topic, attributes, bytesOf(frame, i), ahead)
+        : this.rejectionOf(session, frame, i, keys, ahead)
       if (rejection !== undefined) return { ...rejection, message: ANY_TEXT }
       if (ids.has(id) || this.formerOf(topic, attributes) !== undefined) continue
       if (attributes.dedupId && attributes.dedupMs && this.isStored(topic, attributes)) ids.add(id)
@@ -489,11 +493,13 @@ export class Model extends ModelState {
   /** `ahead`: the sizes of messages that are enqueued before this one. */
   private rejectionOf(
     session: ModelSession,
-    topic: string,
-    attributes: MessageAttributes,
-    bytes: number,
+    frame: PublishFrame,
+    i: number,
+    keys: KeyJudge | undefined,
     ahead?: ReadonlyMap<ModelQueue, readonly number[]>,
   ): CommandResult | undefined {
+    const [topic, bytes] = [frame.topics[i]!, bytesOf(frame, i)]
+    const attributes = attributesAsRead(attributesOf(frame, i), this.machineVersion)
     const rejection = this.rejectionOfDestination(session, topic, attributes)
     if (rejection !== undefined) return rejection
     // A message that was stored before is confirmed, even if no queue would take it any more.
@@ -506,7 +512,10 @@ export class Model extends ModelState {
     if (requireQueue && !isStored) return { code: 'Unroutable', message: ANY_TEXT }
     // The ids of a transaction count together, at its end.
     const isNewId = attributes.dedupId !== undefined && isStored && !this.isTransacting
-    const excess = isNewId ? excessOf(this, session.user, 'dedupIds') : undefined
+    const [streams, envelope] = [this.streamsOf(topic, attributes), envelopeText(topic, attributes)]
+    const excess =
+      (isNewId ? excessOf(this, session.user, 'dedupIds') : undefined) ??
+      keys?.rejectionOf(streams, envelope, messageOf(frame, i).length, attributes, this.isLater(attributes))
     if (excess !== undefined) return excess
     const mustWait = !this.isLater(attributes) && queues.some((each) => isFull(this, each, bytes, ahead?.get(each)))
     return mustWait ? { code: 'QueueFull', message: ANY_TEXT } : undefined

@@ -287,6 +287,9 @@ export interface LoggedMessage {
   readonly bytes: number
   /** Its topic, exchange, key and priority, in a form that can be compared. */
   readonly envelope: string
+  /** Only in a store. */
+  readonly expiresMs?: number
+  readonly isTombstone?: boolean
 }
 
 export interface ModelPartition {
@@ -306,6 +309,9 @@ export interface ModelStream {
   readonly amqp: AmqpDeclaration | undefined
   retention: RetentionLimits
   segmentBytes: number
+  /** 0: it keeps no keys, or is no store. */
+  maxKeys: number
+  maxBytes: number
   readonly patterns: Set<string>
   readonly partitions: ModelPartition[]
   /** In the order of the log. */

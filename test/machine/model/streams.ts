@@ -1,8 +1,9 @@
 /** Streams in the reference model: each partition is the list of all messages that it ever got. */
+
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
-import type { RetentionLimits } from '../../../wire/model/stream.ts'
+import { type RetentionLimits, storeDestination } from '../../../wire/model/stream.ts'
 import { removeBindings } from './exchanges.ts'
 import { positiveMurmur2 } from './murmur2.ts'
 import { destinedExchange, destinedQueue, patternProblem, queueNameProblem } from './names.ts'
@@ -17,6 +18,7 @@ import {
   type ModelState,
   type ModelStream,
 } from './state.ts'
+import { DELETE, isStore, keyIn, keyLimitsOf, lastsOf, UPDATE } from './stream-keys.ts'
 
 type CommandResult = Omit<OutcomeNotice, 'sequence'>
 export type StreamCommand = Exclude<Extract<ControlCommand, { readonly stream: string }>, { readonly queue: string }>
@@ -51,6 +53,7 @@ export function applyStreamCommand(
   if (stream === undefined) return command.type === 'deleteStream' ? undefined : rejected('NotFound')
   switch (command.type) {
     case 'deleteStream': {
+      if (command.ifLatest && !isStore(stream)) return rejected('Precondition')
       const groups = model.queues.filter(({ group }) => group?.stream === stream)
       const isNeeded = groups.some((queue) => isTarget(model, queue))
       if (isNeeded || (command.ifEmpty && hasMessages(stream))) return rejected('Precondition')
@@ -62,6 +65,7 @@ export function applyStreamCommand(
     }
     case 'setRetention':
       if (!isRetention(command.retention)) return rejected('Validation')
+      if (isStore(stream)) return rejected('Precondition')
       stream.retention = command.retention
       retain(model, stream, 0)
       return undefined
@@ -80,28 +84,30 @@ export function applyStreamCommand(
 function declare(
   model: ModelState,
   session: ModelSession,
-  {
-    stream: name,
-    retention,
-    partitions = 1,
-    segmentBytes,
-    bind = [],
-    amqp,
-    ifAbsent,
-  }: Extract<StreamCommand, { type: 'declareStream' }>,
+  command: Extract<StreamCommand, { type: 'declareStream' }>,
 ): CommandResult | undefined {
+  const { stream: name, retention, partitions = 1, segmentBytes, bind = [], amqp, ifAbsent } = command
   if (!isRetention(retention) || partitions < 1) return rejected('Validation')
   if (Object.values(amqp ?? {}).some((value) => typeof value === 'object')) return rejected('Validation')
   if (segmentBytes !== undefined && (segmentBytes < 16_384 || segmentBytes > SEGMENT_BYTES))
     return rejected('Validation')
   const known = model.streamNamed(name)
   if (known !== undefined && ifAbsent) return undefined
+  const keyLimits = keyLimitsOf(model, known, command)
   const rejection =
     bind.map((pattern) => rejectionOfPattern(model, session, pattern)).find((each) => each !== undefined) ??
     (model.queueNamed(name) && rejected('Precondition')) ??
+    ('code' in keyLimits ? keyLimits : undefined) ??
     (known === undefined ? excessOf(model, session.user, 'queues') : undefined)
   if (rejection !== undefined) return rejection
-  const empty = { segmentBytes: SEGMENT_BYTES, patterns: new Set<string>(), partitions: [], delayed: [] }
+  const empty = {
+    segmentBytes: SEGMENT_BYTES,
+    patterns: new Set<string>(),
+    partitions: [],
+    delayed: [],
+    maxKeys: 0,
+    maxBytes: 0,
+  }
   const stream: ModelStream = known ?? {
     id: model.generatedId(),
     name,
@@ -111,6 +117,7 @@ function declare(
     ...empty,
   }
   if (known === undefined) model.streams.push(stream)
+  Object.assign(stream, keyLimits)
   const higher = Object.entries(stream.retention).map(([limit, value]) => {
     return [limit, Math.max(value!, retention[limit as keyof RetentionLimits] ?? Infinity)]
   })
@@ -122,7 +129,9 @@ function declare(
   return undefined
 }
 
-function hasMessages({ partitions, delayed }: ModelStream): boolean {
+function hasMessages(stream: ModelStream): boolean {
+  const { partitions, delayed } = stream
+  if (isStore(stream)) return delayed.length + lastsOf(stream).size > 0
   return delayed.length > 0 || partitions.some(({ messages, first }) => first < messages.length)
 }
 
@@ -147,14 +156,19 @@ export function rejectionOfAppend(
   model: ModelState,
   session: ModelSession,
   destination: string,
-  { stream: name, delayMs, deliverAtMs }: MessageAttributes,
+  { stream: name, keyWrite, delayMs, deliverAtMs }: MessageAttributes,
 ): CommandResult | undefined {
-  if (name === undefined) return undefined
+  if (name === undefined) return keyWrite === undefined ? undefined : rejected('Validation')
   if (!mayUseStream(model, session, name)) return rejected('Forbidden')
   if (queueNameProblem(name) !== undefined) return rejected('Validation')
-  if (model.streamNamed(name) === undefined) return rejected('NotFound')
+  const stream = model.streamNamed(name)
+  if (stream === undefined) return rejected('NotFound')
   const isTopic = (destinedQueue(destination) ?? destinedExchange(destination)) === undefined
-  return isTopic && (delayMs ?? deliverAtMs) === undefined ? undefined : rejected('Validation')
+  if (!isTopic && destination !== storeDestination(name)) return rejected('Validation')
+  const needsStore = !isTopic || [DELETE, UPDATE].includes((keyWrite ?? 0) % 4)
+  if ((needsStore && !isStore(stream)) || (keyWrite !== undefined && stream.maxKeys === 0))
+    return rejected('Precondition')
+  return (delayMs ?? deliverAtMs) === undefined ? undefined : rejected('Validation')
 }
 
 export function partitionOf({ partitions }: ModelStream, key: string | undefined, session: number): number {
@@ -172,8 +186,14 @@ export function storeIn(
   stream: ModelStream,
   session: number,
   message: LoggedMessage,
-  { key, delayMs, deliverAtMs = 0 }: MessageAttributes,
+  attributes: MessageAttributes,
 ): void {
+  const { key, delayMs, deliverAtMs = 0, keyWrite = 0, ttlMs = Infinity } = attributes
+  if (isStore(stream) && attributes.stream === stream.name) {
+    const kept = keyWrite % 4 === UPDATE ? lastsOf(stream).get(keyIn(stream, message.envelope)!) : undefined
+    const more = { expiresMs: kept?.expiresMs ?? model.timeMs + ttlMs, isTombstone: keyWrite % 4 === DELETE }
+    return append(model, stream, stream.partitions[0]!, { ...message, ...more })
+  }
   const partition = stream.partitions[partitionOf(stream, key, session)]!
   if (delayMs !== undefined) stream.delayed.push({ message, partition, clock: 'timeMs', atMs: model.timeMs + delayMs })
   else if (deliverAtMs > model.clockMs) stream.delayed.push({ message, partition, clock: 'clockMs', atMs: deliverAtMs })
@@ -189,6 +209,13 @@ function append(model: ModelState, stream: ModelStream, partition: ModelPartitio
 /** Appends the delayed messages that are due, and removes those that are too old. */
 export function passTime(model: ModelState): void {
   for (const stream of model.streams) {
+    const expired = [...(isStore(stream) ? lastsOf(stream).values() : [])].filter(
+      (each) => each.expiresMs <= model.timeMs,
+    )
+    for (const { offset } of expired.sort((a, b) => a.expiresMs - b.expiresMs)) {
+      const { envelope } = stream.partitions[0]!.messages[offset]!
+      append(model, stream, stream.partitions[0]!, { index: 0, position: 0, bytes: 0, envelope, isTombstone: true })
+    }
     for (const clock of ['timeMs', 'clockMs'] as const) {
       const due = stream.delayed.filter((each) => each.clock === clock && each.atMs <= model[clock])
       stream.delayed = stream.delayed.filter((each) => !due.includes(each))

@@ -1,4 +1,5 @@
 /** What random logs must reach, by the tables of the product, and what they have reached so far. */
+
 import { Section } from '../../../node/machine/checkpoint/format.ts'
 import { commandTypes } from '../../../node/machine/commands/table.ts'
 import { Machine } from '../../../node/machine/index.ts'
@@ -11,6 +12,7 @@ import { groupsOf, roomIn } from '../model/groups.ts'
 import { Model } from '../model/model.ts'
 import { nextOf, nextThrottleEndMs } from '../model/round-robin.ts'
 import type { ModelGroup, ModelMessage, ModelQueue, ModelSchedule, ModelStream } from '../model/state.ts'
+import { isStore, lastsOf } from '../model/stream-keys.ts'
 import type { Applied, SentFrame } from '../support/beside-model.ts'
 import { attributesOf } from '../support/frames.ts'
 import { commandRows } from './commands.ts'
@@ -83,6 +85,12 @@ const streamStates: Readonly<Record<string, (stream: ModelStream, model: Model) 
   'retention has removed sealed messages': ({ partitions }) =>
     partitions.some(({ first, sealed }) => first > 0 && sealed > 0),
   'an exchange is bound to a stream': ({ name }, { bindings }) => bindings.some(({ to }) => to === `#${name}`),
+  'a stream has as many keys as it may': (stream) => stream.maxKeys > 0 && lastsOf(stream).size >= stream.maxKeys,
+  'a stream with keys is sealed': ({ maxKeys, partitions }) => maxKeys > 0 && partitions[0]!.sealed > 0,
+  'a key of a store was deleted': ({ partitions }) =>
+    partitions[0]!.messages.some((each) => each.isTombstone && each.index > 0),
+  'a value of a store has expired': ({ partitions }) => partitions[0]!.messages.some(({ index }) => index === 0),
+  'a message for a store is delayed': (stream) => isStore(stream) && stream.delayed.length > 0,
   'a stream counts for a user': ({ creator }) => creator !== '',
   'a dedup id counts for a stream': (stream, { published }) => published.some((each) => each.stream === stream),
 }
@@ -130,7 +138,9 @@ const EFFECTS = [
     'feedable',
     'resultStored',
   ],
-  ...['DiskFull', 'Forbidden', 'HeadersNeeded', 'LeaseLost', 'NotFound', 'OffsetGone'].map((code) => `outcome ${code}`),
+  ...['Conflict', 'DiskFull', 'Forbidden', 'HeadersNeeded', 'LeaseLost', 'NotFound', 'OffsetGone'].map(
+    (code) => `outcome ${code}`,
+  ),
   ...['Precondition', 'Protocol', 'QueueFull', 'Unroutable', 'Validation'].map((code) => `outcome ${code}`),
 ]
 

@@ -9,6 +9,7 @@ import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import type { DeliveryAck } from '../../../wire/frames/transaction-acks.ts'
 import { omissions } from '../../../wire/model/job.ts'
+import { storeDestination } from '../../../wire/model/stream.ts'
 import { fc } from '../../support/property.ts'
 import type { Model } from '../model/model.ts'
 import type { ModelSession } from '../model/state.ts'
@@ -20,7 +21,7 @@ import { feedFrame } from './groups.ts'
 import { latestBoot } from './opening.ts'
 import { fireFrame } from './schedules.ts'
 import { drawAttributes } from './settings.ts'
-import { streamOf } from './streams.ts'
+import { drawKeyWrite, streamOf } from './streams.ts'
 import { USERS } from './users.ts'
 
 const TOPICS = ['x.y', 'x.y', 'x.y', 'x.z', 'x.z', 'w', 'x', 'x.z.z', 'not good']
@@ -141,6 +142,8 @@ function publishFrame(draw: Draw): TestFrame {
   const isNew = mayBeNew(draw)
   const stream = random.maybe(model.streams.length > 0 ? 0.25 : 0.01, streamOf(draw))
   const destination = () => {
+    if (stream !== undefined && random.chance(model.streamNamed(stream)?.maxBytes ? 0.5 : 0.02))
+      return storeDestination(stream)
     if (!isNew || random.chance(stream === undefined ? 0.6 : 0.9)) return random.pick(TOPICS)
     return random.chance(0.5) ? `#${queueOf(draw)}` : drawExchangeDestination(draw)
   }
@@ -149,7 +152,7 @@ function publishFrame(draw: Draw): TestFrame {
   const topics = some(random, () => common ?? destination())
   const hasAttributes = isNew && random.chance(0.7)
   const attributes = topics.map(() => ({
-    ...(stream !== undefined && random.chance(0.9) && { stream }),
+    ...(stream !== undefined && random.chance(0.9) && { stream, ...drawKeyWrite(draw, stream) }),
     ...(hasAttributes && drawAttributes(random, model.clockMs)),
   }))
   const sizes = topics.map(() => random.oneOf(2, 2, 40, 130, 999))

@@ -89,6 +89,7 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
   ])
   if (model.machineVersion >= 5 && random.chance(0.7)) yield* firstStreams(model, random)
   if (model.streams.length > 0 && random.chance(0.8)) yield* firstGroups(model, random)
+  if (model.streams.length > 0 && random.chance(0.6)) yield* firstKeys(model, random)
   if (model.machineVersion >= 5 && random.chance(0.7)) yield* firstResults(model, random)
   if (users.length === 0) return
   yield* newSession(model, 'n1', 'ann', subscription('sub.1', 'w'))
@@ -121,6 +122,34 @@ function* firstStreams(model: Model, random: Chooser): Iterable<TestFrame> {
   yield { kind: 'publish', ...sender, sequence: lastSequence + 3, topics, attributes, sizes }
   // This queue gets every topic. Without its copies, only streams keep these messages in the log.
   yield { kind: 'control', ...sender, sequence: lastSequence + 7, command: { type: 'purgeQueue', queue: 'b.c' } }
+}
+
+/** The newest session declares a stream with keys and a store, and each gets two keys. */
+function* firstKeys(model: Model, random: Chooser): Iterable<TestFrame> {
+  const { id, to, lastSequence } = model.sessions.at(-1)!
+  const sender = { session: id, epoch: to!.epoch, seen: 0 }
+  const commands = [
+    { stream: 'z.s', keys: true, retention: random.oneOf({}, { count: 3 }), segmentBytes: 16_384 },
+    { stream: 'f', latest: true, retention: {}, maxBytes: random.oneOf(1_100, 9_000) },
+  ]
+  for (const [i, fields] of commands.entries()) {
+    const more = { maxKeys: random.oneOf(3, 9), bind: ['u', random.oneOf('w', 'x.z')] }
+    yield {
+      kind: 'control',
+      ...sender,
+      sequence: lastSequence + 1 + i,
+      command: { type: 'declareStream', ...fields, ...more },
+    }
+  }
+  const attributes = [{ key: 'k' }, { key: 'l' }]
+  yield {
+    kind: 'publish',
+    ...sender,
+    sequence: lastSequence + 3,
+    topics: ['u', 'u'],
+    attributes,
+    sizes: [2, random.oneOf(2, 5_000)],
+  }
 }
 
 /** The newest session declares a group of each stream, mostly with consumers. */

@@ -1,6 +1,8 @@
 /** Streams in random logs: the commands about them, and the streams that appends name. */
+import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import type { AmqpDeclaration } from '../../../wire/model/queue-settings.ts'
-import type { RetentionLimits } from '../../../wire/model/stream.ts'
+import { keyWriteOf, type RetentionLimits } from '../../../wire/model/stream.ts'
+import { isStore, lastsOf } from '../model/stream-keys.ts'
 import { mayBeEmpty, type StreamCommand } from '../model/streams.ts'
 import { type Chooser, type Draw, PATTERNS, type Rows, withoutUndefined } from './draws.ts'
 
@@ -23,24 +25,56 @@ export function drawRetention(random: Chooser): RetentionLimits {
   })
 }
 
-function drawAnyRetention(random: Chooser): RetentionLimits {
-  return random.maybe(0.05, ...WRONG_RETENTIONS) ?? drawRetention(random)
+/** The model knows only of a count which keys are forgotten in the middle of an entry. */
+function drawAnyRetention(random: Chooser, hasKeys: boolean): RetentionLimits {
+  const wrong = random.maybe(0.05, ...WRONG_RETENTIONS)
+  return wrong ?? (hasKeys ? withoutUndefined({ count: random.maybe(0.6, 1, 3, 10) }) : drawRetention(random))
+}
+
+/** The attributes of an append to this stream, if it keeps keys. The expected offset is mostly the right one. */
+export function drawKeyWrite({ random, model }: Draw, name: string | undefined): MessageAttributes {
+  const stream = model.streamNamed(name)
+  if (stream === undefined || stream.maxKeys === 0) return {}
+  const key = random.oneOf('k', 'k', 'l', 'm', 'n')
+  const expected = random.oneOf(
+    undefined,
+    undefined,
+    null,
+    0,
+    ...Array(3).fill(lastsOf(stream).get(key)?.offset ?? null),
+  )
+  const kind = random.maybe(isStore(stream) ? 0.4 : 0.02, 'delete' as const, 'update' as const) ?? 'set'
+  return withoutUndefined({ key, keyWrite: keyWriteOf({ expected, kind }), ttlMs: random.maybe(0.3, 30, 400, 5000) })
 }
 
 export const streamRows: Rows<StreamCommand> = {
-  declareStream: ({ random }) => ({
-    stream: random.pick(STREAMS),
-    retention: drawAnyRetention(random),
-    amqp: random.maybe(0.02, WRONG_DECLARATION) ?? random.maybe(0.4, ...DECLARATIONS),
-    ifAbsent: random.maybe(0.3, true, true, false),
-    partitions: random.maybe(0.5, 1, 2, 2, 3, 3, 5, 0),
-    segmentBytes: random.maybe(0.5, 16_384, 16_384, 20_000, 128 * 1024 * 1024, 16_383),
-    bind: random.maybe(
-      0.7,
-      Array.from({ length: random.below(3) }, () => random.pick(PATTERNS)),
-    ),
-  }),
-  setRetention: (draw) => ({ stream: streamOf(draw), retention: drawAnyRetention(draw.random) }),
+  declareStream: ({ random, model }) => {
+    const stream = random.pick(STREAMS)
+    const known = model.streamNamed(stream)
+    const latest = random.maybe(known && isStore(known) ? 0.9 : 0.2, true, true, true, true, false)
+    const keys = random.maybe(0.2, true, true, false)
+    const hasKeys = latest === true || keys === true || (known?.maxKeys ?? 0) > 0
+    return {
+      stream,
+      retention: latest && random.chance(0.9) ? {} : drawAnyRetention(random, hasKeys),
+      amqp: random.maybe(0.02, WRONG_DECLARATION) ?? random.maybe(0.4, ...DECLARATIONS),
+      ifAbsent: random.maybe(0.3, true, true, false),
+      partitions: random.maybe(hasKeys ? 0.1 : 0.5, 1, 2, 2, 3, 3, 5, 0),
+      segmentBytes: random.maybe(0.5, 16_384, 16_384, 20_000, 128 * 1024 * 1024, 16_383),
+      bind: random.maybe(
+        0.7,
+        Array.from({ length: random.below(3) }, () => random.pick(PATTERNS)),
+      ),
+      keys,
+      latest,
+      maxKeys: random.maybe(hasKeys ? 0.7 : 0.02, 1, 2, 3, 3, 0, 2_000_000),
+      maxBytes: random.maybe(latest ? 0.6 : 0.02, 50, 200, 1100, 0),
+    }
+  },
+  setRetention: (draw) => {
+    const stream = streamOf(draw)
+    return { stream, retention: drawAnyRetention(draw.random, (draw.model.streamNamed(stream)?.maxKeys ?? 0) > 0) }
+  },
   bindStream: (draw) => ({ stream: streamOf(draw), pattern: draw.random.pick(PATTERNS) }),
   unbindStream: (draw) => {
     const stream = streamOf(draw)
@@ -50,6 +84,10 @@ export const streamRows: Rows<StreamCommand> = {
   deleteStream: (draw) => {
     const stream = streamOf(draw)
     const isKnown = !draw.model.streams.some(mayBeEmpty)
-    return { stream, ifEmpty: draw.random.maybe(isKnown ? 0.4 : 0, true, true, false) }
+    return {
+      stream,
+      ifEmpty: draw.random.maybe(isKnown ? 0.4 : 0, true, true, false),
+      ifLatest: draw.random.maybe(0.3, true, false),
+    }
   },
 }

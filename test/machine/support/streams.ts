@@ -1,9 +1,12 @@
 /** Reads streams from a machine as a reader does, and compares them with those of the model. */
+
 import { expect } from 'vitest'
 import type { Machine, Seal } from '../../../node/machine/index.ts'
 import { OLDEST_OFFSET, type StreamInfo } from '../../../wire/model/stream.ts'
 import { expectEqual, expectFields } from '../../support/equal.ts'
 import type { ModelPartition, ModelState, ModelStream } from '../model/state.ts'
+import { isStore, lastsOf } from '../model/stream-keys.ts'
+import { compareKeys, compareStore, readStore } from './stream-keys.ts'
 
 export type ReadMessage = readonly [offset: number, index: number, position: number]
 
@@ -16,7 +19,8 @@ interface Reading {
 
 /** Returns the messages of each partition, read page by page. A gap is skipped. Sealed ones have no place in the log. */
 export function readAll(machine: Machine, name: string, reading: Reading = {}): ReadMessage[][] {
-  const { identity, partitions } = machine.stream(name)!
+  const { identity, partitions, maxBytes } = machine.stream(name)!
+  if (maxBytes !== undefined) return [readStore(machine, name, 0, 0, Infinity)!]
   const { ends, bytesMax = Infinity, countMax = Infinity } = reading
   const read = partitions.map((): ReadMessage[] => [])
   for (let offsets = reading.offsets ?? partitions.map(() => OLDEST_OFFSET); ; ) {
@@ -79,6 +83,11 @@ export function compareStreams(machine: Machine, model: ModelState): void {
       info.partitions.map(({ next }) => next),
       partitions.map(({ messages }) => messages.length),
     )
+    if (stream.maxKeys > 0) compareKeys(machine, stream)
+    if (isStore(stream)) {
+      compareStore(machine, model, stream)
+      continue
+    }
     compareReads(machine, model, stream)
     compareTimes(machine, stream, info)
   }
@@ -86,7 +95,7 @@ export function compareStreams(machine: Machine, model: ModelState): void {
 
 /** Adopts the machine's choice of when a message that has reached its age is removed. */
 export function followRetention(machine: Machine, model: ModelState): void {
-  for (const { name, partitions } of model.streams) {
+  for (const { name, partitions } of model.streams.filter((each) => !isStore(each))) {
     const held = machine.stream(name)!.partitions
     for (const [number, partition] of partitions.entries()) followAge(partition, held[number]!.first)
   }
@@ -132,9 +141,12 @@ export function expectStreamReferences(machine: Machine, model: ModelState): voi
   const checkpoint = machine.checkpoint()
   for (const _ of checkpoint.chunks());
   const references = checkpoint.references()
-  const needed = model.streams.flatMap(({ partitions, delayed }) => [
-    ...partitions.flatMap(({ messages, first, sealed }) => messages.slice(Math.max(first, sealed))),
-    ...delayed.map(({ message }) => message),
+  const needed = model.streams.flatMap((stream) => [
+    ...stream.partitions.flatMap(({ messages, first, sealed }) => {
+      if (!isStore(stream)) return messages.slice(Math.max(first, sealed))
+      return [...lastsOf(stream).values()].map(({ offset }) => messages[offset]!)
+    }),
+    ...stream.delayed.map(({ message }) => message),
   ])
   const lost = needed.filter(({ index, position }) => {
     return !references.messages(index).some(([at, count]) => position >= at && position < at + count)
