@@ -191,6 +191,12 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: 'Messages were removed from their stream before the group {{ $labels.queue }} took them.'
+      - alert: MeshmqStoreNearLimit
+        expr: max by (job, stream) (meshmq_stream_limit_usage_ratio) >= 0.8
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: 'The store or stream {{ $labels.stream }} uses {{ $value | humanizePercentage }} of its maxKeys or maxBytes.'
       - alert: MeshmqStreamsNearLimit
         expr: max by (job) (meshmq_stream_delayed_batches / meshmq_stream_delayed_batches_limit) >= 0.8
         for: 1m

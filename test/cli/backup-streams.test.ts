@@ -27,6 +27,8 @@ it('a restored stream has its messages and offsets, and refuses the positions of
   const orders = before.stream('orders')
   await orders.declare({ bind: 'orders.#', retention: { count: 3 } })
   await before.stream('empty').declare({ retention: 'forever' })
+  await before.store('marks').declare()
+  for (const value of ['old', 'new']) await before.store('marks').set('k', value)
   await before.queue('jobs').declare()
   await before.queue('jobs').send('job')
   for (const body of ['a', 'b', 'c', 'd']) await orders.append('orders.new', body, { headers: { tenant: body } })
@@ -36,9 +38,9 @@ it('a restored stream has its messages and offsets, and refuses the positions of
   const position = await orders.read({ from: { offset: 2 }, follow: false }).position()
   expect(await readAll(before, { after: position })).toEqual(messages.slice(1))
 
-  const counts = { streams: 2, streamMessages: 4 }
+  const counts = { streams: 3, streamMessages: 5 }
   const backup = (...args: string[]) => runCli(['backup', file, '--force', '-s', former.url('n1'), ...args])
-  expect((await backup()).stdout).toMatch(/ bytes, including 4 messages in 2 streams\n$/)
+  expect((await backup()).stdout).toMatch(/ bytes, including 5 messages in 3 streams\n$/)
   expect(JSON.parse((await backup('--json')).stdout)).toEqual({ file, bytes: expect.any(Number), ...counts })
   expect(await verifyBackup(createReadStream(file))).toEqual({ isStateVerified: true, missingEntries: 0, ...counts })
 
@@ -47,7 +49,7 @@ it('a restored stream has its messages and offsets, and refuses the positions of
     runCli(['restore', file, '--id', 'n1', '--cluster', `n1=${mesh.url('n1')}`, ...args])
   // The second queue is that for dead letters.
   expect((await restore('--data', path.join(folder, 'other'))).stdout).toContain(
-    '1 messages in 2 queues and 4 messages in 2 streams, as of',
+    '1 messages in 2 queues and 5 messages in 3 streams, as of',
   )
   const report = JSON.parse((await restore('--data', mesh.dataDir('n1'), '--json')).stdout)
   expect(report).toMatchObject({ queues: 2, messages: 1, ...counts })
@@ -56,6 +58,7 @@ it('a restored stream has its messages and offsets, and refuses the positions of
   const after = await mesh.client('n1')
   expect(await after.admin.streams({ consistent: true })).toEqual(await before.admin.streams({ consistent: true }))
   expect(await readAll(after)).toEqual(messages)
+  expect(await after.store('marks').get('k')).toMatchObject({ value: 'new', revision: 1 })
   expect(await after.stream('orders').append('orders.new', 'f')).toMatchObject({ offset: 4 })
   expect((await readAll(after, { offset: 3 })).map(({ body }) => body)).toEqual(['d', 'f'])
   await expect(readAll(after, { after: position })).rejects.toMatchObject({ code: 'Precondition' })

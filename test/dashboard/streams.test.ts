@@ -87,3 +87,27 @@ it('The page of a stream lists its groups with their lag, and links to their que
   await page.getByRole('link', { name: 'fraud' }).click()
   await page.getByRole('heading', { name: 'orders.fraud' }).waitFor()
 })
+
+it('A store shows its present values, and looks up a key', async () => {
+  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const store = (await mesh.client('n1')).store('settings')
+  await store.declare({ maxKeys: 9 })
+  for (const [key, value] of [
+    ['a', 'old'],
+    ['b', 'two'],
+    ['a', 'new'],
+    ['c', 'gone'],
+  ] as const)
+    await store.set(key, value)
+  await store.delete('c')
+  const page = await openDashboard(mesh.url('n1'), 'streams')
+  await page.getByRole('link', { name: 'settings' }).click()
+  await sees(page, '2 of 9')
+  const shows = (text: string) =>
+    eventually(async () => (await page.locator('.messages summary code').allInnerTexts()).join() === text)
+  await shows('two,new')
+  await page.getByRole('searchbox').fill('a')
+  await shows('new')
+  await page.getByRole('searchbox').fill('c')
+  await sees(page, 'This key has no value.')
+})

@@ -74,3 +74,21 @@ it('the groups that are furthest behind have series', async () => {
     [`missed_total${labels}`]: 3,
   })
 })
+
+it('the fullest stores have series for their keys and their usage', async () => {
+  const mesh = closeAfterTest(await TestMesh.start({ queueSeriesMax: 2 }, 1))
+  const client = await mesh.client('n1')
+  const settings = { roomy: {}, few: { maxKeys: 2 }, small: { maxBytes: 100 } }
+  for (const [name, each] of Object.entries(settings)) {
+    await client.store(name).declare(each)
+    await client.store(name).set('k', 'x'.repeat(80))
+  }
+  const { bytes } = await client.store('small').stats()
+  const text = await (await get(mesh.url('n1'), '/metrics')).text()
+  expect(text.match(/^meshmq_stream_(keys|limit_usage_ratio)\S+ \S+$/gm)).toEqual([
+    'meshmq_stream_keys{stream="small"} 1',
+    'meshmq_stream_keys{stream="few"} 1',
+    `meshmq_stream_limit_usage_ratio{stream="small"} ${bytes / 100}`,
+    'meshmq_stream_limit_usage_ratio{stream="few"} 0.5',
+  ])
+})

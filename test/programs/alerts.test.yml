@@ -272,7 +272,14 @@ tests:
       - { series: 'meshmq_stream_delayed_batches_limit{job="orders",instance="n2"}', values: '1000000x40' }
       - { series: 'meshmq_stream_delayed_batches{job="mail",instance="n1"}', values: '799999x40' }
       - { series: 'meshmq_stream_delayed_batches_limit{job="mail",instance="n1"}', values: '1000000x40' }
+      - { series: 'meshmq_stream_limit_usage_ratio{job="orders",instance="n1",stream="locks"}', values: '0.8x40' }
+      - { series: 'meshmq_stream_limit_usage_ratio{job="orders",instance="n1",stream="marks"}', values: '0.79x40' }
     alert_rule_test:
+      - alertname: MeshmqStoreNearLimit
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: warning, job: orders, stream: locks }
+            exp_annotations: { summary: 'The store or stream locks uses 80% of its maxKeys or maxBytes.' }
       - alertname: MeshmqStreamsNearLimit
         eval_time: 5m
         exp_alerts:

@@ -37,7 +37,7 @@ export function keyLimitsOf(model: ModelState, known: ModelStream | undefined, g
   const had = { maxKeys: known?.maxKeys ?? 0, maxBytes: known?.maxBytes ?? 0 }
   if (!keys && !latest && had.maxKeys === 0) return had
   if (partitions > 1 || (known?.partitions.length ?? 1) > 1) return invalid
-  if (had.maxKeys === 0 && (known?.partitions[0]!.messages.length ?? 0) > 0) return precondition
+  if (had.maxKeys === 0 && (known?.partitions[0]?.messages.length ?? 0) > 0) return precondition
   const wanted = {
     maxKeys: Math.max(had.maxKeys, maxKeys ?? (had.maxKeys || 100_000)),
     maxBytes: latest ? Math.max(had.maxBytes, maxBytes ?? (had.maxBytes || 2 ** 26)) : 0,
