@@ -112,7 +112,7 @@ function* firstStreams(model: Model, random: Chooser): Iterable<TestFrame> {
       kind: 'control',
       ...sender,
       sequence: lastSequence + 1 + i,
-      command: { type: 'declareStream', stream, ...settings },
+      command: { type: 'declareStream', stream, ...settings, ...random.maybe(0.4, { amqp: {} }) },
     }
   }
   const attributes = [{}, {}, { delayMs: 5003 }, { delayMs: 5003 }]
@@ -123,9 +123,11 @@ function* firstStreams(model: Model, random: Chooser): Iterable<TestFrame> {
   yield { kind: 'control', ...sender, sequence: lastSequence + 7, command: { type: 'purgeQueue', queue: 'b.c' } }
 }
 
-/** The newest session declares a group of each stream, mostly with consumers. */
+/** The newest session mostly makes a stream seal, and declares a group of each stream, mostly with consumers. */
 function* firstGroups(model: Model, random: Chooser): Iterable<TestFrame> {
-  const { id, to, lastSequence } = model.sessions.at(-1)!
+  const session = model.sessions.at(-1)!
+  const sender = () => ({ session: session.id, epoch: session.to!.epoch, seen: 0, sequence: session.lastSequence + 1 })
+  if (random.chance(0.7)) yield { kind: 'publish', ...sender(), topics: ['v', 'x.y', 'v'], sizes: [2, 2, 5_000] }
   const commands = model.streams.flatMap(({ name: stream }): ControlCommand[] => {
     const queue = `${stream}.g`
     const settings = random.chance(0.7) ? drawSettings(random, 0) : {}
@@ -140,9 +142,7 @@ function* firstGroups(model: Model, random: Chooser): Iterable<TestFrame> {
         : []),
     ]
   })
-  for (const [i, command] of commands.entries()) {
-    yield { kind: 'control', session: id, epoch: to!.epoch, seen: 0, sequence: lastSequence + 1 + i, command }
-  }
+  for (const command of commands) yield { kind: 'control', ...sender(), command }
 }
 
 /** The newest session makes the queues with consumers keep results. */
