@@ -66,13 +66,16 @@ export class Feeder implements GroupFeeder {
   }
 
   async #run(): Promise<void> {
-    // A Set is iterated in the order of insertion, including what is added meanwhile.
-    for (const id of this.#due) {
-      this.#due.delete(id)
-      const plan = this.#options.machine.planFeed(id)
-      if (plan !== undefined && !this.#options.space.isShortFor(FEED_BYTES_MAX)) await this.#feed(plan)
+    try {
+      // A Set is iterated in the order of insertion, including what is added meanwhile.
+      for (const id of this.#due) {
+        this.#due.delete(id)
+        const plan = this.#options.machine.planFeed(id)
+        if (plan !== undefined && !this.#options.space.isShortFor(FEED_BYTES_MAX)) await this.#feed(plan)
+      }
+    } finally {
+      this.#isRunning = false
     }
-    this.#isRunning = false
   }
 
   async #feed(plan: FeedPlan): Promise<void> {
