@@ -26,7 +26,7 @@ import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem,
 import { type CommandResult, create, deleteQueue, endConsumer, isTarget, use } from './queues.ts'
 import { excessOf } from './quotas.ts'
 import { expireResults, noteReport } from './results.ts'
-import { expiryOrder, nextThrottleEndMs } from './round-robin.ts'
+import { checkRate, expiryOrder, nextThrottleEndMs } from './round-robin.ts'
 import { fire } from './schedules.ts'
 import { applyNodeCommand, close, endGrace, endLease } from './sessions.ts'
 import { arrive, continueRedrive, enqueueLater, expire, join, sendDeadLetter, settle, timeOut } from './settlement.ts'
@@ -112,6 +112,7 @@ export class Model extends ModelState {
     this.changedStreams = new Set()
     this.fedGroups = new Set()
     passTime(this)
+    for (const queue of this.queues) checkRate(this, queue)
     for (let due = this.nextDue(); due !== undefined && due.atMs <= this.timeMs; due = this.nextDue()) {
       due.happen()
       this.endServed()

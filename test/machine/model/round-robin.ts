@@ -100,6 +100,22 @@ export function countTurn(model: ModelState, message: ModelMessage): void {
 /** Deliveries made without a rate limit do not count against a later limit. */
 export function forgetUnlimited(model: ModelState, queue: ModelQueue): void {
   queue.deliveryTimes = queue.deliveryTimes.filter(({ key }) => rateOf(model, queue, key) !== undefined)
+  forgetOld(model, queue)
+}
+
+/** Call it when time has passed. The machine looks at a queue's rate when throttling ends, or its window is empty. */
+export function checkRate(model: ModelState, queue: ModelQueue): void {
+  const rate = queue.deliveryTimes.length === 0 ? undefined : rateOf(model, queue)
+  if (rate === undefined) return
+  const times = queue.deliveryTimes.filter(({ key }) => key === undefined)
+  const decisive = times.at(-rate.count) ?? times.at(-1)
+  if (decisive !== undefined && decisive.atMs + rate.perMs <= model.timeMs) forgetOld(model, queue)
+}
+
+/** Deliveries that have left the window of the queue's rate do not count in a longer one that is set later. */
+function forgetOld(model: ModelState, queue: ModelQueue): void {
+  const sinceMs = model.timeMs - (rateOf(model, queue)?.perMs ?? 0)
+  queue.deliveryTimes = queue.deliveryTimes.filter(({ key, atMs }) => key !== undefined || atMs > sinceMs)
 }
 
 function rateOf(model: ModelState, queue: ModelQueue, key?: string): Rate | undefined {
