@@ -7,7 +7,6 @@
  */
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import type { FreeSpace } from '../disk/free-space.ts'
 import type { GroupFeeder } from '../group/ports.ts'
 import { encodeFeedFrame, envelopeDestination, type FeedPlan, type Machine, matchesAny } from '../machine/index.ts'
 import type { SegmentRead, SegmentReader } from './segment-reader.ts'
@@ -23,7 +22,7 @@ export interface FeederOptions {
   readonly group: number
   readonly machine: Pick<Machine, 'groupIds' | 'planFeed' | 'cursorOf'>
   readonly reader: Pick<SegmentReader, 'read'>
-  readonly space: Pick<FreeSpace, 'isShortFor'>
+  readonly space: { isShortFor(bytes: number): boolean }
   readonly propose: (frame: Uint8Array) => void
   readonly onFatal: (error: unknown) => void
 }
@@ -66,13 +65,16 @@ export class Feeder implements GroupFeeder {
   }
 
   async #run(): Promise<void> {
-    // A Set is iterated in the order of insertion, including what is added meanwhile.
-    for (const id of this.#due) {
-      this.#due.delete(id)
-      const plan = this.#options.machine.planFeed(id)
-      if (plan !== undefined && !this.#options.space.isShortFor(FEED_BYTES_MAX)) await this.#feed(plan)
+    try {
+      // A Set is iterated in the order of insertion, including what is added meanwhile.
+      for (const id of this.#due) {
+        this.#due.delete(id)
+        const plan = this.#options.machine.planFeed(id)
+        if (plan !== undefined && !this.#options.space.isShortFor(FEED_BYTES_MAX)) await this.#feed(plan)
+      }
+    } finally {
+      this.#isRunning = false
     }
-    this.#isRunning = false
   }
 
   async #feed(plan: FeedPlan): Promise<void> {

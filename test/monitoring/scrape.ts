@@ -24,7 +24,8 @@ export async function scrapeNode(): Promise<string> {
   const [message] = await jobs.receive()
   await message!.reject()
   await jobs.send('waits')
-  await client.stream('events').declare({ retention: 'forever' })
+  await client.stream('events').declare({ retention: 'forever', keys: true })
+  await client.stream('events').group('all').declare()
   const leader = mesh.url(await mesh.leader())
   return eventually(async () => {
     const scrape = await (await get(leader, '/metrics')).text()

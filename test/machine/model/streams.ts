@@ -3,10 +3,10 @@
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
-import { type RetentionLimits, storeDestination } from '../../../wire/model/stream.ts'
+import type { RetentionLimits } from '../../../wire/model/stream.ts'
 import { removeBindings } from './exchanges.ts'
 import { positiveMurmur2 } from './murmur2.ts'
-import { destinedExchange, destinedQueue, patternProblem, queueNameProblem } from './names.ts'
+import { destinedExchange, destinedQueue, exchangeDestination, patternProblem, queueNameProblem } from './names.ts'
 import { deleteQueue, isTarget } from './queues.ts'
 import { excessOf } from './quotas.ts'
 import { has } from './rights.ts'
@@ -164,7 +164,7 @@ export function rejectionOfAppend(
   const stream = model.streamNamed(name)
   if (stream === undefined) return rejected('NotFound')
   const isTopic = (destinedQueue(destination) ?? destinedExchange(destination)) === undefined
-  if (!isTopic && destination !== storeDestination(name)) return rejected('Validation')
+  if (!isTopic && destination !== exchangeDestination({ exchange: '', keys: [name] })) return rejected('Validation')
   const needsStore = !isTopic || [DELETE, UPDATE].includes((keyWrite ?? 0) % 4)
   if ((needsStore && !isStore(stream)) || (keyWrite !== undefined && stream.maxKeys === 0))
     return rejected('Precondition')
