@@ -185,6 +185,7 @@ describe('a transaction', () => {
       message: expect.stringContaining('message 3'),
     })
     expect([await store.keys(), (await log.stats()).messages]).toEqual([['done'], 2])
-    expect(await jobs.stats({ consistent: true })).toMatchObject({ unacked: 1, settled: 1 })
+    expect(await jobs.stats({ consistent: true })).toMatchObject({ ready: 0, settled: 1 })
+    await second!.ack()
   })
 })

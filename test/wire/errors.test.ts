@@ -28,6 +28,7 @@ describe('the registry of errors', () => {
       'SessionLost false unknown',
       'LeaseLost false unknown',
       'OffsetGone false not-applied',
+      'Conflict false not-applied',
       'Cancelled false not-applied',
       'Aborted false unknown',
       'Closed false not-applied',

@@ -113,6 +113,7 @@ describe('kinds of frames', () => {
       node: 16,
       refusedPublish: 17,
       fire: 18,
+      feed: 19,
       hello: 32,
       request: 33,
       reply: 34,
