@@ -59,8 +59,8 @@ it('seeks only to a place that is named, and not in a dry run', async () => {
     seek('--offset', '9'),
     seek('--from', 'first', '--dry-run'),
   ])
-  expect([nowhere.code > 0, nowhere.stderr]).toEqual([true, expect.stringContaining('a seek needs --from')])
-  expect([beyond.code > 0, beyond.stderr]).toEqual([true, expect.stringContaining('offset')])
+  expect([nowhere.code !== 0, nowhere.stderr]).toEqual([true, expect.stringContaining('a seek needs --from')])
+  expect([beyond.code !== 0, beyond.stderr]).toEqual([true, expect.stringContaining('offset')])
   expect(dry.stdout).toBe('the lag would change from 0 to 4 messages\n')
   expect(JSON.parse((await seek('--offset', '3', '--json')).stdout)).toEqual({ before: 0, after: 1 })
   expect(await group.receive({ max: 5 })).toMatchObject([{ body: 3 }])

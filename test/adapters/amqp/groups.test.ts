@@ -1,5 +1,5 @@
 /** AMQP clients consume the groups of streams as queues. */
-import type { ConsumeMessage } from 'amqplib'
+import type { ConsumeMessage, GetMessage } from 'amqplib'
 import { expect, it } from 'vitest'
 import { eventually } from '../../support/eventually.ts'
 import { newName, openChannel, sdk } from './rabbit.ts'
@@ -23,7 +23,7 @@ it.each([
     fields: { exchange: 'amq.direct', routingKey: stream.name, redelivered: false },
     properties,
   })
-  channel.nack(got as ConsumeMessage)
+  channel.nack(got as GetMessage)
   const seen: ConsumeMessage[] = []
   await channel.consume(queue, (message) => seen.push(message!))
   await eventually(() => seen.length >= 2)
