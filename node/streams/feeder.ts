@@ -7,7 +7,6 @@
  */
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import type { FreeSpace } from '../disk/free-space.ts'
 import type { GroupFeeder } from '../group/ports.ts'
 import { encodeFeedFrame, envelopeDestination, type FeedPlan, type Machine, matchesAny } from '../machine/index.ts'
 import type { SegmentRead, SegmentReader } from './segment-reader.ts'
@@ -23,7 +22,7 @@ export interface FeederOptions {
   readonly group: number
   readonly machine: Pick<Machine, 'groupIds' | 'planFeed' | 'cursorOf'>
   readonly reader: Pick<SegmentReader, 'read'>
-  readonly space: Pick<FreeSpace, 'isShortFor'>
+  readonly space: { isShortFor(bytes: number): boolean }
   readonly propose: (frame: Uint8Array) => void
   readonly onFatal: (error: unknown) => void
 }
