@@ -355,6 +355,34 @@ export const plantedBugs: readonly PlantedBug[] = [
     anomalies: ['corrupt'],
     quick: true,
   },
+  {
+    name: 'feed that only moves the cursor',
+    rule: 'a group gets every message that its cursor passes, also from a segment',
+    edits: [
+      {
+        file: 'node/machine/apply/feed.js',
+        find: 'if (published === undefined)',
+        replace: 'if (published === undefined || from % 7 === 3)',
+      },
+    ],
+    finder: { workload: 'stream', nemesis: 'none', seconds: 6, seed: 1 },
+    anomalies: ['missed'],
+    quick: true,
+  },
+  {
+    name: 'old revision accepted',
+    rule: 'a compare-and-set applies only if the key has the expected revision',
+    edits: [
+      {
+        file: 'node/machine/delivery/key-writes.js',
+        find: 'expected !== (last?.offset ?? null))',
+        replace: '(expected === null) !== (last === undefined))',
+      },
+    ],
+    finder: { workload: 'store', nemesis: 'none', seconds: 6, seed: 1 },
+    anomalies: ['nonlinearizable'],
+    quick: true,
+  },
 ]
 
 export const simulatedBugs: readonly SimulatedBug[] = [

@@ -11,6 +11,8 @@ import { linearizable } from './linearizable.ts'
 import { queue } from './queue.ts'
 import { requestReply } from './request-reply.ts'
 import { schedules } from './schedules.ts'
+import { store } from './store.ts'
+import { stream } from './stream.ts'
 
 export const workloads: readonly Workload[] = [
   queue,
@@ -23,5 +25,7 @@ export const workloads: readonly Workload[] = [
   exactlyOnce,
   requestReply,
   linearizable,
+  stream,
+  store,
   amqp,
 ]
