@@ -13,6 +13,7 @@ const MAGIC_AT = 4
 const SEGMENT_MAGIC = Buffer.from('meshmqWL')
 const BATCH_MAGIC = Buffer.from('mqba')
 const RECORD_BYTES_AT = 24
+const PAGE_BYTES = 4096
 
 /** The position of a batch in its file. */
 interface Extent {
@@ -74,6 +75,23 @@ export function flipStoreBits(dataDir: string, flips: number, random: Random): D
   const extents = tables.map((name) => {
     const file = path.join(folder, name)
     return { file, from: 0, to: statSync(file).size }
+  })
+  return flip(extents, flips, random)
+}
+
+/** Flips single bits in the segments of streams, in the pages whose numbers in their files are `allowed`. */
+export function flipStreamBits(
+  dataDir: string,
+  flips: number,
+  random: Random,
+  allowed: (page: number) => boolean,
+): Damage | undefined {
+  const folder = path.join(dataDir, 'streams')
+  const names = existsSync(folder) ? readdirSync(folder).filter((name) => name.endsWith('.seg')) : []
+  const extents = names.sort().flatMap((name) => {
+    const file = path.join(folder, name)
+    const pages = range(0, Math.floor(statSync(file).size / PAGE_BYTES)).filter(allowed)
+    return pages.map((page) => ({ file, from: page * PAGE_BYTES, to: (page + 1) * PAGE_BYTES }))
   })
   return flip(extents, flips, random)
 }

@@ -1,12 +1,15 @@
 /**
- * Flips bits in the log segments of one node, or in the tables of its store, which hold the checkpoints. The node may
- * be running or down.
+ * Flips bits in the log and the stream segments of one node, or in the tables of its store, which hold the checkpoints.
+ * The node may be running or down.
+ *
+ * A node may report that it has recovered long before it reads a damaged page of a stream. So each page may be damaged
+ * on one node only: a page that all nodes lack is a legitimate loss.
  */
 import { existsSync } from 'node:fs'
 import { rename } from 'node:fs/promises'
 import path from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { flipLogBits, flipStoreBits } from '../../files/damage.ts'
+import { flipLogBits, flipStoreBits, flipStreamBits } from '../../files/damage.ts'
 import type { FaultTarget, Nemesis, OwnEndings } from '../../nemesis.ts'
 import { damageFault } from './damage.ts'
 import { smallFiles } from './full-disk.ts'
@@ -22,7 +25,7 @@ const corruptStore: OwnEndings = { codes: ['StorageFailed', 'StoreDamaged'], sig
 
 export const bitFlip: Nemesis = {
   name: 'bit-flip',
-  about: "flip bits in the log or the store of a node, running or not; only a minority's",
+  about: "flip bits in the log, the streams or the store of a node, running or not; only a minority's",
   // Small files, so that even a short run has old segments and checkpoints.
   launch: { nodeOptions: smallFiles },
   draw(random, nodes) {
@@ -44,7 +47,13 @@ export const bitFlip: Nemesis = {
       })
     }
     const whileRunning = random.chance(0.5)
-    const inflict = (dataDir: string) => flipLogBits(dataDir, flips, rng)
+    const isOwnPage = (page: number) => nodes[page % nodes.length] === node
+    const inflict = (dataDir: string) => {
+      const [log, streams] = [flipLogBits(dataDir, flips, rng), flipStreamBits(dataDir, flips, rng, isOwnPage)]
+      return log && streams
+        ? { what: `${log.what}; ${streams.what}`, bytes: log.bytes + streams.bytes }
+        : (log ?? streams)
+    }
     const name = `${flips} bits in the log of${whileRunning ? ' the running' : ''}`
     return damageFault({ name, node, holdMs, counter, inflict, whileRunning })
   },

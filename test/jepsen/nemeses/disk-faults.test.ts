@@ -1,5 +1,5 @@
 /** Faults of disks and clocks: their steps in order, the nodes that they spare, and the state that they leave. */
-import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { clock } from '../../../jepsen-lite/nemeses/clock.ts'
@@ -194,6 +194,20 @@ describe('damage of synced data', () => {
     await fault.end(target)
     expect(target.calls).toEqual(['damage n2', 'kill n2', 'start n2', 'healed n2'])
     expect(target.expected).toEqual(new Map())
+  })
+
+  it('flips bits in the pages of streams too, and never in the same page on two nodes', async () => {
+    const damagedPages = async (node: string) => {
+      const target = new RecordedTarget(3)
+      target.dataDirectory = dataDirectory()
+      const file = path.join(target.dataDirectory, 'streams', '1-0-0-0.seg')
+      mkdirSync(path.dirname(file))
+      writeFileSync(file, Buffer.alloc(3 * 4096))
+      await drawn(bitFlip, new RegExp(`^8 bits in the log of ${node}`)).begin(target)
+      const bytes = readFileSync(file)
+      return [0, 1, 2].filter((page) => bytes.subarray(page * 4096, (page + 1) * 4096).some((byte) => byte !== 0))
+    }
+    expect(await Promise.all(nodes.map(damagedPages))).toEqual([[0], [1], [2]])
   })
 
   it.each([tornTail, bitFlip, wipe])('spares a node while another one is damaged', async (nemesis) => {
