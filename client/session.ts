@@ -187,7 +187,10 @@ export class Session implements ConnectionCallbacks {
    * are flushed together with `closeSession`, and add no round trip.
    */
   cancelConsumers(): void {
-    for (const [consumer, { touched }] of this.#consumers) {
+    for (const [consumer, each] of this.#consumers) {
+      // A pending receive must not return a message that `touched` does not list.
+      each.stop()
+      const { touched } = each
       this.publisher.command({ type: 'cancel', consumer, touched }, this.#settings.publishTimeoutMs).catch(() => {})
     }
   }

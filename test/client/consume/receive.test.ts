@@ -76,6 +76,20 @@ describe('a receive', () => {
     expect(receive.value!.map(({ attempt }) => attempt)).toEqual([1, 4, 4])
   })
 
+  it('returns no message after `close` has told the cluster that it has handed over none', async () => {
+    const scene = await receiving({ waitMs: 1000 })
+    const { node, clock, client, consumer, receive } = scene
+    node.auto.control = false
+    const closing = client.close()
+    await clock.settle()
+    expect(node.controls.at(-2)!.command).toEqual({ type: 'cancel', consumer, touched: [] })
+    node.socket.deliver(consumer, 1, ['a'])
+    got(scene, consumer, 1)
+    await clock.advance(2000)
+    await closing
+    expect(receive).toMatchObject({ value: undefined, error: { code: 'Closed' } })
+  })
+
   it('gives messages that are settled like all others, and extended until then', async () => {
     const scene = await receiving({ max: 3, visibilityTimeoutMs: 9000 })
     const { node, clock, consumer, receive } = scene
