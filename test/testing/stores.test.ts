@@ -154,10 +154,10 @@ describe('a watcher', () => {
     for (const key of keys) await store.set(key, 'x'.repeat(400_000))
     const read = new Map()
     for await (const { key, body } of client.stream('marks').read({ follow: false })) {
-      if (key === 'a') await store.set('d', 'new')
+      if (key === 'a') for (const each of ['c', 'd']) await store.set(each, 'y'.repeat(400_000))
       read.set(key, body)
     }
-    expect([[...read.keys()], read.get('d')]).toEqual([keys, 'new'])
+    expect([[...read.keys()], read.get('d')?.[0]]).toEqual([keys, 'y'])
   })
 })
 

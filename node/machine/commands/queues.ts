@@ -184,7 +184,8 @@ export const removeQueue = onQueue(({ state }, queue, _session, { ifUnused, ifEm
 function useRejection(state: State, queue: Queue, ifUnused: Value, ifEmpty: Value): Rejection | undefined {
   state.walked += queue.consumers.size
   const { ready, consumers } = countsOf(queue)
-  const waiting = ready + (state.rules.countsDelayedAsContent ? queue.backlog.delayed : 0)
+  const unread = queue.group === undefined ? 0 : unreadFrom(queue.group.stream, queue.group.cursor.offsets)
+  const waiting = ready + unread + (state.rules.countsDelayedAsContent ? queue.backlog.delayed : 0)
   const use =
     ifUnused === true && consumers > 0 ? 'consumers' : ifEmpty === true && waiting > 0 ? 'messages' : undefined
   return use && { code: 'Precondition', message: `the queue '${queue.name}' has ${use}` }

@@ -2,7 +2,7 @@
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { applyExchangeCommand, isExchangeCommand } from './exchanges.ts'
-import { declareGroup, purgeGroup, seekGroup } from './groups.ts'
+import { declareGroup, purgeGroup, seekGroup, unreadFrom } from './groups.ts'
 import { patternProblem, queueNameProblem } from './names.ts'
 import {
   type CommandResult,
@@ -153,7 +153,8 @@ function applyOnQueue(
     case 'deleteQueue': {
       const { ready, consumers } = countsOf(model, queue)
       const delayed = model.machineVersion >= 5 ? model.waitingIn(queue, 'delayed').length : 0
-      const isInUse = (command.ifUnused && consumers > 0) || (command.ifEmpty && ready + delayed > 0)
+      const unread = queue.group === undefined ? 0 : unreadFrom(queue.group.stream, queue.group.offsets)
+      const isInUse = (command.ifUnused && consumers > 0) || (command.ifEmpty && ready + delayed + unread > 0)
       if (isTarget(model, queue) || (isInUse && model.machineVersion >= 4))
         return { code: 'Precondition', message: ANY_TEXT }
       deleteQueue(model, queue)

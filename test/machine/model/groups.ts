@@ -108,7 +108,7 @@ export function nextOffsetsOf({ stream, offsets }: Pick<ModelGroup, 'stream' | '
   return stream.partitions.map(({ first }, number) => Math.max(first, offsets[number] ?? 0))
 }
 
-function unreadFrom(stream: ModelStream, offsets: number[]): number {
+export function unreadFrom(stream: ModelStream, offsets: number[]): number {
   return sumOf(stream.partitions.map(({ messages }) => messages.length)) - sumOf(nextOffsetsOf({ stream, offsets }))
 }
 

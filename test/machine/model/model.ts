@@ -206,7 +206,8 @@ export class Model extends ModelState {
     // The model learns only after an entry which messages the retention has removed.
     const command = frame.kind === 'control' ? frame.command : undefined
     if (command?.type === 'declareGroup' || command?.type === 'seekGroup') return this.streams.length > 0
-    if (command?.type === 'purgeQueue') return this.queueNamed(command.queue)?.group !== undefined
+    if (command?.type === 'purgeQueue' || command?.type === 'deleteQueue')
+      return this.queueNamed(command.queue)?.group !== undefined
     const topics =
       frame.kind === 'publish' ? frame.topics : frame.kind === 'fire' ? [frame.message?.destination ?? 'none'] : []
     if (this.machineVersion < 4) return false

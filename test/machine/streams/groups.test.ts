@@ -55,6 +55,12 @@ function sealedScene() {
   return made
 }
 
+it('A group with unread messages is not deleted as empty', () => {
+  const { client, publish } = groupScene()
+  publish(small(1))
+  expect(codeOf(client.control({ type: 'deleteQueue', queue: 's.g', ifEmpty: true }))).toBe('Precondition')
+})
+
 describe('a feed', () => {
   it('that two leaders propose takes effect once', () => {
     const { world, client, nextFeed, stats } = sealedScene()
