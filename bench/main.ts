@@ -3,6 +3,7 @@
  * a new cluster, and every role runs in its own process. Results are printed as Markdown on standard output, progress
  * on standard error.
  */
+import { longStreamWorkload } from './workloads/streams.ts'
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -47,6 +48,8 @@ function rowsOf(workload: WorkloadName, options: BenchOptions): RowRun[] {
               loadWorkload(bench, size, like),
         ),
       )
+    case 'long-stream':
+      return options.sizes.map((size) => (bench) => longStreamWorkload(bench, size))
     case 'retries':
       return options.sizes.map((size) => (bench) => retriesWorkload(bench, size))
     case 'mixed-sizes':

@@ -18,13 +18,16 @@ const aliases = {
   retries: 'W12',
   'mixed-sizes': 'W13',
   memory: 'W14',
+  append: 'W15',
+  replay: 'W16',
+  'long-stream': 'W17',
 } as const
 
 export type WorkloadName = keyof typeof aliases
 const workloadNames = Object.keys(aliases) as readonly WorkloadName[]
 
 /** These take so long that they run only if they are named. */
-const longWorkloads: readonly WorkloadName[] = ['soak', 'under-load', 'retries', 'mixed-sizes', 'memory']
+const longWorkloads: readonly WorkloadName[] = ['soak', 'under-load', 'retries', 'mixed-sizes', 'memory', 'append', 'replay', 'long-stream']
 
 /** The workloads that `under-load` runs at a fixed rate, and `memory` at full rate. */
 const loadPaths = ['publish', 'publish-consume'] as const satisfies readonly WorkloadName[]
@@ -37,6 +40,8 @@ export const sharedNames = [
   'fan-out',
   'request-reply',
   'publish-latency',
+  'append',
+  'replay',
 ] as const satisfies readonly WorkloadName[]
 export type SharedName = (typeof sharedNames)[number]
 
@@ -60,6 +65,7 @@ const floorNames: readonly WorkloadName[] = ['publish', 'publish-latency']
 /** True if the contender takes part in the workload. */
 export function canRun(contender: ContenderName, workload: WorkloadName): boolean {
   if (contender === 'floor') return floorNames.includes(workload)
+  if (contender === 'rabbitmq' && (workload === 'append' || workload === 'replay')) return false
   return sharedNames.some((name) => name === workload)
 }
 
@@ -111,7 +117,7 @@ export interface BenchOptions {
   readonly profile: readonly string[]
   /** `failover`: how many seconds to publish after the kill. */
   readonly afterSeconds: number
-  /** The size of the backlog in `backlog`, `catch-up` and `under-load`. Undefined: it depends on the size. */
+  /** The size of the backlog in `backlog`, `catch-up`, `under-load` and the workloads that read streams. Undefined: it depends on the size. */
   readonly backlog: number | undefined
   /** The duration of `soak`, `retries`, and each row of `under-load`. Undefined: the workload's default. */
   readonly minutes: number | undefined

@@ -14,6 +14,8 @@ export interface Broker {
   readonly directory: string
   /** Creates durable queues that get every message of the topic. Each is replicated on all nodes. */
   declare(topic: string, queues: readonly string[], settings: QueueOptions): Promise<void>
+  /** Creates a stream, which `messagesIn` and `delete` take like a queue. Absent if `declare` makes one anyway. */
+  declareStream?(name: string): Promise<void>
   /** The URL of the node for publishers and consumers of the topic. */
   clientUrl(topic: string): Promise<string>
   messagesIn(queue: string): Promise<number>

@@ -13,6 +13,7 @@ export class MeshmqBroker implements Broker {
   readonly cluster: BenchCluster
   /** A client for declaring and inspecting queues. */
   readonly client: Client
+  readonly #streams = new Set<string>()
 
   static async start(options: ClusterOptions, nodes?: number): Promise<MeshmqBroker> {
     const cluster = await BenchCluster.start(options, nodes)
@@ -51,18 +52,24 @@ export class MeshmqBroker implements Broker {
     }
   }
 
+  async declareStream(name: string): Promise<void> {
+    await this.client.stream(name).declare({ retention: 'forever' })
+    this.#streams.add(name)
+  }
+
   clientUrl(): Promise<string> {
     return this.cluster.clientUrl()
   }
 
   /** The ready and in-flight messages, by a consistent read. */
   async messagesIn(queue: string): Promise<number> {
+    if (this.#streams.has(queue)) return (await this.client.stream(queue).stats({ consistent: true })).messages
     const { ready, unsettled } = await this.client.queue(queue).stats({ consistent: true })
     return ready + unsettled
   }
 
   async delete(queues: readonly string[]): Promise<void> {
-    for (const name of queues) await this.client.queue(name).delete()
+    for (const name of queues) await (this.#streams.delete(name) ? this.client.stream(name) : this.client.queue(name)).delete()
   }
 
   async stop(): Promise<void> {

@@ -1,9 +1,9 @@
 /** Uses meshmq through the built SDK. */
 
 import { pathToFileURL } from 'node:url'
-import type { Client, connect } from '../../client/index.ts'
+import type { Client, connect, Stream } from '../../client/index.ts'
 import { BUILD_VARIABLE, readBuild } from '../build.ts'
-import type { BrokerClient, Source } from './client.ts'
+import type { BrokerClient, OnReplayed, Source, StreamSource } from './client.ts'
 
 /**
  * Loads the built SDK. The sources under tsx would be slower, since tsx adds code to every closure to keep its name.
@@ -22,6 +22,7 @@ class MeshmqClient implements BrokerClient {
   readonly publish: BrokerClient['publish']
   readonly request: BrokerClient['request']
   readonly #client: Client
+  #stream: Stream | undefined
 
   constructor(client: Client) {
     this.#client = client
@@ -31,6 +32,19 @@ class MeshmqClient implements BrokerClient {
 
   async consume({ topic, queue, prefetch }: Source, onMessage: (body: Uint8Array) => void): Promise<void> {
     await this.#client.subscribe(topic, (message) => onMessage(message.body as Uint8Array), { queue, prefetch })
+  }
+
+  append(stream: string, topic: string, body: Buffer): Promise<unknown> {
+    if (this.#stream?.name !== stream) this.#stream = this.#client.stream(stream)
+    return this.#stream.append(topic, body)
+  }
+
+  async replay({ stream }: StreamSource, onMessage: OnReplayed): Promise<void> {
+    for await (const { body } of this.#client.stream<Uint8Array>(stream).read({ follow: false })) {
+      const next = onMessage(body)
+      if (next === false) return
+      if (next !== undefined) await next
+    }
   }
 
   settle(): Promise<unknown> {

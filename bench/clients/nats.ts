@@ -1,7 +1,7 @@
 /** Uses NATS: JetStream for messages that are stored, and plain messages for requests. */
 import { AckPolicy, jetstream, jetstreamManager } from '@nats-io/jetstream'
 import { connect, createInbox, type Msg, type NatsConnection } from '@nats-io/transport-node'
-import type { BrokerClient, Source } from './client.ts'
+import type { BrokerClient, OnReplayed, Source, StreamSource } from './client.ts'
 
 /** Streams and consumers of JetStream may not have a dot in their name. */
 export function natsName(name: string): string {
@@ -48,6 +48,16 @@ class NatsClient implements BrokerClient {
         message.ack()
       },
     })
+  }
+
+  /** Uses an ordered consumer, whose state is in the memory of one server. */
+  async replay({ topic, prefetch }: StreamSource, onMessage: OnReplayed): Promise<void> {
+    const consumer = await jetstream(this.#connection).consumers.get(natsName(topic))
+    for await (const { data } of await consumer.consume({ max_messages: prefetch })) {
+      const next = onMessage(data)
+      if (next === false) return
+      if (next !== undefined) await next
+    }
   }
 
   settle(): Promise<void> {

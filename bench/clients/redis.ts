@@ -1,6 +1,6 @@
 /** Uses Redis: a stream with consumer groups for messages that are stored, and channels for requests. */
 import { Redis } from 'ioredis'
-import type { BrokerClient, Source } from './client.ts'
+import type { BrokerClient, OnReplayed, Source, StreamSource } from './client.ts'
 import { Batches, CONNECTIONS, received, waitsForReplicas } from './redis-batches.ts'
 
 /** If fewer publishes are in flight, one connection sends them. */
@@ -48,6 +48,20 @@ class RedisClient implements BrokerClient {
   async consume(source: Source, onMessage: (body: Uint8Array) => void): Promise<void> {
     await this.#writer.xgroup('CREATE', source.topic, source.queue, '0', 'MKSTREAM')
     void this.#read(source, onMessage)
+  }
+
+  /** Asks for the next page while it passes on the current one, as meshmq's SDK does. */
+  async replay({ topic, prefetch }: StreamSource, onMessage: OnReplayed): Promise<void> {
+    const pageFrom = (start: string) => this.#reader.xrangeBuffer(topic, start, '+', 'COUNT', prefetch)
+    for (let page = await pageFrom('-'); page.length > 0; ) {
+      const ahead = pageFrom(`(${page.at(-1)![0]}`).catch(() => [])
+      for (const [, fields] of page) {
+      const next = onMessage(fields[1]!)
+      if (next === false) return
+      if (next !== undefined) await next
+      }
+      page = await ahead
+    }
   }
 
   async settle(): Promise<void> {

@@ -1,4 +1,5 @@
 /** The process of one role: `main.ts ROLE PARAMS-AS-JSON`. The benchmark controls it over the IPC channel. */
+import { replayer } from './replayer.ts'
 import { backlogReader } from './backlog-reader.ts'
 import { closedLoop } from './closed-loop.ts'
 import { consumer } from './consumer.ts'
@@ -27,6 +28,7 @@ const roles: { readonly [K in RoleName]: Role<K> } = {
   pacedPublisher,
   pacedConsumer,
   backlogReader,
+  replayer,
 }
 
 /** Messages of the IPC channel. */

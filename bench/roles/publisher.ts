@@ -8,6 +8,8 @@ export interface PublisherParams extends PublishPlan {
   readonly server: string
   readonly topic: string
   readonly size: number
+  /** The stream to which the messages are appended. Default: they are published. */
+  readonly stream?: string | undefined
   /** Default: plain messages. */
   readonly feature?: FeatureName
 }
@@ -17,14 +19,17 @@ export interface PublisherResult extends PublishFigures {
 }
 
 export async function publisher(params: PublisherParams, control: RoleControl): Promise<PublisherResult> {
-  const { server, topic, size, window, feature = 'plain' } = params
+  const { server, topic, size, window, stream, feature = 'plain' } = params
   const client = await openClient(server, window)
   const body = bodyMaker(size)
   const { publish: optionsOf } = featureOf(feature)
   control.ready()
   await control.go
   const cpu = process.cpuUsage()
-  const run = new PublishRun(params, (id) => client.publish(topic, body(id), optionsOf?.(id)))
+  const isAppend = stream !== undefined && client.append !== undefined
+  const run = new PublishRun(params, (id) =>
+    isAppend ? client.append!(stream, topic, body(id)) : client.publish(topic, body(id), optionsOf?.(id)),
+  )
   await run.finished
   const cpuSeconds = cpuSince(cpu)
   await client.close()

@@ -1,4 +1,5 @@
 /** The roles by name, with their parameters and results. */
+import type { ReplayerParams, ReplayerResult } from './replayer.ts'
 import type { BacklogReaderParams, BacklogReaderResult } from './backlog-reader.ts'
 import type { ClosedLoopParams, ClosedLoopResult } from './closed-loop.ts'
 import type { ConsumerParams, ConsumerResult } from './consumer.ts'
@@ -24,6 +25,7 @@ export interface Roles {
   readonly failoverPublisher: { params: FailoverParams; result: FailoverResult }
   readonly pacedPublisher: { params: PacedPublisherParams; result: PacedPublisherResult }
   readonly pacedConsumer: { params: PacedConsumerParams; result: PacedConsumerResult }
+  readonly replayer: { params: ReplayerParams; result: ReplayerResult }
   readonly backlogReader: { params: BacklogReaderParams; result: BacklogReaderResult }
 }
 export type RoleName = keyof Roles

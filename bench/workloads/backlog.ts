@@ -82,7 +82,7 @@ export async function publishBacklog(bench: Bench, topic: string, size: number) 
 }
 
 /** Kills all nodes at once with `kill -9` and starts them again. Returns the milliseconds until all are ready. */
-async function restart({ cluster }: Bench): Promise<number> {
+export async function restart({ cluster }: Bench): Promise<number> {
   await Promise.all(cluster.urls.map((_, i) => cluster.kill(i)))
   const startedMs = wallMs()
   for (let i = 0; i < cluster.urls.length; i++) cluster.startNode(i)

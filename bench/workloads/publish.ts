@@ -1,4 +1,4 @@
-/** `publish` and `publish-latency`: one publisher and one durable queue, with many publishes in flight or one. */
+/** `publish`, `publish-latency` and `append`: one publisher, and one durable queue or one stream. */
 import { messagesMaxFor } from './byte-limits.ts'
 import { BrokerSlices } from './slices.ts'
 import type { BrokerBench, Figures, Workload } from './workload.ts'
@@ -16,12 +16,18 @@ export function publishWorkload(name: 'publish' | 'publish-latency', size: numbe
   }
 }
 
-async function publishOnce(bench: BrokerBench, size: number, window: number): Promise<Figures> {
+export function appendWorkload(size: number, window: number): Workload {
+  return { name: `append ${size} B, ${window} in flight`, compared: 'msgs/s', run: (bench) => publishOnce(bench, size, window, true) }
+}
+
+async function publishOnce(bench: BrokerBench, size: number, window: number, isAppend = false): Promise<Figures> {
   const { warmUpSeconds, seconds } = bench.options
-  const { topic, queues } = await bench.declareQueues(1)
+  const declared = await (isAppend ? bench.declareStream() : bench.declareQueues(1))
+  const { topic } = declared
+  const [stream, queues] = 'stream' in declared ? [declared.stream, [declared.stream]] : [undefined, declared.queues]
   const server = await bench.broker.clientUrl(topic)
   const until = { warmUpSeconds, seconds, messagesMax: messagesMaxFor(bench.options, size) }
-  const publisher = await bench.role('publisher', { server, topic, size, window, until })
+  const publisher = await bench.role('publisher', { server, topic, stream, size, window, until })
   const measured = await bench.measure(() => {
     publisher.go()
     return publisher.result((warmUpSeconds + seconds + 60) * 1000)

@@ -1,8 +1,9 @@
 /** The workloads that every broker can run, with one entry for each row of the results. */
+import { replayWorkload } from './streams.ts'
 import { type BenchOptions, type SharedName, sharedNames, type WorkloadName } from '../options.ts'
 import { windowFor } from './byte-limits.ts'
 import { consumeWorkload } from './consume.ts'
-import { publishWorkload } from './publish.ts'
+import { appendWorkload, publishWorkload } from './publish.ts'
 import { requestWorkload } from './request.ts'
 import type { Workload } from './workload.ts'
 
@@ -23,6 +24,10 @@ export function sharedWorkloads(name: SharedName, options: BenchOptions): Worklo
       return (['same node', 'two nodes'] as const).flatMap((distance) =>
         [1, 64].map((inFlight) => requestWorkload(inFlight, distance)),
       )
+    case 'append':
+      return sizes.map((size) => appendWorkload(size, windowFor(options, size)))
+    case 'replay':
+      return sizes.map(replayWorkload)
     case 'publish-latency':
       return sizes.map((size) => publishWorkload(name, size, 1))
   }

@@ -99,6 +99,14 @@ export class BrokerBench {
     return { topic, queues }
   }
 
+  /** Returns a new topic, and a new stream that keeps all messages. */
+  async declareStream(): Promise<{ topic: string; stream: string }> {
+    const topic = `bench.run${++this.#names}`
+    const stream = queueName(topic, 1)
+    await (this.broker.declareStream?.(stream) ?? this.broker.declare(topic, [stream], {}))
+    return { topic, stream }
+  }
+
   deleteQueues(queues: readonly string[]): Promise<void> {
     return this.broker.delete(queues)
   }

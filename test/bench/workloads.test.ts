@@ -31,6 +31,14 @@ async function bench(...args: string[]): Promise<{ stdout: string; rows: Row[] }
   return { stdout, rows: JSON.parse(readFileSync(json, 'utf8')).rows }
 }
 
+it('The workloads of streams append, replay, and measure a stream at two lengths', async () => {
+  const { rows } = await bench('append,replay,long-stream', '--size=128', '--backlog=2000', '--window=100')
+  expect(rows.map(({ name }) => name.split(' ')[0])).toEqual(['append', 'replay', 'long-stream', 'long-stream'])
+  const [append, replay, short, long] = rows.map(({ runs }) => runs[0]!)
+  for (const rate of [append!['msgs/s'], replay!['msgs/s'], long!['reader msgs/s']]) expect(rate).toBeGreaterThan(0)
+  expect(long!['stream GB']! / short!['stream GB']!).toBeCloseTo(10)
+})
+
 describe('mixed-sizes', () => {
   it('measures small publishes alone, and beside a client with large messages', async () => {
     const { rows } = await bench('mixed-sizes', '--size=128', '--rate=200', '--large=65536', '--window=2')
