@@ -3,7 +3,7 @@
  * a new cluster, and every role runs in its own process. Results are printed as Markdown on standard output, progress
  * on standard error.
  */
-import { longStreamWorkload } from './workloads/streams.ts'
+
 import { writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -23,6 +23,7 @@ import { retriesWorkload } from './workloads/retries.ts'
 import { isShared, sharedWorkloads } from './workloads/shared.ts'
 import { soakWorkload } from './workloads/soak.ts'
 import { readSoak } from './workloads/soak-report.ts'
+import { longStreamWorkload } from './workloads/streams.ts'
 import { Bench, type Row, runOn, type Workload } from './workloads/workload.ts'
 
 const defaultDirectory = fileURLToPath(new URL('../data/bench', import.meta.url))

@@ -27,7 +27,16 @@ export type WorkloadName = keyof typeof aliases
 const workloadNames = Object.keys(aliases) as readonly WorkloadName[]
 
 /** These take so long that they run only if they are named. */
-const longWorkloads: readonly WorkloadName[] = ['soak', 'under-load', 'retries', 'mixed-sizes', 'memory', 'append', 'replay', 'long-stream']
+const longWorkloads: readonly WorkloadName[] = [
+  'soak',
+  'under-load',
+  'retries',
+  'mixed-sizes',
+  'memory',
+  'append',
+  'replay',
+  'long-stream',
+]
 
 /** The workloads that `under-load` runs at a fixed rate, and `memory` at full rate. */
 const loadPaths = ['publish', 'publish-consume'] as const satisfies readonly WorkloadName[]

@@ -104,10 +104,12 @@ export const limits = {
   /** Bindings of one stream, and of all streams. */
   bindingsPerStreamMax: 1_024,
   streamBindingsMax: 8_192,
-  /** The sums of `maxKeys` and of `maxBytes` of all streams and stores, and the length of all their keys. */
+  /** The sums of `maxKeys` and of `maxBytes` of all streams and stores. */
   keysMax: 2_000_000,
   latestBytesMax: 4 * 1024 * 1024 * 1024,
-  keyCharactersMax: 64 * 1024 * 1024,
+  /** The keys of each may have so many characters for each of its `maxKeys`, and so many besides. */
+  charactersPerKey: 64,
+  keyCharactersExtra: 16_384,
   /** Groups of one stream, and of all streams. */
   groupsPerStreamMax: 1_000,
   groupsMax: 10_000,

@@ -69,7 +69,8 @@ export class MeshmqBroker implements Broker {
   }
 
   async delete(queues: readonly string[]): Promise<void> {
-    for (const name of queues) await (this.#streams.delete(name) ? this.client.stream(name) : this.client.queue(name)).delete()
+    for (const name of queues)
+      await (this.#streams.delete(name) ? this.client.stream(name) : this.client.queue(name)).delete()
   }
 
   async stop(): Promise<void> {

@@ -56,9 +56,9 @@ class RedisClient implements BrokerClient {
     for (let page = await pageFrom('-'); page.length > 0; ) {
       const ahead = pageFrom(`(${page.at(-1)![0]}`).catch(() => [])
       for (const [, fields] of page) {
-      const next = onMessage(fields[1]!)
-      if (next === false) return
-      if (next !== undefined) await next
+        const next = onMessage(fields[1]!)
+        if (next === false) return
+        if (next !== undefined) await next
       }
       page = await ahead
     }

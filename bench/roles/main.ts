@@ -1,5 +1,5 @@
 /** The process of one role: `main.ts ROLE PARAMS-AS-JSON`. The benchmark controls it over the IPC channel. */
-import { replayer } from './replayer.ts'
+
 import { backlogReader } from './backlog-reader.ts'
 import { closedLoop } from './closed-loop.ts'
 import { consumer } from './consumer.ts'
@@ -10,6 +10,7 @@ import { pacedConsumer } from './paced-consumer.ts'
 import { pacedPublisher } from './paced-publisher.ts'
 import type { PublishFigures } from './publish-run.ts'
 import { publisher } from './publisher.ts'
+import { replayer } from './replayer.ts'
 import { requester } from './requester.ts'
 import { responder } from './responder.ts'
 import type { RoleControl } from './role.ts'

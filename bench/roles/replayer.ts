@@ -44,7 +44,8 @@ export async function replayer(params: ReplayerParams, control: RoleControl): Pr
       seen[bodyId(body)] = 1
       read++
       if (--left === 0 || isStopped) return false
-      const aheadMs = schedule === undefined || read % PACE_MESSAGES !== 0 ? 0 : schedule.dueAt(read) - performance.now()
+      const aheadMs =
+        schedule === undefined || read % PACE_MESSAGES !== 0 ? 0 : schedule.dueAt(read) - performance.now()
       return aheadMs > 0 ? sleep(aheadMs) : undefined
     })
     isComplete &&= isStopped || !seen.includes(0)

@@ -1,5 +1,5 @@
 /** The roles by name, with their parameters and results. */
-import type { ReplayerParams, ReplayerResult } from './replayer.ts'
+
 import type { BacklogReaderParams, BacklogReaderResult } from './backlog-reader.ts'
 import type { ClosedLoopParams, ClosedLoopResult } from './closed-loop.ts'
 import type { ConsumerParams, ConsumerResult } from './consumer.ts'
@@ -8,6 +8,7 @@ import type { FailoverParams, FailoverResult } from './failover-publisher.ts'
 import type { PacedConsumerParams, PacedConsumerResult } from './paced-consumer.ts'
 import type { PacedPublisherParams, PacedPublisherResult } from './paced-publisher.ts'
 import type { PublisherParams, PublisherResult } from './publisher.ts'
+import type { ReplayerParams, ReplayerResult } from './replayer.ts'
 import type { RequesterParams } from './requester.ts'
 import type { ResponderParams, ResponderResult } from './responder.ts'
 import type { RoleControl } from './role.ts'

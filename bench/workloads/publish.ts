@@ -17,7 +17,11 @@ export function publishWorkload(name: 'publish' | 'publish-latency', size: numbe
 }
 
 export function appendWorkload(size: number, window: number): Workload {
-  return { name: `append ${size} B, ${window} in flight`, compared: 'msgs/s', run: (bench) => publishOnce(bench, size, window, true) }
+  return {
+    name: `append ${size} B, ${window} in flight`,
+    compared: 'msgs/s',
+    run: (bench) => publishOnce(bench, size, window, true),
+  }
 }
 
 async function publishOnce(bench: BrokerBench, size: number, window: number, isAppend = false): Promise<Figures> {

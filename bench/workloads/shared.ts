@@ -1,10 +1,11 @@
 /** The workloads that every broker can run, with one entry for each row of the results. */
-import { replayWorkload } from './streams.ts'
+
 import { type BenchOptions, type SharedName, sharedNames, type WorkloadName } from '../options.ts'
 import { windowFor } from './byte-limits.ts'
 import { consumeWorkload } from './consume.ts'
 import { appendWorkload, publishWorkload } from './publish.ts'
 import { requestWorkload } from './request.ts'
+import { replayWorkload } from './streams.ts'
 import type { Workload } from './workload.ts'
 
 export function isShared(name: WorkloadName): name is SharedName {

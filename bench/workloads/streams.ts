@@ -28,7 +28,12 @@ async function replayOnce(bench: BrokerBench, size: number): Promise<Figures> {
   const declared = await bench.declareStream()
   await fill(bench, declared, size, messages)
   const server = await bench.broker.clientUrl(declared.topic)
-  const reader = await bench.role('replayer', { server, ...declared, messages, prefetch: prefetchFor(bench.options, size) })
+  const reader = await bench.role('replayer', {
+    server,
+    ...declared,
+    messages,
+    prefetch: prefetchFor(bench.options, size),
+  })
   const { result, nodeCpuSeconds, nodeBytes } = await bench.measure(() => {
     reader.go()
     return reader.result(timeoutFor(messages, size))
@@ -48,7 +53,10 @@ export async function longStreamWorkload(bench: Bench, size: number): Promise<Ro
   const first = backlogFor(bench.options, size)
   const declared = await bench.declareStream()
   const rows: Row[] = []
-  for (const [messages, added] of [[first, first], [GROWTH * first, (GROWTH - 1) * first]] as const) {
+  for (const [messages, added] of [
+    [first, first],
+    [GROWTH * first, (GROWTH - 1) * first],
+  ] as const) {
     await fill(bench, declared, size, added)
     const { cluster } = bench
     const figures = {
@@ -60,7 +68,11 @@ export async function longStreamWorkload(bench: Bench, size: number): Promise<Ro
       ...(await queueBesideReader(bench, declared, size, first)),
     }
     await bench.checkStored(declared.stream, messages)
-    rows.push({ name: `long-stream ${size} B, ${messages} messages`, runs: [figures], problems: bench.problems.splice(0) })
+    rows.push({
+      name: `long-stream ${size} B, ${messages} messages`,
+      runs: [figures],
+      problems: bench.problems.splice(0),
+    })
   }
   return rows
 }

@@ -43,6 +43,7 @@ export class Reader<T> implements StreamReader<T> {
   #taken = 0
   /** The last message that was returned, or the end of the last page or gap. */
   #last: { readonly position: string } | undefined
+  #pageEnd: { readonly position: string } | undefined
   #isDone = false
 
   constructor(name: string, session: Session, settings: Settings, read: ReadSettings) {
@@ -64,7 +65,7 @@ export class Reader<T> implements StreamReader<T> {
     while (!this.#isDone) {
       if (this.#taken < this.#messages.length && !this.#stop.signal.aborted) {
         const value = this.#messages[this.#taken++] as StreamMessage<T>
-        this.#last = value
+        this.#last = this.#taken === this.#messages.length ? this.#pageEnd : value
         return { done: false, value }
       }
       this.#filling ??= this.#fill()
@@ -102,7 +103,8 @@ export class Reader<T> implements StreamReader<T> {
     this.#ahead = isAtEnd ? Promise.resolve(undefined) : handled(this.#source.page(opening, offsets))
     this.#messages = messagesOf(page, opening.source, opening.idPrefix)
     this.#taken = 0
-    if (this.#messages.length === 0) this.#last = { position: formatPosition({ source: opening.source, offsets }) }
+    this.#pageEnd = { position: formatPosition({ source: opening.source, offsets }) }
+    if (this.#messages.length === 0) this.#last = this.#pageEnd
   }
 
   async #pass([partition, offset, count]: OffsetRange): Promise<void> {

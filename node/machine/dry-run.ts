@@ -103,7 +103,7 @@ function* copyStreams(state: State, copy: State, anybody: Session): Generator<un
     const context = new ApplyContext(copy, ++copy.appliedIndex)
     context.frame = 0
     declareStream(context, anybody, { stream: name, retention: {}, partitions: partitions.length, bind: [...bindings] })
-    if (maxKeys > 0) keepKeys(copy, copy.streams.get(name)!, maxKeys, maxBytes)
+    if (maxKeys > 0) keepKeys(copy.streams.get(name)!, maxKeys, maxBytes)
     copy.users.queues.add(creator, 1)
     yield
   }

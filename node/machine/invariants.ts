@@ -568,7 +568,6 @@ export const invariants: readonly Invariant[] = [
         }
         for (const { runs } of waiting) totals.delayedRuns += runs.size
         bindings += stream.bindings.size
-        totals.keyCharacters += (stream.keys ?? stream.latest)?.characters ?? 0
       }
       if (JSON.stringify(totals) !== JSON.stringify(streamTotals)) yield `the totals ${JSON.stringify(streamTotals)}`
       if (bindings !== streamBindings.size) yield `${bindings} bindings`

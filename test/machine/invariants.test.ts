@@ -267,12 +267,12 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
   34: [
     ({ state }) => {
       const stream = addStream(state)
-      keepKeys(state, stream, 5, 0)
+      keepKeys(stream, 5, 0)
       stream.keys!.rows.push({ key: 'k', offset: 0, removal: Infinity })
     },
     ({ state }) => {
       const stream = addStream(state)
-      keepKeys(state, stream, 5, 50)
+      keepKeys(stream, 5, 50)
       stream.latest!.put({ offset: 0, key: 'k', index: 1, position: 0, bytes: 9, timeMs: 0, wallMs: 0, expiresMs: 5 })
     },
   ],

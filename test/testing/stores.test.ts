@@ -89,6 +89,24 @@ describe('a store', () => {
     await expect(client.store('huge').declare({ maxKeys: 2_000_000 })).rejects.toMatchObject({ code: 'LimitExceeded' })
   })
 
+  it('limits the length of its own keys, and frees that of deleted ones', async () => {
+    await store.declare({ maxKeys: 100 })
+    const keys = upTo(100).map((n) => `${n}`.padEnd(255, '.'))
+    const outcomes = await Promise.allSettled(keys.map((key) => store.set(key, 1)))
+    expect(outcomes.findIndex(({ status }) => status === 'rejected')).toBe(Math.floor((6_400 + 16_384) / 255))
+    await store.delete(keys[0]!)
+    await store.set(keys[99]!, 1)
+  })
+
+  it('counts delayed messages against its limits', async () => {
+    await client.stream('marks').declare({ retention: 'latest', bind: 'a', maxKeys: 3, maxBytes: 1000 })
+    const later = (key: string, body: unknown) => client.publish('a', body, { key, delayMs: 10 })
+    await later('a', 'x'.repeat(600))
+    await expect(later('b', 'x'.repeat(600))).rejects.toThrow('maxBytes')
+    for (const key of ['b', 'c']) await later(key, 1)
+    await expect(later('d', 1)).rejects.toThrow('maxKeys')
+  })
+
   it('is no queue, and a stream is no store', async () => {
     await store.declare()
     await client.stream('log').declare({ retention: 'forever', keys: true })
@@ -131,6 +149,27 @@ describe('a watcher', () => {
     await store.set('u.3', 2, { ttlMs: 1000 })
     await mesh.advance(2000)
     for (const watcher of [some, one]) expect(await take(watcher, 2)).toEqual([['u.3', 2], ['u.3']])
+  })
+
+  it('outlasts the deletions of other keys, and so does the position after a complete read', async () => {
+    await store.declare({ maxKeys: 3 })
+    await store.set('u.1', 1)
+    const watcher = store.watch({ prefix: 'u.' })
+    await watcher.next()
+    for (const n of upTo(9)) await Promise.all([store.set(`k${n}`, 1), store.delete(`k${n}`)])
+    const reader = client.stream('marks').read({ follow: false })
+    for await (const _ of reader);
+    const after = await reader.position()
+    await store.set('u.1', 2)
+    expect(await take(watcher, 1)).toEqual([['u.1', 2]])
+    expect((await client.stream('marks').read({ from: { after } }).next()).value).toMatchObject({ body: 2 })
+  })
+
+  it('leaves room for the other queries of its client, however many there are', async () => {
+    await store.declare()
+    await store.set('a', 1)
+    for (const _ of upTo(11)) await Promise.all(upTo(100).map(() => store.watch('a').next()))
+    expect(await store.get('a')).toMatchObject({ value: 1 })
   })
 
   it('fails rather than miss a deletion', async () => {

@@ -132,7 +132,9 @@ export class Queries implements QueryHandler {
       if ((error as MeshError).code === 'Forbidden') this.#audit.forbidden(session, query)
       return refuse(session, query, error as MeshError)
     }
-    const scheduler = query.waitMs === undefined ? session.queryScheduler : this.jobs.schedulerOf(session)
+    // Queries that are held must not use up the places of the others.
+    const isHeld = (query.waitMs ?? query.cursor) !== undefined
+    const scheduler = isHeld ? this.jobs.schedulerOf(session) : session.queryScheduler
     if (!scheduler.take()) {
       refuse(session, query, new MeshError('Overloaded', 'too many queries are waiting for answers'))
       return
@@ -143,14 +145,15 @@ export class Queries implements QueryHandler {
       ready(() => {
         throw failure
       })
-    const answerNow = () => {
+    const answerNow = (cursor = query.cursor) => {
       const reading =
-        this.#reading(query, session) ?? userQuery(query, this.#group.machine, this.#access, session.socket.address)
+        this.#reading(cursor === undefined ? query : { ...query, cursor }, session) ??
+        userQuery(query, this.#group.machine, this.#access, session.socket.address)
       if (reading !== undefined) this.#serialize(session, reading).then((value) => ready(() => value), fail)
       else ready(() => this.#valueOf(session, query))
     }
     const { name = '', cursor } = query
-    const whenEnded = query.waitMs === undefined ? answerNow : () => this.jobs.whenEnded(query, answerNow)
+    const whenEnded = query.waitMs === undefined ? () => answerNow() : () => this.jobs.whenEnded(query, answerNow)
     const answer = cursor === undefined ? whenEnded : () => this.streams.whenReadable(name, cursor, answerNow)
     if (query.consistent !== true) return answer()
     this.#group.barrier().then(answer, (failure) => fail(new MeshError('NoQuorum', String(failure))))

@@ -53,8 +53,11 @@ export class StreamReads {
     return { ...info, offsetsAtTime }
   }
 
-  /** Calls `done` as soon as a read would have a result or an error, and after the cursor's `waitMs` at the latest. */
-  whenReadable(name: string, cursor: StreamCursor, done: () => void): void {
+  /**
+   * Calls `done` as soon as a read would have a result or an error, and after the cursor's `waitMs` at the latest. It
+   * passes a cursor that is behind the messages which are not for this reader.
+   */
+  whenReadable(name: string, cursor: StreamCursor, done: (unseen: StreamCursor) => void): void {
     let unseen = cursor
     const isReadable = () => {
       const plan = this.#machine.planRead(name, unseen, 1, 1)
@@ -64,14 +67,14 @@ export class StreamReads {
       if (plan.runs.length > 0 || plan.searched?.isAtEnd === false) return true
       return cursor.ends?.every((end, partition) => plan.offsets[partition]! >= end) === true
     }
-    if (isReadable()) return done()
+    if (isReadable()) return done(unseen)
     const waiting = this.#waiting.get(name) ?? new Set()
     const end = (isOver: boolean) => {
       if (!isOver && !isReadable()) return
       cancel()
       waiting.delete(end)
       if (waiting.size === 0) this.#waiting.delete(name)
-      done()
+      done(unseen)
     }
     const cancel = this.#options.clock.setTimer(Math.min(cursor.waitMs, WAIT_MS_MAX), () => end(true))
     this.#waiting.set(name, waiting.add(end))

@@ -221,7 +221,7 @@ function publishRun(
     const problem =
       invalid ??
       dedupRejection ??
-      (hasKeys ? new KeyWrites(state).take(routed, frame, i, attributes, isLater(state, attributes)) : undefined)
+      (hasKeys ? new KeyWrites().take(routed, frame, i, attributes, isLater(state, attributes)) : undefined)
     const full = mayBeFull && problem === undefined ? findFull(context, queues, frame.countedSize(i)) : undefined
     const rejection = problem ?? full?.rejection
     const taken = rejection === undefined ? Math.min(end - i, capacityOn(state, routed, attributes)) : 0

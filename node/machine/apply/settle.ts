@@ -23,7 +23,7 @@ import { markDirty } from '../delivery/dispatch.ts'
 import { removeDelivered, requeueDelivered } from '../delivery/end-delivery.ts'
 import { noteReport } from '../delivery/results.ts'
 import { suspend, unsuspend } from '../delivery/suspension.ts'
-import { messagePosition } from '../entry/entry.ts'
+import { messagePosition, REPORTS_AT } from '../entry/entry.ts'
 import { updateCredit } from '../lifecycle/consumers.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
@@ -52,7 +52,9 @@ export function applySettle(
   let rowsLeft = session.open + SETTLE_ROWS_EXTRA_MAX
   let heldSinceMs = 0
   for (let i = 0; i < items; i++) {
-    const item = readSettleItem(view, at, i)
+    const read = readSettleItem(view, at, i)
+    // Such a number would refer to a report, or into another frame.
+    const item = hasResults && read.error >= REPORTS_AT ? { ...read, error: 0 } : read
     const consumer = session.consumers.get(item.consumer)
     if (consumer === undefined || consumer.queue.deleted || !isSettle(context.state, consumer, item) || rowsLeft <= 0) {
       if (item.count > 0) stale.push([item.consumer, item.firstDelivery, item.count])

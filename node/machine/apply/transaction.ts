@@ -132,7 +132,7 @@ function validate(
   if (isEmpty) return [undefined]
   const authorize = publishAuthorizer(state, session)
   const capacity = new Capacity(context, session, acks)
-  const keys = new KeyWrites(state)
+  const keys = new KeyWrites()
   const own = new Map<string, FirstMessage>()
   let characters = 0
   const routes: (Route | RoutingRejection)[] = []

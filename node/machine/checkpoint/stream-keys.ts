@@ -68,7 +68,7 @@ export function restoreStreamKeys(state: State, from: ChunkReader): void {
   const stream = state.streams.get(from.text())
   const [maxKeys, maxBytes, completeFrom] = [from.integer(), from.integer(), from.integer()]
   if (stream?.partitions.length !== 1 || stream.maxKeys > 0 || maxKeys === 0) throw invalidKeys()
-  keepKeys(state, stream, maxKeys, maxBytes)
+  keepKeys(stream, maxKeys, maxBytes)
   if (stream.latest !== undefined) stream.latest.completeFrom = completeFrom
 }
 

@@ -20,7 +20,7 @@ import { Exchange } from '../state/exchanges.ts'
 import { argumentsProblem, matchProblem } from '../state/header-matcher.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { type Queue, type QueueBinding, type QueueExchange, type Session, type State, Stream } from '../state/state.ts'
-import { type CommandResult, invalid, limitExceeded, noSuchQueue, notYours } from './result.ts'
+import { boundGroup, type CommandResult, invalid, limitExceeded, noSuchQueue, notYours } from './result.ts'
 import { addStreamBinding, removeStreamBinding } from './streams.ts'
 
 const flags = ['durable', 'autoDelete', 'internal'] as const
@@ -110,6 +110,7 @@ export function bindExchange(context: ApplyContext, session: Session, fields: Fi
   const binding = bindingOf(state, session, fields)
   if ('code' in binding) return binding
   const { to } = binding
+  if ('group' in to && to.group !== undefined) return boundGroup(to.name)
   if (isOfTopics(binding)) {
     if (to instanceof Stream) return addStreamBinding(context, session, { stream: to.name, pattern: binding.key })
     const full = bind(state, to as Queue, binding.key)

@@ -35,7 +35,16 @@ import { applyPolicy } from '../state/dispatch-policy.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import type { Queue, Session, State } from '../state/state.ts'
-import { type CommandResult, invalid, isIn, limitExceeded, notYours, onQueue, precondition } from './result.ts'
+import {
+  boundGroup,
+  type CommandResult,
+  invalid,
+  isIn,
+  limitExceeded,
+  notYours,
+  onQueue,
+  precondition,
+} from './result.ts'
 import { changedSettings, changeProblem, changeRejection, deletionRejection } from './settings.ts'
 
 export function declareQueue(context: ApplyContext, session: Session, fields: Fields): CommandResult {
@@ -224,6 +233,7 @@ export const resume = onQueue(({ state }, queue) => {
 
 export const addBinding = onQueue((context, queue, _session, fields) => {
   const { pattern } = fields
+  if (queue.group !== undefined) return boundGroup(queue.name)
   if (typeof pattern !== 'string') return invalid('the pattern is not a string')
   const problem = patternProblem(pattern)
   if (problem !== undefined) return invalid(problem)

@@ -47,6 +47,10 @@ export function limitExceeded(message: string): Rejection {
   return { code: 'LimitExceeded', message }
 }
 
+export function boundGroup(name: string): Rejection {
+  return precondition(`'${name}' is a group and gets its messages from its stream; select them with its match`)
+}
+
 export function precondition(message: string): Rejection {
   return { code: 'Precondition', message }
 }

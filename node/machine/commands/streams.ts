@@ -58,7 +58,7 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   stream.retention = longerOf(stream.retention, retention)
   stream.segmentBytes = segmentBytes ?? stream.segmentBytes
   for (let i = 0; i < morePartitions; i++) stream.partitions.push(new Partition())
-  if (keyLimits.maxKeys > 0) keepKeys(state, stream, keyLimits.maxKeys, keyLimits.maxBytes)
+  if (keyLimits.maxKeys > 0) keepKeys(stream, keyLimits.maxKeys, keyLimits.maxBytes)
   for (const pattern of added) bindStream(state, stream, pattern)
   state.walked += applyRetention(state, stream)
   return undefined
@@ -113,7 +113,6 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   state.streams.delete(stream.name)
   state.users.queues.add(stream.creator, -1)
   for (const partition of stream.partitions) state.streamTotals.count(partition, -1)
-  state.streamTotals.keyCharacters -= (stream.keys ?? stream.latest)?.characters ?? 0
   state.streamTotals.delayedRuns -= stream.delays.machine.runs.size + stream.delays.wall.runs.size
   state.timers.stop(stream.ageCheck)
   state.timers.stop(stream.delays.machine.timer)

@@ -1,12 +1,11 @@
 /** Checks messages against the streams that keep their keys: the offsets that appends expect, and the limits. */
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
-import { limits } from '../../../wire/limits.ts'
 import type { CommonAttributes } from '../../../wire/message/attributes.ts'
 import { readKeyWrite } from '../../../wire/model/stream.ts'
 import type { Rejection } from '../state/outcomes.ts'
-import type { Route, State, Stream } from '../state/state.ts'
+import type { Route, Stream } from '../state/state.ts'
 import { envelopeOf } from '../stream/envelope.ts'
-import { latestKeyOf } from './latest.ts'
+import { charactersMaxOf, latestKeyOf } from './latest.ts'
 
 /** The most keys without messages that one message frees. */
 const FORGOTTEN_KEYS_MAX = 16
@@ -21,7 +20,11 @@ interface Last {
 interface Planned {
   next: number
   moreKeys: number
+  moreCharacters: number
   bytes: number
+  /** The delayed messages, and their size. */
+  delayed: number
+  delayedBytes: number
   /** Undefined: the key is deleted. */
   readonly lasts: Map<string, Last | undefined>
 }
@@ -38,15 +41,9 @@ export function lastOffsetOf({ keys, latest, partitions }: Stream, key: string):
 
 /** Checks one message after the other, each as if those that have passed were stored. */
 export class KeyWrites {
-  readonly #state: State
   readonly #planned = new Map<Stream, Planned>()
-  #characters = 0
 
-  constructor(state: State) {
-    this.#state = state
-  }
-
-  /** `isLater`: the message is delayed. It must fit now, and is taken when it is due, whatever the limits say then. */
+  /** `isLater`: the message is delayed. It must fit now, beside those that are delayed already, and is taken when it is due. */
   take(route: Route, frame: PublishFrame, i: number, attributes: CommonAttributes | undefined, isLater: boolean) {
     const { target, streams = [] } = route
     // A conflict is reported before the limit of another stream.
@@ -71,16 +68,23 @@ export class KeyWrites {
     if (expected !== undefined && expected !== (last?.offset ?? null)) return conflict(name, key, expected, last)
     const bytes = latest === undefined || isDelete ? 0 : frame.size(i) + key.length
     const [moreKeys, moreBytes] = [Number(!isDelete) - Number(last !== undefined), bytes - (last?.bytes ?? 0)]
-    const keys = (latest?.values ?? stream.keys!.rows.size) + planned.moreKeys
-    if (moreKeys > 0 && keys >= maxKeys) return full(`'${name}' has ${maxKeys} keys, which is its maxKeys`)
-    if (moreBytes > 0 && planned.bytes + moreBytes > maxBytes) {
-      return full(`the values of '${name}' would have more than ${maxBytes} bytes, which is its maxBytes`)
+    const keys = (latest?.values ?? stream.keys!.rows.size) + planned.moreKeys + (isLater ? planned.delayed : 0)
+    const characters = (latest?.valueCharacters ?? stream.keys!.characters) + planned.moreCharacters + key.length
+    const also = isLater ? ', with its delayed messages' : ''
+    if (moreKeys > 0 && keys >= maxKeys) return full(`'${name}' has ${maxKeys} keys${also}, which is its maxKeys`)
+    if (moreKeys > 0 && characters > charactersMaxOf(stream)) {
+      return full(`the keys of '${name}' would have more than ${charactersMaxOf(stream)} characters; raise its maxKeys`)
     }
-    if (moreKeys > 0) this.#characters += key.length
-    if (moreKeys > 0 && this.#state.streamTotals.keyCharacters + this.#characters > limits.keyCharactersMax) {
-      return full(`the keys of all streams and stores would have more than ${limits.keyCharactersMax} characters`)
+    const addedBytes = moreBytes + (isLater && latest !== undefined ? planned.delayedBytes : 0)
+    if (addedBytes > 0 && planned.bytes + addedBytes > maxBytes) {
+      return full(`the values of '${name}' would have more than ${maxBytes} bytes${also}, which is its maxBytes`)
     }
-    if (isLater) return undefined
+    if (isLater) {
+      planned.delayed++
+      planned.delayedBytes += frame.size(i)
+      return undefined
+    }
+    planned.moreCharacters += moreKeys * key.length
     planned.lasts.set(key, isDelete ? undefined : { offset: planned.next, bytes })
     planned.next++
     planned.moreKeys += moreKeys
@@ -89,13 +93,21 @@ export class KeyWrites {
   }
 
   #plannedFor(stream: Stream): Planned {
-    const { keys, latest, partitions } = stream
+    const { keys, latest, partitions, delayed, delayedBytes } = stream
     const { first, next } = partitions[0]!
     // Each message makes room for its own key, if there is one to forget.
     keys?.forgetBelow(first, FORGOTTEN_KEYS_MAX)
     const known = this.#planned.get(stream)
     if (known !== undefined) return known
-    const planned = { next, moreKeys: 0, bytes: latest?.valueBytes ?? 0, lasts: new Map() }
+    const planned = {
+      next,
+      moreKeys: 0,
+      moreCharacters: 0,
+      delayed,
+      delayedBytes,
+      bytes: latest?.valueBytes ?? 0,
+      lasts: new Map(),
+    }
     this.#planned.set(stream, planned)
     return planned
   }

@@ -1,4 +1,5 @@
 /** Writes to streams with the retention 'latest', and removes what they need no longer. */
+import { limits } from '../../../wire/limits.ts'
 import { AGE_CHECK_MS_MIN, REPLACED_KEPT_MS, TOMBSTONE_KEPT_MS } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { State, Stream } from '../state/state.ts'
@@ -16,15 +17,23 @@ export function latestKeyOf({ key, topic }: Envelope): string {
   return key ?? topic
 }
 
+/** The most characters of the keys of a stream. */
+export function charactersMaxOf({ maxKeys }: Stream): number {
+  return limits.charactersPerKey * maxKeys + limits.keyCharactersExtra
+}
+
 /** Gives the key a value, or deletes it. The limits are checked before (key-writes.ts). */
 export function putLatest(context: ApplyContext, stream: Stream, key: string, value = TOMBSTONE): void {
   const { state } = context
   const latest = stream.latest!
   const offset = stream.partitions[0]!.takeOffset()
-  latest.put({ offset, key, ...value, timeMs: state.timeMs, wallMs: state.wallMs })
-  while (latest.rows.size > stream.maxKeys || latest.bytes > stream.maxBytes) {
-    // Only tombstones count as rows without counting as bytes.
-    const row = latest.oldestReplaced ?? (latest.rows.size > stream.maxKeys ? latest.oldestTombstone : undefined)
+  // A needless tombstone could displace one that a reader needs.
+  if (value !== TOMBSTONE || latest.get(key) !== undefined)
+    latest.put({ offset, key, ...value, timeMs: state.timeMs, wallMs: state.wallMs })
+  const hasTooManyKeys = () => latest.rows.size > stream.maxKeys || latest.characters > charactersMaxOf(stream)
+  while (hasTooManyKeys() || latest.bytes > stream.maxBytes) {
+    // Tombstones have no bytes.
+    const row = latest.oldestReplaced ?? (hasTooManyKeys() ? latest.oldestTombstone : undefined)
     if (row === undefined) break
     latest.drop(row)
     context.routing--

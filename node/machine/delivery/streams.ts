@@ -112,6 +112,7 @@ export function delay(state: State, stream: Stream, clock: DueTime['clock'], run
   const { runs, timer } = stream.delays[clock]
   runs.put(run)
   stream.delayed += run.count
+  stream.delayedBytes += run.bytes
   state.streamTotals.delayedRuns++
   timersOf(state, clock).setNoLater(timer, run.dueMs)
 }
@@ -126,6 +127,7 @@ export function appendDue(context: ApplyContext, stream: Stream, clock: DueTime[
   for (let run = runs.first; run !== undefined && run.dueMs <= nowMs && appended < most; run = runs.first) {
     runs.remove(run)
     stream.delayed -= run.count
+    stream.delayedBytes -= run.bytes
     state.streamTotals.delayedRuns--
     append(context, stream, run.partition, run)
     appended++

@@ -31,7 +31,9 @@ export function planLatest(stream: Stream, cursor: StreamCursor, bytesMax: numbe
     searched: { end, isAtEnd },
     runs,
   })
-  if (from > 0 && latest.completeFrom > Math.max(from, snapshotAt))
+  // The present value of a key makes up for any deletion of it.
+  const needsTombstones = from > 0 && (key === undefined || latest.get(key) === undefined)
+  if (needsTombstones && latest.completeFrom > Math.max(from, snapshotAt))
     return { offsets: [from], isIncomplete: true, runs: [] }
   const runs: PlannedRun[] = []
   let [bytes, scanned] = [0, 0]

@@ -467,8 +467,9 @@ export class Stream {
   /** Runs when the oldest messages have reached the age of the retention, or up to a second later, and when a value expires. */
   readonly ageCheck: Timer<Due>
   readonly delays: { readonly machine: StreamDelay; readonly wall: StreamDelay }
-  /** The number of messages in `delays`. */
+  /** The number of messages in `delays`, and their size. */
   delayed = 0
+  delayedBytes = 0
 
   constructor(id: number, name: string, creator: string, retention: Retention) {
     this.id = id
@@ -484,11 +485,11 @@ export class Stream {
 }
 
 /** Sets the limits of a stream that keeps its keys. With `maxBytes`, it has the retention 'latest'. */
-export function keepKeys({ streamTotals }: State, stream: Stream, maxKeys: number, maxBytes: number): void {
+export function keepKeys(stream: Stream, maxKeys: number, maxBytes: number): void {
   stream.maxKeys = maxKeys
   stream.maxBytes = maxBytes
-  if (maxBytes > 0) stream.latest ??= new Latest(streamTotals)
-  else stream.keys ??= new KeyOffsets(streamTotals)
+  if (maxBytes > 0) stream.latest ??= new Latest()
+  else stream.keys ??= new KeyOffsets()
 }
 
 /** A queue that takes its messages from a stream (delivery/groups.ts). */

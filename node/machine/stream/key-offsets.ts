@@ -1,6 +1,5 @@
 /** The offset of the last message of each key, in a stream with `keys`. */
 import { OffsetList, type OffsetRow } from './offset-list.ts'
-import type { StreamTotals } from './totals.ts'
 
 export interface KeyRow extends OffsetRow {
   readonly key: string
@@ -9,12 +8,7 @@ export interface KeyRow extends OffsetRow {
 export class KeyOffsets {
   readonly rows = new OffsetList<KeyRow>()
   readonly #byKey = new Map<string, KeyRow>()
-  readonly #totals: StreamTotals
   #characters = 0
-
-  constructor(totals: StreamTotals) {
-    this.#totals = totals
-  }
 
   /** The length of all keys. */
   get characters(): number {
@@ -28,7 +22,7 @@ export class KeyOffsets {
 
   set(key: string, offset: number): void {
     const former = this.#byKey.get(key)
-    if (former === undefined) this.#count(key.length)
+    if (former === undefined) this.#characters += key.length
     else this.rows.remove(former)
     const row = { key: former?.key ?? key, offset, removal: Number.POSITIVE_INFINITY }
     this.rows.push(row)
@@ -40,13 +34,8 @@ export class KeyOffsets {
     for (let left = most, row = this.rows.first; row !== undefined && row.offset < first && left > 0; left--) {
       this.rows.remove(row)
       this.#byKey.delete(row.key)
-      this.#count(-row.key.length)
+      this.#characters -= row.key.length
       row = this.rows.first
     }
-  }
-
-  #count(characters: number): void {
-    this.#characters += characters
-    this.#totals.keyCharacters += characters
   }
 }

@@ -5,7 +5,6 @@
 import { Deque } from '../../../wire/collections/deque.ts'
 import { Heap } from '../base/heap.ts'
 import { OffsetList, type OffsetRow } from './offset-list.ts'
-import type { StreamTotals } from './totals.ts'
 
 export interface LatestMessage {
   readonly offset: number
@@ -53,14 +52,10 @@ export class Latest {
   readonly #replaced = new Deque<LatestRow>()
   /** Those that are the last rows of their keys. */
   readonly #tombstones = new Heap<LatestRow>(slots, (a, b) => a.offset < b.offset)
-  readonly #totals: StreamTotals
   #bytes = 0
   #valueBytes = 0
   #characters = 0
-
-  constructor(totals: StreamTotals) {
-    this.#totals = totals
-  }
+  #valueCharacters = 0
 
   /** The keys that have a value, and the size of these values. */
   get values(): number {
@@ -74,6 +69,11 @@ export class Latest {
   /** The size of all rows. */
   get bytes(): number {
     return this.#bytes
+  }
+
+  /** The length of the keys that have a value. */
+  get valueCharacters(): number {
+    return this.#valueCharacters
   }
 
   /** The length of all keys. */
@@ -112,12 +112,13 @@ export class Latest {
       replacedMs: never,
       slot: -1,
     }
-    if (former === undefined) this.#count(key.length)
+    if (former === undefined) this.#characters += key.length
     else this.#replace(former, row)
     this.rows.push(row)
     this.#byKey.set(key, row)
     this.#bytes += bytes
     this.#valueBytes += bytes
+    if (!isTombstone(row)) this.#valueCharacters += key.length
     if (isTombstone(row)) this.#tombstones.put(row)
     else if (expiresMs < never) this.expiring.put(row)
   }
@@ -129,7 +130,7 @@ export class Latest {
     if (row === this.#replaced.first) return void this.#replaced.shift()
     this.#tombstones.remove(row)
     this.#byKey.delete(row.key)
-    this.#count(-row.key.length)
+    this.#characters -= row.key.length
     this.completeFrom = row.offset + 1
   }
 
@@ -140,10 +141,6 @@ export class Latest {
     if (isTombstone(former)) this.#tombstones.remove(former)
     else this.expiring.remove(former)
     this.#valueBytes -= former.bytes
-  }
-
-  #count(characters: number): void {
-    this.#characters += characters
-    this.#totals.keyCharacters += characters
+    if (!isTombstone(former)) this.#valueCharacters -= former.key.length
   }
 }

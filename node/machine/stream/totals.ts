@@ -8,8 +8,6 @@ export class StreamTotals {
   delayedRuns = 0
   segments = 0
   pages = 0
-  /** The length of the keys that streams keep. */
-  keyCharacters = 0
 
   /** Call it with -1 before a partition changes, and with 1 afterwards. */
   count({ tail, segments, pages }: Partition, change: 1 | -1): void {

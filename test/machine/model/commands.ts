@@ -142,6 +142,7 @@ function applyOnQueue(
 ): CommandResult | undefined {
   switch (command.type) {
     case 'bind': {
+      if (queue.group !== undefined) return { code: 'Precondition', message: ANY_TEXT }
       const problem = patternProblem(command.pattern)
       if (problem !== undefined) return invalid(problem)
       queue.patterns.add(command.pattern)

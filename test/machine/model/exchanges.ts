@@ -92,6 +92,7 @@ function applyBindingCommand(
     return rejected(name !== undefined && queueNameProblem(name) ? 'Validation' : 'NotFound')
   }
   if (queue?.owner !== undefined && queue.owner !== session) return rejected('Precondition')
+  if (type === 'bindExchange' && queue?.group !== undefined) return rejected('Precondition')
   if (from === 'amq.topic' && target !== undefined && values === NO_VALUES && patternProblem(key) === undefined) {
     if (type === 'bindExchange') target.patterns.add(key)
     else target.patterns.delete(key)

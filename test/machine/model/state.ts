@@ -290,6 +290,8 @@ export interface LoggedMessage {
   /** Only in a store. */
   readonly expiresMs?: number
   readonly isTombstone?: boolean
+  /** It deletes a key that has no value, so it only uses up an offset. */
+  readonly isNeedless?: boolean
 }
 
 export interface ModelPartition {

@@ -72,7 +72,7 @@ export function expiriesOf({ streams }: ModelState): number[] {
 
 /** Judges messages one after the other, each as if those that have passed were stored. */
 export class KeyJudge {
-  readonly #seen = new Map<ModelStream, { lasts: Lasts; next: number }>()
+  readonly #seen = new Map<ModelStream, { lasts: Lasts; next: number; delayed: number[] }>()
 
   rejectionOf(
     streams: readonly ModelStream[],
@@ -83,7 +83,11 @@ export class KeyJudge {
   ): CommandResult | undefined {
     const isNamed = ({ name }: ModelStream) => Number(name === attributes.stream)
     for (const stream of streams.filter(({ maxKeys }) => maxKeys > 0).sort((a, b) => isNamed(b) - isNamed(a))) {
-      const seen = this.#seen.get(stream) ?? { lasts: lastsOf(stream), next: stream.partitions[0]!.messages.length }
+      const seen = this.#seen.get(stream) ?? {
+        lasts: lastsOf(stream),
+        next: stream.partitions[0]!.messages.length,
+        delayed: stream.delayed.map(({ message }) => message.bytes),
+      }
       const keyWrite = isNamed(stream) ? (attributes.keyWrite ?? 0) : 0
       const key = keyIn(stream, envelope)
       const condition = keyWrite >> 2
@@ -97,9 +101,12 @@ export class KeyJudge {
         else after.set(key, { offset: seen.next, bytes: isStore(stream) ? bytes + key.length : 0, expiresMs: 0 })
       }
       const bytesOf = (lasts: Lasts) => sumOf([...lasts.values()].map((each) => each.bytes))
-      if (after.size > Math.max(stream.maxKeys, seen.lasts.size)) return full
-      if (bytesOf(after) > Math.max(stream.maxBytes, bytesOf(seen.lasts))) return full
-      if (!isLater) this.#seen.set(stream, { lasts: after, next: seen.next + 1 })
+      const waiting = isLater && key !== undefined ? seen.delayed : []
+      if (after.size > seen.lasts.size && after.size + waiting.length > stream.maxKeys) return full
+      if (isStore(stream) && bytesOf(after) + sumOf(waiting) > Math.max(stream.maxBytes, bytesOf(seen.lasts)))
+        return full
+      if (!isLater) this.#seen.set(stream, { ...seen, lasts: after, next: seen.next + 1 })
+      else if (key !== undefined) this.#seen.set(stream, { ...seen, delayed: [...seen.delayed, bytes] })
     }
     return undefined
   }

@@ -190,9 +190,10 @@ export function storeIn(
 ): void {
   const { key, delayMs, deliverAtMs = 0, keyWrite = 0, ttlMs = Infinity } = attributes
   if (isStore(stream) && attributes.stream === stream.name) {
-    const kept = keyWrite % 4 === UPDATE ? lastsOf(stream).get(keyIn(stream, message.envelope)!) : undefined
+    const last = lastsOf(stream).get(keyIn(stream, message.envelope)!)
+    const kept = keyWrite % 4 === UPDATE ? last : undefined
     const more = { expiresMs: kept?.expiresMs ?? model.timeMs + ttlMs, isTombstone: keyWrite % 4 === DELETE }
-    return append(model, stream, stream.partitions[0]!, { ...message, ...more })
+    return append(model, stream, stream.partitions[0]!, { ...message, ...more, isNeedless: more.isTombstone && !last })
   }
   const partition = stream.partitions[partitionOf(stream, key, session)]!
   if (delayMs !== undefined) stream.delayed.push({ message, partition, clock: 'timeMs', atMs: model.timeMs + delayMs })

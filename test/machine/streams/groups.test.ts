@@ -55,6 +55,14 @@ function sealedScene() {
   return made
 }
 
+it('A group cannot be bound, since it would get messages twice', () => {
+  const { client } = groupScene()
+  expect(codeOf(client.control({ type: 'bind', queue: 's.g', pattern: 't' }))).toBe('Precondition')
+  expect(codeOf(client.control({ type: 'bindExchange', queue: 's.g', exchange: 'amq.fanout', key: '' }))).toBe(
+    'Precondition',
+  )
+})
+
 it('A group with unread messages is not deleted as empty', () => {
   const { client, publish } = groupScene()
   publish(small(1))

@@ -46,8 +46,10 @@ export function compareStore(machine: Machine, { index: turn }: ModelState, stre
 
   // A reader that continues gets the last message or the tombstone of each key, unless it is told that it cannot.
   const from = 1 + (turn % (messages.length + 1))
-  const keys = messages.map(({ envelope }) => keyIn(stream, envelope))
-  const lasts = [...keys.keys()].filter((offset) => offset >= from && keys.lastIndexOf(keys[offset]) === offset)
+  const keys = messages.map(({ envelope, isNeedless }) => !isNeedless && keyIn(stream, envelope))
+  const lasts = [...keys.keys()].filter(
+    (offset) => offset >= from && keys[offset] !== false && keys.lastIndexOf(keys[offset]!) === offset,
+  )
   const read = readStore(machine, name, from, 0, Infinity)
   if (read === undefined)
     return expectEqual(
