@@ -40,6 +40,7 @@ import type { QueueInfo } from './consume/consumer-setup.ts'
 import { OwnBindings } from './consume/own-bindings.ts'
 import { Receives } from './consume/receive.ts'
 import { SettleSender } from './consume/settle-sender.ts'
+import { Takes } from './consume/takes.ts'
 import { Watchdog } from './consume/watchdog.ts'
 import { Publisher } from './publish/publisher.ts'
 import type { SessionContext } from './publish/session-context.ts'
@@ -56,6 +57,7 @@ export class Session implements ConnectionCallbacks {
   readonly machineVersion: FeatureGate
   readonly responders: Responders
   readonly receives: Receives
+  readonly takes: Takes
   readonly subscriptions = new Set<BaseSubscription>()
   readonly #dispatchers = new Map<string, Dispatcher>()
   readonly ownBindings = new OwnBindings((queue) => this.#dispatchers.get(queue)?.bindingsChanged())
@@ -134,6 +136,7 @@ export class Session implements ConnectionCallbacks {
       dispatcherOf: (name) => this.#dispatcherOf(name),
     }
     this.receives = new Receives(this.#context)
+    this.takes = new Takes(context)
     this.#watchdog = new Watchdog(clock, {
       consumers: () => this.#consumers.values(),
       ready: async (name) => (await this.#context.queueInfo(name)).ready,
@@ -308,11 +311,12 @@ export class Session implements ConnectionCallbacks {
         if (isFormer) return
         const { consumer, deliveries } = decodeDeliverFrame(frame)
         // Deliveries of a consumer that is being cancelled are requeued by the cluster.
-        return this.#consumers.get(consumer)?.deliver(deliveries)
+        return (this.#consumers.get(consumer) ?? this.takes.get(consumer))?.deliver(deliveries)
       }
       case FrameKind.received: {
         if (isFormer) return
-        const { consumer, count } = decodeSessionFrame(frame) as ReceivedNotice
+        const { consumer, count, taken = [] } = decodeSessionFrame(frame) as ReceivedNotice
+        this.takes.get(consumer)?.received(taken)
         return this.#consumers.get(consumer)?.received(count)
       }
       case FrameKind.suspended:
@@ -399,6 +403,7 @@ export class Session implements ConnectionCallbacks {
   #resync(lastSequence: number, outcomes: readonly OutcomeNotice[], consumers: readonly number[]): void {
     this.publisher.sequencer.attached(lastSequence, outcomes)
     this.settles.attached()
+    this.takes.endAll()
     this.#compareConsumers(new Set(consumers))
     this.#scheduleFlush()
   }
@@ -419,7 +424,8 @@ export class Session implements ConnectionCallbacks {
   }
 
   #cancelled(incarnation: number, reason: string): void {
-    this.#consumers.get(incarnation)?.cancelled(new MeshError('Cancelled', reason))
+    const cancelled = this.#consumers.get(incarnation) ?? this.takes.get(incarnation)
+    cancelled?.cancelled(new MeshError('Cancelled', reason))
   }
 
   /**
@@ -428,6 +434,7 @@ export class Session implements ConnectionCallbacks {
    */
   #cancelAll(error: MeshError): void {
     for (const consumer of [...this.#consumers.values()]) consumer.cancelled(error)
+    this.takes.endAll(error)
   }
 
   #stalled(queue: string): void {

@@ -52,6 +52,19 @@ export const limits = {
   consumersPerSessionMax: 50_000,
   /** Consumers of all sessions. */
   consumersMax: 200_000,
+  /** Takes that hold detached deliveries. They count for no session. */
+  takesMax: 200_000,
+  /** A take is rejected while so many takes and receives of its queue wait or hold messages. */
+  takesPerQueueMax: 120_000,
+  /** How long a take can be repeated by its `requestId`, milliseconds. */
+  takeRepeatMs: 5 * 60 * 1000,
+  /**
+   * The opaque settings of an adapter for one queue or exchange, bytes of JSON. Each may have `protocolBytesFree`. What they
+   * have beyond that counts toward `protocolBytesMax`.
+   */
+  protocolSettingsBytesMax: 32_000,
+  protocolBytesFree: 1_000,
+  protocolBytesMax: 8 * 1024 * 1024,
   /** Request-reply listeners of one session. */
   listenersPerSessionMax: 1024,
   /** Request-reply listeners of all sessions. */

@@ -27,6 +27,9 @@ export type AppendAck =
   | { readonly id: string; readonly partition: number; readonly offset: number; readonly duplicate?: undefined }
   | { readonly id: string; readonly partition?: undefined; readonly offset?: undefined; readonly duplicate: true }
 
+/** The confirmation of a message with a `dedupId` after the command `reportPositions`: it says where the log has it. */
+export type PositionAck = PubAck & { readonly index: number; readonly position: number }
+
 export type Result = NonNullable<OutcomeNotice['result']>
 
 /** `isLate` is true if the command's promise has already failed, at its deadline or by an abort. */
@@ -92,9 +95,11 @@ export class PublishItem implements Outgoing {
 /** Builds the confirmation. The `result` of an append has its offset, and that of a duplicate the first message with its `dedupId`. */
 export function ackOf(identity: SessionIdentity, sequence: number, result: Result | undefined): PubAck {
   if (result === undefined) return { id: identity.messageId(sequence) }
-  const { partition, offset } = result
+  const { partition, offset, index, position } = result
   if (offset !== undefined) return { id: identity.messageId(sequence), partition, offset } as PubAck
-  return { id: identity.messageId(result.sequence as number, result.session as number), duplicate: true }
+  const place = index !== undefined && { index, position }
+  if (result.session === undefined) return { id: identity.messageId(sequence), ...place }
+  return { id: identity.messageId(result.sequence as number, result.session as number), duplicate: true, ...place }
 }
 
 export class CommandItem implements Outgoing {

@@ -1,6 +1,8 @@
 /** Finds a message by its id. */
+
 import { MeshError } from '../../wire/errors.ts'
 import type { FoundMessage } from '../../wire/frames/session.ts'
+import { idOfUuid } from '../../wire/model/message-uuid.ts'
 import { type DeadLetter, deadLettersOf } from '../message/message.ts'
 import type { Session } from '../session.ts'
 
@@ -69,6 +71,8 @@ export async function findMessage(
 
 /** Throws MeshError Validation. */
 export function readId(id: unknown, prefix: string): { session: number; sequence: number } {
+  const ofUuid = idOfUuid(String(id), prefix)
+  if (ofUuid !== undefined) return ofUuid
   const [, before, session, sequence] = /^(.*?)(\d{1,16})-(\d{1,16})$/.exec(String(id)) ?? []
   if (before === undefined) throw new MeshError('Validation', `'${id}' is not the id of a message`)
   if (before !== prefix) {

@@ -1,8 +1,10 @@
 /**
  * The SDK's interface for protocol adapters, which pass encoded messages. Adapters import only this file of the folder.
  */
+
+export type { Taken } from '../consume/takes.ts'
 export { accepted, type Settlement } from '../message/settlement.ts'
-export type { Packed } from '../publish/pending-items.ts'
+export type { Packed, PositionAck } from '../publish/pending-items.ts'
 export { RawClient } from './raw-client.ts'
 export type { RawConsumer } from './raw-consumer.ts'
 export type { RawDelivery } from './raw-delivery.ts'

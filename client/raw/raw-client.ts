@@ -13,6 +13,7 @@ import type { MessageAttributes } from '../../wire/message/attributes.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
 import { sleep, within } from '../base/timeouts.ts'
 import { Client } from '../client.ts'
+import type { Taken, TakeOptions } from '../consume/takes.ts'
 import type { Delivery } from '../message/message.ts'
 import type { BatchAck } from '../publish/pending-batch.ts'
 import type { OnResult, Packed, PubAck, Result } from '../publish/pending-items.ts'
@@ -110,6 +111,11 @@ export class RawClient {
     const untilSettled = { visibilityTimeoutMs: limits.delayMsMax, autoExtend: { maxMs: Number.POSITIVE_INFINITY } }
     const [message] = await this.#session.receives.receive(queue, undefined, untilSettled)
     return message === undefined ? undefined : new RawDelivery(message as Delivery)
+  }
+
+  /** Takes messages as detached deliveries. After an abort it resolves with none, and returns those that it got. */
+  take(options: TakeOptions, signal: AbortSignal): Promise<Taken[]> {
+    return this.#session.takes.take(options, signal)
   }
 
   /** Resolves when the cluster has applied all settlements so far. Rejects with Timeout at the command deadline. */

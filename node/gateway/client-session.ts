@@ -201,8 +201,8 @@ export class ClientSession {
       case 'deliver':
         return this.#pump.push(effect)
       case 'received': {
-        const { consumer, count } = effect
-        return this.send(encodeSessionFrame(FrameKind.received, { consumer, count }))
+        const { consumer, count, taken } = effect
+        return this.send(encodeSessionFrame(FrameKind.received, { consumer, count, ...(taken && { taken }) }))
       }
       case 'suspended':
         return this.send(encodeSessionFrame(FrameKind.suspended, { consumer: effect.consumer }))

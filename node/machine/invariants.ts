@@ -95,15 +95,15 @@ export const invariants: readonly Invariant[] = [
   {
     number: 4,
     sentence: 'the machine, the session and the queue of a consumer list it until it ends',
-    *violations({ consumers, sessions }) {
+    *violations({ consumers, sessions, detached }) {
       const queues = new Set<Queue>()
       for (const consumer of consumers.values()) {
         const { id, session, queue, ended } = consumer
         const isListed = session.consumers.get(id) === consumer && queue.consumers.get(id) === consumer
-        if (ended || !isListed || sessions.get(session.id) !== session) yield nameOf(consumer)
+        if (ended || !isListed || (sessions.get(session.id) ?? detached) !== session) yield nameOf(consumer)
         queues.add(queue)
       }
-      for (const each of [...sessions.values(), ...queues]) {
+      for (const each of [...sessions.values(), detached, ...queues]) {
         for (const consumer of each.consumers.values()) {
           if (consumers.get(consumer.id) !== consumer) yield nameOf(consumer)
         }
@@ -139,7 +139,7 @@ export const invariants: readonly Invariant[] = [
         ofSession.set(session, (ofSession.get(session) ?? 0) + open.size)
         ofQueue.set(queue, (ofQueue.get(queue) ?? 0) + open.size)
       }
-      for (const session of state.sessions.values()) {
+      for (const session of [...state.sessions.values(), state.detached]) {
         if (session.open !== (ofSession.get(session) ?? 0)) yield nameOf(session)
         for (const channel of session.channels?.values() ?? []) {
           const open = openOf([...consumersOf(state)].filter((each) => each.channel === channel))

@@ -13,8 +13,9 @@ import {
   writeLogHeader,
 } from '../frame.ts'
 import type { ConsumerGroupCommand, MemberIdentity, PartitionOffset } from '../model/consumer-group.ts'
+import type { DetachedCommand } from '../model/detached.ts'
 import type { ExchangeSettings } from '../model/exchange.ts'
-import type { AmqpDeclaration, FixedSettings, SettingChanges } from '../model/queue-settings.ts'
+import type { AmqpDeclaration, FixedSettings, ProtocolSettings, SettingChanges } from '../model/queue-settings.ts'
 import type { MessageHandle, RememberedId } from '../model/queued-message.ts'
 import type { QuotaChanges } from '../model/quotas.ts'
 import type { DeniedPatterns, UserRights } from '../model/rights.ts'
@@ -64,6 +65,11 @@ export type ControlCommand =
       readonly queue: string
       readonly settings: FixedSettings & SettingChanges
       readonly mustMatch?: boolean
+      /**
+       * The command fails with Conflict unless the queue has this `protocol`, or none if it is null, and with NotFound if
+       * there is no queue. Since machine version 5.
+       */
+      readonly ifProtocol?: ProtocolSettings | null
     }
   /**
    * Overrides settings of all queues whose names match the pattern `queues`. Overrides take precedence over
@@ -103,9 +109,10 @@ export type ControlCommand =
   | { readonly type: 'removeUser'; readonly user: string }
   /**
    * Deletes the ready and delayed messages of a queue. Result: { ready, delayed }, the number of each. Since machine
-   * version 4.
+   * version 4. With `detached`, since version 5, it also deletes the messages of detached deliveries, up to a limit. The
+   * result has `more: 1` if some are left.
    */
-  | { readonly type: 'purgeQueue'; readonly queue: string }
+  | { readonly type: 'purgeQueue'; readonly queue: string; readonly detached?: boolean }
   /**
    * Stops all deliveries from the queue until `forMs` have passed or `resumeQueue` is applied. Since machine version 4.
    */
@@ -324,6 +331,12 @@ export type ControlCommand =
       readonly keeps?: boolean
       readonly touched?: readonly (readonly [first: number, count: number])[]
     }
+  | DetachedCommand
+  /**
+   * From now on, the result of each message with a `dedupId` that the session publishes outside a transaction has its
+   * { index, position } in the log. Since machine version 5.
+   */
+  | { readonly type: 'reportPositions' }
   /** Routes requests on matching topics to this session. Result: { listener }. */
   | { readonly type: 'listen'; readonly pattern: string }
   | { readonly type: 'unlisten'; readonly listener: number }

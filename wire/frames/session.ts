@@ -6,6 +6,7 @@
 
 import type { ErrorCode } from '../errors.ts'
 import { FrameKind, viewOf } from '../frame.ts'
+import type { TakenRow } from '../model/detached.ts'
 import type { ExchangeSettings, ExchangeSource, ExchangeTarget } from '../model/exchange.ts'
 import type { AmqpDeclaration, ChangeableSettings } from '../model/queue-settings.ts'
 import type { MessageRef, MessageState } from '../model/queued-message.ts'
@@ -540,6 +541,8 @@ export interface CancelledNotice {
 export interface ReceivedNotice {
   readonly consumer: number
   readonly count: number
+  /** For a take that got messages: the receipt of each delivery. */
+  readonly taken?: readonly TakenRow[]
 }
 
 /** A consumer with `reportsStarts` gets no more messages until its client resumes it (wire/frames/settle.ts). */

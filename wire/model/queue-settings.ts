@@ -119,7 +119,7 @@ export type AmqpDeclaration = Readonly<Record<string, string | number | boolean>
 export interface ProtocolSettings {
   /** The protocol's tag: 1 to 31 lower-case letters and digits. */
   readonly name: string
-  /** Strings, integers and booleans; at most 1,000 characters as JSON. */
+  /** Strings, integers and booleans; at most 32,000 bytes as JSON. */
   readonly values: Readonly<Record<string, string | number | boolean>>
 }
 
@@ -303,24 +303,33 @@ function deadLetterProblem(name: string, value: unknown): string | undefined {
   }
 }
 
-function protocolProblem(name: string, value: unknown): string | undefined {
+export function protocolProblem(name: string, value: unknown): string | undefined {
   if (!isMap(value) || Object.keys(value).sort().join() !== 'name,values') {
     return `${name} must have name and values, and nothing else`
   }
   if (typeof value.name !== 'string' || !/^[a-z0-9]{1,31}$/.test(value.name)) {
     return `${name}.name must be 1 to 31 lower-case letters and digits`
   }
-  return opaqueMapProblem(`${name}.values`, value.values)
+  const problem = plainMapProblem(`${name}.values`, value.values)
+  if (problem !== undefined || protocolBytesOf(value.values) <= limits.protocolSettingsBytesMax) return problem
+  return `${name}.values must have at most ${limits.protocolSettingsBytesMax} bytes as JSON`
+}
+
+export function protocolBytesOf(values: unknown): number {
+  return new TextEncoder().encode(JSON.stringify(values)).length
+}
+
+function plainMapProblem(name: string, value: unknown): string | undefined {
+  if (!isMap(value)) return `${name} must be a map`
+  const isPlain = (item: unknown) => typeof item === 'string' || typeof item === 'boolean' || Number.isSafeInteger(item)
+  if (Object.values(value).every(isPlain)) return undefined
+  return `${name} must have texts, whole numbers, true and false, and nothing else`
 }
 
 function opaqueMapProblem(name: string, value: unknown): string | undefined {
-  if (!isMap(value)) return `${name} must be a map`
-  const isPlain = (item: unknown) => typeof item === 'string' || typeof item === 'boolean' || Number.isSafeInteger(item)
-  if (!Object.values(value).every(isPlain))
-    return `${name} must have texts, whole numbers, true and false, and nothing else`
-  return JSON.stringify(value).length > OPAQUE_CHARACTERS_MAX
-    ? `${name} must have at most ${OPAQUE_CHARACTERS_MAX} characters as JSON`
-    : undefined
+  const problem = plainMapProblem(name, value)
+  if (problem !== undefined || JSON.stringify(value).length <= OPAQUE_CHARACTERS_MAX) return problem
+  return `${name} must have at most ${OPAQUE_CHARACTERS_MAX} characters as JSON`
 }
 
 /** The exchange '' is the default exchange of AMQP. */

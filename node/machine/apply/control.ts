@@ -54,6 +54,8 @@ export function applyControl(
       : (lackOfRight(context.state, session, fields) ?? command.apply(context, session, fields))
   if (result === undefined) sendOutcome(context, to, { sequence })
   else retainOutcome(context, session, to, { sequence, ...result })
+  if (context.afterOutcome !== undefined) context.effects.push(...context.afterOutcome)
+  context.afterOutcome = undefined
   report?.(result !== undefined && 'code' in result ? result.code : undefined)
   command?.afterwards?.(context, session)
 }

@@ -44,7 +44,7 @@ import {
 } from '../state/outcomes.ts'
 import type { Queue, Route, Session } from '../state/state.ts'
 import { applyBatch } from './batch.ts'
-import { reportOffsets } from './receipts.ts'
+import { positionOf, reportOffsets } from './receipts.ts'
 import { applyTransaction, rejectTransaction } from './transaction.ts'
 
 /**
@@ -201,12 +201,13 @@ function publishRun(
   const mayBeFull = mayReject(state, queues) && !isLater(state, attributes)
   const hasKeys = invalid === undefined && keepsKeys(routed)
   const isPlain = !mayBeFull && invalid === undefined && takers === queues.length
-  const isFast = isPlain && isFastPath(state, queues, attributes)
+  const reportsPositions = session.reportsPositions && frame.hasDedupIds && target === undefined
+  const isFast = isPlain && !reportsPositions && isFastPath(state, queues, attributes)
   const name = frame.hasDedupIds ? new DedupKey(dedupPrefix(routed, topic)) : undefined
   for (let i = from; i < runEnd; ) {
     if (isFast) i = publishFast(context, session, frame, i, runEnd, queues, name, attributes?.dedupMs)
     if (i === runEnd || (i > from && context.routing <= 0)) return i
-    if (target !== undefined && !canRetainOutcome(state, session)) return i
+    if ((target !== undefined || reportsPositions) && !canRetainOutcome(state, session)) return i
     const hasId = frame.hasDedupId(i)
     if (hasId) {
       name!.read(frame, i)
@@ -214,7 +215,8 @@ function publishRun(
       if (former !== undefined) {
         if (!canRetainOutcome(state, session)) return i
         state.totals.duplicates++
-        retainOutcome(context, session, to, { sequence: ++session.lastSequence, result: duplicateOf(former) })
+        const result = reportsPositions ? { ...duplicateOf(former), ...positionOf(context, i) } : duplicateOf(former)
+        retainOutcome(context, session, to, { sequence: ++session.lastSequence, result })
         i++
         continue
       }
@@ -231,6 +233,9 @@ function publishRun(
     const taken = rejection === undefined ? Math.min(end - i, capacityOn(state, routed, attributes)) : 0
     const runs = taken > 0 ? store(context, routed, frame, i, taken, attributes) : 0
     if (taken > 0 && target !== undefined) reportOffsets(context, session, to, target, frame, i, taken)
+    if (taken > 0 && hasId && reportsPositions) {
+      retainOutcome(context, session, to, { sequence: session.lastSequence + 1, result: positionOf(context, i) })
+    }
     context.routing -= state.rules.countsSplitRuns ? Math.max(runs, takers) : takers
     session.lastSequence += taken
     i += taken

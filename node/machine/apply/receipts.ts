@@ -1,9 +1,11 @@
 /**
- * Tells the sender of appends their offsets. One outcome covers consecutive messages of a frame that got consecutive
+ * Tells senders where their messages are: the offsets of appends, or positions in the log. One outcome covers consecutive messages of a frame that got consecutive
  * offsets of one partition, since a session retains few outcomes.
  */
+
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { partitionFor } from '../delivery/streams.ts'
+import { messagePosition } from '../entry/entry.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
 import { retainOutcome } from '../state/outcomes.ts'
@@ -37,4 +39,9 @@ export function reportOffsets(
     context.receipt = { frame: context.frame, stream, first, result }
     retainOutcome(context, session, to, { sequence: session.lastSequence + 1, result })
   }
+}
+
+/** The position in the log of this message of the current frame. */
+export function positionOf({ index, frame }: ApplyContext, message: number): { index: number; position: number } {
+  return { index, position: messagePosition(frame, message) }
 }

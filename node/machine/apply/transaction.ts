@@ -17,6 +17,7 @@ import { KeyWrites } from '../delivery/key-writes.ts'
 import { type Ahead, findFull, mayReject } from '../delivery/overflow.ts'
 import { tooManyDelayed } from '../delivery/streams.ts'
 import { TRANSACTION_ERRORS_AT, TRANSACTION_ERRORS_MAX } from '../entry/entry.ts'
+import { isHeld, settleRun } from '../lifecycle/settle-run.ts'
 import { appendRoute } from '../routing/append.ts'
 import { publishAuthorizer } from '../routing/authorize.ts'
 import type { RoutingRejection } from '../routing/exchanges.ts'
@@ -28,7 +29,6 @@ import { DedupKey, nameText } from '../state/dedup-key.ts'
 import type { Attachment } from '../state/effect.ts'
 import { canRetainOutcome, type Rejection, retainOutcome } from '../state/outcomes.ts'
 import { type Queue, queuedCopies, type Route, type Session } from '../state/state.ts'
-import { isHeld, settleRun } from './settle.ts'
 
 /** A validated message of the transaction. */
 interface Validated {

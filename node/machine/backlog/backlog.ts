@@ -298,6 +298,12 @@ export class Backlog {
     return this.#countBytes(this.#takeNext(most, nowMs), -1)
   }
 
+  /** Takes the next message with the key of one that was just taken. Undefined: there is none, or its rate limit is reached. */
+  takeFollowing({ metadata }: MessageRun, nowMs: number): MessageRun | undefined {
+    const group = hasKey(metadata) ? this.#keyed!.readyGroup(metadata!.key!) : undefined
+    return group && this.#countBytes(this.#keyed!.take(group, ++this.#turns, nowMs), -1)
+  }
+
   /**
    * Takes the message that has waited for longest, and those that follow it directly, at most `most`. There must be
    * one.

@@ -202,6 +202,12 @@ export class KeyedMessages {
     this.#count(group, run.count)
   }
 
+  /** The key, if it has a ready message that its rate limit allows. It may be busy. */
+  readyGroup(key: string): KeyGroup | undefined {
+    const group = this.#keys.get(key)
+    return group !== undefined && group.length > 0 && group.limiter?.isThrottled !== true ? group : undefined
+  }
+
   /** Takes the first message of the key, which is busy from then on and has its next turn at `turn`. */
   take(group: KeyGroup, turn: number, nowMs: number): MessageRun {
     const { head } = group

@@ -75,6 +75,8 @@ export interface MessageMetadata {
   readonly sent: string | undefined
   /** Undefined if it was published into its queue, and before machine version 5. */
   readonly transfer: Transfer | undefined
+  /** The wall-clock time at which a take first got it from this queue. 0: none has. */
+  readonly firstTakenMs: number
 }
 
 /** A message with this many consumer crashes is a suspected poison message, and is delivered in isolation. */
@@ -96,6 +98,7 @@ const none: MessageMetadata = {
   given: undefined,
   sent: undefined,
   transfer: undefined,
+  firstTakenMs: 0,
 }
 /** Shared metadata of messages that were never dead-lettered, indexed by failures and crash count. */
 const known: MessageMetadata[] = [none]
@@ -111,6 +114,10 @@ export function withFailure(metadata = none, lastError?: ErrorLocation): Message
 
 export function withCrash(metadata = none): MessageMetadata {
   return internMetadata({ ...metadata, crashCount: metadata.crashCount + 1 })
+}
+
+export function withTake(metadata = none, wallMs: number): MessageMetadata {
+  return metadata.firstTakenMs > 0 ? metadata : { ...metadata, firstTakenMs: wallMs }
 }
 
 /** The metadata of a message that is dead-lettered. Its counters and TTL are reset for the new queue. */
@@ -292,6 +299,7 @@ export function withTimes(
     given,
     sent,
     transfer,
+    firstTakenMs: metadata.firstTakenMs,
   }
 }
 
@@ -310,6 +318,7 @@ export function internMetadata(metadata: MessageMetadata): MessageMetadata {
   if (deaths.length > 0 || isDead || ttlMs !== forEver.ttlMs || failures > KNOWN_FAILURES_MAX) return metadata
   if (key !== undefined || priority !== none.priority || given !== undefined || sent !== undefined) return metadata
   if (metadata.enqueuedMs !== 0 || metadata.transfer !== undefined || metadata.lastError !== undefined) return metadata
+  if (metadata.firstTakenMs !== 0) return metadata
   if (bytes > 0) return failures === 0 && crashCount === 0 ? withSize(undefined, bytes)! : metadata
   const number = failures * (CRASH_COUNT_MAX + 1) + crashCount
   const shared = known[number] ?? { ...none, failures, crashCount }
@@ -327,7 +336,8 @@ export function isSameMetadata(a: MessageMetadata | undefined, b: MessageMetadat
 /** Compares by value, ignoring `ttlMs`, `expiresMs` and `enqueuedMs`. */
 export function isSameButForTimes(a: MessageMetadata, b: MessageMetadata): boolean {
   if (a.failures !== b.failures || a.crashCount !== b.crashCount || a.isDead !== b.isDead) return false
-  if (a.bytes !== b.bytes || a.key !== b.key || a.priority !== b.priority) return false
+  if (a.bytes !== b.bytes || a.key !== b.key || a.priority !== b.priority || a.firstTakenMs !== b.firstTakenMs)
+    return false
   if (a.given !== b.given || a.sent !== b.sent || !isSameError(a.lastError, b.lastError)) return false
   if (a.transfer?.hops !== b.transfer?.hops || a.transfer?.copies !== b.transfer?.copies) return false
   if (a.deaths === b.deaths) return true

@@ -94,7 +94,7 @@ export class UnackedDeliveries {
   }
 
   /** Whether the row is open, and its message has this position in the log. */
-  hasAt(row: number, { index, position }: MessageRun): boolean {
+  hasAt(row: number, { index, position }: Pick<MessageRun, 'index' | 'position'>): boolean {
     return this.#positions[row] === position && this.#indexes[row] === index && this.isOpen(row)
   }
 

@@ -98,6 +98,9 @@ export const REDRIVES_MAX = 100
  */
 export const SINGLE_MESSAGE_SCAN_MAX = 16_384
 
+/** One purge deletes about this many detached deliveries. Its client repeats it while there are more. */
+export const DETACHED_DROPPED_MAX = 10_000
+
 /** The cost of finding and taking out one message, in the unit of COMMAND_WORK_PER_ENTRY_MAX. */
 export const SINGLE_MESSAGE_WORK = 1024
 

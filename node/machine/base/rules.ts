@@ -109,6 +109,8 @@ const firstVersions = {
   hasConsumerGroups: 5,
   /** A queue may keep the results of its messages, and settle frames may have reports. */
   hasResults: 5,
+  /** A purge may include detached deliveries, and a change of settings may depend on the former `protocol`. */
+  hasDetachedDeliveries: 5,
   /** A publish that a full queue dead-letters is enqueued after the other messages of its frame, as its order key says. */
   ordersRefusedPublishes: 5,
 } as const satisfies Record<string, number>

@@ -170,6 +170,7 @@ export const storedSessions = stored<Session>()(
     lease: timer,
     grace: timer,
     isLocal: since(5, flag, false),
+    reportsPositions: since(5, flag, false),
   },
   ['user', 'outcomes', 'attached', 'consumers', 'listeners', 'exclusiveQueues', 'channels', 'open'],
 )
@@ -242,7 +243,9 @@ export const storedOverrides = stored<Override>()(
 
 export const storedConsumers = stored<Consumer>()(
   {
+    requestId: since(5, text, ''),
     id: integer,
+    /** 0: its deliveries are detached. */
     session: reference,
     queue: reference,
     prefetch: integer,
@@ -263,6 +266,8 @@ export const storedConsumers = stored<Consumer>()(
     reportsStarts: since(5, flag, false),
     isSuspended: since(5, flag, false),
     timedOutMs: since(5, real, Number.POSITIVE_INFINITY),
+    isTake: since(5, flag, false),
+    batchesKeys: since(5, flag, false),
   },
   ['channel', 'isExclusive', 'priority', 'open', 'held', 'handedOver', 'kept', 'started', 'jobs', 'next', 'previous'],
 )

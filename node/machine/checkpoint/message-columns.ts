@@ -10,9 +10,9 @@
  *
  *     1 + 4 × crashCount + flags | failures | ttlMs | expiresMs | bytes | number of dead-letter records | records |
  *     priority and key | destination | published priority, if the level does not imply it | enqueuedMs | hops, copies |
- *     index and position of the last error
+ *     index and position of the last error | firstTakenMs
  *
- * The last six are there if the flags say so: 2, 16, 32, 64, 128 and 256. Flag 1 is for a dead letter.
+ * The last seven are there if the flags say so: 2, 16, 32, 64, 128, 256 and 512. Flag 1 is for a dead letter.
  * Priority and key are 2 × priority level + 1 if a key follows, key. A dead-letter record is:
  *
  *     reason + flags | queue, before it | attempts | wallMs | error index | error position | count, firstWallMs |
@@ -45,7 +45,7 @@ import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from './for
 export type MessageColumns = Pick<MessageRun, 'index' | 'position' | 'orderIndex' | 'orderNumber' | 'metadata'>
 
 /** Flags of metadata, beside 1 for a dead letter and 2 for an order. */
-const [SENT, GIVEN, JOINED, TRANSFER, LAST_ERROR] = [16, 32, 64, 128, 256]
+const [SENT, GIVEN, JOINED, TRANSFER, LAST_ERROR, TAKEN] = [16, 32, 64, 128, 256, 512]
 /** Flags of a dead-letter record. */
 const [AGAIN, FROM, TO, FIRST, ORIGIN, OWNER] = [8, 16, 32, 64, 128, 256]
 
@@ -109,7 +109,7 @@ export class MessageColumnWriter {
 
   #writeMetadata(out: ChunkWriter, metadata: MessageMetadata): void {
     const { failures, crashCount, deaths, isDead, ttlMs, expiresMs, bytes, key, priority, given, sent } = metadata
-    const { enqueuedMs, transfer, lastError } = metadata
+    const { enqueuedMs, transfer, lastError, firstTakenMs } = metadata
     if (lastError !== undefined) this.#references.add(lastError.index, lastError.position)
     for (const { error } of deaths) if (error !== undefined) this.#references.add(error.index, error.position)
     if (isSameMetadata(this.#metadata, metadata)) {
@@ -123,7 +123,8 @@ export class MessageColumnWriter {
       flag(hasOrder, 2) +
       flag(sent !== undefined, SENT) +
       flag(given !== undefined, GIVEN) +
-      flag(lastError !== undefined, LAST_ERROR)
+      flag(lastError !== undefined, LAST_ERROR) +
+      flag(firstTakenMs !== 0, TAKEN)
     out.number(1 + 4 * crashCount + flags + flag(enqueuedMs !== 0, JOINED) + flag(transfer !== undefined, TRANSFER))
     out.number(failures)
     out.number(ttlMs)
@@ -144,6 +145,7 @@ export class MessageColumnWriter {
       out.number(lastError.index)
       out.number(lastError.position)
     }
+    if (firstTakenMs !== 0) out.number(firstTakenMs)
   }
 }
 
@@ -231,7 +233,7 @@ export class MessageColumnReader {
     const isDead = hasFlag(flags, 1)
     if (
       crashCount > CRASH_COUNT_MAX ||
-      flags >= 2 * LAST_ERROR ||
+      flags >= 2 * TAKEN ||
       count > DEAD_LETTER_RECORDS_MAX ||
       (isDead && count === 0)
     ) {
@@ -257,6 +259,7 @@ export class MessageColumnReader {
       given,
       sent,
       transfer,
+      firstTakenMs: hasFlag(flags, TAKEN) ? from.number() : 0,
     })
   }
 

@@ -14,6 +14,7 @@ import { ATTEMPTS_MAX } from '../base/constants.ts'
 import type { Run } from '../base/ranges.ts'
 import { type Burst, RateLimiter } from '../base/rate-limiter.ts'
 import type { Timer } from '../base/timers.ts'
+import { rememberRequest } from '../delivery/detach.ts'
 import { restoreTtl } from '../delivery/ttl.ts'
 import { LiveEntrySet } from '../entry/live-messages.ts'
 import { countSettings } from '../lifecycle/queues.ts'
@@ -265,6 +266,7 @@ export class Restoration {
     session.lastSequence = row.lastSequence
     session.seen = row.seen
     session.isLocal = row.isLocal
+    session.reportsPositions = row.reportsPositions
     this.#setTimer(session.lease, row.lease)
     this.#setTimer(session.grace, row.grace)
     addNew(this.#sessions, id, session)
@@ -348,7 +350,8 @@ export class Restoration {
 
   #consumer(from: ChunkReader): void {
     const { id, prefetch, visibilityTimeoutMs, isReceive, isReturning, ...row } = storedConsumers.read(from, this.state)
-    const session = known(this.#sessions, row.session)
+    const isDetached = row.isTake && row.session === this.state.detached.id
+    const session = isDetached ? this.state.detached : known(this.#sessions, row.session)
     const queue = known(this.#queues, row.queue)
     const consumer = new Consumer(id, session, queue, prefetch, visibilityTimeoutMs, isReceive)
     consumer.served = row.served
@@ -360,6 +363,9 @@ export class Restoration {
     consumer.reportsStarts = row.reportsStarts
     consumer.isSuspended = row.isSuspended
     consumer.timedOutMs = row.timedOutMs
+    consumer.isTake = row.isTake
+    consumer.batchesKeys = row.batchesKeys
+    consumer.requestId = row.requestId
     if (row.isReserved) queue.reserved = consumer
     if (row.isActive) queue.active = consumer
     this.#setTimer(consumer.visibility, row.visibility)
@@ -373,6 +379,7 @@ export class Restoration {
     addNew(this.#consumers, id, consumer)
     if (consumer.ended) return
     if (isReceive) queue.receives++
+    if (isDetached && row.requestId !== '') rememberRequest(this.state, consumer)
     this.state.consumers.set(id, consumer)
     session.consumers.set(id, consumer)
     queue.consumers.set(id, consumer)

@@ -59,10 +59,24 @@ function channelOf(session: Session, number: Value): Channel | Rejection {
 
 export const receive = onQueue((context, queue, session, fields) => {
   const { max, waitMs } = fields
+  return (
+    receiveRejection(max, waitMs) ?? startedConsumer(context, queue, session, fields, max as number, waitMs as number)
+  )
+})
+
+export function receiveRejection(max: Value, waitMs: Value): Rejection | undefined {
   if (!isIn(max, limits.receiveMessagesMax)) return invalid(`max is not from 1 to ${limits.receiveMessagesMax}`)
   if (waitMs !== 0 && !isIn(waitMs, limits.delayMsMax)) return invalid(`waitMs is not from 0 to ${limits.delayMsMax}`)
-  return startedConsumer(context, queue, session, fields, max, waitMs)
-})
+  return undefined
+}
+
+/** Says why the session cannot have another consumer. */
+export function consumerRejection({ rules, consumers, detached }: State, session: Session): Rejection | undefined {
+  const most = rules.hasConsumerOptions ? limitOf(rules, 'consumersPerSessionMax') : FORMER_CONSUMERS_PER_SESSION_MAX
+  if (session.consumers.size >= most) return limitExceeded(`the session has ${most} consumers already`)
+  if (consumers.size - detached.consumers.size < limits.consumersMax) return undefined
+  return limitExceeded(`there are ${limits.consumersMax} consumers already`)
+}
 
 function startedConsumer(
   context: ApplyContext,
@@ -78,15 +92,8 @@ function startedConsumer(
   if (!isIn(visibilityTimeoutMs, limits.delayMsMax)) {
     return invalid(`visibilityTimeoutMs is not from 1 to ${limits.delayMsMax}`)
   }
-  const mostOfSession = context.state.rules.hasConsumerOptions
-    ? limitOf(context.state.rules, 'consumersPerSessionMax')
-    : FORMER_CONSUMERS_PER_SESSION_MAX
-  if (session.consumers.size >= mostOfSession) {
-    return limitExceeded(`the session has ${mostOfSession} consumers already`)
-  }
-  if (context.state.consumers.size >= limits.consumersMax) {
-    return limitExceeded(`there are ${limits.consumersMax} consumers already`)
-  }
+  const excess = consumerRejection(context.state, session)
+  if (excess !== undefined) return excess
   const options =
     context.state.rules.hasConsumerOptions && waitMs === undefined
       ? optionsOf(context.state, session, queue, fields)

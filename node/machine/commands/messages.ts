@@ -108,7 +108,7 @@ function areHandles(value: Value): value is readonly (Value & MessageHandle)[] {
   return Array.isArray(value) && value.length >= 1 && value.length <= limits.namedMessagesMax && value.every(isHandle)
 }
 
-function isHandle(value: Value): boolean {
+export function isHandle(value: Value): boolean {
   if (!isFields(value)) return false
   const { index, position, orderIndex = 0, orderNumber = 0, level = 0, consumer = 0, dueMs = 0, key, list } = value
   return (

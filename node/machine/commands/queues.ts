@@ -33,14 +33,17 @@ import { countsOf } from '../queries/stats.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
 import type { Rejection } from '../state/outcomes.ts'
+import { protocolConflict } from '../state/protocol-settings.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import type { Queue, Session, State } from '../state/state.ts'
+import { dropDetached } from './detached.ts'
 import {
   boundGroup,
   type CommandResult,
   invalid,
   isIn,
   limitExceeded,
+  noSuchQueue,
   notYours,
   onQueue,
   precondition,
@@ -85,7 +88,7 @@ export function declareQueue(context: ApplyContext, session: Session, fields: Fi
 export function configureQueue(
   context: ApplyContext,
   session: Session,
-  { queue: name, settings, mustMatch }: Fields,
+  { queue: name, settings, mustMatch, ifProtocol }: Fields,
 ): CommandResult {
   if (typeof name !== 'string') return invalid('the queue name is not a string')
   if (!isFields(settings)) return invalid('the settings are not a map')
@@ -94,6 +97,10 @@ export function configureQueue(
   const { durable, exclusive, ...changes } = settings as FixedSettings & SettingChanges
   const { state } = context
   const former = state.queues.get(name)
+  if (ifProtocol !== undefined && state.rules.hasDetachedDeliveries) {
+    const conflict = former === undefined ? noSuchQueue(name) : protocolConflict(former.settings.protocol, ifProtocol)
+    if (conflict !== undefined) return conflict
+  }
   const isKept = mustMatch === true && former !== undefined
   const changed = changedSettings(isKept ? {} : (former?.settings ?? {}), changes)
   const rejection = isKept ? undefined : changeRejection(state, former, changed)
@@ -212,17 +219,19 @@ function countsWithUnread(state: State, queue: Queue): ReturnType<typeof countsO
 }
 
 /** A group also passes over the messages that it has not taken yet. They count as ready ones. */
-export const dropMessages = onQueue(({ state }, queue) => {
+export const dropMessages = onQueue((context, queue, _session, { detached }) => {
+  const { state } = context
   const { group } = queue
+  const more = detached === true && state.rules.hasDetachedDeliveries && !dropDetached(context, queue) && { more: 1 }
   const { ready, delayed } = purgeQueue(state, queue)
-  if (group === undefined) return { result: { ready, delayed } }
+  if (group === undefined) return { result: { ready, delayed, ...more } }
   const unread = unreadBy(group)
   moveCursor(
     state,
     group,
     group.stream.partitions.map(({ next }) => next),
   )
-  return { result: { ready: ready + unread, delayed } }
+  return { result: { ready: ready + unread, delayed, ...more } }
 })
 
 export const pause = onQueue(({ state }, queue, _session, { forMs }) => {

@@ -15,6 +15,7 @@ import { changeSettings, isWanted } from '../lifecycle/queues.ts'
 import { namedGroupRejection } from '../routing/exchanges.ts'
 import { onlyFromStream } from '../routing/streams.ts'
 import type { Rejection } from '../state/outcomes.ts'
+import { protocolExcess } from '../state/protocol-settings.ts'
 import type { Queue, State } from '../state/state.ts'
 import { invalid, precondition } from './result.ts'
 
@@ -66,7 +67,8 @@ export function changeRejection(
   queue: Queue | undefined,
   settings: StoredQueueSettings,
 ): Rejection | undefined {
-  const rejection = settingsRejection(state, settings)
+  const rejection =
+    settingsRejection(state, settings) ?? protocolExcess(state, queue?.settings.protocol, settings.protocol)
   // No queue can name a dead-letter queue that does not exist, so a new queue is in no cycle.
   if (rejection !== undefined || queue === undefined) return rejection
   const former = queue.settings

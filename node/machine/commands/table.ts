@@ -13,6 +13,7 @@ import { closeSession } from '../lifecycle/sessions.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Session } from '../state/state.ts'
 import { cancel, consume, limitChannel, receive } from './consumers.ts'
+import { settleDetached, take } from './detached.ts'
 import { bindExchange, declareExchange, deleteExchange, unbindExchange } from './exchanges.ts'
 import { declareGroup, seekGroup } from './groups.ts'
 import { promoteMessages, redriveMessages, removeMessages } from './messages.ts'
@@ -103,6 +104,15 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   consume: { apply: consume },
   limitChannel: { apply: limitChannel, machineVersion: 4 },
   receive: { apply: receive },
+  take: { apply: take, machineVersion: 5 },
+  settleDetached: { apply: settleDetached, machineVersion: 5 },
+  reportPositions: {
+    apply(_context, session) {
+      session.reportsPositions = true
+      return undefined
+    },
+    machineVersion: 5,
+  },
   cancel: { apply: cancel },
   listen: { apply: listen },
   unlisten: { apply: unlisten },

@@ -6,13 +6,14 @@
  * pending, since the requeued messages come first.
  */
 
-import { type DeadLetterRecord, isSuspect, type MessageMetadata } from '../backlog/message-metadata.ts'
-import type { MessageRun } from '../backlog/order-key.ts'
+import { type DeadLetterRecord, isSuspect, type MessageMetadata, withTake } from '../backlog/message-metadata.ts'
+import { type MessageRun, withMetadata } from '../backlog/order-key.ts'
 import { ATTEMPTS_MAX } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { advanceRing, joinRing, leaveRing, nextInRing, ringMembers } from '../state/consumer-ring.ts'
 import { countDelivered, rateCapacityOf, setThrottleTimer } from '../state/dispatch-policy.ts'
 import { type Channel, type Consumer, currentAttachment, type Queue, type State } from '../state/state.ts'
+import { detach, takenRows } from './detach.ts'
 
 /** Marks the queue for dispatch before the entry ends. */
 export function markDirty(state: State, queue: Queue): void {
@@ -248,7 +249,9 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
     const isAlone = consumer.next === consumer || queue.active === consumer
     let most = isAlone ? Math.min(budget - used, creditOf(consumer), capacity) : 1
     do {
-      const delivered = deliver(state, batch, backlog.take(most, state.timeMs), counts)
+      const run = backlog.take(most, state.timeMs)
+      let delivered = deliver(state, batch, run, counts)
+      if (consumer.batchesKeys) delivered += deliverFollowing(state, batch, run, capacity - delivered, counts)
       countDelivered(state, queue, delivered)
       used += delivered
       capacity -= delivered
@@ -268,12 +271,29 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
   return used
 }
 
+/**
+ * Delivers the messages that follow one of their key, at most `most`. Returns their number. They may exceed the entry's
+ * budget, by less than the `max` of one take.
+ */
+function deliverFollowing(state: State, batch: Batch, first: MessageRun, most: number, counts: Counts): number {
+  const { consumer } = batch
+  let delivered = 0
+  while (delivered < most && creditOf(consumer) > 0 && !hasExpired(state, consumer.queue)) {
+    const run = consumer.queue.backlog.takeFollowing(first, state.timeMs)
+    if (run === undefined) break
+    delivered += deliver(state, batch, run, counts)
+  }
+  return delivered
+}
+
 /** Completes a receive that has got its messages. */
 function serve(context: ApplyContext, consumer: Consumer, count: number): void {
   consumer.served = true
   leaveRing(consumer)
   context.state.waits.stop(consumer.wait!)
-  context.effects.push({ type: 'received', to: currentAttachment(consumer.session)!, consumer: consumer.id, count })
+  const received = { type: 'received', to: currentAttachment(consumer.session)!, consumer: consumer.id, count } as const
+  context.effects.push(consumer.isTake ? { ...received, taken: takenRows(consumer) } : received)
+  if (consumer.isTake) detach(context.state, consumer)
 }
 
 /** Undefined if the consumer is still in its ring, but its session is no longer attached. */
@@ -294,7 +314,8 @@ function deliver(state: State, batch: Batch, run: MessageRun, counts: Counts): n
   const { index, position, count, metadata } = run
   const attempt = Math.min(run.attempts + 1, ATTEMPTS_MAX)
   const startMs = state.rules.storesDeliveryTimes ? state.timeMs : 0
-  consumer.open.add(consumer.nextDelivery, run, attempt, state.timeMs + consumer.visibilityTimeoutMs, startMs)
+  const held = consumer.isTake ? withMetadata(run, withTake(metadata, state.wallMs)) : run
+  consumer.open.add(consumer.nextDelivery, held, attempt, state.timeMs + consumer.visibilityTimeoutMs, startMs)
   consumer.nextDelivery += count
   if (metadata !== undefined) describeRows(batch, metadata, count)
   for (let i = 0; i < count; i++) {

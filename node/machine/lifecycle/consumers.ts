@@ -2,9 +2,11 @@
  * Starts and ends consumers, and requeues the deliveries that end without a settlement: the consumer or its session has
  * ended, or a deadline has passed.
  */
+
 import { UNSTARTED_ATTEMPTS_MAX } from '../base/constants.ts'
 import { holdsRun, intersectRuns, type Runs } from '../base/ranges.ts'
 import { Timer } from '../base/timers.ts'
+import { forgetRequest } from '../delivery/detach.ts'
 import { grantCredit, markDirty, releaseRole, updateChannelRings } from '../delivery/dispatch.ts'
 import { requeueDelivered } from '../delivery/end-delivery.ts'
 import { suspend } from '../delivery/suspension.ts'
@@ -85,6 +87,7 @@ export function startConsumer(
 export function endConsumer(state: State, consumer: Consumer, loss: Loss = {}): void {
   const { session, queue, channel } = consumer
   consumer.ended = true
+  if (consumer.requestId !== '') forgetRequest(state, consumer)
   leaveRing(consumer)
   releaseRole(state, consumer)
   state.consumers.delete(consumer.id)

@@ -12,6 +12,7 @@ import { endRedrivesOf } from '../delivery/redrive.ts'
 import { dropResults } from '../delivery/results.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
+import { countedBytesOf } from '../state/protocol-settings.ts'
 import { Queue, type QueueBinding, type Session, type State, type Stream } from '../state/state.ts'
 import { countUse } from './queue-expiry.ts'
 
@@ -39,11 +40,12 @@ export function changeSettings(state: State, queue: Queue, settings: StoredQueue
 }
 
 /**
- * Counts the settings that concern other queues: the queue that `deadLetter` names cannot be deleted, and `maxBytes`
- * needs sizes.
+ * Counts the settings that concern other queues: the queue that `deadLetter` names cannot be deleted, `maxBytes`
+ * needs sizes, and `protocol` has a shared limit.
  */
 export function countSettings(state: State, queue: Queue, change: 1 | -1): void {
-  const { deadLetter, maxBytes } = queue.settings
+  const { deadLetter, maxBytes, protocol } = queue.settings
+  state.protocolBytes += change * countedBytesOf(protocol)
   if (maxBytes !== undefined) state.byteLimits += change
   const target = typeof deadLetter === 'string' ? state.queues.get(deadLetter) : undefined
   if (target !== undefined && target !== queue) target.deadLetterOf += change

@@ -6,8 +6,10 @@
 import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
 import { holdsRun } from '../base/ranges.ts'
 import { fenceOf } from '../delivery/dispatch.ts'
-import type { Effect } from '../state/effect.ts'
+import type { Attachment, Effect } from '../state/effect.ts'
 import { type Consumer, currentAttachment, type Session, type State } from '../state/state.ts'
+
+type Deliver = Extract<Effect, { type: 'deliver' }>
 
 /** The maximum number of rows of one deliver effect. */
 const ROWS_MAX = 1024
@@ -30,7 +32,7 @@ export function* resumeEffects(state: State, node: string, bootId: number): Iter
 export function* owedEffects(session: Session): IterableIterator<Effect> {
   if (currentAttachment(session) === undefined) return
   for (const consumer of consumersOf(session)) {
-    yield* openDeliveries(session, consumer)
+    yield* openDeliveries(currentAttachment(session)!, consumer)
     if (consumer.served) yield received(session, consumer)
     if (consumer.isSuspended) yield { type: 'suspended', to: currentAttachment(session)!, consumer: consumer.id }
   }
@@ -62,7 +64,7 @@ function received(session: Session, { id, nextDelivery }: Consumer): Effect {
  * Returns the unacked deliveries as effects. The rows of one effect have consecutive delivery numbers. Deliveries whose
  * messages are about to return to the queue are left out.
  */
-function* openDeliveries(session: Session, consumer: Consumer): IterableIterator<Effect> {
+export function* openDeliveries(to: Attachment, consumer: Consumer): IterableIterator<Deliver> {
   const { id, open, held } = consumer
   const fence = fenceOf(consumer)
   let indexes: number[] = []
@@ -71,7 +73,7 @@ function* openDeliveries(session: Session, consumer: Consumer): IterableIterator
   let deaths: (readonly DeadLetterRecord[])[] = []
   let transferred: true[] = []
   let first = 0
-  const batch = (): Effect => {
+  const batch = (): Deliver => {
     const rows = {
       firstDelivery: first,
       indexes,
@@ -86,7 +88,7 @@ function* openDeliveries(session: Session, consumer: Consumer): IterableIterator
     attempts = []
     deaths = []
     transferred = []
-    return { type: 'deliver', to: currentAttachment(session)!, consumer: id, ...rows }
+    return { type: 'deliver', to, consumer: id, ...rows }
   }
   for (let row = open.startRow; row < open.endRow; row++) {
     const delivery = open.deliveryAt(row)

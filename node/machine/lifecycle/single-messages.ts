@@ -56,11 +56,17 @@ export function removeMessage(context: ApplyContext, queue: Queue, message: Loca
     if (to !== undefined) context.effects.push({ type: 'removed', to, consumer: consumer.id, delivery })
     removeDelivered(context, consumer, row, row + 1, 'dropped')
     updateCredit(state, consumer)
+    afterChange(state, queue)
   } else {
-    message.remove()
-    if (message.is === 'suspect' || message.is === 'retrying') queue.backlog.release(message.run.metadata, 1)
+    removeWaiting(state, queue, message)
     state.totals.dropped++
   }
+}
+
+/** Takes a message that is not in flight out of the queue. The caller updates the totals. */
+export function removeWaiting(state: State, queue: Queue, message: Exclude<Located, { is: 'in-flight' }>): void {
+  message.remove()
+  if (message.is === 'suspect' || message.is === 'retrying') queue.backlog.release(message.run.metadata, 1)
   afterChange(state, queue)
 }
 

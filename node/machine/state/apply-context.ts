@@ -40,6 +40,8 @@ export class ApplyContext {
   /** The last dead-letter record of this entry. Messages that are dead-lettered together share it. */
   lastRecord: DeadLetterRecord | undefined
   readonly effects: Effect[] = []
+  /** Effects of the current command that its client can use only when it has the outcome. */
+  afterOutcome: readonly Effect[] | undefined
   /** How many messages became dead letters. Undefined while there is none, as in most entries. */
   deaths: Map<DeathReason, number> | undefined
   /** Remaining budget for deferred work and timers. May go below 0 by one unit. */

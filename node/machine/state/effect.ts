@@ -9,6 +9,7 @@
 
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice, SettledNotice } from '../../../wire/frames/session.ts'
+import type { TakenRow } from '../../../wire/model/detached.ts'
 import type { Omission } from '../../../wire/model/job.ts'
 import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
 import type { Segment } from '../base/segment.ts'
@@ -72,9 +73,15 @@ export type Effect =
     }
   /**
    * The end of a receive. It got deliveries 1 to `count` of its consumer, and gets no more. If `count` is 0, no message
-   * came while the receive waited, and the consumer has ended.
+   * came while the receive waited, and the consumer has ended. `taken` has the receipts of a take.
    */
-  | { readonly type: 'received'; readonly to: Attachment; readonly consumer: number; readonly count: number }
+  | {
+      readonly type: 'received'
+      readonly to: Attachment
+      readonly consumer: number
+      readonly count: number
+      readonly taken?: readonly TakenRow[]
+    }
   /** The consumer gets no more messages until its client resumes it (delivery/suspension.ts). */
   | { readonly type: 'suspended'; readonly to: Attachment; readonly consumer: number }
   /** The message of this delivery was removed from its queue, so the delivery has ended. */

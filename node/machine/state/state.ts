@@ -153,6 +153,8 @@ export class Session {
   readonly detachGraceMs: number
   /** Its client runs in the process of its node, and so cannot outlive that process. */
   isLocal = false
+  /** Its client learns where in the log its messages with a `dedupId` are. */
+  reportsPositions = false
   /** Last sequence applied. Invariant: increases by one with each message or command. */
   lastSequence = 0
   /** The client knows all outcomes up to it. Invariant: ≤ lastSequence, never falls. */
@@ -216,7 +218,8 @@ export class Channel {
 /** A session's subscription to a queue: until it is cancelled, or for one receive. */
 export class Consumer {
   readonly id: number
-  readonly session: Session
+  /** Only `detach` changes it. */
+  session: Session
   readonly queue: Queue
   /** Maximum number of unacked deliveries. The unused part is its credit, unless its channel has less capacity. */
   readonly prefetch: number
@@ -261,6 +264,12 @@ export class Consumer {
   timedOutMs = Number.POSITIVE_INFINITY
   /** A receive that has got its messages. It ends when all of them are settled or requeued. */
   served = false
+  /** A receive whose deliveries are detached (delivery/detach.ts). */
+  isTake = false
+  /** A take that gets several messages of a key at once. */
+  batchesKeys = false
+  /** The id by which a take can be repeated. Empty: it cannot. */
+  requestId = ''
   /** The queue may have no other consumer, except receives. */
   isExclusive = false
   /** Consumers with a higher priority get messages first. */
@@ -635,6 +644,10 @@ export class State {
   readonly sessions = new Map<number, Session>()
   readonly queues = new Map<string, Queue>()
   readonly consumers = new Map<number, Consumer>()
+  /** Has the takes that hold detached deliveries. It is not in `sessions`, and the order of its consumers is arbitrary. */
+  readonly detached = new Session(0, 'detached', 0, 0, 0)
+  /** Those of them that can be repeated, by queue and request id. */
+  readonly takesByRequest = new Map<string, Consumer>()
   readonly bindings = new TopicTrie<Queue>()
   /** In the order of their ids. No stream has the name of a queue. */
   readonly streams = new Map<string, Stream>()
@@ -694,6 +707,8 @@ export class State {
   outcomes = 0
   /** Number of queues for which an application has declared `maxBytes`. */
   byteLimits = 0
+  /** What the settings of adapters use of `limits.protocolBytesMax`. */
+  protocolBytes = 0
   /**
    * Counts the queues, keys, consumers and bindings that commands and deletions visit. It is not part of the state:
    * only its increase within an entry matters (`ApplyContext.commandWork`).

@@ -1,0 +1,113 @@
+/** Settles runs of deliveries, for settle frames, transactions and detached deliveries. */
+import { type ReadSettleItem, SettleOutcome, staysOpen } from '../../../wire/frames/settle.ts'
+import { limits } from '../../../wire/limits.ts'
+import type { ErrorLocation } from '../backlog/message-metadata.ts'
+import { holdsRun } from '../base/ranges.ts'
+import { markDirty } from '../delivery/dispatch.ts'
+import { removeDelivered, requeueDelivered } from '../delivery/end-delivery.ts'
+import { suspend } from '../delivery/suspension.ts'
+import { messagePosition } from '../entry/entry.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Consumer, State } from '../state/state.ts'
+import { updateCredit } from './consumers.ts'
+
+export type StaleRun = readonly [consumer: number, first: number, count: number]
+
+/** Whether the consumer has the delivery open. */
+export function isHeld({ open, held }: Consumer, delivery: number): boolean {
+  const row = open.lowerBound(delivery)
+  if (row >= open.endRow || open.deliveryAt(row) !== delivery || !open.isOpen(row)) return false
+  return held === undefined || holdsRun(held, delivery)
+}
+
+/**
+ * Settles the unacked deliveries of one run, and lists the others in `stale`. Returns its work, in rows.
+ * It stops behind the last open row. The limit for such rows is part of the machine version.
+ */
+export function settleRun(context: ApplyContext, consumer: Consumer, item: ReadSettleItem, stale: StaleRun[]): number {
+  const { open, held } = consumer
+  const end = item.firstDelivery + item.count
+  const firstRow = open.lowerBound(item.firstDelivery)
+  const endRow = open.endRow
+  let openLeft = staysOpen(item.outcome) ? Number.POSITIVE_INFINITY : open.size
+  let expected = item.firstDelivery
+  /** The first of the open rows that are not settled yet. */
+  let first = firstRow
+  let row = firstRow
+  for (; row < endRow && openLeft > 0; row++) {
+    const delivery = open.deliveryAt(row)
+    if (delivery >= end) break
+    if (!open.isOpen(row) || (held !== undefined && !holdsRun(held, delivery))) {
+      if (row > first) settleRows(context, consumer, first, row, item)
+      first = row + 1
+      continue
+    }
+    if (delivery > expected) stale.push([consumer.id, expected, delivery - expected])
+    expected = delivery + 1
+    openLeft--
+  }
+  if (row > first) settleRows(context, consumer, first, row, item)
+  if (expected < end) stale.push([consumer.id, expected, end - expected])
+  if (expected > item.firstDelivery && !staysOpen(item.outcome)) {
+    updateCredit(context.state, consumer)
+    markDirty(context.state, consumer.queue)
+  }
+  const work = 1 + (context.state.rules.countsNoHoles ? Math.min(item.count, consumer.prefetch) : row - firstRow)
+  context.settled += work
+  return work
+}
+
+/** Settles these deliveries, which must all be open. */
+function settleRows(context: ApplyContext, consumer: Consumer, first: number, end: number, item: ReadSettleItem): void {
+  const { state } = context
+  const ms = Math.min(item.ms, limits.delayMsMax)
+  const dueMs = ms === 0 ? 0 : state.timeMs + ms
+  const released = { why: 'released', dueMs, isByRule: false } as const
+  switch (item.outcome) {
+    case SettleOutcome.accepted:
+      return removeDelivered(context, consumer, first, end, 'acked')
+    case SettleOutcome.rejected:
+      return removeDelivered(context, consumer, first, end, 'rejected', errorOf(context, item))
+    case SettleOutcome.released:
+      return requeueDelivered(context, consumer, first, end, {
+        ...released,
+        fault: 'failure',
+        error: errorOf(context, item),
+      })
+    case SettleOutcome.failed:
+      return requeueDelivered(context, consumer, first, end, {
+        ...released,
+        fault: 'failure',
+        isByRule: true,
+        error: errorOf(context, item),
+      })
+    case SettleOutcome.postponed:
+      return requeueDelivered(context, consumer, first, end, { ...released, fault: 'none' })
+    case SettleOutcome.returned:
+      requeueDelivered(context, consumer, first, end, {
+        ...released,
+        why: 'returned',
+        dueMs: 0,
+        fault: 'none',
+        isUnhandled: true,
+      })
+      return suspend(context, consumer)
+    case SettleOutcome.started:
+      for (let row = first; row < end; row++) consumer.started.add(consumer.open.deliveryAt(row))
+      return
+    case SettleOutcome.kept:
+      for (let row = first; row < end; row++) consumer.kept.add(consumer.open.deliveryAt(row))
+      return extend(state, consumer, first, end, ms)
+    case SettleOutcome.extended:
+      return extend(state, consumer, first, end, ms)
+  }
+}
+
+function extend(state: State, consumer: Consumer, first: number, end: number, ms: number): void {
+  for (let row = first; row < end; row++) consumer.open.setDeadline(row, state.timeMs + ms)
+  state.timers.setNoLater(consumer.visibility, state.timeMs + ms)
+}
+
+function errorOf({ index, frame }: ApplyContext, { error }: ReadSettleItem): ErrorLocation | undefined {
+  return error === 0 ? undefined : { index, position: messagePosition(frame, error) }
+}

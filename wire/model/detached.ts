@@ -1,0 +1,68 @@
+/**
+ * Detached deliveries: deliveries that belong to their queue and not to a session. Any session with the right to the
+ * queue may settle one by its receipt, until its deadline. They exist since machine version 5.
+ */
+import type { MessageHandle } from './queued-message.ts'
+
+/** Names one detached delivery, on every node and after restarts. */
+export interface Receipt {
+  /** The id of the queue. A later queue of the same name has another one. */
+  readonly queue: number
+  readonly consumer: number
+  readonly delivery: number
+  readonly attempt: number
+  /** Finds the message when it is back in its queue. */
+  readonly message: MessageHandle
+}
+
+/** What a `take` learns about each of its messages, beside the delivery itself. */
+export interface TakenRow extends Receipt {
+  /** When a `take` first got the message from this queue. Wall clock, milliseconds. */
+  readonly firstTakenMs: number
+}
+
+export const detachedActions = ['ack', 'ackLate', 'release', 'return', 'extend'] as const
+/**
+ * `ack` deletes the message while it is in flight. `ackLate` also deletes it after the deadline, unless it was delivered
+ * again. `release` requeues it and counts as a failure, as a deadline does. `return` undoes the delivery. `extend` sets the
+ * deadline to `ms` from now, which may be earlier than before.
+ */
+export type DetachedAction = (typeof detachedActions)[number]
+
+export interface DetachedSettlement extends Receipt {
+  readonly action: DetachedAction
+  readonly ms?: number
+}
+
+/** Why a settlement had no effect. */
+export const Unsettled = {
+  /** The receipt is of another queue. */
+  foreign: 1,
+  /** The delivery is over, and the message was not found in the queue. */
+  gone: 2,
+  /** The delivery is over, and the message is still in the queue. */
+  requeued: 3,
+} as const
+export type Unsettled = (typeof Unsettled)[keyof typeof Unsettled]
+
+export type DetachedCommand =
+  /**
+   * Like `receive`, but the deliveries are detached, and `visibilityTimeoutMs` may be 0. The `received` frame has their
+   * receipts. Result: { consumer }, the number that the frames with the messages carry.
+   */
+  | {
+      readonly type: 'take'
+      readonly queue: string
+      readonly max: number
+      readonly waitMs: number
+      readonly visibilityTimeoutMs: number
+      /** A message with a key is followed by the next ones of that key, whatever `perKey.concurrency` says. */
+      readonly batchesKeys?: boolean | undefined
+      /**
+       * A take that repeats this id within `limits.takeRepeatMs` gets the same deliveries with a new deadline, unless one
+       * of them has ended or was extended.
+       */
+      readonly requestId?: string | undefined
+    }
+  /** Result: a value of `Unsettled` for each settlement that had no effect, by its index in the list. */
+  | { readonly type: 'settleDetached'; readonly queue: string; readonly settlements: readonly DetachedSettlement[] }

@@ -1,0 +1,32 @@
+/**
+ * The id of a message in the form of a UUID, for protocols whose clients expect one. It has 16 bits of a hash of the
+ * cluster's prefix, the session and the sequence with 53 bits each, and the marks of version 4, which validators accept.
+ */
+const PART_BITS = 53n
+const PART_MASK = (1n << PART_BITS) - 1n
+/** The bits that follow the mark of the variant. */
+const LOW_BITS = 62n
+const UUID = /^([\da-f]{8})-([\da-f]{4})-4([\da-f]{3})-([89ab][\da-f]{3})-([\da-f]{12})$/i
+
+export function messageUuid(prefix: string, session: number, sequence: number): string {
+  const bits = (((tagOf(prefix) << PART_BITS) | BigInt(session)) << PART_BITS) | BigInt(sequence)
+  const high = (bits >> LOW_BITS).toString(16).padStart(15, '0')
+  const low = (BigInt.asUintN(Number(LOW_BITS), bits) | (2n << LOW_BITS)).toString(16)
+  return `${high.slice(0, 8)}-${high.slice(8, 12)}-4${high.slice(12)}-${low.slice(0, 4)}-${low.slice(4)}`
+}
+
+/** Undefined unless `messageUuid` has made the text with this prefix. */
+export function idOfUuid(text: string, prefix: string): { session: number; sequence: number } | undefined {
+  const parts = UUID.exec(text)?.slice(1)
+  if (parts === undefined) return undefined
+  const high = BigInt(`0x${parts.slice(0, 3).join('')}`)
+  const bits = (high << LOW_BITS) | BigInt.asUintN(Number(LOW_BITS), BigInt(`0x${parts.slice(3).join('')}`))
+  if (bits >> (2n * PART_BITS) !== tagOf(prefix)) return undefined
+  return { session: Number((bits >> PART_BITS) & PART_MASK), sequence: Number(bits & PART_MASK) }
+}
+
+function tagOf(prefix: string): bigint {
+  let hash = 0
+  for (let i = 0; i < prefix.length; i++) hash = (31 * hash + prefix.charCodeAt(i)) % 2 ** 16
+  return BigInt(hash)
+}
