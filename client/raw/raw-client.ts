@@ -73,6 +73,11 @@ export class RawClient {
     return this.#session.machineVersion.isUsable(LONG_TTL_VERSION) ? limits.ttlMsMax : limits.ageMsMax
   }
 
+  /** Resolves when this machine version is in force. Rejects with Unsupported at the command deadline. */
+  async require(version: number, feature: string): Promise<void> {
+    await this.#session.machineVersion.until(version, feature, this.#context.commandTimeoutMs)
+  }
+
   /** The start of the ids of the cluster's messages. */
   get idPrefix(): string {
     return this.#session.settles.idPrefix

@@ -6,6 +6,7 @@
  */
 import { amqp } from './amqp/definition.ts'
 import { kafka } from './kafka/definition.ts'
+import { sqs } from './sqs/definition.ts'
 
 export const adapters = {
   /**
@@ -18,4 +19,9 @@ export const adapters = {
    * `--kafka`, `--kafka-advertise`. Default: no such port.
    */
   kafka,
+  /**
+   * Opens a port for clients of Amazon SQS and SNS: `{ listen: 'host:port' }`. The usual port is 9324. Flag: `--sqs`.
+   * Default: no such port.
+   */
+  sqs,
 }

@@ -4,6 +4,7 @@
  * an in-process SDK client. An HTTP-based adapter passes each socket to the `connection` event of an HTTP server.
  */
 
+import type { BaseQueueStats } from '../../../wire/model/queue-stats.ts'
 import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'
 import type { PartitionPage, PartitionRead } from '../../../wire/frames/partition-page.ts'
@@ -49,6 +50,18 @@ export type OptionsOfAdapters<List extends AdapterList> = {
   readonly [Name in keyof List]?: List[Name] extends Adapter<infer Options> ? Options : never
 }
 
+interface ReplicaQueue extends BaseQueueStats, Pick<QueueSettings, 'protocol'> {
+  /** The running redrives and moves of its messages, and the last ones that are done. */
+  readonly redrives?: readonly {
+    readonly redrive: number
+    readonly to?: string
+    readonly perSecond?: number
+    readonly moved: number
+    readonly isDone: boolean
+    readonly stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }
+  }[]
+}
+
 /**
  * Synchronous reads from the node's replica, by full names. The replica has applied every command whose result the
  * adapter has, but may lag behind other nodes. It checks no permission, so an adapter passes on only what a successful
@@ -84,7 +97,13 @@ export interface Replica {
   isCommitting(group: string, stream: string, partition: number): boolean
   queueBrief(name: string): (QueueSettings & { readonly ready: number }) | undefined
   /** Takes longer than `queueBrief`, since it counts the consumers. */
-  queueFigures(name: string): { readonly ready: number; readonly consumers: number } | undefined
+  queueFigures(name: string): ReplicaQueue | undefined
+  queueSummaries(): Iterable<{ readonly name: string }>
+  /** The session that the queue is exclusive to. */
+  ownerOf(queue: string): number | undefined
+  /** Whether the queue gets the dead letters of others, and the names of those that name it. */
+  keepsDeadLetters(queue: string): boolean
+  deadLetterSources(queue: string): string[]
 }
 
 /**

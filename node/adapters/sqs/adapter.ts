@@ -1,0 +1,86 @@
+/** The adapter for SQS and SNS: an HTTP server on the sockets that the node accepts. */
+import { randomUUID } from 'node:crypto'
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
+import type { Socket } from 'node:net'
+import { atMostEvery, systemClock } from '../../base/clock.ts'
+import type { AdapterHost, ConnectionRejection, ProtocolHandler } from '../shared/adapter.ts'
+import { ClientPool } from './clients.ts'
+import { AwsError } from './codec/errors.ts'
+import { XML_TYPE, xmlError } from './codec/xml.ts'
+import type { SqsOptions } from './options.ts'
+import { PendingRequest, type RequestContext } from './request.ts'
+
+const LOG_INTERVAL_MS = 1_000
+/** Longer than clients keep an idle connection, so that none sends a request into one that is closing. */
+const IDLE_TIMEOUT_MS = 120_000
+/** A client may pipeline its requests. Its connection is closed if more than these are unanswered. */
+const PIPELINED_MAX = 64
+
+export function createHandler(host: AdapterHost<SqsOptions>): ProtocolHandler {
+  return new SqsHandler(host)
+}
+
+class SqsHandler implements ProtocolHandler {
+  readonly #context: RequestContext
+  readonly #server = createServer({ keepAliveTimeout: IDLE_TIMEOUT_MS }, (request, response) => this.#take(request, response))
+  /** The unanswered requests of each connection. */
+  readonly #pending = new Map<Socket, Set<PendingRequest>>()
+  #onDrained: (() => void) | undefined
+
+  constructor(host: AdapterHost<SqsOptions>) {
+    const logFault = atMostEvery(systemClock, LOG_INTERVAL_MS, (error: unknown) =>
+      host.config.logger.error('cannot answer a request for SQS', { error }),
+    )
+    this.#context = { host, clients: new ClientPool(host), logFault }
+    this.#server.timeout = IDLE_TIMEOUT_MS
+  }
+
+  serve(socket: Socket): void {
+    const requests = new Set<PendingRequest>()
+    this.#pending.set(socket, requests)
+    socket.once('close', () => {
+      for (const request of requests) request.abort()
+      this.#pending.delete(socket)
+      if (this.#pending.size === 0) this.#onDrained?.()
+    })
+    this.#server.emit('connection', socket)
+  }
+
+  encodeRejection({ reason, message }: ConnectionRejection): string {
+    const error =
+      reason === 'tls-required' ? new AwsError('InvalidSecurity', message, 403) : new AwsError('ServiceUnavailable', message, 503)
+    const body = xmlError('sqs', error, randomUUID())
+    const headers = `content-type: ${XML_TYPE}\r\ncontent-length: ${Buffer.byteLength(body)}\r\nconnection: close`
+    return `HTTP/1.1 ${error.status} ${error.type}\r\n${headers}\r\n\r\n${body}`
+  }
+
+  /** Long polls end without messages. Each connection is closed after its last response. */
+  async drain(graceMs: number): Promise<void> {
+    await new Promise<void>((resolve) => {
+      const cancel = systemClock.setTimer(this.#pending.size === 0 ? 0 : graceMs, resolve)
+      this.#onDrained = () => {
+        cancel()
+        resolve()
+      }
+      for (const [socket, requests] of this.#pending) {
+        for (const request of requests) request.abort()
+        if (requests.size === 0) socket.destroySoon()
+      }
+    })
+    await this.#context.clients.closeAll()
+  }
+
+  #take(incoming: IncomingMessage, response: ServerResponse): void {
+    const requests = this.#pending.get(incoming.socket)
+    if (requests === undefined || requests.size >= PIPELINED_MAX) return void incoming.destroy()
+    const request = new PendingRequest(this.#context, incoming)
+    requests.add(request)
+    if (this.#onDrained !== undefined) request.abort()
+    // A response counts until the socket has taken it.
+    response.once('close', () => requests.delete(request))
+    void request.respond().then(({ status, headers, body }) => {
+      if (this.#onDrained !== undefined) response.shouldKeepAlive = false
+      response.writeHead(status, headers).end(body)
+    })
+  }
+}

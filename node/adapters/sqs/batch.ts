@@ -1,0 +1,66 @@
+/** Batches of SQS and SNS: a bad batch is refused whole, and a bad entry fails alone. */
+import { AwsError, quoted } from './codec/errors.ts'
+import { flag, structure, text, type ValueOf } from './codec/shapes.ts'
+import { awsErrorOf } from './errors.ts'
+
+const ENTRIES_MAX = 10
+
+export const failedEntry = structure({ Id: text, SenderFault: flag, Code: text, Message: text })
+
+interface Entry {
+  readonly Id?: string | undefined
+}
+
+export interface BatchResult<Result> {
+  readonly Successful: (Result & Entry)[]
+  readonly Failed: ValueOf<typeof failedEntry>[]
+}
+
+export function checkedEntries<T extends Entry>(entries: readonly T[] = []): readonly T[] {
+  if (entries.length === 0) throw new AwsError('EmptyBatchRequest', 'The batch has no entries.')
+  if (entries.length > ENTRIES_MAX) {
+    throw new AwsError('TooManyEntriesInBatchRequest', `The batch has ${entries.length} entries, and may have ${ENTRIES_MAX}.`)
+  }
+  const ids = new Set<string>()
+  for (const { Id = '' } of entries) {
+    if (!/^[\w-]{1,80}$/.test(Id)) {
+      throw new AwsError('InvalidBatchEntryId', 'The id of an entry must have 1 to 80 letters, digits, hyphens and underscores.')
+    }
+    if (ids.has(Id)) throw new AwsError('BatchEntryIdsNotDistinct', `Two entries have the id ${quoted(Id)}.`)
+    ids.add(Id)
+  }
+  return entries
+}
+
+/**
+ * Starts all entries at once, in their order. If the cluster has taken none of them, the call fails with the cluster's
+ * error, since clients retry only whole calls.
+ */
+export async function runBatch<T extends Entry, Result extends object>(
+  entries: readonly T[],
+  run: (entry: T, index: number) => Promise<Result>,
+  translate: (error: unknown) => { readonly error: AwsError; readonly code: string } | undefined = inSqs,
+): Promise<BatchResult<Result>> {
+  const outcomes = await Promise.allSettled(entries.map(async (entry, i) => await run(entry, i)))
+  const batch: BatchResult<Result> = { Successful: [], Failed: [] }
+  let ofCluster: unknown
+  for (const [i, outcome] of outcomes.entries()) {
+    const { Id } = entries[i]!
+    if (outcome.status === 'fulfilled') {
+      batch.Successful.push({ Id, ...outcome.value })
+      continue
+    }
+    const translated = translate(outcome.reason)
+    if (translated === undefined) throw outcome.reason
+    if (!(outcome.reason instanceof AwsError)) ofCluster ??= outcome.reason
+    const { error, code } = translated
+    batch.Failed.push({ Id, SenderFault: error.isSendersFault, Code: code, Message: error.message })
+  }
+  if (batch.Successful.length === 0 && ofCluster !== undefined) throw ofCluster
+  return batch
+}
+
+function inSqs(thrown: unknown): { error: AwsError; code: string } | undefined {
+  const error = awsErrorOf(thrown)
+  return error && { error, code: error.codeIn('sqs') }
+}

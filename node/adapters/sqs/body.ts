@@ -1,0 +1,54 @@
+/** Reads the body of a request, within its limits of size, time and memory. */
+import type { IncomingMessage } from 'node:http'
+import { backgroundClock } from '../../base/clock.ts'
+import type { MemoryBudget } from '../shared/memory-budget.ts'
+import { AwsError } from './codec/errors.ts'
+
+/** Messages of 1 MiB, if JSON escapes each of their bytes with six. */
+export const BODY_BYTES_MAX = 6 * 1024 * 1024 + 256 * 1024
+/** Larger bodies count toward the node's budget. */
+const SMALL_BYTES_MAX = 64 * 1024
+const READ_TIMEOUT_MS = 60_000
+
+/** Calls `use` with the body. Its share of the budget is free when that has ended. */
+export async function withBody<T>(
+  request: IncomingMessage,
+  budget: MemoryBudget,
+  use: (body: Buffer) => Promise<T>,
+): Promise<T> {
+  const declared = request.headers['content-length']
+  const size = request.headers['transfer-encoding'] === undefined ? Number(declared ?? 0) : BODY_BYTES_MAX
+  if (size > BODY_BYTES_MAX) throw tooLarge()
+  const counted = size > SMALL_BYTES_MAX ? size : 0
+  const cancelTimeout = backgroundClock.setTimer(READ_TIMEOUT_MS, () => request.destroy())
+  while (counted > 0 && !budget.fits(counted) && !request.destroyed) {
+    await new Promise<void>((resolve) => budget.onFreed(resolve))
+  }
+  budget.add(counted)
+  try {
+    return await use(await read(request).finally(cancelTimeout))
+  } finally {
+    budget.add(-counted)
+  }
+}
+
+function read(request: IncomingMessage): Promise<Buffer> {
+  return new Promise((resolve, reject) => {
+    const chunks: Buffer[] = []
+    let size = 0
+    const cutShort = () => reject(new AwsError('RequestTimeout', 'The body of the request is incomplete.'))
+    if (request.destroyed) return cutShort()
+    request.on('data', (chunk: Buffer) => {
+      size += chunk.length
+      if (size <= BODY_BYTES_MAX) return void chunks.push(chunk)
+      chunks.length = 0
+      reject(tooLarge())
+    })
+    request.on('end', () => resolve(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks)))
+    request.on('close', () => request.complete || cutShort())
+  })
+}
+
+function tooLarge(): AwsError {
+  return new AwsError('RequestEntityTooLarge', `The body of a request may have ${BODY_BYTES_MAX} bytes.`, 413)
+}

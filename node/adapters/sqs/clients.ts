@@ -1,0 +1,77 @@
+/** The SDK clients of the adapter: one for each access key in use, whatever the number of HTTP connections. */
+import type { Client } from '../../../client/index.ts'
+import { RawClient } from '../../../client/raw/index.ts'
+import { backgroundClock } from '../../base/clock.ts'
+import type { AdapterHost } from '../shared/adapter.ts'
+
+/** A client is closed when it has had no request for one to two of these intervals. It is above the longest poll. */
+const IDLE_MS = 120_000
+/** Has all that the adapter needs. */
+const MACHINE_VERSION = 5
+
+interface Pooled {
+  readonly client: Client
+  readonly raw: RawClient
+  wasUsed: boolean
+}
+
+export class ClientPool {
+  readonly #host: AdapterHost
+  /** The key is undefined in an open cluster. */
+  readonly #open = new Map<string | undefined, Pooled>()
+  readonly #connecting = new Map<string | undefined, Promise<RawClient>>()
+  #cancelSweep: () => void
+
+  constructor(host: AdapterHost) {
+    this.#host = host
+    this.#cancelSweep = backgroundClock.setTimer(IDLE_MS, this.#sweep)
+  }
+
+  /** Rejects with MeshError. */
+  get(accessKeyId: string | undefined): RawClient | Promise<RawClient> {
+    const known = this.#open.get(accessKeyId)
+    if (known !== undefined && this.#host.isAttached(known.raw.session)) {
+      known.wasUsed = true
+      return known.raw
+    }
+    void this.#close(accessKeyId)
+    const connecting =
+      this.#connecting.get(accessKeyId) ?? this.#connect(accessKeyId).finally(() => this.#connecting.delete(accessKeyId))
+    this.#connecting.set(accessKeyId, connecting)
+    return connecting
+  }
+
+  async closeAll(): Promise<void> {
+    this.#cancelSweep()
+    await Promise.all([...this.#open.keys()].map((key) => this.#close(key)))
+  }
+
+  async #connect(accessKeyId: string | undefined): Promise<RawClient> {
+    const client = await this.#host.connectAs(accessKeyId, `SQS ${accessKeyId ?? 'clients'}`)
+    const raw = RawClient.of(client)
+    try {
+      await raw.require(MACHINE_VERSION, 'SQS adapter')
+      // The sequence numbers of FIFO queues are positions in the log.
+      await raw.command({ type: 'reportPositions' })
+    } catch (error) {
+      void client.close()
+      throw error
+    }
+    this.#open.set(accessKeyId, { client, raw, wasUsed: true })
+    return raw
+  }
+
+  async #close(accessKeyId: string | undefined): Promise<void> {
+    const pooled = this.#open.get(accessKeyId)
+    this.#open.delete(accessKeyId)
+    await pooled?.client.close().catch(() => {})
+  }
+
+  readonly #sweep = (): void => {
+    for (const [key, pooled] of this.#open) {
+      if (!pooled.wasUsed) void this.#close(key)
+      pooled.wasUsed = false
+    }
+    this.#cancelSweep = backgroundClock.setTimer(IDLE_MS, this.#sweep)
+  }
+}

@@ -1,0 +1,78 @@
+/** The JSON protocol of SQS. */
+import { AwsError, invalidParameter } from './errors.ts'
+import { type Fields, fromBase64, type Shape, structure, toBase64 } from './shapes.ts'
+
+export const JSON_TYPE = 'application/x-amz-json-1.0'
+
+/** Unknown fields are ignored, since newer clients may send some. */
+export function readJson(body: string, fields: Fields): unknown {
+  let value: unknown
+  try {
+    value = JSON.parse(body || '{}')
+  } catch {
+    throw new AwsError('SerializationException', 'The body of the request is not JSON.')
+  }
+  return read(value, structure(fields), 'the request')
+}
+
+function read(value: unknown, shape: Shape, name: string): unknown {
+  const result = convert(value, shape, name)
+  if (result === undefined) throw invalidParameter(`The value of ${name} is not of the type ${shape.kind}.`)
+  return result
+}
+
+function convert(value: unknown, shape: Shape, name: string): unknown {
+  switch (shape.kind) {
+    case 'text':
+      return typeof value === 'string' ? value : undefined
+    case 'integer':
+      return Number.isSafeInteger(value) ? value : undefined
+    case 'flag':
+      return typeof value === 'boolean' ? value : undefined
+    case 'bytes':
+      return typeof value === 'string' ? fromBase64(value) : undefined
+    case 'list':
+      return Array.isArray(value) ? value.map((item) => read(item, shape.item, name)) : undefined
+    case 'map':
+      if (!isObject(value)) return undefined
+      return new Map(Object.entries(value).map(([key, item]) => [key, read(item, shape.item, name)]))
+    case 'structure': {
+      if (!isObject(value)) return undefined
+      const values: Record<string, unknown> = {}
+      for (const [field, member] of Object.entries(shape.fields)) {
+        if (value[field] !== undefined && value[field] !== null) values[field] = read(value[field], member, field)
+      }
+      return values
+    }
+  }
+}
+
+function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value)
+}
+
+export function writeJson(values: object, fields: Fields): string {
+  return JSON.stringify(plain(values, structure(fields)))
+}
+
+function plain(value: unknown, shape: Shape): unknown {
+  if (value === undefined) return undefined
+  switch (shape.kind) {
+    case 'bytes':
+      return toBase64(value as Uint8Array)
+    case 'list':
+      return (value as unknown[]).map((item) => plain(item, shape.item))
+    case 'map':
+      return Object.fromEntries(Array.from(value as Map<string, unknown>, ([key, item]) => [key, plain(item, shape.item)]))
+    case 'structure': {
+      const values = value as Readonly<Record<string, unknown>>
+      return Object.fromEntries(Object.entries(shape.fields).map(([name, member]) => [name, plain(values[name], member)]))
+    }
+    default:
+      return value
+  }
+}
+
+export function jsonError({ type, message }: AwsError): string {
+  return JSON.stringify({ __type: `com.amazonaws.sqs#${type}`, message })
+}

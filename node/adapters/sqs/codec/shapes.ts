@@ -1,0 +1,84 @@
+/**
+ * Shapes describe the parameters and results of operations. The JSON protocol uses the names of their fields. The query
+ * protocol has other names for lists and maps, which the shapes give.
+ */
+
+export interface Scalar<T> {
+  readonly kind: 'text' | 'integer' | 'flag' | 'bytes'
+  /** Only for type inference. */
+  readonly value?: T
+}
+
+export interface List<Item extends Shape> {
+  readonly kind: 'list'
+  readonly item: Item
+  /** The name that each item has in place of the field. Undefined: the items are the field's `member`s. */
+  readonly flattened: string | undefined
+}
+
+export interface Dictionary<Item extends Shape> {
+  readonly kind: 'map'
+  readonly item: Item
+  /** The name that each entry has in place of the field. Undefined: they are the field's `entry`s. */
+  readonly flattened: string | undefined
+  readonly key: string
+  readonly value: string
+}
+
+export interface Structure<Members extends Fields> {
+  readonly kind: 'structure'
+  readonly fields: Members
+}
+
+export type Shape = Scalar<unknown> | List<Shape> | Dictionary<Shape> | Structure<Fields>
+export interface Fields {
+  readonly [name: string]: Shape
+}
+
+/** Any field may be absent. Operations check the required ones. */
+export type Values<F extends Fields> = { readonly [Name in keyof F]?: ValueOf<F[Name]> | undefined }
+
+export type ValueOf<S extends Shape> =
+  S extends Structure<infer F>
+    ? Values<F>
+    : S extends List<infer Item>
+      ? readonly ValueOf<Item>[]
+      : S extends Dictionary<infer Item>
+        ? ReadonlyMap<string, ValueOf<Item>>
+        : S extends Scalar<infer T>
+          ? T
+          : never
+
+export const text: Scalar<string> = { kind: 'text' }
+export const integer: Scalar<number> = { kind: 'integer' }
+export const flag: Scalar<boolean> = { kind: 'flag' }
+export const bytes: Scalar<Uint8Array> = { kind: 'bytes' }
+
+export function list<Item extends Shape>(item: Item, flattened?: string): List<Item> {
+  return { kind: 'list', item, flattened }
+}
+
+export function map<Item extends Shape>(
+  item: Item,
+  { flattened, key = 'Name', value = 'Value' }: { flattened?: string; key?: string; value?: string },
+): Dictionary<Item> {
+  return { kind: 'map', item, flattened, key, value }
+}
+
+export function structure<F extends Fields>(fields: F): Structure<F> {
+  return { kind: 'structure', fields }
+}
+
+/** The name of a field in the query protocol. */
+export function queryName(name: string, shape: Shape): string {
+  return (shape.kind === 'list' || shape.kind === 'map' ? shape.flattened : undefined) ?? name
+}
+
+export function toBase64(value: Uint8Array): string {
+  return Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64')
+}
+
+/** Undefined unless the text is base64. */
+export function fromBase64(value: string): Uint8Array | undefined {
+  return /^[A-Za-z\d+/]*={0,2}$/.test(value) ? Buffer.from(value, 'base64') : undefined
+}

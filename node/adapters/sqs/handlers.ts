@@ -1,0 +1,59 @@
+/** The services on the adapter's port, with their operations by name. */
+import type { AwsError } from './codec/errors.ts'
+import { awsErrorOf } from './errors.ts'
+import { receiveMessage } from './messages/receive.ts'
+import { sendMessage, sendMessageBatch } from './messages/send.ts'
+import * as settle from './messages/settle.ts'
+import { type Operation, unsupported } from './operation.ts'
+import * as queues from './queues/administration.ts'
+import * as moveTasks from './queues/move-tasks.ts'
+import * as tags from './queues/tags.ts'
+
+export type ServiceName = 'sqs' | 'sns'
+
+interface Service {
+  readonly operations: Readonly<Record<string, Operation>>
+  /** Undefined for an error that is a fault of the adapter. */
+  readonly errorOf: (error: unknown) => AwsError | undefined
+}
+
+const SNS_VERSION = '2010-03-31'
+const PERMISSIONS = "the permissions of meshmq's users decide who may use a queue"
+
+export const services: Readonly<Record<ServiceName, Service>> = {
+  sqs: {
+    operations: {
+      SendMessage: sendMessage,
+      SendMessageBatch: sendMessageBatch,
+      ReceiveMessage: receiveMessage,
+      DeleteMessage: settle.deleteMessage,
+      DeleteMessageBatch: settle.deleteMessageBatch,
+      ChangeMessageVisibility: settle.changeVisibility,
+      ChangeMessageVisibilityBatch: settle.changeVisibilityBatch,
+      CreateQueue: queues.createQueue,
+      DeleteQueue: queues.deleteQueue,
+      PurgeQueue: queues.purgeQueue,
+      GetQueueUrl: queues.getQueueUrl,
+      GetQueueAttributes: queues.getQueueAttributes,
+      SetQueueAttributes: queues.setQueueAttributes,
+      ListQueues: queues.listQueues,
+      ListDeadLetterSourceQueues: queues.listDeadLetterSourceQueues,
+      TagQueue: tags.tagQueue,
+      UntagQueue: tags.untagQueue,
+      ListQueueTags: tags.listQueueTags,
+      StartMessageMoveTask: moveTasks.startMoveTask,
+      CancelMessageMoveTask: moveTasks.cancelMoveTask,
+      ListMessageMoveTasks: moveTasks.listMoveTasks,
+      AddPermission: unsupported('AddPermission', PERMISSIONS),
+      RemovePermission: unsupported('RemovePermission', PERMISSIONS),
+    },
+    errorOf: awsErrorOf,
+  },
+  sns: { operations: {}, errorOf: awsErrorOf },
+}
+
+/** The service of a request of the query protocol. */
+export function serviceOf(action: string, version: string | undefined): ServiceName {
+  const isOfSns = version === undefined ? !Object.hasOwn(services.sqs.operations, action) : version === SNS_VERSION
+  return isOfSns ? 'sns' : 'sqs'
+}

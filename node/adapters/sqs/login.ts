@@ -1,0 +1,66 @@
+/** Decides who sends a request. The key is checked before the body is read, and the signature before it is parsed. */
+import type { IncomingMessage } from 'node:http'
+import { isLoopbackHost } from '../../config/address.ts'
+import type { AdapterHost } from '../shared/adapter.ts'
+import { AwsError, quoted } from './codec/errors.ts'
+import { readSignature, SignatureError, verifySignature } from './signature.ts'
+
+const DEFAULT_REGION = 'us-east-1'
+
+export interface Caller {
+  /** Undefined in an open cluster. */
+  readonly accessKeyId: string | undefined
+  readonly user: string
+  readonly region: string
+  /** Throws unless the request with this body is the caller's. */
+  verify(body: Uint8Array): void
+}
+
+/** Throws AwsError, or MeshError if the node cannot tell. */
+export async function callerOf(host: AdapterHost, request: IncomingMessage): Promise<Caller> {
+  const { method = '', url = '/', rawHeaders, headers, socket } = request
+  if (headers.origin !== undefined && !host.origins.accepts(headers.origin, headers.host)) {
+    throw denied(`Web pages from ${quoted(headers.origin)} may not use this node. The node option origins allows others.`)
+  }
+  const signature = translated(() => readSignature({ method, url, rawHeaders }))
+  const region = signature?.region || DEFAULT_REGION
+  const id = signature?.accessKeyId
+  if (host.access.isOpen && isLoopbackHost(socket.remoteAddress ?? '')) {
+    // A web page can send a GET without its origin.
+    if (method !== 'POST') throw denied('A cluster without users takes only POST requests.')
+    return { accessKeyId: undefined, user: '', region, verify() {} }
+  }
+  if (signature === undefined || id === undefined) {
+    throw new AwsError('MissingAuthenticationToken', 'The request must be signed with Signature Version 4.', 403)
+  }
+  // Another node may have made the key a moment ago.
+  if (host.accessKey(id) === undefined) await host.cluster.catchUp()
+  const key = host.accessKey(id)
+  if (key === undefined) {
+    host.rejectLogin(id, socket.remoteAddress)
+    const advice = "Make one with 'meshmq user add NAME --access-key'."
+    throw new AwsError('InvalidClientTokenId', `No user has the access key ${quoted(id)}. ${advice}`, 403)
+  }
+  const verify = (body: Uint8Array) => {
+    try {
+      translated(() => verifySignature({ method, url, rawHeaders, body }, signature, key.secret, Date.now()))
+    } catch (error) {
+      host.rejectLogin(key.user, socket.remoteAddress)
+      throw error
+    }
+  }
+  return { accessKeyId: id, user: key.user, region, verify }
+}
+
+function denied(message: string): AwsError {
+  return new AwsError('AccessDenied', message, 403)
+}
+
+function translated<T>(check: () => T): T {
+  try {
+    return check()
+  } catch (error) {
+    if (!(error instanceof SignatureError)) throw error
+    throw new AwsError(error.code, error.message, error.code === 'IncompleteSignature' ? 400 : 403)
+  }
+}

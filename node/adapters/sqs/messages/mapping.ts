@@ -1,0 +1,94 @@
+/**
+ * Converts between the messages of SQS and those of meshmq. The body is a string, and the attributes are headers. The
+ * property `sqs` has the rest, so that a client of SQS gets exactly what was sent.
+ */
+import { isUtf8 } from 'node:buffer'
+import { encodeMessage, type MessageProperties } from '../../../../wire/message/message.ts'
+import { convertMessage } from '../../shared/body.ts'
+import { jsonOf } from '../../shared/json.ts'
+import { toBase64 } from '../codec/shapes.ts'
+import { FORBIDDEN_CHARACTERS } from '../codec/xml.ts'
+import { type Attribute, type Attributes, isAttributeName } from './attributes.ts'
+
+/** Marks a body of another client that SQS cannot carry as it is. */
+const ENCODING_ATTRIBUTE = 'meshmq.encoding'
+
+/** What only clients of SQS see. */
+interface Extras {
+  readonly deduplicationId?: string | undefined
+  readonly traceHeader?: string | undefined
+  readonly sender?: string | undefined
+}
+
+export interface SqsMessage extends Extras {
+  readonly body: string
+  readonly attributes: Attributes
+}
+
+interface SqsProperty extends Extras {
+  /** The types of the attributes whose values do not imply them. */
+  readonly types?: Readonly<Record<string, string>>
+}
+
+export function encodeSqsMessage({ body, attributes, ...extras }: SqsMessage): Uint8Array {
+  const headers = Array.from(attributes, ([name, attribute]) => [name, headerOf(attribute)] as const)
+  const types = headers.flatMap(([name, value]) => {
+    const { type } = attributes.get(name)!
+    return type === impliedType(value) ? [] : [[name, type] as const]
+  })
+  const fields = Object.entries({ ...extras, types: types.length > 0 && Object.fromEntries(types) }).filter(([, value]) => value)
+  if (headers.length + fields.length === 0) return encodeMessage(body, undefined)
+  return encodeMessage(body, {
+    ...(headers.length > 0 && { headers: Object.fromEntries(headers) }),
+    ...(fields.length > 0 && { sqs: Object.fromEntries(fields) }),
+  })
+}
+
+/** A Number becomes a number if no digit is lost. */
+function headerOf({ type, value }: Attribute): string | number | Uint8Array {
+  return type.startsWith('Number') && String(Number(value)) === value ? Number(value) : value
+}
+
+function impliedType(value: unknown): string {
+  if (value instanceof Uint8Array) return 'Binary'
+  return Number.isFinite(value) || typeof value === 'bigint' ? 'Number' : 'String'
+}
+
+/** Never throws. Any client may have written the message, so no property is trusted to have its type. */
+export function decodeSqsMessage(message: Uint8Array): SqsMessage {
+  const converted = convertMessage(message)
+  const { headers, sqs } = converted.properties as MessageProperties & { readonly sqs?: SqsProperty }
+  const attributes = new Map<string, Attribute>()
+  for (const [name, header] of typeof headers === 'object' && headers !== null ? Object.entries(headers) : []) {
+    const attribute = isAttributeName(name) ? attributeOf(header, textIn(sqs?.types?.[name])) : undefined
+    if (attribute !== undefined) attributes.set(name, attribute)
+  }
+  const bytes = Buffer.from(converted.body.buffer, converted.body.byteOffset, converted.body.length)
+  const text = isUtf8(bytes) ? textIn(bytes.toString()) : undefined
+  if (text === undefined) attributes.set(ENCODING_ATTRIBUTE, { type: 'String', value: 'base64' })
+  return {
+    body: text ?? toBase64(bytes),
+    attributes,
+    deduplicationId: textIn(sqs?.deduplicationId),
+    traceHeader: textIn(sqs?.traceHeader),
+    sender: textIn(sqs?.sender),
+  }
+}
+
+/** Undefined for a header without a value. */
+function attributeOf(header: unknown, type = impliedType(header)): Attribute | undefined {
+  if (header === null || header === undefined) return undefined
+  if (header instanceof Uint8Array) return header.length > 0 ? { type, value: header } : undefined
+  const value = typeof header === 'object' ? jsonOf(header) : String(header)
+  if (value === '') return undefined
+  return FORBIDDEN_CHARACTERS.test(value) ? { type: 'Binary', value: Buffer.from(value) } : { type, value }
+}
+
+function textIn(value: unknown): string | undefined {
+  return typeof value === 'string' && !FORBIDDEN_CHARACTERS.test(value) ? value : undefined
+}
+
+/** Rises with the order of the log, and so with that of a message group. */
+export function sequenceNumberOf({ index, position }: { readonly index: number; readonly position: number }): string {
+  return ((BigInt(index) << 32n) + BigInt(position)).toString().padStart(20, '0')
+}

@@ -1,0 +1,106 @@
+/** ReceiveMessage. */
+import type { Taken } from '../../../../client/raw/index.ts'
+import { messageUuid } from '../../../../wire/model/message-uuid.ts'
+import { integer, list, structure, text, type ValueOf } from '../codec/shapes.ts'
+import { ACCOUNT, type Call, checkedId, inRange, operation } from '../operation.ts'
+import { attributeMap } from '../queues/administration.ts'
+import { attributeOf, VISIBILITY_SECONDS_MAX, visibilityMsOf, WAIT_SECONDS_MAX } from '../queues/attributes.ts'
+import { isFifo, queueArn, queueAt } from '../queues/names.ts'
+import { attributeValuesOf, md5Of, md5OfAttributes } from './attributes.ts'
+import { decodeSqsMessage, type SqsMessage, sequenceNumberOf } from './mapping.ts'
+import { receiptHandleOf } from './receipt-handle.ts'
+import { messageAttributeMap } from './send.ts'
+
+const MESSAGES_MAX = 10
+
+const message = structure({
+  MessageId: text,
+  ReceiptHandle: text,
+  MD5OfBody: text,
+  Body: text,
+  Attributes: attributeMap,
+  MD5OfMessageAttributes: text,
+  MessageAttributes: messageAttributeMap,
+})
+
+export const receiveMessage = operation({
+  input: {
+    QueueUrl: text,
+    AttributeNames: list(text, 'AttributeName'),
+    MessageSystemAttributeNames: list(text, 'MessageSystemAttributeName'),
+    MessageAttributeNames: list(text, 'MessageAttributeName'),
+    MaxNumberOfMessages: integer,
+    VisibilityTimeout: integer,
+    WaitTimeSeconds: integer,
+    ReceiveRequestAttemptId: text,
+  },
+  output: { Messages: list(message, 'Message') },
+  skipsCatchUp: true,
+  async handle(call, input) {
+    const { AttributeNames = [], MessageSystemAttributeNames = [], MessageAttributeNames = [] } = input
+    const queue = await queueAt(call, input.QueueUrl)
+    const wait = inRange('WaitTimeSeconds', input.WaitTimeSeconds, 0, WAIT_SECONDS_MAX)
+    const visibility = inRange('VisibilityTimeout', input.VisibilityTimeout, 0, VISIBILITY_SECONDS_MAX)
+    const options = {
+      queue: queue.name,
+      max: inRange('MaxNumberOfMessages', input.MaxNumberOfMessages, 1, MESSAGES_MAX) ?? 1,
+      waitMs: 1000 * (wait ?? Number(attributeOf(queue, 'ReceiveMessageWaitTimeSeconds'))),
+      visibilityTimeoutMs: visibility === undefined ? visibilityMsOf(queue) : 1000 * visibility,
+      ...(isFifo(queue.name) && {
+        batchesKeys: true,
+        requestId: checkedId('ReceiveRequestAttemptId', input.ReceiveRequestAttemptId) ?? '',
+      }),
+    }
+    const all = await call.client.take(options, call.whileConnected())
+    const system = [...AttributeNames, ...MessageSystemAttributeNames]
+    const Messages = all.map((taken) => messageOf(call, queue.name, taken, system, MessageAttributeNames))
+    return { Messages: Messages.length > 0 ? Messages : undefined }
+  },
+})
+
+function messageOf(
+  call: Call,
+  queue: string,
+  taken: Taken,
+  systemNames: readonly string[],
+  patterns: readonly string[],
+): ValueOf<typeof message> {
+  const { delivery, receipt } = taken
+  const decoded = decodeSqsMessage(delivery.message)
+  const attributes = new Map([...decoded.attributes].filter(([name]) => patterns.some((each) => matches(each, name))))
+  const system = new Map<string, string>()
+  for (const [name, value] of systemNames.length > 0 ? Object.entries(systemAttributesOf(call, queue, taken, decoded)) : []) {
+    if (value !== undefined && (systemNames.includes('All') || systemNames.includes(name))) system.set(name, `${value}`)
+  }
+  return {
+    MessageId: messageUuid(call.client.idPrefix, delivery.session, delivery.sequence),
+    ReceiptHandle: receiptHandleOf(receipt),
+    MD5OfBody: md5Of(decoded.body),
+    Body: decoded.body,
+    Attributes: system.size > 0 ? system : undefined,
+    MD5OfMessageAttributes: md5OfAttributes(attributes),
+    MessageAttributes: attributes.size > 0 ? attributeValuesOf(attributes) : undefined,
+  }
+}
+
+function matches(pattern: string, name: string): boolean {
+  if (pattern === name || pattern === 'All' || pattern === '*') return true
+  return pattern.endsWith('.*') && name.startsWith(pattern.slice(0, -2))
+}
+
+function systemAttributesOf(call: Call, queue: string, { delivery, receipt }: Taken, decoded: SqsMessage) {
+  const [death] = delivery.deaths ?? []
+  // A dead letter that has gone back to its queue counts from 1 again.
+  const source = death?.queue === queue ? undefined : death
+  return {
+    SenderId: decoded.sender ?? ACCOUNT,
+    SentTimestamp: Math.floor(delivery.wallMs),
+    ApproximateReceiveCount: delivery.attempt + (source?.attempts ?? 0),
+    ApproximateFirstReceiveTimestamp: Math.floor(receipt.firstTakenMs),
+    MessageGroupId: delivery.key,
+    MessageDeduplicationId: isFifo(queue) ? decoded.deduplicationId : undefined,
+    SequenceNumber: isFifo(queue) ? sequenceNumberOf(receipt.message) : undefined,
+    AWSTraceHeader: decoded.traceHeader,
+    DeadLetterQueueSourceArn: source && queueArn(call, source.queue),
+  }
+}

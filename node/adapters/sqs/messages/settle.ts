@@ -1,0 +1,78 @@
+/** Operations on received messages: deletions and changes of visibility. */
+import { type DetachedSettlement, Unsettled } from '../../../../wire/model/detached.ts'
+import { checkedEntries, failedEntry, runBatch } from '../batch.ts'
+import { AwsError, invalidParameter } from '../codec/errors.ts'
+import { type Fields, integer, list, structure, text, type Values } from '../codec/shapes.ts'
+import { type Call, inRange, type Operation, operation, required } from '../operation.ts'
+import { VISIBILITY_SECONDS_MAX } from '../queues/attributes.ts'
+import { isFifo, queueAt } from '../queues/names.ts'
+import { receiptOf } from './receipt-handle.ts'
+
+const deletion = { ReceiptHandle: text }
+const change = { ReceiptHandle: text, VisibilityTimeout: integer }
+
+type Read<F extends Fields> = (queue: string, input: Values<F>) => DetachedSettlement
+
+const readDeletion: Read<typeof deletion> = (queue, { ReceiptHandle }) => {
+  return { ...receiptOf(required('ReceiptHandle', ReceiptHandle)), action: isFifo(queue) ? 'ack' : 'ackLate' }
+}
+
+const readChange: Read<typeof change> = (_queue, { ReceiptHandle, VisibilityTimeout }) => {
+  const receipt = receiptOf(required('ReceiptHandle', ReceiptHandle))
+  const seconds = inRange('VisibilityTimeout', required('VisibilityTimeout', VisibilityTimeout), 0, VISIBILITY_SECONDS_MAX)
+  return seconds === 0 ? { ...receipt, action: 'release' } : { ...receipt, action: 'extend', ms: 1000 * seconds }
+}
+
+/** Throws if the settlement has failed in a way that SQS reports. A repeated deletion has not. */
+function check({ action }: DetachedSettlement, problem: unknown): void {
+  if (problem === undefined) return
+  if (problem === Unsettled.foreign) throw new AwsError('ReceiptHandleIsInvalid', 'The receipt handle is of another queue.')
+  if (action === 'ack' && problem === Unsettled.requeued) throw invalidParameter('The receipt handle has expired.')
+  if (action === 'release' || action === 'extend') {
+    throw new AwsError('MessageNotInflight', 'The message was deleted, or its visibility timeout has ended.')
+  }
+}
+
+function settle({ client }: Call, queue: string, settlements: readonly DetachedSettlement[]) {
+  return client.command({ type: 'settleDetached', queue, settlements })
+}
+
+function single<F extends Fields>(fields: F, read: Read<F>): Operation {
+  return {
+    input: { QueueUrl: text, ...fields },
+    skipsCatchUp: true,
+    async handle(call, input: Values<F> & { readonly QueueUrl?: string }) {
+      const { name } = await queueAt(call, input.QueueUrl)
+      const settlement = read(name, input)
+      check(settlement, (await settle(call, name, [settlement]))[0])
+    },
+  }
+}
+
+function batch<F extends Fields>(action: string, fields: F, read: Read<F>): Operation {
+  return operation({
+    input: { QueueUrl: text, Entries: list(structure({ Id: text, ...(fields as Fields) }), `${action}RequestEntry`) },
+    output: {
+      Successful: list(structure({ Id: text }), `${action}ResultEntry`),
+      Failed: list(failedEntry, 'BatchResultErrorEntry'),
+    },
+    skipsCatchUp: true,
+    async handle(call, { QueueUrl, Entries }) {
+      const { name } = await queueAt(call, QueueUrl)
+      const valid: DetachedSettlement[] = []
+      let problems: ReturnType<typeof settle> | undefined
+      return await runBatch(checkedEntries(Entries), async (entry) => {
+        const number = valid.push(read(name, entry as Values<F>)) - 1
+        // One command for all entries, when they have been read.
+        problems ??= Promise.resolve().then(() => settle(call, name, valid))
+        check(valid[number]!, (await problems)[number])
+        return {}
+      })
+    },
+  })
+}
+
+export const deleteMessage = single(deletion, readDeletion)
+export const deleteMessageBatch = batch('DeleteMessageBatch', deletion, readDeletion)
+export const changeVisibility = single(change, readChange)
+export const changeVisibilityBatch = batch('ChangeMessageVisibilityBatch', change, readChange)

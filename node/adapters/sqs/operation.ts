@@ -1,0 +1,82 @@
+/** What the operations of SQS and SNS have in common: their form, their context, and checks of parameters. */
+import type { RawClient } from '../../../client/raw/index.ts'
+import type { AdapterHost } from '../shared/adapter.ts'
+import { AwsError, invalidParameter, missingParameter, quoted } from './codec/errors.ts'
+import type { Fields, Values } from './codec/shapes.ts'
+import type { SqsOptions } from './options.ts'
+
+/** The account in URLs and ARNs. Those in requests may have any other. */
+export const ACCOUNT = '000000000000'
+
+/** One request. */
+export interface Call {
+  readonly host: AdapterHost<SqsOptions>
+  /** It has the permissions of the caller, and serves all requests with the same access key. */
+  readonly client: RawClient
+  /** Empty in an open cluster. */
+  readonly user: string
+  /** The region of the signature. */
+  readonly region: string
+  /** The start of queue URLs: scheme and host. */
+  readonly baseUrl: string
+  /** The path of the request. */
+  readonly path: string
+  /** Returns a signal that aborts when the caller is gone, or the node stops. */
+  readonly whileConnected: () => AbortSignal
+}
+
+export interface Operation {
+  readonly input: Fields
+  /** Undefined: it has no result. */
+  readonly output?: Fields
+  /** The operation needs no current replica: its command is judged by the cluster. All others wait for one. */
+  readonly skipsCatchUp?: true
+  handle(call: Call, input: never): Promise<unknown> | unknown
+}
+
+/** Infers the types of the handler from the shapes. */
+export function operation<Input extends Fields, Output extends Fields>(definition: {
+  readonly input: Input
+  readonly output?: Output
+  readonly skipsCatchUp?: true
+  handle(call: Call, input: Values<Input>): Promise<Values<Output> | void> | Values<Output>
+}): Operation {
+  return definition
+}
+
+/** An operation that is refused by name. */
+export function unsupported(action: string, reason: string): Operation {
+  return {
+    input: {},
+    skipsCatchUp: true,
+    handle() {
+      throw new AwsError('UnsupportedOperation', `meshmq does not support ${action}: ${reason}.`)
+    },
+  }
+}
+
+export function required<T>(name: string, value: T | undefined): T {
+  if (value === undefined || value === '') throw missingParameter(name)
+  return value
+}
+
+export function inRange<T extends number | undefined>(name: string, value: T, min: number, max: number): T {
+  if (value === undefined || (value >= min && value <= max)) return value
+  throw invalidParameter(`Value ${value} for parameter ${name} is invalid. It must be from ${min} to ${max}.`)
+}
+
+/** Checks the id of a group, a deduplication or a receive. */
+export function checkedId<T extends string | undefined>(name: string, value: T): T {
+  if (value === undefined || /^[\x21-\x7e]{1,128}$/.test(value)) return value
+  const rule = 'It must have 1 to 128 ASCII letters, digits and punctuation marks.'
+  throw invalidParameter(`Value ${quoted(value)} for parameter ${name} is invalid. ${rule}`)
+}
+
+/** Returns up to `most` of the sorted names after the token, and the token of the next page if there is one. */
+export function pageOf(names: string[], token: string | undefined, most: number): { names: string[]; next?: string } {
+  const after = Buffer.from(token ?? '', 'base64url').toString()
+  if (Buffer.from(after).toString('base64url') !== (token ?? '')) throw invalidParameter('The NextToken is invalid.')
+  const rest = names.filter((name) => name > after).sort()
+  if (rest.length <= most) return { names: rest }
+  return { names: rest.slice(0, most), next: Buffer.from(rest[most - 1]!).toString('base64url') }
+}

@@ -1,0 +1,10 @@
+import type { AdapterOptions } from '../../config/config.ts'
+
+/** The node option `sqs`. */
+export interface SqsOptions extends AdapterOptions {
+  /**
+   * The start of the queue URLs that the node returns, such as `https://sqs.example.com`. Set it behind a proxy that
+   * changes the scheme or the `Host` header. Default: the scheme and host of each request.
+   */
+  readonly url?: string | undefined
+}

@@ -1,0 +1,149 @@
+/** Operations that create, change, list and delete queues. */
+import { MeshError } from '../../../../wire/errors.ts'
+import { AwsError } from '../codec/errors.ts'
+import { integer, list, map, text } from '../codec/shapes.ts'
+import { type Call, inRange, operation, pageOf, required } from '../operation.ts'
+import { firstDifference, parseAttributes, readAttributes, writeAttributes } from './attributes.ts'
+import { checkNewName, checkPermission, isFifo, mayUse, nameInUrl, queueAt, queueNamed, queueUrl } from './names.ts'
+import { NO_REDRIVE } from './redrive-policy.ts'
+import { protocolOf, type Stored, storedValue, updateQueue } from './stored.ts'
+import { addTags, tagMap } from './tags.ts'
+
+const PAGE_MAX = 1_000
+const DEFAULT_RETENTION_MS = 4 * 24 * 60 * 60 * 1000
+/** In a standard queue a message group orders nothing. It only takes turns with the others. */
+const UNORDERED = { perKey: { concurrency: 1_000 } }
+/** Programs expect a new account to have no queues, and to be able to delete all that it lists. */
+const UNLISTED = 'meshmq.dead-letters'
+/** Each one deletes thousands of messages in flight. Receivers may take others meanwhile. */
+const PURGES_MAX = 200
+
+export const attributeMap = map(text, { flattened: 'Attribute' })
+
+function nowInSeconds(): string {
+  return `${Math.floor(Date.now() / 1000)}`
+}
+
+export const createQueue = operation({
+  input: { QueueName: text, Attributes: attributeMap, tags: tagMap },
+  output: { QueueUrl: text },
+  async handle(call, { QueueName, Attributes = new Map<string, string>(), tags = new Map<string, string>() }) {
+    const name = required('QueueName', QueueName)
+    checkPermission(call, name)
+    const exists = () => call.host.replica.kindOf(name) === 'queue'
+    if (!exists()) checkNewName(name, Attributes.get('FifoQueue')?.toLowerCase() === 'true')
+    const parsed = parseAttributes(name, Attributes)
+    try {
+      if (!exists()) await create(call, name, parsed, tags)
+    } catch (error) {
+      // Another call has made the queue first.
+      if (!(error instanceof MeshError && error.code === 'Precondition' && exists())) throw error
+    }
+    const difference = firstDifference(call, await queueNamed(call, name), parsed)
+    if (difference === undefined) return { QueueUrl: queueUrl(call, name) }
+    throw new AwsError('QueueNameExists', `A queue of this name exists with another value of ${difference}.`)
+  },
+})
+
+async function create(call: Call, name: string, parsed: ReadonlyMap<string, string>, tags: ReadonlyMap<string, string>) {
+  const stored: Stored = new Map(['CreatedTimestamp', 'LastModifiedTimestamp'].map((each) => [each, nowInSeconds()]))
+  addTags(stored, tags)
+  const settings = {
+    ttlMs: DEFAULT_RETENTION_MS,
+    ...NO_REDRIVE,
+    ...(!isFifo(name) && UNORDERED),
+    ...writeAttributes(call, name, parsed, stored),
+    protocol: protocolOf(stored),
+  }
+  await call.client.command({ type: 'configureQueue', queue: name, settings, mustMatch: true })
+}
+
+export const getQueueUrl = operation({
+  input: { QueueName: text },
+  output: { QueueUrl: text },
+  async handle(call, { QueueName }) {
+    const { name } = await queueNamed(call, required('QueueName', QueueName))
+    return { QueueUrl: queueUrl(call, name) }
+  },
+})
+
+export const getQueueAttributes = operation({
+  input: { QueueUrl: text, AttributeNames: list(text, 'AttributeName') },
+  output: { Attributes: attributeMap },
+  async handle(call, { QueueUrl, AttributeNames = [] }) {
+    const values = readAttributes(call, await queueAt(call, QueueUrl), AttributeNames)
+    return { Attributes: values.size > 0 ? values : undefined }
+  },
+})
+
+export const setQueueAttributes = operation({
+  input: { QueueUrl: text, Attributes: attributeMap },
+  handle: (call, { QueueUrl, Attributes }) =>
+    updateQueue(call, nameInUrl(call, QueueUrl), (stored, { name }) => {
+      stored.set('LastModifiedTimestamp', nowInSeconds())
+      return writeAttributes(call, name, parseAttributes(name, required('Attributes', Attributes)), stored)
+    }),
+})
+
+export const deleteQueue = operation({
+  input: { QueueUrl: text },
+  async handle(call, { QueueUrl }) {
+    const { name } = await queueAt(call, QueueUrl)
+    const remove = () => call.client.command({ type: 'deleteQueue', queue: name })
+    try {
+      await remove()
+    } catch (error) {
+      if (!(error instanceof MeshError && error.code === 'Precondition')) throw error
+      // SQS deletes a dead-letter queue that others name. Here their policies go first, unless other clients made them.
+      const { replica } = call.host
+      const sources = replica.deadLetterSources(name)
+      const isOurs = (source: string) => mayUse(call, source) && storedValue(replica.queueBrief(source)!, 'CreatedTimestamp')
+      if (sources.length === 0 || !sources.every(isOurs)) throw error
+      await Promise.all(sources.map((source) => updateQueue(call, source, () => NO_REDRIVE)))
+      await remove()
+    }
+  },
+})
+
+export const purgeQueue = operation({
+  input: { QueueUrl: text },
+  async handle(call, { QueueUrl }) {
+    const { name } = await queueAt(call, QueueUrl)
+    for (let purges = 0; purges < PURGES_MAX; purges++) {
+      if (!(await call.client.command({ type: 'purgeQueue', queue: name, detached: true })).more) return
+    }
+  },
+})
+
+const paging = { MaxResults: integer, NextToken: text }
+const urlList = list(text, 'QueueUrl')
+
+/** There is a token only if the caller has asked for pages. */
+function urlPage(call: Call, all: string[], token: string | undefined, most: number | undefined) {
+  const visible = all.filter((name) => mayUse(call, name))
+  const { names, next } = pageOf(visible, token, inRange('MaxResults', most, 1, PAGE_MAX) ?? PAGE_MAX)
+  return { urls: names.map((name) => queueUrl(call, name)), NextToken: most === undefined ? undefined : next }
+}
+
+export const listQueues = operation({
+  input: { QueueNamePrefix: text, ...paging },
+  output: { QueueUrls: urlList, NextToken: text },
+  handle(call, { QueueNamePrefix = '', MaxResults, NextToken: token }) {
+    const { replica } = call.host
+    const names = Array.from(replica.queueSummaries(), ({ name }) => name).filter(
+      (name) => name.startsWith(QueueNamePrefix) && name !== UNLISTED && replica.ownerOf(name) === undefined,
+    )
+    const { urls, NextToken } = urlPage(call, names, token, MaxResults)
+    return { QueueUrls: urls.length > 0 ? urls : undefined, NextToken }
+  },
+})
+
+export const listDeadLetterSourceQueues = operation({
+  input: { QueueUrl: text, ...paging },
+  output: { queueUrls: urlList, NextToken: text },
+  async handle(call, { QueueUrl, MaxResults, NextToken: token }) {
+    const { name } = await queueAt(call, QueueUrl)
+    const { urls, NextToken } = urlPage(call, call.host.replica.deadLetterSources(name), token, MaxResults)
+    return { queueUrls: urls, NextToken }
+  },
+})

@@ -1,0 +1,153 @@
+/** The attributes of queues. Some are settings of meshmq, and the others are stored as they come. */
+import { defaults } from '../../../../wire/limits.ts'
+import type { SettingChanges } from '../../../../wire/model/queue-settings.ts'
+import { AwsError, quoted } from '../codec/errors.ts'
+import type { Call } from '../operation.ts'
+import { isFifo, type NamedQueue, queueArn } from './names.ts'
+import { checkAllowPolicy, redriveChanges, redrivePolicyOf } from './redrive-policy.ts'
+import { type Stored, storedValue } from './stored.ts'
+
+export const MESSAGE_BYTES_MAX = 1024 * 1024
+export const VISIBILITY_SECONDS_MAX = 12 * 60 * 60
+export const DELAY_SECONDS_MAX = 900
+export const WAIT_SECONDS_MAX = 20
+const RETENTION_SECONDS_MAX = 14 * 24 * 60 * 60
+
+interface Attribute {
+  /** Returns the value in its usual form, or undefined if it is invalid. Absent: the attribute cannot be set. */
+  readonly parse?: (value: string) => string | undefined
+  /** The valid values, for the error message. */
+  readonly rule?: string
+  readonly byDefault?: string
+  readonly isFifoOnly?: true
+  /** For an attribute that is not stored as it is. */
+  readonly read?: (queue: NamedQueue, call: Call) => string | number | undefined
+  readonly write?: (value: string, queue: string, call: Call) => SettingChanges
+}
+
+function number(min: number, max: number, byDefault?: number): Attribute {
+  return {
+    parse: (value) => (/^\d+$/.test(value) && Number(value) >= min && Number(value) <= max ? `${Number(value)}` : undefined),
+    rule: `a whole number from ${min} to ${max}`,
+    ...(byDefault !== undefined && { byDefault: `${byDefault}` }),
+  }
+}
+
+/** The first value is the default. */
+function oneOf(...values: [string, ...string[]]): Attribute {
+  const parse = (value: string) => values.find((each) => each.toLowerCase() === value.toLowerCase())
+  return { parse, rule: values.join(' or '), byDefault: values[0] }
+}
+
+/** An empty text removes it. */
+const json: Attribute = {
+  parse(value) {
+    try {
+      return value === '' ? '' : /^\{.*/s.exec(JSON.stringify(JSON.parse(value)))?.[0]
+    } catch {
+      return undefined
+    }
+  },
+  rule: 'a JSON object',
+}
+
+function count(name: 'ready' | 'unsettled' | 'delayed'): Attribute {
+  return { read: (queue, { host }) => host.replica.queueFigures(queue.name)?.[name] ?? 0 }
+}
+
+const attributes: Readonly<Record<string, Attribute>> = {
+  QueueArn: { read: ({ name }, call) => queueArn(call, name) },
+  ApproximateNumberOfMessages: count('ready'),
+  ApproximateNumberOfMessagesNotVisible: count('unsettled'),
+  ApproximateNumberOfMessagesDelayed: count('delayed'),
+  CreatedTimestamp: {},
+  LastModifiedTimestamp: {},
+  VisibilityTimeout: {
+    ...number(0, VISIBILITY_SECONDS_MAX),
+    read: (queue) => Math.ceil(visibilityMsOf(queue) / 1000),
+    write: (value) => ({ visibilityTimeoutMs: Math.max(1, 1000 * Number(value)) }),
+  },
+  MaximumMessageSize: number(1024, MESSAGE_BYTES_MAX, MESSAGE_BYTES_MAX),
+  MessageRetentionPeriod: {
+    ...number(60, RETENTION_SECONDS_MAX),
+    read: ({ settings: { ttlMs } }) => (ttlMs === undefined ? RETENTION_SECONDS_MAX : Math.ceil(ttlMs / 1000)),
+    write: (value) => ({ ttlMs: 1000 * Number(value) }),
+  },
+  DelaySeconds: number(0, DELAY_SECONDS_MAX, 0),
+  ReceiveMessageWaitTimeSeconds: number(0, WAIT_SECONDS_MAX, 0),
+  RedrivePolicy: { ...json, read: redrivePolicyOf, write: redriveChanges },
+  RedriveAllowPolicy: { ...json, parse: (value) => checkAllowPolicy(json.parse!(value)), rule: 'a redrive allow policy' },
+  Policy: json,
+  KmsMasterKeyId: { parse: (value) => value },
+  KmsDataKeyReusePeriodSeconds: number(60, 86_400),
+  SqsManagedSseEnabled: oneOf('false', 'true'),
+  FifoQueue: { ...oneOf('true'), isFifoOnly: true },
+  ContentBasedDeduplication: { ...oneOf('false', 'true'), isFifoOnly: true },
+  DeduplicationScope: { ...oneOf('queue', 'messageGroup'), isFifoOnly: true },
+  FifoThroughputLimit: { ...oneOf('perQueue', 'perMessageGroupId'), isFifoOnly: true },
+}
+
+/** The setting cannot be 0, so 1 ms stands for that. */
+export function visibilityMsOf({ settings: { visibilityTimeoutMs = defaults.visibilityTimeoutMs } }: NamedQueue): number {
+  return visibilityTimeoutMs === 1 ? 0 : visibilityTimeoutMs
+}
+
+/** The value of an attribute that is stored as it is. */
+export function attributeOf({ settings }: NamedQueue, name: string): string | undefined {
+  return storedValue(settings, name) ?? attributes[name]!.byDefault
+}
+
+/** Leaves out those that the queue does not have. */
+export function readAttributes(call: Call, queue: NamedQueue, names: readonly string[]): Map<string, string> {
+  for (const name of names) if (name !== 'All' && !Object.hasOwn(attributes, name)) throw unknownAttribute(name)
+  const values = new Map<string, string>()
+  for (const name of names.includes('All') ? Object.keys(attributes) : names) {
+    const { read, isFifoOnly } = attributes[name]!
+    const value = read === undefined ? attributeOf(queue, name) : read(queue, call)
+    if (value !== undefined && (!isFifoOnly || isFifo(queue.name))) values.set(name, `${value}`)
+  }
+  return values
+}
+
+/** Returns the attributes in their usual form. Throws if one cannot be set on a queue of this name. */
+export function parseAttributes(queue: string, given: ReadonlyMap<string, string>): Map<string, string> {
+  const parsed = new Map<string, string>()
+  for (const [name, value] of given) {
+    const { parse, rule, isFifoOnly } = Object.hasOwn(attributes, name) ? attributes[name]! : ({} as Attribute)
+    if (parse === undefined) throw unknownAttribute(name)
+    if (isFifoOnly && !isFifo(queue)) {
+      if (name === 'FifoQueue' && value.toLowerCase() === 'false') continue
+      throw new AwsError('InvalidAttributeName', `Only a FIFO queue has the attribute ${name}.`)
+    }
+    const usual = parse(value)
+    if (usual === undefined) throw new AwsError('InvalidAttributeValue', `The attribute ${name} must be ${rule}.`)
+    parsed.set(name, usual)
+  }
+  return parsed
+}
+
+/** Sets parsed attributes: edits the stored values, and returns the changes of the other settings. */
+export function writeAttributes(call: Call, queue: string, parsed: ReadonlyMap<string, string>, stored: Stored): SettingChanges {
+  let changes: SettingChanges = {}
+  for (const [name, value] of parsed) {
+    const { write } = attributes[name]!
+    if (write !== undefined) changes = { ...changes, ...write(value, queue, call) }
+    else if (value === '') stored.delete(name)
+    else stored.set(name, value)
+  }
+  return changes
+}
+
+/** The first of the parsed attributes that the queue has with another value. */
+export function firstDifference(call: Call, queue: NamedQueue, parsed: ReadonlyMap<string, string>): string | undefined {
+  const present = readAttributes(call, queue, [...parsed.keys()])
+  return [...parsed].find(([name, value]) => {
+    if (name !== 'RedrivePolicy' || value === '') return value !== (present.get(name) ?? '')
+    const { deadLetter, maxAttempts } = redriveChanges(value, queue.name, call)
+    return deadLetter !== queue.settings.deadLetter || maxAttempts !== queue.settings.maxAttempts
+  })?.[0]
+}
+
+function unknownAttribute(name: string): AwsError {
+  return new AwsError('InvalidAttributeName', `Unknown attribute ${quoted(name)}.`)
+}

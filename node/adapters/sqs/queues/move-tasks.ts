@@ -1,0 +1,118 @@
+/**
+ * Move tasks are the cluster's redrives and moves, which go on without their callers. The queue stores what the cluster
+ * does not know of them. A task is listed for as long as the cluster remembers its redrive.
+ */
+import { AwsError, invalidParameter, quoted } from '../codec/errors.ts'
+import { integer, list, structure, text } from '../codec/shapes.ts'
+import { type Call, inRange, operation, required } from '../operation.ts'
+import { checkPermission, isFifo, nameInArn, queueArn } from './names.ts'
+import { storedValue, updateQueue } from './stored.ts'
+
+const TASKS_MAX = 10
+const PER_SECOND_MAX = 500
+const STORED_AS = 'moveTasks'
+
+interface Task {
+  readonly redrive: number
+  readonly startedMs: number
+  readonly total: number
+  readonly isCancelled?: true
+}
+
+function queueOf(call: Call, parameter: string, arn: string | undefined) {
+  const name = nameInArn(required(parameter, arn))
+  if (name === undefined) throw invalidParameter(`${parameter} must be the ARN of a queue.`)
+  return figuresOf(call, name)
+}
+
+function figuresOf(call: Call, name: string) {
+  checkPermission(call, name)
+  const figures = call.host.replica.queueFigures(name)
+  if (figures === undefined) throw notFound(`The queue ${quoted(name)} does not exist.`)
+  return figures
+}
+
+function notFound(message: string): AwsError {
+  return new AwsError('ResourceNotFoundException', message, 404)
+}
+
+function handleOf(queue: string, redrive: number): string {
+  return Buffer.from(`task ${redrive} ${queue}`).toString('base64url')
+}
+
+function updateTasks(call: Call, queue: string, change: (tasks: Task[]) => Task[]): Promise<void> {
+  return updateQueue(call, queue, (stored) => {
+    stored.set(STORED_AS, JSON.stringify(change(JSON.parse(stored.get(STORED_AS) ?? '[]')).slice(-TASKS_MAX)))
+    return undefined
+  })
+}
+
+export const startMoveTask = operation({
+  input: { SourceArn: text, DestinationArn: text, MaxNumberOfMessagesPerSecond: integer },
+  output: { TaskHandle: text },
+  async handle(call, { SourceArn, DestinationArn, MaxNumberOfMessagesPerSecond: perSecond }) {
+    const { queue, ready: total, redrives = [] } = queueOf(call, 'SourceArn', SourceArn)
+    const to = DestinationArn ? queueOf(call, 'DestinationArn', DestinationArn).queue : undefined
+    inRange('MaxNumberOfMessagesPerSecond', perSecond, 1, PER_SECOND_MAX)
+    if (!call.host.replica.keepsDeadLetters(queue)) throw invalidParameter('The source must be a dead-letter queue.')
+    if (to !== undefined && isFifo(to) !== isFifo(queue)) throw invalidParameter('Both queues must be FIFO queues, or neither.')
+    if (redrives.some(({ isDone }) => !isDone)) throw invalidParameter('A task for this queue is running already.')
+    const shared = { queue, mayStop: true, ...(perSecond !== undefined && { perSecond }) }
+    const result = await call.client.command(to === undefined ? { type: 'redrive', ...shared } : { type: 'move', to, ...shared })
+    const redrive = result.redrive as number
+    await updateTasks(call, queue, (tasks) => [...tasks, { redrive, startedMs: Date.now(), total }])
+    return { TaskHandle: handleOf(queue, redrive) }
+  },
+})
+
+export const cancelMoveTask = operation({
+  input: { TaskHandle: text },
+  output: { ApproximateNumberOfMessagesMoved: integer },
+  async handle(call, { TaskHandle }) {
+    const [, id, queue] = /^task (\d+) (.+)$/.exec(Buffer.from(required('TaskHandle', TaskHandle), 'base64url').toString()) ?? []
+    const redrive = Number(id)
+    const find = () => (queue === undefined ? undefined : figuresOf(call, queue).redrives?.find((each) => each.redrive === redrive))
+    if (queue === undefined || find()?.isDone !== false) throw notFound('No running task has this handle.')
+    await updateTasks(call, queue, (tasks) => tasks.map((task) => (task.redrive === redrive ? { ...task, isCancelled: true } : task)))
+    await call.client.command({ type: 'endRedrive', queue, redrive })
+    return { ApproximateNumberOfMessagesMoved: find()?.moved }
+  },
+})
+
+const taskShape = structure({
+  TaskHandle: text,
+  Status: text,
+  SourceArn: text,
+  DestinationArn: text,
+  MaxNumberOfMessagesPerSecond: integer,
+  ApproximateNumberOfMessagesMoved: integer,
+  ApproximateNumberOfMessagesToMove: integer,
+  FailureReason: text,
+  StartedTimestamp: integer,
+})
+
+export const listMoveTasks = operation({
+  input: { SourceArn: text, MaxResults: integer },
+  output: { Results: list(taskShape, 'ListMessageMoveTasksResultEntry') },
+  handle(call, { SourceArn, MaxResults = 1 }) {
+    const figures = queueOf(call, 'SourceArn', SourceArn)
+    const tasks: Task[] = JSON.parse(storedValue(figures, STORED_AS) ?? '[]')
+    const latest = (figures.redrives ?? []).slice(-inRange('MaxResults', MaxResults, 1, TASKS_MAX)).reverse()
+    const Results = latest.map(({ redrive, to, perSecond, moved, isDone, stoppedBy }) => {
+      const { startedMs, total, isCancelled } = tasks.find((task) => task.redrive === redrive) ?? {}
+      const ended = stoppedBy !== undefined ? 'FAILED' : isCancelled ? 'CANCELLED' : 'COMPLETED'
+      return {
+        TaskHandle: isDone ? undefined : handleOf(figures.queue, redrive),
+        Status: isDone ? ended : isCancelled ? 'CANCELLING' : 'RUNNING',
+        SourceArn: queueArn(call, figures.queue),
+        DestinationArn: to && queueArn(call, to),
+        MaxNumberOfMessagesPerSecond: perSecond,
+        ApproximateNumberOfMessagesMoved: moved,
+        ApproximateNumberOfMessagesToMove: total,
+        FailureReason: stoppedBy && `The queue '${stoppedBy.queue}' is ${stoppedBy.reason}.`,
+        StartedTimestamp: startedMs,
+      }
+    })
+    return { Results }
+  },
+})

@@ -1,0 +1,79 @@
+/** The URLs and ARNs of queues. In those of requests only the name counts, since programs have Amazon's in their code. */
+import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
+import { AwsError, invalidParameter, missingParameter, quoted } from '../codec/errors.ts'
+import { ACCOUNT, type Call } from '../operation.ts'
+
+const FIFO_SUFFIX = '.fifo'
+
+/** A queue with its settings, as the replica had them. */
+export interface NamedQueue {
+  readonly name: string
+  readonly settings: QueueSettings
+}
+
+export function isFifo(name: string): boolean {
+  return name.endsWith(FIFO_SUFFIX)
+}
+
+export function queueUrl({ baseUrl }: Call, name: string): string {
+  return `${baseUrl}/${ACCOUNT}/${encodeURIComponent(name)}`
+}
+
+export function queueArn({ region }: Call, name: string): string {
+  return `arn:aws:sqs:${region}:${ACCOUNT}:${name}`
+}
+
+/** Undefined unless the text is the ARN of a queue. */
+export function nameInArn(arn: string): string | undefined {
+  return /^arn:[\w-]+:sqs:[^:]*:[^:]*:(.+)$/.exec(arn)?.[1]
+}
+
+/** Older clients send the request to the queue's URL, and leave the parameter out. */
+export function nameInUrl({ path }: Call, url: string | undefined): string {
+  const encoded = (url || path).split('/').findLast((part) => part !== '')
+  if (encoded === undefined) throw missingParameter('QueueUrl')
+  try {
+    return decodeURIComponent(encoded)
+  } catch {
+    throw new AwsError('InvalidAddress', `The address ${quoted(encoded)} is not valid.`)
+  }
+}
+
+export function checkNewName(name: string, wantsFifo: boolean): void {
+  if (name.length > 80 || !/^[\w-]+(\.fifo)?$/.test(name)) {
+    throw invalidParameter('The name of a queue must have 1 to 80 letters, digits, hyphens and underscores.')
+  }
+  if (isFifo(name) === wantsFifo) return
+  throw invalidParameter(`The name of a queue ends with ${FIFO_SUFFIX} if its attribute FifoQueue is true, and only then.`)
+}
+
+export function mayUse({ host, client }: Call, name: string): boolean {
+  return host.may(client.session, 'queues', name)
+}
+
+/** Throws unless the caller may use the name. Only then may it learn whether the name exists. */
+export function checkPermission(call: Call, name: string): void {
+  if (mayUse(call, name)) return
+  if (!call.host.isAttached(call.client.session)) throw new AwsError('ServiceUnavailable', 'The node has lost its cluster.', 503)
+  throw new AwsError('AccessDenied', `The user ${quoted(call.user)} lacks the right queues for ${quoted(name)}.`, 403)
+}
+
+/** The settings may be a moment old. Before it refuses, it waits until the replica is current. */
+export async function queueNamed(call: Call, name: string): Promise<NamedQueue> {
+  const { replica, cluster } = call.host
+  const known = mayUse(call, name) ? replica.queueBrief(name) : undefined
+  if (known !== undefined) return { name, settings: known }
+  await cluster.catchUp()
+  checkPermission(call, name)
+  const settings = replica.queueBrief(name)
+  if (settings === undefined) throw noSuchQueue(name)
+  return { name, settings }
+}
+
+export function queueAt(call: Call, url: string | undefined): Promise<NamedQueue> {
+  return queueNamed(call, nameInUrl(call, url))
+}
+
+export function noSuchQueue(name: string): AwsError {
+  return new AwsError('QueueDoesNotExist', `The specified queue does not exist: ${quoted(name)}.`)
+}

@@ -1,0 +1,64 @@
+/** A redrive policy is the settings `deadLetter` and `maxAttempts`. An allow policy says which queues may name a queue in theirs. */
+import type { SettingChanges } from '../../../../wire/model/queue-settings.ts'
+import { type AwsError, invalidParameter, quoted } from '../codec/errors.ts'
+import type { Call } from '../operation.ts'
+import { checkPermission, isFifo, type NamedQueue, nameInArn, queueArn } from './names.ts'
+import { storedValue } from './stored.ts'
+
+const RECEIVE_COUNT_MAX = 1_000
+const DEFAULT_RECEIVE_COUNT = 10
+const ALLOWED_SOURCES_MAX = 10
+
+/** Without a policy, messages come again at once and without limit, and expired ones are deleted. */
+export const NO_REDRIVE: SettingChanges = { deadLetter: false, maxAttempts: null, retry: null }
+
+interface AllowPolicy {
+  readonly redrivePermission?: unknown
+  readonly sourceQueueArns?: unknown
+}
+
+export function redrivePolicyOf({ settings: { deadLetter, maxAttempts } }: NamedQueue, call: Call): string | undefined {
+  if (typeof deadLetter !== 'string' || maxAttempts === undefined) return undefined
+  return JSON.stringify({ deadLetterTargetArn: queueArn(call, deadLetter), maxReceiveCount: maxAttempts })
+}
+
+/** `policy` is a JSON object, or empty. */
+export function redriveChanges(policy: string, queue: string, call: Call): SettingChanges {
+  const fields: Readonly<Record<string, unknown>> = JSON.parse(policy || '{}')
+  if (Object.keys(fields).length === 0) return NO_REDRIVE
+  const { deadLetterTargetArn: arn, maxReceiveCount = DEFAULT_RECEIVE_COUNT } = fields
+  const maxAttempts = ['string', 'number'].includes(typeof maxReceiveCount) ? Number(maxReceiveCount) : 0
+  if (!Number.isInteger(maxAttempts) || maxAttempts < 1 || maxAttempts > RECEIVE_COUNT_MAX) {
+    throw invalidPolicy(`maxReceiveCount must be from 1 to ${RECEIVE_COUNT_MAX}`)
+  }
+  const deadLetter = typeof arn === 'string' ? nameInArn(arn) : undefined
+  if (deadLetter === undefined) throw invalidPolicy('deadLetterTargetArn must be the ARN of a queue')
+  checkPermission(call, deadLetter)
+  const target = call.host.replica.queueBrief(deadLetter)
+  if (target === undefined) throw invalidPolicy(`the dead-letter queue ${quoted(deadLetter)} does not exist`)
+  if (deadLetter === queue) throw invalidPolicy('a queue cannot be its own dead-letter queue')
+  if (isFifo(deadLetter) !== isFifo(queue)) throw invalidPolicy('both queues must be FIFO queues, or neither')
+  if (!allows(JSON.parse(storedValue(target, 'RedriveAllowPolicy') ?? '{}'), queue)) {
+    throw invalidPolicy(`the RedriveAllowPolicy of ${quoted(deadLetter)} excludes this queue`)
+  }
+  // `maxAttempts` alone implies a backoff after each timeout.
+  return { deadLetter, maxAttempts, retry: { initialMs: 0 } }
+}
+
+function allows({ redrivePermission, sourceQueueArns }: AllowPolicy, queue: string): boolean {
+  if (redrivePermission !== 'byQueue') return redrivePermission !== 'denyAll'
+  return (sourceQueueArns as string[]).some((arn) => nameInArn(arn) === queue)
+}
+
+/** Returns the policy, which is a JSON object or empty, or undefined if it is invalid. */
+export function checkAllowPolicy(policy: string | undefined): string | undefined {
+  if (!policy) return policy
+  const { redrivePermission: permission, sourceQueueArns: arns }: AllowPolicy = JSON.parse(policy)
+  if (permission === 'allowAll' || permission === 'denyAll') return arns === undefined ? policy : undefined
+  const isList = Array.isArray(arns) && arns.length <= ALLOWED_SOURCES_MAX && arns.every((arn) => typeof arn === 'string')
+  return permission === 'byQueue' && isList ? policy : undefined
+}
+
+function invalidPolicy(reason: string): AwsError {
+  return invalidParameter(`The RedrivePolicy is invalid: ${reason}.`)
+}

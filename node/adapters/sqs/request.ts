@@ -1,0 +1,121 @@
+/** One request and its response: finds the protocol and the operation, and encodes the result or the error. */
+import { isUtf8 } from 'node:buffer'
+import { randomUUID } from 'node:crypto'
+import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'
+import type { TLSSocket } from 'node:tls'
+import type { AdapterHost } from '../shared/adapter.ts'
+import { withBody } from './body.ts'
+import type { ClientPool } from './clients.ts'
+import { AwsError, quoted } from './codec/errors.ts'
+import { parseForm, readForm } from './codec/form.ts'
+import { JSON_TYPE, jsonError, readJson, writeJson } from './codec/json.ts'
+import { writeXml, XML_TYPE, xmlError } from './codec/xml.ts'
+import { type ServiceName, serviceOf, services } from './handlers.ts'
+import { type Caller, callerOf } from './login.ts'
+import type { Call, Operation } from './operation.ts'
+import type { SqsOptions } from './options.ts'
+
+const TARGET_PREFIX = 'AmazonSQS.'
+
+export interface Response {
+  readonly status: number
+  readonly headers: OutgoingHttpHeaders
+  readonly body: string
+}
+
+export interface RequestContext {
+  readonly host: AdapterHost<SqsOptions>
+  readonly clients: ClientPool
+  readonly logFault: (error: unknown) => void
+}
+
+export class PendingRequest {
+  readonly #context: RequestContext
+  readonly #request: IncomingMessage
+  readonly #id = randomUUID()
+  /** The header that names the operation in the JSON protocol. Undefined in the query protocol. */
+  readonly #target: string | undefined
+  #service: ServiceName = 'sqs'
+  #controller: AbortController | undefined
+  #isAborted = false
+
+  constructor(context: RequestContext, request: IncomingMessage) {
+    this.#context = context
+    this.#request = request
+    this.#target = request.headers['x-amz-target'] as string | undefined
+  }
+
+  /** Ends a long poll. */
+  abort(): void {
+    this.#isAborted = true
+    this.#controller?.abort()
+  }
+
+  /** Never rejects. */
+  async respond(): Promise<Response> {
+    const { host } = this.#context
+    try {
+      const caller = await callerOf(host, this.#request)
+      return this.#response(200, await withBody(this.#request, host.largeBodies, (body) => this.#run(caller, body)))
+    } catch (thrown) {
+      const known = services[this.#service].errorOf(thrown)
+      if (known === undefined) this.#context.logFault(thrown)
+      return this.#errorResponse(known ?? new AwsError('InternalFailure', "The node's log has the cause.", 500))
+    }
+  }
+
+  async #run(caller: Caller, body: Buffer): Promise<string> {
+    caller.verify(body)
+    if (!isUtf8(body)) throw new AwsError('SerializationException', 'The body of the request is not UTF-8.')
+    const [path = '/', query] = this.#request.url!.split('?', 2)
+    if (this.#target !== undefined) {
+      const operation = this.#operation(this.#target.startsWith(TARGET_PREFIX) ? this.#target.slice(TARGET_PREFIX.length) : this.#target)
+      const result = await this.#call(caller, path, operation, readJson(body.toString(), operation.input))
+      return writeJson(result, operation.output ?? {})
+    }
+    const form = parseForm(query === undefined ? body.toString() : `${query}&${body}`)
+    const action = form.children.get('Action')?.value
+    if (!action) throw new AwsError('MissingAction', 'This port serves SQS and SNS. The request names no action.')
+    this.#service = serviceOf(action, form.children.get('Version')?.value)
+    const operation = this.#operation(action)
+    const result = await this.#call(caller, path, operation, readForm(form, operation.input))
+    return writeXml(this.#service, action, result, operation.output, this.#id)
+  }
+
+  #operation(action: string): Operation {
+    const { operations } = services[this.#service]
+    if (Object.hasOwn(operations, action)) return operations[action]!
+    throw new AwsError('InvalidAction', `meshmq does not support the action ${quoted(action)}.`)
+  }
+
+  async #call({ accessKeyId, user, region }: Caller, path: string, operation: Operation, input: unknown): Promise<object> {
+    const { host, clients } = this.#context
+    const client = await clients.get(accessKeyId)
+    if (!operation.skipsCatchUp) await host.cluster.catchUp()
+    const call: Call = { host, client, user, region, path, baseUrl: this.#baseUrl, whileConnected: () => this.#signal }
+    return ((await operation.handle(call, input as never)) as object | undefined) ?? {}
+  }
+
+  get #baseUrl(): string {
+    const { headers, socket } = this.#request
+    return this.#context.host.options.url ?? `${(socket as TLSSocket).encrypted ? 'https' : 'http'}://${headers.host}`
+  }
+
+  get #signal(): AbortSignal {
+    this.#controller ??= new AbortController()
+    if (this.#isAborted) this.#controller.abort()
+    return this.#controller.signal
+  }
+
+  #errorResponse(error: AwsError): Response {
+    if (this.#target === undefined) return this.#response(error.status, xmlError(this.#service, error, this.#id))
+    const formerCode = `${error.codeIn('sqs')};${error.isSendersFault ? 'Sender' : 'Receiver'}`
+    return this.#response(error.status, jsonError(error), { 'x-amzn-query-error': formerCode })
+  }
+
+  #response(status: number, body: string, more?: OutgoingHttpHeaders): Response {
+    const type = this.#target === undefined ? XML_TYPE : JSON_TYPE
+    const headers = { 'content-type': type, 'content-length': Buffer.byteLength(body), 'x-amzn-RequestId': this.#id, ...more }
+    return { status, headers, body }
+  }
+}
