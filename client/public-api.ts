@@ -27,7 +27,14 @@ export type {
 } from '../wire/model/queue-settings.ts'
 export type { MessageState } from '../wire/model/queued-message.ts'
 export type { Quota, QuotaChanges, QuotaUsage, UserQuotas } from '../wire/model/quotas.ts'
-export type { DeniedPatterns, PatternRight, Permissions, PlainRight, UserRights } from '../wire/model/rights.ts'
+export type {
+  AccessKey,
+  DeniedPatterns,
+  PatternRight,
+  Permissions,
+  PlainRight,
+  UserRights,
+} from '../wire/model/rights.ts'
 export type { MissedPolicy, ScheduleDefinition, ScheduleProblemKind } from '../wire/model/schedule.ts'
 export type { Admin, ConsumerGroupsOptions, QueueOverride } from './admin/admin.ts'
 export type { ClusterMember, ClusterStatus } from './admin/cluster-status.ts'

@@ -68,6 +68,7 @@ export const limits = {
   overridesMax: 1_000,
   usersMax: 10_000,
   tokensPerUserMax: 100,
+  accessKeysPerUserMax: 10,
   /** Patterns in one right of a user. */
   rightPatternsMax: 1_000,
   /** Patterns in the rights of all users. */

@@ -11,6 +11,7 @@ import {
   queueSettings,
   type SettingChanges,
 } from '../../wire/model/queue-settings.ts'
+import type { AccessKey } from '../../wire/model/rights.ts'
 import type { StreamInfo } from '../../wire/model/stream.ts'
 import { type CallOptions, signalOf } from '../base/abort.ts'
 import { deeplyDefined, defined, flag, rejectUnknown, type Settings } from '../base/options.ts'
@@ -37,7 +38,7 @@ import {
   readConnectionPageOptions,
   readQueuePageOptions,
 } from './listings.ts'
-import { listUsers, removeUser, setUser, type UserChanges } from './users.ts'
+import { generateAccessKey, listUsers, removeUser, setUser, type UserChanges } from './users.ts'
 import {
   type AddVirtualHostOptions,
   type RemoveVirtualHostOptions,
@@ -272,6 +273,15 @@ export class Admin {
    */
   setUser(user: string, changes: UserChanges, options?: CallOptions): Promise<void> {
     return setUser(this.#session, this.#settings, user, changes, options)
+  }
+
+  /**
+   * Generates an access key for clients of Amazon SQS and SNS. It works once `setUser` has given its id to a user. Store
+   * the secret: no call returns it again. Requires the permission `admin`. Rejects with `Precondition` if the node
+   * lacks the option `accessKeySecret`.
+   */
+  generateAccessKey(options?: CallOptions): Promise<AccessKey> {
+    return generateAccessKey(this.#session, this.#settings, options)
   }
 
   /** Removes the user, and closes the user's connections. Requires the permission `admin`. */

@@ -18,6 +18,7 @@ import {
 } from '../../wire/model/queue-settings.ts'
 import type { QuotaChanges } from '../../wire/model/quotas.ts'
 import {
+  type AccessKeyChanges,
   type DeniedPatterns,
   loginNameProblem,
   PASSWORD_HASH,
@@ -99,6 +100,8 @@ export interface Definitions {
     readonly password?: string
     /** The digests of the tokens, as exported, by token name. */
     readonly tokens?: Readonly<Record<string, string>>
+    /** The access keys, by id. They work only on nodes with the `accessKeySecret` of the cluster that generated them. */
+    readonly accessKeys?: Readonly<Record<string, true>>
     readonly rights?: UserRights
     readonly denied?: DeniedPatterns
     readonly quotas?: QuotaChanges
@@ -153,7 +156,7 @@ const STREAM_FIELDS = [
   'config',
 ]
 
-const USER_FIELDS = ['user', 'password', 'tokens', 'rights', 'denied', 'quotas']
+const USER_FIELDS = ['user', 'password', 'tokens', 'accessKeys', 'rights', 'denied', 'quotas']
 
 export async function exportDefinitions({ requests }: Session, signal: AbortSignal | undefined): Promise<Definitions> {
   const queues: DefinedQueue[] = []
@@ -280,7 +283,7 @@ function about(subject: string, check: () => unknown): void {
 }
 
 function checkUser(fields: Readonly<Record<string, unknown>>): void {
-  const { user, password, tokens = {}, rights = {}, denied = {}, quotas = {} } = fields
+  const { user, password, tokens = {}, accessKeys = {}, rights = {}, denied = {}, quotas = {} } = fields
   const has = (value: unknown, form: RegExp) => typeof value === 'string' && form.test(value)
   const isHash = has(password, PASSWORD_HASH) || has(password, WRAPPED_PASSWORD_HASH)
   const problems = [
@@ -294,6 +297,7 @@ function checkUser(fields: Readonly<Record<string, unknown>>): void {
   const problem = problems.find((each) => each !== undefined)
   if (problem !== undefined) throw new MeshError('Validation', problem)
   checkPermissions({
+    accessKeys: fieldsOf('accessKeys', accessKeys) as AccessKeyChanges,
     rights: fieldsOf('rights', rights),
     denied: fieldsOf('denied', denied),
     quotas: fieldsOf('quotas', quotas),

@@ -5,6 +5,8 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { UserInfo } from '../../wire/frames/session.ts'
 import { QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
 import {
+  type AccessKey,
+  accessKeyProblem,
   type DeniedPatterns,
   deniedProblem,
   loginNameProblem,
@@ -21,6 +23,7 @@ import type { Session } from '../session.ts'
 const USERS_VERSION = 4
 /** The machine version that introduced quotas and denied patterns. */
 const QUOTAS_VERSION = 5
+const ACCESS_KEYS_VERSION = 5
 const RIGHTS = [...Object.keys(patternRights), ...Object.keys(plainRights)]
 
 /** The changes of `admin.setUser`. Fields that are not named stay as they are. */
@@ -32,6 +35,11 @@ export interface UserChanges {
    * rotation without downtime.
    */
   readonly tokens?: Readonly<Record<string, string | null>> | undefined
+  /**
+   * Access keys by id, up to 10: true adds one from `generateAccessKey`, and null removes one. A key belongs to one
+   * user.
+   */
+  readonly accessKeys?: Readonly<Record<string, true | null>> | undefined
   /** The user's permissions. Each one that is named here is replaced. An empty list or `false` removes it. */
   readonly rights?: UserRights | undefined
   /**
@@ -43,14 +51,18 @@ export interface UserChanges {
   readonly quotas?: QuotaChanges | undefined
 }
 
-type Limits = Pick<UserChanges, 'rights' | 'denied' | 'quotas'>
+type Limits = Pick<UserChanges, 'accessKeys' | 'rights' | 'denied' | 'quotas'>
 
-/** Throws MeshError Validation if a right, a denied pattern or a quota is not valid. */
-export function checkPermissions({ rights, denied, quotas }: Limits): void {
+/** Throws MeshError Validation if an access key, a right, a denied pattern or a quota is not valid. */
+export function checkPermissions({ accessKeys, rights, denied, quotas }: Limits): void {
   rejectUnknown('rights', rights, RIGHTS)
   rejectUnknown('denied', denied, Object.keys(patternRights))
   rejectUnknown('quotas', quotas, QUOTAS)
+  if (accessKeys !== undefined && (typeof accessKeys !== 'object' || Array.isArray(accessKeys))) {
+    throw new MeshError('Validation', 'accessKeys must be an object that maps ids to true or null')
+  }
   const parts = [
+    [accessKeys, accessKeyProblem],
     [rights, rightProblem],
     [denied, deniedProblem],
     [quotas, quotaProblem],
@@ -63,13 +75,14 @@ export function checkPermissions({ rights, denied, quotas }: Limits): void {
   }
 }
 
-/** Waits until the cluster supports the quotas and denied patterns in the changes. Older versions would ignore them. */
+/** Waits until the cluster supports the access keys, quotas and denied patterns. Older versions would ignore them. */
 export async function untilLimitsApply(
   session: Session,
   settings: Settings,
-  { denied = {}, quotas = {} }: Limits,
+  { accessKeys, denied = {}, quotas = {} }: Limits,
   signal: AbortSignal | undefined,
 ): Promise<void> {
+  if (Object.keys(defined(accessKeys ?? {})).length > 0) await untilAccessKeysApply(session, settings, signal)
   if (Object.keys({ ...defined(denied), ...defined(quotas) }).length === 0) return
   await session.machineVersion.until(QUOTAS_VERSION, 'quotas and denied patterns', settings.publishTimeoutMs, signal)
 }
@@ -80,6 +93,16 @@ export async function listUsers(session: Session, settings: Settings, options?: 
   return (await usersOf(session, signal)).users
 }
 
+export async function generateAccessKey(
+  session: Session,
+  settings: Settings,
+  options?: CallOptions,
+): Promise<AccessKey> {
+  const signal = signalOf(options)
+  await untilAccessKeysApply(session, settings, signal)
+  return (await session.requests.query('generateAccessKey', {}, { signal })) as AccessKey
+}
+
 export async function setUser(
   session: Session,
   settings: Settings,
@@ -88,8 +111,8 @@ export async function setUser(
   options?: CallOptions,
 ): Promise<void> {
   checkName('user', user)
-  rejectUnknown('setUser', changes, ['password', 'tokens', 'rights', 'denied', 'quotas'], 'second')
-  const { password, tokens, rights, denied, quotas } = changes ?? {}
+  rejectUnknown('setUser', changes, ['password', 'tokens', 'accessKeys', 'rights', 'denied', 'quotas'], 'second')
+  const { password, tokens, accessKeys, rights, denied, quotas } = changes ?? {}
   checkPermissions(changes ?? {})
   for (const name of Object.keys(tokens ?? {})) checkName('token', name)
   const signal = signalOf(options)
@@ -105,6 +128,7 @@ export async function setUser(
     user,
     ...(password !== undefined && { password: await hash('hashPassword', password) }),
     ...(tokens !== undefined && { tokens: digests }),
+    ...(accessKeys !== undefined && { accessKeys: defined(accessKeys ?? {}) }),
     ...(rights !== undefined && { rights: defined(rights) }),
     ...(denied !== undefined && { denied: defined(denied) }),
     ...(quotas !== undefined && { quotas: defined(quotas) }),
@@ -154,6 +178,14 @@ async function usersOf(session: Session, signal: AbortSignal | undefined) {
 
 async function untilSupported(session: Session, settings: Settings, signal: AbortSignal | undefined): Promise<void> {
   await session.machineVersion.until(USERS_VERSION, 'users', settings.publishTimeoutMs, signal)
+}
+
+async function untilAccessKeysApply(
+  session: Session,
+  settings: Settings,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  await session.machineVersion.until(ACCESS_KEYS_VERSION, 'access keys', settings.publishTimeoutMs, signal)
 }
 
 function checkName(noun: 'user' | 'token', name: unknown): void {

@@ -157,10 +157,11 @@ function Rights({ user: { rights, denied = {} } }: { readonly user: UserInfo }) 
   )
 }
 
-function Logins({ user: { user: name, hasPassword, tokens }, change }: ChangeProps) {
+function Logins({ user: { user: name, hasPassword, tokens, accessKeys = [] }, change }: ChangeProps) {
   const logins = [
     ...(hasPassword ? [{ text: 'Password', changes: { password: null } }] : []),
     ...tokens.map((token) => ({ text: `Token ${token}`, changes: { tokens: { [token]: null } } })),
+    ...accessKeys.map((id) => ({ text: `Access key ${id}`, changes: { accessKeys: { [id]: null } } })),
   ]
   return (
     <section>

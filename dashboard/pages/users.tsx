@@ -94,8 +94,12 @@ function AddUser({ isFirst, refresh }: { readonly isFirst: boolean; readonly ref
   )
 }
 
-function loginsOf({ hasPassword, tokens }: UserInfo): string {
-  const logins = [...(hasPassword ? ['password'] : []), ...tokens.map((token) => `token ${token}`)]
+function loginsOf({ hasPassword, tokens, accessKeys = [] }: UserInfo): string {
+  const logins = [
+    ...(hasPassword ? ['password'] : []),
+    ...tokens.map((token) => `token ${token}`),
+    ...accessKeys.map((id) => `access key ${id}`),
+  ]
   return logins.length === 0 ? 'nothing yet' : logins.join(', ')
 }
 

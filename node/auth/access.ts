@@ -9,10 +9,18 @@
 import { createHmac, timingSafeEqual } from 'node:crypto'
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import { isAllowed, loginNameProblem, missingRight, type Permissions, type Right } from '../../wire/model/rights.ts'
+import {
+  type AccessKey,
+  isAllowed,
+  loginNameProblem,
+  missingRight,
+  type Permissions,
+  type Right,
+} from '../../wire/model/rights.ts'
 import { systemClock } from '../base/clock.ts'
 import { type AuditEntry, FailedLoginLog, logAudit } from '../logging/audit.ts'
 import type { Logger } from '../logging/logger.ts'
+import { AccessKeys } from './access-keys.ts'
 import { LoginThrottle } from './login-throttle.ts'
 import { digest, digestToken, hashPassword, isPassword, unmatchableHash } from './passwords.ts'
 
@@ -32,7 +40,7 @@ export interface User {
   /** The name of a replicated user, who owns its sessions. Empty for other callers. */
   readonly name: string
   readonly kind: 'anybody' | 'tokenHolder' | 'user'
-  /** The credential of the login: the stored hash of the password, or the digest of the token. */
+  /** The credential of the login: the stored hash of the password, the digest of the token, or the access key's id. */
   readonly proof?: string
 }
 
@@ -43,6 +51,8 @@ export interface KnownUser extends Permissions {
   readonly password: string
   /** Token digests by token name. */
   readonly tokens: ReadonlyMap<string, string>
+  /** The ids of the access keys. */
+  readonly accessKeys: ReadonlySet<string>
 }
 
 /** `Machine`: the users of the cluster. */
@@ -51,6 +61,7 @@ export interface UserDirectory {
   users(): readonly KnownUser[]
   user(name: string): KnownUser | undefined
   userWithToken(digest: string): KnownUser | undefined
+  userWithAccessKey(id: string): KnownUser | undefined
 }
 
 export interface AccessOptions {
@@ -58,6 +69,8 @@ export interface AccessOptions {
   readonly users?: () => UserDirectory
   /** The cluster secret. It makes the tickets of one node valid on all nodes. */
   readonly secret?: string
+  /** The node option of this name. */
+  readonly accessKeySecret?: string | undefined
   /** A token for clients within this process. */
   readonly ownToken?: string | undefined
   /** Receives the audit log. Default: no audit log. */
@@ -67,13 +80,20 @@ export interface AccessOptions {
 
 const anybody: User = { name: '', kind: 'anybody' }
 const tokenHolder: User = { name: '', kind: 'tokenHolder' }
-const noUsers: UserDirectory = { userCount: 0, users: () => [], user: () => undefined, userWithToken: () => undefined }
+const noUsers: UserDirectory = {
+  userCount: 0,
+  users: () => [],
+  user: () => undefined,
+  userWithToken: () => undefined,
+  userWithAccessKey: () => undefined,
+}
 
 export class Access {
   readonly #tokens: readonly Buffer[]
   readonly #ownToken: Buffer | undefined
   readonly #options: AccessOptions
   readonly #logins: LoginThrottle
+  readonly #accessKeys: AccessKeys
   /** Per user: a digest of the last verified password with its stored hash. Avoids running scrypt on every login. */
   readonly #verified = new Map<string, Buffer>()
   readonly #failureLog: FailedLoginLog | undefined
@@ -86,6 +106,7 @@ export class Access {
     this.#options = options
     const { clock = systemClock, logger } = options
     this.#logins = new LoginThrottle(clock)
+    this.#accessKeys = new AccessKeys(options.accessKeySecret)
     this.#failureLog = logger && new FailedLoginLog(logger, () => clock.now())
   }
 
@@ -148,8 +169,7 @@ export class Access {
   rejectLogin({ token, user, password }: Credentials, address?: string): MeshError {
     this.#failed++
     if (user !== undefined || password !== undefined) {
-      const isName = user !== undefined && loginNameProblem('user', user) === undefined
-      this.#failureLog?.add(isName ? user : 'unknown', address || undefined, 'password')
+      this.#failureLog?.add(loggedName(user), address || undefined, 'password')
       return new MeshError('Unauthorized', 'the user or the password is not accepted')
     }
     // Browsers first connect without credentials, to find out whether any are needed.
@@ -157,6 +177,36 @@ export class Access {
     const problem =
       token === undefined ? 'the cluster needs a token, or a user and a password' : 'the token is not accepted'
     return new MeshError('Unauthorized', problem)
+  }
+
+  /** Returns a new key, which no user has yet. Throws MeshError Precondition if the node has no `accessKeySecret`. */
+  generateAccessKey(): AccessKey {
+    return this.#accessKeys.generate()
+  }
+
+  /**
+   * The user and the secret of an access key, for checking a signature. Undefined: no user has the key. Throws MeshError
+   * Precondition if the node's `accessKeySecret` is missing, or is not that of the key.
+   */
+  accessKey(id: string): { readonly user: string; readonly secret: string } | undefined {
+    const known = this.#users.userWithAccessKey(id)
+    return known && { user: known.name, secret: this.#accessKeys.secretOf(id) }
+  }
+
+  /**
+   * The user of an access key. An id is no secret, so the caller must have verified a signature. Throws MeshError
+   * Unauthorized.
+   */
+  userOfAccessKey(id: string): User {
+    const known = this.#users.userWithAccessKey(id)
+    if (known === undefined) throw new MeshError('Unauthorized', 'no user has this access key')
+    return { name: known.name, kind: 'user', proof: id }
+  }
+
+  /** Counts and logs a request with an unknown access key or a wrong signature. */
+  rejectAccessKey(user: string, address: string | undefined): void {
+    this.#failed++
+    this.#failureLog?.add(loggedName(user), address || undefined, 'accessKey')
   }
 
   /**
@@ -203,7 +253,7 @@ export class Access {
     if (kind !== 'user') return kind === 'tokenHolder' || this.isOpen
     const known = this.#users.user(name)
     if (known === undefined || proof === undefined) return false
-    return known.password === proof || [...known.tokens.values()].includes(proof)
+    return known.password === proof || known.accessKeys.has(proof) || [...known.tokens.values()].includes(proof)
   }
 
   /**
@@ -241,4 +291,9 @@ export class Access {
     if (this.#verified.size >= VERIFIED_MAX) this.#verified.clear()
     this.#verified.set(name, presented)
   }
+}
+
+/** A caller may claim any text as its name. */
+function loggedName(user: string | undefined): string {
+  return user !== undefined && loginNameProblem('user', user) === undefined ? user : 'unknown'
 }

@@ -75,6 +75,12 @@ export interface BaseNodeOptions {
    */
   readonly tokens?: readonly string[] | undefined
   /**
+   * The value from which the secrets of the users' access keys derive: random, at least 32 characters, and the same on
+   * all nodes. No backup contains it. Changing it invalidates all access keys. Flag: `--access-key-secret-file`.
+   * Default: none, so the node neither generates nor accepts access keys.
+   */
+  readonly accessKeySecret?: string | undefined
+  /**
    * The origins of web pages that may connect, in addition to pages served from loopback. Write them as browsers send
    * them: `https://app.example.com`, `chrome-extension://<id>`, `capacitor://localhost`, or `null` and `file://` for
    * pages opened from a file. Sandboxed frames of any site also send `null`. Flag: `--origin`. Default: none.
@@ -194,8 +200,9 @@ interface AdapterConfig {
 }
 
 /** The options with every default filled in. */
-export interface NodeConfig extends Required<Omit<BaseNodeOptions, 'listen' | 'logger' | 'tls'>> {
+export interface NodeConfig extends Required<Omit<BaseNodeOptions, 'listen' | 'logger' | 'tls' | 'accessKeySecret'>> {
   readonly listen: HostPort
+  readonly accessKeySecret?: string | undefined
   /** The options of the enabled adapters, by adapter name. */
   readonly adapters: Readonly<Record<string, AdapterConfig>>
   readonly tls: TlsConfig | undefined
@@ -250,6 +257,8 @@ const token = z
   .min(1)
   .max(1024)
   .regex(/^[\x21-\x7e]+$/, 'must be printable ASCII without spaces')
+/** Whoever has one access key, or only its id, can test guesses of this value offline. So it must be long. */
+const accessKeySecret = z.string().trim().min(32, 'must have at least 32 characters, which should be random').max(1024)
 const hourMs = 3_600_000
 
 const LISTEN_FORM = "must be host:port, an IPv6 host in brackets, such as '127.0.0.1:7101' or '[::1]:7101'"
@@ -298,6 +307,7 @@ const schema = z.strictObject({
   clusterName: name('cluster name').default('meshmq'),
   secret: credential.optional(),
   tokens: z.array(token).max(1024).default([]),
+  accessKeySecret: accessKeySecret.optional(),
   origins: z
     .array(z.string().refine(isOrigin, 'must be an origin such as https://app.example.com'))
     .max(1024)

@@ -73,6 +73,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
     this.access = new Access(config.tokens, {
       users: () => this.group.machine,
       secret: config.secret,
+      accessKeySecret: config.accessKeySecret,
       ownToken: options.ownToken,
       logger: config.logger,
       clock: options.clock,

@@ -154,6 +154,7 @@ export class Gateway implements ClientEffects {
         throw new MeshError('Protocol', 'a client may not send anything between its hello and the welcome')
       }
       const admit = (user: User) => this.#admit({ socket, user, hello: read(), bytes: frame.length })
+      if (socket.accessKeyId !== undefined) return admit(access.userOfAccessKey(socket.accessKeyId))
       // Most logins are synchronous, so that slow password checks do not change their order.
       const user = access.authenticateSync(credentials)
       if (user !== undefined) return admit(user)
@@ -317,10 +318,9 @@ export class Gateway implements ClientEffects {
     for (const session of this.#sessions.values()) {
       if (access.isCurrent(session.user)) continue
       session.flush()
+      const credential = session.socket.accessKeyId === undefined ? ', the password or the token' : ' or the access key'
       const isFirst = session.user.kind === 'anybody'
-      const why = isFirst
-        ? 'the cluster has users now: log in as one'
-        : 'the user, the password or the token has changed'
+      const why = isFirst ? 'the cluster has users now: log in as one' : `the user${credential} has changed`
       fault(session.socket, 'Unauthorized', why)
     }
   }

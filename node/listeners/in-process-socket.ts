@@ -16,6 +16,8 @@ type Defer = Clock['defer']
 export interface RemoteClient {
   /** The remote IP address. */
   readonly address: string | undefined
+  /** The access key whose signature the adapter has verified. It takes the place of the credentials in the hello. */
+  readonly accessKeyId?: string | undefined
   /** The bytes in this process that are not yet sent to the remote client. */
   readonly bufferedBytes: number
   /** Calls back each time that the send buffer is empty. Returns a function that removes the handler. */
@@ -90,6 +92,10 @@ export class InProcessSocket implements FrameSocket {
 
   get address(): string | undefined {
     return this.#remote?.address
+  }
+
+  get accessKeyId(): string | undefined {
+    return this.#remote?.accessKeyId
   }
 
   /** Counts the remote client's unsent bytes as this socket's, so that backpressure reaches the gateway. */

@@ -9,7 +9,7 @@ export interface AuditEntry {
   readonly action: string
   /** The queue, user or member. */
   readonly subject: string
-  /** Which binding of the subject. */
+  /** Which binding or access keys of the subject. */
   readonly detail?: string
   /** Number of failed logins before this one that were not logged. */
   readonly omitted?: number
@@ -44,7 +44,7 @@ export class FailedLoginLog {
   }
 
   /** `by` is the user name that the caller claimed. */
-  add(by: string, from: string | undefined, subject: 'password' | 'token'): void {
+  add(by: string, from: string | undefined, subject: 'password' | 'token' | 'accessKey'): void {
     const nowMs = this.#now()
     if (nowMs >= this.#minuteEndMs) [this.#minuteEndMs, this.#lines] = [nowMs + MINUTE_MS, 0]
     if (++this.#lines > FAILED_LOGIN_LINES_MAX) {

@@ -73,10 +73,11 @@ export class DryRun {
 }
 
 function* copyUsers({ users }: State, { users: copies }: State): Generator<undefined> {
-  for (const { name, password, tokens, rights, denied, quotas } of [...users]) {
+  for (const { name, password, tokens, accessKeys, rights, denied, quotas } of [...users]) {
     const user = Object.assign(copies.add(name), { password, quotas })
     copies.setRights(user, rights, denied)
     for (const [token, digest] of tokens) copies.setToken(user, token, digest)
+    for (const id of accessKeys) copies.addAccessKey(user, id)
     yield
   }
 }

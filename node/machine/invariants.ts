@@ -488,16 +488,21 @@ export const invariants: readonly Invariant[] = [
   },
   {
     number: 28,
-    sentence: 'each token leads to its user, and the patterns, queues and connections of users are counted',
+    sentence:
+      'each token and access key leads to its user, and the patterns, queues and connections of users are counted',
     *violations({ users, queues, sessions, streams, consumerGroups }) {
       let tokens = 0
+      let accessKeys = 0
       let patterns = 0
       for (const user of users) {
         for (const digest of user.tokens.values()) if (users.withToken(digest) !== user) yield `the user '${user.name}'`
+        for (const id of user.accessKeys) if (users.accessKeys.get(id) !== user) yield `the access key ${id}`
         tokens += user.tokens.size
+        accessKeys += user.accessKeys.size
         patterns += user.patterns
       }
       if (tokens !== users.tokens.size || patterns !== users.patterns) yield `${tokens} tokens and ${patterns} patterns`
+      if (accessKeys !== users.accessKeys.size) yield `${accessKeys} access keys`
       for (const { name } of users) {
         const made = [...queues.values(), ...streams.values(), ...consumerGroups.byName.values()].filter(
           ({ creator }) => creator === name,

@@ -640,6 +640,10 @@ export class Machine {
     return this.#state.users.withToken(digest)
   }
 
+  userWithAccessKey(id: string): StoredUser | undefined {
+    return this.#state.users.accessKeys.get(id)
+  }
+
   /** The user's current usage of each quota. */
   usage(user: string): QuotaUsage {
     return usageOf(this.#state, user)

@@ -35,6 +35,8 @@ export interface FrameSocket {
   readonly isLocal?: boolean
   /** True if the other end never resumes its session on another socket. */
   readonly isFinal?: boolean
+  /** The access key whose signature an adapter has verified. Only a socket within the process can have one. */
+  readonly accessKeyId?: string | undefined
   /** Bytes that are buffered in this process for the other end. */
   readonly bufferedBytes: number
   /**

@@ -38,10 +38,14 @@ class Users implements UserDirectory {
     return [...this.all.values()].find(({ tokens }) => [...tokens.values()].includes(digest))
   }
 
+  userWithAccessKey(id: string): KnownUser | undefined {
+    return [...this.all.values()].find(({ accessKeys }) => accessKeys.has(id))
+  }
+
   async set(name: string, rights: UserRights, password?: string, ...tokens: string[]): Promise<void> {
     const hash = password === undefined ? '' : await hashOf(password)
     const digests = new Map(tokens.map((token, i) => [`token-${i}`, digestToken(token)]))
-    this.all.set(name, { name, password: hash, tokens: digests, rights })
+    this.all.set(name, { name, password: hash, tokens: digests, accessKeys: new Set(), rights })
   }
 }
 

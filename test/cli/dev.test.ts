@@ -1,10 +1,11 @@
 /** Tests the options of `meshmq dev`, and its errors for unusable folders and ports. */
 import { once } from 'node:events'
-import { rmSync } from 'node:fs'
+import { readFileSync, rmSync, statSync } from 'node:fs'
 import { createServer } from 'node:net'
 import path from 'node:path'
 import amqp from 'amqplib'
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import { AccessKeys } from '../../node/auth/access-keys.ts'
 import { isReady } from '../support/admin.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePortRow, realDiskFolder } from '../support/place.ts'
@@ -47,6 +48,25 @@ it('a folder with nodes of two clusters is rejected, and the error names the nod
   expect(stderr).toMatch(
     /^meshmq: Precondition: \S+ holds nodes of different clusters \(n1 to \S+, n2 to \S+\): .* another --data$/m,
   )
+})
+
+it('access keys derive from a private file in the data folder, which a restart keeps', async () => {
+  const port = await freePortRow(1)
+  const file = path.join(data, 'access-key-secret')
+  const environment = { MESHMQ_SERVERS: `ws://127.0.0.1:${port}` }
+  const keys: string[][] = []
+  for (const command of ['add root --admin --new-token main', 'passwd root']) {
+    const dev = start(['dev', '--nodes', '1', '--port', String(port), '--data', data])
+    await dev.printed(/Ctrl-C stops it\./)
+    const { stdout } = await runCli(['user', ...command.split(' '), '--access-key'], { environment })
+    Object.assign(environment, { MESHMQ_TOKEN: stdout.split('\n')[0] })
+    keys.push(/_ID=(.*)\n.*_KEY=(.*)/.exec(stdout)!.slice(1))
+    dev.child.kill('SIGTERM')
+    await dev.ended()
+  }
+  const derived = new AccessKeys(readFileSync(file, 'utf8').trim())
+  for (const [id, secret] of keys) expect(derived.secretOf(id!)).toBe(secret)
+  expect(statSync(file).mode & 0o077).toBe(0)
 })
 
 it('a port that browsers block can be used, with a warning', async () => {

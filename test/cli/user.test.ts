@@ -25,7 +25,7 @@ beforeAll(async () => {
   environment = { MESHMQ_SERVERS: url, MESHMQ_TOKEN: 'master' }
   const logger = { debug() {}, info() {}, warn: log, error: log }
   const place = { id: 'n1', listen: `127.0.0.1:${port}`, dataDir: path.join(folder, 'n1'), cluster: { n1: url } }
-  node = await startNode({ ...place, tokens: ['master'], logger })
+  node = await startNode({ ...place, tokens: ['master'], accessKeySecret: 'x'.repeat(32), logger })
   await node.ready()
 })
 
@@ -121,4 +121,17 @@ it('meshmq user passwd lets a user without permissions change its own password',
   const own = { environment: { ...environment, MESHMQ_TOKEN: token, MESHMQ_NEW_PASSWORD: 'my own' } }
   expect(await runCli(['user', 'passwd', 'plain'], own)).toMatchObject({ code: 0, stderr: '' })
   await (await connect(environment.MESHMQ_SERVERS!, { user: 'plain', password: 'my own', logger: false })).close()
+})
+
+it('meshmq user prints a new access key once, lists its id, and revokes it', async () => {
+  const printed = /^AWS_ACCESS_KEY_ID=(\w{20})\nAWS_SECRET_ACCESS_KEY=\S{40}\n$/
+  const [, first] = printed.exec((await mesh('user', 'add', 'sqs', '--access-key', '--queues', 'a')).stdout)!
+  const [, second] = printed.exec((await mesh('user', 'passwd', 'sqs', '--access-key')).stdout)!
+  expect((await mesh('user', 'ls')).stdout).toMatch(
+    new RegExp(`ACCESS KEYS[^]*\nsqs +no +- +${first} ${second} +queues=a`),
+  )
+  const drop = () => mesh('user', 'passwd', 'sqs', '--drop-access-key', first!)
+  expect(await drop()).toMatchObject({ code: 0, stdout: '' })
+  expect((await drop()).stderr).toContain("the user 'sqs' has no access key with this id")
+  expect(JSON.parse((await mesh('user', 'ls', '--json')).stdout).at(-1).accessKeys).toEqual([second])
 })

@@ -224,6 +224,7 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
   27: [({ state }) => state.dedup.add(new DedupKey('a 1'), { session: 1, sequence: 1 }, 1e12, 0)],
   28: [
     ({ state: { users } }) => users.add('ann').tokens.set('a', 'digest'),
+    ({ state: { users } }) => users.add('ann').accessKeys.add('id'),
     ({ state: { users } }) => {
       users.add('ann').setRights({ publish: ['a'] }, {})
     },

@@ -17,7 +17,7 @@ import type { ExchangeSettings } from '../model/exchange.ts'
 import type { AmqpDeclaration, FixedSettings, SettingChanges } from '../model/queue-settings.ts'
 import type { MessageHandle, RememberedId } from '../model/queued-message.ts'
 import type { QuotaChanges } from '../model/quotas.ts'
-import type { DeniedPatterns, UserRights } from '../model/rights.ts'
+import type { AccessKeyChanges, DeniedPatterns, UserRights } from '../model/rights.ts'
 import type { ScheduleDefinition } from '../model/schedule.ts'
 import type { GroupStart, RetentionLimits } from '../model/stream.ts'
 import { decode, encode } from '../values/msgpack.ts'
@@ -88,13 +88,14 @@ export type ControlCommand =
   /**
    * Creates the user, or changes the given fields. `password` is a hash, and `tokens` maps names to digests; null
    * removes the password or a token. `rights` replaces the rights that it lists. Since machine version 4. `denied` and
-   * `quotas` work the same way, since machine version 5.
+   * `quotas` work the same way, since machine version 5. So does `accessKeys`, which maps ids to true or null.
    */
   | {
       readonly type: 'setUser'
       readonly user: string
       readonly password?: string | null
       readonly tokens?: Readonly<Record<string, string | null>>
+      readonly accessKeys?: AccessKeyChanges
       readonly rights?: UserRights
       readonly denied?: DeniedPatterns
       readonly quotas?: QuotaChanges

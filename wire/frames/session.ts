@@ -174,6 +174,7 @@ export interface Query {
     | 'users'
     | 'hashPassword'
     | 'digestToken'
+    | 'generateAccessKey'
     | 'definitions'
     | 'dryRun'
   /**
@@ -240,6 +241,8 @@ export interface UserInfo {
   readonly hasPassword: boolean
   /** Names of the tokens. */
   readonly tokens: readonly string[]
+  /** The ids of the access keys. Absent: none. */
+  readonly accessKeys?: readonly string[]
   /** What the user may do. */
   readonly rights: UserRights
   /** Exceptions from the rights. Absent: none. */
@@ -412,6 +415,8 @@ export interface Definitions {
     readonly password: string
     /** Digests by the names of the tokens. */
     readonly tokens: Readonly<Record<string, string>>
+    /** By id. Absent: none. */
+    readonly accessKeys?: Readonly<Record<string, true>>
     readonly rights: UserRights
     readonly denied?: DeniedPatterns
     readonly quotas?: UserQuotas

@@ -64,6 +64,24 @@ export const WRAPPED_PASSWORD_HASH = /^\$scrypt-sha(?:256|512)\$ln=14,r=8,p=5\$[
 /** The stored form of a token, as `digestToken` returns it. */
 export const TOKEN_DIGEST = /^[0-9a-f]{64}$/
 
+/** The credentials with which clients of Amazon SQS and SNS sign their requests. */
+export interface AccessKey {
+  /** The access key id: 20 upper-case letters and digits. It is not secret. */
+  readonly id: string
+  /** The secret access key: 40 characters. The cluster does not store it. */
+  readonly secret: string
+}
+
+/** Changes of a user's access keys, by id: true adds the key, and null removes it. */
+export type AccessKeyChanges = Readonly<Record<string, true | null>>
+
+/** Returns why this is not an entry of `AccessKeyChanges`, or undefined if it is one. */
+export function accessKeyProblem(id: string, change: unknown): string | undefined {
+  // The text is not repeated, since it may be a secret that was given by mistake.
+  if (!/^[A-Z0-9]{20}$/.test(id)) return 'the id of an access key must be 20 upper-case letters and digits'
+  return change === true || change === null ? undefined : `the access key ${id} must be true or null`
+}
+
 /** The maximum number of characters of the name of a user or a token. */
 const NAME_CHARS_MAX = 63
 /** HTTP puts a colon between a user and the password. */

@@ -147,6 +147,19 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
    * the node does not become ready in time.
    */
   readonly logIn: (socket: Socket, login: Login, name: string) => Promise<Client>
+  /**
+   * The user and the secret of an access key, from the replica. Undefined: no user has the key. Throws MeshError
+   * `Precondition` if the node's `accessKeySecret` is missing, or is not the one with which the key was generated.
+   */
+  readonly accessKey: (id: string) => { readonly user: string; readonly secret: string } | undefined
+  /**
+   * Like `logIn`, for the user of an access key whose signature the adapter has verified. The client belongs to no
+   * socket, and closes when the key or its user is removed. Undefined is for an open cluster: that client closes when
+   * the cluster gets its first user. A rejection does not count as a failed login.
+   */
+  readonly connectAs: (accessKeyId: string | undefined, name: string) => Promise<Client>
+  /** Counts and logs a request with an unknown access key or a wrong signature. */
+  readonly rejectLogin: (user: string, address: string | undefined) => void
 }
 
 /** Why the node rejects a connection before the adapter serves it. */

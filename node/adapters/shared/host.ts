@@ -22,6 +22,12 @@ const READY_TIMEOUT_MS = 10_000
  */
 const LARGE_BODIES_SHARE = 0.5
 
+/**
+ * A lost session has returned its deliveries to their queues. The remote client must notice that, so the SDK client does
+ * not reconnect.
+ */
+const CLIENT_SETTINGS = { logger: false, reconnect: false } as const
+
 /** What the adapters need from their node. */
 export interface NodeContext
   extends Pick<AdapterHost, 'cluster' | 'coordinator' | 'partitions' | 'may' | 'isAttached'> {
@@ -41,10 +47,16 @@ export interface NodeContext
 /** Returns the servers by adapter name. They are not started yet. */
 export function createAdapterServers(adapters: AdapterList, node: NodeContext): ReadonlyMap<string, TcpServer> {
   const { certificates, connect, ready, hasCapacity, ...shared } = node
-  const { config } = shared
+  const { config, access } = shared
   const largeBodies = new MemoryBudget(LARGE_BODIES_SHARE * config.gatewayPendingBytesMax)
   const origins = new OriginGuard(config)
-  const services = { ...shared, origins, largeBodies, logIn: logIn.bind(undefined, node) }
+  const logins = {
+    logIn: logIn.bind(undefined, node),
+    connectAs: connectAs.bind(undefined, node),
+    accessKey: access.accessKey.bind(access),
+    rejectLogin: access.rejectAccessKey.bind(access),
+  }
+  const services = { ...shared, origins, largeBodies, ...logins }
   const servers = new Map<string, TcpServer>()
   for (const [name, { listen, ...options }] of Object.entries(config.adapters)) {
     const host = { ...services, options }
@@ -57,10 +69,17 @@ async function logIn(node: NodeContext, socket: Socket, login: Login, name: stri
   const remote = remoteOf(socket)
   // A node that has not caught up may not know the cluster's users yet.
   await untilReady(node)
-  // A lost session has returned its deliveries to their queues. The remote client must notice that, so the SDK client
-  // does not reconnect.
-  const settings = { name, logger: false, reconnect: false } as const
-  return node.connect({ ...credentialsOf(node.access, login, remote.address), ...settings }, remote)
+  return node.connect({ ...credentialsOf(node.access, login, remote.address), name, ...CLIENT_SETTINGS }, remote)
+}
+
+async function connectAs(node: NodeContext, accessKeyId: string | undefined, name: string): Promise<Client> {
+  await untilReady(node)
+  if (accessKeyId === undefined && !node.access.isOpen) {
+    throw new MeshError('Unauthorized', 'the cluster needs the access key of a user')
+  }
+  // The requests of many sockets share the client, so none of them may hold it back.
+  const remote = { accessKeyId, address: undefined, bufferedBytes: 0, onDrain: () => () => {} }
+  return node.connect({ name, ...CLIENT_SETTINGS }, remote)
 }
 
 function untilReady({ ready }: NodeContext): Promise<void> {

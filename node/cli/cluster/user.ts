@@ -2,7 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { type Command, InvalidArgumentError } from 'commander'
-import type { Client, UserChanges, UserInfo, UserRights } from '../../../client/index.ts'
+import type { AccessKey, Client, UserChanges, UserInfo, UserRights } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { QUOTAS, type Quota, type QuotaChanges, quotaNouns } from '../../../wire/model/quotas.ts'
 import {
@@ -39,6 +39,13 @@ const quotaFlags = {
 interface SecretOptions {
   readonly newPasswordFile?: string
   readonly newToken?: string
+  readonly accessKey?: boolean
+}
+
+interface RevokeOptions {
+  readonly dropToken?: string
+  readonly dropAccessKey?: string
+  readonly password: boolean
 }
 
 const texts: Readonly<Record<PatternRight, string>> = {
@@ -61,10 +68,11 @@ export function addUserCommands(program: Command): void {
   addSessionOptions(addQuotaOptions(addRightOptions(addSecretOptions(add)))).action(addUser)
   const passwd = user
     .command('passwd')
-    .description("change a user's password or tokens, or your own password")
+    .description("change a user's password, tokens or access keys, or your own password")
     .argument('<name>', 'name of the user')
   passwd
     .option('--drop-token <name>', 'revoke a token, and close its connections')
+    .option('--drop-access-key <id>', 'revoke an access key')
     .option('--no-password', 'remove the password')
     .addHelpText('after', example('meshmq user passwd ann'))
   addSessionOptions(addSecretOptions(passwd)).action(changeSecrets)
@@ -92,6 +100,7 @@ function addSecretOptions(command: Command): Command {
   return command
     .option('--new-password-file <file>', 'file with the new password (MESHMQ_NEW_PASSWORD; default: a prompt)')
     .option('--new-token <name>', 'generate a token with this name, and print it')
+    .option('--access-key', 'generate an access key for SQS and SNS clients, and print it')
 }
 
 function addRightOptions(command: Command): Command {
@@ -143,12 +152,16 @@ async function listUsers(options: SessionOptions & { readonly json?: boolean }):
   if (options.json) return printJson(users)
   if (users.length === 0) return printLine('no users')
   const hasQuotas = users.some(({ quotas }) => quotas !== undefined)
+  const hasKeys = users.some(({ accessKeys }) => accessKeys !== undefined)
   const rows = users.map((each) => {
-    const { user, hasPassword, tokens } = each
-    const row = [user, hasPassword ? 'yes' : 'no', tokens.join(' ') || '-', describeRights(each) || '-']
-    return hasQuotas ? [...row, describeQuotas(each) || '-'] : row
+    const { user, hasPassword, tokens, accessKeys = [] } = each
+    const logins = [hasPassword ? 'yes' : 'no', tokens.join(' '), ...(hasKeys ? [accessKeys.join(' ')] : [])]
+    return [user, ...logins, describeRights(each), ...(hasQuotas ? [describeQuotas(each)] : [])].map(
+      (cell) => cell || '-',
+    )
   })
-  await printTable(['USER', 'PASSWORD', 'TOKENS', 'RIGHTS', ...(hasQuotas ? ['QUOTAS'] : [])], rows)
+  const logins = ['PASSWORD', 'TOKENS', ...(hasKeys ? ['ACCESS KEYS'] : [])]
+  await printTable(['USER', ...logins, 'RIGHTS', ...(hasQuotas ? ['QUOTAS'] : [])], rows)
 }
 
 function describeRights({ rights, denied = {} }: UserInfo): string {
@@ -169,35 +182,49 @@ async function addUser(
   options: SecretOptions & RightOptions & QuotaOptions & SessionOptions,
 ): Promise<void> {
   const changes = { ...(await secretsOf(options)), rights: rightsOf(options), quotas: quotasOf(options) }
-  await withClient(options, async (client) => {
+  const key = await withClient(options, async (client) => {
     const isKnown = (await client.admin.users()).some(({ user }) => user === name)
     if (isKnown) throw new MeshError('Precondition', `there is a user '${name}' already`)
-    await client.admin.setUser(name, changes)
+    return setUser(client, name, changes, options)
   })
-  await printToken(changes)
+  await printSecrets(changes, key)
 }
 
-async function changeSecrets(
-  name: string,
-  options: SecretOptions & SessionOptions & { readonly dropToken?: string; readonly password: boolean },
-): Promise<void> {
-  const { dropToken, password } = options
-  const isRevoking = dropToken !== undefined || !password
+async function changeSecrets(name: string, options: SecretOptions & SessionOptions & RevokeOptions): Promise<void> {
+  const { dropToken, dropAccessKey, password } = options
+  const isRevoking = dropToken !== undefined || dropAccessKey !== undefined || !password
   const secrets: UserChanges =
     isRevoking && !options.newToken && !options.newPasswordFile ? {} : await secretsOf(options)
   const changes: UserChanges = {
     ...secrets,
     ...(!password && { password: null }),
     tokens: { ...secrets.tokens, ...(dropToken !== undefined && { [dropToken]: null }) },
+    ...(dropAccessKey !== undefined && { accessKeys: { [dropAccessKey]: null } }),
   }
-  await withClient(options, async (client) => {
-    await userNamed(client, name).catch((error: unknown) => {
+  const key = await withClient(options, async (client) => {
+    const known = await userNamed(client, name).catch((error: unknown) => {
       // Only admins may list users. Others may change their own password, which the cluster checks.
       if (!(error instanceof MeshError) || error.code !== 'Forbidden') throw error
     })
-    await client.admin.setUser(name, changes)
+    // A mistyped id must not look like a revocation.
+    if (known && dropAccessKey !== undefined && !known.accessKeys?.includes(dropAccessKey)) {
+      throw new MeshError('NotFound', `the user '${name}' has no access key with this id: see meshmq user ls`)
+    }
+    return setUser(client, name, changes, options)
   })
-  await printToken(changes)
+  await printSecrets(changes, key)
+}
+
+/** Applies the changes, and with `--access-key` adds a new key in the same command. Returns that key. */
+async function setUser(
+  { admin }: Client,
+  name: string,
+  changes: UserChanges,
+  { accessKey }: SecretOptions,
+): Promise<AccessKey | undefined> {
+  const key = accessKey ? await admin.generateAccessKey() : undefined
+  await admin.setUser(name, { ...changes, ...(key && { accessKeys: { ...changes.accessKeys, [key.id]: true } }) })
+  return key
 }
 
 async function changeRights(name: string, options: RightOptions & SessionOptions, isGrant: boolean): Promise<void> {
@@ -228,13 +255,14 @@ async function userNamed(client: Client, name: string): Promise<UserInfo> {
   return known
 }
 
-/** Reads the new password and generates the new token. With `--new-token` alone, no password is prompted for. */
+/** Reads the new password and generates the new token. With only a new token or access key, no password is prompted for. */
 async function secretsOf({
   newPasswordFile,
   newToken,
+  accessKey,
 }: SecretOptions): Promise<Pick<UserChanges, 'password' | 'tokens'>> {
   const tokens = newToken === undefined ? {} : { [newToken]: randomBytes(TOKEN_BYTES).toString('base64url') }
-  if (newToken !== undefined && newPasswordFile === undefined) return { tokens }
+  if ((newToken !== undefined || accessKey) && newPasswordFile === undefined) return { tokens }
   return { password: await readNewPassword(newPasswordFile), tokens }
 }
 
@@ -243,7 +271,8 @@ function rightsOf(options: RightOptions): UserRights {
   return Object.fromEntries(Object.entries(options).filter(([name]) => names.includes(name)))
 }
 
-/** Prints the new token. It cannot be shown later, since the cluster stores only its digest. */
-async function printToken({ tokens = {} }: UserChanges): Promise<void> {
+/** Prints the new token and access key. They cannot be shown later, since the cluster stores neither secret. */
+async function printSecrets({ tokens = {} }: UserChanges, key: AccessKey | undefined): Promise<void> {
   for (const token of Object.values(tokens)) if (token !== null) await printLine(token)
+  if (key !== undefined) await printLine(`AWS_ACCESS_KEY_ID=${key.id}\nAWS_SECRET_ACCESS_KEY=${key.secret}`)
 }

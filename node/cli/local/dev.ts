@@ -4,7 +4,8 @@
  *
  * A node that dies is reported but not restarted, so that users can observe the failover.
  */
-import { mkdirSync, readdirSync } from 'node:fs'
+import { randomBytes } from 'node:crypto'
+import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import { type Command, InvalidArgumentError } from 'commander'
 import { MeshError } from '../../../wire/errors.ts'
@@ -87,6 +88,7 @@ async function runCluster(options: DevCommandOptions, adapters: AdapterList): Pr
   mkdirSync(data, { recursive: true })
   const certificate = options.tls ? await makeCertificate(data) : undefined
   const caller = certificate && { tls: { ca: readTextFile(certificate.ca) } }
+  const secret = process.env.MESHMQ_ACCESS_KEY_SECRET ? [] : ['--access-key-secret-file', accessKeySecretFile(data)]
   const cluster = urls.map((url, i) => `n${i + 1}=${url}`).join(',')
   const processes = urls.map((url, i) => {
     const id = `n${i + 1}`
@@ -94,7 +96,7 @@ async function runCluster(options: DevCommandOptions, adapters: AdapterList): Pr
     const origins = (options.origin ?? []).flatMap((origin) => ['--origin', origin])
     const tls = Object.entries(certificate ?? {}).flatMap(([part, file]) => [`--tls-${part}`, file])
     const listeners = [...adapterPorts].flatMap(([name, first]) => [`--${name}`, `127.0.0.1:${first + i}`])
-    const more = [...origins, ...tls, ...listeners, '--log-level', options.logLevel]
+    const more = [...origins, ...tls, ...secret, ...listeners, '--log-level', options.logLevel]
     return new NodeProcess(id, ['start', '--id', id, ...location, '--cluster', cluster, ...more])
   })
   printHint(`starting ${nodes === 1 ? 'one node' : `${nodes} nodes`}, data in ${data}`)
@@ -117,6 +119,13 @@ async function makeCertificate(data: string): Promise<{ cert: string; key: strin
   const nodes = [{ name: 'dev', hosts: ['127.0.0.1', '::1', 'localhost'] }]
   const [{ cert, key }] = (await writeCertificates(folder, nodes, CERTIFICATE_DAYS)) as [CertificateFiles]
   return { cert, key, ca: path.join(folder, 'ca.pem') }
+}
+
+/** The first start creates the file, so that access keys stay valid as long as the data. Returns its path. */
+function accessKeySecretFile(data: string): string {
+  const file = path.join(data, 'access-key-secret')
+  if (!existsSync(file)) writeFileSync(file, `${randomBytes(32).toString('hex')}\n`, { mode: 0o600, flush: true })
+  return file
 }
 
 /** The membership is part of the stored state, so a data directory cannot be reused with another number of nodes. */

@@ -25,6 +25,7 @@ export interface StartCommandOptions {
   readonly clusterName?: string
   readonly secret?: string
   readonly secretFile?: string
+  readonly accessKeySecretFile?: string
   readonly token?: readonly string[]
   readonly origin?: readonly string[]
   readonly tlsCert?: string
@@ -47,7 +48,8 @@ export function gatherOptions(options: StartCommandOptions, adapters: AdapterLis
     cluster: options.cluster,
     dataDir: options.data,
     clusterName: options.clusterName,
-    secret: options.secret ?? secretFromElsewhere(options.secretFile),
+    secret: options.secret ?? secretFromElsewhere(options.secretFile, process.env.MESHMQ_SECRET),
+    accessKeySecret: secretFromElsewhere(options.accessKeySecretFile, process.env.MESHMQ_ACCESS_KEY_SECRET),
     tokens: options.token ?? (process.env.MESHMQ_TOKENS?.trim() ? collectTokens(process.env.MESHMQ_TOKENS) : undefined),
     origins: options.origin,
   }
@@ -99,8 +101,8 @@ function tlsOf({ tlsCert, tlsKey, tlsCa, tlsPlain }: StartCommandOptions, fromFi
   }
 }
 
-function secretFromElsewhere(file: string | undefined): string | undefined {
-  if (file === undefined) return process.env.MESHMQ_SECRET || undefined
+function secretFromElsewhere(file: string | undefined, variable: string | undefined): string | undefined {
+  if (file === undefined) return variable || undefined
   const secret = readTextFile(file).trim()
   if (secret === '') throw new MeshError('Validation', `${file} is empty: it must hold the secret`)
   return secret

@@ -30,6 +30,10 @@ export function addStartCommand(program: Command, adapters: AdapterList = builtI
     .option('--secret <secret>', 'secret that all members share (better: MESHMQ_SECRET or --secret-file)')
     .option('--secret-file <file>', 'file that holds the secret')
     .option(
+      '--access-key-secret-file <file>',
+      'file with the value from which access keys derive, the same on all members (MESHMQ_ACCESS_KEY_SECRET)',
+    )
+    .option(
       '--token <token>',
       'token that clients must present; comma-separated or repeated (MESHMQ_TOKENS)',
       collectTokens,

@@ -88,6 +88,7 @@ export class QueryRights {
       case 'definitions':
       case 'users':
       case 'digestToken':
+      case 'generateAccessKey':
         return session.require('admin')
       default:
         session.require('observe')

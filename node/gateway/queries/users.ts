@@ -25,16 +25,19 @@ export function userQuery(
       return async () => access.hashPassword(checked('password', secret, 1), address)
     case 'digestToken':
       return async () => access.digestToken(checked('token', secret.trim(), TOKEN_CHARS_MIN))
+    case 'generateAccessKey':
+      return async () => access.generateAccessKey()
     default:
       return undefined
   }
 }
 
 function infosOf(machine: Machine): UserInfo[] {
-  return machine.users().map(({ name, password, tokens, rights, denied, quotas }) => ({
+  return machine.users().map(({ name, password, tokens, accessKeys, rights, denied, quotas }) => ({
     user: name,
     hasPassword: password !== '',
     tokens: [...tokens.keys()],
+    ...(accessKeys.size > 0 && { accessKeys: [...accessKeys] }),
     rights,
     ...(Object.keys(denied).length > 0 && { denied }),
     ...(Object.keys(quotas).length > 0 && { quotas, usage: machine.usage(name) }),

@@ -31,6 +31,8 @@ const firstVersions = {
   hasDeniedPatterns: 5,
   /** Queues and dedup ids are attributed to the user who created them, and users may have quotas. */
   hasQuotas: 5,
+  /** A user may have access keys. */
+  hasAccessKeys: 5,
   /** Deleting a queue frees the dedup ids of messages that were sent to it by name. */
   releasesDedupIds: 5,
   /** The audit log also has removed bindings and exchanges, rejected settings, and every missing right. */

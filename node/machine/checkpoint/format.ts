@@ -32,6 +32,7 @@ export const Section = {
   openings: 3,
   users: 35,
   userTokens: 36,
+  userAccessKeys: 140,
   userRights: 37,
   /** Sessions that belong to users. */
   sessionUsers: 38,

@@ -133,6 +133,8 @@ export class Restoration {
         return this.#users.user(from)
       case Section.userTokens:
         return this.#users.token(from)
+      case Section.userAccessKeys:
+        return this.#users.accessKey(from)
       case Section.userRights:
         return this.#users.pattern(from)
       case Section.sessionUsers:

@@ -20,6 +20,7 @@ export function captureUsers({ users, rules }: State, sessions: readonly Session
   const quotas = rules.hasQuotas ? QUOTAS : []
   const all = new TableRows(Section.users, PLAIN_RIGHTS.length + quotas.length, users.size, 2)
   const tokens = new TableRows(Section.userTokens, 1, 0, 2)
+  const accessKeys = new TableRows(Section.userAccessKeys, 1, 0, 1)
   const patterns = new TableRows(Section.userRights, 2, 0, 1)
   let number = 0
   const putPattern = (pattern: string, index: number) => {
@@ -40,6 +41,11 @@ export function captureUsers({ users, rules }: State, sessions: readonly Session
       tokens.text(digest)
       tokens.put(number)
     }
+    for (const id of user.accessKeys) {
+      accessKeys.row()
+      accessKeys.text(id)
+      accessKeys.put(number)
+    }
     for (const [index, right] of PATTERN_RIGHTS.entries()) {
       for (const pattern of user.rights[right] ?? []) putPattern(pattern, index)
       for (const pattern of user.denied[right] ?? []) putPattern(pattern, index + DENIED)
@@ -53,7 +59,7 @@ export function captureUsers({ users, rules }: State, sessions: readonly Session
     owners.text(user)
     owners.put(id)
   }
-  return [all, tokens, patterns, owners]
+  return [all, tokens, accessKeys, patterns, owners]
 }
 
 /** Reads the same sections. */
@@ -85,6 +91,12 @@ export class UserRestoration {
     const name = from.text()
     const digest = from.text()
     this.#users.setToken(this.#userAt(from), name, digest)
+  }
+
+  accessKey(from: ChunkReader): void {
+    const id = from.text()
+    if (this.#users.accessKeys.has(id)) throw new CheckpointFormatError(`the access key ${id} is there twice`)
+    this.#users.addAccessKey(this.#userAt(from), id)
   }
 
   pattern(from: ChunkReader): void {

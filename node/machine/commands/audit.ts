@@ -5,8 +5,9 @@
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { limits } from '../../../wire/limits.ts'
+import { accessKeyProblem } from '../../../wire/model/rights.ts'
 import { settingsText } from '../checkpoint/settings.ts'
-import type { Fields, Value } from '../entry/msgpack-reader.ts'
+import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
 import { isSubscription } from '../routing/authorize.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
@@ -100,7 +101,7 @@ export function auditOf(
     : formerRule(state, session, action, subject)
   return (code) => {
     if (!isReported(code)) return
-    const detail = state.rules.auditsRemovals ? bindingText(fields) : undefined
+    const detail = state.rules.auditsRemovals ? (bindingText(fields) ?? accessKeyText(fields)) : undefined
     effects.push({
       type: 'audited',
       to,
@@ -163,6 +164,15 @@ function bindingText({ type, pattern, key, queue, toExchange }: Fields): string 
     return `pattern ${quoted(pattern)}`
   if (type !== 'bindExchange' && type !== 'unbindExchange') return undefined
   return `key ${quoted(key)} to ${queue === undefined ? `exchange ${quoted(toExchange)}` : `queue ${quoted(queue)}`}`
+}
+
+/** Names the access keys that the command adds and removes, if any. */
+function accessKeyText({ type, accessKeys }: Fields): string | undefined {
+  if (type !== 'setUser' || !isFields(accessKeys)) return undefined
+  const valid = Object.entries(accessKeys).filter(([id, change]) => accessKeyProblem(id, change) === undefined)
+  // Enough to replace all keys of a user.
+  const named = valid.slice(0, 2 * limits.accessKeysPerUserMax)
+  return named.map(([id, change]) => `${change === null ? 'remove' : 'add'} access key ${id}`).join(', ') || undefined
 }
 
 function settingsOf({ queues }: State, name: string): string | undefined {

@@ -188,10 +188,10 @@ function exclusiveMessages(queue: string): Rejection {
 
 /** Whether the command gives the session's user a new password, and changes nothing else. */
 function isOwnPassword({ rules, users }: State, session: Session, fields: Fields): boolean {
-  const { user, password, tokens = {}, rights = {}, denied = {}, quotas = {} } = fields
+  const { user, password, tokens = {}, accessKeys = {}, rights = {}, denied = {}, quotas = {} } = fields
   if (!rules.hasSelfService || user !== session.user || users.get(user) === undefined) return false
   const isEmpty = (value: Value) => isFields(value) && Object.keys(value).length === 0
-  return typeof password === 'string' && [tokens, rights, denied, quotas].every(isEmpty)
+  return typeof password === 'string' && [tokens, accessKeys, rights, denied, quotas].every(isEmpty)
 }
 
 /**

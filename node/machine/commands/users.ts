@@ -5,6 +5,7 @@
 import { limits } from '../../../wire/limits.ts'
 import { QUOTAS, type QuotaChanges, quotaProblem, type UserQuotas } from '../../../wire/model/quotas.ts'
 import {
+  accessKeyProblem,
   type DeniedPatterns,
   deniedProblem,
   loginNameProblem,
@@ -22,10 +23,11 @@ import { countPatterns, type StoredUser, type Users } from '../state/users.ts'
 import { type CommandResult, invalid, limitExceeded } from './result.ts'
 import { removeSchedulesOf } from './schedules.ts'
 
-/** What a `setUser` changes. Null removes a password or a token. */
+/** What a `setUser` changes. Null removes a password, a token or an access key. */
 interface Changes {
   readonly password: string | null | undefined
   readonly tokens: readonly (readonly [name: string, digest: string | null])[]
+  readonly accessKeys: Fields
   readonly rights: UserRights
   readonly denied: DeniedPatterns
   readonly quotas: QuotaChanges
@@ -43,12 +45,16 @@ export function setUser(context: ApplyContext, session: Session, fields: Fields)
   const known = users.get(name)
   if (known === undefined && users.size >= limits.usersMax)
     return limitExceeded(`there are ${limits.usersMax} users already`)
-  const rejection = rejectionOf(state, known, changes)
+  const rejection = rejectionOf(state, known, changes) ?? accessKeyRejectionOf(users, known, changes)
   if (rejection !== undefined) return rejection
   if (isLastAdmin(users, session, known) && !staysAdmin(known!, changes)) return lastAdmin(name)
   const user = known ?? users.add(name)
   if (changes.password !== undefined) user.password = changes.password ?? ''
   for (const [token, digest] of changes.tokens) users.setToken(user, token, digest ?? undefined)
+  for (const [id, change] of Object.entries(changes.accessKeys)) {
+    if (change === null) users.removeAccessKey(user, id)
+    else users.addAccessKey(user, id)
+  }
   users.setRights(user, { ...user.rights, ...changes.rights }, { ...user.denied, ...changes.denied })
   user.quotas = withoutNulls({ ...user.quotas, ...changes.quotas })
   changed(context, name)
@@ -81,6 +87,7 @@ function readChanges({ rules }: State, fields: Fields): Changes | string {
   const { password, tokens = {}, rights = {} } = fields
   const { denied = {} } = rules.hasDeniedPatterns ? fields : {}
   const { quotas = {} } = rules.hasQuotas ? fields : {}
+  const { accessKeys = {} } = rules.hasAccessKeys ? fields : {}
   if (password !== undefined && password !== null && !isPasswordHash(rules, password)) {
     return 'the password is not a hash that the cluster knows'
   }
@@ -93,9 +100,13 @@ function readChanges({ rules }: State, fields: Fields): Changes | string {
     digests.push([name, digest])
   }
   if (!isFields(denied) || !isFields(quotas)) return 'the denied patterns or the quotas are not a map'
+  if (!isFields(accessKeys)) return 'the access keys are not a map'
   const problem =
-    firstProblem(rights, rightProblem) ?? firstProblem(denied, deniedProblem) ?? firstProblem(quotas, quotaProblem)
-  return problem ?? { password, tokens: digests, rights, denied, quotas }
+    firstProblem(accessKeys, accessKeyProblem) ??
+    firstProblem(rights, rightProblem) ??
+    firstProblem(denied, deniedProblem) ??
+    firstProblem(quotas, quotaProblem)
+  return problem ?? { password, tokens: digests, accessKeys, rights, denied, quotas }
 }
 
 function firstProblem(fields: Fields, problemOf: (name: string, value: Value) => string | undefined) {
@@ -135,6 +146,18 @@ function rejectionOf({ users }: State, known: StoredUser | undefined, changes: C
   const patterns = users.patterns - (known?.patterns ?? 0) + own
   if (patterns <= limits.userPatternsMax) return undefined
   return limitExceeded(`the rights of all users have ${limits.userPatternsMax} patterns already`)
+}
+
+function accessKeyRejectionOf(users: Users, known: StoredUser | undefined, { accessKeys }: Changes): CommandResult {
+  const after = new Set(known?.accessKeys)
+  for (const [id, change] of Object.entries(accessKeys)) {
+    // A removal is rejected too: its caller would believe that the key is revoked.
+    const owner = users.accessKeys.get(id) ?? known
+    if (owner !== known) return { code: 'Precondition', message: `the access key ${id} belongs to '${owner!.name}'` }
+    change === null ? after.delete(id) : after.add(id)
+  }
+  if (after.size <= limits.accessKeysPerUserMax) return undefined
+  return limitExceeded(`a user has at most ${limits.accessKeysPerUserMax} access keys`)
 }
 
 /** A user must not lock everybody out. Holders of a token of the configuration can always get in. */

@@ -1,6 +1,7 @@
 /**
- * The users of the cluster. A user logs in with a password or a token, of which the state has only hashes. Each session
- * belongs to its user, or to no user if its client logged in with a token of the configuration.
+ * The users of the cluster. A user logs in with a password or a token, of which the state has only hashes, or with an
+ * access key, of which it has only the id. Each session belongs to its user, or to no user if its client logged in with
+ * a token of the configuration.
  */
 import type { UserQuotas } from '../../../wire/model/quotas.ts'
 import {
@@ -33,6 +34,8 @@ export class StoredUser {
   password = ''
   /** Digests by the names of the tokens. Only `Users` writes them. */
   readonly tokens = new Map<string, string>()
+  /** The ids of the access keys. Only `Users` writes them. */
+  readonly accessKeys = new Set<string>()
   quotas: UserQuotas = {}
   #rights: UserRights = {}
   #denied: DeniedPatterns = {}
@@ -63,7 +66,7 @@ export class StoredUser {
     return countPatterns(this.#rights) + countPatterns(this.#denied)
   }
 
-  /** Can change users, and can log in. */
+  /** Can change users, and can log in to do so, which an access key does not allow. */
   get isAdmin(): boolean {
     return this.#rights.admin === true && (this.password !== '' || this.tokens.size > 0)
   }
@@ -81,6 +84,7 @@ export class StoredUser {
 export class Users {
   readonly #byName = new Map<string, StoredUser>()
   readonly #byToken = new Map<string, StoredUser>()
+  readonly #byAccessKey = new Map<string, StoredUser>()
   #patterns = 0
   /** Number of queues by creator. Queues outlast their user, as sessions do. */
   readonly queues = new Tally()
@@ -94,6 +98,11 @@ export class Users {
   /** Digests of all tokens. */
   get tokens(): ReadonlyMap<string, StoredUser> {
     return this.#byToken
+  }
+
+  /** The users by the ids of their access keys. */
+  get accessKeys(): ReadonlyMap<string, StoredUser> {
+    return this.#byAccessKey
   }
 
   /** Number of patterns in the rights of all users. */
@@ -123,6 +132,7 @@ export class Users {
   delete(user: StoredUser): void {
     this.setRights(user, {}, {})
     for (const name of [...user.tokens.keys()]) this.setToken(user, name, undefined)
+    for (const id of user.accessKeys) this.removeAccessKey(user, id)
     this.#byName.delete(user.name)
   }
 
@@ -140,5 +150,15 @@ export class Users {
     if (digest === undefined) return
     user.tokens.set(name, digest)
     this.#byToken.set(digest, user)
+  }
+
+  addAccessKey(user: StoredUser, id: string): void {
+    user.accessKeys.add(id)
+    this.#byAccessKey.set(id, user)
+  }
+
+  /** Does nothing if the key is not this user's. */
+  removeAccessKey(user: StoredUser, id: string): void {
+    if (user.accessKeys.delete(id)) this.#byAccessKey.delete(id)
   }
 }

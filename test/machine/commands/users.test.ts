@@ -1,6 +1,7 @@
 /** The machine authorizes log frames by the rights of their users. */
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { limits } from '../../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { exchangeDestination, queueDestination } from '../../../wire/model/destination.ts'
 import type { UserRights } from '../../../wire/model/rights.ts'
@@ -321,6 +322,50 @@ it('A checkpoint has the users and who owns which session', () => {
   expect(outcome).toBe('Forbidden')
   expect(codeOf(restored.apply(world.entries.length, 1, world.entries.at(-1)!))).toBe(outcome)
   expect(restored.stateHash()).toBe(world.machine.stateHash())
+})
+
+describe('access keys', () => {
+  const idOf = (number: number) => `KEY${String(number).padStart(17, '0')}`
+  const setKeys = (user: string, accessKeys: unknown, by = operator) =>
+    codeOf(by.control({ type: 'setUser', user, accessKeys: accessKeys as never }))
+
+  it('belong to one user each, until they or the user are removed', () => {
+    expect(setKeys('ann', { [idOf(1)]: true, [idOf(2)]: true })).toBe('ok')
+    expect(setKeys('ann', { [idOf(1)]: true })).toBe('ok')
+    for (const change of [true, null]) expect(setKeys('bob', { [idOf(1)]: change })).toBe('Precondition')
+    expect(setKeys('ann', { [idOf(1)]: null })).toBe('ok')
+    expect(setKeys('bob', { [idOf(1)]: true })).toBe('ok')
+    const restored = restoredFrom(bytesOf(world.machine.checkpoint()))
+    expect([1, 2].map((number) => restored.userWithAccessKey(idOf(number))?.name)).toEqual(['bob', 'ann'])
+    operator.control({ type: 'removeUser', user: 'ann' })
+    expect(world.machine.userWithAccessKey(idOf(2))).toBeUndefined()
+    expect(world.machine.brokenInvariants()).toEqual([])
+  })
+
+  it('are validated and limited', () => {
+    for (const keys of [[idOf(1)], { short: true }, { [idOf(1).toLowerCase()]: true }, { [idOf(1)]: false }]) {
+      expect(setKeys('ann', keys)).toBe('Validation')
+    }
+    const most = Array.from({ length: limits.accessKeysPerUserMax }, (_, i) => [idOf(i), true])
+    expect(setKeys('ann', Object.fromEntries(most))).toBe('ok')
+    expect(setKeys('ann', { [idOf(99)]: true })).toBe('LimitExceeded')
+    expect(setKeys('ann', { [idOf(99)]: true, [idOf(0)]: null })).toBe('ok')
+  })
+
+  it("cannot come with a change of the user's own password", () => {
+    setRights('ann', {})
+    const own = { type: 'setUser', user: 'ann', password: PASSWORD } as const
+    const ann = world.open({ user: 'ann' })
+    expect(codeOf(ann.control({ ...own, accessKeys: { [idOf(1)]: true } }))).toBe('Forbidden')
+    expect(codeOf(ann.control(own))).toBe('ok')
+  })
+
+  it('are ignored by machine version 4', () => {
+    const old = new World()
+    old.machine.raise(4)
+    expect(setKeys('ann', { [idOf(1)]: true, short: true }, old.open())).toBe('ok')
+    expect(old.machine.userWithAccessKey(idOf(1))).toBeUndefined()
+  })
 })
 
 it('Machine version 3 knows no users', () => {

@@ -250,6 +250,8 @@ export interface ModelUser {
   readonly password: string
   /** Digests by names. */
   readonly tokens: Readonly<Record<string, string>>
+  /** Ids, in the order in which they were added. */
+  readonly accessKeys: readonly string[]
   /** Those that are given. */
   readonly rights: UserRights
   readonly denied: DeniedPatterns

@@ -26,6 +26,8 @@ type CommandOf<T extends ControlCommand['type']> = Extract<ControlCommand, { rea
 const TOPICS = 'amq.topic'
 /** The valid password hashes of random commands. */
 export const HASHES = ['p', 'q'].map((letter) => `$scrypt$ln=14,r=8,p=5$${'s'.repeat(22)}$${letter.repeat(43)}`)
+/** The valid ids of access keys in random commands. */
+export const ACCESS_KEYS = ['A', 'B', '7'].map((letter) => letter.repeat(20))
 /** Valid from version 5 on. */
 export const WRAPPED_HASH = `$scrypt-sha256$ln=14,r=8,p=5$${'s'.repeat(22)}$${'w'.repeat(43)}`
 
@@ -59,8 +61,8 @@ function mayRedirect(model: ModelState, session: ModelSession, { queues, setting
 }
 
 function isOwnPassword(model: ModelState, session: ModelSession, command: CommandOf<'setUser'>): boolean {
-  const { user, password, tokens, rights, denied, quotas } = command
-  const isAlone = Object.keys({ ...tokens, ...rights, ...denied, ...quotas }).length === 0
+  const { user, password, tokens, accessKeys, rights, denied, quotas } = command
+  const isAlone = Object.keys({ ...tokens, ...accessKeys, ...rights, ...denied, ...quotas }).length === 0
   const isOwn = user === session.user && model.users.some(({ name }) => name === user)
   return model.machineVersion >= 5 && isOwn && isAlone && typeof password === 'string'
 }
@@ -240,8 +242,9 @@ export function setUser(
   session: ModelSession,
   { user: name, password, tokens = {}, rights = {}, ...newer }: CommandOf<'setUser'>,
 ): CommandResult | undefined {
-  const { denied = {}, quotas = {} } = model.machineVersion < 5 ? {} : newer
+  const { accessKeys = {}, denied = {}, quotas = {} } = model.machineVersion < 5 ? {} : newer
   if (Object.values(quotas).some((most) => most !== null && most < 0)) return rejected('Validation')
+  if (Object.keys(accessKeys).some((id) => !ACCESS_KEYS.includes(id))) return rejected('Validation')
   const isHash =
     password === undefined ||
     password === null ||
@@ -256,11 +259,16 @@ export function setUser(
     const isTwice = Object.values(tokens).filter((each) => each === digest).length > 1
     if (digest !== null && (isElsewhere || isTwice)) return rejected('Precondition')
   }
-  const former = known ?? { name, password: '', tokens: {}, rights: {}, denied: {}, quotas: {} }
+  const others = model.users.flatMap((each) => (each === known ? [] : each.accessKeys))
+  if (others.some((id) => id in accessKeys)) return rejected('Precondition')
+  const former = known ?? { name, password: '', tokens: {}, accessKeys: [], rights: {}, denied: {}, quotas: {} }
   const user: ModelUser = {
     name,
     password: password === undefined ? former.password : (password ?? ''),
     tokens: withoutGaps({ ...former.tokens, ...tokens }),
+    accessKeys: [...new Set([...former.accessKeys, ...Object.keys(accessKeys)])].filter(
+      (id) => accessKeys[id] !== null,
+    ),
     rights: withoutGaps({ ...former.rights, ...rights }),
     denied: withoutGaps({ ...former.denied, ...denied }),
     quotas: Object.fromEntries(Object.entries({ ...former.quotas, ...quotas }).filter(([, most]) => most !== null)),

@@ -1,8 +1,8 @@
 /** Users in random logs: the commands about them. */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { QUOTAS, type Quota, type QuotaChanges } from '../../../wire/model/quotas.ts'
-import type { DeniedPatterns, UserRights } from '../../../wire/model/rights.ts'
-import { HASHES, WRAPPED_HASH } from '../model/users.ts'
+import type { AccessKeyChanges, DeniedPatterns, UserRights } from '../../../wire/model/rights.ts'
+import { ACCESS_KEYS, HASHES, WRAPPED_HASH } from '../model/users.ts'
 import { type Chooser, type Rows, withoutUndefined } from './draws.ts'
 
 /** Who opens sessions. Repeated names are more likely. */
@@ -35,6 +35,7 @@ export const firstUsers: readonly ControlCommand[] = [
   {
     type: 'setUser',
     user: 'bob',
+    accessKeys: { [ACCESS_KEYS[0]!]: true },
     rights: { queues: ['a', 'b.*', 'd', 'x'], publish: ['x.#'], subscribe: ['x.#'] },
     quotas: { queues: 1, dedupIds: 1, connections: 2, schedules: 1, keys: 5, storeBytes: 1100, partitions: 3 },
   },
@@ -49,12 +50,18 @@ export const userRows: Rows<Extract<ControlCommand, { readonly type: 'setUser' |
       user: isOwn ? session.user : random.pick(NAMES),
       password: random.maybe(isOwn ? 1 : 0.4, ...HASHES, WRAPPED_HASH, null, 'no hash'),
       tokens: random.maybe(0.4 * share, { [random.oneOf('main', 'next')]: random.oneOf(null, ...DIGESTS) }),
+      accessKeys: random.maybe(0.4 * share, drawAccessKeys(random)),
       rights: random.maybe(0.9 * share, ALL, drawRights(random), drawRights(random)),
       denied: random.maybe(0.3 * share, ...DENIED),
       quotas: random.maybe(0.5 * share, drawQuotas(random)),
     }
   },
   removeUser: ({ random }) => ({ user: random.pick(NAMES) }),
+}
+
+function drawAccessKeys(random: Chooser): AccessKeyChanges {
+  const changes = ACCESS_KEYS.map((id) => [id, random.maybe(0.4, true, true, null)])
+  return withoutUndefined({ ...Object.fromEntries(changes), 'no id': random.maybe(0.1, true) }) as AccessKeyChanges
 }
 
 /** Changes some rights, and leaves the others. */

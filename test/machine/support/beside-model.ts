@@ -350,8 +350,8 @@ function redrivesOf(model: Model, queue: ModelQueue): object[] | undefined {
 }
 
 function compareUsers(machine: Machine, model: Model): void {
-  const users = machine.users().map(({ name, password, tokens, rights, denied, quotas }) => {
-    return { name, password, tokens: Object.fromEntries(tokens), rights, denied, quotas }
+  const users = machine.users().map(({ name, password, tokens, accessKeys, rights, denied, quotas }) => {
+    return { name, password, tokens: Object.fromEntries(tokens), accessKeys: [...accessKeys], rights, denied, quotas }
   })
   expectEqual(users, model.users)
   for (const { name } of users) expectEqual(machine.usage(name), usageOf(model, name))
