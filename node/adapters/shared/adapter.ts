@@ -4,7 +4,6 @@
  * an in-process SDK client. An HTTP-based adapter passes each socket to the `connection` event of an HTTP server.
  */
 
-import type { BaseQueueStats } from '../../../wire/model/queue-stats.ts'
 import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'
 import type { PartitionPage, PartitionRead } from '../../../wire/frames/partition-page.ts'
@@ -12,6 +11,7 @@ import type { ConsumerGroupView } from '../../../wire/model/consumer-group.ts'
 import type { Endpoint } from '../../../wire/model/endpoint.ts'
 import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
 import type { QueueSettings } from '../../../wire/model/queue-settings.ts'
+import type { BaseQueueStats } from '../../../wire/model/queue-stats.ts'
 import type { Permissions, Right } from '../../../wire/model/rights.ts'
 import type { PartitionOffsets, StreamBrief, StreamOutline } from '../../../wire/model/stream.ts'
 import type { Access } from '../../auth/access.ts'

@@ -22,7 +22,9 @@ export function createHandler(host: AdapterHost<SqsOptions>): ProtocolHandler {
 
 class SqsHandler implements ProtocolHandler {
   readonly #context: RequestContext
-  readonly #server = createServer({ keepAliveTimeout: IDLE_TIMEOUT_MS }, (request, response) => this.#take(request, response))
+  readonly #server = createServer({ keepAliveTimeout: IDLE_TIMEOUT_MS }, (request, response) =>
+    this.#take(request, response),
+  )
   /** The unanswered requests of each connection. */
   readonly #pending = new Map<Socket, Set<PendingRequest>>()
   #onDrained: (() => void) | undefined
@@ -48,7 +50,9 @@ class SqsHandler implements ProtocolHandler {
 
   encodeRejection({ reason, message }: ConnectionRejection): string {
     const error =
-      reason === 'tls-required' ? new AwsError('InvalidSecurity', message, 403) : new AwsError('ServiceUnavailable', message, 503)
+      reason === 'tls-required'
+        ? new AwsError('InvalidSecurity', message, 403)
+        : new AwsError('ServiceUnavailable', message, 503)
     const body = xmlError('sqs', error, randomUUID())
     const headers = `content-type: ${XML_TYPE}\r\ncontent-length: ${Buffer.byteLength(body)}\r\nconnection: close`
     return `HTTP/1.1 ${error.status} ${error.type}\r\n${headers}\r\n\r\n${body}`

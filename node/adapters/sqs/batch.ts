@@ -19,12 +19,18 @@ export interface BatchResult<Result> {
 export function checkedEntries<T extends Entry>(entries: readonly T[] = []): readonly T[] {
   if (entries.length === 0) throw new AwsError('EmptyBatchRequest', 'The batch has no entries.')
   if (entries.length > ENTRIES_MAX) {
-    throw new AwsError('TooManyEntriesInBatchRequest', `The batch has ${entries.length} entries, and may have ${ENTRIES_MAX}.`)
+    throw new AwsError(
+      'TooManyEntriesInBatchRequest',
+      `The batch has ${entries.length} entries, and may have ${ENTRIES_MAX}.`,
+    )
   }
   const ids = new Set<string>()
   for (const { Id = '' } of entries) {
     if (!/^[\w-]{1,80}$/.test(Id)) {
-      throw new AwsError('InvalidBatchEntryId', 'The id of an entry must have 1 to 80 letters, digits, hyphens and underscores.')
+      throw new AwsError(
+        'InvalidBatchEntryId',
+        'The id of an entry must have 1 to 80 letters, digits, hyphens and underscores.',
+      )
     }
     if (ids.has(Id)) throw new AwsError('BatchEntryIdsNotDistinct', `Two entries have the id ${quoted(Id)}.`)
     ids.add(Id)

@@ -36,7 +36,8 @@ export class ClientPool {
     }
     void this.#close(accessKeyId)
     const connecting =
-      this.#connecting.get(accessKeyId) ?? this.#connect(accessKeyId).finally(() => this.#connecting.delete(accessKeyId))
+      this.#connecting.get(accessKeyId) ??
+      this.#connect(accessKeyId).finally(() => this.#connecting.delete(accessKeyId))
     this.#connecting.set(accessKeyId, connecting)
     return connecting
   }

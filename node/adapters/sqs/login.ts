@@ -20,7 +20,9 @@ export interface Caller {
 export async function callerOf(host: AdapterHost, request: IncomingMessage): Promise<Caller> {
   const { method = '', url = '/', rawHeaders, headers, socket } = request
   if (headers.origin !== undefined && !host.origins.accepts(headers.origin, headers.host)) {
-    throw denied(`Web pages from ${quoted(headers.origin)} may not use this node. The node option origins allows others.`)
+    throw denied(
+      `Web pages from ${quoted(headers.origin)} may not use this node. The node option origins allows others.`,
+    )
   }
   const signature = translated(() => readSignature({ method, url, rawHeaders }))
   const region = signature?.region || DEFAULT_REGION

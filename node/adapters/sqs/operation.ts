@@ -39,7 +39,7 @@ export function operation<Input extends Fields, Output extends Fields>(definitio
   readonly input: Input
   readonly output?: Output
   readonly skipsCatchUp?: true
-  handle(call: Call, input: Values<Input>): Promise<Values<Output> | void> | Values<Output>
+  handle(call: Call, input: Values<Input>): Promise<Values<Output>> | Promise<void> | Values<Output>
 }): Operation {
   return definition
 }

@@ -69,7 +69,9 @@ export class PendingRequest {
     if (!isUtf8(body)) throw new AwsError('SerializationException', 'The body of the request is not UTF-8.')
     const [path = '/', query] = this.#request.url!.split('?', 2)
     if (this.#target !== undefined) {
-      const operation = this.#operation(this.#target.startsWith(TARGET_PREFIX) ? this.#target.slice(TARGET_PREFIX.length) : this.#target)
+      const operation = this.#operation(
+        this.#target.startsWith(TARGET_PREFIX) ? this.#target.slice(TARGET_PREFIX.length) : this.#target,
+      )
       const result = await this.#call(caller, path, operation, readJson(body.toString(), operation.input))
       return writeJson(result, operation.output ?? {})
     }
@@ -88,7 +90,12 @@ export class PendingRequest {
     throw new AwsError('InvalidAction', `meshmq does not support the action ${quoted(action)}.`)
   }
 
-  async #call({ accessKeyId, user, region }: Caller, path: string, operation: Operation, input: unknown): Promise<object> {
+  async #call(
+    { accessKeyId, user, region }: Caller,
+    path: string,
+    operation: Operation,
+    input: unknown,
+  ): Promise<object> {
     const { host, clients } = this.#context
     const client = await clients.get(accessKeyId)
     if (!operation.skipsCatchUp) await host.cluster.catchUp()
@@ -115,7 +122,12 @@ export class PendingRequest {
 
   #response(status: number, body: string, more?: OutgoingHttpHeaders): Response {
     const type = this.#target === undefined ? XML_TYPE : JSON_TYPE
-    const headers = { 'content-type': type, 'content-length': Buffer.byteLength(body), 'x-amzn-RequestId': this.#id, ...more }
+    const headers = {
+      'content-type': type,
+      'content-length': Buffer.byteLength(body),
+      'x-amzn-RequestId': this.#id,
+      ...more,
+    }
     return { status, headers, body }
   }
 }

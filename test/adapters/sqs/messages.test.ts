@@ -19,7 +19,10 @@ describe('A message', () => {
       huge: text('12345678901234567891', 'Number'),
       logo: { DataType: 'Binary.png', BinaryValue: Uint8Array.of(0, 255) },
     }
-    const sent = await queue.send('\ufeff a\r\n🚂', { MessageAttributes, MessageSystemAttributes: { AWSTraceHeader: text('Root=1') } })
+    const sent = await queue.send('\ufeff a\r\n🚂', {
+      MessageAttributes,
+      MessageSystemAttributes: { AWSTraceHeader: text('Root=1') },
+    })
     const [message] = await queue.receive()
     expect(message).toMatchObject({ Body: '\ufeff a\r\n🚂', MessageId: sent.MessageId, MessageAttributes })
     expect(message!.MD5OfMessageAttributes).toBe(sent.MD5OfMessageAttributes)
@@ -32,7 +35,9 @@ describe('A message', () => {
     await queue.send('x', { MessageAttributes: { 'a.b': text('v'), c: text('v') } })
     const [message] = await queue.receive({ MessageAttributeNames: ['a.*'] })
     expect(Object.keys(message!.MessageAttributes!)).toEqual(['a.b'])
-    expect([message!.MD5OfMessageAttributes, alone.MD5OfMessageAttributes]).toEqual(Array(2).fill('776ff9b71c5bb92776d4c256f9787aad'))
+    expect([message!.MD5OfMessageAttributes, alone.MD5OfMessageAttributes]).toEqual(
+      Array(2).fill('776ff9b71c5bb92776d4c256f9787aad'),
+    )
   })
 
   it.each([
@@ -53,11 +58,20 @@ describe('A message', () => {
   it('fails alone in a batch', async () => {
     const sqs = newSqs()
     const { QueueUrl, receive, counts } = await newQueue(sqs)
-    const sent = await sqs.sendMessageBatch({ QueueUrl, Entries: ['a', '\0', 'c'].map((MessageBody, i) => ({ Id: `e${i}`, MessageBody })) })
+    const sent = await sqs.sendMessageBatch({
+      QueueUrl,
+      Entries: ['a', '\0', 'c'].map((MessageBody, i) => ({ Id: `e${i}`, MessageBody })),
+    })
     expect(sent.Failed).toMatchObject([{ Id: 'e1', Code: 'InvalidMessageContents', SenderFault: true }])
     const handles = ['nonsense', ...(await receive()).map(({ ReceiptHandle }) => ReceiptHandle)]
-    const deleted = await sqs.deleteMessageBatch({ QueueUrl, Entries: handles.map((ReceiptHandle, i) => ({ Id: `e${i}`, ReceiptHandle })) })
-    expect(deleted).toMatchObject({ Successful: [{ Id: 'e1' }, { Id: 'e2' }], Failed: [{ Id: 'e0', Code: 'ReceiptHandleIsInvalid' }] })
+    const deleted = await sqs.deleteMessageBatch({
+      QueueUrl,
+      Entries: handles.map((ReceiptHandle, i) => ({ Id: `e${i}`, ReceiptHandle })),
+    })
+    expect(deleted).toMatchObject({
+      Successful: [{ Id: 'e1' }, { Id: 'e2' }],
+      Failed: [{ Id: 'e0', Code: 'ReceiptHandleIsInvalid' }],
+    })
     expect(await counts()).toEqual([0, 0, 0])
   })
 })
@@ -92,9 +106,15 @@ describe('A visibility timeout', () => {
 
   it('ends in the dead-letter queue after maxReceiveCount receives', async () => {
     const dead = await newQueue(newSqs())
-    const queue = await newQueue(newSqs(), { RedrivePolicy: JSON.stringify({ deadLetterTargetArn: dead.arn, maxReceiveCount: '2' }) })
+    const queue = await newQueue(newSqs(), {
+      RedrivePolicy: JSON.stringify({ deadLetterTargetArn: dead.arn, maxReceiveCount: '2' }),
+    })
     const { MessageId } = await queue.send('poison')
-    const receives = [await queue.bodies({ VisibilityTimeout: 0 }), await queue.bodies({ VisibilityTimeout: 0 }), await queue.bodies()]
+    const receives = [
+      await queue.bodies({ VisibilityTimeout: 0 }),
+      await queue.bodies({ VisibilityTimeout: 0 }),
+      await queue.bodies(),
+    ]
     expect(receives).toEqual([['poison'], ['poison'], []])
     const Attributes = { DeadLetterQueueSourceArn: queue.arn, ApproximateReceiveCount: '3' }
     expect(await dead.receive()).toMatchObject([{ MessageId, Attributes }])
@@ -132,7 +152,9 @@ describe('A FIFO queue', () => {
     const sent = []
     for (const body of ['a1', 'a2', 'a3', 'b1']) sent.push(await queue.send(body, { MessageGroupId: body[0] }))
     const [a1, a2] = await queue.receive({ MaxNumberOfMessages: 2 })
-    expect([a1, a2].map((each) => each!.Attributes!.SequenceNumber)).toEqual(sent.slice(0, 2).map((each) => each.SequenceNumber))
+    expect([a1, a2].map((each) => each!.Attributes!.SequenceNumber)).toEqual(
+      sent.slice(0, 2).map((each) => each.SequenceNumber),
+    )
     expect(BigInt(sent[0]!.SequenceNumber!)).toBeLessThan(BigInt(sent[1]!.SequenceNumber!))
     await queue.hide(a2, 0)
     expect(await queue.bodies()).toEqual(['b1'])
@@ -145,7 +167,8 @@ describe('A FIFO queue', () => {
     ['messageGroup', ['a', 'c']],
   ])('drops duplicates within the scope %s', async (DeduplicationScope, expected) => {
     const queue = await newQueue(newSqs(), { FifoQueue: 'true', DeduplicationScope })
-    const send = (body: string, MessageGroupId: string) => queue.send(body, { MessageGroupId, MessageDeduplicationId: 'id' })
+    const send = (body: string, MessageGroupId: string) =>
+      queue.send(body, { MessageGroupId, MessageDeduplicationId: 'id' })
     const [first, second] = [await send('a', 'g'), await send('b', 'g'), await send('c', 'h')]
     expect([second.MessageId, await queue.bodies()]).toEqual([first.MessageId, expected])
   })
@@ -183,14 +206,21 @@ describe('Other clients', () => {
     await native.send({ order: 7 }, { headers: { n: 1.5, flag: true, 'a b': 'left out', none: null } })
     await native.send(Uint8Array.of(255, 0))
     const [value, bytes] = await queueAt(newSqs(), native.name).receive()
-    expect([value!.Body, value!.MessageAttributes]).toEqual(['{"order":7}', { n: text('1.5', 'Number'), flag: text('true') }])
+    expect([value!.Body, value!.MessageAttributes]).toEqual([
+      '{"order":7}',
+      { n: text('1.5', 'Number'), flag: text('true') },
+    ])
     expect([bytes!.Body, bytes!.MessageAttributes]).toEqual(['/wA=', { 'meshmq.encoding': text('base64') }])
   })
 
   it('limit the length of a queue, and a batch that it refuses is throttled as a whole', async () => {
     const sqs = newSqs()
     const { name, QueueUrl } = await newQueue(sqs)
-    await closeAfterTest(await mesh().client('n1')).queue(name).declare({ maxLength: 0, overflow: 'reject' })
-    expect(await errorOf(sqs.sendMessageBatch({ QueueUrl, Entries: [{ Id: 'a', MessageBody: 'x' }] }))).toBe('RequestThrottled')
+    await closeAfterTest(await mesh().client('n1'))
+      .queue(name)
+      .declare({ maxLength: 0, overflow: 'reject' })
+    expect(await errorOf(sqs.sendMessageBatch({ QueueUrl, Entries: [{ Id: 'a', MessageBody: 'x' }] }))).toBe(
+      'RequestThrottled',
+    )
   })
 })

@@ -1,4 +1,5 @@
 /** The query protocol, and bad requests of both protocols. */
+import type { Shape } from '../../../node/adapters/sqs/codec/shapes.ts'
 import { request } from 'node:http'
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
@@ -10,7 +11,11 @@ import { endpointOf, newQueue, sqsAt, useCluster } from './cluster.ts'
 const mesh = useCluster()
 
 async function post(body: string | Uint8Array, headers = {}, path = '/', method = 'POST') {
-  const response = await fetch(endpointOf(mesh()) + path, { method, headers, ...(method === 'POST' && { body }) } as RequestInit)
+  const response = await fetch(endpointOf(mesh()) + path, {
+    method,
+    headers,
+    ...(method === 'POST' && { body }),
+  } as RequestInit)
   return { status: response.status, text: await response.text(), code: response.headers.get('x-amzn-query-error') }
 }
 
@@ -33,14 +38,22 @@ it('A form sends to the queue in its path, and XML brings the text back unchange
   expect(await receive()).toMatchObject([{ Body: body }])
   const { text } = await form({ Action: 'ReceiveMessage', QueueUrl: name, 'MessageAttributeName.1': 'All' })
   expect(text).toContain('<Body>&lt;a&gt; &amp;amp; +&#xD;\n</Body>')
-  expect(text).toContain('<MessageAttribute><Name>logo</Name><Value><BinaryValue>AP8=</BinaryValue><DataType>Binary</DataType>')
+  expect(text).toContain(
+    '<MessageAttribute><Name>logo</Name><Value><BinaryValue>AP8=</BinaryValue><DataType>Binary</DataType>',
+  )
 })
 
 it('An error has the same code in both protocols', async () => {
   const code = 'AWS.SimpleQueueService.NonExistentQueue'
-  expect((await form({ Action: 'GetQueueUrl', QueueName: 'missing' })).text).toContain(`<Type>Sender</Type><Code>${code}</Code>`)
+  expect((await form({ Action: 'GetQueueUrl', QueueName: 'missing' })).text).toContain(
+    `<Type>Sender</Type><Code>${code}</Code>`,
+  )
   const json = await post('{"QueueName":"missing"}', { 'x-amz-target': 'AmazonSQS.GetQueueUrl' })
-  expect([json.status, json.code, JSON.parse(json.text).__type]).toEqual([400, `${code};Sender`, 'com.amazonaws.sqs#QueueDoesNotExist'])
+  expect([json.status, json.code, JSON.parse(json.text).__type]).toEqual([
+    400,
+    `${code};Sender`,
+    'com.amazonaws.sqs#QueueDoesNotExist',
+  ])
 })
 
 it.each([
@@ -73,24 +86,44 @@ it('A body above the limit is refused before it arrives, or while it does', asyn
       })
       sending.on('error', reject).write(Buffer.alloc(bytes))
     })
-  expect([await statusOf({ 'content-length': BODY_BYTES_MAX + 1 }, 1), await statusOf({}, BODY_BYTES_MAX + 1)]).toEqual([413, 413])
+  expect([await statusOf({ 'content-length': BODY_BYTES_MAX + 1 }, 1), await statusOf({}, BODY_BYTES_MAX + 1)]).toEqual(
+    [413, 413],
+  )
 })
 
 it('No value of a parameter makes an operation fail inside', async () => {
   const { QueueUrl, arn } = await newQueue(sqsAt(endpointOf(mesh())))
-  const word = fc.constantFrom('', 'x', 'All', '__proto__', '\ud800', '{}', '%', arn, 'RedrivePolicy', 'Policy', 'String', 'R0W10')
-  const valueOf = (shape: any): fc.Arbitrary<unknown> => {
-    if (shape.kind === 'list') return fc.array(valueOf(shape.item), { maxLength: 3 })
-    if (shape.kind === 'map') return fc.dictionary(word, valueOf(shape.item), { maxKeys: 2 })
+  const word = fc.constantFrom(
+    '',
+    'x',
+    'All',
+    '__proto__',
+    '\ud800',
+    '{}',
+    '%',
+    arn,
+    'RedrivePolicy',
+    'Policy',
+    'String',
+    'R0W10',
+  )
+  const arbitraryOf = (shape: Shape): fc.Arbitrary<unknown> => {
+    if (shape.kind === 'list') return fc.array(arbitraryOf(shape.item), { maxLength: 3 })
+    if (shape.kind === 'map') return fc.dictionary(word, arbitraryOf(shape.item), { maxKeys: 2 })
     if (shape.kind === 'integer') return fc.constantFrom(-1, 0, 0, 0, 2 ** 40, 0.5)
-    if (shape.kind !== 'structure') return fc.oneof({ arbitrary: word, weight: 9 }, { arbitrary: fc.jsonValue({ maxDepth: 1 }), weight: 1 })
-    return fc.record(Object.fromEntries(Object.entries(shape.fields).map(([name, each]) => [name, valueOf(each)])), { requiredKeys: [] })
+    if (shape.kind !== 'structure')
+      return fc.oneof({ arbitrary: word, weight: 9 }, { arbitrary: fc.jsonValue({ maxDepth: 1 }), weight: 1 })
+    return fc.record(Object.fromEntries(Object.entries(shape.fields).map(([name, each]) => [name, arbitraryOf(each)])), {
+      requiredKeys: [],
+    })
   }
   const calls = Object.entries(services.sqs.operations)
     .filter(([action]) => action !== 'DeleteQueue')
-    .map(([action, { input }]) => fc.tuple(fc.constant(action), valueOf({ kind: 'structure', fields: input })))
+    .map(([action, { input }]) => fc.tuple(fc.constant(action), arbitraryOf({ kind: 'structure', fields: input })))
   const check = async ([action, input]: [string, unknown]) => {
-    const { status } = await post(JSON.stringify({ ...(input as object), QueueUrl }), { 'x-amz-target': `AmazonSQS.${action}` })
+    const { status } = await post(JSON.stringify({ ...(input as object), QueueUrl }), {
+      'x-amz-target': `AmazonSQS.${action}`,
+    })
     expect(status).toBeLessThan(500)
   }
   await fc.assert(fc.asyncProperty(fc.oneof(...calls), check), { numRuns: 400 })

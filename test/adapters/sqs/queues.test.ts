@@ -16,7 +16,9 @@ describe('CreateQueue', () => {
     const [QueueName, dead] = [newName(), await newQueue(sqs)]
     const Attributes = { VisibilityTimeout: '0', Policy: '{ "Version": "2012-10-17" }', ...policyFor(dead, '3') }
     const made = await Promise.all([1, 2, 3].map(() => sqs.createQueue({ QueueName, Attributes })))
-    expect(made.map(({ QueueUrl }) => QueueUrl)).toEqual(Array(3).fill(`${endpointOf(mesh())}/000000000000/${QueueName}`))
+    expect(made.map(({ QueueUrl }) => QueueUrl)).toEqual(
+      Array(3).fill(`${endpointOf(mesh())}/000000000000/${QueueName}`),
+    )
     const others = [{}, { VisibilityTimeout: '1' }, policyFor(dead, 4), { Policy: '{}' }]
     const errors = await Promise.all(others.map((each) => errorOf(sqs.createQueue({ QueueName, Attributes: each }))))
     expect(errors).toEqual(['no error', ...Array(3).fill('QueueNameExists')])
@@ -35,15 +37,21 @@ describe('CreateQueue', () => {
     ['InvalidParameterValue', 'a', { Policy: JSON.stringify({ Id: 'x'.repeat(32_000) }) }],
   ])('fails with %s and makes nothing, case %#', async (code, QueueName, Attributes) => {
     const sqs = newSqs()
-    const errors = [await errorOf(sqs.createQueue({ QueueName, Attributes })), await errorOf(sqs.getQueueUrl({ QueueName }))]
+    const errors = [
+      await errorOf(sqs.createQueue({ QueueName, Attributes })),
+      await errorOf(sqs.getQueueUrl({ QueueName })),
+    ]
     expect(errors).toEqual([code, 'QueueDoesNotExist'])
   })
 
   it('honours the allow policy and the kind of the dead-letter queue', async () => {
     const sqs = newSqs()
     const sourceQueueArns = ['arn:aws:sqs:us-east-1:123456789012:allowed']
-    const dead = await newQueue(sqs, { RedriveAllowPolicy: JSON.stringify({ redrivePermission: 'byQueue', sourceQueueArns }) })
-    const create = (QueueName: string, target = dead) => errorOf(sqs.createQueue({ QueueName, Attributes: policyFor(target) }))
+    const dead = await newQueue(sqs, {
+      RedriveAllowPolicy: JSON.stringify({ redrivePermission: 'byQueue', sourceQueueArns }),
+    })
+    const create = (QueueName: string, target = dead) =>
+      errorOf(sqs.createQueue({ QueueName, Attributes: policyFor(target) }))
     const errors = [await create('allowed'), await create('other'), await create('other', await newQueue(sqs, FIFO))]
     expect(errors).toEqual(['no error', 'InvalidParameterValue', 'InvalidParameterValue'])
   })
@@ -59,7 +67,11 @@ it('Concurrent changes of tags and attributes are all kept', async () => {
   ])
   await sqs.untagQueue({ QueueUrl, TagKeys: ['a'] })
   expect(Object.keys((await sqs.listQueueTags({ QueueUrl })).Tags!).sort()).toEqual(keys.slice(1).sort())
-  expect(await attributes()).toMatchObject({ DelaySeconds: '5', ReceiveMessageWaitTimeSeconds: '7', VisibilityTimeout: '30' })
+  expect(await attributes()).toMatchObject({
+    DelaySeconds: '5',
+    ReceiveMessageWaitTimeSeconds: '7',
+    VisibilityTimeout: '30',
+  })
 })
 
 it('ListQueues has pages, and leaves out the queue of the cluster', async () => {

@@ -48,7 +48,9 @@ export function readForm(form: Form, fields: Fields): unknown {
 function read(form: Form, shape: Shape, name: string): unknown {
   switch (shape.kind) {
     case 'list':
-      return itemsOf(form, shape.flattened === undefined ? 'member' : undefined).map((item) => read(item, shape.item, name))
+      return itemsOf(form, shape.flattened === undefined ? 'member' : undefined).map((item) =>
+        read(item, shape.item, name),
+      )
     case 'map':
       return new Map(
         itemsOf(form, shape.flattened === undefined ? 'entry' : undefined).map(({ children }) => {

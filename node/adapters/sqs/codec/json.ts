@@ -63,10 +63,14 @@ function plain(value: unknown, shape: Shape): unknown {
     case 'list':
       return (value as unknown[]).map((item) => plain(item, shape.item))
     case 'map':
-      return Object.fromEntries(Array.from(value as Map<string, unknown>, ([key, item]) => [key, plain(item, shape.item)]))
+      return Object.fromEntries(
+        Array.from(value as Map<string, unknown>, ([key, item]) => [key, plain(item, shape.item)]),
+      )
     case 'structure': {
       const values = value as Readonly<Record<string, unknown>>
-      return Object.fromEntries(Object.entries(shape.fields).map(([name, member]) => [name, plain(values[name], member)]))
+      return Object.fromEntries(
+        Object.entries(shape.fields).map(([name, member]) => [name, plain(values[name], member)]),
+      )
     }
     default:
       return value

@@ -54,7 +54,8 @@ export function attributeValuesOf(attributes: Attributes): Map<string, ValueOf<t
 /** The size that counts toward the limits of SQS and SNS. */
 export function sizeOf(body: string, attributes: Attributes): number {
   let size = Buffer.byteLength(body)
-  for (const [name, { type, value }] of attributes) size += name.length + Buffer.byteLength(type) + Buffer.byteLength(value)
+  for (const [name, { type, value }] of attributes)
+    size += name.length + Buffer.byteLength(type) + Buffer.byteLength(value)
   return size
 }
 

@@ -36,7 +36,9 @@ export function encodeSqsMessage({ body, attributes, ...extras }: SqsMessage): U
     const { type } = attributes.get(name)!
     return type === impliedType(value) ? [] : [[name, type] as const]
   })
-  const fields = Object.entries({ ...extras, types: types.length > 0 && Object.fromEntries(types) }).filter(([, value]) => value)
+  const fields = Object.entries({ ...extras, types: types.length > 0 && Object.fromEntries(types) }).filter(
+    ([, value]) => value,
+  )
   if (headers.length + fields.length === 0) return encodeMessage(body, undefined)
   return encodeMessage(body, {
     ...(headers.length > 0 && { headers: Object.fromEntries(headers) }),

@@ -69,7 +69,9 @@ function messageOf(
   const decoded = decodeSqsMessage(delivery.message)
   const attributes = new Map([...decoded.attributes].filter(([name]) => patterns.some((each) => matches(each, name))))
   const system = new Map<string, string>()
-  for (const [name, value] of systemNames.length > 0 ? Object.entries(systemAttributesOf(call, queue, taken, decoded)) : []) {
+  for (const [name, value] of systemNames.length > 0
+    ? Object.entries(systemAttributesOf(call, queue, taken, decoded))
+    : []) {
     if (value !== undefined && (systemNames.includes('All') || systemNames.includes(name))) system.set(name, `${value}`)
   }
   return {

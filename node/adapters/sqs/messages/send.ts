@@ -80,7 +80,10 @@ async function send(call: Call, queue: NamedQueue, input: Values<typeof message>
   const ack = await call.client.send(queueDestination(queue.name), encoded, {
     key,
     delayMs: delaySeconds === 0 ? undefined : 1000 * delaySeconds,
-    ...(deduplicationId && { dedupId: isByGroup ? `${sha256(key!)} ${deduplicationId}` : deduplicationId, dedupMs: DEDUPLICATION_MS }),
+    ...(deduplicationId && {
+      dedupId: isByGroup ? `${sha256(key!)} ${deduplicationId}` : deduplicationId,
+      dedupMs: DEDUPLICATION_MS,
+    }),
   })
   const [sequence, session] = ack.id.split('-').reverse().map(Number)
   return {
@@ -106,7 +109,8 @@ function deduplicationIdOf(queue: NamedQueue, body: string, input: Values<typeof
     throw invalidParameter('Only a FIFO queue takes the parameter MessageDeduplicationId.')
   }
   required('MessageGroupId', input.MessageGroupId)
-  if (input.DelaySeconds) throw invalidParameter('A FIFO queue takes no DelaySeconds for a message. Set them on the queue.')
+  if (input.DelaySeconds)
+    throw invalidParameter('A FIFO queue takes no DelaySeconds for a message. Set them on the queue.')
   if (given !== undefined) return given
   if (attributeOf(queue, 'ContentBasedDeduplication') === 'true') return sha256(body)
   throw invalidParameter('The message needs a MessageDeduplicationId, unless the queue has ContentBasedDeduplication.')

@@ -19,14 +19,20 @@ const readDeletion: Read<typeof deletion> = (queue, { ReceiptHandle }) => {
 
 const readChange: Read<typeof change> = (_queue, { ReceiptHandle, VisibilityTimeout }) => {
   const receipt = receiptOf(required('ReceiptHandle', ReceiptHandle))
-  const seconds = inRange('VisibilityTimeout', required('VisibilityTimeout', VisibilityTimeout), 0, VISIBILITY_SECONDS_MAX)
+  const seconds = inRange(
+    'VisibilityTimeout',
+    required('VisibilityTimeout', VisibilityTimeout),
+    0,
+    VISIBILITY_SECONDS_MAX,
+  )
   return seconds === 0 ? { ...receipt, action: 'release' } : { ...receipt, action: 'extend', ms: 1000 * seconds }
 }
 
 /** Throws if the settlement has failed in a way that SQS reports. A repeated deletion has not. */
 function check({ action }: DetachedSettlement, problem: unknown): void {
   if (problem === undefined) return
-  if (problem === Unsettled.foreign) throw new AwsError('ReceiptHandleIsInvalid', 'The receipt handle is of another queue.')
+  if (problem === Unsettled.foreign)
+    throw new AwsError('ReceiptHandleIsInvalid', 'The receipt handle is of another queue.')
   if (action === 'ack' && problem === Unsettled.requeued) throw invalidParameter('The receipt handle has expired.')
   if (action === 'release' || action === 'extend') {
     throw new AwsError('MessageNotInflight', 'The message was deleted, or its visibility timeout has ended.')

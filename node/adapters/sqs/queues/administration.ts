@@ -45,7 +45,12 @@ export const createQueue = operation({
   },
 })
 
-async function create(call: Call, name: string, parsed: ReadonlyMap<string, string>, tags: ReadonlyMap<string, string>) {
+async function create(
+  call: Call,
+  name: string,
+  parsed: ReadonlyMap<string, string>,
+  tags: ReadonlyMap<string, string>,
+) {
   const stored: Stored = new Map(['CreatedTimestamp', 'LastModifiedTimestamp'].map((each) => [each, nowInSeconds()]))
   addTags(stored, tags)
   const settings = {
@@ -97,7 +102,8 @@ export const deleteQueue = operation({
       // SQS deletes a dead-letter queue that others name. Here their policies go first, unless other clients made them.
       const { replica } = call.host
       const sources = replica.deadLetterSources(name)
-      const isOurs = (source: string) => mayUse(call, source) && storedValue(replica.queueBrief(source)!, 'CreatedTimestamp')
+      const isOurs = (source: string) =>
+        mayUse(call, source) && storedValue(replica.queueBrief(source)!, 'CreatedTimestamp')
       if (sources.length === 0 || !sources.every(isOurs)) throw error
       await Promise.all(sources.map((source) => updateQueue(call, source, () => NO_REDRIVE)))
       await remove()

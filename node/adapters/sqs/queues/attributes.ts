@@ -27,7 +27,8 @@ interface Attribute {
 
 function number(min: number, max: number, byDefault?: number): Attribute {
   return {
-    parse: (value) => (/^\d+$/.test(value) && Number(value) >= min && Number(value) <= max ? `${Number(value)}` : undefined),
+    parse: (value) =>
+      /^\d+$/.test(value) && Number(value) >= min && Number(value) <= max ? `${Number(value)}` : undefined,
     rule: `a whole number from ${min} to ${max}`,
     ...(byDefault !== undefined && { byDefault: `${byDefault}` }),
   }
@@ -76,7 +77,11 @@ const attributes: Readonly<Record<string, Attribute>> = {
   DelaySeconds: number(0, DELAY_SECONDS_MAX, 0),
   ReceiveMessageWaitTimeSeconds: number(0, WAIT_SECONDS_MAX, 0),
   RedrivePolicy: { ...json, read: redrivePolicyOf, write: redriveChanges },
-  RedriveAllowPolicy: { ...json, parse: (value) => checkAllowPolicy(json.parse!(value)), rule: 'a redrive allow policy' },
+  RedriveAllowPolicy: {
+    ...json,
+    parse: (value) => checkAllowPolicy(json.parse!(value)),
+    rule: 'a redrive allow policy',
+  },
   Policy: json,
   KmsMasterKeyId: { parse: (value) => value },
   KmsDataKeyReusePeriodSeconds: number(60, 86_400),
@@ -88,7 +93,9 @@ const attributes: Readonly<Record<string, Attribute>> = {
 }
 
 /** The setting cannot be 0, so 1 ms stands for that. */
-export function visibilityMsOf({ settings: { visibilityTimeoutMs = defaults.visibilityTimeoutMs } }: NamedQueue): number {
+export function visibilityMsOf({
+  settings: { visibilityTimeoutMs = defaults.visibilityTimeoutMs },
+}: NamedQueue): number {
   return visibilityTimeoutMs === 1 ? 0 : visibilityTimeoutMs
 }
 
@@ -127,7 +134,12 @@ export function parseAttributes(queue: string, given: ReadonlyMap<string, string
 }
 
 /** Sets parsed attributes: edits the stored values, and returns the changes of the other settings. */
-export function writeAttributes(call: Call, queue: string, parsed: ReadonlyMap<string, string>, stored: Stored): SettingChanges {
+export function writeAttributes(
+  call: Call,
+  queue: string,
+  parsed: ReadonlyMap<string, string>,
+  stored: Stored,
+): SettingChanges {
   let changes: SettingChanges = {}
   for (const [name, value] of parsed) {
     const { write } = attributes[name]!
@@ -139,7 +151,11 @@ export function writeAttributes(call: Call, queue: string, parsed: ReadonlyMap<s
 }
 
 /** The first of the parsed attributes that the queue has with another value. */
-export function firstDifference(call: Call, queue: NamedQueue, parsed: ReadonlyMap<string, string>): string | undefined {
+export function firstDifference(
+  call: Call,
+  queue: NamedQueue,
+  parsed: ReadonlyMap<string, string>,
+): string | undefined {
   const present = readAttributes(call, queue, [...parsed.keys()])
   return [...parsed].find(([name, value]) => {
     if (name !== 'RedrivePolicy' || value === '') return value !== (present.get(name) ?? '')

@@ -55,10 +55,13 @@ export const startMoveTask = operation({
     const to = DestinationArn ? queueOf(call, 'DestinationArn', DestinationArn).queue : undefined
     inRange('MaxNumberOfMessagesPerSecond', perSecond, 1, PER_SECOND_MAX)
     if (!call.host.replica.keepsDeadLetters(queue)) throw invalidParameter('The source must be a dead-letter queue.')
-    if (to !== undefined && isFifo(to) !== isFifo(queue)) throw invalidParameter('Both queues must be FIFO queues, or neither.')
+    if (to !== undefined && isFifo(to) !== isFifo(queue))
+      throw invalidParameter('Both queues must be FIFO queues, or neither.')
     if (redrives.some(({ isDone }) => !isDone)) throw invalidParameter('A task for this queue is running already.')
     const shared = { queue, mayStop: true, ...(perSecond !== undefined && { perSecond }) }
-    const result = await call.client.command(to === undefined ? { type: 'redrive', ...shared } : { type: 'move', to, ...shared })
+    const result = await call.client.command(
+      to === undefined ? { type: 'redrive', ...shared } : { type: 'move', to, ...shared },
+    )
     const redrive = result.redrive as number
     await updateTasks(call, queue, (tasks) => [...tasks, { redrive, startedMs: Date.now(), total }])
     return { TaskHandle: handleOf(queue, redrive) }
@@ -69,11 +72,15 @@ export const cancelMoveTask = operation({
   input: { TaskHandle: text },
   output: { ApproximateNumberOfMessagesMoved: integer },
   async handle(call, { TaskHandle }) {
-    const [, id, queue] = /^task (\d+) (.+)$/.exec(Buffer.from(required('TaskHandle', TaskHandle), 'base64url').toString()) ?? []
+    const [, id, queue] =
+      /^task (\d+) (.+)$/.exec(Buffer.from(required('TaskHandle', TaskHandle), 'base64url').toString()) ?? []
     const redrive = Number(id)
-    const find = () => (queue === undefined ? undefined : figuresOf(call, queue).redrives?.find((each) => each.redrive === redrive))
+    const find = () =>
+      queue === undefined ? undefined : figuresOf(call, queue).redrives?.find((each) => each.redrive === redrive)
     if (queue === undefined || find()?.isDone !== false) throw notFound('No running task has this handle.')
-    await updateTasks(call, queue, (tasks) => tasks.map((task) => (task.redrive === redrive ? { ...task, isCancelled: true } : task)))
+    await updateTasks(call, queue, (tasks) =>
+      tasks.map((task) => (task.redrive === redrive ? { ...task, isCancelled: true } : task)),
+    )
     await call.client.command({ type: 'endRedrive', queue, redrive })
     return { ApproximateNumberOfMessagesMoved: find()?.moved }
   },

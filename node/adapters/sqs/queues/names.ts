@@ -44,7 +44,9 @@ export function checkNewName(name: string, wantsFifo: boolean): void {
     throw invalidParameter('The name of a queue must have 1 to 80 letters, digits, hyphens and underscores.')
   }
   if (isFifo(name) === wantsFifo) return
-  throw invalidParameter(`The name of a queue ends with ${FIFO_SUFFIX} if its attribute FifoQueue is true, and only then.`)
+  throw invalidParameter(
+    `The name of a queue ends with ${FIFO_SUFFIX} if its attribute FifoQueue is true, and only then.`,
+  )
 }
 
 export function mayUse({ host, client }: Call, name: string): boolean {
@@ -54,7 +56,8 @@ export function mayUse({ host, client }: Call, name: string): boolean {
 /** Throws unless the caller may use the name. Only then may it learn whether the name exists. */
 export function checkPermission(call: Call, name: string): void {
   if (mayUse(call, name)) return
-  if (!call.host.isAttached(call.client.session)) throw new AwsError('ServiceUnavailable', 'The node has lost its cluster.', 503)
+  if (!call.host.isAttached(call.client.session))
+    throw new AwsError('ServiceUnavailable', 'The node has lost its cluster.', 503)
   throw new AwsError('AccessDenied', `The user ${quoted(call.user)} lacks the right queues for ${quoted(name)}.`, 403)
 }
 

@@ -55,7 +55,8 @@ export function checkAllowPolicy(policy: string | undefined): string | undefined
   if (!policy) return policy
   const { redrivePermission: permission, sourceQueueArns: arns }: AllowPolicy = JSON.parse(policy)
   if (permission === 'allowAll' || permission === 'denyAll') return arns === undefined ? policy : undefined
-  const isList = Array.isArray(arns) && arns.length <= ALLOWED_SOURCES_MAX && arns.every((arn) => typeof arn === 'string')
+  const isList =
+    Array.isArray(arns) && arns.length <= ALLOWED_SOURCES_MAX && arns.every((arn) => typeof arn === 'string')
   return permission === 'byQueue' && isList ? policy : undefined
 }
 

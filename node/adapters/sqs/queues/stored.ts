@@ -46,7 +46,9 @@ export function updateQueue(
     const queue = await queueNamed(call, name)
     const { protocol = null } = queue.settings
     if (protocol !== null && protocol.name !== PROTOCOL) {
-      throw invalidParameter(`The queue has settings of the protocol '${protocol.name}', which this change would replace.`)
+      throw invalidParameter(
+        `The queue has settings of the protocol '${protocol.name}', which this change would replace.`,
+      )
     }
     const stored = storedOf(queue.settings)
     const settings = { ...change(stored, queue), protocol: protocolOf(stored) }
