@@ -25,7 +25,8 @@ export async function callerOf(host: AdapterHost, request: IncomingMessage): Pro
     )
   }
   const signature = translated(() => readSignature({ method, url, rawHeaders }))
-  const region = signature?.region || DEFAULT_REGION
+  // It becomes a part of ARNs.
+  const region = /^[\w-]{1,64}$/.exec(signature?.region ?? '')?.[0] ?? DEFAULT_REGION
   const id = signature?.accessKeyId
   if (host.access.isOpen && isLoopbackHost(socket.remoteAddress ?? '')) {
     // A web page can send a GET without its origin.
