@@ -125,7 +125,8 @@ export function startOffsets(
 ): number[] {
   if (start.kind === 'time') return [...offsetsAtTime!]
   if (start.kind !== 'after' && start.kind !== 'offset') {
-    return partitions.map(({ first, next }) => (start.kind === 'first' ? first : next))
+    // The messages of an open transaction are new at its commit.
+    return partitions.map(({ first, stable, next }) => (start.kind === 'first' ? first : (stable ?? next)))
   }
   if (start.kind === 'after' && start.position.source !== source) {
     const why = 'it is from another stream, or the stream was created again or restored since'

@@ -45,6 +45,7 @@ import { dispatch } from './delivery/dispatch.ts'
 import { refillGroups } from './delivery/groups.ts'
 import { lastOffsetOf } from './delivery/key-writes.ts'
 import { settleArrivals } from './delivery/overflow.ts'
+import { forgetTransactionalIds, releaseBeforePublishes } from './delivery/transactions.ts'
 import { applyTtl } from './delivery/ttl.ts'
 import { DryRun } from './dry-run.ts'
 import { type EntryReader, type EntryStamp, encodeEntry, readEntry } from './entry/entry.ts'
@@ -135,6 +136,7 @@ export class Machine {
     this.#lastStep = context
     continueWork(context)
     runDueTimers(context)
+    releaseBeforePublishes(context)
     continueWork(context)
     for (context.frame = 0; context.frame < entry.frames; context.frame++) {
       this.#applyFrame(context, entry, data)
@@ -705,7 +707,7 @@ export class Machine {
 
   /**
    * Makes the state ready for another cluster, which has neither the clients nor the nodes of this one. All sessions
-   * end as if their clients had closed them, and the messages that they hold return to their queues. `index` becomes
+   * end as if their clients had closed them, and the messages that they hold return to their queues. Open transactions are aborted. `index` becomes
    * the index of the state, and must be far enough above the present one.
    */
   leaveCluster(index: number): void {
@@ -721,10 +723,11 @@ export class Machine {
     }
     for (const session of [...state.sessions.values()]) closeSession(context, session, 'closed')
     removeAllMembers(context)
+    state.maySeal = false
+    forgetTransactionalIds(context)
     const { timeMs, wallMs, clockMs } = state
     const advance = encodeEntry({ timeMs, wallMs, clockMs }, [encodeNodeCommand(this.#group, { type: 'advance' })])
     state.appliedIndex = first
-    state.maySeal = false
     // Each entry does a bounded amount of this work.
     while (state.work.size > 0 || state.dirtyQueues.size > 0) this.apply(state.appliedIndex + 1, 0, advance)
     state.maySeal = true

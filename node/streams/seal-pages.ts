@@ -115,7 +115,7 @@ class SealJob {
     if (logged instanceof Uint8Array) writer.put(size, logged)
     else if (logged === undefined && !isMarker(run) && !this.#source.isAlone()) writer.put(size)
     else {
-      if (logged === undefined) this.#source.onLost?.(this.#seal)
+      if (logged === undefined && !isMarker(run)) this.#source.onLost?.(this.#seal)
       const head = encodeRecordHead(run, logged)
       this.#put(size, head, logged?.frame.messages(logged.row, count) ?? new Uint8Array(bytes))
     }

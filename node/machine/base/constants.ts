@@ -21,6 +21,9 @@ export const TIMER_RUN_MAX = 4096
  */
 export const ROUTING_PER_ENTRY_MAX = 1_048_576
 
+/** What one unit of work on a committed transaction costs of that budget. */
+export const COMMITTED_ROUTING_COST = 32
+
 /**
  * Routing budget for the dead letters that one entry republishes, counted as for publishes. The last run may exceed the
  * budget, and later runs wait for the next entries.

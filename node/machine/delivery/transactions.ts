@@ -3,7 +3,9 @@
  * entry ends a transaction in all its partitions, and stores its offsets. Queues and other streams get its messages only
  * after the commit.
  */
+
 import { limits } from '../../../wire/limits.ts'
+import { COMMITTED_ROUTING_COST } from '../base/constants.ts'
 import { storeOffsets } from '../coordinator/offsets.ts'
 import { route } from '../routing/route.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -72,6 +74,27 @@ export function raiseEpoch(context: ApplyContext, producer: Producer<Due>): numb
   producer.formerEpoch = -1
   producer.ended = 'none'
   return work
+}
+
+/**
+ * Call it before the frames of an entry. What the timer has left of earlier commits uses up the routing budget first, so
+ * that no later publish overtakes it.
+ */
+export function releaseBeforePublishes(context: ApplyContext): void {
+  if (context.state.producers.committed.size === 0) return
+  context.routing -= COMMITTED_ROUTING_COST * releaseCommitted(context, context.routing / COMMITTED_ROUTING_COST)
+}
+
+/**
+ * Aborts all open transactions, and forgets the transactional ids. Their producers may have gone on since this state, so no
+ * epoch could tell their transactions from the ones in it.
+ */
+export function forgetTransactionalIds(context: ApplyContext): void {
+  const { producers } = context.state
+  for (const producer of [...producers.named.values()]) {
+    if (producer.transaction !== undefined) endTransaction(context, producer, false)
+    producers.remove(producer)
+  }
 }
 
 /** Gives committed messages to the queues and other streams of their topics, whatever their limits. Returns the work. */

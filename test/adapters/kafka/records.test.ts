@@ -32,7 +32,7 @@ describe('Produce and Fetch', () => {
       { ...plain, key: 'k', value: null, timestamp: -1 },
       { ...plain, key: '\x00\xff\xfe', value: '\xff'.repeat(70_000) },
       { ...plain, key: 'k'.repeat(5_000), timestamp: Date.now() },
-      { ...plain, key: 'sha256:text' },
+      { ...plain, key: 'sha256:text', timestamp: -5_000 },
       { ...plain, key: '\xef\xbb\xbfmark' },
       {
         ...plain,

@@ -101,8 +101,20 @@ describe('a transaction', () => {
       expect(await values(COMMITTED)).toEqual(wanted)
       for (const texts of [await drain(queue), await drain(group), await read(stream), await read(copy)])
         expect(texts).toEqual(wanted)
+      const metrics = await (await fetch(`${mesh().url('n1').replace('ws:', 'http:')}/metrics`)).text()
+      expect(metrics).toMatch(/^meshmq_stream_segments_with_loss(\{.*\})? 0$/m)
     },
   )
+
+  it('reaches a reader of new messages whole, if it is open when the reader starts', async () => {
+    const { topic, producer } = await setUp()
+    await producer.send(topic, 'first half')
+    const reader = (await mesh().client('n1')).stream(topic).read({ from: 'new' })
+    await reader.position()
+    await producer.send(topic, 'second half')
+    await producer.end(true)
+    for await (const { offset } of reader) return expect(offset).toBe(0)
+  })
 
   it('replaces the value of a key in a compacted topic only at its commit', async () => {
     const { client, topic, producer } = await setUp({ 'cleanup.policy': 'compact' })

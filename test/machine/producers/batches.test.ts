@@ -193,6 +193,20 @@ describe('a transaction', () => {
     expect(offsets().first).toBe(1)
   })
 
+  it('is aborted by a restore, after which its producer can commit nothing', () => {
+    const { world, client, transactional, read, offsets } = producerScene({}, new World())
+    client.queue('q', 's')
+    const producer = transactional()
+    producer.send(2)
+    world.machine.leaveCluster(2 ** 25)
+    world.entries.length = 2 ** 25
+    const again = world.open()
+    const add = { type: 'addToTransaction', ...producer.named, partitions: [['s', 0]] } as const
+    const ends = [again.control(add), again.control({ type: 'endTransaction', ...producer.named, commit: true })]
+    expect(ends.map(codeOf)).toEqual(['UnknownProducer', 'UnknownProducer'])
+    expect([read(), offsets(), world.machine.queueStats('q')!.ready]).toMatchObject([[], { stable: 3, next: 3 }, 0])
+  })
+
   it('cannot write to a store', () => {
     expect(producerScene({ latest: true }).transactional().send(['k'])).toBe('Validation')
   })

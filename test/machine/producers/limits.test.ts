@@ -51,16 +51,18 @@ it('A batch that finds the routing budget used up is left over as a whole, and i
   expect([offsetOf(world.apply(frames[2]!)), offsets().next]).toEqual([6000, 9000])
 })
 
-it('A large commit reaches its queues over several entries', () => {
-  const { world, transactional, ready, runTimers } = withQueues(20)
+it('A large commit reaches its queues over several entries, and no later batch overtakes it', () => {
+  const { world, transactional, frameOf, ready } = withQueues(20)
   const producer = transactional()
-  producer.send(keys(2000))
+  producer.send(keys(5000))
   producer.end(true)
-  world.advance(0)
+  const later = frameOf(['4999'])
+  expect(typesOf(world.apply(later))).toContain('gap')
   expect(world.machine.lastWork!.background).toBeLessThan(WORK_PER_ENTRY_MAX + 100)
-  expect(ready('q.19')[0]).toBeLessThan(2000)
-  runTimers(world.timeMs + 100)
-  expect(ready('q.0', 'q.19')).toEqual([2000, 2000])
+  expect(world.machine.lastWork!.routing).toBeLessThan(1.01 * ROUTING_PER_ENTRY_MAX)
+  expect(ready('q.19')[0]).toBeLessThan(5000)
+  for (let resends = 0; resends < 10 && typesOf(world.apply(later)).includes('gap'); resends++);
+  expect([ready('q.0', 'q.19'), world.machine.brokenInvariants()]).toEqual([[5001, 5001], []])
 })
 
 it('A large commit compacts its partition over several entries, and its rows cost routing work', () => {

@@ -57,7 +57,7 @@ it('Producers among all other features break no invariant, and restarts change n
   const missing = new Set<unknown>([...ACCEPTED, ...PRODUCER_SECTIONS])
   let last: Restart | undefined
   const property = fc.property(randomLog, (log) => {
-    const restarts = applyWithRestarts(withRandomProducers(log, missing), randomOf(log))
+    const restarts = applyWithRestarts(withRandomProducers(log, missing), randomOf(log), true)
     for (const { sections } of restarts) for (const section of sections) missing.delete(section)
     last = restarts.at(-1) ?? last
   })

@@ -62,7 +62,7 @@ export function restart(chunks: readonly Uint8Array[]): Restart & { readonly mac
  * again. Expects no difference between them. The first one encodes each checkpoint only at the next restart, as a node
  * does while it applies further entries.
  */
-export function applyWithRestarts(applied: Applied, random: Chooser): Restart[] {
+export function applyWithRestarts(applied: Applied, random: Chooser, hasTransactions = false): Restart[] {
   const steady = new Machine()
   let restarted = new Machine()
   const restarts: Restart[] = []
@@ -86,19 +86,24 @@ export function applyWithRestarts(applied: Applied, random: Chooser): Restart[] 
   }
   encodeLate()
   expectEqual([steady.stateHash(), restarted.stateHash()], Array(2).fill(applied.machine.stateHash()))
-  if (restarted.streamCount > 0) expectStreamsInBackup(restarted)
+  if (restarted.streamCount > 0) expectStreamsInBackup(restarted, hasTransactions)
   return restarts
 }
 
 /** Makes the machine leave its cluster. Its streams keep their messages, and reject the readers of that cluster. */
-function expectStreamsInBackup(machine: Machine): void {
+function expectStreamsInBackup(machine: Machine, hasTransactions: boolean): void {
   const contentsOf = (each: Machine) =>
     each.streams().map(({ identity: _, ...info }) => [info, readAll(each, info.stream)])
   const [before, contents] = [machine.streams(), contentsOf(machine)]
   const committed = consumerGroupsOf(machine).map(({ offsets }) => ['empty', offsets])
   machine.leaveCluster(2 ** 31)
   const { machine: restored } = restart(bytesOf(machine.checkpoint()))
-  expectEqual(contentsOf(restored), contents)
+  // Open transactions are aborted, which adds markers and lets readers go on.
+  expectEqual(contentsOf(restored), hasTransactions ? contentsOf(machine) : contents)
+  expectEqual(
+    restored.streams().flatMap(({ partitions }) => partitions.flatMap(({ stable }) => stable ?? [])),
+    [],
+  )
   expectEqual(
     consumerGroupsOf(restored).map(({ state, offsets }) => [state, offsets]),
     committed,

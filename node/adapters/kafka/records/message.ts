@@ -175,7 +175,7 @@ function checked(headers: Buffer): Buffer<ArrayBuffer> {
 
 /** -1 says that the record has none. The bound keeps the differences within a batch exact. */
 export function isTimestamp(ms: number): boolean {
-  return Number.isInteger(ms) && ms >= -1 && ms < 2 ** 51
+  return Number.isInteger(ms) && Math.abs(ms) < 2 ** 51
 }
 
 function binaryAt(message: Uint8Array, at: number): Uint8Array | undefined {
