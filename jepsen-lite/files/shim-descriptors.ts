@@ -21,6 +21,8 @@ type Done = (error: Error | null, result?: unknown) => void
 interface Descriptor {
   readonly inode: number
   readonly isSynced: boolean
+  /** It is a segment of a stream, whose writes may wait for disk space. */
+  readonly mayWait: boolean
   /** The path relative to the data directory, if this is a directory. */
   readonly directory: string | undefined
 }
@@ -90,7 +92,8 @@ export class Descriptors {
       // Read-only files need no tracking.
       if (stat.isDirectory() || (bits & O_RDWR) !== 0) {
         const directory = stat.isDirectory() ? inner : undefined
-        this.#open.set(descriptor, { inode: stat.ino, isSynced: (bits & O_DSYNC) !== 0, directory })
+        const mayWait = inner.startsWith(`streams${sep}`)
+        this.#open.set(descriptor, { inode: stat.ino, isSynced: (bits & O_DSYNC) !== 0, mayWait, directory })
       }
       if (id !== undefined) this.made(id)
       done(null, descriptor)
@@ -105,11 +108,11 @@ export class Descriptors {
   write(descriptor: number, buffers: readonly Uint8Array[], position: unknown, done: Done): void {
     if (typeof position !== 'number') throw new Error('the file shim only supports writes with a position')
     const { journal, faults } = this.#parts
-    const { inode, isSynced } = this.#open.get(descriptor)!
+    const { inode, isSynced, mayWait } = this.#open.get(descriptor)!
     const { size } = real.fstatSync(descriptor)
     const bytes = buffers.reduce((sum, buffer) => sum + buffer.length, 0)
     const end = position + bytes
-    const failure = faults.beforeWrite(Math.max(0, end - size))
+    const failure = faults.beforeWrite(Math.max(0, end - size), mayWait)
     if (failure !== undefined) {
       setImmediate(done, failure)
       return

@@ -54,16 +54,16 @@ export class ShimFaults {
 
   /**
    * Called before a write that makes its file longer by `growth` bytes. Returns the error that the write must fail
-   * with; then nothing is written.
+   * with; then nothing is written. `mayWait`: the node need not stop if the disk is too full for it.
    */
-  beforeWrite(growth: number): NodeJS.ErrnoException | undefined {
+  beforeWrite(growth: number, mayWait: boolean): NodeJS.ErrnoException | undefined {
     const failing = this.#failing('write')
     if (failing !== undefined) {
       failing.counters.failedWrites++
       return failure('EIO', 'write')
     }
     const full = this.#active.filter(({ freeBytes }) => growth > freeBytes)
-    for (const { counters } of full) counters.writesWithoutRoom++
+    for (const { counters } of full) counters[mayWait ? 'spaceDenied' : 'writesWithoutRoom']++
     if (full.length > 0) return failure('ENOSPC', 'write')
     for (const held of this.#active) held.freeBytes -= growth
     return undefined

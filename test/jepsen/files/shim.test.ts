@@ -375,6 +375,14 @@ describe('a disk with faults', () => {
     expect(await end()).toMatchObject({ writesWithoutRoom: 1 })
   })
 
+  it('does not require a node to stop for a segment of a stream that finds no space', async () => {
+    mkdirSync(join(dataDir, 'streams'))
+    const { child } = await run(writer.replace("create('a'", "create('streams/a'"))
+    const end = await beginFileFault(child, { type: 'full', freeBytes: 2 })
+    expect(await ask(child, 'grow')).toBe('ENOSPC')
+    expect(await end()).toMatchObject({ writesWithoutRoom: 0, spaceDenied: 1 })
+  })
+
   it('reports its free space', async () => {
     const { child } = await run(`process.on('message', async ({ go }) => {
       if (go !== undefined) await statfs(data).then(({ bavail, bsize }) => tell(bavail * bsize))
