@@ -144,8 +144,9 @@ export const limits = {
   /** The offsets of all consumer groups, and the metadata of one. */
   committedOffsetsMax: 200_000,
   offsetMetadataCharactersMax: 4_096,
-  /** The protocols and assignments of all members, in base64, and the metadata of all offsets. */
+  /** The protocols and assignments of all members, in base64, and the metadata of all offsets. Then the same in one group. */
   consumerGroupCharactersMax: 128 * 1024 * 1024,
+  charactersPerConsumerGroupMax: 16 * 1024 * 1024,
   /** Delayed batches in all streams. A batch is up to 64 KiB of messages that were published together and are alike. */
   delayedBatchesMax: 500_000,
   /** The range of `segmentBytes` of a stream. The upper end is the default. */

@@ -95,7 +95,10 @@ export type ConsumerGroupCommand =
       readonly type: 'commitOffsets'
       readonly generation: number
       readonly offsets: readonly PartitionOffset[]
-      /** How long the group keeps its offsets while it is empty. Default: seven days. */
+      /**
+       * How long the group keeps its offsets while it is empty. Default: seven days. It shortens that time only if the
+       * commit replaces all offsets of the group.
+       */
       readonly retentionMs?: number | undefined
     })
   /** Fails unless the group still has this generation, in which the sender has seen that no member reads the streams. */

@@ -2,16 +2,17 @@
 import { limits } from '../../../wire/limits.ts'
 import { streamNameProblem } from '../../../wire/model/names.ts'
 import { PRODUCER_EPOCH_MAX } from '../base/constants.ts'
-import { checkCommit } from '../coordinator/offsets.ts'
+import { excessOfGroups } from '../coordinator/lifecycle.ts'
+import { checkCommit, excessOfCommits } from '../coordinator/offsets.ts'
 import { addProducer, fenced, lackOfProducer, makeRoom } from '../delivery/producers.ts'
-import { endTransaction, lackOfTransactionRows, openTransaction, raiseEpoch } from '../delivery/transactions.ts'
+import { endTransaction, lackOfTransactionRows, openTransaction, raiseEpoch, rowsOf } from '../delivery/transactions.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { lack, publishAuthorizer } from '../routing/authorize.ts'
 import { noSuchStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Due, Session, State } from '../state/state.ts'
-import { type Producer, partitionKey, rowsOfOffsets } from '../stream/producers.ts'
+import { type Producer, partitionKey, rowsOfOffsets, type Transaction } from '../stream/producers.ts'
 import { type Command, type CommandResult, invalid, isIn, precondition } from './result.ts'
 
 /** Without a name, each call makes a new producer. With one, it aborts the open transaction, and fences its producer. */
@@ -57,27 +58,50 @@ export const addToTransaction = onProducer(({ state }, producer, session, { part
 })
 
 /** The offsets take effect with the commit. */
-export const commitInTransaction = onProducer(({ state }, { transaction }, session, fields) => {
+export const commitInTransaction = onProducer(({ state }, { transaction, user }, session, fields) => {
   const offsets = transaction?.offsets.get(fields.group as string)
   if (offsets === undefined) return precondition('the producer has not added the group to a transaction')
   const checked = checkCommit(state, session, fields)
   if ('code' in checked) return checked
   const replaced = checked.offsets.flatMap((each) => offsets.get(partitionKey(each.stream, each.partition)) ?? [])
   const rows = rowsOfOffsets(checked.offsets) - rowsOfOffsets(replaced)
-  const excess = lackOfTransactionRows(state, rows)
+  const addsGroup = offsets.size === 0 && rows > 0 && !state.consumerGroups.byName.has(checked.group)
+  const excess =
+    lackOfTransactionRows(state, rows) ??
+    (addsGroup ? excessOfGroups(state, user, countNewGroups(state, transaction!) + 1) : undefined)
   if (excess !== undefined) return excess
   for (const offset of checked.offsets) offsets.set(partitionKey(offset.stream, offset.partition), offset)
   state.producers.transactionRows += rows
   return undefined
 })
 
-/** A repeated command succeeds. */
+/**
+ * A repeated command succeeds. Offsets reserve nothing, so the commit checks their limits again. If it is rejected, the
+ * transaction stays open.
+ */
 export const finishTransaction = onProducer((context, producer, _session, { commit }) => {
   const isCommitted = commit === true
+  const excess = isCommitted ? excessOfOffsets(context.state, producer) : undefined
+  if (excess !== undefined) return excess
   if (producer.transaction !== undefined) context.state.walked += endTransaction(context, producer, isCommitted)
   if (producer.ended === (isCommitted ? 'committed' : 'aborted')) return undefined
   return precondition(`the producer has no open transaction to ${isCommitted ? 'commit' : 'abort'}`)
 })
+
+/** The consumer groups that the commit would create. */
+function countNewGroups(state: State, { offsets }: Transaction<Due>): number {
+  state.walked += offsets.size
+  let count = 0
+  for (const [group, { size }] of offsets) if (size > 0 && !state.consumerGroups.byName.has(group)) count++
+  return count
+}
+
+function excessOfOffsets(state: State, { transaction, user }: Producer<Due>): Rejection | undefined {
+  if (transaction === undefined || transaction.offsets.size === 0) return undefined
+  state.walked += rowsOf(transaction)
+  const commits = [...transaction.offsets].map(([group, offsets]) => ({ group, offsets: [...offsets.values()] }))
+  return excessOfCommits(state, user, commits)
+}
 
 function onProducer(
   command: (context: ApplyContext, producer: Producer<Due>, session: Session, fields: Fields) => CommandResult,

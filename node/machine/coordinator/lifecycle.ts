@@ -7,7 +7,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import { type Session, type State, timerFor } from '../state/state.ts'
-import { ConsumerGroup, type ConsumerGroupDue, type Member } from './consumer-group.ts'
+import { ConsumerGroup, type ConsumerGroupDue, charactersOf, type Member } from './consumer-group.ts'
 import { readGroupName } from './fields.ts'
 
 /** The caller must start its timer. */
@@ -47,15 +47,39 @@ export function existingGroup(state: State, session: Session, fields: Fields): C
   return state.consumerGroups.byName.get(name) ?? { code: 'NotFound', message: `there is no consumer group '${name}'` }
 }
 
-/** Says why the session cannot create another group. */
-export function excessOfGroups(state: State, session: Session): Rejection | undefined {
+/** Says why the user cannot create so many more groups. */
+export function excessOfGroups(state: State, user: string, more = 1): Rejection | undefined {
+  if (more === 0) return undefined
   const { size } = state.consumerGroups.byName
-  return excess(size, 1, limits.consumerGroupsMax, 'consumer groups') ?? quotaRejection(state, session.user, 'queues')
+  return excess(size, more, limits.consumerGroupsMax, 'consumer groups') ?? quotaRejection(state, user, 'queues', more)
 }
 
-export function excessOfCharacters({ consumerGroups }: State, more: number): Rejection | undefined {
-  const what = 'characters in the metadata and assignments of consumer groups'
-  return excess(consumerGroups.characters, more, limits.consumerGroupCharactersMax, what)
+/** `moreInAll` also counts what the same change adds to other groups. */
+export function excessOfCharacters(
+  state: State,
+  group: ConsumerGroup | undefined,
+  more: number,
+  moreInAll = more,
+): Rejection | undefined {
+  const { characters } = state.consumerGroups
+  const [what, most] = ['characters in the metadata and assignments of', limits.charactersPerConsumerGroupMax]
+  // A group has no more than all groups, so its own characters rarely need counting.
+  const present = group !== undefined && more > 0 && characters + more > most ? charactersIn(state, group) : 0
+  return (
+    excess(present, more, most, `${what} the consumer group`) ??
+    excess(characters, moreInAll, limits.consumerGroupCharactersMax, `${what} consumer groups`)
+  )
+}
+
+function charactersIn(state: State, group: ConsumerGroup): number {
+  let characters = 0
+  state.walked += group.size
+  for (const { protocols, assignment } of group.everyone()) characters += charactersOf(protocols) + assignment.length
+  for (const partitions of group.offsets.values()) {
+    state.walked += partitions.size
+    for (const { metadata } of partitions.values()) characters += metadata.length
+  }
+  return characters
 }
 
 /** A change that adds nothing is allowed even beyond the limit. */

@@ -79,10 +79,10 @@ function admit(
   const protocols = join.isPending ? [] : join.protocols
   const added = Number(former === undefined)
   const rejection =
-    (known === undefined ? excessOfGroups(state, session) : undefined) ??
+    (known === undefined ? excessOfGroups(state, session.user) : undefined) ??
     excess(known?.size ?? 0, added, limits.membersPerConsumerGroupMax, 'members in the consumer group') ??
     excess(consumerGroups.members.size, added, limits.consumerGroupMembersMax, 'members in all consumer groups') ??
-    excessOfCharacters(state, charactersOf(protocols) - charactersOf(former?.protocols ?? []))
+    excessOfCharacters(state, known, charactersOf(protocols) - charactersOf(former?.protocols ?? []))
   if (rejection !== undefined) return rejection
 
   const group = known ?? addConsumerGroup(state, join.group, session.user)
@@ -110,7 +110,7 @@ function rejoin(context: ApplyContext, group: ConsumerGroup, join: Join): Reject
   const member = group.members.get(join.member)
   const rejection =
     memberRejection(group, join) ??
-    excessOfCharacters(state, charactersOf(join.protocols) - charactersOf(member!.protocols))
+    excessOfCharacters(state, group, charactersOf(join.protocols) - charactersOf(member!.protocols))
   if (member === undefined || rejection !== undefined) return rejection
   member.heardMs = state.timeMs
   // A member that has missed its answer only asks again. The leader of a stable group joins to assign anew.
@@ -135,7 +135,7 @@ function assignAll(
   const members = [...group.members.values()]
   state.walked += members.length
   const characters = members.reduce((sum, { id }) => sum + (assignments.get(id)?.length ?? 0), 0)
-  const rejection = excessOfCharacters(state, characters)
+  const rejection = excessOfCharacters(state, group, characters)
   if (rejection !== undefined) return rejection
   for (const member of members) state.consumerGroups.assign(member, assignments.get(member.id) ?? '')
   group.state = 'stable'

@@ -29,10 +29,9 @@ export function commitOffsets(context: ApplyContext, session: Session, fields: F
   const commit = checkCommit(state, session, fields, false)
   if ('code' in commit) return commit
   if (!isDuration(retentionMs, limits.ttlMsMax)) return invalid(`retentionMs must be from 1 to ${limits.ttlMsMax}`)
-  storeOffsets(context, commit.group, commit.offsets, session.user)
+  storeOffsets(context, commit.group, commit.offsets, session.user, retentionMs)
   const group = state.consumerGroups.byName.get(commit.group)
   if (group === undefined || commit.offsets.length === 0) return undefined
-  group.retentionMs = retentionMs
   const member = group.members.get(fields.member as string)
   if (member === undefined) resetTimer(state, group)
   else member.heardMs = state.timeMs
@@ -59,25 +58,28 @@ export function checkCommit(state: State, session: Session, fields: Fields, isTr
   if (group?.state === 'syncing' && !isTransaction) {
     return { code: 'Rebalancing', message: 'the consumer group waits for its assignments' }
   }
-  const tooMany = group === undefined && offsets.length > 0 ? excessOfGroups(state, session) : undefined
-  return tooMany ?? excessOfOffsets(state, group, offsets) ?? { group: identity.group, offsets }
+  const commit = { group: identity.group, offsets }
+  return excessOfCommits(state, session.user, [commit]) ?? commit
 }
 
 /**
  * Stores offsets that `checkCommit` has accepted, in this entry or an earlier one. Creates the group if need be, for the
- * quota of `creator`, and skips the streams that were deleted since. It never fails, so it may exceed the limits.
+ * quota of `creator`, and skips the streams that were deleted since. The caller checks the limits (`excessOfCommits`).
  */
 export function storeOffsets(
   { state }: ApplyContext,
   name: string,
   offsets: readonly CommittedOffset[],
   creator = '',
+  retentionMs = OFFSETS_KEPT_MS,
 ): void {
   state.walked += offsets.length
-  const current = offsets.filter(({ stream, streamId }) => state.streams.get(stream)?.id === streamId)
+  const current = currentOf(state, offsets)
   if (current.length === 0) return
   const group = state.consumerGroups.byName.get(name) ?? addConsumerGroup(state, name, creator)
   for (const offset of current) state.consumerGroups.setOffset(group, offset)
+  // The offsets of a group expire together, so only a commit that replaces all of them may shorten the retention.
+  if (retentionMs >= group.retentionMs || countOffsets(state, group) === current.length) group.retentionMs = retentionMs
   group.usedMs = state.timeMs
   if (group.size === 0) resetTimer(state, group)
 }
@@ -145,20 +147,37 @@ function streamOf(state: State, session: Session, { stream: name, partition }: F
   return { code: 'NotFound', message: `the stream '${name}' has no partition ${partition}` }
 }
 
-function excessOfOffsets(
-  state: State,
-  group: ConsumerGroup | undefined,
-  offsets: readonly CommittedOffset[],
-): Rejection | undefined {
-  let added = 0
-  let characters = 0
-  for (const { stream, partition, metadata } of offsets) {
-    const former = group?.offsets.get(stream)?.get(partition)
-    if (former === undefined) added++
-    characters += metadata.length - (former?.metadata.length ?? 0)
+/** Says why the user cannot store all of these commits, each of which is for another group. */
+export function excessOfCommits(state: State, user: string, commits: readonly Commit[]): Rejection | undefined {
+  const { consumerGroups } = state
+  let [addedGroups, addedOffsets, addedCharacters] = [0, 0, 0]
+  for (const commit of commits) {
+    const [group, offsets] = [consumerGroups.byName.get(commit.group), currentOf(state, commit.offsets)]
+    if (group === undefined && offsets.length > 0) addedGroups++
+    let characters = 0
+    for (const { stream, partition, metadata } of offsets) {
+      const former = group?.offsets.get(stream)?.get(partition)
+      if (former === undefined) addedOffsets++
+      characters += metadata.length - (former?.metadata.length ?? 0)
+    }
+    addedCharacters += characters
+    const rejection = excessOfCharacters(state, group, characters, addedCharacters)
+    if (rejection !== undefined) return rejection
   }
-  const tooMany = excess(state.consumerGroups.offsets, added, limits.committedOffsetsMax, 'committed offsets')
-  return tooMany ?? excessOfCharacters(state, characters)
+  return (
+    excessOfGroups(state, user, addedGroups) ??
+    excess(consumerGroups.offsets, addedOffsets, limits.committedOffsetsMax, 'committed offsets')
+  )
+}
+
+/** Leaves out the offsets of streams that have been deleted. */
+function currentOf({ streams }: State, offsets: readonly CommittedOffset[]): CommittedOffset[] {
+  return offsets.filter(({ stream, streamId }) => streams.get(stream)?.id === streamId)
+}
+
+function countOffsets(state: State, { offsets }: ConsumerGroup): number {
+  state.walked += offsets.size
+  return [...offsets.values()].reduce((sum, { size }) => sum + size, 0)
 }
 
 function tooManyPartitions(): Rejection {

@@ -8,6 +8,7 @@ import {
   PRODUCER_KEPT_MS,
   PRODUCER_KEPT_MS_MIN,
 } from '../base/constants.ts'
+import { lack } from '../routing/authorize.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Due, Session, State } from '../state/state.ts'
 import { Producer, type StoredBatch, splitPartitionKey } from '../stream/producers.ts'
@@ -16,10 +17,11 @@ export function fenced(id: number): Rejection {
   return { code: 'Fenced', message: `the producer ${id} has a later epoch` }
 }
 
-/** A producer whose user has been removed may be taken over. */
-export function lackOfProducer({ users }: State, session: Session, { user }: Producer<Due>): Rejection | undefined {
-  if (session.user === '' || session.user === user || users.get(user) === undefined) return undefined
-  return { code: 'Forbidden', message: 'the producer belongs to another user' }
+/** A producer whose user has been removed may be taken over. One that was made with a node's token needs `manage`. */
+export function lackOfProducer(state: State, session: Session, { user }: Producer<Due>): Rejection | undefined {
+  if (session.user === '' || session.user === user) return undefined
+  const isFree = user === '' ? lack(state, session, 'manage') === undefined : state.users.get(user) === undefined
+  return isFree ? undefined : { code: 'Forbidden', message: 'the producer belongs to another user' }
 }
 
 /** Returns the batch if it is stored already, or why it cannot be. Undefined: it is the next one. */

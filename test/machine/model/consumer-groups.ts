@@ -263,8 +263,9 @@ function commit(
   if (offsets.length === 0) return undefined
   if (known === undefined && excessOf(model, session.user, 'queues') !== undefined) return 'LimitExceeded'
   const group = known ?? create(model, session, command.group)
+  group.retentionMs = without(group, offsets).length > 0 ? Math.max(group.retentionMs, retentionMs) : retentionMs
   for (const offset of offsets) group.offsets = [...without(group, [offset]), offset]
-  Object.assign(group, { usedMs: model.timeMs, retentionMs })
+  group.usedMs = model.timeMs
   for (const member of admitted(group)) if (member.id === command.member) member.heardMs = model.timeMs
   return undefined
 }
