@@ -171,6 +171,8 @@ export type ControlCommand =
   | {
       readonly type: 'declareStream'
       readonly stream: string
+      /** The command is checked as usual, and changes nothing. */
+      readonly validateOnly?: boolean | undefined
       readonly segmentBytes?: number | undefined
       /** The stream keeps the last offset of each key. With `latest`, it keeps only the last message of each. */
       readonly keys?: boolean | undefined
@@ -201,9 +203,15 @@ export type ControlCommand =
       readonly compacted: boolean
       readonly config: string
       readonly formerConfig: string
+      readonly validateOnly?: boolean | undefined
     }
   /** Adds partitions. Fails with Conflict if the stream has as many already. */
-  | { readonly type: 'growStream'; readonly stream: string; readonly partitions: number }
+  | {
+      readonly type: 'growStream'
+      readonly stream: string
+      readonly partitions: number
+      readonly validateOnly?: boolean | undefined
+    }
   /** Removes the messages of a partition below an offset, or all of them. Result: { first }, its first offset. */
   | { readonly type: 'trimStream'; readonly stream: string; readonly partition: number; readonly offset?: number }
   /**

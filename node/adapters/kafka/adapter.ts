@@ -18,7 +18,6 @@ export function createHandler(host: AdapterHost<KafkaOptions>): ProtocolHandler 
 class KafkaHandler implements ProtocolHandler {
   readonly #services: Services
   readonly #connections = new Set<KafkaConnection>()
-  readonly #logClosed: (from: string | undefined, error: Error) => void
 
   constructor(host: AdapterHost<KafkaOptions>) {
     const { config, options } = host
@@ -26,13 +25,17 @@ class KafkaHandler implements ProtocolHandler {
       const why = 'kafka.listen is beyond loopback, and clients connect to the address that the node tells them'
       throw new MeshError('Validation', `kafka.advertise: must be set, because ${why}`)
     }
-    const logRefused = atMostEvery(systemClock, LOG_INTERVAL_MS, (group: string, error: Error) =>
-      config.logger.warn('refused a request of a consumer group', { group, reason: error.message }),
-    )
-    this.#services = { host, brokers: new Brokers(host), logRefused }
-    this.#logClosed = atMostEvery(systemClock, LOG_INTERVAL_MS, (from: string | undefined, error: Error) =>
-      config.logger.warn('closed a connection for Kafka', { from, reason: error.message }),
-    )
+    const throttled = new Map<string, Services['warn']>()
+    const warn: Services['warn'] = (message, fields) => {
+      const log =
+        throttled.get(message) ??
+        atMostEvery(systemClock, LOG_INTERVAL_MS, (...line: Parameters<Services['warn']>) =>
+          config.logger.warn(...line),
+        )
+      throttled.set(message, log)
+      log(message, fields)
+    }
+    this.#services = { host, brokers: new Brokers(host), warn }
   }
 
   start(address: HostPort): void {
@@ -42,12 +45,14 @@ class KafkaHandler implements ProtocolHandler {
 
   serve(socket: Socket): void {
     const from = socket.remoteAddress
-    const connection = new KafkaConnection(socket, this.#services, (error) => this.#logClosed(from, error))
+    const connection = new KafkaConnection(socket, this.#services, (error) =>
+      this.#services.warn('closed a connection for Kafka', { from, reason: error.message }),
+    )
     this.#connections.add(connection)
     void connection.ended.then(() => this.#connections.delete(connection))
   }
 
-  /** The protocol has no message that a client reads before it has asked. */
+  /** The protocol has no message that a client reads before its first request. */
   encodeRejection(): string {
     return ''
   }

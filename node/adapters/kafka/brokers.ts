@@ -37,12 +37,19 @@ export class Brokers {
     return brokers.sort((a, b) => a.nodeId - b.nodeId)
   }
 
-  /** Returns whether this node is now the broker for a subject. That holds for all subjects while it is not advertised. */
+  /**
+   * Returns whether a client that wants the broker for a subject may reach this node, since both have the same address.
+   * That holds for all subjects while this node is not advertised.
+   */
   ownSubjects(): (subject: string) => boolean {
     const { cluster, config } = this.#host
-    const own = cluster.endpoints(PROTOCOL).find(({ node }) => node === config.id)?.number
+    const endpoints = cluster.endpoints(PROTOCOL)
+    const own = endpoints.find(({ node }) => node === config.id)?.address
+    const alike = new Set<number | undefined>(
+      endpoints.flatMap(({ address, number }) => (address === own ? number : [])),
+    )
     const { live } = this
-    return (subject) => own === undefined || brokerFor(live, subject)?.nodeId === own
+    return (subject) => own === undefined || alike.has(brokerFor(live, subject)?.nodeId)
   }
 
   /** Resolves when there is a live broker. Rejects after an abort. */

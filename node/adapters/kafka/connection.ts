@@ -24,6 +24,8 @@ const REQUEST_BYTES_MAX = 32 * 1024 * 1024
 const LOGIN_BYTES_MAX = 64 * 1024
 /** A larger request waits for the node's budget of large bodies before it is read. */
 const LARGE_BYTES = 2 * 1024 * 1024
+/** The requests that may be large. Only Produce is served then. The others get the error for their size at once. */
+const LARGE_APIS: readonly ApiName[] = ['Produce', 'JoinGroup', 'SyncGroup', 'OffsetCommit', 'TxnOffsetCommit']
 /** The requests of a connection that may wait for their responses. */
 const PENDING_MAX = 64
 /** As Kafka's connections.max.idle.ms. A large request must also arrive within a minute. */
@@ -109,6 +111,11 @@ export class KafkaConnection {
   #admits(bytes: number): boolean {
     const { largeBodies } = this.#services.host
     if (bytes <= LARGE_BYTES || this.#stop.signal.aborted) return true
+    // The request before it may wait for long, and this one must not hold the budget meanwhile.
+    if (this.#isBusy) {
+      this.#socket.pause('busy')
+      return false
+    }
     if (!largeBodies.fits(bytes)) {
       this.#socket.pause('budget')
       largeBodies.onFreed(() => this.#socket.resume('budget'))
@@ -165,7 +172,13 @@ export class KafkaConnection {
     const request = decodeRequest(frame)
     if ('body' in request) {
       this.#clientId = request.clientId
-      const response = await this.#handle(request, admitNext)
+      const isLarge = frame.length > LARGE_BYTES
+      if (isLarge && !LARGE_APIS.includes(request.name)) {
+        throw new ProtocolError(
+          `a request of ${request.name} has ${frame.length} bytes, and the limit is ${LARGE_BYTES}`,
+        )
+      }
+      const response = await this.#handle(request, isLarge, admitNext)
       return response === undefined ? [] : encodeResponse(request.name, request, response)
     }
     const { key, version, correlationId } = request
@@ -175,6 +188,7 @@ export class KafkaConnection {
 
   async #handle(
     { name, version, clientId, body }: DecodedRequest,
+    isLarge: boolean,
     admitNext: () => void,
   ): Promise<Response<ApiName> | undefined> {
     if (name === 'ApiVersions') return { apiKeys }
@@ -191,6 +205,7 @@ export class KafkaConnection {
       ...this.#services,
       version,
       clientId,
+      isLarge,
       address: this.#address,
       raw,
       signal: this.#stop.signal,

@@ -10,13 +10,15 @@ import type { KafkaOptions } from './options.ts'
 export interface Services {
   readonly host: AdapterHost<KafkaOptions>
   readonly brokers: Brokers
-  /** Logs why a request about a consumer group was refused, at most once a second. */
-  readonly logRefused: (group: string, error: Error) => void
+  /** Logs what a client has caused. Each message is logged at most once a second. */
+  readonly warn: (message: string, fields: Record<string, unknown>) => void
 }
 
 export interface RequestContext extends Services {
   readonly version: number
   readonly clientId: string
+  /** The request takes a part of the node's budget of large bodies, so it must not wait for other clients. */
+  readonly isLarge: boolean
   /** The IP address of the client. */
   readonly address: string
   /** The session of the connection. The cluster checks the permissions of its commands and batches. */

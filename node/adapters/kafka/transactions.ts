@@ -1,4 +1,5 @@
 /** The requests of idempotent and transactional producers, apart from Produce. */
+import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
 import { attempt, Code, type Translation } from './errors.ts'
 import { codeOf, permittedGroup, send } from './groups/commands.ts'
@@ -41,10 +42,16 @@ export const initProducerId: Handler<'InitProducerId'> = async (request, context
 /** If one partition cannot be added, none is. */
 export const addPartitionsToTxn: Handler<'AddPartitionsToTxn'> = async (request, context) => {
   const { v3AndBelowTransactionalId: name, v3AndBelowProducerId: producer, v3AndBelowProducerEpoch: epoch } = request
-  const asked = request.v3AndBelowTopics.map((topic) => {
+  const requested = request.v3AndBelowTopics.map((topic) => {
     return { name: topic.name, partitions: topic.partitions.map((partitionIndex) => ({ partitionIndex })) }
   })
-  const topics = await findAll(context, asked)
+  const topics = (await findAll(context, requested)).map(({ name, partitions }) => ({
+    name,
+    partitions: partitions.map((each): typeof each => {
+      if (each.stream === undefined || context.may('publish', each.stream)) return each
+      return { partitionIndex: each.partitionIndex, errorCode: Code.topicAuthorizationFailed }
+    }),
+  }))
   const found = topics.flatMap(({ partitions }) => partitions)
   const distinct = new Map(
     found.map(({ stream = '', partitionIndex: number }) => [`${number} ${stream}`, [stream, number] as const]),
@@ -74,7 +81,15 @@ export const txnOffsetCommit: Handler<'TxnOffsetCommit'> = (request, context) =>
 
 export const endTxn: Handler<'EndTxn'> = async (request, context) => {
   const end = async () => {
-    await context.raw.command({ type: 'endTransaction', ...producerOf(request), commit: request.committed })
+    try {
+      await context.raw.command({ type: 'endTransaction', ...producerOf(request), commit: request.committed })
+    } catch (error) {
+      // The response has no field that could tell the client which limit it is.
+      if (error instanceof MeshError && error.code === 'LimitExceeded') {
+        context.warn('refused the commit of a transaction', { id: request.transactionalId, reason: error.message })
+      }
+      throw error
+    }
   }
   return { errorCode: await codeOf(end, translationFor(context, 2)) }
 }

@@ -100,6 +100,7 @@ export function auditOf(
     : formerRule(state, session, action, subject)
   return (code) => {
     if (!isReported(code)) return
+    if (code === undefined && action === 'configureStream' && fields.validateOnly === true) return
     const detail = state.rules.auditsRemovals ? bindingText(fields) : undefined
     effects.push({
       type: 'audited',

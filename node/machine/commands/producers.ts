@@ -4,7 +4,7 @@ import { streamNameProblem } from '../../../wire/model/names.ts'
 import { PRODUCER_EPOCH_MAX } from '../base/constants.ts'
 import { excessOfGroups } from '../coordinator/lifecycle.ts'
 import { checkCommit, excessOfCommits } from '../coordinator/offsets.ts'
-import { addProducer, fenced, lackOfProducer, makeRoom } from '../delivery/producers.ts'
+import { addProducer, ensureCapacity, fenced, lackOfProducer } from '../delivery/producers.ts'
 import { endTransaction, lackOfTransactionRows, openTransaction, raiseEpoch, rowsOf } from '../delivery/transactions.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { lack, publishAuthorizer } from '../routing/authorize.ts'
@@ -126,7 +126,7 @@ function newProducer(context: ApplyContext, session: Session, name: string, time
   // A client may have made up this id for its batches.
   const madeUp = state.producers.get(id)
   if (madeUp !== undefined) state.producers.remove(madeUp)
-  const excess = makeRoom(state, 1)
+  const excess = ensureCapacity(state, 1)
   if (excess !== undefined) return excess
   const producer = addProducer(state, id, session.user, name)
   producer.timeoutMs = timeoutMs

@@ -59,7 +59,7 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   const excess =
     (known === undefined ? quotaRejection(state, session.user, 'queues') : undefined) ??
     reservationRejection(state, session.user, known, reservation)
-  if (excess !== undefined) return excess
+  if (excess !== undefined || fields.validateOnly === true) return excess
 
   const retention = retentionOf(fields.retention as RetentionLimits)
   const stream = known ?? addStream(state, new Stream(context.generateId(), name, session.user, retention))
@@ -78,7 +78,7 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
 export const setRetention = onStream(({ state }, stream, _session, { retention }) => {
   const problem = retentionProblem(retention)
   if (problem !== undefined) return invalid(problem)
-  if (stream.maxBytes > 0) return precondition(`'${stream.name}' has the retention 'latest', which cannot change`)
+  if (stream.maxBytes > 0) return fixedRetention(stream.name)
   if (stream.isCompacted && (retention as RetentionLimits).count !== undefined) return noCount(stream.name)
   stream.retention = retentionOf(retention as RetentionLimits)
   state.walked += applyRetention(state, stream)
@@ -101,6 +101,10 @@ export const configureStream = onStream((context, stream, session, fields) => {
     if (hasRows || groups.size + maxKeys + delayed > 0) {
       return precondition(`'${name}' has messages, groups or keys, so its compaction cannot be turned on or off`)
     }
+  }
+  if (stream.maxBytes > 0) return fixedRetention(name)
+  if (fields.validateOnly === true) return undefined
+  if (isCompacted !== stream.isCompacted) {
     setCompacted(stream, isCompacted)
     context.state.timers.stop(stream.ageCheck)
   }
@@ -117,6 +121,7 @@ export const growStream = onStream((context, { name, partitions, retention }, se
     stream: name,
     partitions: fields.partitions ?? null,
     retention: { ...limitsOf(retention) },
+    validateOnly: fields.validateOnly === true,
   })
 })
 
@@ -236,6 +241,10 @@ function isConfig(config: Value): config is string {
 
 function conflict(message: string): Rejection {
   return { code: 'Conflict', message }
+}
+
+function fixedRetention(name: string): Rejection {
+  return precondition(`'${name}' has the retention 'latest', which cannot change`)
 }
 
 function noCount(name: string): Rejection {

@@ -51,9 +51,9 @@ export function checkSequence(
     return { code: 'OutOfSequence', message: `the producer ${id} has sent the sequence ${sequence}, not ${expected}` }
   }
   if (known !== undefined) return undefined
-  // The producer must not make room by its own removal.
+  // The producer must not free capacity by its own removal.
   if (producer !== undefined) state.producers.touch(producer, state.timeMs)
-  return makeRoom(state, 2)
+  return ensureCapacity(state, 2)
 }
 
 /** Call it when the batch has passed `checkSequence`, and is stored. */
@@ -95,7 +95,7 @@ export function addProducer(state: State, id: number, user: string, name: string
 }
 
 /** Forgets idle producers until so many more rows fit. Returns a rejection if they do not. */
-export function makeRoom(state: State, rows: number): Rejection | undefined {
+export function ensureCapacity(state: State, rows: number): Rejection | undefined {
   const { producers, timeMs } = state
   for (const list of [producers.plain, producers.named]) {
     for (const producer of list.values()) {

@@ -112,6 +112,18 @@ describe('committed offsets', () => {
     expect(world.machine.consumerGroup('g')).toBeUndefined()
   })
 
+  it('keep their retention when a commit of other offsets has a shorter one', () => {
+    const { world, commit, committed } = groupScene()
+    const offsets = [{ stream: 's', partition: 1, offset: 1, metadata: '' }]
+    commit('', -1, 5, { retentionMs: 9 * DAY_MS })
+    for (const retentionMs of [500, undefined]) commit('', -1, 0, { offsets, retentionMs })
+    commit('', -1, 0, { group: 'brief', offsets, retentionMs: 500 })
+    world.advance(500)
+    expect(world.machine.consumerGroup('brief')).toBeUndefined()
+    world.advance(8 * DAY_MS)
+    expect(committed()).toBe(5)
+  })
+
   it('do not pass to a stream that is created again', () => {
     const { client, declare, commit, committed } = groupScene()
     commit('', -1, 5)

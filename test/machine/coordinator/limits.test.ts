@@ -36,6 +36,24 @@ describe('the limits of consumer groups', () => {
     expect([join('m1'), join('again', { isNew: true, instance: 'i' })]).toEqual(['ok', 'ok'])
   })
 
+  it('leave characters for other groups when one has used all of its own', () => {
+    const { join, commit } = groupScene(new World())
+    const protocols = [{ name: '', metadata: 'A'.repeat(2 ** 16) }]
+    const fitting = limits.charactersPerConsumerGroupMax / 2 ** 16
+    const codes = Array.from({ length: fitting + 1 }, (_, i) => join(`m${i}`, { isNew: true, protocols }))
+    expect(codes).toEqual([...Array(fitting).fill('ok'), 'LimitExceeded'])
+    const offsets = [{ stream: 's', partition: 0, offset: 0, metadata: 'm' }]
+    const longer = [
+      { ...protocols[0]!, name: 'more' },
+      { name: '', metadata: '' },
+    ]
+    expect([commit('m0', 1, 0, { offsets }), join('m1', { protocols: longer })]).toEqual([
+      'LimitExceeded',
+      'LimitExceeded',
+    ])
+    expect(join('a', { group: 'other', isNew: true, protocols })).toBe('ok')
+  })
+
   it('stop new offsets, and let the present ones move', () => {
     const { declare, commit } = groupScene(new World())
     declare('s', {}, limits.partitionsMax)

@@ -102,7 +102,7 @@ function declare(
     (model.queueNamed(name) && rejected('Precondition')) ??
     ('code' in keyLimits ? keyLimits : excessOfStream(model, session.user, known, { ...keyLimits, partitions })) ??
     (known === undefined ? excessOf(model, session.user, 'queues') : undefined)
-  if (rejection !== undefined) return rejection
+  if (rejection !== undefined || command.validateOnly) return rejection
   const empty = {
     segmentBytes: SEGMENT_BYTES,
     patterns: new Set<string>(),

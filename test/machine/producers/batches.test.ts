@@ -263,6 +263,31 @@ describe('a user', () => {
   })
 
   it.each([
+    [ALL, 'Forbidden', 'ok'],
+    [{ manage: true }, 'ok', 'UnknownProducer'],
+  ])("with %j takes over the transactional id of a node's token: %s", (rights, taking, ending) => {
+    const { ann, transactional } = withUsers(rights)
+    const producer = transactional()
+    producer.send(1)
+    const taken = codeOf(ann.control({ type: 'initProducer', name: 'a', timeoutMs: 500 }))
+    expect([taken, producer.end(true)]).toEqual([taking, ending])
+  })
+
+  it('creates no more consumer groups than its quota, in one transaction or in several', () => {
+    const { world, client, ann, transactional } = withUsers({ queues: ['#'] })
+    client.control({ type: 'setUser', user: 'ann', quotas: { queues: 2 } })
+    const [a, b] = [transactional('a', 500, ann), transactional('b', 500, ann)]
+    const commit = ({ named }: typeof a, group: string) => {
+      const offsets = [{ stream: 's', partition: 0, offset: 1, metadata: '' }]
+      ann.control({ type: 'addToTransaction', ...named, group })
+      return codeOf(ann.control({ type: 'commitInTransaction', ...named, group, member: '', generation: -1, offsets }))
+    }
+    expect(['g', 'h', 'h', 'i'].map((group) => commit(a, group))).toEqual(['ok', 'ok', 'ok', 'LimitExceeded'])
+    expect([commit(b, 'j'), a.end(true), b.end(true), b.end(false)]).toEqual(['ok', 'ok', 'LimitExceeded', 'ok'])
+    expect([...'ghij'].filter((name) => world.machine.consumerGroup(name))).toEqual(['g', 'h'])
+  })
+
+  it.each([
     [{ publish: ['s'] }, 'Forbidden'],
     [{ queues: ['s'] }, 'ok'],
     [{ manage: true }, 'ok'],

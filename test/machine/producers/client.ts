@@ -181,8 +181,9 @@ export class ProducerClient {
         compacted: outline.isCompacted !== (this.#changesStreams && random.chance(0.3)),
         config: random.oneOf('', 'a=1', 'b=2'),
         formerConfig: random.maybe(0.15, 'other') ?? outline.config,
+        validateOnly: random.maybe(0.15, true, false),
       }),
-      growStream: () => ({ stream, partitions: random.oneOf(2, 3) }),
+      growStream: () => ({ stream, partitions: random.oneOf(2, 3), validateOnly: random.maybe(0.15, true, false) }),
       trimStream: () => {
         const partition = random.below(2)
         const next = this.#machine.partition(stream, partition)?.offsets.next ?? 0

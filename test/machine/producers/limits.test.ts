@@ -147,6 +147,22 @@ it('Open transactions have a limited number of partitions, offsets and runs for 
   expect([add('s', 1), end(false), add('s', 1)]).toEqual(['LimitExceeded', 'ok', 'ok'])
 })
 
+it.each([{ consumerGroupsMax: 1 }, { committedOffsetsMax: 1 }, { consumerGroupCharactersMax: 3 }])(
+  'Transactions cannot together exceed %j',
+  (lowered) => {
+    lower(lowered)
+    const { client, transactional } = producerScene()
+    const offsets = [{ stream: 's', partition: 0, offset: 1, metadata: 'mm' }]
+    const producers = ['g', 'h'].map((group) => {
+      const { named, end } = transactional(group)
+      client.control({ type: 'addToTransaction', ...named, group })
+      client.control({ type: 'commitInTransaction', ...named, group, member: '', generation: -1, offsets })
+      return end
+    })
+    expect(producers.map((end) => end(true))).toEqual(['ok', 'LimitExceeded'])
+  },
+)
+
 it('Open transactions hold no more messages than their queues have room for', () => {
   lower({ queueMessagesMax: 5 })
   const { client, transactional } = producerScene()

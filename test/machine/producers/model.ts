@@ -150,9 +150,10 @@ export class ProducerModel {
     const stream = this.streams.get(command.stream)!
     if (command.type === 'configureStream') {
       if (command.formerConfig !== stream.config) return 'Conflict'
-      stream.config = command.config
+      if (!command.validateOnly) stream.config = command.config
     } else if (command.type === 'growStream') {
       if (command.partitions <= stream.partitions.length) return 'Conflict'
+      if (command.validateOnly) return {}
       while (stream.partitions.length < command.partitions) stream.partitions.push({ first: 0, messages: [] })
     } else if (command.type === 'trimStream') {
       const partition = stream.partitions[command.partition]

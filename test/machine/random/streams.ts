@@ -60,6 +60,7 @@ export const streamRows: Rows<StreamCommand> = {
       amqp: random.maybe(0.02, WRONG_DECLARATION) ?? random.maybe(0.4, ...DECLARATIONS),
       ifAbsent: random.maybe(0.3, true, true, false),
       mustBeNew: random.maybe(0.1, true, false),
+      validateOnly: random.maybe(0.06, true, false),
       // Only the logs of producers (test/machine/producers/) have compacted streams.
       compacted: random.maybe(0.1, false),
       config: random.maybe(0.3, '', 'a=1'),

@@ -2,7 +2,7 @@
 
 const TWO_32 = 2 ** 32
 
-/** The bytes are not what their place demands. */
+/** The bytes are not what their position demands. */
 export class DecodeError extends Error {
   override readonly name = 'DecodeError'
 }
@@ -70,7 +70,7 @@ export class ByteWriter {
     return this.bytes.subarray(0, this.at)
   }
 
-  /** Makes room for so many bytes, and returns where they begin. It may replace `bytes`. */
+  /** Reserves so many bytes, and returns where they begin. It may replace `bytes`. */
   reserve(length: number): number {
     if (this.at + length > this.bytes.length) {
       const larger = Buffer.allocUnsafe(2 * (this.at + length))

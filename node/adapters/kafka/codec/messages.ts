@@ -6,6 +6,18 @@ import type { Api, ApiName, Request, Response } from './types.ts'
 
 const namesByKey = new Map<number, ApiName>(Object.entries(apis).map(([name, { key }]) => [key, name as ApiName]))
 
+/** Ten times the partitions that a cluster can have, and as many as its consumer groups. */
+const ELEMENTS_MAX = 10_000
+/** These requests have a list for each topic or group, whose elements cost little. */
+const NESTED_ELEMENTS_MAX = 100_000
+const NESTED: readonly ApiName[] = [
+  'CreateTopics',
+  'DescribeConfigs',
+  'AlterConfigs',
+  'IncrementalAlterConfigs',
+  'OffsetFetch',
+]
+
 export interface RequestHeader {
   readonly key: number
   readonly version: number
@@ -30,7 +42,8 @@ export function decodeRequest(frame: Buffer): DecodedRequest | RequestHeader {
   const name = namesByKey.get(key)
   if (name === undefined || version < apis[name].from || version > apis[name].to) return { key, version, correlationId }
   const clientId = from.take(Math.max(0, from.int(2))).toString()
-  const reader = new StructureReader(from, layoutOf(name, version))
+  const limits = { inOne: ELEMENTS_MAX, inAll: NESTED.includes(name) ? NESTED_ELEMENTS_MAX : ELEMENTS_MAX }
+  const reader = new StructureReader(from, layoutOf(name, version), limits)
   reader.skipTags()
   return { key, version, correlationId, name, clientId, body: reader.read(apis[name].request) as Request<ApiName> }
 }

@@ -2,8 +2,6 @@
 import { type ByteReader, type ByteWriter, DecodeError } from './bytes.ts'
 import { type Field, NO_UUID } from './types.ts'
 
-/** The most elements in all arrays of one request, each of which becomes an object. */
-const ELEMENTS_MAX = 100_000
 /** A longer string is cut, since its length must fit into 15 bits. */
 const STRING_BYTES_MAX = 32_767
 const SIZES = { int8: 1, int16: 2, int32: 4 } as const
@@ -13,6 +11,14 @@ export interface Layout {
   readonly version: number
   readonly isFlexible: boolean
 }
+
+/** The most elements in one array, and in all arrays of a message. */
+export interface ElementLimits {
+  readonly inOne: number
+  readonly inAll: number
+}
+
+const NO_LIMITS: ElementLimits = { inOne: Number.POSITIVE_INFINITY, inAll: Number.POSITIVE_INFINITY }
 
 function isIn({ from = 0, to = Number.POSITIVE_INFINITY }: Field, { version }: Layout): boolean {
   return from <= version && version <= to
@@ -42,9 +48,11 @@ function initialOf(field: Field): unknown {
 export class StructureReader {
   readonly #from: ByteReader
   readonly #layout: Layout
+  readonly #limits: ElementLimits
   #elements = 0
 
-  constructor(from: ByteReader, layout: Layout) {
+  constructor(from: ByteReader, layout: Layout, limits = NO_LIMITS) {
+    this.#limits = limits
     this.#from = from
     this.#layout = layout
   }
@@ -75,7 +83,9 @@ export class StructureReader {
   #count(elements: number): number {
     this.#elements += elements
     if (elements > this.#from.left) throw new DecodeError('an array is cut short')
-    if (this.#elements > ELEMENTS_MAX) throw new DecodeError(`the arrays have more than ${ELEMENTS_MAX} elements`)
+    const { inOne, inAll } = this.#limits
+    if (elements > inOne) throw new DecodeError(`an array has more than ${inOne} elements`)
+    if (this.#elements > inAll) throw new DecodeError(`the arrays have more than ${inAll} elements`)
     return elements
   }
 
@@ -101,7 +111,7 @@ export class StructureReader {
   }
 }
 
-/** `onRecords` gets the bytes of records in place of the writer, so that they are not copied. */
+/** `onRecords` gets the bytes of records instead of the writer, so that they are not copied. */
 export class StructureWriter {
   readonly #out: ByteWriter
   readonly #layout: Layout

@@ -15,7 +15,10 @@ const stateNames: Readonly<Record<ConsumerGroupState, string>> = {
 }
 const GROUP_OPERATIONS = bitsOf([Operation.read, Operation.delete, Operation.describe])
 
-/** Clients ask every broker, and not all of them remove duplicates. So a node lists the groups that it coordinates. */
+/**
+ * Clients query every broker, and not all of them remove duplicates. So a node lists only the groups that are coordinated
+ * at its address. Behind a load balancer these are all groups.
+ */
 export const listGroups: Handler<'ListGroups'> = ({ statesFilter }, context) =>
   attempt(async () => {
     const { host, brokers, may } = context

@@ -51,11 +51,11 @@ export function identityOf(
 
 /** When it resolves, the replica has applied the command. Rejects with MeshError. */
 export async function send(
-  { raw, logRefused }: RequestContext,
+  { raw, warn, isLarge }: RequestContext,
   command: ControlCommand & { readonly group: string },
 ): Promise<void> {
   try {
-    if (Buffer.byteLength(JSON.stringify(command)) > COMMAND_BYTES_MAX) {
+    if (isLarge || Buffer.byteLength(JSON.stringify(command)) > COMMAND_BYTES_MAX) {
       throw new MeshError('PayloadTooLarge', `the request has more than ${COMMAND_BYTES_MAX} bytes when it is encoded`)
     }
     await raw.command(command)
@@ -63,7 +63,7 @@ export async function send(
     // The responses have no field that could tell the client which limit it is.
     const isLimit =
       error instanceof MeshError && ['LimitExceeded', 'PayloadTooLarge', 'Validation'].includes(error.code)
-    if (isLimit) logRefused(command.group, error)
+    if (isLimit) warn('refused a request of a consumer group', { group: command.group, reason: error.message })
     throw error
   }
 }

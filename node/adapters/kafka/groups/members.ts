@@ -25,7 +25,7 @@ const SKIP_ASSIGNMENT_FROM = 9
 const SYNC_PROTOCOL_FROM = 5
 /** From this version on, LeaveGroup has a list of members. */
 const LEAVE_LIST_FROM = 3
-/** The part of a client's id that is kept, so that a member's id has room for a UUID. */
+/** The part of a client's id that is kept, so that a member's id can also hold a UUID. */
 const CLIENT_CHARS_MAX = 200
 
 export const joinGroup: Handler<'JoinGroup'> = async (request, context) => ({
@@ -95,14 +95,16 @@ export const consumerGroupHeartbeat: Handler<'ConsumerGroupHeartbeat'> = () => (
 async function join(request: Request<'JoinGroup'>, context: RequestContext): Promise<Response<'JoinGroup'>> {
   const { version, host } = context
   const { sessionTimeoutMs, rebalanceTimeoutMs } = request
-  const asked = identityOf(context, request)
+  const requested = identityOf(context, request)
   if (sessionTimeoutMs < SESSION_MS_MIN || sessionTimeoutMs > SESSION_MS_MAX) {
     return { errorCode: Code.invalidSessionTimeout }
   }
-  const isNew = asked.member === ''
-  const isPending = isNew && asked.instance === undefined && version >= ID_FIRST_FROM
+  const isNew = requested.member === ''
+  const isPending = isNew && requested.instance === undefined && version >= ID_FIRST_FROM
   const client = shortened(context.clientId)
-  const identity = isNew ? { ...asked, member: `${shortened(asked.instance ?? client)}-${randomUUID()}` } : asked
+  const identity = isNew
+    ? { ...requested, member: `${shortened(requested.instance ?? client)}-${randomUUID()}` }
+    : requested
   const command = {
     ...({ type: 'joinConsumerGroup', ...identity, client, host: context.address } as const),
     // A heartbeat reaches the machine only with the node's next report.
@@ -153,17 +155,17 @@ export function metadataOf({ protocol }: ConsumerGroupView, { protocols }: Membe
 }
 
 /**
- * Resolves with the first result of `look`, which is called after each change of the group. The member counts as heard
+ * Resolves with the first result of `check`, which is called after each change of the group. The member counts as heard
  * meanwhile, since its connection can send no heartbeat. Rejects if it is removed, or the connection ends.
  */
 async function waitAsMember<T>(
   context: RequestContext,
   identity: MemberIdentity,
-  look: (group: ConsumerGroupView, member: MemberView) => T | undefined,
+  check: (group: ConsumerGroupView, member: MemberView) => T | undefined,
 ): Promise<T> {
   const { signal, host } = context
   const [group, member] = findMember(context, identity)
-  let result = look(group, member)
+  let result = check(group, member)
   if (result !== undefined) return result
   let wake = () => {}
   const onChange = () => wake()
@@ -177,7 +179,7 @@ async function waitAsMember<T>(
         wake = resolve
       })
       // An installed checkpoint replaces the objects of the replica, so they are looked up each time.
-      result = look(...findMember(context, identity))
+      result = check(...findMember(context, identity))
     }
     return result
   } finally {

@@ -8,7 +8,7 @@ import type { Handler, RequestContext } from '../request-context.ts'
 import { findStream, streamNameOf, topicOf } from '../topics/names.ts'
 import { codeOf, groupErrors, groupNameOf, identityOf, permittedGroup, send } from './commands.ts'
 
-/** From these versions on, OffsetFetch has an error for the whole group, and asks for several groups. */
+/** From these versions on, OffsetFetch has an error for the whole group, and names several groups. */
 const GROUP_ERROR_FROM = 2
 const GROUPS_FROM = 8
 const NO_OFFSET = { offset: -1, metadata: '' }
@@ -26,7 +26,7 @@ interface Topic<Partition> {
 }
 
 /** A partition of a request, with the name of its stream or with its own error. */
-type Found<Asked> = Asked & { readonly stream?: string; readonly errorCode?: Code }
+type Found<Requested> = Requested & { readonly stream?: string; readonly errorCode?: Code }
 
 /** What a request commits, as a command has it. */
 type Commit = MemberIdentity & { readonly generation: number; readonly offsets: readonly PartitionOffset[] }
@@ -46,20 +46,20 @@ export async function commit(
   translation: Translation,
   store: (commit: Commit) => Promise<void>,
 ) {
-  let topics: readonly Topic<Found<{ readonly partitionIndex: number; readonly refusal?: Code | undefined }>>[] =
+  let topics: readonly Topic<Found<{ readonly partitionIndex: number; readonly rejection?: Code | undefined }>>[] =
     request.topics
   const shared = await codeOf(async () => {
     const identity = identityOf(context, request)
     const checked = request.topics.map(({ name, partitions }) => ({
       name,
-      partitions: partitions.map((each) => ({ ...each, refusal: refusalOf(each) })),
+      partitions: partitions.map((each) => ({ ...each, rejection: rejectionOf(each) })),
     }))
     const found = await findAll(context, checked)
     topics = found
     const offsets = new Map<string, PartitionOffset>()
     for (const each of found.flatMap(({ partitions }) => partitions)) {
       const { stream, partitionIndex: partition, committedOffset: offset, committedMetadata } = each
-      if (stream === undefined || each.refusal !== undefined) continue
+      if (stream === undefined || each.rejection !== undefined) continue
       offsets.set(`${partition} ${stream}`, { stream, partition, offset, metadata: committedMetadata ?? '' })
     }
     await store({ ...identity, generation: request.generationIdOrMemberEpoch, offsets: [...offsets.values()] })
@@ -67,8 +67,8 @@ export async function commit(
   return {
     topics: topics.map(({ name, partitions }) => ({
       name,
-      partitions: partitions.map(({ partitionIndex, errorCode, refusal }) => {
-        return { partitionIndex, errorCode: errorCode ?? (shared || refusal) }
+      partitions: partitions.map(({ partitionIndex, errorCode, rejection }) => {
+        return { partitionIndex, errorCode: errorCode ?? (shared || rejection) }
       }),
     })),
   }
@@ -88,8 +88,10 @@ export const offsetFetch: Handler<'OffsetFetch'> = async (request, context) => {
       }
     }, groupErrors)
   if (context.version >= GROUPS_FROM) {
-    const asked = [...new Map(request.groups.map((each) => [each.groupId, each])).values()]
-    return { groups: await Promise.all(asked.map(async (each) => ({ groupId: each.groupId, ...(await fetch(each)) }))) }
+    const requested = [...new Map(request.groups.map((each) => [each.groupId, each])).values()]
+    return {
+      groups: await Promise.all(requested.map(async (each) => ({ groupId: each.groupId, ...(await fetch(each)) }))),
+    }
   }
   const fetched = await fetch(request)
   if (context.version >= GROUP_ERROR_FROM || !('errorCode' in fetched)) return fetched
@@ -124,25 +126,26 @@ export const offsetDelete: Handler<'OffsetDelete'> = (request, context) =>
       await send(context, { type: 'deleteOffsets', group: name, generation, partitions: [...deleted.values()] })
       return { topics }
     },
-    // The group or a topic has changed since the look at the replica, so the client must ask again.
+    // The group or a topic has changed since the replica was read, so the client must try again.
     { ...groupErrors, StaleGeneration: Code.coordinatorLoadInProgress, NotFound: Code.coordinatorLoadInProgress },
   )
 
-function refusalOf(asked: {
+function rejectionOf(requested: {
   readonly committedOffset: number
   readonly committedMetadata: string | null
 }): Code | undefined {
-  if ((asked.committedMetadata?.length ?? 0) > limits.offsetMetadataCharactersMax) return Code.offsetMetadataTooLarge
-  return Number.isSafeInteger(asked.committedOffset) ? undefined : Code.offsetOutOfRange
+  if ((requested.committedMetadata?.length ?? 0) > limits.offsetMetadataCharactersMax)
+    return Code.offsetMetadataTooLarge
+  return Number.isSafeInteger(requested.committedOffset) ? undefined : Code.offsetOutOfRange
 }
 
-export function findAll<Asked extends { readonly partitionIndex: number }>(
+export function findAll<Requested extends { readonly partitionIndex: number }>(
   context: RequestContext,
-  topics: readonly Topic<Asked>[],
-): Promise<Topic<Found<Asked>>[]> {
-  const find = async (topic: string, asked: Asked): Promise<Found<Asked>> => {
-    const named = async () => ({ stream: (await findStream(context, topic, asked.partitionIndex)).name })
-    return { ...asked, ...(await attempt(named, groupErrors)) }
+  topics: readonly Topic<Requested>[],
+): Promise<Topic<Found<Requested>>[]> {
+  const find = async (topic: string, requested: Requested): Promise<Found<Requested>> => {
+    const named = async () => ({ stream: (await findStream(context, topic, requested.partitionIndex)).name })
+    return { ...requested, ...(await attempt(named, groupErrors)) }
   }
   return Promise.all(
     topics.map(async ({ name, partitions }) => ({
@@ -152,20 +155,20 @@ export function findAll<Asked extends { readonly partitionIndex: number }>(
   )
 }
 
-/** Without `asked`, all offsets that the user may see. Each partition is answered once, which bounds the response. */
+/** Without `requested`, all offsets that the user may see. Each partition is answered once, which bounds the response. */
 function committedOf(
   { may }: RequestContext,
   group: ConsumerGroupView | undefined,
-  asked: Request<'OffsetFetch'>['topics'],
+  requested: Request<'OffsetFetch'>['topics'],
   isUnstable: (stream: string, partition: number) => boolean,
 ) {
   const wanted = new Map<string, Set<number>>()
-  for (const { name, partitionIndexes } of asked ?? []) {
+  for (const { name, partitionIndexes } of requested ?? []) {
     const partitions = wanted.get(name) ?? new Set()
     for (const partition of partitionIndexes) partitions.add(partition)
     wanted.set(name, partitions)
   }
-  for (const [stream, partitions] of (asked === null && group?.offsets) || []) {
+  for (const [stream, partitions] of (requested === null && group?.offsets) || []) {
     const topic = topicOf(stream)
     if (topic !== undefined && may('queues', stream)) wanted.set(topic, new Set(partitions.keys()))
   }

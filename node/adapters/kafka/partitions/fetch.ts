@@ -7,6 +7,7 @@ import { systemClock } from '../../../base/clock.ts'
 import type { Request } from '../codec/types.ts'
 import { Code, type Failure, failureOf, KafkaError } from '../errors.ts'
 import { BatchWriter } from '../records/batch-writer.ts'
+import { distinctPartitions } from '../repeats.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { findStream, permittedName } from '../topics/names.ts'
 import { offsetsOf, READ_COMMITTED, readErrors, visitPage } from './records.ts'
@@ -15,17 +16,20 @@ import { offsetsOf, READ_COMMITTED, readErrors, visitPage } from './records.ts'
 const RESPONSE_BYTES_MAX = 8 * 1024 * 1024
 /** About the bytes that a record has beside its message. */
 const RECORD_BYTES = 8
+/** A longer wait ends with an empty response, and the client fetches again. */
+const WAIT_MS_MAX = 30_000
 
 export const fetch: Handler<'Fetch'> = async (request, context) => {
   const { sessionId, sessionEpoch, maxWaitMs, minBytes } = request
   if (sessionId > 0 && sessionEpoch > 0) return { errorCode: Code.fetchSessionIdNotFound }
   const budget = new Budget(Math.min(request.maxBytes, RESPONSE_BYTES_MAX))
   const isCommitted = request.isolationLevel === READ_COMMITTED
-  const topics = request.topics.map(({ topic, partitions }) => {
+  const requested = request.topics.map(({ topic, partitions }) => [topic, partitions] as const)
+  const topics = distinctPartitions(requested, ({ partition }) => partition).map(([topic, partitions]) => {
     return { topic, fetches: partitions.map((each) => new PartitionFetch(context, topic, each, isCommitted)) }
   })
   const fetches = topics.flatMap((each) => each.fetches)
-  const deadlineMs = systemClock.now() + maxWaitMs
+  const deadlineMs = systemClock.now() + Math.min(maxWaitMs, WAIT_MS_MAX)
   for (const each of fetches) await each.open()
   const changes = new Changes(context, fetches)
   try {
@@ -49,11 +53,18 @@ export const fetch: Handler<'Fetch'> = async (request, context) => {
 class Budget {
   readonly bytesMax: number
   used = 0
+  /** The bytes of records that were read and have not fitted. */
+  discarded = 0
   /** A record has not fitted. */
   isFull = false
 
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax
+  }
+
+  /** None after many discarded bytes, or a large record would be read in vain from each partition. */
+  get left(): number {
+    return this.discarded > RESPONSE_BYTES_MAX ? 0 : this.bytesMax - this.used
   }
 }
 
@@ -151,7 +162,7 @@ class PartitionFetch {
   async read(budget: Budget): Promise<void> {
     const before = this.#batches.size
     try {
-      await this.#read(budget.used === 0, before + budget.bytesMax - budget.used)
+      await this.#read(budget)
     } catch (error) {
       // The client gets the records before the error, and meets it with its next request.
       const failure = failureOf(error, readErrors)
@@ -159,7 +170,7 @@ class PartitionFetch {
       else this.isFull = true
     }
     budget.used += this.#batches.size - before
-    budget.isFull ||= this.isFull && budget.bytesMax - budget.used < this.#wanted.partitionMaxBytes - this.#batches.size
+    budget.isFull ||= this.isFull && budget.left < this.#wanted.partitionMaxBytes - this.#batches.size
   }
 
   response() {
@@ -183,8 +194,9 @@ class PartitionFetch {
     return first <= this.#offset && this.#offset <= next
   }
 
-  /** `isFirst`: the response has no record yet, so the next one is sent whatever its size. */
-  async #read(isFirst: boolean, bytesLeft: number): Promise<void> {
+  async #read(budget: Budget): Promise<void> {
+    // The first record of a response is sent whatever its size.
+    const isFirst = budget.used === 0
     const [context, batches, stream] = [this.#context, this.#batches, this.stream!]
     const { partition, partitionMaxBytes } = this.#wanted
     // The user may have lost the permission while the fetch waited.
@@ -193,12 +205,17 @@ class PartitionFetch {
     if (!this.#isInRange(offsets)) throw new KafkaError(Code.offsetOutOfRange, 'the partition has no such offset')
     this.#offsets = offsets
     const end = this.#isCommitted ? offsets.stable : offsets.next
-    const most = Math.min(partitionMaxBytes, bytesLeft)
+    const most = Math.min(partitionMaxBytes, batches.size + budget.left)
     const visitor: Parameters<typeof visitPage>[2] = {
-      page: (messages) => batches.expect(messages.reduce((sum, { message }) => sum + RECORD_BYTES + message.length, 0)),
+      page: (messages) => {
+        // Only a page of one record can be far above the limit.
+        const bytes = messages.reduce((sum, { message }) => sum + RECORD_BYTES + message.length, 0)
+        if (messages.length > 1) batches.expect(Math.max(0, Math.min(bytes, most - batches.size)))
+      },
       record: (offset, record) => {
         const isAdded = batches.add(offset, record, isFirst && batches.size === 0 ? Number.POSITIVE_INFINITY : most)
         if (isAdded) this.#sentEnd = offset + 1
+        else budget.discarded += (record.key?.length ?? 0) + (record.value?.length ?? 0) + record.headers.length
         return isAdded
       },
     }

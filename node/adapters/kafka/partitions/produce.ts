@@ -1,4 +1,5 @@
 /** Produce: each record batch becomes one batch of the cluster. Every `acks` is stored like `all`. */
+import { setImmediate } from 'node:timers/promises'
 import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
 import { keyWriteOf, type StreamOutline } from '../../../../wire/model/stream.ts'
 import { ByteWriter, DecodeError } from '../codec/bytes.ts'
@@ -17,6 +18,8 @@ const ZSTD_FROM_VERSION = 7
 const REQUEST_BYTES_MAX = 4 * INFLATED_BYTES_MAX
 /** About the bytes that a message has beside its value. */
 const MESSAGE_BYTES = 32
+/** After converting so many records and headers, a request lets the event loop run. */
+const ITEMS_PER_SLICE = 32_768
 const DELETION = keyWriteOf({ expected: undefined, kind: 'delete' })
 
 const translation: Translation = {
@@ -33,26 +36,53 @@ const translation: Translation = {
   Overloaded: Code.notEnoughReplicas,
 }
 
+/** What the batches of one request share. */
+interface Progress {
+  /** The replica has caught up, or has all partitions of the request. */
+  readonly isCurrent: boolean
+  bytesLeft: number
+  /** The records and headers of the present time slice. */
+  items: number
+}
+
 export const produce: Handler<'Produce'> = async (request, context) => {
   const { replica } = context.host
   const isKnown = request.topicData.every(({ name, partitionData }) => {
     const partitions = replica.streamOutline(streamNameOf(name) ?? '')?.partitions ?? 0
     return partitionData.every(({ index }) => index < partitions)
   })
-  // Without a quorum the error may be wrong, which makes the client try again.
-  if (!isKnown) await context.catchUp().catch(() => {})
+  const isCurrent =
+    isKnown ||
+    (await context.catchUp().then(
+      () => true,
+      () => false,
+    ))
   if (context.raw.isBusy) await context.raw.untilIdle(context.signal)
-  const budget = { bytes: REQUEST_BYTES_MAX }
-  const storing = request.topicData.map(async ({ name, partitionData }) => {
-    const answers = partitionData.map(async ({ index, records }) => {
-      const result = await attempt(() => store(context, request, budget, name, index, records), translation)
-      return { index, baseOffset: -1, ...result }
-    })
-    return { name, partitionResponses: await Promise.all(answers) }
-  })
-  // All batches have their places in the session's order by now.
+  const progress: Progress = { isCurrent, bytesLeft: REQUEST_BYTES_MAX, items: 0 }
+  const storing = []
+  for (const { name, partitionData } of request.topicData) {
+    const answers = []
+    for (const { index, records } of partitionData) {
+      if (progress.items >= ITEMS_PER_SLICE) {
+        progress.items = 0
+        await setImmediate()
+      }
+      const stored = attempt(
+        () => store(context, request, progress, name, index, records),
+        errorsOf(context, request, name),
+      )
+      const answer = stored.then((result) => ({ index, baseOffset: -1, ...result }))
+      // A failure is handled below, which may be in a later time slice.
+      answer.catch(() => {})
+      answers.push(answer)
+    }
+    storing.push({ name, answers })
+  }
+  // All batches have their positions in the session's order by now.
   context.admitNext()
-  const responses = await Promise.all(storing)
+  const responses = await Promise.all(
+    storing.map(async ({ name, answers }) => ({ name, partitionResponses: await Promise.all(answers) })),
+  )
   if (request.acks !== 0) return { responses }
   const failed = responses.flatMap(({ partitionResponses }) => partitionResponses).find((each) => 'errorCode' in each)
   // This is how a client without acknowledgements learns that it needs new metadata.
@@ -60,19 +90,32 @@ export const produce: Handler<'Produce'> = async (request, context) => {
   return undefined
 }
 
+/** If the user may publish, what the cluster forbids is the use of another user's transactional id. */
+function errorsOf({ may }: RequestContext, { transactionalId }: Request<'Produce'>, topic: string): Translation {
+  const name = transactionalId === null ? undefined : streamNameOf(topic)
+  if (name === undefined || !may('publish', name)) return translation
+  return { ...translation, Forbidden: Code.transactionalIdAuthorizationFailed }
+}
+
 async function store(
   context: RequestContext,
   { acks, timeoutMs, transactionalId }: Request<'Produce'>,
-  budget: { bytes: number },
+  progress: Progress,
   topic: string,
   partition: number,
   bytes: Buffer | null,
 ) {
   const { raw, host, version } = context
   const stream = knownStream(context, topic, partition)
+  if (stream === undefined && !progress.isCurrent) {
+    throw new KafkaError(
+      Code.notLeaderOrFollower,
+      'without a quorum, the node cannot know whether the partition exists',
+    )
+  }
   if (stream === undefined) throw new KafkaError(Code.unknownTopicOrPartition, 'there is no such topic or partition')
   if (Math.abs(acks) > 1) throw new KafkaError(Code.invalidRequiredAcks, 'acks must be 0, 1 or -1')
-  if (budget.bytes <= 0)
+  if (progress.bytesLeft <= 0)
     throw new KafkaError(Code.notEnoughReplicas, 'the request has too many bytes when it is decompressed')
   const configs = storedConfigs(stream.config)
   const batch = new BatchReader(bytes ?? Buffer.alloc(0), Number(configOf(configs, 'max.message.bytes')))
@@ -84,9 +127,11 @@ async function store(
   }
   const hasAppendTime = configOf(configs, 'message.timestamp.type') === 'LogAppendTime'
   // A batch that fails may have cost as much as the largest one.
-  budget.bytes -= INFLATED_BYTES_MAX
+  progress.bytesLeft -= INFLATED_BYTES_MAX
+  progress.items += ITEMS_PER_SLICE
   const frame = frameOf(batch, stream, partition, hasAppendTime, configs)
-  budget.bytes += INFLATED_BYTES_MAX - frame.length
+  progress.items += batch.count + batch.headers - ITEMS_PER_SLICE
+  progress.bytesLeft += INFLATED_BYTES_MAX - frame.length
   const { offset, wallMs } = await raw.sendBatch(frame, acks === -1 && timeoutMs > 0 ? timeoutMs : TIMEOUT_MS)
   const logStartOffset = host.replica.partition(stream.name, partition)?.offsets.first
   return { baseOffset: offset, logAppendTimeMs: hasAppendTime ? Math.floor(wallMs) : -1, logStartOffset }

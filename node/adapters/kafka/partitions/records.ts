@@ -8,7 +8,7 @@ import type { RequestContext } from '../request-context.ts'
 
 export const READ_COMMITTED = 1
 
-/** With the last one, the client asks for metadata and tries again. */
+/** With the last one, the client requests metadata and tries again. */
 export const readErrors: Translation = {
   NotFound: Code.unknownTopicOrPartition,
   OffsetGone: Code.offsetOutOfRange,
@@ -31,14 +31,14 @@ export interface RecordVisitor {
 
 /** Visits the records of one page. Resolves with the offset to go on at, and whether the visitor has stopped there. */
 export async function visitPage(
-  { host }: RequestContext,
+  { host, warn }: RequestContext,
   read: PartitionRead,
   visitor: RecordVisitor,
 ): Promise<{ readonly offset: number; readonly isStopped: boolean }> {
   const { messages, ranges, lost } = await host.partitions.read(read)
   if (lost !== undefined) {
     const [partition, first, count] = lost
-    host.config.logger.warn('a Kafka consumer has met lost records', { stream: read.stream, partition, first, count })
+    warn('a Kafka consumer has met lost records', { stream: read.stream, partition, first, count })
     throw new KafkaError(Code.corruptMessage, `the offsets ${first} to ${first + count - 1} are damaged on all nodes`)
   }
   visitor.page?.(messages)

@@ -20,10 +20,15 @@ export const CHECKSUM_END = 21
 export const MAGIC = 2
 export const Attribute = { codec: 7, appendTime: 8, transactional: 16, control: 32 } as const
 
+/** The headers of all records of a batch. They compress well, and each one is converted. */
+export const HEADERS_MAX = 262_144
+
 export class BatchReader {
   readonly codec: number
   readonly count: number
   readonly producer: BatchProducer | undefined
+  /** The headers of the records that have been read. */
+  headers = 0
   readonly #firstTimestampMs: number
   readonly #records: Buffer
 
@@ -76,7 +81,13 @@ export class BatchReader {
       // The offset delta follows from the position.
       from.varint()
       const [key, value] = [readField(from), readField(from)]
-      records.push({ key, value, headers: from.take(end - from.at), timestampMs, hasAppendTime })
+      const headers = from.take(end - from.at)
+      // A number that the bytes cannot hold is reported as malformed later.
+      if (headers.length > 1) this.headers += Math.max(0, Math.min(new ByteReader(headers).varint(), headers.length))
+      records.push({ key, value, headers, timestampMs, hasAppendTime })
+    }
+    if (this.headers > HEADERS_MAX) {
+      throw new KafkaError(Code.messageTooLarge, `the batch has more than ${HEADERS_MAX} headers`)
     }
     if (from.left > 0) throw invalid('the batch has more records than it says')
     return records

@@ -1,6 +1,6 @@
 /**
  * Converts between Kafka's records and the messages of the cluster. The value of a record is the body, as bytes or null.
- * The opaque property `kafka` keeps what a message has no exact place for:
+ * The opaque property `kafka` keeps what a message has no exact field for:
  *
  *     u8 flags | f64 timestamp | varint length and bytes of the key, if flagged | the headers as the record had them
  *

@@ -2,9 +2,10 @@
 import { limits } from '../../../../wire/limits.ts'
 import { NO_UUID, type Request } from '../codec/types.ts'
 import { attempt, Code, type Failure, KafkaError, type Translation } from '../errors.ts'
+import { distinctPartitions, withRepeats } from '../repeats.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { checkedConfigs, describedConfigs } from './configs.ts'
-import { findStream, permittedName, topicIdOf, visibleTopics } from './names.ts'
+import { findStream, permittedName, topicFinder, topicIdOf } from './names.ts'
 import { type Configs, configOf, configsOf, listOf, streamSettingsOf } from './settings.ts'
 
 const translation: Translation = {
@@ -18,20 +19,26 @@ const translation: Translation = {
 const NAMED_TWICE: Failure = { errorCode: Code.invalidRequest, errorMessage: 'the request names the topic twice' }
 
 /** Rejects with MeshError: Conflict if the topic exists. */
-export async function createTopic(
-  { raw, host }: RequestContext,
+export type CreateTopic = (
   name: string,
-  {
-    partitions = host.options.partitions ?? 1,
-    configs,
-  }: { readonly partitions?: number | undefined; readonly configs: Configs },
-): Promise<void> {
-  const settings = streamSettingsOf(configs)
-  await raw.command({ type: 'declareStream', stream: name, partitions, bind: [name], mustBeNew: true, ...settings })
+  options: { readonly partitions?: number; readonly configs: Configs; readonly validateOnly?: boolean },
+) => Promise<void>
+
+/** Serves one request, for which it sends no more commands than a cluster can have topics. */
+export function topicCreator({ raw, host }: RequestContext): CreateTopic {
+  let commands = 0
+  return async (name, { partitions = host.options.partitions ?? 1, configs, validateOnly = false }) => {
+    if (++commands > limits.partitionsMax) {
+      throw new KafkaError(Code.policyViolation, `a request can create up to ${limits.partitionsMax} topics`)
+    }
+    const settings = { ...streamSettingsOf(configs), partitions, bind: [name] }
+    await raw.command({ type: 'declareStream', stream: name, mustBeNew: true, validateOnly, ...settings })
+  }
 }
 
 export const createTopics: Handler<'CreateTopics'> = async ({ topics, validateOnly }, context) => {
   const { host, brokers } = context
+  const createTopic = topicCreator(context)
   const create = async (topic: (typeof topics)[number]) => {
     const name = permittedName(context, topic.name, Code.invalidTopic)
     await context.catchUp()
@@ -40,7 +47,7 @@ export const createTopics: Handler<'CreateTopics'> = async ({ topics, validateOn
     if (kind === 'queue') throw new KafkaError(Code.invalidTopic, `'${name}' is the name of a queue`)
     const configs = checkedConfigs(topic.configs)
     const partitions = partitionsOf(topic) ?? host.options.partitions ?? 1
-    if (!validateOnly) await createTopic(context, name, { partitions, configs })
+    await createTopic(name, { partitions, configs, validateOnly })
     const stream = host.replica.streamOutline(name)
     const described = {
       numPartitions: partitions,
@@ -89,27 +96,29 @@ export const createPartitions: Handler<'CreatePartitions'> = async ({ topics, va
       throw new KafkaError(Code.invalidReplicaAssignment, 'there must be one assignment for each new partition')
     }
     const command = { type: 'growStream', stream: stream.name, partitions: checkedPartitions(count) } as const
-    if (!validateOnly) await context.raw.command(command)
+    await context.raw.command({ ...command, validateOnly })
     return {}
   }
   return { results: await forEachName(topics, grow, { ...translation, Conflict: Code.invalidPartitions }) }
 }
 
 export const deleteTopics: Handler<'DeleteTopics'> = async ({ topics, topicNames }, context) => {
+  const findById = topicFinder(context)
   const remove = async ({ name, topicId }: { readonly name: string | null; readonly topicId: string }) => {
     if ((name === null) === (topicId === NO_UUID))
       throw new KafkaError(Code.invalidRequest, 'name either a topic or its id')
     await context.catchUp()
-    const topic = name ?? visibleTopics(context).find(([, stream]) => topicIdOf(context, stream) === topicId)?.[0]
-    if (topic === undefined) throw new KafkaError(Code.unknownTopicId, 'no topic has this id')
+    const topic = name ?? (await findById(topicId))[0]
     const stream = await findStream(context, topic)
     await context.raw.command({ type: 'deleteStream', stream: stream.name })
     return { name: topic, topicId: topicIdOf(context, stream) }
   }
-  const asked = [...topics, ...topicNames.map((name) => ({ name, topicId: NO_UUID }))]
-  const answers = withRepeats(asked, ({ name, topicId }) => `${topicId} ${name}`).map(async ([each, isRepeated]) => {
-    return { ...each, ...(isRepeated ? NAMED_TWICE : await attempt(() => remove(each), translation)) }
-  })
+  const requested = [...topics, ...topicNames.map((name) => ({ name, topicId: NO_UUID }))]
+  const answers = withRepeats(requested, ({ name, topicId }) => `${topicId} ${name}`).map(
+    async ([each, isRepeated]) => {
+      return { ...each, ...(isRepeated ? NAMED_TWICE : await attempt(() => remove(each), translation)) }
+    },
+  )
   return { responses: await Promise.all(answers) }
 }
 
@@ -123,7 +132,8 @@ export const deleteRecords: Handler<'DeleteRecords'> = async ({ topics }, contex
     const { first } = await context.raw.command({ type: 'trimStream', stream: stream.name, partition, ...below })
     return { lowWatermark: first as number }
   }
-  const answers = topics.map(async ({ name, partitions }) => {
+  const requested = topics.map(({ name, partitions }) => [name, partitions] as const)
+  const answers = distinctPartitions(requested, (each) => each.partitionIndex).map(async ([name, partitions]) => {
     const trimming = partitions.map(async ({ partitionIndex, offset }) => {
       const result = await attempt(() => trim(name, partitionIndex, offset), {
         ...translation,
@@ -146,11 +156,4 @@ function forEachName<Item extends { readonly name: string }, Result>(
     return { name: item.name, ...(isRepeated ? NAMED_TWICE : await attempt(() => work(item), codes)) }
   })
   return Promise.all(answers)
-}
-
-/** One item for each key, and whether the key comes more than once. */
-function withRepeats<Item>(items: readonly Item[], keyOf: (item: Item) => string): (readonly [Item, boolean])[] {
-  const byKey = new Map<string, readonly [Item, boolean]>()
-  for (const item of items) byKey.set(keyOf(item), [item, byKey.has(keyOf(item))])
-  return [...byKey.values()]
 }

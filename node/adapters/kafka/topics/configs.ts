@@ -1,6 +1,7 @@
 /** Describes and changes the configs of topics. A broker has none that clients can read or change. */
 import { MeshError } from '../../../../wire/errors.ts'
 import { attempt, Code, KafkaError, type Translation } from '../errors.ts'
+import { withRepeats } from '../repeats.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { findStream, permittedName } from './names.ts'
 import {
@@ -59,7 +60,11 @@ export function describedConfigs(configs: Configs, withSynonyms = false) {
 }
 
 export const describeConfigs: Handler<'DescribeConfigs'> = async ({ resources, includeSynonyms }, context) => {
-  const results = await forEachResource(resources, async ({ resourceType, resourceName, configurationKeys: keys }) => {
+  // A resource that comes several times is described once, with all its configs.
+  const distinct = withRepeats(resources, keyOf).map(([each, isRepeated]) =>
+    isRepeated ? { ...each, configurationKeys: null } : each,
+  )
+  const results = await forEachResource(distinct, async ({ resourceType, resourceName, configurationKeys: keys }) => {
     if (resourceType !== Resource.topic) return {}
     permittedName(context, resourceName, Code.invalidTopic)
     await context.catchUp()
@@ -71,7 +76,7 @@ export const describeConfigs: Handler<'DescribeConfigs'> = async ({ resources, i
 
 /** The configs that are not named get their defaults. */
 export const alterConfigs: Handler<'AlterConfigs'> = async ({ resources, validateOnly }, context) => ({
-  responses: await forEachResource(resources, (each) =>
+  responses: await forEachAltered(resources, (each) =>
     alter(context, each, validateOnly, () => checkedConfigs(each.configs)),
   ),
 })
@@ -80,7 +85,7 @@ export const incrementalAlterConfigs: Handler<'IncrementalAlterConfigs'> = async
   { resources, validateOnly },
   context,
 ) => ({
-  responses: await forEachResource(resources, (each) =>
+  responses: await forEachAltered(resources, (each) =>
     alter(context, each, validateOnly, (configs) => consistent(each.configs.reduce(changed, configs))),
   ),
 })
@@ -128,17 +133,33 @@ async function alter(
       type: 'configureStream',
       stream: stream.name,
       formerConfig: stream.config,
+      validateOnly,
       ...wanted,
       retention,
     } as const
     try {
-      if (!validateOnly) await context.raw.command(command)
+      await context.raw.command(command)
       return {}
     } catch (error) {
       // Another change has come first, and the replica has it by now.
       if (!(error instanceof MeshError) || error.code !== 'Conflict') throw error
     }
   }
+}
+
+function keyOf({ resourceType, resourceName }: Named): string {
+  return `${resourceType} ${resourceName}`
+}
+
+/** A resource that comes twice is not changed, and each mention gets the error. */
+function forEachAltered<Item extends Named>(resources: readonly Item[], work: (resource: Item) => Promise<object>) {
+  const repeated = new Set(
+    withRepeats(resources, keyOf).flatMap(([each, isRepeated]) => (isRepeated ? keyOf(each) : [])),
+  )
+  return forEachResource(resources, (resource) => {
+    if (repeated.has(keyOf(resource))) throw new KafkaError(Code.invalidRequest, 'the request names the resource twice')
+    return work(resource)
+  })
 }
 
 function forEachResource<Item extends Named, Result>(

@@ -5,8 +5,8 @@ import { type Broker, brokerFor } from '../brokers.ts'
 import { NO_UUID } from '../codec/types.ts'
 import { attempt, Code, KafkaError } from '../errors.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
-import { createTopic } from './administration.ts'
-import { permittedName, topicIdOf, visibleTopics } from './names.ts'
+import { type CreateTopic, topicCreator } from './administration.ts'
+import { permittedName, topicFinder, topicIdOf, visibleTopics } from './names.ts'
 
 /** The operations of Kafka's ACLs, by their bits. */
 export const Operation = {
@@ -28,12 +28,13 @@ export const metadata: Handler<'Metadata'> = async (request, context) => {
   const { version, host } = context
   const isAll = request.topics === null || (version === 0 && request.topics.length === 0)
   const mayCreate = request.allowAutoTopicCreation && host.options.autoCreateTopics !== false
-  const asked = isAll ? [] : [...new Map(request.topics!.map((each) => [each.name || each.topicId, each])).values()]
+  const requested = isAll ? [] : [...new Map(request.topics!.map((each) => [each.name || each.topicId, each])).values()]
   // A replica that is behind could hide a topic that the client has just created, or name one that it has deleted.
   if (isAll) await context.catchUp().catch(() => {})
+  const [findById, create] = [topicFinder(context), mayCreate ? topicCreator(context) : undefined]
   const found = isAll
     ? visibleTopics(context)
-    : await Promise.all(asked.map((each) => lookUp(context, each, mayCreate)))
+    : await Promise.all(requested.map((each) => findTopic(context, each, findById, create)))
   const brokers = await liveBrokers(context)
   const topics = found.map((each) => {
     if ('errorCode' in each) return each
@@ -79,14 +80,16 @@ async function liveBrokers({ brokers, signal }: RequestContext): Promise<Broker[
   return brokers.live
 }
 
-async function lookUp(context: RequestContext, asked: { name: string | null; topicId: string }, mayCreate: boolean) {
-  const { name, topicId } = asked
+async function findTopic(
+  context: RequestContext,
+  requested: { name: string | null; topicId: string },
+  findById: ReturnType<typeof topicFinder>,
+  create: CreateTopic | undefined,
+) {
+  const { name, topicId } = requested
   const find = async () => {
-    if (topicId === NO_UUID || name) return [name ?? '', await streamNamed(context, name ?? '', mayCreate)] as const
-    await context.catchUp()
-    const found = visibleTopics(context).find(([, stream]) => topicIdOf(context, stream) === topicId)
-    if (found === undefined) throw new KafkaError(Code.unknownTopicId, 'no topic has this id')
-    return found
+    if (topicId !== NO_UUID && !name) return await findById(topicId)
+    return [name ?? '', await streamNamed(context, name ?? '', create)] as const
   }
   const found = await attempt(find, {
     Forbidden: Code.topicAuthorizationFailed,
@@ -94,20 +97,24 @@ async function lookUp(context: RequestContext, asked: { name: string | null; top
     LimitExceeded: Code.policyViolation,
     otherwise: Code.leaderNotAvailable,
   })
-  return 'errorCode' in found ? { ...asked, ...found } : found
+  return 'errorCode' in found ? { ...requested, ...found } : found
 }
 
-async function streamNamed(context: RequestContext, topic: string, mayCreate: boolean): Promise<StreamOutline> {
-  const { replica, config } = context.host
+async function streamNamed(
+  context: RequestContext,
+  topic: string,
+  create: CreateTopic | undefined,
+): Promise<StreamOutline> {
+  const { replica } = context.host
   const name = permittedName(context, topic, Code.invalidTopic)
   await context.catchUp().catch((error: unknown) => {
     if (replica.streamOutline(name) === undefined) throw error
   })
-  if (mayCreate && replica.streamOutline(name) === undefined) {
-    await createTopic(context, name, { configs: {} }).catch((error: unknown) => {
+  if (create !== undefined && replica.streamOutline(name) === undefined) {
+    await create(name, { configs: {} }).catch((error: unknown) => {
       if (error instanceof MeshError && error.code === 'Conflict') return
       // The response has no field for the reason.
-      config.logger.warn('cannot create a topic at its first use', { topic, error: (error as Error).message })
+      context.warn('cannot create a topic at its first use', { topic, error: (error as Error).message })
       throw error
     })
   }

@@ -61,3 +61,15 @@ export function visibleTopics({ host, may }: RequestContext): (readonly [topic: 
   })
   return topics.sort(([a], [b]) => (a < b ? -1 : 1))
 }
+
+/** Returns a function that finds the topics which the user may use by their ids. Its first call makes the index. */
+export function topicFinder(context: RequestContext): (id: string) => Promise<readonly [string, StreamOutline]> {
+  let byId: Map<string, readonly [string, StreamOutline]> | undefined
+  return async (id) => {
+    await context.catchUp()
+    byId ??= new Map(visibleTopics(context).map((each) => [topicIdOf(context, each[1]), each]))
+    const found = byId.get(id)
+    if (found === undefined) throw new KafkaError(Code.unknownTopicId, 'no topic has this id')
+    return found
+  }
+}
