@@ -10,6 +10,7 @@ import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { fc, runs } from '../../support/property.ts'
 import { connected, KAFKA, kafkaJsOf, newName, portOf, useCluster, wireClientOf } from './cluster.ts'
+import { TestMember } from './group-member.ts'
 
 const errors: unknown[] = []
 const quiet = () => {}
@@ -116,6 +117,55 @@ describe('a login', () => {
     expect((await client.createTopic(newName())).errorCode).toBe(0)
   })
 
+  it('without `publish` cannot add a partition to a transaction, but may delete records', async () => {
+    const { admin, client, user: transactionalId } = await userWith({ rights: { queues: ['#'], publish: ['open'] } })
+    for (const name of ['open', 'closed']) await admin.stream(name).declare({ retention: 'forever' })
+    const producer = await client.call('InitProducerId', { transactionalId, transactionTimeoutMs: 60_000 })
+    const { resultsByTopicV3AndBelow: results } = await client.call('AddPartitionsToTxn', {
+      v3AndBelowTransactionalId: transactionalId,
+      v3AndBelowProducerId: producer.producerId,
+      v3AndBelowProducerEpoch: producer.producerEpoch,
+      v3AndBelowTopics: ['open', 'closed'].map((name) => ({ name, partitions: [0] })),
+    })
+    expect(results.map(({ resultsByPartition }) => resultsByPartition[0]!.partitionErrorCode)).toEqual([
+      Code.operationNotAttempted,
+      Code.topicAuthorizationFailed,
+    ])
+    const deleted = await client.call('DeleteRecords', { topics: [{ name: 'closed', partitions: [{ offset: -1 }] }] })
+    expect(deleted.topics[0]!.partitions[0]!.errorCode).toBe(0)
+
+    const other = await userWith({ rights: { queues: ['#'], publish: ['#'] } })
+    const { errorCode } = await other.client.produce('open', ['a'], { producer: { ...producer, transactionalId } })
+    expect(errorCode).toBe(Code.transactionalIdAuthorizationFailed)
+  })
+
+  it('gets the errors of the real request from validateOnly, which changes nothing', async () => {
+    const { client: owner } = await userWith({ rights: { queues: ['#'], publish: ['#'], subscribe: ['#'] } })
+    const { client } = await userWith({ rights: { queues: ['#'] } })
+    const [full, empty] = [newName(), newName()]
+    for (const topic of [full, empty]) await owner.createTopic(topic)
+    await owner.produce(full, [{ key: 'a' }])
+    const codes = async (from: WireClient, name: string, count: number, validateOnly: boolean) => {
+      const topics = [{ name: `${name}.new`, numPartitions: 1, replicationFactor: -1 }]
+      const resources = [
+        { resourceType: 2, resourceName: name, configs: [{ name: 'cleanup.policy', value: 'compact' }] },
+      ]
+      const created = await from.call('CreateTopics', { validateOnly, topics })
+      const grown = await from.call('CreatePartitions', { validateOnly, topics: [{ name, count, assignments: null }] })
+      const altered = await from.call('IncrementalAlterConfigs', { validateOnly, resources })
+      return [...created.topics, ...grown.results, ...altered.responses].map(({ errorCode }) => errorCode)
+    }
+    const rejected = [Code.topicAuthorizationFailed, Code.policyViolation, Code.invalidConfig]
+    expect([await codes(client, full, 1000, true), await codes(client, full, 1000, false)]).toEqual([
+      rejected,
+      rejected,
+    ])
+    expect(await codes(owner, empty, 2, true)).toEqual([0, 0, 0])
+    // A compacted topic would reject a record without a key.
+    expect((await owner.produce(empty, ['a'])).errorCode).toBe(0)
+    expect(await codes(owner, empty, 2, false)).toEqual([0, 0, Code.invalidConfig])
+  })
+
   it("has the user's permissions and quotas, and ends with the user", async () => {
     const rights = { queues: ['own.#'], publish: ['own.out'], subscribe: ['own.#'] }
     const { admin, client, user } = await userWith({ rights, quotas: { queues: 2 } })
@@ -196,6 +246,15 @@ describe('a cluster', () => {
     const last = await wireClientOf(three, 'n3')
     expect(await last.produce('orders', ['a', 'b'], { producer })).toMatchObject({ errorCode: 0, baseOffset: 0 })
     expect(await last.readAll('orders')).toHaveLength(2)
+  })
+
+  it('lists all groups at each node if the nodes advertise one address', async () => {
+    const two = closeAfterTest(await TestMesh.start({ kafka: { ...KAFKA.kafka, advertise: '127.0.0.1:9092' } }, 2))
+    const client = await wireClientOf(two)
+    await client.createTopic('t')
+    await eventually(async () => (await client.call('Metadata', { topics: [] })).brokers.length === 2)
+    for (let i = 0; i < 12; i++) await new TestMember(client, `g${i}`).commit('t', [0])
+    expect((await client.call('ListGroups', {})).groups).toHaveLength(12)
   })
 
   it('needs an address to advertise beyond loopback', async () => {

@@ -1,10 +1,10 @@
 import { gzipSync } from 'node:zlib'
 import { compressFrameSync } from 'lz4-napi'
-import { compress } from 'snappyjs'
 import { describe, expect, it } from 'vitest'
 import { batchOf, encodeRequest, sealed, type TestRecord } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
 import { Code } from '../../../node/adapters/kafka/errors.ts'
 import { newName, useCluster, wireClientOf } from './cluster.ts'
+import { COMPRESSORS } from './compressors.ts'
 
 const mesh = useCluster()
 
@@ -57,24 +57,7 @@ describe('Produce and Fetch', () => {
     )
   })
 
-  const framed = (bytes: Buffer) => {
-    const blocks = [bytes.subarray(0, 50), bytes.subarray(50)].map((block) => compress(block))
-    const sized = blocks.flatMap((block) => [Buffer.of(0, 0, block.length >> 8, block.length), block])
-    return Buffer.concat([Buffer.from('\x82SNAPPY\0\0\0\0\x01\0\0\0\x01', 'latin1'), ...sized])
-  }
-  /** One frame with one raw block. */
-  const zstd = (bytes: Buffer) => {
-    const block = 8 * bytes.length + 1
-    return Buffer.concat([Buffer.of(0x28, 0xb5, 0x2f, 0xfd, 0, 0x38, block, block >> 8, block >> 16), bytes])
-  }
-
-  it.each([
-    ['gzip', 1, gzipSync],
-    ['snappy', 2, compress],
-    ["Java's snappy", 2, framed],
-    ['lz4', 3, (bytes: Buffer) => compressFrameSync(bytes)],
-    ['zstd', 4, zstd],
-  ] as const)('take a batch in %s', async (_, codec, compress) => {
+  it.each(COMPRESSORS)('take a batch in %s', async (_, codec, compress) => {
     const { client, topic } = await topicWith()
     expect((await client.produce(topic, numbered(100), { codec, compress })).errorCode).toBe(0)
     expect((await client.readAll(topic)).map(({ value }) => value)).toEqual(numbered(100))
