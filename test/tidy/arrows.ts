@@ -143,7 +143,9 @@ export const areas: readonly Area[] = [
   {
     ...adapterArea,
     folder: 'node/adapters/kafka',
-    layers: words('codec errors.ts options.ts brokers.ts request-context.ts records topics partitions groups .'),
+    layers: words(
+      'codec errors.ts options.ts repeats.ts brokers.ts request-context.ts records topics partitions groups .',
+    ),
     packages: {
       node: ['node'],
       ...Object.fromEntries(

@@ -1,7 +1,8 @@
 /** Produce: each record batch becomes one batch of the cluster. Every `acks` is stored like `all`. */
-import { setImmediate } from 'node:timers/promises'
 import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
 import { keyWriteOf, type StreamOutline } from '../../../../wire/model/stream.ts'
+import { systemClock } from '../../../base/clock.ts'
+import { nextTurn } from '../../../base/time-slice.ts'
 import { ByteWriter, DecodeError } from '../codec/bytes.ts'
 import type { Request } from '../codec/types.ts'
 import { attempt, Code, KafkaError, ProtocolError, type Translation } from '../errors.ts'
@@ -65,7 +66,7 @@ export const produce: Handler<'Produce'> = async (request, context) => {
     for (const { index, records } of partitionData) {
       if (progress.items >= ITEMS_PER_SLICE) {
         progress.items = 0
-        await setImmediate()
+        await nextTurn(systemClock)
       }
       const stored = attempt(
         () => store(context, request, progress, name, index, records),
