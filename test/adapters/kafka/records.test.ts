@@ -22,6 +22,14 @@ async function sealEarly(topic: string) {
 const numbered = (count: number, from = 0) => Array.from({ length: count }, (_, i) => `${from + i}`)
 
 describe('Produce and Fetch', () => {
+  it('find a topic by its id in place of its name, as one client sends it', async () => {
+    const { client, topic } = await topicWith()
+    await client.produce(topic, [{ value: 'v' }])
+    const { topics } = await client.call('Metadata', { topics: [{ name: topic }] })
+    const uuid = topics[0]!.topicId.replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
+    expect(await client.fetch(uuid, 0)).toMatchObject({ records: [{ value: 'v' }] })
+  })
+
   it.each(['the tail', 'segments'])('return records from %s as they were sent', async (place) => {
     const { client, topic } = await topicWith()
     if (place === 'segments') await sealEarly(topic)

@@ -9,7 +9,7 @@ import { Code, type Failure, failureOf, KafkaError } from '../errors.ts'
 import { BatchWriter } from '../records/batch-writer.ts'
 import { distinctPartitions } from '../repeats.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
-import { findStream, permittedName } from '../topics/names.ts'
+import { findStream, permittedName, topicFinder } from '../topics/names.ts'
 import { offsetsOf, READ_COMMITTED, readErrors, visitPage } from './records.ts'
 
 /** The most bytes of records in one response, unless its first record is larger. */
@@ -18,6 +18,7 @@ const RESPONSE_BYTES_MAX = 8 * 1024 * 1024
 const RECORD_BYTES = 8
 /** A longer wait ends with an empty response, and the client fetches again. */
 const WAIT_MS_MAX = 30_000
+const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/
 
 export const fetch: Handler<'Fetch'> = async (request, context) => {
   const { sessionId, sessionEpoch, maxWaitMs, minBytes } = request
@@ -30,7 +31,8 @@ export const fetch: Handler<'Fetch'> = async (request, context) => {
   })
   const fetches = topics.flatMap((each) => each.fetches)
   const deadlineMs = systemClock.now() + Math.min(maxWaitMs, WAIT_MS_MAX)
-  for (const each of fetches) await each.open()
+  const findById = topicFinder(context)
+  for (const each of fetches) await each.open(findById)
   const changes = new Changes(context, fetches)
   try {
     do for (const each of fetches) if (each.isDue(changes)) await each.read(budget)
@@ -120,7 +122,7 @@ class PartitionFetch {
   /** A record has not fitted. */
   isFull = false
   readonly #context: RequestContext
-  readonly #topic: string
+  #topic: string
   readonly #wanted: Wanted
   readonly #isCommitted: boolean
   readonly #batches = new BatchWriter()
@@ -139,9 +141,14 @@ class PartitionFetch {
     this.#sentEnd = wanted.fetchOffset
   }
 
-  async open(): Promise<void> {
+  async open(findById: ReturnType<typeof topicFinder>): Promise<void> {
     const [context, { partition }] = [this.#context, this.#wanted]
     try {
+      // @platformatic/kafka 1.x has the topic's id here, in the versions that have its name.
+      if (UUID.test(this.#topic) && context.host.replica.kindOf(this.#topic) === undefined) {
+        const found = await findById(this.#topic.replaceAll('-', '')).catch(() => undefined)
+        this.#topic = found?.[0] ?? this.#topic
+      }
       this.stream = await findStream(context, this.#topic, partition)
       if (this.#isInRange(offsetsOf(context, this.stream, partition))) return
       // The client would jump to another offset, so the error must not come from a replica that is behind.
