@@ -8,6 +8,7 @@ import {
   PRODUCER_KEPT_MS,
   PRODUCER_KEPT_MS_MIN,
 } from '../base/constants.ts'
+import { lack } from '../routing/authorize.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Due, Session, State } from '../state/state.ts'
 import { Producer, type StoredBatch, splitPartitionKey } from '../stream/producers.ts'
@@ -16,10 +17,11 @@ export function fenced(id: number): Rejection {
   return { code: 'Fenced', message: `the producer ${id} has a later epoch` }
 }
 
-/** A producer whose user has been removed may be taken over. */
-export function lackOfProducer({ users }: State, session: Session, { user }: Producer<Due>): Rejection | undefined {
-  if (session.user === '' || session.user === user || users.get(user) === undefined) return undefined
-  return { code: 'Forbidden', message: 'the producer belongs to another user' }
+/** A producer whose user has been removed may be taken over. One that was made with a node's token needs `manage`. */
+export function lackOfProducer(state: State, session: Session, { user }: Producer<Due>): Rejection | undefined {
+  if (session.user === '' || session.user === user) return undefined
+  const isFree = user === '' ? lack(state, session, 'manage') === undefined : state.users.get(user) === undefined
+  return isFree ? undefined : { code: 'Forbidden', message: 'the producer belongs to another user' }
 }
 
 /** Returns the batch if it is stored already, or why it cannot be. Undefined: it is the next one. */
@@ -49,9 +51,9 @@ export function checkSequence(
     return { code: 'OutOfSequence', message: `the producer ${id} has sent the sequence ${sequence}, not ${expected}` }
   }
   if (known !== undefined) return undefined
-  // The producer must not make room by its own removal.
+  // The producer must not free capacity by its own removal.
   if (producer !== undefined) state.producers.touch(producer, state.timeMs)
-  return makeRoom(state, 2)
+  return ensureCapacity(state, 2)
 }
 
 /** Call it when the batch has passed `checkSequence`, and is stored. */
@@ -93,7 +95,7 @@ export function addProducer(state: State, id: number, user: string, name: string
 }
 
 /** Forgets idle producers until so many more rows fit. Returns a rejection if they do not. */
-export function makeRoom(state: State, rows: number): Rejection | undefined {
+export function ensureCapacity(state: State, rows: number): Rejection | undefined {
   const { producers, timeMs } = state
   for (const list of [producers.plain, producers.named]) {
     for (const producer of list.values()) {

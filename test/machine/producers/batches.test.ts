@@ -193,6 +193,20 @@ describe('a transaction', () => {
     expect(offsets().first).toBe(1)
   })
 
+  it('is aborted by a restore, after which its producer can commit nothing', () => {
+    const { world, client, transactional, read, offsets } = producerScene({}, new World())
+    client.queue('q', 's')
+    const producer = transactional()
+    producer.send(2)
+    world.machine.leaveCluster(2 ** 25)
+    world.entries.length = 2 ** 25
+    const again = world.open()
+    const add = { type: 'addToTransaction', ...producer.named, partitions: [['s', 0]] } as const
+    const ends = [again.control(add), again.control({ type: 'endTransaction', ...producer.named, commit: true })]
+    expect(ends.map(codeOf)).toEqual(['UnknownProducer', 'UnknownProducer'])
+    expect([read(), offsets(), world.machine.queueStats('q')!.ready]).toMatchObject([[], { stable: 3, next: 3 }, 0])
+  })
+
   it('cannot write to a store', () => {
     expect(producerScene({ latest: true }).transactional().send(['k'])).toBe('Validation')
   })
@@ -246,6 +260,31 @@ describe('a user', () => {
     expect([send(1, { from: ann, producer: next(1) }), end, init()]).toEqual(Array(3).fill('Forbidden'))
     client.control({ type: 'removeUser', user: 'bob' })
     expect([init(), offsets().stable]).toEqual(['ok', 2])
+  })
+
+  it.each([
+    [ALL, 'Forbidden', 'ok'],
+    [{ manage: true }, 'ok', 'UnknownProducer'],
+  ])("with %j takes over the transactional id of a node's token: %s", (rights, taking, ending) => {
+    const { ann, transactional } = withUsers(rights)
+    const producer = transactional()
+    producer.send(1)
+    const taken = codeOf(ann.control({ type: 'initProducer', name: 'a', timeoutMs: 500 }))
+    expect([taken, producer.end(true)]).toEqual([taking, ending])
+  })
+
+  it('creates no more consumer groups than its quota, in one transaction or in several', () => {
+    const { world, client, ann, transactional } = withUsers({ queues: ['#'] })
+    client.control({ type: 'setUser', user: 'ann', quotas: { queues: 2 } })
+    const [a, b] = [transactional('a', 500, ann), transactional('b', 500, ann)]
+    const commit = ({ named }: typeof a, group: string) => {
+      const offsets = [{ stream: 's', partition: 0, offset: 1, metadata: '' }]
+      ann.control({ type: 'addToTransaction', ...named, group })
+      return codeOf(ann.control({ type: 'commitInTransaction', ...named, group, member: '', generation: -1, offsets }))
+    }
+    expect(['g', 'h', 'h', 'i'].map((group) => commit(a, group))).toEqual(['ok', 'ok', 'ok', 'LimitExceeded'])
+    expect([commit(b, 'j'), a.end(true), b.end(true), b.end(false)]).toEqual(['ok', 'ok', 'LimitExceeded', 'ok'])
+    expect([...'ghij'].filter((name) => world.machine.consumerGroup(name))).toEqual(['g', 'h'])
   })
 
   it.each([

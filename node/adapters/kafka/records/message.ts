@@ -1,6 +1,6 @@
 /**
  * Converts between Kafka's records and the messages of the cluster. The value of a record is the body, as bytes or null.
- * The opaque property `kafka` keeps what a message has no exact place for:
+ * The opaque property `kafka` keeps what a message has no exact field for:
  *
  *     u8 flags | f64 timestamp | varint length and bytes of the key, if flagged | the headers as the record had them
  *
@@ -175,7 +175,7 @@ function checked(headers: Buffer): Buffer<ArrayBuffer> {
 
 /** -1 says that the record has none. The bound keeps the differences within a batch exact. */
 export function isTimestamp(ms: number): boolean {
-  return Number.isInteger(ms) && ms >= -1 && ms < 2 ** 51
+  return Number.isInteger(ms) && Math.abs(ms) < 2 ** 51
 }
 
 function binaryAt(message: Uint8Array, at: number): Uint8Array | undefined {
