@@ -2,6 +2,7 @@
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { applyConsumerGroupCommand, isConsumerGroupCommand } from './consumer-groups.ts'
+import { dropDetached, settleDetached, take } from './detached.ts'
 import { applyExchangeCommand, isExchangeCommand } from './exchanges.ts'
 import { declareGroup, purgeGroup, seekGroup, unreadFrom } from './groups.ts'
 import { patternProblem, queueNameProblem } from './names.ts'
@@ -55,7 +56,10 @@ export function applyCommand(
   if (!isModelCommand(command)) throw new Error(`the model does not predict ${command.type}`)
   if (model.machineVersion < 4 && sinceVersion4.includes(command.type)) return invalid('no such command')
   if (model.machineVersion < 5 && 'virtualHost' in command) return invalid('no such command')
-  if (model.machineVersion < 5 && /(Messages|Schedule|Stream|Retention|Group)$/.test(command.type))
+  if (
+    model.machineVersion < 5 &&
+    /(Messages|Schedule|Stream|Retention|Group|take|Detached|Positions)$/.test(command.type)
+  )
     return invalid('no such command')
   if (isConsumerGroupCommand(command)) return applyConsumerGroupCommand(model, session, command)
   if (!mayCommand(model, session, command)) return { code: 'Forbidden', message: ANY_TEXT }
@@ -65,7 +69,7 @@ export function applyCommand(
     case 'declareQueue':
       return declare(model, session, command.queue, command)
     case 'configureQueue':
-      return configure(model, session, command.queue, command.settings, command.mustMatch)
+      return configure(model, session, command.queue, command.settings, command)
     case 'declareGroup':
       return declareGroup(model, session, command)
     case 'overrideSettings': {
@@ -88,6 +92,9 @@ export function applyCommand(
     }
     case 'limitChannel':
       session.channelLimits.set(command.channel, command.prefetch || Number.POSITIVE_INFINITY)
+      return undefined
+    case 'reportPositions':
+      session.reportsPositions = true
       return undefined
     case 'closeSession':
       return undefined
@@ -167,6 +174,7 @@ function applyOnQueue(
       use(model, queue)
       return { result: countsOf(model, queue) }
     case 'purgeQueue':
+      if (command.detached && model.machineVersion >= 5) dropDetached(model, queue)
       return queue.group === undefined ? { result: purge(model, queue) } : purgeGroup(model, queue.group)
     case 'seekGroup':
       return seekGroup(model, queue, command)
@@ -192,6 +200,10 @@ function applyOnQueue(
     case 'consume':
     case 'receive':
       return consume(model, session, queue, command)
+    case 'take':
+      return take(model, session, queue, command)
+    case 'settleDetached':
+      return settleDetached(model, queue, command)
   }
 }
 

@@ -4,8 +4,9 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { Effect } from '../../../node/machine/index.ts'
+import { detach, noteServed } from './detached.ts'
 import { feedWaitEndMs } from './groups.ts'
-import { countTurn, groupOf, isSuspect, nextOf } from './round-robin.ts'
+import { countTurn, followerOf, groupOf, isSuspect, nextOf } from './round-robin.ts'
 import type { ModelConsumer, ModelMessage, ModelQueue, ModelState, OpenState } from './state.ts'
 
 type Deliver = Extract<Effect, { type: 'deliver' }>
@@ -126,6 +127,7 @@ function take(
   if (effect.firstDelivery !== consumer.lastDelivery + 1) problems.push('delivery numbers have a gap')
   if (effect.to.epoch !== consumer.session.to?.epoch) problems.push('wrong epoch')
   if (effect.deaths?.every((each) => each === undefined)) problems.push('a column of deaths without any')
+  if (consumer.take !== undefined) noteServed(model, consumer, effect.fence)
   const taken: ModelMessage[] = []
   for (const [i, index] of effect.indexes.entries()) {
     const position = effect.positions[i]
@@ -188,9 +190,14 @@ function deliverInOrder(
 ): ModelMessage[] {
   const order = [...got.keys()].filter(isSuspect)
   for (const suspect of order) suspect.state = got.get(suspect)!
-  while (order.length < got.size) {
-    const next = nextOf(model, queue)
-    const state = next && got.get(next)
+  let follower: ModelMessage | undefined
+  while (order.length < got.size || follower !== undefined) {
+    const next: ModelMessage | undefined = follower ?? nextOf(model, queue)
+    const state: OpenState | undefined = next && got.get(next)
+    if (follower !== undefined && state?.consumer !== got.get(order.at(-1)!)!.consumer) {
+      problems.push(`${follower.index}/${follower.position} did not follow the message before it`)
+      return order
+    }
     if (next === undefined || state === undefined) {
       problems.push(next === undefined ? 'a message had to wait' : `${next.index}/${next.position} was overtaken`)
       return order
@@ -198,6 +205,8 @@ function deliverInOrder(
     countTurn(model, next)
     next.state = state
     order.push(next)
+    const { consumer, delivery }: OpenState = state
+    follower = consumer.take?.batchesKeys && delivery < consumer.prefetch ? followerOf(model, next) : undefined
   }
   return order
 }
@@ -271,7 +280,7 @@ function checkFairness(ready: readonly ModelMessage[], takers: readonly Taker[],
     for (const b of takers) {
       const [most, least] = [a.got.length, b.got.length]
       const lead = b.consumer.priority - a.consumer.priority
-      const isUnfair = lead === 0 ? most > least + 1 : lead > 0 && most > 0
+      const isUnfair = lead === 0 ? most > least + 1 && !a.consumer.take?.batchesKeys : lead > 0 && most > 0
       if (isCalm && isUnfair && least < b.credit) problems.push(`${most} and ${least} is not fair`)
     }
   }
@@ -281,8 +290,11 @@ function isDue({ state }: ModelMessage, nowMs: number): boolean {
   return (state.is === 'delayed' || state.is === 'pending') && state.untilMs <= nowMs
 }
 
-/** The receives that end in this entry, in the order of consumers. Call it after the deliveries are accepted. */
-export function endReceives(model: ModelState): Received[] {
+/**
+ * The receives that end in this entry, in the order of consumers. Call it after the deliveries are accepted. The handles
+ * in receipts are adopted from `seen`, the machine's effects.
+ */
+export function endReceives(model: ModelState, seen: readonly Received[]): Received[] {
   const received: Received[] = []
   for (const consumer of model.consumers) {
     const { id, session, queue, lastDelivery, waitUntilMs, served } = consumer
@@ -301,7 +313,10 @@ export function endReceives(model: ModelState): Received[] {
       if (model.machineVersion >= 4) consumer.waitUntilMs = model.timeMs + 1
       continue
     }
-    if (session.to !== undefined) received.push({ type: 'received', to: session.to, consumer: id, count: lastDelivery })
+    const handles = seen.find((each) => each.consumer === id)?.taken?.map(({ message }) => message) ?? []
+    const taken = consumer.take && lastDelivery > 0 && { taken: detach(model, consumer, handles) }
+    const { to } = session
+    if (to !== undefined) received.push({ type: 'received', to, consumer: id, count: lastDelivery, ...taken })
     consumer.served = true
   }
   return received

@@ -171,8 +171,8 @@ export class Model extends ModelState {
   }
 
   /** The receives that end in this entry, in the order of consumers. Call it after the deliveries are accepted. */
-  endReceives(): Effect[] {
-    const received = endReceives(this)
+  endReceives(seen: readonly Extract<Effect, { type: 'received' }>[]): Effect[] {
+    const received = endReceives(this, seen)
     this.finish()
     return received
   }
@@ -288,7 +288,7 @@ export class Model extends ModelState {
    */
   private finish(): void {
     this.endServed()
-    this.expected.push(...this.cancelled.splice(0))
+    this.expected.push(...this.last.splice(0))
   }
 
   private endServed(): void {
@@ -369,13 +369,17 @@ export class Model extends ModelState {
     const { length } = messageOf(frame, i)
     const rejection = this.rejectionOf(session, frame, i, this.isTransacting ? undefined : new KeyJudge())
     const former = this.formerOf(topic, attributes)
+    const isReported = session.reportsPositions && !this.isTransacting && attributes.stream === undefined
+    const place = isReported &&
+      attributes.dedupId !== undefined && { index: this.index, position: this.frame * 2 ** 20 + i }
     if (rejection !== undefined) {
       this.keep(session, to, { sequence, ...rejection })
       if (rejection.code === 'QueueFull')
         this.enqueueWhereNotFull(session, topic, this.frame * 2 ** 20 + i, attributes, bytes, length)
     } else if (former !== undefined) {
-      this.keep(session, to, { sequence, result: { session: former.session, sequence: former.sequence } })
+      this.keep(session, to, { sequence, result: { session: former.session, sequence: former.sequence, ...place } })
     } else {
+      if (place) this.keep(session, to, { sequence, result: place })
       this.route(this.queuesOf(topic), topic, this.frame * 2 ** 20 + i, attributes, bytes, length)
       const stream = this.streamNamed(attributes.stream)
       if (stream !== undefined && !this.isTransacting) this.reportOffset(session, to, stream, attributes.key, i)

@@ -1,6 +1,7 @@
 /** Queues and consumers of the reference model: how they begin and end, and the settings that queues can have. */
 
 import { isDeepStrictEqual } from 'node:util'
+import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type {
   FixedSettings,
@@ -82,7 +83,7 @@ export function deleteQueue(model: ModelState, queue: ModelQueue): void {
   for (const consumer of model.consumers.filter((each) => each.queue === queue)) {
     const { to } = consumer.session
     const reason = `the queue '${queue.name}' was deleted`
-    if (to !== undefined) model.cancelled.push({ type: 'cancelled', to, consumer: consumer.id, reason })
+    if (to !== undefined) model.last.push({ type: 'cancelled', to, consumer: consumer.id, reason })
   }
   model.consumers = model.consumers.filter((each) => each.queue !== queue)
   removeBindings(model, ({ to }) => to === `#${queue.name}`)
@@ -146,17 +147,23 @@ export function create(model: ModelState, name: string, durable = true, owner?: 
   return queue
 }
 
+type Conditions = Pick<Extract<ControlCommand, { readonly type: 'configureQueue' }>, 'mustMatch' | 'ifProtocol'>
+
 export function configure(
   model: ModelState,
   session: ModelSession,
   name: string,
   given: FixedSettings & SettingChanges,
-  mustMatch = false,
+  { mustMatch = false, ifProtocol }: Conditions = {},
 ): CommandResult | undefined {
   const problem = queueNameProblem(name) ?? (areSettings(given, model.machineVersion) ? undefined : ANY_TEXT)
   if (problem !== undefined) return { code: 'Validation', message: problem }
   const { durable, exclusive, ...changes } = given
   const known = model.queueNamed(name)
+  if (ifProtocol !== undefined && model.machineVersion >= 5) {
+    if (known === undefined) return { code: 'NotFound', message: ANY_TEXT }
+    if (!isDeepStrictEqual(known.settings.protocol ?? null, ifProtocol)) return { code: 'Conflict', message: ANY_TEXT }
+  }
   const isKept = mustMatch && known !== undefined
   const settings = changed(isKept ? {} : known?.settings, changes)
   // A rejected command has no effect, so an exclusive queue changes its owner only after this check.
@@ -210,8 +217,8 @@ export function override(
   pattern: string,
   changes: SettingChanges | null,
 ): CommandResult | undefined {
-  const hasFixed = FIXED_SETTINGS.some((name) => name in (changes ?? {}))
-  if (hasFixed || !areSettings(changes ?? {}, model.machineVersion)) return { code: 'Validation', message: ANY_TEXT }
+  const isBarred = [...FIXED_SETTINGS, 'protocol'].some((name) => name in (changes ?? {}))
+  if (isBarred || !areSettings(changes ?? {}, model.machineVersion)) return { code: 'Validation', message: ANY_TEXT }
   const former = model.overrides
   const known = former.find((each) => each.pattern === pattern)
   const settings = changes === null ? {} : changed(known?.settings, changes)
@@ -290,6 +297,7 @@ function takeOver(model: ModelState, name: string, successor: ModelSession, dura
   if (owner.user !== successor.user) return
   if (owner.to !== undefined || !owner.graceOver) return
   if (durable !== undefined && durable !== queue.durable) return
-  for (const consumer of model.consumers.filter((each) => each.queue === queue)) endConsumer(model, consumer)
+  for (const consumer of model.consumers.filter((each) => each.queue === queue && each.session === owner))
+    endConsumer(model, consumer)
   queue.owner = successor
 }

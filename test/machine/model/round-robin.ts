@@ -88,6 +88,13 @@ export function nextOf(model: ModelState, queue: ModelQueue): ModelMessage | und
   return free[0]?.[1]
 }
 
+/** The message that follows this one in a take with `batchesKeys`. Undefined: there is none, or a rate holds it back. */
+export function followerOf(model: ModelState, message: ModelMessage): ModelMessage | undefined {
+  const [{ queue }, group] = [message, groupOf(message)]
+  const isThrottled = [undefined, group].some((key) => throttleEndMs(model, queue, key) > model.timeMs)
+  return !hasKey(message) || isThrottled ? undefined : waiting(model, queue).find((each) => groupOf(each) === group)
+}
+
 /** Counts the delivery of the message, and moves its group to the end of the round robin. */
 export function countTurn(model: ModelState, message: ModelMessage): void {
   const { queue } = message

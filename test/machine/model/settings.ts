@@ -43,8 +43,9 @@ const isKey: Check = (value) => typeof value === 'string' && isRoutingKey(value)
 const isRate = map({ count: integer(1, 1_000_000), perMs: integer(1, DAY_MS) }, 'count', 'perMs')
 const perKey = { concurrency: integer(1, 1000), rate: isRate }
 const isPlain = either(isText, isBoolean, Number.isSafeInteger)
-const isOpaque: Check = (value) =>
-  isMap(value) && Object.values(value).every(isPlain) && JSON.stringify(value).length <= 1000
+const isPlainMap: Check = (value) => isMap(value) && Object.values(value).every(isPlain)
+const isOpaque: Check = (value) => isPlainMap(value) && JSON.stringify(value).length <= 1000
+const isProtocolMap: Check = (value) => isPlainMap(value) && Buffer.byteLength(JSON.stringify(value)) <= 32_000
 const isTag: Check = (value) => typeof value === 'string' && /^[a-z\d]+$/.test(value) && value.length < 32
 
 const checks: Readonly<Record<keyof QueueSettings, Check>> = {
@@ -71,7 +72,7 @@ const checks: Readonly<Record<keyof QueueSettings, Check>> = {
   expiresMs: integer(1, DECADE_MS),
   results: map({ ttlMs: integer(1, DECADE_MS), max: integer(1, 500_000) }, 'ttlMs'),
   amqp: isOpaque,
-  protocol: map({ name: isTag, values: isOpaque }, 'name', 'values'),
+  protocol: map({ name: isTag, values: isProtocolMap }, 'name', 'values'),
 }
 
 /** The settings that are given when a queue is created, and never change. */

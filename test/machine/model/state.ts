@@ -9,6 +9,7 @@ import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { ConsumerGroupState, MemberProtocol, PartitionOffset } from '../../../wire/model/consumer-group.ts'
+import type { TakenRow } from '../../../wire/model/detached.ts'
 import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
 import type { Omission } from '../../../wire/model/job.ts'
 import type { AmqpDeclaration, ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
@@ -55,6 +56,8 @@ export interface ModelMessage {
   /** When its own TTL ends, and before version 5 that of its queue. Infinity: it may stay. */
   readonly expiresMs: number
   readonly enqueuedMs: number
+  /** When a take first got it from this queue, by the wall clock. */
+  firstTakenMs?: number
   /** The queues that dead-lettered it since it was last published, rejected or moved, and the copies that this made. */
   readonly trail?: ModelTrail | undefined
   state:
@@ -200,7 +203,8 @@ export interface ModelGroup {
 
 export interface ModelConsumer {
   readonly id: number
-  readonly session: ModelSession
+  /** `NO_SESSION` if its deliveries are detached. */
+  session: ModelSession
   readonly queue: ModelQueue
   readonly prefetch: number
   readonly visibilityTimeoutMs: number
@@ -222,6 +226,8 @@ export interface ModelConsumer {
   /** Its client says which deliveries a handler has, and when it is ready again after a timeout. */
   readonly reportsStarts: boolean
   isSuspended: boolean
+  /** Only for a take. It has `servedMs` once it has got its messages. */
+  readonly take?: { readonly batchesKeys: boolean; requestId: string; servedMs?: number; fence?: number | undefined }
 }
 
 export interface ModelSession {
@@ -243,6 +249,14 @@ export interface ModelSession {
   readonly outcomes: Map<number, OutcomeNotice>
   /** How many deliveries the consumers of each channel may have open together. */
   readonly channelLimits: Map<number, number>
+  /** It learns the positions of its messages with a `dedupId`. */
+  reportsPositions?: boolean
+}
+
+/** Stands for the session of detached deliveries, which have none. */
+export const NO_SESSION: ModelSession = {
+  ...{ id: -1, user: '', leaseMs: 0, detachGraceMs: 0, isLocal: false, connection: 0, to: undefined, detachedAtMs: 0 },
+  ...{ graceOver: true, leaseEndMs: 0, lastSequence: 0, seen: 0, outcomes: new Map(), channelLimits: new Map() },
 }
 
 export interface ModelUser {
@@ -441,7 +455,10 @@ export class ModelState {
   /** The ids of the groups that a feed frame of this entry has named. */
   fedGroups = new Set<number>()
   /** Effects that come after all others of the frame. */
-  cancelled: Effect[] = []
+  last: Effect[] = []
+  /** All receipts that takes have got, and the consumer numbers in the frames of repeated takes. */
+  readonly receipts: TakenRow[] = []
+  readonly repeats = new Set<number>()
 
   queueNamed(name: string): ModelQueue | undefined {
     return this.queues.find((each) => each.name === name)

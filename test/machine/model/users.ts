@@ -109,6 +109,7 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Mo
     case 'cancel':
     case 'unlisten':
     case 'limitChannel':
+    case 'reportPositions':
     case 'closeSession':
       return true
     case 'setUser':

@@ -3,8 +3,9 @@
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { deathReasons } from '../../../wire/frames/deliver.ts'
 import { isFull } from '../model/capacity.ts'
-import type { ModelCommand, ModelMessage } from '../model/state.ts'
+import { type ModelCommand, type ModelMessage, NO_SESSION } from '../model/state.ts'
 import { consumerGroupRows } from './consumer-groups.ts'
+import { detachedRows } from './detached.ts'
 import { consumerOf, type Draw, PATTERNS, QUEUES, queueOf, type Rows, withoutUndefined } from './draws.ts'
 import { exchangeRows } from './exchanges.ts'
 import { groupRows } from './groups.ts'
@@ -22,6 +23,7 @@ export const commandRows: Rows<ModelCommand> = {
   ...streamRows,
   ...groupRows,
   ...consumerGroupRows,
+  ...detachedRows,
   declareQueue: ({ random, model }) => {
     // Subscriptions make such queues for themselves.
     const own = random.maybe(0.15, 'sub.1', 'sub.2')
@@ -35,7 +37,9 @@ export const commandRows: Rows<ModelCommand> = {
     const known = model.queueNamed(queue)
     const mustMatch = random.maybe(0.15, true, true, false)
     const same = mustMatch && random.chance(0.6) ? known?.settings : undefined
-    return { queue, settings: same ?? drawSettings(random, known === undefined ? 1 : 0.7), mustMatch }
+    const present = known?.settings.protocol ?? null
+    const ifProtocol = random.maybe(0.15, present, present, null, { name: 'redis', values: {} })
+    return { queue, settings: same ?? drawSettings(random, known === undefined ? 1 : 0.7), mustMatch, ifProtocol }
   },
   overrideSettings: ({ random }) => ({
     queues: random.pick(NAME_PATTERNS),
@@ -47,7 +51,10 @@ export const commandRows: Rows<ModelCommand> = {
     ifEmpty: draw.random.maybe(0.6, true, false),
   }),
   countQueue: (draw) => ({ queue: queueOf(draw) }),
-  purgeQueue: (draw) => ({ queue: queueOf(draw) }),
+  purgeQueue: (draw) => ({
+    queue: draw.random.maybe(0.5, ...draw.model.openOfSession(NO_SESSION))?.queue.name ?? queueOf(draw),
+    detached: draw.random.maybe(0.6, true, true, false),
+  }),
   pauseQueue: (draw) => ({ queue: queueOf(draw), forMs: draw.random.maybe(0.8, 41, 101, 281) }),
   resumeQueue: (draw) => {
     const paused = draw.model.queues.filter(({ pausedUntilMs }) => pausedUntilMs !== undefined)
@@ -134,6 +141,7 @@ export const commandRows: Rows<ModelCommand> = {
     const own = model.listeners.filter((each) => each.session === session)
     return { listener: random.pick(own.length > 0 ? own : model.listeners)?.id ?? 5 }
   },
+  reportPositions: () => ({}),
   closeSession: () => ({}),
 }
 
@@ -157,6 +165,8 @@ const weights = {
   configureQueue: 6,
   consume: 5,
   receive: 3,
+  take: 7,
+  settleDetached: 7,
   overrideSettings: 4,
   redrive: 3,
   move: 2,

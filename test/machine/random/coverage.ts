@@ -5,6 +5,7 @@ import { commandTypes } from '../../../node/machine/commands/table.ts'
 import { Machine } from '../../../node/machine/index.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
+import { detachedActions, Unsettled } from '../../../wire/model/detached.ts'
 import { queueSettings } from '../../../wire/model/queue-settings.ts'
 import { quotaNouns } from '../../../wire/model/quotas.ts'
 import { patternRights, plainRights } from '../../../wire/model/rights.ts'
@@ -12,7 +13,7 @@ import { groupsOf, roomIn } from '../model/groups.ts'
 import { Model } from '../model/model.ts'
 import { nextOf, nextThrottleEndMs } from '../model/round-robin.ts'
 import type { ModelGroup, ModelMessage, ModelQueue, ModelSchedule, ModelStream } from '../model/state.ts'
-import { PRODUCER_COMMANDS } from '../model/state.ts'
+import { NO_SESSION, PRODUCER_COMMANDS } from '../model/state.ts'
 import { isStore, lastsOf } from '../model/stream-keys.ts'
 import type { Applied, SentFrame } from '../support/beside-model.ts'
 import { attributesOf } from '../support/frames.ts'
@@ -29,6 +30,9 @@ const messageStates: Readonly<Record<string, (message: ModelMessage) => boolean>
   'a suspect failed': ({ crashCount, failures }) => crashCount === 2 && failures > 0,
   'a delivery is kept beyond the grace': ({ state }) =>
     state.is === 'open' && state.isKept && state.consumer.session.to === undefined && state.consumer.session.graceOver,
+  'a message that was taken waits for a retry': ({ firstTakenMs, state }) => !!firstTakenMs && state.is === 'delayed',
+  'a dead letter is detached': ({ isDead, state }) =>
+    isDead && state.is === 'open' && state.consumer.session === NO_SESSION,
   'a job has progress': ({ state }) => state.is === 'open' && state.job?.progress !== undefined,
   'a message is delayed': ({ state }) => state.is === 'pending',
   'a message waits for a time of the wall clock': ({ state }) => state.is === 'scheduled',
@@ -48,6 +52,14 @@ const queueStates: Readonly<Record<string, (queue: ModelQueue, model: Model) => 
   'a queue or a key has reached its rate': (queue, model) => nextThrottleEndMs(model, queue) !== undefined,
   'messages wait for others with their key': (queue, model) =>
     nextOf(model, queue) === undefined && model.waitingIn(queue, 'ready').some(({ key }) => key),
+  'a take has several messages of a key': (queue, model) => {
+    const keys = model.openOfSession(NO_SESSION).filter((each) => each.queue === queue && each.key && !each.isDead)
+    const names = keys.map(({ key, state }) => `${state.consumer.id} ${key}`)
+    return model.settingOf(queue, 'perKey') === undefined && new Set(names).size < names.length
+  },
+  'a take was repeated': (_, { repeats }) => repeats.size > 0,
+  'the settings of a protocol count toward their shared limit': ({ settings }) =>
+    JSON.stringify(settings.protocol ?? '').length > 2000,
   'a user redrives its own dead letters': (queue, model) =>
     model.redrives.some((each) => each.queue === queue && each.user !== undefined),
   ...Object.fromEntries(
@@ -106,6 +118,8 @@ const groupStates: Readonly<Record<string, (group: ModelGroup, model: Model) => 
     fedGroups.has(queue.id) && messages.some((each) => each.queue === queue && each.index === index),
   'a receive waits for a feed': ({ queue, waitsForFeed }, { consumers }) =>
     waitsForFeed === true && consumers.some((each) => each.queue === queue && each.waitUntilMs !== undefined),
+  'a group has a detached delivery': ({ queue }, model) =>
+    model.openOfSession(NO_SESSION).some((each) => each.queue === queue),
   'a group has dead-lettered a message': ({ queue }) => queue.deadLettered > 0,
 }
 
@@ -164,7 +178,8 @@ export class Coverage {
     ...Object.keys(groupStates),
     ...texts('a stream got a message with', STREAM_SOURCES),
     ...texts('a rejection by the quota for', Object.values(quotaNouns)),
-    ...countsOf({ count: 1, full: 1, orphaned: 1, partition: 1, offset: 1 }),
+    ...countsOf({ count: 1, full: 1, orphaned: 1, partition: 1, offset: 1, position: 1 }),
+    ...texts('a receipt with the problem', Object.values(Unsettled)),
     ...EFFECTS.map((effect) => `effect ${effect}`),
     // No message of these logs fails as often as that.
     ...Object.keys(new Machine().totals).flatMap((name) => (name === 'failedOften' ? [] : [`total ${name}`])),
@@ -203,6 +218,7 @@ export class Coverage {
         effect.type === 'outcome' ? effect.outcome : { code: undefined!, ...effect }
       this.#see([`effect ${effect.type}`, `effect ${effect.type} ${code ?? reason}`])
       if (effect.type === 'outcome') this.#see(countsOf(effect.outcome.result))
+      if (effect.type === 'outcome') this.missing.delete(`a receipt with the problem ${effect.outcome.result?.[0]}`)
       if (code === 'LimitExceeded') this.missing.delete(`a rejection by the quota for ${message?.split(' for ')[1]}`)
     }
     this.#see(Object.entries(machine.totals).flatMap(([name, total]) => (total > 0 ? [`total ${name}`] : [])))
@@ -262,11 +278,15 @@ function acceptedRows(): string[] {
       texts(`command ${type}`, ['type', ...Object.keys(row(model, draw.random)!)]),
     ),
     ...texts('configureQueue of', Object.keys(queueSettings)),
-    ...texts('overrideSettings of', changeable),
+    ...texts(
+      'overrideSettings of',
+      changeable.filter((name) => name !== 'protocol'),
+    ),
     ...texts('removal of', changeable),
     ...texts('right', Object.keys({ ...patternRights, ...plainRights })),
     ...texts('attribute', Object.keys(attributeValues)),
     ...texts('settle outcome', Object.values(SettleOutcome)),
+    ...texts('action', detachedActions),
     'transaction',
   ]
 }
@@ -301,6 +321,7 @@ function rowsOf({ frame }: SentFrame): string[] {
   return [
     ...texts(`command ${command.type}`, Object.keys(command)),
     ...settings.map(([name, value]) => `${value === null ? 'removal' : command.type} of ${name}`),
+    ...('settlements' in command ? command.settlements : []).map(({ action }) => `action ${action}`),
     ...texts('right', Object.keys(('rights' in command && command.rights) || {})),
   ]
 }

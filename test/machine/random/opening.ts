@@ -101,6 +101,7 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
   if (model.streams.length > 0 && random.chance(0.6)) yield* firstKeys(model, random)
   if (model.machineVersion >= 5 && random.chance(0.7)) yield* firstResults(model, random)
   if (model.machineVersion >= 5 && random.chance(0.8)) yield* firstConsumerGroups(model, random)
+  if (model.machineVersion >= 5 && random.chance(0.6)) yield* firstTakes(model, random)
   if (users.length === 0) return
   yield* newSession(model, 'n1', 'ann', subscription('sub.1', 'w'))
   yield* newSession(model, 'n2', 'bob', [
@@ -195,6 +196,25 @@ function* firstResults(model: Model, random: Chooser): Iterable<TestFrame> {
   ]
   for (const [i, command] of commands.entries()) {
     yield { kind: 'control', session: id, epoch: to!.epoch, seen: 0, sequence: lastSequence + 1 + i, command }
+  }
+}
+
+/** The newest session fills a queue that only takes read, mostly with keys, and starts two takes. */
+function* firstTakes(model: Model, random: Chooser): Iterable<TestFrame> {
+  const session = model.sessions.at(-1)!
+  const sender = () => ({ session: session.id, epoch: session.to!.epoch, seen: 0, sequence: session.lastSequence + 1 })
+  const control = (command: ControlCommand): TestFrame => ({ kind: 'control', ...sender(), command })
+  if (random.chance(0.5)) yield control({ type: 'reportPositions' })
+  yield control({ type: 'declareQueue', queue: 'g' })
+  yield control({ type: 'configureQueue', queue: 'g', settings: drawSettings(random, 0) })
+  yield control({ type: 'bind', queue: 'g', pattern: random.oneOf('x.y', 'x.#') })
+  const attributes = ['i', 'j', 'k', 'i', 'l', 'm'].map((dedupId) => {
+    return { dedupId, dedupMs: 50, ...random.oneOf({ key: 'k' }, { key: 'k' }, { key: 'l' }, {}) }
+  })
+  yield { kind: 'publish', ...sender(), topics: attributes.map(() => '#g'), attributes }
+  for (const requestId of ['r', random.oneOf('r', 's')]) {
+    const options = { max: random.oneOf(2, 3), waitMs: 400, visibilityTimeoutMs: random.oneOf(100, 1000) }
+    yield control({ type: 'take', queue: 'g', ...options, batchesKeys: random.chance(0.7), requestId })
   }
 }
 

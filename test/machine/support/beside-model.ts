@@ -203,8 +203,10 @@ function isRejection(effect: Effect): boolean {
 
 /** Compares the effects, and makes the model adopt the machine's choices. */
 function compareEffects(machine: Machine, model: Model, effects: readonly Effect[]): void {
-  const deliveries = effects.filter((effect) => effect.type === 'deliver')
-  const received = effects.filter((effect) => effect.type === 'received')
+  // The machine has no choice in what a repeated take gets.
+  const isRepeat = (effect: Effect) => 'consumer' in effect && model.repeats.has(effect.consumer)
+  const deliveries = effects.filter((effect) => effect.type === 'deliver').filter((effect) => !isRepeat(effect))
+  const received = effects.filter((effect) => effect.type === 'received').filter((effect) => !isRepeat(effect))
   const failing = effects.filter((effect) => effect.type === 'failsOften').map(({ queue }) => queue)
   expectEqual([...new Set(failing)].sort(), [...model.failing].sort())
   const changed = effects.filter((effect) => effect.type === 'streamChanged').map(({ stream }) => stream)
@@ -225,7 +227,7 @@ function compareEffects(machine: Machine, model: Model, effects: readonly Effect
     'deadLettered',
     'audited',
   ]
-  const others = effects.filter(({ type }) => !apart.includes(type)).map(withoutMeasures)
+  const others = effects.filter((effect) => !apart.includes(effect.type) || isRepeat(effect)).map(withoutMeasures)
   followTexts(model.expected, others)
   expectEqual(others, model.expected)
   const cursorOf: CursorOf = ({ queue }, partition) => machine.cursorOf(queue.id, partition)?.offset ?? 0
@@ -234,7 +236,7 @@ function compareEffects(machine: Machine, model: Model, effects: readonly Effect
   compareConsumerGroups(machine, model, effects)
   expectEqual(
     received.sort((a, b) => a.consumer - b.consumer),
-    model.endReceives(),
+    model.endReceives(received),
   )
 }
 

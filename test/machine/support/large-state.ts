@@ -29,8 +29,11 @@ export function largeState(size: number) {
   const control = (commands: readonly ControlCommand[]) => run(commands.map((command) => client.controlFrame(command)))
   const consuming = { prefetch: 1, visibilityTimeoutMs: DAY_MS }
 
-  for (const queue of ['priorities', 'keys', 'target', 'busy', 'held']) configure(queue)
+  for (const queue of ['priorities', 'keys', 'target', 'busy', 'held', 'taken']) configure(queue)
   configure('limited', { maxBytes: 1, overflow: 'reject' })
+  configure('tagged', {
+    protocol: { name: 'sqs', values: Object.fromEntries(each((i) => [i.toString(36), 1]).slice(0, 3000)) },
+  })
   configure('held', { deadLetter: { topic: 'wide' } })
   client.control({ type: 'declareExchange', exchange: 'fan', kind: 'fanout' })
   client.control({ type: 'setUser', user: 'ann', rights: { queues: ['#'] } })
@@ -90,6 +93,12 @@ export function largeState(size: number) {
   const holder = resultOf(
     client.control({ type: 'consume', queue: 'held', prefetch: size, visibilityTimeoutMs: DAY_MS }),
   ).consumer as number
+  const taking = { queue: 'taken', waitMs: 0, visibilityTimeoutMs: DAY_MS, batchesKeys: true }
+  send('taken', ...each((i) => ({ key: `${i % 2}` })))
+  const receipts = client
+    .control({ type: 'take', ...taking, max: size / 4, requestId: 'r' })
+    .flatMap((effect) => (effect.type === 'received' ? effect.taken! : []))
+    .slice(0, limits.namedMessagesMax)
 
   const handles = (queue: string, state: MessageState) =>
     finish(world.machine.list(queue, state, undefined, 5)!).map(({ copy }) => copy.handle)
@@ -99,6 +108,15 @@ export function largeState(size: number) {
     countQueue: [{ queue: 'busy' }],
     consume: [{ queue: 'busy', priority: -1, ...consuming }],
     receive: [{ queue: 'priorities', max: 100, waitMs: 0, visibilityTimeoutMs: 1 }],
+    take: [
+      { ...taking, max: 1, requestId: 'r' },
+      { ...taking, max: size / 4 },
+    ],
+    settleDetached: (['extend', 'release', 'ackLate'] as const).map((action) => ({
+      queue: 'taken',
+      settlements: receipts.map((receipt) => ({ ...receipt, action, ms: DAY_MS })),
+    })),
+    reportPositions: [{}],
     limitChannel: [{ channel: 1, prefetch: 1 }],
     declareQueue: [{ queue: 'new' }],
     pauseQueue: [{ queue: 'busy' }],
@@ -121,6 +139,7 @@ export function largeState(size: number) {
     configureQueue: [
       { queue: 'keys', settings: { perKey: { concurrency: 2 } } },
       { queue: `many.${size - 1}`, settings: {} },
+      { queue: 'tagged', settings: {}, ifProtocol: null },
       { queue: 'priorities', settings: { maxLength: size / 2, overflow: 'drop-oldest' } },
       { queue: 'priorities', settings: { ttlMs: 0 } },
     ],
@@ -163,7 +182,7 @@ export function largeState(size: number) {
     promoteMessages: [{ queue: 'keys', messages: handles('keys', 'ready') }],
     redriveMessages: [{ queue: 'priorities', messages: handles('priorities', 'ready') }],
     endRedrive: [{ queue: DEAD_LETTERS, redrive: 1 }],
-    purgeQueue: [{ queue: 'keys' }],
+    purgeQueue: [{ queue: 'keys' }, { queue: 'taken', detached: true }],
     deleteExchange: [{ exchange: 'fan' }],
     deleteStream: [{ stream: 'long' }],
     cancel: [{ consumer: holder }],

@@ -1,0 +1,140 @@
+/** Detached deliveries in the reference model: takes, their repeats, and settlements by receipt. */
+import type { DetachedCommand, DetachedSettlement, TakenRow } from '../../../wire/model/detached.ts'
+import type { MessageHandle } from '../../../wire/model/queued-message.ts'
+import type { CommandResult } from './queues.ts'
+import { remove, requeue } from './settlement.ts'
+import {
+  ANY_TEXT,
+  isOpen,
+  type ModelConsumer,
+  type ModelQueue,
+  type ModelSession,
+  type ModelState,
+  NO_SESSION,
+} from './state.ts'
+
+type CommandOf<T> = Extract<DetachedCommand, { readonly type: T }>
+
+const [FOREIGN, GONE, REQUEUED] = [1, 2, 3]
+const DAY_MS = 24 * 3_600_000
+const REPEAT_MS = 5 * 60_000
+const INVALID = { code: 'Validation', message: ANY_TEXT } as const
+
+function isDelay(ms: number): boolean {
+  return Number.isInteger(ms) && ms >= 0 && ms <= DAY_MS
+}
+
+export function take(
+  model: ModelState,
+  session: ModelSession,
+  queue: ModelQueue,
+  { max, waitMs, visibilityTimeoutMs, batchesKeys = false, requestId = '' }: CommandOf<'take'>,
+): CommandResult {
+  if (max < 1 || !isDelay(waitMs) || !isDelay(visibilityTimeoutMs)) return INVALID
+  const id = model.generatedId()
+  const former = model.consumers.find((each) => each.queue === queue && isRepeatable(model, each, requestId))
+  if (former !== undefined) repeat(model, session, former, visibilityTimeoutMs)
+  else {
+    model.consumers.push({
+      ...{ id, session, queue, prefetch: max, visibilityTimeoutMs, waitUntilMs: model.timeMs + waitMs },
+      ...{ priority: 0, isExclusive: false, reportsStarts: false, isSuspended: false },
+      ...{ served: false, lastDelivery: 0, isReserved: false, take: { batchesKeys, requestId } },
+    })
+  }
+  return { result: { consumer: id } }
+}
+
+function isRepeatable(model: ModelState, consumer: ModelConsumer, requestId: string): boolean {
+  const { take, lastDelivery } = consumer
+  if (requestId === '' || take?.requestId !== requestId || take.servedMs === undefined) return false
+  return model.timeMs < take.servedMs + REPEAT_MS && model.openOf(consumer).length === lastDelivery
+}
+
+function repeat(model: ModelState, { to }: ModelSession, former: ModelConsumer, ms: number): void {
+  const open = model.openOf(former)
+  for (const { state } of open) state.deadlineMs = model.timeMs + ms
+  const [deaths, transferred]: [(typeof open)[number]['deaths'][], true[]] = [[], []]
+  for (const [i, message] of open.entries()) {
+    if (message.deaths.length > 0) deaths[i] = message.deaths
+    if (message.trail !== undefined) transferred[i] = true
+  }
+  const fence = model.settingOf(former.queue, 'singleActive') ? former.take!.fence : undefined
+  const rows = {
+    firstDelivery: 1,
+    indexes: open.map(({ index }) => index),
+    positions: open.map(({ position }) => position),
+    attempts: open.map(({ attempts }) => attempts + 1),
+    ...(deaths.length > 0 && { deaths }),
+    ...(transferred.length > 0 && { transferred }),
+    ...(fence && { fence }),
+  }
+  const frames = { to: to!, consumer: model.generatedId() }
+  const taken = model.receipts.filter(({ consumer }) => consumer === former.id)
+  model.repeats.add(frames.consumer)
+  model.last.push({ type: 'deliver', ...frames, ...rows }, { type: 'received', ...frames, count: open.length, taken })
+}
+
+/** Call it when a take gets its messages. From then on its id repeats this take, and no earlier one. */
+export function noteServed(model: ModelState, { take, queue }: ModelConsumer, fence: number | undefined): void {
+  for (const { take: other } of model.consumers.filter((each) => each.queue === queue)) {
+    if (other?.servedMs !== undefined && other.requestId === take!.requestId) other.requestId = ''
+  }
+  Object.assign(take!, { servedMs: model.timeMs, fence })
+}
+
+/** Detaches the deliveries of a take, and returns their receipts. `handles` are those that the machine has made. */
+export function detach(model: ModelState, consumer: ModelConsumer, handles: readonly MessageHandle[]): TakenRow[] {
+  consumer.session = NO_SESSION
+  const rows = model.openOf(consumer).map((each, i) => {
+    const { index, position, queue, attempts, state } = each
+    const message = { ...handles[i], index, position }
+    model.named.set(message, each)
+    each.firstTakenMs ??= model.wallMs
+    const receipt = { queue: queue.id, consumer: consumer.id, delivery: state.delivery, attempt: attempts + 1 }
+    return { ...receipt, message, firstTakenMs: each.firstTakenMs }
+  })
+  model.receipts.push(...rows)
+  return rows
+}
+
+export function settleDetached(
+  model: ModelState,
+  queue: ModelQueue,
+  { settlements }: CommandOf<'settleDetached'>,
+): CommandResult | undefined {
+  if (settlements.length === 0 || settlements.some(({ ms = 0 }) => !isDelay(ms))) return INVALID
+  const problems = settlements.map((each, i) => [i, settle(model, queue, each)]).filter(([, problem]) => problem)
+  return problems.length === 0 ? undefined : { result: Object.fromEntries(problems) }
+}
+
+/** Returns why the settlement has no effect. */
+function settle(model: ModelState, queue: ModelQueue, settlement: DetachedSettlement): number | undefined {
+  const { action, attempt, ms = 0 } = settlement
+  if (settlement.queue !== queue.id) return FOREIGN
+  const message = model.named.get(settlement.message)
+  if (message?.queue !== queue || !model.messages.includes(message)) return GONE
+  if (isOpen(message)) {
+    const { consumer, delivery } = message.state
+    if (consumer.id !== settlement.consumer || delivery !== settlement.delivery) return REQUEUED
+    if (consumer.session !== NO_SESSION) return REQUEUED
+    if (action === 'extend') {
+      message.state.deadlineMs = model.timeMs + ms
+      consumer.take!.requestId = ''
+      return undefined
+    }
+    if (action === 'release' || action === 'return') {
+      requeue(model, message, action === 'release' ? 'expired' : 'unhandled')
+      return undefined
+    }
+  } else if (action !== 'ackLate' || message.attempts !== attempt) return REQUEUED
+  remove(model, message)
+  model.totals.acked++
+  return undefined
+}
+
+export function dropDetached(model: ModelState, queue: ModelQueue): void {
+  for (const message of model.openOfSession(NO_SESSION).filter((each) => each.queue === queue)) {
+    remove(model, message)
+    model.totals.dropped++
+  }
+}
