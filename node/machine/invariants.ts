@@ -13,6 +13,7 @@ import { byOrder, isBehind, type MessageRun } from './backlog/order-key.ts'
 import { AGE_CHECK_MS_MIN, TOMBSTONES_EXTRA } from './base/constants.ts'
 import type { Timer } from './base/timers.ts'
 import { phaseViolations, totalViolations } from './coordinator/invariants.ts'
+import { requestKey } from './delivery/detach.ts'
 import { hasCredit, isDispatchable } from './delivery/dispatch.ts'
 import { canRefill } from './delivery/groups.ts'
 import { dueMsOf as latestDueMs } from './delivery/latest.ts'
@@ -22,6 +23,7 @@ import { lackOfQueue, mayRespond } from './routing/authorize.ts'
 import { findRoute } from './routing/route.ts'
 import { ringsOf } from './state/consumer-ring.ts'
 import { DedupKey, nameText } from './state/dedup-key.ts'
+import { countedBytesOf } from './state/protocol-settings.ts'
 import { countedBytes } from './state/results.ts'
 import { bytesOf } from './state/schedules.ts'
 import {
@@ -710,6 +712,35 @@ export const invariants: readonly Invariant[] = [
         const open = new Set(Array.from(openRows(consumer), (row) => consumer.open.deliveryAt(row)))
         if ([...consumer.jobs.keys()].some((delivery) => !open.has(delivery))) yield nameOf(consumer)
       }
+    },
+  },
+  {
+    number: 43,
+    sentence: 'the takes that have got their messages are detached, and no other consumer is. None is being requeued',
+    *violations(state) {
+      for (const consumer of consumersOf(state)) {
+        const { session, isTake, served, held } = consumer
+        const isDetached = session === state.detached
+        if (isDetached !== (isTake && served) || (isDetached && held !== undefined)) yield nameOf(consumer)
+      }
+    },
+  },
+  {
+    number: 44,
+    sentence: 'each detached take with a request id is found by that id, and nothing else is',
+    *violations({ detached, takesByRequest }) {
+      const takes = [...detached.consumers.values()].filter(({ requestId }) => requestId !== '')
+      for (const take of takes) if (takesByRequest.get(requestKey(take.queue, take.requestId)) !== take) yield nameOf(take)
+      if (takes.length !== takesByRequest.size) yield `${takesByRequest.size} request ids, not ${takes.length}`
+    },
+  },
+  {
+    number: 45,
+    sentence: 'the settings of adapters are counted, and are within their shared limit',
+    *violations({ queues, protocolBytes }) {
+      let bytes = 0
+      for (const { settings } of queues.values()) bytes += countedBytesOf(settings.protocol)
+      if (bytes !== protocolBytes || bytes > limits.protocolBytesMax) yield `${protocolBytes} bytes, not ${bytes}`
     },
   },
 ]

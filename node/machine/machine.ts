@@ -705,8 +705,8 @@ export class Machine {
 
   /**
    * Makes the state ready for another cluster, which has neither the clients nor the nodes of this one. All sessions
-   * end as if their clients had closed them, and the messages that they hold return to their queues. `index` becomes
-   * the index of the state, and must be far enough above the present one.
+   * end as if their clients had closed them, and the messages that they hold return to their queues. Detached
+   * deliveries stay. `index` becomes the index of the state, and must be far enough above the present one.
    */
   leaveCluster(index: number): void {
     const state = this.#state
@@ -716,7 +716,8 @@ export class Machine {
     context.frame = 0
     // An auto-delete queue waits with its messages for a consumer of the new cluster.
     for (const consumer of [...state.consumers.values()]) {
-      if (!consumer.queue.durable && consumer.queue.owner === undefined)
+      const { queue, session } = consumer
+      if (!queue.durable && queue.owner === undefined && session !== state.detached)
         endConsumer(state, consumer, { keepsQueue: true })
     }
     for (const session of [...state.sessions.values()]) closeSession(context, session, 'closed')

@@ -2,9 +2,11 @@ import { expect, it } from 'vitest'
 import { ordered, withCrash } from '../../node/machine/backlog/message-metadata.ts'
 import type { MessageRun } from '../../node/machine/backlog/order-key.ts'
 import { addConsumerGroup, resetTimer } from '../../node/machine/coordinator/lifecycle.ts'
+import { detach } from '../../node/machine/delivery/detach.ts'
 import { addResult, applyResultRule } from '../../node/machine/delivery/results.ts'
 import { CheckpointReader, Machine, type Schedule } from '../../node/machine/index.ts'
 import { brokenInvariants, invariants } from '../../node/machine/invariants.ts'
+import { retireConsumer } from '../../node/machine/lifecycle/consumers.ts'
 import { DedupKey } from '../../node/machine/state/dedup-key.ts'
 import {
   addGroup,
@@ -89,6 +91,13 @@ function keepResult({ state, queue }: Scene): NonNullable<Queue['results']> {
   addResult(state, queue, { session: 7, sequence: 1, ...ended, value: undefined, message: undefined })
   applyResultRule(state, queue)
   return queue.results!
+}
+
+/** Turns a consumer into a detached take that breaks no invariant. */
+function detachedTake({ state, busy }: Scene): Consumer {
+  retireConsumer(state, busy)
+  detach(state, Object.assign(busy, { isTake: true, requestId: 'r' }))
+  return busy
 }
 
 /** Adds a stream that breaks no invariant, with two runs of one message and ten bytes each. */
@@ -308,6 +317,19 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
       busy.jobs = new Map([[1, { session: 7, sequence: 1, progress: undefined, value: undefined, error: undefined }]])
     },
   ],
+  43: [
+    ({ waiting }) => Object.assign(waiting, { isTake: true, served: true }),
+    ({ state, busy }) => detach(state, busy),
+    (made) => Object.assign(detachedTake(made), { held: [] }),
+  ],
+  44: [
+    (made) => made.state.takesByRequest.set('other', detachedTake(made)),
+    (made) => Object.assign(detachedTake(made), { requestId: 'other' }),
+  ],
+  45: [
+    ({ state }) => state.protocolBytes++,
+    ({ queue }) => Object.assign(queue, { settings: { protocol: { name: 'a', values: { a: 'a'.repeat(2000) } } } }),
+  ],
 }
 
 it('no invariant is broken by a state that the machine made', () => {
@@ -316,6 +338,7 @@ it('no invariant is broken by a state that the machine made', () => {
   expect(brokenInvariants(state)).toEqual([])
   addStream(state)
   keepResult(made)
+  detachedTake(made)
   expect(brokenInvariants(state)).toEqual([])
 })
 

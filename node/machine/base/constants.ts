@@ -36,6 +36,9 @@ export const COMMAND_WORK_PER_ENTRY_MAX = 131_072
 /** The cost of applying changed settings to one queue, in the unit of COMMAND_WORK_PER_ENTRY_MAX. */
 export const SETTINGS_WORK = 8
 
+/** Reading this many bytes of an adapter's settings costs one such unit. */
+export const PROTOCOL_BYTES_PER_WORK = 8
+
 /** Maximum number of deliveries that one entry may dispatch. The next entries dispatch the remainder. */
 export const ASSIGNMENTS_PER_ENTRY_MAX = 32_768
 

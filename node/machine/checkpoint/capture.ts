@@ -71,7 +71,7 @@ export class Capture {
     for (const queue of state.dirtyQueues) queues.add(queue)
     for (const { session, queue } of consumers) {
       queues.add(queue)
-      if (session !== state.detached) sessions.add(session)
+      sessions.add(session)
     }
     this.#boots = [...boots]
     this.#consumers = [...state.consumers.values(), ...byId(consumers, ({ ended }) => ended)]

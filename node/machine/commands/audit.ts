@@ -10,6 +10,7 @@ import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { isSubscription } from '../routing/authorize.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
+import { countProtocolWork } from '../state/protocol-settings.ts'
 import type { Session, State } from '../state/state.ts'
 
 type CommandType = ControlCommand['type']
@@ -165,7 +166,8 @@ function bindingText({ type, pattern, key, queue, toExchange }: Fields): string 
   return `key ${quoted(key)} to ${queue === undefined ? `exchange ${quoted(toExchange)}` : `queue ${quoted(queue)}`}`
 }
 
-function settingsOf({ queues }: State, name: string): string | undefined {
-  const queue = queues.get(name)
+function settingsOf(state: State, name: string): string | undefined {
+  const queue = state.queues.get(name)
+  countProtocolWork(state, queue?.settings.protocol)
   return queue === undefined ? undefined : settingsText(queue.settings)
 }

@@ -86,5 +86,7 @@ function changeOverrides(
 function problemWith(state: State, name: string, value: unknown): string | undefined {
   if (!isQueueSetting(name, state.machineVersion)) return 'a queue has no such setting'
   if (queueSettings[name].isFixed) return `${name} cannot change, so only a program can set it`
+  // An adapter changes it on the condition that it is still as read, which an override would prevent for good.
+  if (name === 'protocol' && value !== null) return 'protocol belongs to an adapter, so only a program can set it'
   return changeProblem(state, name, value)
 }

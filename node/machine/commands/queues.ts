@@ -33,7 +33,7 @@ import { countsOf } from '../queries/stats.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
 import type { Rejection } from '../state/outcomes.ts'
-import { protocolConflict } from '../state/protocol-settings.ts'
+import { countProtocolWork, protocolConflict } from '../state/protocol-settings.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import type { Queue, Session, State } from '../state/state.ts'
 import { dropDetached } from './detached.ts'
@@ -97,6 +97,7 @@ export function configureQueue(
   const { durable, exclusive, ...changes } = settings as FixedSettings & SettingChanges
   const { state } = context
   const former = state.queues.get(name)
+  countProtocolWork(state, former?.settings.protocol)
   if (ifProtocol !== undefined && state.rules.hasDetachedDeliveries) {
     const conflict = former === undefined ? noSuchQueue(name) : protocolConflict(former.settings.protocol, ifProtocol)
     if (conflict !== undefined) return conflict
@@ -171,8 +172,8 @@ function takeOver(state: State, name: string, successor: Session, durable: boole
     successor.exclusiveQueues.size >= limitOf(state.rules, 'exclusiveQueuesPerSessionMax')
   )
     return
-  // All consumers belong to the owner. A queue that is not durable is deleted with the last one.
-  for (const consumer of [...queue.consumers.values()]) endConsumer(state, consumer)
+  // A queue that is not durable is deleted with the last consumer. Detached deliveries stay with the queue.
+  for (const consumer of [...queue.consumers.values()]) if (consumer.session === owner) endConsumer(state, consumer)
   if (queue.deleted) return
   owner.exclusiveQueues.delete(queue)
   successor.exclusiveQueues.add(queue)

@@ -251,7 +251,9 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
     do {
       const run = backlog.take(most, state.timeMs)
       let delivered = deliver(state, batch, run, counts)
-      if (consumer.batchesKeys) delivered += deliverFollowing(state, batch, run, capacity - delivered, counts)
+      if (consumer.batchesKeys) {
+        delivered += deliverFollowing(state, batch, run, Math.min(budget - used, capacity) - delivered, counts)
+      }
       countDelivered(state, queue, delivered)
       used += delivered
       capacity -= delivered
@@ -271,10 +273,7 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
   return used
 }
 
-/**
- * Delivers the messages that follow one of their key, at most `most`. Returns their number. They may exceed the entry's
- * budget, by less than the `max` of one take.
- */
+/** Delivers the messages that follow one of their key, at most `most`. Returns their number. */
 function deliverFollowing(state: State, batch: Batch, first: MessageRun, most: number, counts: Counts): number {
   const { consumer } = batch
   let delivered = 0

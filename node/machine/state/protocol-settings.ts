@@ -1,6 +1,7 @@
 /** The opaque settings of adapters: their shared limit, and conditional changes. */
 import { limits } from '../../../wire/limits.ts'
 import { type ProtocolSettings, protocolBytesOf } from '../../../wire/model/queue-settings.ts'
+import { PROTOCOL_BYTES_PER_WORK } from '../base/constants.ts'
 import { settingText } from '../base/setting-text.ts'
 import type { Rejection } from './outcomes.ts'
 import type { State } from './state.ts'
@@ -8,6 +9,11 @@ import type { State } from './state.ts'
 /** What the settings add to `State.protocolBytes`. */
 export function countedBytesOf(settings: ProtocolSettings | undefined): number {
   return settings === undefined ? 0 : Math.max(0, protocolBytesOf(settings.values) - limits.protocolBytesFree)
+}
+
+/** Call it before stored settings are compared or measured. That takes long for large ones, however small the command is. */
+export function countProtocolWork(state: State, settings: ProtocolSettings | undefined): void {
+  state.walked += Math.floor(countedBytesOf(settings) / PROTOCOL_BYTES_PER_WORK)
 }
 
 /** Says why the settings cannot replace the former ones. */

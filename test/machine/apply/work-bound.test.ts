@@ -19,7 +19,8 @@ function expectBounded({ lastWork }: Machine, settleFrames = 0) {
     routing: constants.ROUTING_PER_ENTRY_MAX + OVERRUN,
     deadLetterRouting: constants.DEAD_LETTER_ROUTING_PER_ENTRY_MAX + OVERRUN,
     commands: constants.COMMAND_WORK_PER_ENTRY_MAX + OVERRUN,
-    settles: settleFrames * (SIZE + 1),
+    // A command settles at most two rows for each unit of its work.
+    settles: settleFrames * (SIZE + 1) + 2 * lastWork!.commands,
     assignments: constants.ASSIGNMENTS_PER_ENTRY_MAX,
     refills: constants.REFILL_WORK_PER_ENTRY_MAX + OVERRUN,
   }

@@ -95,7 +95,7 @@ export class Model extends ModelState {
   /** From now on the rules of this version hold. */
   raise(version: number): void {
     if (this.machineVersion < 4 && version >= 4 && this.queueNamed(DEAD_LETTERS) === undefined) {
-      create(this, DEAD_LETTERS).settings = { ttlMs: 14 * 24 * 60 * 60 * 1000 }
+      Object.assign(create(this, DEAD_LETTERS), { id: 1, settings: { ttlMs: 14 * 24 * 60 * 60 * 1000 } })
     }
     const isRaisedTo5 = this.machineVersion < 5 && version >= 5
     for (const message of isRaisedTo5 ? this.messages : []) message.priority = lastingPriority(this, message)

@@ -217,7 +217,7 @@ export function override(
   pattern: string,
   changes: SettingChanges | null,
 ): CommandResult | undefined {
-  const isBarred = [...FIXED_SETTINGS, 'protocol'].some((name) => name in (changes ?? {}))
+  const isBarred = FIXED_SETTINGS.some((name) => name in (changes ?? {})) || Boolean(changes?.protocol)
   if (isBarred || !areSettings(changes ?? {}, model.machineVersion)) return { code: 'Validation', message: ANY_TEXT }
   const former = model.overrides
   const known = former.find((each) => each.pattern === pattern)

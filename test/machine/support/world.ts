@@ -15,13 +15,20 @@ interface Where {
 }
 
 export class World {
-  readonly machine = new Machine()
+  readonly machine: Machine
   /** Every entry so far, for replicas. */
   readonly entries: Uint8Array[] = []
   timeMs = 1000
   /** What the wall clock shows if it is wrong. */
   clockMs: number | undefined
   #nonces = 0
+  /** The index of the entry before the first one. */
+  readonly #baseIndex: number
+
+  constructor(machine = new Machine()) {
+    this.machine = machine
+    this.#baseIndex = machine.appliedIndex
+  }
 
   /** One entry with these frames. */
   apply(...frames: TestFrame[]): Effect[] {
@@ -36,7 +43,7 @@ export class World {
 
   applyBytes(entry: Uint8Array): Effect[] {
     this.entries.push(entry)
-    return this.machine.apply(this.entries.length, 1, entry)
+    return this.machine.apply(this.#baseIndex + this.entries.length, 1, entry)
   }
 
   node(command: NodeCommand): Effect[] {

@@ -1,0 +1,48 @@
+/** A scene with the queue `q`, and short forms of the commands about detached deliveries. */
+import type { Effect } from '../../../node/machine/index.ts'
+import type { DetachedAction, DetachedCommand, Receipt, TakenRow } from '../../../wire/model/detached.ts'
+import type { FixedSettings, SettingChanges } from '../../../wire/model/queue-settings.ts'
+import { scene } from '../support/scene.ts'
+import { codeOf, resultOf, type World } from '../support/world.ts'
+
+type TakeCommand = Extract<DetachedCommand, { type: 'take' }>
+
+export const TIMEOUT_MS = 5000
+
+export function takeCommand(options: Partial<TakeCommand> = {}): TakeCommand {
+  return { type: 'take', queue: 'q', max: 10, waitMs: 0, visibilityTimeoutMs: TIMEOUT_MS, ...options }
+}
+
+export function settleCommand(action: DetachedAction, receipts: readonly Receipt[], ms = 0, queue = 'q') {
+  return { type: 'settleDetached', queue, settlements: receipts.map((each) => ({ ...each, action, ms })) } as const
+}
+
+export function receiptsOf(effects: readonly Effect[]): TakenRow[] {
+  return effects.flatMap((effect) => (effect.type === 'received' ? (effect.taken ?? []) : []))
+}
+
+/** The numbers of the messages in their publish frames. */
+export function numbersOf(receipts: readonly Receipt[]): number[] {
+  return receipts.map(({ message }) => message.position)
+}
+
+/** By default the machine is restored from a checkpoint after every entry. */
+export function takeScene(settings: FixedSettings & SettingChanges = {}, given?: World) {
+  const made = scene(given)
+  const { world, client } = made
+  made.configure('q', settings)
+  return {
+    ...made,
+    take: (options: Partial<TakeCommand> = {}) => receiptsOf(client.control(takeCommand(options))),
+    /** Returns the problems by the indexes of their receipts, or the code of a rejection. */
+    settle(...args: Parameters<typeof settleCommand>) {
+      const effects = client.control(settleCommand(...args))
+      if (codeOf(effects) !== 'ok') return codeOf(effects)
+      return effects.some((each) => each.type === 'outcome' && each.outcome.result) ? resultOf(effects) : {}
+    },
+    counts(queue = 'q') {
+      const { ready, unsettled, delayed } = world.machine.queueStats(queue)!
+      return { ready, unsettled, ...(delayed > 0 && { delayed }) }
+    },
+  }
+}

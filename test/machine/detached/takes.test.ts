@@ -1,0 +1,91 @@
+/** What a take gets: batches of a key, and the same deliveries again when it is repeated. */
+import { describe, expect, it } from 'vitest'
+import { limits } from '../../../wire/limits.ts'
+import { deliveriesOf, receivedOf, resultOf, typesOf } from '../support/world.ts'
+import { numbersOf, receiptsOf, TIMEOUT_MS, takeCommand, takeScene } from './scene.ts'
+
+const keyed = (keys: string) => [...keys].map((key) => ({ key }))
+const batchesKeys = true
+
+describe('a take with batchesKeys', () => {
+  it('gets the messages of a key together, and nobody gets more of them until all have ended', () => {
+    const { send, take, settle } = takeScene()
+    send('q', ...keyed('abaaba'))
+    const first = take({ batchesKeys, max: 3 })
+    expect([first, take({ batchesKeys })].map(numbersOf)).toEqual([
+      [0, 2, 3],
+      [1, 4],
+    ])
+    settle('release', [first[2]!])
+    settle('ack', [first[0]!])
+    expect(take({ batchesKeys })).toEqual([])
+    settle('release', [first[1]!])
+    expect(numbersOf(take({ batchesKeys }))).toEqual([2, 3, 5])
+  })
+
+  it('gets nothing of a key while one of its messages still waits for a retry', () => {
+    const { world, client, send, take, runTimers } = takeScene({ retry: { initialMs: 1000 } })
+    send('q', ...keyed('aaaaa'))
+    take({ batchesKeys, max: 4 })
+    client.control(takeCommand({ batchesKeys, waitMs: 60_000 }))
+    runTimers(world.timeMs + TIMEOUT_MS + 1001)
+    expect(world.machine.inFlight('q', 10)).toMatchObject([0, 1, 2, 3, 4].map((position) => ({ position })))
+  })
+
+  it('shares no key with a take that waits beside it', () => {
+    const { client, send } = takeScene()
+    for (let i = 0; i < 2; i++) client.control(takeCommand({ batchesKeys, waitMs: 1000 }))
+    const positions = deliveriesOf(send('q', ...keyed('aabab'))).map((each) => each.positions)
+    expect(positions).toEqual([
+      [0, 1, 3],
+      [2, 4],
+    ])
+  })
+
+  it.each([{ rate: { count: 2, perMs: 1000 } }, { perKey: { rate: { count: 2, perMs: 1000 } } }])(
+    'stays within %j',
+    (settings) => {
+      const { send, take } = takeScene(settings)
+      send('q', ...keyed('aaa'))
+      expect(numbersOf(take({ batchesKeys }))).toEqual([0, 1])
+    },
+  )
+})
+
+describe('a take that repeats a requestId', () => {
+  const options = { requestId: 'r', max: 2, visibilityTimeoutMs: 2 * limits.takeRepeatMs }
+
+  it('gets the same deliveries after its outcome, in any session, with a new deadline', () => {
+    const { world, send, take, counts } = takeScene()
+    send('q', {}, {}, {})
+    const receipts = take(options)
+    world.advance(limits.takeRepeatMs - 1)
+    const effects = world.open().control(takeCommand({ requestId: 'r' }))
+    const { consumer } = resultOf(effects)
+    expect(typesOf(effects)).toEqual(['outcome', 'deliver', 'received'])
+    expect(deliveriesOf(effects)).toMatchObject([{ consumer, positions: [0, 1], attempts: [1, 1] }])
+    expect([receivedOf(effects), receiptsOf(effects)]).toEqual([[[consumer, 2]], receipts])
+    expect([TIMEOUT_MS - 1, 1].map((ms) => world.advance(ms) && counts().ready)).toEqual([1, 3])
+  })
+
+  it.each(['ack', 'extend', 'too late', 'another queue'] as const)('is a new take after: %s', (change) => {
+    const { world, configure, send, take, settle } = takeScene()
+    configure('other')
+    send('q', {}, {}, {})
+    const [first] = take(options)
+    if (change === 'ack' || change === 'extend') settle(change, [first!], 60_000)
+    if (change === 'too late') world.advance(limits.takeRepeatMs)
+    const queue = change === 'another queue' ? 'other' : 'q'
+    expect(numbersOf(take({ ...options, queue }))).toEqual(queue === 'q' ? [2] : [])
+  })
+
+  it('repeats the latest take with that id, also after an earlier one has ended', () => {
+    const { send, take, settle } = takeScene()
+    send('q', {}, {}, {})
+    const [first, second] = take(options)
+    settle('ack', [first!])
+    const latest = take(options)
+    settle('ack', [second!])
+    expect([numbersOf(latest), take(options)]).toEqual([[2], latest])
+  })
+})
