@@ -95,7 +95,7 @@ const machine: readonly Mutation[] = [
     'make another dead letter of a rejection that is sent again',
     'a repeated settle finds nothing open (trap 40)',
     [
-      'node/machine/apply/settle.ts',
+      'node/machine/lifecycle/settle-run.ts',
       '    if (!open.isOpen(row) || (',
       '    if ((item.outcome !== SettleOutcome.rejected && !open.isOpen(row)) || (',
     ],

@@ -333,8 +333,8 @@ export type ControlCommand =
     }
   | DetachedCommand
   /**
-   * From now on, the result of each message with a `dedupId` that the session publishes outside a transaction has its
-   * { index, position } in the log. Since machine version 5.
+   * From now on, the result of each message with a `dedupId` that the session publishes has its { index, position } in the
+   * log, except in a transaction and for an append. Since machine version 5.
    */
   | { readonly type: 'reportPositions' }
   /** Routes requests on matching topics to this session. Result: { listener }. */

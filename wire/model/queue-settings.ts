@@ -92,7 +92,7 @@ export interface QueueSettings {
   readonly results?: ResultRule | undefined
   /**
    * Settings of another protocol that have no equivalent here. The adapter of that protocol writes and reads them; the
-   * cluster only stores them. Default: none.
+   * cluster only stores them, and an operator cannot override them. Default: none.
    */
   readonly protocol?: ProtocolSettings | undefined
   /**

@@ -1,6 +1,6 @@
 /**
- * Tells senders where their messages are: the offsets of appends, or positions in the log. One outcome covers consecutive messages of a frame that got consecutive
- * offsets of one partition, since a session retains few outcomes.
+ * Tells senders where their messages are: the offsets of appends, or positions in the log. One outcome covers consecutive
+ * messages of a frame that got consecutive offsets of one partition, since a session retains few outcomes.
  */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'

@@ -172,6 +172,7 @@ function takeOver(state: State, name: string, successor: Session, durable: boole
     successor.exclusiveQueues.size >= limitOf(state.rules, 'exclusiveQueuesPerSessionMax')
   )
     return
+  state.walked += queue.consumers.size
   // A queue that is not durable is deleted with the last consumer. Detached deliveries stay with the queue.
   for (const consumer of [...queue.consumers.values()]) if (consumer.session === owner) endConsumer(state, consumer)
   if (queue.deleted) return

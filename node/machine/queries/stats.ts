@@ -154,6 +154,8 @@ export function countsOf(queue: Queue): { readonly ready: number; readonly consu
 
 /** Counts the consumers whose clients are connected, or will soon be again. */
 export function countPresent(queue: Queue): number {
+  // A queue that only takes read may have very many of them.
+  if (queue.consumers.size === queue.receives) return 0
   let count = 0
   for (const consumer of queue.consumers.values()) if (isPresent(consumer) && consumer.wait === undefined) count++
   return count

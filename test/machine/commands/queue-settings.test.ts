@@ -49,7 +49,7 @@ describe('A queue', () => {
     { amqp: { a: 'x'.repeat(1000) } },
     { protocol: { name: 'SQS', values: {} } },
     { protocol: { name: 'sqs' } as never },
-    { protocol: { name: 'sqs', values: { a: 'x'.repeat(1000) } } },
+    { protocol: { name: 'sqs', values: { a: 0.5 } } },
   ])('cannot have %j', (settings) => {
     expect(codeOf(scene().declare(settings))).toBe('Validation')
   })

@@ -59,7 +59,7 @@ const queueStates: Readonly<Record<string, (queue: ModelQueue, model: Model) => 
   },
   'a take was repeated': (_, { repeats }) => repeats.size > 0,
   'the settings of a protocol count toward their shared limit': ({ settings }) =>
-    JSON.stringify(settings.protocol ?? '').length > 2000,
+    Buffer.byteLength(JSON.stringify(settings.protocol?.values ?? {})) > 1000,
   'a user redrives its own dead letters': (queue, model) =>
     model.redrives.some((each) => each.queue === queue && each.user !== undefined),
   ...Object.fromEntries(

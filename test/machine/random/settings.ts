@@ -52,8 +52,8 @@ const settingValues: Values<QueueSettings> = {
   protocol: [
     { name: 'sqs', values: { DelaySeconds: 5, FifoQueue: true } },
     { name: 'redis', values: {} },
-    // The largest one, and one that is a byte too large.
-    ...['', 'x'].map((more) => ({ name: 'sqs', values: { Policy: `${'é'.repeat(15_993)}x${more}` } })),
+    // It counts toward the shared limit.
+    { name: 'sqs', values: { Policy: 'é'.repeat(600) } },
   ],
 }
 
