@@ -11,6 +11,7 @@ import type { ConsumerGroupView } from '../../../wire/model/consumer-group.ts'
 import type { Endpoint } from '../../../wire/model/endpoint.ts'
 import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
 import type { QueueSettings } from '../../../wire/model/queue-settings.ts'
+import type { BaseQueueStats } from '../../../wire/model/queue-stats.ts'
 import type { Permissions, Right } from '../../../wire/model/rights.ts'
 import type { PartitionOffsets, StreamBrief, StreamOutline } from '../../../wire/model/stream.ts'
 import type { Access } from '../../auth/access.ts'
@@ -49,6 +50,18 @@ export type OptionsOfAdapters<List extends AdapterList> = {
   readonly [Name in keyof List]?: List[Name] extends Adapter<infer Options> ? Options : never
 }
 
+interface ReplicaQueue extends BaseQueueStats, Pick<QueueSettings, 'protocol'> {
+  /** The running redrives and moves of its messages, and the last ones that are done. */
+  readonly redrives?: readonly {
+    readonly redrive: number
+    readonly to?: string
+    readonly perSecond?: number
+    readonly moved: number
+    readonly isDone: boolean
+    readonly stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }
+  }[]
+}
+
 /**
  * Synchronous reads from the node's replica, by full names. The replica has applied every command whose result the
  * adapter has, but may lag behind other nodes. It checks no permission, so an adapter passes on only what a successful
@@ -84,7 +97,13 @@ export interface Replica {
   isCommitting(group: string, stream: string, partition: number): boolean
   queueBrief(name: string): (QueueSettings & { readonly ready: number }) | undefined
   /** Takes longer than `queueBrief`, since it counts the consumers. */
-  queueFigures(name: string): { readonly ready: number; readonly consumers: number } | undefined
+  queueFigures(name: string): ReplicaQueue | undefined
+  queueSummaries(): Iterable<{ readonly name: string }>
+  /** The session that the queue is exclusive to. */
+  ownerOf(queue: string): number | undefined
+  /** Whether the queue gets the dead letters of others, and the names of those that name it. */
+  keepsDeadLetters(queue: string): boolean
+  deadLetterSources(queue: string): string[]
 }
 
 /**
@@ -147,6 +166,19 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
    * the node does not become ready in time.
    */
   readonly logIn: (socket: Socket, login: Login, name: string) => Promise<Client>
+  /**
+   * The user and the secret of an access key, from the replica. Undefined: no user has the key. Throws MeshError
+   * `Precondition` if the node's `accessKeySecret` is missing, or is not the one with which the key was generated.
+   */
+  readonly accessKey: (id: string) => { readonly user: string; readonly secret: string } | undefined
+  /**
+   * Like `logIn`, for the user of an access key whose signature the adapter has verified. The client belongs to no
+   * socket, and closes when the key or its user is removed. Undefined is for an open cluster: that client closes when
+   * the cluster gets its first user. A rejection does not count as a failed login.
+   */
+  readonly connectAs: (accessKeyId: string | undefined, name: string) => Promise<Client>
+  /** Counts and logs a request with an unknown access key or a wrong signature. */
+  readonly rejectLogin: (user: string, address: string | undefined) => void
 }
 
 /** Why the node rejects a connection before the adapter serves it. */
