@@ -735,7 +735,8 @@ export const invariants: readonly Invariant[] = [
     sentence: 'each detached take with a request id is found by that id, and nothing else is',
     *violations({ detached, takesByRequest }) {
       const takes = [...detached.consumers.values()].filter(({ requestId }) => requestId !== '')
-      for (const take of takes) if (takesByRequest.get(requestKey(take.queue, take.requestId)) !== take) yield nameOf(take)
+      for (const take of takes)
+        if (takesByRequest.get(requestKey(take.queue, take.requestId)) !== take) yield nameOf(take)
       if (takes.length !== takesByRequest.size) yield `${takesByRequest.size} request ids, not ${takes.length}`
     },
   },

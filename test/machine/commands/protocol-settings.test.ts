@@ -50,7 +50,9 @@ it('may be a condition of a change, which version 4 ignores', () => {
 
 it('has a limit in bytes', () => {
   const { configure } = scene()
-  const codes = [0, 1].map((more) => codeOf(configure('q', { protocol: ofSize(limits.protocolSettingsBytesMax + more) })))
+  const codes = [0, 1].map((more) =>
+    codeOf(configure('q', { protocol: ofSize(limits.protocolSettingsBytesMax + more) })),
+  )
   expect(codes).toEqual(['ok', 'Validation'])
 })
 
@@ -71,6 +73,8 @@ it.each(['of its owner', 'without a right'])('counts as work of small commands %
   configure('q', { protocol: ofSize(limits.protocolSettingsBytesMax), exclusive: true })
   client.control({ type: 'setUser', user: 'ann' })
   const sender = whose === 'of its owner' ? client : world.open({ user: 'ann' })
-  const frames = Array.from({ length: 50 }, () => sender.controlFrame({ type: 'configureQueue', queue: 'q', settings: {} }))
+  const frames = Array.from({ length: 50 }, () =>
+    sender.controlFrame({ type: 'configureQueue', queue: 'q', settings: {} }),
+  )
   expect(typesOf(world.apply(...frames))).toContain('gap')
 })
