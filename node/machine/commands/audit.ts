@@ -11,6 +11,7 @@ import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
 import { isSubscription } from '../routing/authorize.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
+import { countProtocolWork } from '../state/protocol-settings.ts'
 import type { Session, State } from '../state/state.ts'
 
 type CommandType = ControlCommand['type']
@@ -176,7 +177,8 @@ function accessKeyText({ type, accessKeys }: Fields): string | undefined {
   return named.map(([id, change]) => `${change === null ? 'remove' : 'add'} access key ${id}`).join(', ') || undefined
 }
 
-function settingsOf({ queues }: State, name: string): string | undefined {
-  const queue = queues.get(name)
+function settingsOf(state: State, name: string): string | undefined {
+  const queue = state.queues.get(name)
+  countProtocolWork(state, queue?.settings.protocol)
   return queue === undefined ? undefined : settingsText(queue.settings)
 }

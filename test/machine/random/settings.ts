@@ -52,6 +52,8 @@ const settingValues: Values<QueueSettings> = {
   protocol: [
     { name: 'sqs', values: { DelaySeconds: 5, FifoQueue: true } },
     { name: 'redis', values: {} },
+    // It counts toward the shared limit.
+    { name: 'sqs', values: { Policy: 'é'.repeat(600) } },
   ],
 }
 
