@@ -13,6 +13,7 @@ import {
   type AmqpDeclaration,
   type ChangeableSettings,
   isQueueSetting,
+  type ProtocolSettings,
   type QueueSettingName,
   queueSettings,
 } from '../../wire/model/queue-settings.ts'
@@ -87,6 +88,8 @@ export interface Definitions {
   readonly exchanges?: readonly (Partial<ExchangeSettings> & {
     /** The name of the exchange. */
     readonly exchange: string
+    /** The settings that the adapter of another protocol keeps with the exchange. */
+    readonly protocol?: ProtocolSettings
     /** The bindings from other exchanges to this one. */
     readonly boundTo?: readonly ExchangeSource[]
   })[]
@@ -125,6 +128,8 @@ const EXCHANGE_FIELDS = [
   'alternate',
   'hashHeader',
   'delayed',
+  'deduplicates',
+  'protocol',
   'boundTo',
 ]
 

@@ -137,6 +137,7 @@ async function untilSupported(
     'delayed and consistent-hash exchanges': exchanges.some(
       ({ kind, delayed }) => delayed || kind === 'consistent-hash',
     ),
+    'exchanges of adapters': exchanges.some(({ protocol, deduplicates }) => protocol !== undefined || deduplicates),
     'imported passwords': users.some(({ password = '' }) => WRAPPED_PASSWORD_HASH.test(password)),
   }
   for (const [feature, isUsed] of Object.entries(features)) {
@@ -174,9 +175,11 @@ function setupParts({
   const add = (noun: string, name: string, command: ControlCommand) =>
     parts.push({ about: `the ${noun} '${name}'`, command })
   for (const virtualHost of virtualHosts) add('virtual host', virtualHost, { type: 'addVirtualHost', virtualHost })
-  for (const { boundTo, kind, ...rest } of exchanges) {
+  for (const { boundTo, kind, protocol, ...rest } of exchanges) {
     if (Object.hasOwn(builtInExchanges, rest.exchange)) continue
     add('exchange', rest.exchange, { type: 'declareExchange', ...rest, kind: kind! })
+    if (protocol !== undefined)
+      add('exchange', rest.exchange, { type: 'configureExchange', exchange: rest.exchange, protocol })
   }
   // A schedule may name a stream or a group as its queue only before that exists.
   const refused = new Set([

@@ -88,6 +88,8 @@ export class PendingTransaction implements Outgoing {
   readonly #messages: number
   readonly #onDecided: TransactionContent['decided']
   readonly #ids: (string | undefined)[]
+  /** Where the log has the first message, if the cluster reports it (`PositionAck`). */
+  #place: Result | undefined
   #isDecided = false
   #resolve!: (result: TransactionResult) => void
   #reject!: (error: MeshError) => void
@@ -114,12 +116,13 @@ export class PendingTransaction implements Outgoing {
   /** Records that the message at this index was applied, and with it the whole transaction. */
   applied(index: number, sequence: number, result: Result | undefined): void {
     this.#ids[index] ??= ackOf(this.#identity, sequence, result).id
+    if (result?.index !== undefined) this.#place = { index: result.index, position: result.position! }
     // Duplicates are reported before the other messages.
     if (this.#isDecided || this.#ids.includes(undefined)) return
     this.#decide(undefined)
     if (this.isOver) return
     this.#end()
-    this.#resolve({ ids: this.#ids.slice(0, this.#messages) as string[] })
+    this.#resolve({ ids: this.#ids.slice(0, this.#messages) as string[], ...this.#place })
   }
 
   /** Called when the cluster has rejected the transaction, or has lost the session. */

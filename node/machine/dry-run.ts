@@ -23,6 +23,7 @@ const COMMANDS: readonly unknown[] = [
   'bind',
   'addVirtualHost',
   'declareExchange',
+  'configureExchange',
   'bindExchange',
   'overrideSettings',
   'setUser',
@@ -129,7 +130,10 @@ function* copyStreams(state: State, copy: State, anybody: Session): Generator<un
 function* copyExchanges(state: State, { exchanges: copies, queues, streams }: State): Generator<undefined> {
   const exchanges = [...state.exchanges]
   for (const prefix of state.exchanges.virtualHosts) copies.addVirtualHost(prefix)
-  for (const each of exchanges) if (copies.get(each.name) === undefined) copies.add(new Exchange(each.name, each))
+  for (const each of exchanges) {
+    if (copies.get(each.name) === undefined) copies.add(new Exchange(each.name, each))
+    copies.setProtocol(copies.get(each.name)!, each.protocol, each.protocolBytes)
+  }
   for (const { name, bindings } of exchanges) {
     for (const binding of [...bindings]) {
       const table = binding.to instanceof Exchange ? copies : binding.to instanceof Queue ? queues : streams

@@ -743,10 +743,12 @@ export const invariants: readonly Invariant[] = [
   {
     number: 45,
     sentence: 'the settings of adapters are counted, and are within their shared limit',
-    *violations({ queues, protocolBytes }) {
+    *violations({ queues, exchanges, protocolBytes }) {
       let bytes = 0
       for (const { settings } of queues.values()) bytes += countedBytesOf(settings.protocol)
-      if (bytes !== protocolBytes || bytes > limits.protocolBytesMax) yield `${protocolBytes} bytes, not ${bytes}`
+      for (const { protocol } of exchanges) bytes += countedBytesOf(protocol)
+      const counted = protocolBytes + exchanges.protocolBytes
+      if (bytes !== counted || bytes > limits.protocolBytesMax) yield `${counted} bytes, not ${bytes}`
     },
   },
 ]

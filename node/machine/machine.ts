@@ -19,6 +19,7 @@ import type {
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { ConsumerGroupStats, ConsumerGroupView } from '../../wire/model/consumer-group.ts'
 import type { Endpoint } from '../../wire/model/endpoint.ts'
+import type { ProtocolSettings } from '../../wire/model/queue-settings.ts'
 import type { MessageState } from '../../wire/model/queued-message.ts'
 import type { QuotaUsage } from '../../wire/model/quotas.ts'
 import type { ScheduleProblem } from '../../wire/model/schedule.ts'
@@ -263,6 +264,19 @@ export class Machine {
   exchangeSettings(name: string): ExchangeInfo | undefined {
     const exchange = this.#state.exchanges.get(name)
     return exchange && infoOf(exchange)
+  }
+
+  exchangeProtocol(name: string): ProtocolSettings | undefined {
+    return this.#state.exchanges.get(name)?.protocol
+  }
+
+  /** It is the same array until the bindings change. */
+  bindingsFrom(exchange: string): readonly { key: string; arguments: string; to: { name: string } }[] | undefined {
+    return this.#state.exchanges.get(exchange)?.listed
+  }
+
+  declaredExchanges(): Iterable<{ readonly name: string }> {
+    return this.#state.exchanges.declared
   }
 
   /** Whether some message to the exchange may reach one that reads headers. */

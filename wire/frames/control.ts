@@ -259,12 +259,27 @@ export type ControlCommand =
   | { readonly type: 'unbind'; readonly queue: string; readonly pattern: string }
   /**
    * Creates the exchange. Has no effect if it exists with the same settings, and fails if it has others. Since machine
-   * version 4, like all commands about exchanges.
+   * version 4, like most commands about exchanges. Only a new exchange gets `protocol`, since machine version 5.
    */
-  | ({ readonly type: 'declareExchange'; readonly exchange: string } & ExchangeSettings)
+  | ({
+      readonly type: 'declareExchange'
+      readonly exchange: string
+      readonly protocol?: ProtocolSettings
+    } & ExchangeSettings)
+  /** Replaces the exchange's `protocol`. Null removes it. `ifProtocol` is as in `configureQueue`. Since machine version 5. */
+  | {
+      readonly type: 'configureExchange'
+      readonly exchange: string
+      readonly protocol: ProtocolSettings | null
+      readonly ifProtocol?: ProtocolSettings | null
+    }
   /** With `ifUnused` the command fails while the exchange is the source of any binding. */
   | { readonly type: 'deleteExchange'; readonly exchange: string; readonly ifUnused?: boolean }
-  | ({ readonly type: 'bindExchange' } & ExchangeBinding)
+  /**
+   * With `ifArguments` the binding replaces those with the same source, key and destination. It fails with Conflict unless
+   * one of them has these arguments, or for null, unless there is none. Since machine version 5.
+   */
+  | ({ readonly type: 'bindExchange'; readonly ifArguments?: string | null } & ExchangeBinding)
   /** Has no effect if there is no such binding. */
   | ({ readonly type: 'unbindExchange' } & ExchangeBinding)
   /**

@@ -8,7 +8,7 @@ import type { ErrorCode } from '../errors.ts'
 import { FrameKind, viewOf } from '../frame.ts'
 import type { TakenRow } from '../model/detached.ts'
 import type { ExchangeSettings, ExchangeSource, ExchangeTarget } from '../model/exchange.ts'
-import type { AmqpDeclaration, ChangeableSettings } from '../model/queue-settings.ts'
+import type { AmqpDeclaration, ChangeableSettings, ProtocolSettings } from '../model/queue-settings.ts'
 import type { MessageRef, MessageState } from '../model/queued-message.ts'
 import type { QuotaUsage, UserQuotas } from '../model/quotas.ts'
 import type { DeniedPatterns, UserRights } from '../model/rights.ts'
@@ -319,8 +319,8 @@ export interface HistoryRow extends QueueRates {
 
 /** An exchange as it was declared. */
 export interface ExchangeInfo
-  extends Required<Omit<ExchangeSettings, 'alternate' | 'hashHeader' | 'delayed'>>,
-    Pick<ExchangeSettings, 'hashHeader' | 'delayed'> {
+  extends Required<Omit<ExchangeSettings, 'alternate' | 'hashHeader' | 'delayed' | 'deduplicates'>>,
+    Pick<ExchangeSettings, 'hashHeader' | 'delayed' | 'deduplicates'> {
   /** The name of the exchange. */
   readonly exchange: string
   /** The exchange that gets the messages which match no binding. */
@@ -341,6 +341,7 @@ export interface ExchangeRow extends ExchangeInfo {
 
 /** An exchange, with its bindings from other exchanges. */
 export interface DefinedExchange extends ExchangeInfo {
+  readonly protocol?: ProtocolSettings
   readonly boundTo: readonly ExchangeSource[]
 }
 

@@ -82,4 +82,10 @@ export interface ExchangeSettings {
   readonly hashHeader?: string
   /** AMQP publishers delay a message to this exchange with the header `x-delay`. Since machine version 5. */
   readonly delayed?: boolean
+  /**
+   * A `dedupId` belongs to the exchange, whatever the routing keys, and counts even if no queue gets its message. The
+   * messages of one transaction may share an id: all of them are stored, or all are duplicates. A declaration that omits
+   * this setting does not compare it. Since machine version 5.
+   */
+  readonly deduplicates?: boolean
 }

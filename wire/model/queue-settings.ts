@@ -115,7 +115,7 @@ export type DeadLetterRoute =
 /** The arguments with which an AMQP client has declared a queue. */
 export type AmqpDeclaration = Readonly<Record<string, string | number | boolean>>
 
-/** The settings that a protocol's adapter stores with a queue. */
+/** The settings that a protocol's adapter stores with a queue or an exchange. */
 export interface ProtocolSettings {
   /** The protocol's tag: 1 to 31 lower-case letters and digits. */
   readonly name: string

@@ -10,7 +10,7 @@ import type { PartitionPage, PartitionRead } from '../../../wire/frames/partitio
 import type { ConsumerGroupView } from '../../../wire/model/consumer-group.ts'
 import type { Endpoint } from '../../../wire/model/endpoint.ts'
 import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
-import type { QueueSettings } from '../../../wire/model/queue-settings.ts'
+import type { ProtocolSettings, QueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { BaseQueueStats } from '../../../wire/model/queue-stats.ts'
 import type { Permissions, Right } from '../../../wire/model/rights.ts'
 import type { PartitionOffsets, StreamBrief, StreamOutline } from '../../../wire/model/stream.ts'
@@ -62,6 +62,13 @@ interface ReplicaQueue extends BaseQueueStats, Pick<QueueSettings, 'protocol'> {
   }[]
 }
 
+export interface ReplicaBinding {
+  readonly key: string
+  readonly arguments: string
+  /** A queue, a stream or an exchange. */
+  readonly to: { readonly name: string }
+}
+
 /**
  * Synchronous reads from the node's replica, by full names. The replica has applied every command whose result the
  * adapter has, but may lag behind other nodes. It checks no permission, so an adapter passes on only what a successful
@@ -73,6 +80,10 @@ export interface Replica {
   /** The prefixes of the virtual hosts. */
   readonly prefixes: ReadonlySet<string>
   exchangeSettings(name: string): ExchangeSettings | undefined
+  exchangeProtocol(name: string): ProtocolSettings | undefined
+  /** In the order of their creation. The array and its items keep their identity until they change, so they can key caches. */
+  bindingsFrom(exchange: string): readonly ReplicaBinding[] | undefined
+  declaredExchanges(): Iterable<{ readonly name: string }>
   /** Whether some message to the exchange may reach one that reads headers. */
   mayReachHeaders(name: string): boolean
   /** Whether any exchange hashes the header of this name. */

@@ -18,7 +18,7 @@ async function listExchanges(options: SessionOptions & { readonly json?: boolean
   const exchanges = await withClient(options, (client) => client.admin.exchanges())
   if (options.json) return printJson(exchanges)
   const rows = exchanges.map(({ exchange, kind, alternate = '', bindings, ...flags }) => {
-    const set = (['autoDelete', 'internal', 'delayed'] as const).filter((flag) => flags[flag])
+    const set = (['autoDelete', 'internal', 'delayed', 'deduplicates'] as const).filter((flag) => flags[flag])
     const targets = bindings.map(({ queue, stream, toExchange, ...source }) => {
       return `${formatBinding(source)}->${queue ?? (stream === undefined ? `exchange:${toExchange}` : `stream:${stream}`)}`
     })

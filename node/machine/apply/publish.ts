@@ -22,7 +22,7 @@ import {
   store,
   storeMax,
 } from '../delivery/admit.ts'
-import { dedupPrefix, dedupProblem, duplicateOf, remember } from '../delivery/dedup.ts'
+import { dedupPrefix, dedupProblem, duplicateOf, remember, retainsId } from '../delivery/dedup.ts'
 import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
 import { findFull, mayReject } from '../delivery/overflow.ts'
 import { appendRoute } from '../routing/append.ts'
@@ -200,7 +200,7 @@ function publishRun(
   // A full queue may reject this message and accept the next one. Delayed messages are not enqueued yet.
   const mayBeFull = mayReject(state, queues) && !isLater(state, attributes)
   const hasKeys = invalid === undefined && keepsKeys(routed)
-  const isPlain = !mayBeFull && invalid === undefined && takers === queues.length
+  const isPlain = !mayBeFull && invalid === undefined && takers === queues.length && routed.dedupScope === undefined
   const reportsPositions = session.reportsPositions && frame.hasDedupIds && target === undefined
   const isFast = isPlain && !reportsPositions && isFastPath(state, queues, attributes)
   const name = frame.hasDedupIds ? new DedupKey(dedupPrefix(routed, topic)) : undefined
@@ -223,7 +223,7 @@ function publishRun(
     }
     const end =
       mayBeFull || hasKeys ? i + 1 : Math.min(frame.orderedEnd(i, runEnd), i + storeMax(context, routed, attributes))
-    const dedupRejection = hasId && takers > 0 ? dedupProblem(state, session, 1, name!.characters) : undefined
+    const dedupRejection = hasId && retainsId(routed) ? dedupProblem(state, session, 1, name!.characters) : undefined
     const problem =
       invalid ??
       dedupRejection ??
@@ -239,7 +239,7 @@ function publishRun(
     context.routing -= state.rules.countsSplitRuns ? Math.max(runs, takers) : takers
     session.lastSequence += taken
     i += taken
-    if (taken > 0 && hasId && takers > 0) remember(state, session, name!, attributes!.dedupMs)
+    if (taken > 0 && hasId && retainsId(routed)) remember(state, session, name!, attributes!.dedupMs)
     if (i < end) {
       const rejected = i
       i = reject(context, session, to, i, end, rejection ?? rejectionWhenFull(state, routed))

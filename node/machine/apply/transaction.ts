@@ -12,7 +12,7 @@ import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { roundedSize } from '../backlog/message-metadata.ts'
 import { ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
 import { isLater, rejectionOf, store } from '../delivery/admit.ts'
-import { dedupPrefix, dedupProblem, duplicateOf, remember } from '../delivery/dedup.ts'
+import { dedupPrefix, dedupProblem, duplicateOf, remember, retainsId } from '../delivery/dedup.ts'
 import { KeyWrites } from '../delivery/key-writes.ts'
 import { type Ahead, findFull, mayReject } from '../delivery/overflow.ts'
 import { tooManyDelayed } from '../delivery/streams.ts'
@@ -22,19 +22,20 @@ import { appendRoute } from '../routing/append.ts'
 import { publishAuthorizer } from '../routing/authorize.ts'
 import type { RoutingRejection } from '../routing/exchanges.ts'
 import { route } from '../routing/route.ts'
-import { countOf, isStored } from '../routing/streams.ts'
+import { countOf } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { FirstMessage } from '../state/dedup-ids.ts'
 import { DedupKey, nameText } from '../state/dedup-key.ts'
 import type { Attachment } from '../state/effect.ts'
 import { canRetainOutcome, type Rejection, retainOutcome } from '../state/outcomes.ts'
 import { type Queue, queuedCopies, type Route, type Session } from '../state/state.ts'
+import { positionOf } from './receipts.ts'
 
 /** A validated message of the transaction. */
 interface Validated {
   readonly routed: Route
   readonly attributes: MessageAttributes | undefined
-  /** Undefined: it has no id. */
+  /** The id to retain. Undefined: there is none, or an earlier message of the transaction has it. */
   readonly name: DedupKey | undefined
   /** Another message with the same id was stored before. */
   readonly former: FirstMessage | undefined
@@ -54,20 +55,24 @@ export function applyTransaction(
   if (from === count || context.routing <= 0) return from
   const messages = from > 0 ? inParts : (problemWith(session, acks) ?? validate(context, session, frame, acks))
   if ('code' in messages) return rejectTransaction(context, session, to, from, count, messages)
-  const duplicates = messages.filter((message) => message?.former !== undefined).length
-  if (!canRetainOutcome(state, session, duplicates)) return from
+  // The positions of the other messages follow from that of the first.
+  const isReported = session.reportsPositions && messages[0]?.attributes?.dedupId !== undefined
+  const outcomes = messages.filter((message, i) => message?.former !== undefined || (isReported && i === 0)).length
+  if (!canRetainOutcome(state, session, outcomes)) return from
   const settle = (ack: ReadDeliveryAck) => settleRun(context, session.consumers.get(ack.consumer)!, itemOf(ack), [])
   for (const ack of acks) if (ack.rejected === undefined) settle(ack)
   for (const [i, message] of messages.entries()) {
     const sequence = ++session.lastSequence
     if (message === undefined) continue
     const { routed, attributes, name, former } = message
+    const place = isReported && i === 0 ? positionOf(context, i) : undefined
     if (former === undefined) {
+      if (place !== undefined) retainOutcome(context, session, to, { sequence, result: place })
       store(context, routed, frame, i, 1, attributes)
-      if (name !== undefined && isStored(routed)) remember(state, session, name, attributes?.dedupMs)
+      if (name !== undefined) remember(state, session, name, attributes?.dedupMs)
     } else {
       state.totals.duplicates++
-      retainOutcome(context, session, to, { sequence, result: duplicateOf(former) })
+      retainOutcome(context, session, to, { sequence, result: { ...duplicateOf(former), ...place } })
     }
   }
   // Dead letters come last, since their order keys follow those of the frame's messages (backlog/order-key.ts).
@@ -159,13 +164,13 @@ function validate(
     }
     const id = attributes?.dedupId
     const name = id === undefined ? undefined : new DedupKey(dedupPrefix(routed, destination) + id)
+    const earlier = name && own.get(nameText(name.bytes, name.length))
     const former =
-      name === undefined
-        ? undefined
-        : (state.dedup.find(name, state.timeMs) ?? own.get(nameText(name.bytes, name.length)))
-    messages.push({ routed, attributes, name, former })
+      name && (state.dedup.find(name, state.timeMs) ?? (routed.dedupScope === undefined ? earlier : undefined))
+    const isRetained = name !== undefined && earlier === undefined && retainsId(routed) && Boolean(attributes!.dedupMs)
+    messages.push({ routed, attributes, name: isRetained ? name : undefined, former })
     if (former !== undefined) continue
-    if (name !== undefined && isStored(routed) && attributes!.dedupMs) {
+    if (isRetained) {
       own.set(nameText(name.bytes, name.length), { session: session.id, sequence: session.lastSequence + 1 + i })
       characters += name.characters
     }

@@ -89,7 +89,10 @@ const firstVersions = {
   countsNoHoles: 5,
   /** A flag of the message, not the name of a protocol, says that only its body counts toward `maxBytes`. */
   countsSizesByFlag: 5,
-  /** An exchange may be of the kind `consistent-hash`, and may have `hashHeader` and `delayed`. */
+  /**
+   * An exchange may be of the kind `consistent-hash`, and may have `hashHeader`, `delayed`, `deduplicates` and `protocol`.
+   * A binding may replace others.
+   */
   hasExchangeOptions: 5,
   /** The key of a dead letter is converted between the full name of a queue and its name in its virtual host. */
   convertsDeadLetterKeys: 5,

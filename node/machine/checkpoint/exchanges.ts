@@ -4,9 +4,11 @@
  */
 import { exchangeKinds } from '../../../wire/model/exchange.ts'
 import { Exchange } from '../state/exchanges.ts'
+import { countedBytesOf } from '../state/protocol-settings.ts'
 import { Queue, type State } from '../state/state.ts'
 import { CheckpointFormatError, type ChunkReader, Section } from './format.ts'
 import { type Rows, TableRows } from './rows.ts'
+import { readSettings, settingsText } from './settings.ts'
 
 /** Returns the rows in the order of their sections. */
 export function captureExchanges({ exchanges }: State): Rows[] {
@@ -15,17 +17,19 @@ export function captureExchanges({ exchanges }: State): Rows[] {
     hosts.row()
     hosts.text(prefix)
   }
-  const options = new TableRows(Section.exchangeOptions, 1, 0, 2)
+  const options = new TableRows(Section.exchangeOptions, 2, 0, 3)
   const all = new TableRows(Section.exchanges, 4, exchanges.size, 2)
   // Checkpoints store the index in `exchangeKinds`, so new kinds go to the end.
   const bindings = new TableRows(Section.exchangeBindings, 1, exchanges.bindings, 4)
   // A restore adds the built-in exchanges first. Taking them first here too gives a restored state the same rows.
   for (const exchange of [...exchanges].sort((a, b) => Number(b.isBuiltIn) - Number(a.isBuiltIn))) {
-    if (exchange.hashHeader !== '' || exchange.delayed) {
+    if (exchange.hashHeader !== '' || exchange.delayed || exchange.deduplicates || exchange.protocol !== undefined) {
       options.row()
       options.text(exchange.name)
       options.text(exchange.hashHeader)
+      options.text(settingsText(exchange.protocol === undefined ? {} : { protocol: exchange.protocol }))
       options.put(Number(exchange.delayed))
+      options.put(Number(exchange.deduplicates))
     }
     if (!exchange.isBuiltIn) {
       all.row()
@@ -52,10 +56,12 @@ export function restoreVirtualHost({ exchanges }: State, from: ChunkReader): voi
 
 export function restoreExchangeOptions({ exchanges }: State, from: ChunkReader): void {
   const [name, hashHeader] = [from.text(), from.text()]
-  const delayed = from.flag()
+  const { protocol } = readSettings(from.text())
+  const [delayed, deduplicates] = [from.flag(), from.flag()]
   const plain = exchanges.get(name)
   if (plain === undefined || plain.isBuiltIn) throw new CheckpointFormatError(`there is no declared exchange '${name}'`)
-  exchanges.replace(new Exchange(name, { ...plain, hashHeader, delayed }))
+  exchanges.replace(new Exchange(name, { ...plain, hashHeader, delayed, deduplicates }))
+  exchanges.setProtocol(exchanges.get(name)!, protocol, countedBytesOf(protocol))
 }
 
 export function restoreExchange({ exchanges }: State, from: ChunkReader): void {

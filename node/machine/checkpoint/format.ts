@@ -47,7 +47,7 @@ export const Section = {
   streamDeclarations: 95,
   virtualHosts: 71,
   exchanges: 39,
-  /** Exchanges that have `hashHeader` or `delayed`. */
+  /** Exchanges that have `hashHeader`, `delayed`, `deduplicates` or `protocol`. */
   exchangeOptions: 72,
   exchangeBindings: 40,
   /** The times at which unused queues are deleted. */

@@ -1,4 +1,4 @@
-/** Commands that make, bind and delete exchanges. */
+/** Commands that make, configure, bind and delete exchanges. */
 
 import type { ExchangeBinding } from '../../../wire/frames/control.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -10,8 +10,9 @@ import {
   TOPICS_EXCHANGE,
 } from '../../../wire/model/exchange.ts'
 import { exchangeNameProblem, patternProblem, routingKeyProblem } from '../../../wire/model/names.ts'
+import { type ProtocolSettings, protocolProblem } from '../../../wire/model/queue-settings.ts'
 import { Namespace } from '../../../wire/model/virtual-host.ts'
-import type { Fields } from '../entry/msgpack-reader.ts'
+import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { bind, lackOfBindings, unbindExchange as removeBinding, unbind } from '../lifecycle/queues.ts'
 import { noSuchExchange } from '../routing/exchanges.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -19,12 +20,14 @@ import { weightProblem } from '../state/consistent-hash.ts'
 import { Exchange } from '../state/exchanges.ts'
 import { argumentsProblem, matchProblem } from '../state/header-matcher.ts'
 import type { Rejection } from '../state/outcomes.ts'
+import { countedBytesOf, countProtocolWork, protocolConflict, protocolExcess } from '../state/protocol-settings.ts'
 import { type Queue, type QueueBinding, type QueueExchange, type Session, type State, Stream } from '../state/state.ts'
 import { boundGroup, type CommandResult, invalid, limitExceeded, noSuchQueue, notYours } from './result.ts'
 import { addStreamBinding, removeStreamBinding } from './streams.ts'
 
 const flags = ['durable', 'autoDelete', 'internal'] as const
 const compared = ['kind', ...flags, 'alternate', 'hashHeader', 'delayed'] as const
+const noOptions = { hashHeader: undefined, delayed: undefined, deduplicates: undefined, protocol: undefined }
 
 export function declareExchange({ state }: ApplyContext, _session: Session, fields: Fields): CommandResult {
   const { exchange: name, kind, alternate } = fields
@@ -41,23 +44,30 @@ export function declareExchange({ state }: ApplyContext, _session: Session, fiel
     const problem = exchangeNameProblem(alternate)
     if (problem !== undefined) return invalid(`alternate: ${problem}`)
   }
-  const settings = state.rules.hasExchangeOptions ? fields : { ...fields, hashHeader: undefined, delayed: undefined }
+  const settings: Fields = state.rules.hasExchangeOptions ? fields : { ...fields, ...noOptions }
   const badOption = optionsProblem(settings)
   if (badOption !== undefined) return invalid(badOption)
   const declared: QueueExchange = new Exchange(name, settings as unknown as ExchangeSettings)
   const existing = state.exchanges.get(name)
-  if (existing !== undefined) return differenceOf(existing, declared)
+  if (existing !== undefined) return differenceOf(existing, declared, settings.deduplicates !== undefined)
   if (name.startsWith(reservedStart(state, name))) return reserved(state, name)
   if (state.exchanges.declared.size >= limits.exchangesMax) {
     return limitExceeded(`there are ${limits.exchangesMax} exchanges already`)
   }
+  const protocol = settings.protocol as ProtocolSettings | undefined
+  const excess = protocolExcess(state, undefined, protocol)
+  if (excess !== undefined) return excess
   state.exchanges.add(declared)
+  state.exchanges.setProtocol(declared, protocol, countedBytesOf(protocol))
   // It may be the alternate of another exchange.
   state.routes.clear()
   return undefined
 }
 
-function optionsProblem({ kind, hashHeader, delayed }: Fields): string | undefined {
+function optionsProblem({ kind, hashHeader, delayed, deduplicates, protocol }: Fields): string | undefined {
+  const problem = protocol === undefined ? undefined : protocolProblem('protocol', protocol)
+  if (problem !== undefined) return problem
+  if (deduplicates !== undefined && typeof deduplicates !== 'boolean') return 'deduplicates is not a boolean'
   if (delayed !== undefined && typeof delayed !== 'boolean') return 'delayed is not a boolean'
   if (hashHeader === undefined) return undefined
   if (kind !== 'consistent-hash') return 'only a consistent-hash exchange has hashHeader'
@@ -65,11 +75,28 @@ function optionsProblem({ kind, hashHeader, delayed }: Fields): string | undefin
   return isName ? undefined : 'hashHeader is not the name of a header'
 }
 
-function differenceOf(existing: QueueExchange, declared: QueueExchange): Rejection | undefined {
-  const setting = compared.find((name) => existing[name] !== declared[name])
+function differenceOf(existing: QueueExchange, declared: QueueExchange, comparesDedup: boolean): Rejection | undefined {
+  const names = comparesDedup ? ([...compared, 'deduplicates'] as const) : compared
+  const setting = names.find((name) => existing[name] !== declared[name])
   if (setting === undefined) return undefined
   const message = `the exchange '${existing.name}' has ${setting} '${existing[setting]}', not '${declared[setting]}'`
   return { code: 'Precondition', message }
+}
+
+export function configureExchange({ state }: ApplyContext, _session: Session, fields: Fields): CommandResult {
+  const { exchange: name, ifProtocol } = fields
+  if (typeof name !== 'string') return invalid('the exchange name is not a string')
+  const problem = fields.protocol === null ? undefined : protocolProblem('protocol', fields.protocol)
+  if (problem !== undefined) return invalid(problem)
+  const exchange = state.exchanges.get(name)
+  if (exchange === undefined) return noSuchExchange(name)
+  if (exchange.isBuiltIn) return reserved(state, name)
+  countProtocolWork(state, exchange.protocol)
+  const protocol = (fields.protocol ?? undefined) as ProtocolSettings | undefined
+  const conflict = ifProtocol === undefined ? undefined : protocolConflict(exchange.protocol, ifProtocol)
+  const rejection = conflict ?? protocolExcess(state, exchange.protocol, protocol)
+  if (rejection === undefined) state.exchanges.setProtocol(exchange, protocol, countedBytesOf(protocol))
+  return rejection
 }
 
 export function deleteExchange(
@@ -111,6 +138,9 @@ export function bindExchange(context: ApplyContext, session: Session, fields: Fi
   if ('code' in binding) return binding
   const { to } = binding
   if ('group' in to && to.group !== undefined) return boundGroup(to.name)
+  const ifArguments = state.rules.hasExchangeOptions ? fields.ifArguments : undefined
+  const replaced = ifArguments === undefined ? [] : replacedBy(state, binding, ifArguments)
+  if ('code' in replaced) return replaced
   if (isOfTopics(binding)) {
     if (to instanceof Stream) return addStreamBinding(context, session, { stream: to.name, pattern: binding.key })
     const full = bind(state, to as Queue, binding.key)
@@ -118,12 +148,25 @@ export function bindExchange(context: ApplyContext, session: Session, fields: Fi
   }
   const problem = conditionProblem(binding)
   if (problem !== undefined) return invalid(problem)
-  if (state.exchanges.has(binding)) return undefined
-  const full = lackOfBindings(state, to instanceof Exchange ? undefined : to)
-  if (full !== undefined) return limitExceeded(full)
-  state.exchanges.bind(binding)
-  state.routes.clear()
+  if (!state.exchanges.has(binding)) {
+    const full = replaced.length > 0 ? undefined : lackOfBindings(state, to instanceof Exchange ? undefined : to)
+    if (full !== undefined) return limitExceeded(full)
+    state.exchanges.bind(binding)
+    state.routes.clear()
+  }
+  // Afterwards, since an auto-delete exchange goes with its last binding.
+  for (const each of replaced) if (each.arguments !== binding.arguments) removeBinding(state, each)
   return undefined
+}
+
+/** The bindings that differ from this one at most in their arguments, if they meet the condition. */
+function replacedBy(state: State, { from, to, key }: QueueBinding, ifArguments: Value): QueueBinding[] | Rejection {
+  if (ifArguments !== null && typeof ifArguments !== 'string') return invalid('ifArguments is neither a text nor null')
+  if (from.name === TOPICS_EXCHANGE) return invalid(`a binding from ${TOPICS_EXCHANGE} cannot replace others`)
+  state.walked += state.exchanges.countTo(to)
+  const alike = [...state.exchanges.leadingTo(to)].filter((each) => each.from === from && each.key === key)
+  const isMet = ifArguments === null ? alike.length === 0 : alike.some((each) => each.arguments === ifArguments)
+  return isMet ? alike : { code: 'Conflict', message: 'the binding has changed meanwhile' }
 }
 
 function conditionProblem({ from, key, arguments: values }: QueueBinding): string | undefined {

@@ -119,6 +119,7 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   deleteConsumerGroup: nothing,
   declareExchange: (state, session, fields) =>
     useExchange(state, session, fields) ?? lackOfTarget(state, session, fields.alternate, '#'),
+  configureExchange: useExchange,
   deleteExchange: useExchange,
   bindExchange: lackOfBinding,
   // Like `unbind`, it needs only the queue, so that a user can remove a binding whose source it may no longer read.

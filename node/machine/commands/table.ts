@@ -14,7 +14,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import type { Session } from '../state/state.ts'
 import { cancel, consume, limitChannel, receive } from './consumers.ts'
 import { settleDetached, take } from './detached.ts'
-import { bindExchange, declareExchange, deleteExchange, unbindExchange } from './exchanges.ts'
+import { bindExchange, configureExchange, declareExchange, deleteExchange, unbindExchange } from './exchanges.ts'
 import { declareGroup, seekGroup } from './groups.ts'
 import { promoteMessages, redriveMessages, removeMessages } from './messages.ts'
 import { overrideSettings } from './overrides.ts'
@@ -96,6 +96,7 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   bind: { apply: addBinding },
   unbind: { apply: removeBinding },
   declareExchange: { apply: declareExchange, machineVersion: 4 },
+  configureExchange: { apply: configureExchange, machineVersion: 5 },
   deleteExchange: { apply: deleteExchange, machineVersion: 4 },
   bindExchange: { apply: bindExchange, machineVersion: 4 },
   unbindExchange: { apply: unbindExchange, machineVersion: 4 },

@@ -1,6 +1,7 @@
 /**
  * Deduplication of publishes. While a `dedupId` is retained, a second message with the same id and destination is
- * confirmed as the first one and not stored. Only the id of a message that was stored is retained.
+ * confirmed as the first one and not stored. Only the id of a message that was stored is retained, unless its
+ * exchange has the setting `deduplicates`.
  *
  * No id is dropped early, unless its message was sent by name to a queue, and is removed by that id or the queue is
  * deleted. When the table is full, messages with a new id are rejected.
@@ -26,13 +27,18 @@ const CHARACTERS_PER_QUOTA_ID = 1024
  * Returns the prefix of the dedup keys for this destination. The id follows it. A queue, or the stream of an append, is
  * identified by its id, since a later one of the same name has not got the message. Neither topics nor queue names contain a space.
  */
-export function dedupPrefix({ queues, target: stream }: Route, destination: string): string {
+export function dedupPrefix({ queues, target: stream, dedupScope }: Route, destination: string): string {
   if (stream !== undefined) return `#${stream.id} `
   if (destinedQueue(destination) !== undefined) return `#${queues[0]!.id} `
   const target = destinedExchange(destination)
   if (target === undefined) return `${destination} `
   // A routing key may contain spaces, so the prefix ends with NUL, which a key cannot contain.
-  return `${exchangeDestination({ exchange: target.exchange, keys: target.keys })}\0 `
+  return `${exchangeDestination({ exchange: target.exchange, keys: dedupScope === undefined ? target.keys : [] })}\0 `
+}
+
+/** Whether the id of a message on this route is retained. */
+export function retainsId({ queues, streams, dedupScope }: Route): boolean {
+  return queues.length > 0 || streams !== undefined || dedupScope !== undefined
 }
 
 /** Returns why `count` more ids, with keys of this total length, cannot be retained. Undefined: they fit. */

@@ -25,7 +25,11 @@ export function* exchangeRows({ exchanges }: State, after: string): IterableIter
 /** The declared exchanges, and the built-in ones that are the target of a binding. */
 export function definedExchanges(state: State): DefinedExchange[] {
   const sorted = [...state.exchanges].sort((a, b) => (a.name < b.name ? -1 : 1))
-  const all = sorted.map((exchange) => ({ ...infoOf(exchange), boundTo: boundTo(state, exchange) }))
+  const all = sorted.map((exchange) => ({
+    ...infoOf(exchange),
+    ...(exchange.protocol && { protocol: exchange.protocol }),
+    boundTo: boundTo(state, exchange),
+  }))
   return all.filter(({ exchange, boundTo }) => boundTo.length > 0 || !state.exchanges.get(exchange)!.isBuiltIn)
 }
 
@@ -39,9 +43,18 @@ export function sourceOf(binding: QueueBinding): ExchangeSource {
 }
 
 export function infoOf(exchange: QueueExchange): ExchangeInfo {
-  const { name, kind, durable, autoDelete, internal, alternate, hashHeader, delayed } = exchange
+  const { name, kind, durable, autoDelete, internal, alternate, hashHeader, delayed, deduplicates } = exchange
   const options = { ...(alternate !== '' && { alternate }), ...(hashHeader !== '' && { hashHeader }) }
-  return { exchange: name, kind, durable, autoDelete, internal, ...options, ...(delayed && { delayed }) }
+  return {
+    exchange: name,
+    kind,
+    durable,
+    autoDelete,
+    internal,
+    ...options,
+    ...(delayed && { delayed }),
+    ...(deduplicates && { deduplicates }),
+  }
 }
 
 function targetOf({ to }: QueueBinding): Pick<ExchangeTarget, 'queue' | 'stream' | 'toExchange'> {

@@ -148,13 +148,15 @@ export function routePublished(
   state: State,
   { exchange: name, keys, headers }: ExchangeDestination,
 ): Route | RoutingRejection {
-  if (state.exchanges.get(name)?.internal) {
+  const exchange = state.exchanges.get(name)
+  if (exchange?.internal) {
     const message = `the exchange '${name}' is internal: only other exchanges send messages to it`
     return { code: 'Forbidden', message }
   }
   const problem = keysProblem(keys)
   if (problem !== undefined) return { code: 'Validation', message: problem }
-  return namedGroupRejection(state, name, keys) ?? routeExchange(state, name, keys, headers)
+  const found = namedGroupRejection(state, name, keys) ?? routeExchange(state, name, keys, headers)
+  return exchange?.deduplicates && !('code' in found) ? { ...found, dedupScope: name } : found
 }
 
 /** Rejects the keys of a default exchange if one names a group. No other exchange leads to a group. */

@@ -7,6 +7,7 @@
 
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 import { builtInExchanges, type ExchangeKind, type ExchangeSettings } from '../../../wire/model/exchange.ts'
+import type { ProtocolSettings } from '../../../wire/model/queue-settings.ts'
 import { DEFAULT_EXCHANGE_NAME, Namespace } from '../../../wire/model/virtual-host.ts'
 import { Tally } from '../base/tally.ts'
 import { hashOf, type Share, winnerOf } from './consistent-hash.ts'
@@ -46,6 +47,10 @@ export class Exchange<Q extends Named> {
   /** Empty if the exchange hashes no header. */
   readonly hashHeader: string
   readonly delayed: boolean
+  readonly deduplicates: boolean
+  /** The settings of an adapter, and what they use of their shared limit. `Exchanges.setProtocol` changes them. */
+  protocol: ProtocolSettings | undefined = undefined
+  protocolBytes = 0
   /** The exchange exists for as long as its virtual host does. */
   readonly isBuiltIn: boolean
   /** The bindings that lead from it, in the order in which they were made. */
@@ -58,6 +63,7 @@ export class Exchange<Q extends Named> {
   readonly #matchers = new Map<Binding<Q>, HeaderMatcher>()
   /** The share of each binding. Only consistent-hash exchanges have it. */
   readonly #shares = new Map<Binding<Q>, Share>()
+  #listed: readonly Binding<Q>[] | undefined
 
   constructor(name: string, settings: ExchangeSettings, isBuiltIn = false) {
     this.name = name
@@ -68,7 +74,14 @@ export class Exchange<Q extends Named> {
     this.alternate = settings.alternate ?? ''
     this.hashHeader = settings.hashHeader ?? ''
     this.delayed = settings.delayed ?? false
+    this.deduplicates = settings.deduplicates ?? false
     this.isBuiltIn = isBuiltIn
+  }
+
+  /** The bindings. It is the same array until they change, so a reader can cache what it derives from them. */
+  get listed(): readonly Binding<Q>[] {
+    this.#listed ??= [...this.bindings]
+    return this.#listed
   }
 
   /** Whether its bindings match by the headers of a message. */
@@ -97,6 +110,7 @@ export class Exchange<Q extends Named> {
 
   add(binding: Binding<Q>): void {
     this.bindings.add(binding)
+    this.#listed = undefined
     const { key } = binding
     if (this.kind === 'direct') this.#byKey.set(key, (this.#byKey.get(key) ?? new Set()).add(binding))
     if (this.kind === 'topic') this.#trie.add(key, binding)
@@ -107,6 +121,7 @@ export class Exchange<Q extends Named> {
 
   remove(binding: Binding<Q>): void {
     this.bindings.delete(binding)
+    this.#listed = undefined
     const { key } = binding
     this.#matchers.delete(binding)
     this.#shares.delete(binding)
@@ -141,6 +156,8 @@ export class Exchanges<Q extends Named> {
   readonly declared = new Set<Exchange<Q>>()
   /** The number of exchanges that hash each header. */
   readonly hashedHeaders = new Tally()
+  /** The sum of `protocolBytes` of all exchanges. */
+  protocolBytes = 0
   readonly #byName = new Map<string, Exchange<Q>>()
   /** The bindings that lead to each queue and exchange, by their identities. Those without one are absent. */
   readonly #leadingTo = new Map<Q | Exchange<Q>, Map<string, Binding<Q>>>()
@@ -220,6 +237,12 @@ export class Exchanges<Q extends Named> {
     this.add(exchange)
   }
 
+  setProtocol(exchange: Exchange<Q>, protocol: ProtocolSettings | undefined, countedBytes: number): void {
+    this.protocolBytes += countedBytes - exchange.protocolBytes
+    exchange.protocol = protocol
+    exchange.protocolBytes = countedBytes
+  }
+
   /** The bindings that lead to the queue or exchange, in the order in which they were made. */
   leadingTo(target: Q | Exchange<Q>): Iterable<Binding<Q>> {
     return this.#leadingTo.get(target)?.values() ?? []
@@ -275,6 +298,7 @@ export class Exchanges<Q extends Named> {
     else this.declared.delete(exchange)
     if (exchange.readsHeaders) this.#headersUses += change
     this.hashedHeaders.add(exchange.hashHeader, change)
+    this.protocolBytes += change * exchange.protocolBytes
   }
 
   /** Returns whether the binding's source is an auto-delete exchange that must be deleted now. */

@@ -6,7 +6,7 @@ import { settingText } from '../base/setting-text.ts'
 import type { Rejection } from './outcomes.ts'
 import type { State } from './state.ts'
 
-/** What the settings add to `State.protocolBytes`. */
+/** What the settings use of `limits.protocolBytesMax`. */
 export function countedBytesOf(settings: ProtocolSettings | undefined): number {
   return settings === undefined ? 0 : Math.max(0, protocolBytesOf(settings.values) - limits.protocolBytesFree)
 }
@@ -23,7 +23,8 @@ export function protocolExcess(
   settings: ProtocolSettings | undefined,
 ): Rejection | undefined {
   const added = countedBytesOf(settings) - countedBytesOf(former)
-  if (added <= 0 || state.protocolBytes + added <= limits.protocolBytesMax) return undefined
+  if (added <= 0 || state.protocolBytes + state.exchanges.protocolBytes + added <= limits.protocolBytesMax)
+    return undefined
   const message = `the tags, policies and other settings of adapters would exceed ${limits.protocolBytesMax} bytes`
   return { code: 'LimitExceeded', message }
 }

@@ -567,6 +567,8 @@ export interface Route {
   readonly usesHeaders?: boolean
   /** The message passes through `amq.topic` on its way from an exchange. */
   readonly reachesTopics?: boolean
+  /** The exchange that the message is published to, if it has the setting `deduplicates`. */
+  readonly dedupScope?: string
 }
 
 /** A session's registration as a responder to the requests that match a pattern. */
@@ -707,7 +709,7 @@ export class State {
   outcomes = 0
   /** Number of queues for which an application has declared `maxBytes`. */
   byteLimits = 0
-  /** What the settings of adapters use of `limits.protocolBytesMax`. */
+  /** What the adapters' settings of queues use of `limits.protocolBytesMax`. */
   protocolBytes = 0
   /**
    * Counts the queues, keys, consumers and bindings that commands and deletions visit. It is not part of the state:

@@ -58,7 +58,7 @@ export function applyCommand(
   if (model.machineVersion < 5 && 'virtualHost' in command) return invalid('no such command')
   if (
     model.machineVersion < 5 &&
-    /(Messages|Schedule|Stream|Retention|Group|take|Detached|Positions)$/.test(command.type)
+    /(Messages|Schedule|Stream|Retention|Group|take|Detached|Positions|configureExchange)$/.test(command.type)
   )
     return invalid('no such command')
   if (isConsumerGroupCommand(command)) return applyConsumerGroupCommand(model, session, command)

@@ -1,11 +1,13 @@
 /** Exchanges of the reference model: lists that are searched anew for each message. */
 
+import { isDeepStrictEqual } from 'node:util'
 import type { ControlCommand, ExchangeBinding } from '../../../wire/frames/control.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { ExchangeDestination } from '../../../wire/model/destination.ts'
 import { hashedBinding, isWeight } from './consistent-hash.ts'
 import { patternProblem, queueNameProblem } from './names.ts'
 import { isBuiltIn, namedQueues } from './namespaces.ts'
+import { areSettings } from './settings.ts'
 import {
   ANY_TEXT,
   type ModelBinding,
@@ -21,7 +23,14 @@ type CommandResult = Omit<OutcomeNotice, 'sequence'>
 type ExchangeCommand = Extract<ControlCommand, { readonly exchange: string }>
 
 const NO_VALUES = '{}'
-const defaults = { durable: true, autoDelete: false, internal: false, alternate: undefined, delayed: false }
+const defaults = {
+  durable: true,
+  autoDelete: false,
+  internal: false,
+  alternate: undefined,
+  delayed: false,
+  deduplicates: false,
+}
 
 export function isExchangeCommand(command: ControlCommand): command is ExchangeCommand {
   return 'exchange' in command
@@ -42,15 +51,19 @@ export function applyExchangeCommand(
 ): CommandResult | undefined {
   const { exchange: name } = command
   const known = exchangeNamed(model, name)
+  const isValid = (protocol: unknown) => protocol === undefined || areSettings({ protocol }, model.machineVersion)
+  if (command.type === 'configureExchange' && !isValid(command.protocol)) return rejected('Validation')
   if (command.type === 'declareExchange') {
-    const { type, exchange, hashHeader, delayed, ...settings } = command
+    const { type, exchange, hashHeader, delayed, deduplicates, protocol, ...settings } = command
     const hasOptions = model.machineVersion >= 5
     const isHashed = settings.kind === 'consistent-hash'
     if (hasOptions ? hashHeader !== undefined && !isHashed : isHashed) return rejected('Validation')
+    if (hasOptions && !isValid(protocol)) return rejected('Validation')
     const wanted = {
       name,
       ...settings,
-      ...(hasOptions && { ...(hashHeader && { hashHeader }), delayed: delayed ?? false }),
+      ...(hasOptions && { ...(hashHeader && { hashHeader }), delayed: delayed ?? false, protocol }),
+      deduplicates: (hasOptions ? deduplicates : undefined) ?? known?.deduplicates ?? false,
     }
     if (known !== undefined) return isSame(known, wanted) ? undefined : rejected('Precondition')
     if (isBuiltIn(model, name)) return rejected('Forbidden')
@@ -58,6 +71,13 @@ export function applyExchangeCommand(
     return undefined
   }
   if (known === undefined) return rejected('NotFound')
+  if (command.type === 'configureExchange') {
+    if (isBuiltIn(model, name)) return rejected('Forbidden')
+    const { protocol, ifProtocol = known.protocol ?? null } = command
+    if (!isDeepStrictEqual(known.protocol ?? null, ifProtocol)) return rejected('Conflict')
+    known.protocol = protocol ?? undefined
+    return undefined
+  }
   if (command.type === 'deleteExchange') {
     if (isBuiltIn(model, name)) return rejected('Forbidden')
     if (command.ifUnused && model.bindings.some((way) => way.from === name)) return rejected('Precondition')
@@ -68,7 +88,16 @@ export function applyExchangeCommand(
 }
 
 function isSame(a: ModelExchange, b: ModelExchange): boolean {
-  const fields = ['kind', 'durable', 'autoDelete', 'internal', 'alternate', 'hashHeader', 'delayed'] as const
+  const fields = [
+    'kind',
+    'durable',
+    'autoDelete',
+    'internal',
+    'alternate',
+    'hashHeader',
+    'delayed',
+    'deduplicates',
+  ] as const
   return fields.every((field) => ({ ...defaults, ...a })[field] === { ...defaults, ...b }[field])
 }
 
@@ -82,8 +111,10 @@ function applyBindingCommand(
     toExchange,
     key,
     arguments: values = NO_VALUES,
+    ifArguments,
   }: ExchangeBinding & {
     readonly type: 'bindExchange' | 'unbindExchange'
+    readonly ifArguments?: string | null
   },
 ): CommandResult | undefined {
   const queue = name === undefined ? undefined : model.queueNamed(name)
@@ -93,18 +124,25 @@ function applyBindingCommand(
   }
   if (queue?.owner !== undefined && queue.owner !== session) return rejected('Precondition')
   if (type === 'bindExchange' && queue?.group !== undefined) return rejected('Precondition')
+  const replaces = ifArguments !== undefined && model.machineVersion >= 5
+  if (replaces && from === 'amq.topic') return rejected('Validation')
   if (from === 'amq.topic' && target !== undefined && values === NO_VALUES && patternProblem(key) === undefined) {
     if (type === 'bindExchange') target.patterns.add(key)
     else target.patterns.delete(key)
     return undefined
   }
   const way = { from, to: target === undefined ? `*${toExchange}` : `#${name}`, key, values }
-  const isThere = (each: ModelBinding) => {
-    return each.from === from && each.to === way.to && each.key === key && each.values === values
-  }
+  const isAlike = (each: ModelBinding) => each.from === from && each.to === way.to && each.key === key
+  const isThere = (each: ModelBinding) => isAlike(each) && each.values === values
+  const present = model.bindings.filter(isAlike).map((each) => each.values)
+  if (replaces && (ifArguments === null ? present.length > 0 : !present.includes(ifArguments)))
+    return rejected('Conflict')
   if (type === 'unbindExchange') removeBindings(model, isThere)
   else if (exchangeNamed(model, from)!.kind === 'consistent-hash' && !isWeight(key)) return rejected('Validation')
-  else if (!model.bindings.some(isThere)) model.bindings.push(way)
+  else {
+    if (!model.bindings.some(isThere)) model.bindings.push(way)
+    if (replaces) removeBindings(model, (each) => isAlike(each) && !isThere(each))
+  }
   return undefined
 }
 

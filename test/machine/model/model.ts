@@ -368,8 +368,10 @@ export class Model extends ModelState {
     const bytes = bytesOf(frame, i)
     const { length } = messageOf(frame, i)
     const rejection = this.rejectionOf(session, frame, i, this.isTransacting ? undefined : new KeyJudge())
-    const former = this.formerOf(topic, attributes)
-    const isReported = session.reportsPositions && !this.isTransacting && attributes.stream === undefined
+    const known = this.formerOf(topic, attributes)
+    const isOwn = this.isTransacting && known?.session === session.id && known.sequence >= frame.sequence
+    const former = isOwn && this.deduplicates(topic) ? undefined : known
+    const isReported = session.reportsPositions && (this.isTransacting ? i === 0 : attributes.stream === undefined)
     const place = isReported &&
       attributes.dedupId !== undefined && { index: this.index, position: this.frame * 2 ** 20 + i }
     if (rejection !== undefined) {
@@ -385,7 +387,7 @@ export class Model extends ModelState {
       if (stream !== undefined && !this.isTransacting) this.reportOffset(session, to, stream, attributes.key, i)
       this.storeInStreams(session.id, topic, this.frame * 2 ** 20 + i, attributes, length)
       const { dedupId, dedupMs = 0 } = attributes
-      if (dedupId === undefined || !this.isStored(topic, attributes)) return
+      if (dedupId === undefined || isOwn || !this.retainsId(topic, attributes)) return
       const id = this.nameOf(topic, attributes)
       // An id without a deduplication window counts against no quota.
       const user = this.machineVersion < 5 || dedupMs === 0 ? '' : session.user
@@ -454,12 +456,13 @@ export class Model extends ModelState {
     for (const [i, topic] of frame.topics.entries()) {
       const attributes = attributesAsRead(attributesOf(frame, i), this.machineVersion)
       const id = this.nameOf(topic, attributes)
-      const rejection = ids.has(id)
+      const isRepeat = ids.has(id) && !this.deduplicates(topic)
+      const rejection = isRepeat
         ? this.rejectionOfDestination(session, topic, attributes)
         : this.rejectionOf(session, frame, i, keys, ahead)
       if (rejection !== undefined) return { ...rejection, message: ANY_TEXT }
-      if (ids.has(id) || this.formerOf(topic, attributes) !== undefined) continue
-      if (attributes.dedupId && attributes.dedupMs && this.isStored(topic, attributes)) ids.add(id)
+      if (isRepeat || this.formerOf(topic, attributes) !== undefined) continue
+      if (attributes.dedupId && attributes.dedupMs && this.retainsId(topic, attributes)) ids.add(id)
       for (const queue of this.isLater(attributes) ? [] : this.queuesOf(topic)) {
         ahead.set(queue, [...(ahead.get(queue) ?? []), bytesOf(frame, i)])
       }
@@ -472,7 +475,16 @@ export class Model extends ModelState {
     if (stream !== undefined) return `${this.streamNamed(stream)?.id} ${dedupId}`
     if (destinedQueue(topic) !== undefined) return `${this.queuesOf(topic)[0]?.id} ${dedupId}`
     const way = destinedExchange(topic)
+    if (this.deduplicates(topic)) return `*${way!.exchange} ${dedupId}`
     return `${way === undefined ? topic : exchangeDestination({ ...way, headers: undefined })} ${dedupId}`
+  }
+
+  private deduplicates(topic: string): boolean {
+    return this.exchanges.some(({ name, deduplicates }) => deduplicates && name === destinedExchange(topic)?.exchange)
+  }
+
+  private retainsId(topic: string, attributes: MessageAttributes): boolean {
+    return this.isStored(topic, attributes) || this.deduplicates(topic)
   }
 
   /** The message that was stored under the same `dedupId`. */
@@ -521,7 +533,7 @@ export class Model extends ModelState {
     const isStored = this.isStored(topic, attributes)
     if (requireQueue && !isStored) return { code: 'Unroutable', message: ANY_TEXT }
     // The ids of a transaction count together, at its end.
-    const isNewId = attributes.dedupId !== undefined && isStored && !this.isTransacting
+    const isNewId = attributes.dedupId !== undefined && this.retainsId(topic, attributes) && !this.isTransacting
     const [streams, envelope] = [this.streamsOf(topic, attributes), envelopeText(topic, attributes)]
     const excess =
       (isNewId ? excessOf(this, session.user, 'dedupIds') : undefined) ??

@@ -372,6 +372,7 @@ export const ANY_TEXT = 'any text'
 
 export interface ModelExchange extends ExchangeSettings {
   readonly name: string
+  protocol?: StoredQueueSettings['protocol']
 }
 
 /** A binding that leads from an exchange. `to` is `#` and a queue, or `*` and an exchange. */

@@ -169,6 +169,7 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Mo
       const { exchange, alternate } = command
       return mayUseExchange(model, session, exchange) && mayLead(model, session, alternate, '#')
     }
+    case 'configureExchange':
     case 'deleteExchange':
       return mayUseExchange(model, session, command.exchange)
     case 'bindExchange':

@@ -4,6 +4,7 @@ import { headersText } from '../../../wire/message/header-text.ts'
 import { exchangeDestination } from '../../../wire/model/destination.ts'
 import { type ExchangeSettings, exchangeKinds } from '../../../wire/model/exchange.ts'
 import { type Chooser, type Draw, type Fields, queueOf, type Rows } from './draws.ts'
+import { settingValues } from './settings.ts'
 
 const EXCHANGES = [
   'x',
@@ -24,6 +25,7 @@ const KEYS = ['x.y', 'x.y', '', 'x.*', '#', 'x..y', 'x.z', 'c', 's']
 const WEIGHTS = ['1', '2', '10', '0']
 const ARGUMENTS = [{ a: 1 }, { 'x-match': 'any', a: 1, b: null }, { a: 1, b: 2 }].map(headersText)
 const HEADERS = [{ a: 1 }, { b: 2, c: 3 }, { a: 1, b: 2 }].map(headersText)
+const PROTOCOLS = settingValues.protocol
 
 export const exchangeRows: Rows<
   Extract<ControlCommand, { readonly exchange: string } | { readonly virtualHost: string }>
@@ -33,25 +35,41 @@ export const exchangeRows: Rows<
   declareExchange: ({ random }) => ({
     ...drawKind(random),
     delayed: random.maybe(0.3, true, true, false),
+    deduplicates: random.maybe(0.3, true, true, false),
+    protocol: random.maybe(0.3, ...PROTOCOLS),
     exchange: random.maybe(0.3, 'z.z') ?? random.pick(EXCHANGES),
     durable: random.maybe(0.3, true, false),
     autoDelete: random.maybe(0.3, true, true, false),
     internal: random.maybe(0.4, true, false, false),
     alternate: random.maybe(0.3, ...EXCHANGES),
   }),
+  configureExchange: ({ random, model }) => {
+    const exchange = random.pick(EXCHANGES)
+    const present = model.exchanges.find(({ name }) => name === exchange)?.protocol ?? null
+    const ifProtocol = random.maybe(0.6, present, present, null, PROTOCOLS[0]!)
+    return { exchange, protocol: random.oneOf(null, ...PROTOCOLS), ifProtocol }
+  },
   deleteExchange: ({ random, model }) => ({
     exchange:
       random.maybe(0.5, ...model.exchanges.filter(({ name }) => !name.includes('amq.')))?.name ??
       random.pick(EXCHANGES),
     ifUnused: random.maybe(0.5, true, true, false),
   }),
-  bindExchange: drawBinding,
-  unbindExchange: (draw) => {
-    const way = draw.random.maybe(0.7, ...draw.model.bindings)
-    if (way === undefined) return drawBinding(draw)
-    const [queue, toExchange] = ['#', '*'].map((mark) => (way.to[0] === mark ? way.to.slice(1) : undefined))
-    return { exchange: way.from, queue, toExchange, key: way.key, arguments: way.values }
+  bindExchange: (draw) => {
+    const { random } = draw
+    const known = drawKnownBinding(draw, 0.2)
+    if (known === undefined) return { ...drawBinding(draw), ifArguments: random.maybe(0.15, null, null, '{}') }
+    const ifArguments = random.oneOf(known.arguments, known.arguments, ARGUMENTS[0], null, undefined)
+    return { ...known, arguments: random.maybe(0.8, ...ARGUMENTS), ifArguments }
   },
+  unbindExchange: (draw) => drawKnownBinding(draw, 0.7) ?? drawBinding(draw),
+}
+
+function drawKnownBinding({ random, model }: Draw, chance: number): Fields<ExchangeBinding> | undefined {
+  const way = random.maybe(chance, ...model.bindings)
+  if (way === undefined) return undefined
+  const [queue, toExchange] = ['#', '*'].map((mark) => (way.to[0] === mark ? way.to.slice(1) : undefined))
+  return { exchange: way.from, queue, toExchange, key: way.key, arguments: way.values }
 }
 
 function drawKind(random: Chooser): Fields<Pick<ExchangeSettings, 'kind' | 'hashHeader'>> {

@@ -4,6 +4,7 @@
  */
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { exchangeDestination } from '../../../wire/model/destination.ts'
 import { exchangeKinds } from '../../../wire/model/exchange.ts'
 import type { Model } from '../model/model.ts'
 import type { ModelSession } from '../model/state.ts'
@@ -72,7 +73,7 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
       { type: 'bind', queue: 'f', pattern: 'x.z' },
     ),
     ...mostly(
-      { type: 'declareExchange', exchange: 'x', kind: random.pick(exchangeKinds) },
+      { type: 'declareExchange', exchange: 'x', kind: random.pick(exchangeKinds), deduplicates: random.chance(0.5) },
       { type: 'bindExchange', exchange: 'x', queue: 'a', key: 'x.y' },
     ),
     ...mostly(
@@ -212,6 +213,12 @@ function* firstTakes(model: Model, random: Chooser): Iterable<TestFrame> {
     return { dedupId, dedupMs: 50, ...random.oneOf({ key: 'k' }, { key: 'k' }, { key: 'l' }, {}) }
   })
   yield { kind: 'publish', ...sender(), topics: attributes.map(() => '#g'), attributes }
+  // Messages that share an id, in a transaction and after it.
+  const topics = ['x.y', 'c', 'x.y'].map((key) => exchangeDestination({ exchange: 'x', keys: [key], headers: '{}' }))
+  for (const more of random.chance(0.3) ? [{ acks: [] }, {}] : []) {
+    const shared = topics.map(() => ({ dedupId: random.oneOf('i', 'i', 'j'), dedupMs: 50 }))
+    yield { kind: 'publish', ...sender(), topics, attributes: shared, ...more }
+  }
   for (const requestId of ['r', random.oneOf('r', 's')]) {
     const options = { max: random.oneOf(2, 3), waitMs: 400, visibilityTimeoutMs: random.oneOf(100, 1000) }
     yield control({ type: 'take', queue: 'g', ...options, batchesKeys: random.chance(0.7), requestId })

@@ -10,7 +10,7 @@ import { STREAMS } from './streams.ts'
 type Values<T> = { readonly [K in keyof T]-?: readonly Exclude<T[K], undefined>[] }
 
 /** Some values contradict other settings, or name what cannot get dead letters. */
-const settingValues: Values<QueueSettings> = {
+export const settingValues: Values<QueueSettings> = {
   durable: [true, true, false],
   exclusive: [false, false, true],
   visibilityTimeoutMs: [50, 70, 130, 230, 350],

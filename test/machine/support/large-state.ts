@@ -126,7 +126,11 @@ export function largeState(size: number) {
     listen: [{ pattern: 'wide' }],
     unlisten: [{ listener: 1 }],
     declareExchange: [{ exchange: 'other', kind: 'fanout' }],
-    bindExchange: [{ exchange: 'other', toExchange: 'fan', key: '' }],
+    configureExchange: [{ exchange: 'other', protocol: { name: 'sns', values: {} }, ifProtocol: null }],
+    bindExchange: [
+      { exchange: 'other', toExchange: 'fan', key: '' },
+      { exchange: 'other', toExchange: 'fan', key: '', ifArguments: '{}' },
+    ],
     unbindExchange: [{ exchange: 'other', toExchange: 'fan', key: '' }],
     addVirtualHost: [{ virtualHost: 'many' }, { virtualHost: 'many', adopt: true }],
     removeVirtualHost: [{ virtualHost: 'many' }, { virtualHost: 'many', keep: true }],
