@@ -8,6 +8,10 @@ import { type Operation, unsupported } from './operation.ts'
 import * as queues from './queues/administration.ts'
 import * as moveTasks from './queues/move-tasks.ts'
 import * as tags from './queues/tags.ts'
+import * as topics from './topics/administration.ts'
+import { snsErrorOf } from './topics/errors.ts'
+import { publish, publishBatch } from './topics/publish.ts'
+import * as subscriptions from './topics/subscriptions.ts'
 
 export type ServiceName = 'sqs' | 'sns'
 
@@ -18,7 +22,7 @@ interface Service {
 }
 
 const SNS_VERSION = '2010-03-31'
-const PERMISSIONS = "the permissions of meshmq's users decide who may use a queue"
+const PERMISSIONS = "the permissions of meshmq's users decide who may use a queue or topic"
 
 export const services: Readonly<Record<ServiceName, Service>> = {
   sqs: {
@@ -49,7 +53,30 @@ export const services: Readonly<Record<ServiceName, Service>> = {
     },
     errorOf: awsErrorOf,
   },
-  sns: { operations: {}, errorOf: awsErrorOf },
+  sns: {
+    operations: {
+      Publish: publish,
+      PublishBatch: publishBatch,
+      CreateTopic: topics.createTopic,
+      DeleteTopic: topics.deleteTopic,
+      ListTopics: topics.listTopics,
+      GetTopicAttributes: topics.getTopicAttributes,
+      SetTopicAttributes: topics.setTopicAttributes,
+      TagResource: topics.tagResource,
+      UntagResource: topics.untagResource,
+      ListTagsForResource: topics.listTagsForResource,
+      Subscribe: subscriptions.subscribe,
+      Unsubscribe: subscriptions.unsubscribe,
+      ListSubscriptions: subscriptions.listSubscriptions,
+      ListSubscriptionsByTopic: subscriptions.listSubscriptionsByTopic,
+      GetSubscriptionAttributes: subscriptions.getSubscriptionAttributes,
+      SetSubscriptionAttributes: subscriptions.setSubscriptionAttributes,
+      ConfirmSubscription: unsupported('ConfirmSubscription', 'subscriptions of queues need no confirmation'),
+      AddPermission: unsupported('AddPermission', PERMISSIONS),
+      RemovePermission: unsupported('RemovePermission', PERMISSIONS),
+    },
+    errorOf: snsErrorOf,
+  },
 }
 
 /** The service of a request of the query protocol. */

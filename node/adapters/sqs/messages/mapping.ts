@@ -47,7 +47,7 @@ export function encodeSqsMessage({ body, attributes, ...extras }: SqsMessage): U
 }
 
 /** A Number becomes a number if no digit is lost. */
-function headerOf({ type, value }: Attribute): string | number | Uint8Array {
+export function headerOf({ type, value }: Attribute): string | number | Uint8Array {
   return type.startsWith('Number') && String(Number(value)) === value ? Number(value) : value
 }
 

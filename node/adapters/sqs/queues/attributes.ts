@@ -13,7 +13,7 @@ export const DELAY_SECONDS_MAX = 900
 export const WAIT_SECONDS_MAX = 20
 const RETENTION_SECONDS_MAX = 14 * 24 * 60 * 60
 
-interface Attribute {
+export interface Attribute {
   /** Returns the value in its usual form, or undefined if it is invalid. Absent: the attribute cannot be set. */
   readonly parse?: (value: string) => string | undefined
   /** The valid values, for the error message. */
@@ -35,13 +35,13 @@ function number(min: number, max: number, byDefault?: number): Attribute {
 }
 
 /** The first value is the default. */
-function oneOf(...values: [string, ...string[]]): Attribute {
+export function oneOf(...values: [string, ...string[]]): Attribute {
   const parse = (value: string) => values.find((each) => each.toLowerCase() === value.toLowerCase())
   return { parse, rule: values.join(' or '), byDefault: values[0] }
 }
 
 /** An empty text removes it. */
-const json: Attribute = {
+export const json: Attribute = {
   parse(value) {
     try {
       return value === '' ? '' : /^\{.*/s.exec(JSON.stringify(JSON.parse(value)))?.[0]

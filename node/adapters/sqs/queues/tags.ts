@@ -15,14 +15,18 @@ export function tagsOf(stored: Stored): Map<string, string> {
   return new Map(entries.map(([name, value]) => [name.slice(PREFIX.length), value]))
 }
 
-export function addTags(stored: Stored, tags: Iterable<readonly [string, string]>): undefined {
+export function addTags(
+  stored: Stored,
+  tags: Iterable<readonly [string, string]>,
+  tooMany = invalidParameter,
+): undefined {
   for (const [key, value] of tags) {
     if (key.length === 0 || key.length > 128 || value.length > 256) {
       throw invalidParameter(`The tag ${quoted(key)} must have a key of 1 to 128 characters, and a value of up to 256.`)
     }
     stored.set(PREFIX + key, value)
   }
-  if (tagsOf(stored).size > TAGS_MAX) throw invalidParameter(`There may be ${TAGS_MAX} tags.`)
+  if (tagsOf(stored).size > TAGS_MAX) throw tooMany(`There may be ${TAGS_MAX} tags.`)
 }
 
 export function removeTags(stored: Stored, keys: readonly string[]): undefined {

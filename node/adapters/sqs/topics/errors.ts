@@ -1,0 +1,32 @@
+/** The errors of SNS. The code that it shares with SQS throws those of SQS, which are translated here. */
+import { MeshError } from '../../../../wire/errors.ts'
+import { AwsError } from '../codec/errors.ts'
+import { awsErrorOf } from '../errors.ts'
+
+const translations: Readonly<Record<string, readonly [type: string, status: number]>> = {
+  InvalidParameterValue: ['InvalidParameter', 400],
+  MissingParameter: ['InvalidParameter', 400],
+  QueueDoesNotExist: ['NotFound', 404],
+  AccessDenied: ['AuthorizationError', 403],
+  // Clients retry this status with backoff.
+  RequestThrottled: ['Throttled', 429],
+}
+
+/** Undefined for an error that is a fault of the adapter. */
+export function snsErrorOf(thrown: unknown): AwsError | undefined {
+  const error = awsErrorOf(thrown)
+  const translation = error && translations[error.type]
+  return translation === undefined ? error : new AwsError(translation[0], error!.message, translation[1])
+}
+
+/** For `catch`: gives a limit of the cluster the name that it has in this operation. */
+export function limitAs(type: string): (error: unknown) => never {
+  return (error) => {
+    throw error instanceof MeshError && error.code === 'LimitExceeded' ? new AwsError(type, error.message, 403) : error
+  }
+}
+
+/** For `catch` in a deletion, which succeeds if there is nothing to delete. */
+export function ignoreNotFound(error: unknown): void {
+  if (!(error instanceof MeshError && error.code === 'NotFound')) throw error
+}

@@ -1,0 +1,120 @@
+/** A published message: its rules, and the two forms in which queues get it. */
+import { randomUUID } from 'node:crypto'
+import { AwsError, invalidParameter } from '../codec/errors.ts'
+import { map, text, toBase64, type Values } from '../codec/shapes.ts'
+import { type Attributes, attributeValue, checkedAttributes, sizeOf } from '../messages/attributes.ts'
+import { encodeSqsMessage } from '../messages/mapping.ts'
+import { sha256 } from '../messages/send.ts'
+import { type Call, checkedId, required } from '../operation.ts'
+import { isFifo } from '../queues/names.ts'
+import { isObject } from './conditions.ts'
+import { parseJson } from './filter.ts'
+import { type Topic, topicArn } from './topic.ts'
+
+export const NOTIFICATION_BYTES_MAX = 256 * 1024
+const ATTRIBUTES_MAX = 100
+
+export const notificationFields = {
+  Message: text,
+  Subject: text,
+  MessageStructure: text,
+  MessageAttributes: map(attributeValue, {}),
+  MessageDeduplicationId: text,
+  MessageGroupId: text,
+}
+
+export type NotificationInput = Values<typeof notificationFields>
+
+export interface Notification {
+  readonly id: string
+  /** The text for queues. */
+  readonly body: string
+  readonly subject: string | undefined
+  readonly attributes: Attributes
+  readonly group: string | undefined
+  /** Undefined in a standard topic. */
+  readonly deduplicationId: string | undefined
+}
+
+export function notificationOf(topic: Topic, input: NotificationInput): Notification {
+  const message = required('Message', input.Message)
+  const attributes = attributesOf(input)
+  const size = sizeOf(message, attributes)
+  if (size > NOTIFICATION_BYTES_MAX) {
+    throw invalidParameter(`The message has ${size} bytes, and may have ${NOTIFICATION_BYTES_MAX}.`)
+  }
+  const { Subject: subject } = input
+  if (subject !== undefined && !/^\P{Cc}{1,100}$/u.test(subject)) {
+    throw invalidParameter('Subject must have 1 to 100 characters, and no line breaks or control characters.')
+  }
+  return {
+    id: randomUUID(),
+    body: bodyOf(message, input.MessageStructure),
+    subject,
+    attributes,
+    group: checkedId('MessageGroupId', input.MessageGroupId),
+    deduplicationId: deduplicationIdOf(topic, message, input),
+  }
+}
+
+function attributesOf({ MessageAttributes: given = new Map() }: NotificationInput): Attributes {
+  // For SQS this type would be a number with a label.
+  const isList = (name: string) => given.get(name)!.DataType === 'Number.Array'
+  const asText = Array.from(
+    given,
+    ([name, value]) => [name, isList(name) ? { ...value, DataType: 'String' } : value] as const,
+  )
+  try {
+    const checked = checkedAttributes(new Map(asText), ATTRIBUTES_MAX)
+    return new Map(
+      Array.from(checked, ([name, each]) => [name, isList(name) ? { ...each, type: 'Number.Array' } : each]),
+    )
+  } catch (error) {
+    throw error instanceof AwsError ? new AwsError('ParameterValueInvalid', error.message) : error
+  }
+}
+
+function bodyOf(message: string, structure: string | undefined): string {
+  if (!structure) return message
+  if (structure !== 'json') throw invalidParameter('MessageStructure must be json, or be left out.')
+  const texts = parseJson(message)
+  if (!isObject(texts) || typeof texts.default !== 'string' || texts.default === '') {
+    throw invalidParameter('With MessageStructure, Message must be a JSON object whose key default has a text.')
+  }
+  return typeof texts.sqs === 'string' && texts.sqs !== '' ? texts.sqs : texts.default
+}
+
+/** Also checks the other parameters that depend on the kind of the topic. */
+function deduplicationIdOf({ name, protocol }: Topic, message: string, input: NotificationInput): string | undefined {
+  const given = checkedId('MessageDeduplicationId', input.MessageDeduplicationId)
+  if (!isFifo(name)) {
+    if (given === undefined) return undefined
+    throw invalidParameter('Only a FIFO topic takes the parameter MessageDeduplicationId.')
+  }
+  required('MessageGroupId', input.MessageGroupId)
+  if (given !== undefined) return given
+  if (protocol.values.ContentBasedDeduplication === 'true') return sha256(message)
+  throw invalidParameter('The message needs a MessageDeduplicationId, unless the topic has ContentBasedDeduplication.')
+}
+
+export function encodeRaw({ user: sender }: Call, { body, attributes, deduplicationId }: Notification): Uint8Array {
+  return encodeSqsMessage({ body, attributes, deduplicationId, sender })
+}
+
+export function encodeEnvelope(call: Call, topic: Topic, notification: Notification): Uint8Array {
+  const attributes = Array.from(notification.attributes, ([name, { type, value }]) => {
+    return [name, { Type: type, Value: typeof value === 'string' ? value : toBase64(value) }] as const
+  })
+  const body = JSON.stringify({
+    Type: 'Notification',
+    MessageId: notification.id,
+    TopicArn: topicArn(call, topic.name),
+    Subject: notification.subject,
+    Message: notification.body,
+    Timestamp: new Date().toISOString(),
+    MessageAttributes: attributes.length > 0 ? Object.fromEntries(attributes) : undefined,
+  })
+  // JSON leaves these two characters as they are, and XML forbids them.
+  const escaped = body.replaceAll('\ufffe', '\\ufffe').replaceAll('\uffff', '\\uffff')
+  return encodeRaw(call, { ...notification, body: escaped, attributes: new Map() })
+}

@@ -1,0 +1,154 @@
+/**
+ * Publish and PublishBatch. The adapter judges the filters, and names the chosen subscriptions as routing keys. Queues that
+ * get the same form after the same delay share one stored message. All messages of a publish are one transaction.
+ */
+import type { Packed, PositionAck } from '../../../../client/raw/index.ts'
+import { limits } from '../../../../wire/limits.ts'
+import { headersText } from '../../../../wire/message/header-text.ts'
+import { exchangeDestination } from '../../../../wire/model/destination.ts'
+import { checkDestination } from '../../../../wire/model/name-checks.ts'
+import { checkedEntries, failedEntry, runBatch } from '../batch.ts'
+import { AwsError, invalidParameter } from '../codec/errors.ts'
+import { list, structure, text, type Values } from '../codec/shapes.ts'
+import { headerOf, sequenceNumberOf } from '../messages/mapping.ts'
+import { DEDUPLICATION_MS, sha256 } from '../messages/send.ts'
+import { type Call, operation } from '../operation.ts'
+import { attributeOf } from '../queues/attributes.ts'
+import { INCARNATION } from './administration.ts'
+import { Budget } from './conditions.ts'
+import { snsErrorOf } from './errors.ts'
+import { Candidate } from './filter.ts'
+import {
+  encodeEnvelope,
+  encodeRaw,
+  NOTIFICATION_BYTES_MAX,
+  type Notification,
+  type NotificationInput,
+  notificationFields,
+  notificationOf,
+} from './notification.ts'
+import { subscribersOf } from './subscribers.ts'
+import { TO_PUBLISH, type Topic, topicNamed, topicNameIn } from './topic.ts'
+
+/** The keys of other clients may have 255 bytes, and a destination 65,535. */
+const OTHER_KEYS_PER_MESSAGE = 128
+/** Below the size of a frame's table of destinations. */
+const DESTINATIONS_BYTES_MAX = 1024 * 1024
+
+const result = { MessageId: text, SequenceNumber: text }
+
+export const publish = operation({
+  input: { TopicArn: text, TargetArn: text, PhoneNumber: text, ...notificationFields },
+  output: result,
+  async handle(call, input) {
+    if (input.PhoneNumber) throw invalidParameter('meshmq does not support PhoneNumber: it publishes only to topics.')
+    const name = topicNameIn('TopicArn', input.TopicArn ?? input.TargetArn)
+    return await send(call, topicNamed(call, name, TO_PUBLISH), input, new Budget())
+  },
+})
+
+export const publishBatch = operation({
+  input: { TopicArn: text, PublishBatchRequestEntries: list(structure({ Id: text, ...notificationFields })) },
+  output: { Successful: list(structure({ Id: text, ...result })), Failed: list(failedEntry) },
+  async handle(call, { TopicArn, PublishBatchRequestEntries }) {
+    const topic = topicNamed(call, topicNameIn('TopicArn', TopicArn), TO_PUBLISH)
+    const entries = checkedEntries(PublishBatchRequestEntries)
+    const size = entries.reduce((sum, { Message = '' }) => sum + Buffer.byteLength(Message), 0)
+    if (size > NOTIFICATION_BYTES_MAX) {
+      throw new AwsError('BatchRequestTooLong', `The batch has ${size} bytes, and may have ${NOTIFICATION_BYTES_MAX}.`)
+    }
+    const budget = new Budget()
+    return await runBatch(entries, (entry) => send(call, topic, entry, budget), inSns)
+  },
+})
+
+function inSns(thrown: unknown): { error: AwsError; code: string } | undefined {
+  const error = snsErrorOf(thrown)
+  return error && { error, code: error.type }
+}
+
+/** The message is on its way before the first `await`, so the entries of a batch keep their order. */
+async function send(
+  call: Call,
+  topic: Topic,
+  input: NotificationInput,
+  budget: Budget,
+): Promise<Values<typeof result>> {
+  const notification = notificationOf(topic, input)
+  const { id: MessageId, deduplicationId } = notification
+  const recipients = recipientsOf(call, topic, notification, budget)
+  // A FIFO topic remembers the id of a message that no queue gets.
+  if (recipients.length === 0 && deduplicationId !== undefined) recipients.push({ isRaw: true, delayMs: 0, keys: [] })
+  const ack: unknown = await call.client.transaction([], messagesOf(call, topic, notification, recipients))
+  return { MessageId, SequenceNumber: deduplicationId && sequenceNumberOf(ack as PositionAck) }
+}
+
+/** The bindings that share one stored message. */
+interface Recipients {
+  readonly isRaw: boolean
+  readonly delayMs: number
+  readonly keys: string[]
+}
+
+function recipientsOf(call: Call, topic: Topic, { body, attributes }: Notification, budget: Budget): Recipients[] {
+  const { subscriptions, otherKeys } = subscribersOf(call, topic.name)
+  const candidate = new Candidate(body, attributes)
+  const all: Recipients[] = []
+  const lastByKind = new Map<string, Recipients>()
+  const add = (key: string, isRaw: boolean, delayMs: number, most: number) => {
+    const kind = `${isRaw} ${delayMs}`
+    const last = lastByKind.get(kind)
+    if (last !== undefined && last.keys.length < most) return void last.keys.push(key)
+    all.push({ isRaw, delayMs, keys: [key] })
+    lastByKind.set(kind, all.at(-1)!)
+  }
+  for (const key of otherKeys) add(key, true, 0, OTHER_KEYS_PER_MESSAGE)
+  for (const { queue, binding, isRaw, filter } of subscriptions.values()) {
+    if (filter !== undefined && !filter(candidate, budget)) continue
+    const settings = call.host.replica.queueBrief(queue) ?? {}
+    const delayMs = 1000 * Number(attributeOf({ name: queue, settings }, 'DelaySeconds'))
+    // Any client may have written the attribute. One more key is the name of the topic.
+    add(
+      binding.key,
+      isRaw,
+      Number.isInteger(delayMs) && delayMs <= limits.delayMsMax ? delayMs : 0,
+      limits.routingKeysMax - 1,
+    )
+  }
+  return all
+}
+
+function messagesOf(call: Call, topic: Topic, notification: Notification, recipients: readonly Recipients[]): Packed[] {
+  const { name: exchange } = topic
+  // Other clients see the first key as the topic of a message. A binding with this key must get only one message.
+  const first = subscribersOf(call, exchange).otherKeys.has(exchange) ? [] : [exchange]
+  const headers = call.host.replica.mayReachHeaders(exchange) ? headersOf(notification) : undefined
+  const shared = { key: notification.group, ...deduplicationOf(topic, notification) }
+  const encoded = new Map<boolean, Uint8Array>()
+  let size = 0
+  return recipients.map(({ isRaw, delayMs, keys }) => {
+    const destination = exchangeDestination({ exchange, keys: [...first, ...keys], headers })
+    checkDestination(destination)
+    size += Buffer.byteLength(destination)
+    if (size > DESTINATIONS_BYTES_MAX) throw invalidParameter('The exchange of the topic has too many bindings.')
+    if (!encoded.has(isRaw))
+      encoded.set(isRaw, isRaw ? encodeRaw(call, notification) : encodeEnvelope(call, topic, notification))
+    return {
+      destination,
+      bytes: encoded.get(isRaw)!,
+      attributes: { ...shared, delayMs: delayMs > 0 ? delayMs : undefined },
+    }
+  })
+}
+
+function headersOf({ attributes }: Notification): string {
+  return headersText(Object.fromEntries(Array.from(attributes, ([name, each]) => [name, headerOf(each)])))
+}
+
+function deduplicationOf({ protocol: { values } }: Topic, { deduplicationId, group }: Notification) {
+  if (deduplicationId === undefined) return undefined
+  const scope = values.FifoThroughputScope === 'MessageGroup' ? `${sha256(group!)} ` : ''
+  // The incarnation is checked, since any client may have written it and the length of an id is limited.
+  const incarnation = /^[\w-]{0,8}/.exec(`${values[INCARNATION] ?? ''}`)![0]
+  return { dedupId: `${incarnation} ${scope}${deduplicationId}`, dedupMs: DEDUPLICATION_MS }
+}

@@ -1,0 +1,187 @@
+/** Operations that create, change, list and delete subscriptions. */
+import { limits } from '../../../../wire/limits.ts'
+import { AwsError, invalidParameter, quoted } from '../codec/errors.ts'
+import { list, structure, text } from '../codec/shapes.ts'
+import { ACCOUNT, type Call, operation, pageOf, required } from '../operation.ts'
+import { checkPermission, isFifo, mayUse, nameInArn, queueArn } from '../queues/names.ts'
+import { retryConflicts, type Stored } from '../queues/stored.ts'
+import { PAGE_SIZE } from './administration.ts'
+import { attributeMap, attributesIn, differenceOf, subscriptionAttributes, withAttributes } from './attributes.ts'
+import { ignoreNotFound, limitAs } from './errors.ts'
+import { argumentsOf, filterIn, identityOf, type Subscription, subscribersOf } from './subscribers.ts'
+import { findTopic, TO_MANAGE, topicArn, topicNamed, topicNameIn, topicNames } from './topic.ts'
+
+/** These bound the work for a publish. Concurrent calls may exceed them by their number. */
+const SUBSCRIPTIONS_MAX = 10_000
+const FILTERS_MAX = 200
+/** An attempt to unsubscribe misses only a subscription that has changed meanwhile. */
+const ATTEMPTS_MAX = 20
+
+export const subscribe = operation({
+  input: { TopicArn: text, Protocol: text, Endpoint: text, Attributes: attributeMap },
+  output: { SubscriptionArn: text },
+  async handle(call, { TopicArn, Protocol, Endpoint, Attributes = new Map<string, string>() }) {
+    const topic = topicNameIn('TopicArn', TopicArn)
+    const queue = queueOf(required('Protocol', Protocol), required('Endpoint', Endpoint))
+    const { id } = identityOf(topic, queue)
+    await retryConflicts(async () => {
+      topicNamed(call, topic, TO_MANAGE)
+      checkQueue(call, topic, queue)
+      const { subscriptions } = subscribersOf(call, topic)
+      const present = subscriptions.get(id)
+      const stored = withAttributes(subscriptionAttributes, present?.stored ?? new Map(), Attributes)
+      if (present !== undefined) {
+        const difference = differenceOf(present.stored, stored)
+        if (difference === undefined) return
+        throw invalidParameter(`Subscription already exists with different attributes: ${difference}.`)
+      }
+      if (subscriptions.size >= SUBSCRIPTIONS_MAX) {
+        throw new AwsError('SubscriptionLimitExceeded', `A topic may have ${SUBSCRIPTIONS_MAX} subscriptions.`, 403)
+      }
+      await bind(call, topic, queue, stored, undefined)
+    })
+    return { SubscriptionArn: `${topicArn(call, topic)}:${id}` }
+  },
+})
+
+function queueOf(protocol: string, endpoint: string): string {
+  if (protocol !== 'sqs') throw invalidParameter(`meshmq does not support the protocol ${quoted(protocol)}, only sqs.`)
+  const queue = nameInArn(endpoint)
+  if (queue === undefined) throw invalidParameter(`Endpoint must be the ARN of a queue, and is ${quoted(endpoint)}.`)
+  return queue
+}
+
+function checkQueue(call: Call, topic: string, queue: string): void {
+  checkPermission(call, queue)
+  if (call.host.replica.kindOf(queue) !== 'queue') throw invalidParameter(`The queue does not exist: ${quoted(queue)}.`)
+  if (isFifo(queue) && !isFifo(topic)) throw invalidParameter('A FIFO queue can subscribe only to a FIFO topic.')
+}
+
+/**
+ * Makes or replaces the binding in one command, and keeps its key. So a message that is on its way arrives once, by the
+ * former or by the new attributes. Rejects with Conflict if the subscription is no longer `former`.
+ */
+async function bind(call: Call, topic: string, queue: string, stored: Stored, former: Subscription | undefined) {
+  const values = argumentsOf(stored)
+  const most = limits.bindingArgumentCharsMax
+  if (values.length > most) {
+    throw invalidParameter(
+      `The attributes of the subscription have ${values.length} characters as JSON, and may have ${most}.`,
+    )
+  }
+  if (filterIn(stored) !== undefined && former?.filter === undefined) {
+    const filtered = [...subscribersOf(call, topic).subscriptions.values()].filter(({ filter }) => filter !== undefined)
+    if (filtered.length >= FILTERS_MAX) {
+      throw new AwsError('FilterPolicyLimitExceeded', `A topic may have ${FILTERS_MAX} filter policies.`, 403)
+    }
+  }
+  const binding = { exchange: topic, queue, key: identityOf(topic, queue).key, arguments: values }
+  await call.client
+    .command({ type: 'bindExchange', ...binding, ifArguments: former?.binding.arguments ?? null })
+    .catch(limitAs('SubscriptionLimitExceeded'))
+}
+
+/** Throws unless the caller may use both the topic and the queue. */
+function findSubscription(call: Call, arn = ''): { topic: string; subscription: Subscription | undefined } {
+  const [, topic, id] = /^arn:[\w-]+:sns:[^:]*:[^:]*:([^:]+):([^:]+)$/.exec(arn) ?? []
+  if (topic === undefined) {
+    throw invalidParameter(`SubscriptionArn must be the ARN of a subscription, and is ${quoted(arn)}.`)
+  }
+  const subscription = findTopic(call, topic, TO_MANAGE) && subscribersOf(call, topic).subscriptions.get(id!)
+  if (subscription !== undefined) checkPermission(call, subscription.queue)
+  return { topic, subscription }
+}
+
+function subscriptionAt(call: Call, arn: string | undefined): { topic: string; subscription: Subscription } {
+  const { topic, subscription } = findSubscription(call, arn)
+  if (subscription === undefined) throw new AwsError('NotFound', 'The subscription does not exist.', 404)
+  return { topic, subscription }
+}
+
+export const unsubscribe = operation({
+  input: { SubscriptionArn: text },
+  async handle(call, { SubscriptionArn }) {
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+      const { topic, subscription } = findSubscription(call, SubscriptionArn)
+      if (subscription === undefined) return
+      const { queue, binding } = subscription
+      await call.client
+        .command({ type: 'unbindExchange', exchange: topic, queue, key: binding.key, arguments: binding.arguments })
+        .catch(ignoreNotFound)
+    }
+    throw new AwsError('ServiceUnavailable', 'Other calls keep changing the subscription.', 503)
+  },
+})
+
+export const getSubscriptionAttributes = operation({
+  input: { SubscriptionArn: text },
+  output: { Attributes: attributeMap },
+  handle(call, { SubscriptionArn }) {
+    const { topic, subscription } = subscriptionAt(call, SubscriptionArn)
+    const values = attributesIn(subscriptionAttributes, subscription.stored)
+    if (!values.has('FilterPolicy')) values.delete('FilterPolicyScope')
+    const fixed = {
+      ...rowOf(call, topic, subscription),
+      PendingConfirmation: 'false',
+      ConfirmationWasAuthenticated: 'true',
+    }
+    return { Attributes: new Map([...Object.entries(fixed), ...values]) }
+  },
+})
+
+export const setSubscriptionAttributes = operation({
+  input: { SubscriptionArn: text, AttributeName: text, AttributeValue: text },
+  handle: (call, { SubscriptionArn, AttributeName, AttributeValue = '' }) =>
+    retryConflicts(async () => {
+      const { topic, subscription } = subscriptionAt(call, SubscriptionArn)
+      const change = [required('AttributeName', AttributeName), AttributeValue] as const
+      const stored = withAttributes(subscriptionAttributes, subscription.stored, [change])
+      await bind(call, topic, subscription.queue, stored, subscription)
+    }),
+})
+
+const page = {
+  Subscriptions: list(
+    structure({ SubscriptionArn: text, Owner: text, Protocol: text, Endpoint: text, TopicArn: text }),
+  ),
+  NextToken: text,
+}
+
+export const listSubscriptions = operation({
+  input: { NextToken: text },
+  output: page,
+  handle: (call, { NextToken }) => pageAmong(call, topicNames(call, TO_MANAGE), NextToken),
+})
+
+export const listSubscriptionsByTopic = operation({
+  input: { TopicArn: text, NextToken: text },
+  output: page,
+  handle: (call, { TopicArn, NextToken }) =>
+    pageAmong(call, [topicNamed(call, topicNameIn('TopicArn', TopicArn), TO_MANAGE).name], NextToken),
+})
+
+/** Reads only the topics that the page reaches. A place in the list is the topic, NUL and the id. */
+function pageAmong(call: Call, topics: string[], token: string | undefined) {
+  const after = Buffer.from(token ?? '', 'base64url').toString()
+  const found = new Map<string, readonly [string, Subscription]>()
+  for (const topic of topics.filter((name) => name >= after.split('\0')[0]!).sort()) {
+    if (found.size > PAGE_SIZE) break
+    for (const subscription of subscribersOf(call, topic).subscriptions.values()) {
+      const place = `${topic}\0${subscription.id}`
+      if (place > after && mayUse(call, subscription.queue)) found.set(place, [topic, subscription])
+    }
+  }
+  const { names, next } = pageOf([...found.keys()], token, PAGE_SIZE)
+  return { Subscriptions: names.map((place) => rowOf(call, ...found.get(place)!)), NextToken: next }
+}
+
+function rowOf(call: Call, topic: string, { id, queue }: Subscription) {
+  const TopicArn = topicArn(call, topic)
+  return {
+    SubscriptionArn: `${TopicArn}:${id}`,
+    Owner: ACCOUNT,
+    Protocol: 'sqs',
+    Endpoint: queueArn(call, queue),
+    TopicArn,
+  }
+}

@@ -1,0 +1,86 @@
+/** A topic is a direct exchange whose setting `protocol` has the tag `sns`. That setting holds its attributes and tags. */
+import type { ProtocolSettings } from '../../../../wire/model/queue-settings.ts'
+import { AwsError, invalidParameter, quoted } from '../codec/errors.ts'
+import { ACCOUNT, type Call } from '../operation.ts'
+import { retryConflicts, type Stored } from '../queues/stored.ts'
+
+const PROTOCOL = 'sns'
+
+/** A topic, as the replica had it. */
+export interface Topic {
+  readonly name: string
+  readonly protocol: ProtocolSettings
+}
+
+/** An operation needs one of these rights for the name of its topic. */
+type Rights = readonly ('queues' | 'publish')[]
+
+export const TO_MANAGE: Rights = ['queues']
+export const TO_PUBLISH: Rights = ['publish']
+/** Publishers find the ARN of a topic by creating it, or by listing the topics. */
+export const TO_SEE: Rights = ['queues', 'publish']
+
+export function topicArn({ region }: Call, name: string): string {
+  return `arn:aws:sns:${region}:${ACCOUNT}:${name}`
+}
+
+/** Only the name counts, since programs have Amazon's ARNs in their code. */
+export function topicNameIn(parameter: string, arn = ''): string {
+  const name = /^arn:[\w-]+:sns:[^:]*:[^:]*:([^:]{1,256})$/.exec(arn)?.[1]
+  if (name === undefined) throw invalidParameter(`${parameter} must be the ARN of a topic, and is ${quoted(arn)}.`)
+  return name
+}
+
+export function hasRight({ host, client }: Call, name: string, rights: Rights): boolean {
+  return rights.some((right) => host.may(client.session, right, name))
+}
+
+/** Throws unless the caller has one of the rights. Only then may it learn whether the topic exists. */
+export function findTopic(call: Call, name: string, rights: Rights): Topic | undefined {
+  if (hasRight(call, name, rights)) return topicOf(call, name)
+  if (!call.host.isAttached(call.client.session)) {
+    throw new AwsError('ServiceUnavailable', 'The node has lost its cluster.', 503)
+  }
+  const message = `The user ${quoted(call.user)} lacks the right ${rights.join(' or ')} for ${quoted(name)}.`
+  throw new AwsError('AuthorizationError', message, 403)
+}
+
+/** `missing` is the type of the error if there is no such topic. */
+export function topicNamed(call: Call, name: string, rights: Rights, missing = 'NotFound'): Topic {
+  const topic = findTopic(call, name, rights)
+  if (topic === undefined) throw new AwsError(missing, `The topic does not exist: ${quoted(name)}.`, 404)
+  return topic
+}
+
+export function topicNames(call: Call, rights: Rights): string[] {
+  const all = Array.from(call.host.replica.declaredExchanges(), ({ name }) => name)
+  return all.filter((name) => topicOf(call, name) !== undefined && hasRight(call, name, rights))
+}
+
+function topicOf({ host: { replica } }: Call, name: string): Topic | undefined {
+  const protocol = replica.exchangeProtocol(name)
+  const isTopic = protocol?.name === PROTOCOL && replica.exchangeSettings(name)!.kind === 'direct'
+  return isTopic ? { name, protocol } : undefined
+}
+
+export function storedIn({ protocol }: Topic): Stored {
+  return new Map(Object.entries(protocol.values).map(([name, value]) => [name, String(value)]))
+}
+
+export function protocolWith(stored: Stored): ProtocolSettings {
+  return { name: PROTOCOL, values: Object.fromEntries(stored) }
+}
+
+/** `change` returns the new stored values. No concurrent change is lost. */
+export function updateTopic(
+  call: Call,
+  name: string,
+  change: (stored: Stored) => Stored,
+  missing?: string,
+): Promise<void> {
+  return retryConflicts(async () => {
+    const topic = topicNamed(call, name, TO_MANAGE, missing)
+    const protocol = protocolWith(change(storedIn(topic)))
+    await call.client.command({ type: 'configureExchange', exchange: name, protocol, ifProtocol: topic.protocol })
+  })
+}

@@ -1,0 +1,52 @@
+/** Permissions for topics. */
+import { expect, it } from 'vitest'
+import type { UserRights } from '../../../wire/model/rights.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
+import { endpointOf, sqsAt, useCluster } from './cluster.ts'
+import { newTopic, RAW, refusalOf, snsAt } from './topics.ts'
+
+const mesh = useCluster(1, { tokens: ['master'], accessKeySecret: 'the value that all nodes share, 0123456789' })
+
+async function clientsOf(user: string, rights: UserRights) {
+  const { admin } = closeAfterTest(await mesh().client('n1', { token: 'master' }))
+  const { id, secret } = await admin.generateAccessKey()
+  await admin.setUser(user, { accessKeys: { [id]: true }, rights })
+  const settings = [endpointOf(mesh()), { accessKeyId: id, secretAccessKey: secret }] as const
+  return [snsAt(...settings), sqsAt(...settings)] as const
+}
+
+async function expectDenied(...calls: Promise<unknown>[]): Promise<void> {
+  const refusals = await Promise.all(calls.map(refusalOf))
+  expect(refusals.map((each) => each.split(':')[0])).toEqual(calls.map(() => '403 AuthorizationError'))
+}
+
+it('Publishing needs its own right, and a subscription those to its topic and its queue', async () => {
+  const [owner, sqs] = await clientsOf('owner', { queues: ['#'] })
+  const [topic, hidden] = [await newTopic(owner, sqs), await newTopic(owner, sqs)]
+  const { TopicArn } = topic
+  // No queue would get the message.
+  await expectDenied(topic.publish('x'))
+  const { arn: Endpoint, SubscriptionArn, bodies } = await topic.subscriber(RAW)
+
+  const [publisher] = await clientsOf('publisher', { publish: [topic.name, 'new'] })
+  expect(await publisher.createTopic({ Name: topic.name })).toMatchObject({ TopicArn })
+  expect((await publisher.listTopics({})).Topics).toEqual([{ TopicArn }])
+  await publisher.publish({ TopicArn, Message: 'allowed' })
+  await expectDenied(
+    publisher.publish({ TopicArn: hidden.TopicArn, Message: 'x' }),
+    publisher.getTopicAttributes({ TopicArn: `${TopicArn}-missing` }),
+    publisher.createTopic({ Name: 'new' }),
+    publisher.deleteTopic({ TopicArn }),
+    publisher.listTagsForResource({ ResourceArn: TopicArn }),
+    publisher.listSubscriptionsByTopic({ TopicArn }),
+  )
+
+  const [neighbour] = await clientsOf('neighbour', { queues: [topic.name] })
+  expect((await neighbour.listSubscriptions({})).Subscriptions).toEqual([])
+  await expectDenied(
+    neighbour.subscribe({ TopicArn, Protocol: 'sqs', Endpoint }),
+    neighbour.getSubscriptionAttributes({ SubscriptionArn }),
+    neighbour.unsubscribe({ SubscriptionArn }),
+  )
+  expect(await bodies()).toEqual(['allowed'])
+})
