@@ -1,9 +1,10 @@
 /** The query protocol, and bad requests of both protocols. */
-import type { Shape } from '../../../node/adapters/sqs/codec/shapes.ts'
+
 import { request } from 'node:http'
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { BODY_BYTES_MAX } from '../../../node/adapters/sqs/body.ts'
+import type { Shape } from '../../../node/adapters/sqs/codec/shapes.ts'
 import { services } from '../../../node/adapters/sqs/handlers.ts'
 import { idOfUuid, messageUuid } from '../../../wire/model/message-uuid.ts'
 import { endpointOf, newQueue, sqsAt, useCluster } from './cluster.ts'
@@ -113,9 +114,12 @@ it('No value of a parameter makes an operation fail inside', async () => {
     if (shape.kind === 'integer') return fc.constantFrom(-1, 0, 0, 0, 2 ** 40, 0.5)
     if (shape.kind !== 'structure')
       return fc.oneof({ arbitrary: word, weight: 9 }, { arbitrary: fc.jsonValue({ maxDepth: 1 }), weight: 1 })
-    return fc.record(Object.fromEntries(Object.entries(shape.fields).map(([name, each]) => [name, arbitraryOf(each)])), {
-      requiredKeys: [],
-    })
+    return fc.record(
+      Object.fromEntries(Object.entries(shape.fields).map(([name, each]) => [name, arbitraryOf(each)])),
+      {
+        requiredKeys: [],
+      },
+    )
   }
   const calls = Object.entries(services.sqs.operations)
     .filter(([action]) => action !== 'DeleteQueue')

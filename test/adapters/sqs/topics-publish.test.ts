@@ -77,7 +77,11 @@ describe('A message', () => {
   it('reaches no queue while one is full', async () => {
     const { topic, client } = await setUp()
     const [free, full] = [await topic.subscriber(RAW), await topic.subscriber()]
-    await RawClient.of(client).command({ type: 'configureQueue', queue: full.name, settings: { maxLength: 1, overflow: 'reject' } })
+    await RawClient.of(client).command({
+      type: 'configureQueue',
+      queue: full.name,
+      settings: { maxLength: 1, overflow: 'reject' },
+    })
     await topic.publish('1')
     expect(await refusalOf(topic.publish('2'))).toMatch(new RegExp(`^429 Throttled.*${full.name}`))
     expect(await free.bodies()).toEqual(['1'])

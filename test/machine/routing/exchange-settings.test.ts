@@ -35,7 +35,9 @@ describe('the setting protocol', () => {
     const declare = (exchange: string) =>
       codeOf(client.control({ ...declaration, exchange, protocol, autoDelete: true }))
     const names = Array.from({ length: Math.floor(protocolBytesMax / (most - free)) - 1 }, (_, i) => `x${i}`)
-    world.apply(...names.map((exchange) => client.controlFrame({ ...declaration, exchange, protocol, autoDelete: true })))
+    world.apply(
+      ...names.map((exchange) => client.controlFrame({ ...declaration, exchange, protocol, autoDelete: true })),
+    )
     configure('q', { protocol })
     client.control(declaration)
     const grow = () => codeOf(client.control({ type: 'configureExchange', exchange: 'x', protocol }))
