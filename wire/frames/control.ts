@@ -350,7 +350,7 @@ export type ControlCommand =
   | DetachedCommand
   /**
    * From now on, the result of each message with a `dedupId` that the session publishes has its { index, position } in the
-   * log, except in a transaction and for an append. Since machine version 5.
+   * log, except for an append and for the later messages of a transaction. Since machine version 5.
    */
   | { readonly type: 'reportPositions' }
   /** Routes requests on matching topics to this session. Result: { listener }. */

@@ -31,7 +31,7 @@ export function topicNameIn(parameter: string, arn = ''): string {
   return name
 }
 
-export function hasRight({ host, client }: Call, name: string, rights: Rights): boolean {
+function hasRight({ host, client }: Call, name: string, rights: Rights): boolean {
   return rights.some((right) => host.may(client.session, right, name))
 }
 
