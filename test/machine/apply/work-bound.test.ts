@@ -11,14 +11,16 @@ import { World } from '../support/world.ts'
 const SIZE = 2000
 /** The unit of work that reaches a bound may overrun it. The largest one applies settings to all queues. */
 const OVERRUN = (constants.SETTINGS_WORK + 4) * SIZE
+/** Deleting the stream is larger still: it visits the keys of all its groups. */
+const DELETE_STREAM_OVERRUN = (SIZE / 20) * (SIZE / 2)
 const FRAMES_MAX = 100
 
-function expectBounded({ lastWork }: Machine, settleFrames = 0) {
+function expectBounded({ lastWork }: Machine, settleFrames = 0, deletesStream = false) {
   const bounds = {
     background: constants.WORK_PER_ENTRY_MAX + OVERRUN,
     routing: constants.ROUTING_PER_ENTRY_MAX + OVERRUN,
     deadLetterRouting: constants.DEAD_LETTER_ROUTING_PER_ENTRY_MAX + OVERRUN,
-    commands: constants.COMMAND_WORK_PER_ENTRY_MAX + OVERRUN,
+    commands: constants.COMMAND_WORK_PER_ENTRY_MAX + OVERRUN + (deletesStream ? DELETE_STREAM_OVERRUN : 0),
     // A command settles at most two rows for each unit of its work.
     settles: settleFrames * (SIZE + 1) + 2 * lastWork!.commands,
     assignments: constants.ASSIGNMENTS_PER_ENTRY_MAX,
@@ -43,7 +45,8 @@ it('No entry exceeds its budgets, whichever calls it holds, and a restored machi
       }
       world.apply(...frames)
       follow()
-      expectBounded(world.machine, frames.filter(({ kind }) => kind === 'settle').length)
+      const deletesStream = frames.some((each) => each.kind === 'control' && each.command.type === 'deleteStream')
+      expectBounded(world.machine, frames.filter(({ kind }) => kind === 'settle').length, deletesStream)
       for (const each of senders) each.sequence = (world.machine.session(each.session)?.lastSequence ?? 0) + 1
       world.advance(1)
       follow()
