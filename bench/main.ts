@@ -12,6 +12,7 @@ import { readBuild } from './build.ts'
 import { compareBrokers } from './comparison/compare.ts'
 import { kafkaWorkload } from './kafka/workload.ts'
 import { type BenchOptions, parseBenchOptions, type WorkloadName } from './options.ts'
+import { sqsWorkload } from './sqs/workload.ts'
 import { formatRows } from './stats/figures.ts'
 import { describeMachine, machineTime, requireRealDisk, stolenTimeWarning } from './stats/system.ts'
 import { backlogWorkload } from './workloads/backlog.ts'
@@ -54,6 +55,8 @@ function rowsOf(workload: WorkloadName, options: BenchOptions): RowRun[] {
       return options.sizes.map((size) => (bench) => longStreamWorkload(bench, size))
     case 'kafka':
       return [kafkaWorkload]
+    case 'sqs':
+      return [sqsWorkload]
     case 'retries':
       return options.sizes.map((size) => (bench) => retriesWorkload(bench, size))
     case 'mixed-sizes':

@@ -22,6 +22,7 @@ const aliases = {
   replay: 'W16',
   'long-stream': 'W17',
   kafka: 'W18',
+  sqs: 'W19',
 } as const
 
 export type WorkloadName = keyof typeof aliases
@@ -38,6 +39,7 @@ const longWorkloads: readonly WorkloadName[] = [
   'replay',
   'long-stream',
   'kafka',
+  'sqs',
 ]
 
 /** The workloads that `under-load` runs at a fixed rate, and `memory` at full rate. */
@@ -179,12 +181,12 @@ Other brokers (${sharedNames.join(', ')}):
   --peers=floor     ${floorNames.join(', ')}: a minimal program that only replicates and syncs
   --peers=build:DIR the nodes and the SDK of another built checkout
   --slices=20       ${slicedNames.join(', ')}: all brokers stay up, and each gets 20 slices of 0.5 s (alias: --turns)
-  --programs=DIR    the peers' executables, if they are not in the PATH
+  --programs=DIR    the peers' executables, if they are not in the PATH; sqs: ElasticMQ's jars
   --amqp            uses meshmq through amqplib, too
   --ack-every=100   with amqplib: messages per acknowledgement
 
 Single workloads:
-  --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs)
+  --messages=N      publish-consume, fan-out: messages of a run (default: enough for about --secs); sqs: of a round
   --with=plain,key  publish-consume: one row for each feature: ${featureNames.join(', ')}
   --after=12        failover: seconds after the kill
   --backlog=1000000 backlog, catch-up, under-load: messages in the backlog (default: at most --run-mib)

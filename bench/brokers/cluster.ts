@@ -12,6 +12,8 @@ import { sleep } from '../stats/figures.ts'
 const READY_TIMEOUT_MS = 60_000
 const STOP_TIMEOUT_MS = 20_000
 const RESPONSE_TIMEOUT_MS = 10_000
+/** After the ports of Kafka's brokers, since one command may run both workloads. */
+const SQS_PORTS_AT = 20
 
 /** The options that a cluster and its client processes need. */
 export type ClusterOptions = Pick<BenchOptions, 'build' | 'directory' | 'on' | 'port' | 'profile'> &
@@ -24,6 +26,8 @@ export class BenchCluster {
   readonly amqpUrls: readonly string[]
   /** The same for Kafka's clients. Empty unless the workload `kafka` runs, since older builds lack the flag. */
   readonly kafkaServers: readonly string[]
+  /** Likewise for SQS's clients and the workload `sqs`. */
+  readonly sqsServers: readonly string[]
   readonly directory: string
   readonly #options: ClusterOptions
   readonly #processes: (ChildProcess | undefined)[] = []
@@ -35,6 +39,7 @@ export class BenchCluster {
   static async start(options: ClusterOptions, nodes = 3): Promise<BenchCluster> {
     const cluster = new BenchCluster(options, nodes)
     await refuseUsedPorts({ port: options.port, nodes: 2 * nodes + cluster.kafkaServers.length })
+    await refuseUsedPorts({ port: options.port + SQS_PORTS_AT, nodes: cluster.sqsServers.length })
     rmSync(cluster.directory, { recursive: true, force: true })
     mkdirSync(cluster.directory, { recursive: true })
     for (let i = 0; i < nodes; i++) cluster.startNode(i)
@@ -54,6 +59,8 @@ export class BenchCluster {
     this.amqpUrls = this.urls.map((_, i) => `amqp://127.0.0.1:${options.port + nodes + i}`)
     const hasKafka = options.workloads?.includes('kafka') === true
     this.kafkaServers = hasKafka ? this.urls.map((_, i) => `127.0.0.1:${options.port + 2 * nodes + i}`) : []
+    const hasSqs = options.workloads?.includes('sqs') === true
+    this.sqsServers = hasSqs ? this.urls.map((_, i) => `127.0.0.1:${options.port + SQS_PORTS_AT + i}`) : []
   }
 
   /** The process ids of the running nodes. */
@@ -87,6 +94,7 @@ export class BenchCluster {
         members,
         ...amqp,
         ...(this.kafkaServers.length > 0 ? ['--kafka', this.kafkaServers[i]!] : []),
+        ...(this.sqsServers.length > 0 ? ['--sqs', this.sqsServers[i]!] : []),
         '--log-level',
         'warn',
       ],

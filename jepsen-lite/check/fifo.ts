@@ -32,7 +32,7 @@ import {
 } from './operations.ts'
 
 /** One message of an operation that publishes several. */
-interface Message {
+export interface Message {
   readonly id: Json
   readonly place: number
   /** The publish operation, with the result of this one message. */
@@ -72,7 +72,7 @@ export function checkFifo(history: readonly Event[], concurrency: number): Check
   return resultOf(anomalies, counts, drained)
 }
 
-function messagesOf(operation: OperationRecord): Message[] {
+export function messagesOf(operation: OperationRecord): Message[] {
   const { ids } = fields(operation.invoke.value)
   const results = fields(operation.end?.value ?? null).messages
   return (Array.isArray(ids) ? ids : []).map((id, place) => {
@@ -84,7 +84,7 @@ function messagesOf(operation: OperationRecord): Message[] {
   })
 }
 
-function placesOf(messages: readonly Message[]): Map<Json, Placed> {
+export function placesOf(messages: readonly Message[]): Map<Json, Placed> {
   return new Map(messages.map(({ id, place, publish: { from, to } }) => [id, { from, to, place }]))
 }
 

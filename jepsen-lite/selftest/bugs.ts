@@ -453,6 +453,34 @@ export const plantedBugs: readonly PlantedBug[] = [
     anomalies: ['denied'],
     quick: false,
   },
+  {
+    name: 'SQS deliveries missing from the checkpoint',
+    rule: 'a checkpoint holds the detached deliveries, though no session has them',
+    edits: [
+      {
+        file: 'node/machine/checkpoint/capture.js',
+        find: '[...state.consumers.values(), ',
+        replace: '[...[...state.consumers.values()].filter(({ session }) => session !== state.detached), ',
+      },
+    ],
+    finder: { workload: 'sqs', nemesis: 'kill', seconds: 20, seed: 1, nodeOptions: small },
+    anomalies: ['dropped', 'lost', 'overtaken', 'denied', 'diverged'],
+    quick: false,
+  },
+  {
+    name: 'SQS group free while its batch is in flight',
+    rule: 'a key is busy while any of its messages is in flight, also if one receive has taken several',
+    edits: [
+      {
+        file: 'node/machine/backlog/keyed-messages.js',
+        find: 'group.busy < concurrency &&',
+        replace: 'group.busy !== concurrency &&',
+      },
+    ],
+    finder: { workload: 'sqs', nemesis: 'none', seconds: 8, seed: 1 },
+    anomalies: ['overtaken'],
+    quick: true,
+  },
 ]
 
 export const simulatedBugs: readonly SimulatedBug[] = [

@@ -12,6 +12,7 @@ import { linearizable } from './linearizable.ts'
 import { queue } from './queue.ts'
 import { requestReply } from './request-reply.ts'
 import { schedules } from './schedules.ts'
+import { sqs } from './sqs/sqs.ts'
 import { store } from './store.ts'
 import { stream } from './stream.ts'
 
@@ -30,4 +31,5 @@ export const workloads: readonly Workload[] = [
   store,
   amqp,
   kafka,
+  sqs,
 ]

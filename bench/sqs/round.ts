@@ -1,0 +1,117 @@
+/** One round at one server: it fills a new standard queue, receives all messages, and deletes them. */
+import { SqsConnection } from './connection.ts'
+
+export const PHASES = ['send', 'receive', 'delete'] as const
+export type Phase = (typeof PHASES)[number]
+
+export interface Load {
+  readonly size: number
+  /** The messages of a call. With 1, the calls are those for single messages. */
+  readonly batch: number
+  /** The concurrent calls, each on a connection of its own. */
+  readonly calls: number
+  readonly messages: number
+}
+
+/** No message returns during a round. */
+const VISIBILITY_SECONDS = 3_600
+const COUNTS = ['ApproximateNumberOfMessages', 'ApproximateNumberOfMessagesNotVisible']
+
+interface Received {
+  readonly MessageId: string
+  readonly ReceiptHandle: string
+  readonly Body: string
+}
+
+/** Resolves with the seconds of each phase. Rejects unless each message was received once, and is gone at the end. */
+export async function runRound(server: string, QueueName: string, load: Load): Promise<Record<Phase, number>> {
+  const connections: SqsConnection[] = []
+  try {
+    while (connections.length < load.calls) connections.push(await SqsConnection.open(server))
+    const first = connections[0]!
+    const { QueueUrl } = await first.call<{ readonly QueueUrl: string }>('CreateQueue', { QueueName })
+    const round = new Round(connections, QueueUrl, load)
+    const seconds = { send: await round.send(), receive: await round.receive(), delete: await round.delete() }
+    const { Attributes } = await first.call<{ readonly Attributes: Record<string, string> }>('GetQueueAttributes', {
+      QueueUrl,
+      AttributeNames: COUNTS,
+    })
+    if (COUNTS.some((name) => Attributes[name] !== '0')) {
+      throw new Error(`${server} has kept deleted messages: ${JSON.stringify(Attributes)}`)
+    }
+    await first.call('DeleteQueue', { QueueUrl })
+    return seconds
+  } finally {
+    for (const connection of connections) connection.close()
+  }
+}
+
+class Round {
+  readonly #connections: readonly SqsConnection[]
+  readonly #url: string
+  readonly #load: Load
+  readonly #body: string
+  /** The receipt handles, by the id of the message. */
+  readonly #handles = new Map<string, string>()
+
+  constructor(connections: readonly SqsConnection[], url: string, load: Load) {
+    this.#connections = connections
+    this.#url = url
+    this.#load = load
+    this.#body = 'x'.repeat(load.size)
+  }
+
+  send(): Promise<number> {
+    return this.#callForEach('SendMessage', new Array(this.#load.messages).fill({ MessageBody: this.#body }))
+  }
+
+  receive(): Promise<number> {
+    return this.#timed(async (connection, _, count) => {
+      for (let left = count; left > 0; ) {
+        const { Messages = [] } = await connection.call<{ readonly Messages?: Received[] }>('ReceiveMessage', {
+          QueueUrl: this.#url,
+          MaxNumberOfMessages: left,
+          VisibilityTimeout: VISIBILITY_SECONDS,
+        })
+        if (Messages.length === 0) throw new Error(`${this.#url} lacks a message that was sent`)
+        for (const { MessageId, ReceiptHandle, Body } of Messages) {
+          if (this.#handles.has(MessageId)) throw new Error(`${this.#url} has delivered ${MessageId} twice`)
+          if (Body !== this.#body) throw new Error(`${this.#url} has changed the body of ${MessageId}`)
+          this.#handles.set(MessageId, ReceiptHandle)
+        }
+        left -= Messages.length
+      }
+    })
+  }
+
+  delete(): Promise<number> {
+    const entries = Array.from(this.#handles.values(), (ReceiptHandle) => ({ ReceiptHandle }))
+    return this.#callForEach('DeleteMessage', entries)
+  }
+
+  #callForEach(action: string, entries: readonly object[]): Promise<number> {
+    const QueueUrl = this.#url
+    return this.#timed(async (connection, from, count) => {
+      if (this.#load.batch === 1) return void (await connection.call(action, { QueueUrl, ...entries[from] }))
+      const Entries = entries.slice(from, from + count).map((entry, i) => ({ Id: `${i}`, ...entry }))
+      const result = await connection.call<{ readonly Successful?: unknown[] }>(`${action}Batch`, { QueueUrl, Entries })
+      if (result.Successful?.length !== count) throw new Error(`${action}Batch has failed: ${JSON.stringify(result)}`)
+    })
+  }
+
+  /** Each connection takes the next batch when it has finished one. Resolves with the seconds for all messages. */
+  async #timed(work: (connection: SqsConnection, from: number, count: number) => Promise<void>): Promise<number> {
+    const { messages, batch } = this.#load
+    const startMs = performance.now()
+    let next = 0
+    const loops = this.#connections.map(async (connection) => {
+      while (next < messages) {
+        const from = next
+        next += batch
+        await work(connection, from, Math.min(batch, messages - from))
+      }
+    })
+    await Promise.all(loops)
+    return (performance.now() - startMs) / 1000
+  }
+}

@@ -1,0 +1,102 @@
+/**
+ * The rules of visibility timeouts. SQS also confirms a deletion whose receipt handle has expired, and that may have no
+ * effect. So the rules depend on the time until which a handle was certainly valid: a timeout begins no sooner than the
+ * call that sets it.
+ *
+ * Each receive is a consumer of its own. Beside the events of check/deliveries.ts, it has `poll` before the receive, and
+ * for each message at most one `change` of visibility, followed by `changed` or `unchanged`. `poll` and `change` have
+ * `visibilityMs`. `unchanged` and `lost` have the `error`, and `unsent` if the call has certainly had no effect.
+ */
+import type { Event } from '../../history.ts'
+import type { Anomaly } from '../../workload.ts'
+import { type Delivery, deliveriesOf, groupBy } from '../deliveries.ts'
+import { fields, timeOf } from '../operations.ts'
+
+/** A margin for the rounding of the cluster's time, and for differences between the clocks of processes. */
+const TOLERANCE_MS = 250
+/** The errors that deny a receipt handle. A FIFO queue answers a late deletion with the last one. */
+const DENIALS = /^(ReceiptHandleIsInvalid|MessageNotInflight|InvalidParameterValue):/
+
+export interface Receipt extends Delivery {
+  /** The event before the receive. */
+  readonly poll: Event
+  /** The handle was valid before this time, unless it was used for a deletion. */
+  readonly validUntil: number
+  /** The event that tells that a node has denied the handle while it was valid. */
+  readonly denial: Event | undefined
+}
+
+export function receiptsOf(history: readonly Event[]): Receipt[] {
+  const polls = new Map(history.filter(({ f }) => f === 'poll').map((event) => [event.process, event]))
+  const steps = groupBy(
+    history.filter(({ f }) => f === 'change' || f === 'changed' || f === 'unchanged'),
+    ({ process, value }) => `${process} ${fields(value).message}`,
+  )
+  return deliveriesOf(history).map((delivery) => {
+    const poll = polls.get(delivery.consumer)!
+    const [change, end] = steps.get(`${delivery.consumer} ${delivery.message}`) ?? []
+    const first = endOfTimeout(poll)
+    const changed = change === undefined ? first : endOfTimeout(change)
+    // A change without a confirmation may have taken effect or not.
+    const validUntil = end?.f === 'changed' ? changed : Math.min(first, changed)
+    return {
+      ...delivery,
+      poll,
+      validUntil,
+      denial: denialBefore(first, end) ?? denialBefore(validUntil, delivery.lost),
+    }
+  })
+}
+
+function endOfTimeout(event: Event): number {
+  return timeOf(event) + 1e6 * (Number(fields(event.value).visibilityMs) - TOLERANCE_MS)
+}
+
+function denialBefore(time: number, event: Event | undefined): Event | undefined {
+  const { error, unsent } = fields(event?.value ?? null)
+  return unsent === true && DENIALS.test(String(error)) && timeOf(event!) < time ? event : undefined
+}
+
+/** The delivery without the confirmation of its deletion, if the handle may have expired by then. */
+export function withoutLateConfirmation(receipt: Receipt): Delivery {
+  const { settled, validUntil } = receipt
+  return settled === undefined || timeOf(settled) < validUntil ? receipt : { ...receipt, settled: undefined }
+}
+
+/** `early`: a message was delivered again before its visibility timeout had ended. */
+export function earlyRedeliveries(receipts: readonly Receipt[]): Anomaly[] {
+  return pairsOf(receipts).flatMap(([held, next]) => {
+    if (timeOf(next.event) >= held.validUntil) return []
+    const what = `${next.message} of ${next.queue} was delivered as attempt ${next.attempt} during the visibility timeout of attempt ${held.attempt}`
+    return [{ type: 'early', message: what, events: [held.poll.index, held.event.index, next.event.index] }]
+  })
+}
+
+/**
+ * `resurrected`, for a FIFO queue: it refuses an expired handle while it has the message. So no receive that begins after
+ * a confirmed deletion gets the message, however late the deletion was.
+ */
+export function lateResurrections(receipts: readonly Receipt[]): Anomaly[] {
+  return pairsOf(receipts).flatMap(([{ settled, validUntil }, next]) => {
+    // The common rule reports the deletions that were in time.
+    if (settled === undefined || timeOf(settled) < validUntil || timeOf(next.poll) <= timeOf(settled)) return []
+    const what = `${next.message} of ${next.queue} was delivered to a receive that began after its confirmed deletion`
+    return [{ type: 'resurrected', message: what, events: [settled.index, next.poll.index, next.event.index] }]
+  })
+}
+
+/** `denied`: a node refused a receipt handle that was valid. */
+export function deniedHandles(receipts: readonly Receipt[]): Anomaly[] {
+  return receipts.flatMap(({ message, queue, poll, event, denial }) => {
+    if (denial === undefined) return []
+    const what = `the valid receipt handle of ${message} of ${queue} got ${fields(denial.value).error}`
+    return [{ type: 'denied', message: what, events: [poll.index, event.index, denial.index] }]
+  })
+}
+
+/** Each delivery with each later attempt at its message. */
+function pairsOf(receipts: readonly Receipt[]): (readonly [Receipt, Receipt])[] {
+  return [...groupBy(receipts, ({ queue, message }) => `${queue} ${message}`).values()].flatMap((all) =>
+    all.flatMap((first) => all.filter(({ attempt }) => attempt > first.attempt).map((next) => [first, next] as const)),
+  )
+}
