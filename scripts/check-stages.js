@@ -80,6 +80,11 @@ export function stagesOf(isFull) {
         command: 'node scripts/install-programs.js kafka && npm run test:differential:kafka',
         hasTests: true,
       },
+      {
+        name: 'differential-sqs',
+        command: 'node scripts/install-programs.js moto && npm run test:differential:sqs',
+        hasTests: true,
+      },
       // This takes a minute if each mutation's recorded seed still finds it, and much longer otherwise.
       { name: 'sim-selftest', command: 'npm run sim:selftest', isBackground: true },
     ),

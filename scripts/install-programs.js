@@ -7,6 +7,7 @@
  * | none       | `test:programs`, `test:dashboard`, jepsen  | Debian's packages, by apt-get                           |
  * | `rabbitmq` | `npm run test:differential`                | RabbitMQ 4 from conda-forge, by micromamba              |
  * | `kafka`    | `npm run test:differential:kafka`          | Kafka 4.4 from Maven Central, by mvn                    |
+ * | `moto`     | `npm run test:differential:sqs`            | moto 5.2 from PyPI, by pip                              |
  */
 import { spawnSync } from 'node:child_process'
 import {
@@ -44,13 +45,16 @@ const needs = [
 const RABBITMQ_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/rabbitmq')
 /** test/differential/kafka/broker.ts takes the jars from `libs` in this folder. */
 const KAFKA_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/kafka-4.4.0')
+/** test/differential/sqs/moto.ts runs the Python of this virtual environment. */
+const MOTO_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/moto-5.2.7')
 const pathFolders = (process.env.PATH ?? '').split(path.delimiter)
 
 const wanted = process.argv.slice(2).join(' ')
 if (wanted === '') installDebianPackages()
 else if (wanted === 'rabbitmq') installRabbitmq()
 else if (wanted === 'kafka') installKafka()
-else exit(`The argument is \`rabbitmq\` or \`kafka\`, not: ${wanted}`)
+else if (wanted === 'moto') installMoto()
+else exit(`The argument is \`rabbitmq\`, \`kafka\` or \`moto\`, not: ${wanted}`)
 
 function installDebianPackages() {
   const packages = needs.flatMap(({ debian, isInstalled }) => (isInstalled() ? [] : [debian]))
@@ -93,6 +97,22 @@ function installKafka() {
   const { status, error } = spawnSync('mvn', args, { cwd: KAFKA_FOLDER, stdio: ['ignore', 'inherit', 'inherit'] })
   if (status === 0) return renameSync(file('incomplete'), file('libs'))
   exit(`mvn has not installed Kafka: ${error?.message ?? `exit code ${status}`}. Install Maven, and Java 17 or later.`)
+}
+
+/** A virtual environment cannot be renamed, so a file marks it as complete. For SQS, moto's server needs only Flask. */
+function installMoto() {
+  const marker = path.join(MOTO_FOLDER, 'complete')
+  if (existsSync(marker)) return
+  const packages = ['moto==5.2.7', 'flask==3.1.3', 'flask-cors==6.0.5']
+  for (const [program, ...args] of [
+    ['python3', '-m', 'venv', '--clear', MOTO_FOLDER],
+    [path.join(MOTO_FOLDER, 'bin/pip'), 'install', '--quiet', '--no-compile', ...packages],
+  ]) {
+    const { status, error } = spawnSync(program, args, { stdio: ['ignore', 'inherit', 'inherit'] })
+    if (status === 0) continue
+    exit(`moto is not installed: ${error?.message ?? `exit code ${status}`}. Install Python 3.10 or later, with venv.`)
+  }
+  writeFileSync(marker, '')
 }
 
 /** RabbitMQ's folder `plugins` shows its version. */

@@ -57,6 +57,12 @@ describe('CreateQueue', () => {
   })
 })
 
+it('A tag that is not valid Unicode is refused', async () => {
+  const sqs = newSqs()
+  const { QueueUrl } = await newQueue(sqs)
+  expect(await errorOf(sqs.tagQueue({ QueueUrl, Tags: { '\ud800': '' } }))).toBe('InvalidParameterValue')
+})
+
 it('Concurrent changes of tags and attributes are all kept', async () => {
   const sqs = newSqs()
   const { QueueUrl, attributes } = await newQueue(sqs, { DelaySeconds: '5' })

@@ -52,11 +52,21 @@ export const receiveMessage = operation({
       }),
     }
     const all = await call.client.take(options, call.whileConnected())
+    if (options.visibilityTimeoutMs === 0 && all.length > 0) await release(call, queue.name, all)
     const system = [...AttributeNames, ...MessageSystemAttributeNames]
     const Messages = all.map((taken) => messageOf(call, queue.name, taken, system, MessageAttributeNames))
     return { Messages: Messages.length > 0 ? Messages : undefined }
   },
 })
+
+/** Otherwise the messages would count as in flight until the cluster's next timer. That timer also covers a failure. */
+async function release({ client }: Call, queue: string, all: readonly Taken[]): Promise<void> {
+  const settlements = all.map(({ receipt: { firstTakenMs, ...receipt } }) => ({
+    ...receipt,
+    action: 'release' as const,
+  }))
+  await client.command({ type: 'settleDetached', queue, settlements }).catch(() => {})
+}
 
 function messageOf(
   call: Call,

@@ -52,13 +52,21 @@ export const sendMessageBatch = operation({
   async handle(call, { QueueUrl, Entries }) {
     const queue = await queueAt(call, QueueUrl)
     const entries = checkedEntries(Entries)
-    const size = entries.reduce((sum, { MessageBody = '' }) => sum + Buffer.byteLength(MessageBody), 0)
+    const size = entries.reduce((sum, entry) => sum + sizeOfEntry(entry), 0)
     if (size > MESSAGE_BYTES_MAX) {
       throw new AwsError('BatchRequestTooLong', `The batch has ${size} bytes, and may have ${MESSAGE_BYTES_MAX}.`)
     }
     return await runBatch(entries, (entry) => send(call, queue, entry))
   },
 })
+
+/** Attributes count too. The entry is not checked yet. */
+function sizeOfEntry({ MessageBody = '', MessageAttributes }: Values<typeof message>): number {
+  const given = Array.from(MessageAttributes ?? [], ([name, { DataType = '', StringValue, BinaryValue }]) => {
+    return [name, { type: DataType, value: StringValue ?? BinaryValue ?? '' }] as const
+  })
+  return sizeOf(MessageBody, new Map(given))
+}
 
 /** The message is on its way before the first `await`, so the entries of a batch keep their order. */
 async function send(call: Call, queue: NamedQueue, input: Values<typeof message>): Promise<Values<typeof result>> {

@@ -18,13 +18,13 @@ const readDeletion: Read<typeof deletion> = (queue, { ReceiptHandle }) => {
 }
 
 const readChange: Read<typeof change> = (_queue, { ReceiptHandle, VisibilityTimeout }) => {
-  const receipt = receiptOf(required('ReceiptHandle', ReceiptHandle))
   const seconds = inRange(
     'VisibilityTimeout',
     required('VisibilityTimeout', VisibilityTimeout),
     0,
     VISIBILITY_SECONDS_MAX,
   )
+  const receipt = receiptOf(required('ReceiptHandle', ReceiptHandle))
   return seconds === 0 ? { ...receipt, action: 'release' } : { ...receipt, action: 'extend', ms: 1000 * seconds }
 }
 
@@ -41,6 +41,11 @@ function check({ action }: DetachedSettlement, problem: unknown): void {
 
 function settle({ client }: Call, queue: string, settlements: readonly DetachedSettlement[]) {
   return client.command({ type: 'settleDetached', queue, settlements })
+}
+
+/** In this order, the messages of a group reach a dead-letter queue as they were sent. */
+function byDelivery(a: DetachedSettlement, b: DetachedSettlement): number {
+  return a.consumer - b.consumer || a.delivery - b.delivery
 }
 
 function single<F extends Fields>(fields: F, read: Read<F>): Operation {
@@ -68,10 +73,11 @@ function batch<F extends Fields>(action: string, fields: F, read: Read<F>): Oper
       const valid: DetachedSettlement[] = []
       let problems: ReturnType<typeof settle> | undefined
       return await runBatch(checkedEntries(Entries), async (entry) => {
-        const number = valid.push(read(name, entry as Values<F>)) - 1
+        const settlement = read(name, entry as Values<F>)
+        valid.push(settlement)
         // One command for all entries, when they have been read.
-        problems ??= Promise.resolve().then(() => settle(call, name, valid))
-        check(valid[number]!, (await problems)[number])
+        problems ??= Promise.resolve().then(() => settle(call, name, valid.sort(byDelivery)))
+        check(settlement, (await problems)[valid.indexOf(settlement)])
         return {}
       })
     },

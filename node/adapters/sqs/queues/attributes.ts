@@ -12,6 +12,7 @@ export const VISIBILITY_SECONDS_MAX = 12 * 60 * 60
 export const DELAY_SECONDS_MAX = 900
 export const WAIT_SECONDS_MAX = 20
 const RETENTION_SECONDS_MAX = 14 * 24 * 60 * 60
+const DEFAULT_KEY_REUSE_SECONDS = 300
 
 interface Attribute {
   /** Returns the value in its usual form, or undefined if it is invalid. Absent: the attribute cannot be set. */
@@ -84,7 +85,12 @@ const attributes: Readonly<Record<string, Attribute>> = {
   },
   Policy: json,
   KmsMasterKeyId: { parse: (value) => value },
-  KmsDataKeyReusePeriodSeconds: number(60, 86_400),
+  KmsDataKeyReusePeriodSeconds: {
+    ...number(60, 86_400),
+    read: ({ settings }) =>
+      storedValue(settings, 'KmsDataKeyReusePeriodSeconds') ??
+      (storedValue(settings, 'KmsMasterKeyId') && DEFAULT_KEY_REUSE_SECONDS),
+  },
   SqsManagedSseEnabled: oneOf('false', 'true'),
   FifoQueue: { ...oneOf('true'), isFifoOnly: true },
   ContentBasedDeduplication: { ...oneOf('false', 'true'), isFifoOnly: true },

@@ -22,6 +22,9 @@ export function storedOf({ protocol }: Pick<QueueSettings, 'protocol'>): Stored 
 }
 
 export function protocolOf(stored: Stored): ProtocolSettings {
+  if ([...stored].flat().some((each) => /\p{Surrogate}/u.test(each))) {
+    throw invalidParameter('A tag or an attribute has half of a surrogate pair.')
+  }
   return { name: PROTOCOL, values: Object.fromEntries(stored) }
 }
 

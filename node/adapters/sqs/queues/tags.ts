@@ -32,13 +32,18 @@ export function removeTags(stored: Stored, keys: readonly string[]): undefined {
 export const tagQueue = operation({
   input: { QueueUrl: text, Tags: tagMap },
   handle: (call, { QueueUrl, Tags }) =>
-    updateQueue(call, nameInUrl(call, QueueUrl), (stored) => addTags(stored, required('Tags', Tags))),
+    updateQueue(call, nameInUrl(call, QueueUrl), (stored) =>
+      addTags(stored, required('Tags', Tags?.size ? Tags : undefined)),
+    ),
 })
 
 export const untagQueue = operation({
   input: { QueueUrl: text, TagKeys: list(text, 'TagKey') },
-  handle: (call, { QueueUrl, TagKeys }) =>
-    updateQueue(call, nameInUrl(call, QueueUrl), (stored) => removeTags(stored, required('TagKeys', TagKeys))),
+  handle: (call, { QueueUrl, TagKeys = [] }) =>
+    updateQueue(call, nameInUrl(call, QueueUrl), (stored) => {
+      if (TagKeys.length === 0) throw invalidParameter('The parameter TagKeys must have at least one key.')
+      return removeTags(stored, TagKeys)
+    }),
 })
 
 export const listQueueTags = operation({
