@@ -17,7 +17,9 @@ await runChecks([
 ])
 
 async function runExample(file) {
-  const options = { timeoutMs: SECONDS_MAX * 1000 }
+  // On Node 20 the AWS SDK warns that its later releases need Node 22.
+  const env = { AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED: 'true' }
+  const options = { timeoutMs: SECONDS_MAX * 1000, env }
   const { code, stdout, stderr } = await run(process.execPath, [tsx, path.join('examples', file)], options)
   const output = `${stdout}${stderr}`
   expect(code !== null, `still running after ${SECONDS_MAX} s\n${output}`)

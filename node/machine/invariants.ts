@@ -178,7 +178,8 @@ export const invariants: readonly Invariant[] = [
         }
         while (keyed !== undefined && keyed.left > 0) {
           const run = keyed.next()
-          if (run.attempts > 0) runs.push(run)
+          // A message that a take has returned unhandled has no attempt.
+          if (run.attempts > 0 || run.metadata!.firstTakenMs > 0) runs.push(run)
           else waiting.push(run)
         }
         if (!inOrder(runs.sort(byOrder)) || !inOrder(waiting.sort(byOrder))) yield nameOf(queue)

@@ -37,6 +37,8 @@ export interface ActorContext {
 
 /** The queues on which the administrator runs random commands. */
 export const spareQueues = ['t1', 't2', 't3'] as const
+/** The queue of the schedule in schedules.test.ts. */
+export const TICKS = 'ticks'
 
 export const requestTimeoutMs = 2_000
 const connectTimeoutMs = 10_000

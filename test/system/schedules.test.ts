@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import type { Client } from '../../client/index.ts'
 import { describeFailure } from '../simulation/report.ts'
 import { runs } from '../support/property.ts'
-import { Actor } from './actors.ts'
+import { Actor, TICKS } from './actors.ts'
 import { runSeed } from './run.ts'
 
 const EVERY_MS = 250
@@ -29,9 +29,9 @@ function ticker(ticks: Ticks) {
     }
 
     async #disturb(client: Client): Promise<void> {
-      const queue = client.queue('ticks')
+      const queue = client.queue(TICKS)
       await queue.declare()
-      await client.schedule('tick', { everyMs: EVERY_MS }, { queue: 'ticks', body: 0, missed: 'all' })
+      await client.schedule('tick', { everyMs: EVERY_MS }, { queue: TICKS, body: 0, missed: 'all' })
       const { messages } = await queue.list()
       if (messages.length === 0 || this.random.chance(0.7)) return
       const { id } = this.random.pick(messages)
@@ -40,7 +40,7 @@ function ticker(ticks: Ticks) {
     }
 
     async #list(client: Client): Promise<void> {
-      const queue = client.queue('ticks')
+      const queue = client.queue(TICKS)
       await queue.declare()
       await client.unschedule('tick')
       const listed: NonNullable<Ticks['listed']> = []

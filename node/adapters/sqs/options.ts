@@ -1,3 +1,4 @@
+/** The settings of the SQS adapter. */
 import type { AdapterOptions } from '../../config/config.ts'
 
 /** The node option `sqs`. */

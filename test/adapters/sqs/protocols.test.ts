@@ -1,12 +1,12 @@
 /** The query protocol, and bad requests of both protocols. */
 
 import { request } from 'node:http'
-import fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { BODY_BYTES_MAX } from '../../../node/adapters/sqs/body.ts'
 import type { Shape } from '../../../node/adapters/sqs/codec/shapes.ts'
 import { services } from '../../../node/adapters/sqs/handlers.ts'
 import { idOfUuid, messageUuid } from '../../../wire/model/message-uuid.ts'
+import { fc } from '../../support/property.ts'
 import { endpointOf, newQueue, sqsAt, useCluster } from './cluster.ts'
 
 const mesh = useCluster()

@@ -37,7 +37,7 @@ export function compileProduct(folder: string, change?: Change): string {
 
 function compile(part: string, folder: string, change?: Change): void {
   for (const entry of readdirSync(path.join(root, part), { withFileTypes: true, recursive: true })) {
-    if (!entry.isFile() || !entry.name.endsWith('.ts')) continue
+    if (!entry.isFile() || !entry.name.endsWith('.ts') || entry.name.endsWith('.d.ts')) continue
     const file = path.relative(root, path.join(entry.parentPath, entry.name))
     const text = changed(file, readFileSync(path.join(root, file), 'utf8'), change)
     const { outputText } = ts.transpileModule(text, { fileName: file, compilerOptions })

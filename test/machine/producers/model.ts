@@ -115,8 +115,8 @@ export class ProducerModel {
       return producer.wasCommitted === command.commit ? {} : 'Precondition'
     }
     if (command.type === 'commitInTransaction') {
-      if (command.offsets.some(({ stream, partition }) => !this.#partition(stream, partition))) return 'NotFound'
       if (!producer.transaction?.groups.has(command.group)) return 'Precondition'
+      if (command.offsets.some(({ stream, partition }) => !this.#partition(stream, partition))) return 'NotFound'
       producer.transaction.offsets.push(...command.offsets.map((each) => Object.values(each).join(' ')))
       return {}
     }

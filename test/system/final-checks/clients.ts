@@ -1,6 +1,6 @@
 /** Final checks with one fault that hits the clients of a healed cluster, or the node that serves one of them. */
 import { Violation } from '../../simulation/violation.ts'
-import { spareQueues } from '../actors.ts'
+import { spareQueues, TICKS } from '../actors.ts'
 import { REDRIVEN } from '../operators.ts'
 import { isMeshError } from '../program.ts'
 import { anyFollower, type CheckContext, cutOff, type FinalCheck } from './context.ts'
@@ -39,7 +39,7 @@ function attachedSessions({ leader, nodes }: CheckContext): number[] {
 
 /** The queues that no client has declared as durable. */
 function exclusiveQueues({ leader, shared }: CheckContext): readonly string[] {
-  const durable = [...shared.ledger.queues, ...spareQueues, REDRIVEN, 'meshmq.dead-letters']
+  const durable = [...shared.ledger.queues, ...spareQueues, REDRIVEN, TICKS, 'meshmq.dead-letters']
   return (leader()?.group.machine.queueNames() ?? []).filter((name) => !durable.includes(name))
 }
 

@@ -4,7 +4,7 @@ import { invalidParameter, quoted } from '../codec/errors.ts'
 import { bytes, structure, text, type ValueOf } from '../codec/shapes.ts'
 import { FORBIDDEN_CHARACTERS } from '../codec/xml.ts'
 
-export const ATTRIBUTES_MAX = 10
+const ATTRIBUTES_MAX = 10
 const NUMBER = /^[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?$/
 
 export const attributeValue = structure({ StringValue: text, BinaryValue: bytes, DataType: text })

@@ -77,6 +77,6 @@ export function queueAt(call: Call, url: string | undefined): Promise<NamedQueue
   return queueNamed(call, nameInUrl(call, url))
 }
 
-export function noSuchQueue(name: string): AwsError {
+function noSuchQueue(name: string): AwsError {
   return new AwsError('QueueDoesNotExist', `The specified queue does not exist: ${quoted(name)}.`)
 }
