@@ -293,6 +293,7 @@ export class Node {
       access,
       replica: group.machine,
       partitions: gateway.partitions,
+      keyspace: gateway.keyspace,
       coordinator: group.coordinator,
       cluster: {
         get id() {

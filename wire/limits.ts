@@ -143,6 +143,20 @@ export const limits = {
   /** Batches of these transactions, and of aborted ones that streams still hold. Adjacent ones count once. */
   openBatchesMax: 100_000,
   abortedBatchesMax: 1_000_000,
+  /** In the keyspace (keyspace/operations.ts): the reader groups of all streams, their holders and pending entries. */
+  readerGroupsMax: 10_000,
+  holdersMax: 100_000,
+  pendingEntriesMax: 1_000_000,
+  /** Gaps that deleted messages have left within streams. Adjacent ones count once. */
+  deletedSpansMax: 100_000,
+  /** The lists and streams that one transaction creates. */
+  createdKeysMax: 2_048,
+  /** An operation returns up to so many messages, and about so many bytes of them. */
+  returnedMessagesMax: 10_000,
+  returnedBytesMax: 16 * 1024 * 1024,
+  /** The oldest messages of a list that can be read in place, and the messages that one operation removes from it. */
+  peekedMessagesMax: 100_000,
+  removedMessagesMax: 500,
   /** Groups of one stream, and of all streams. */
   groupsPerStreamMax: 1_000,
   groupsMax: 10_000,

@@ -1,4 +1,4 @@
-/** A batch for one partition that waits for its outcome (wire/frames/batch.ts). Only protocol adapters send batches. */
+/** A batch or a pipeline that waits for its outcome (wire/frames/batch.ts, pipeline.ts). Only protocol adapters send them. */
 import type { MeshError } from '../../wire/errors.ts'
 import type { PublishFrameBuilder } from '../../wire/frames/publish.ts'
 import type { Result } from './pending-items.ts'
@@ -55,7 +55,7 @@ export class PendingBatch implements Outgoing {
     if (error !== undefined) return this.fail(error)
     if (this.isOver) return
     this.isOver = true
-    this.#resolve({ offset: result!.firstOffset as number, wallMs: result!.wallMs as number })
+    this.#resolve({ offset: result?.firstOffset as number, wallMs: result?.wallMs as number })
   }
 
   fail(error: MeshError): void {

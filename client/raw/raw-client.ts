@@ -52,6 +52,11 @@ export class RawClient {
     return this.#session.publisher.sendBatch(builder, timeoutMs)
   }
 
+  /** Sends a pipeline (wire/frames/pipeline.ts). Its results go to the node that the client is connected to. */
+  async sendPipeline(builder: PublishFrameBuilder): Promise<void> {
+    await this.#session.publisher.sendBatch(builder, this.#context.commandTimeoutMs)
+  }
+
   /** So many bytes wait for their outcome that further batches should wait. */
   get isBusy(): boolean {
     return this.#session.publisher.isBusy

@@ -6,6 +6,7 @@
  */
 import { amqp } from './amqp/definition.ts'
 import { kafka } from './kafka/definition.ts'
+import { redis } from './redis/definition.ts'
 import { sqs } from './sqs/definition.ts'
 
 export const adapters = {
@@ -24,4 +25,9 @@ export const adapters = {
    * Default: no such port.
    */
   sqs,
+  /**
+   * Opens a port for clients of Redis: `{ listen: 'host:port' }`. The usual port is 6379. Flag: `--redis`. Default: no
+   * such port.
+   */
+  redis,
 }

@@ -23,6 +23,7 @@ import type { FrameSocket } from '../net/frame-socket.ts'
 import { ClientSession, type RequestHandler } from './client-session.ts'
 import { clusterLabel } from './cluster-label.ts'
 import { type CheckedHello, readHello } from './hello.ts'
+import type { Keyspace } from './keyspace/keyspace.ts'
 import { Listings } from './queries/listings.ts'
 import type { PartitionReads } from './queries/partition-reads.ts'
 import { Queries, type QueriesNode } from './queries/queries.ts'
@@ -104,6 +105,10 @@ export class Gateway implements ClientEffects {
 
   get partitions(): PartitionReads {
     return this.#queries.partitions
+  }
+
+  get keyspace(): Keyspace {
+    return this.#queries.keyspace
   }
 
   /** The traffic counters of this node. */
@@ -252,6 +257,8 @@ export class Gateway implements ClientEffects {
         return
       case 'streamChanged':
         return this.#queries.streams.wake(effect.stream)
+      case 'pipelineResult':
+        return this.#queries.keyspace.deliver(effect.to.session, effect.result)
       case 'resultStored':
         if (this.#options.group.registered) this.#options.traffic.countResult(effect.omitted, effect.evicted)
         return this.#queries.jobs.wake(effect.queue, effect)

@@ -5,6 +5,7 @@ export { IndexSet } from './base/index-set.ts'
 export { normalizeRuns, type Run } from './base/ranges.ts'
 export { rulesOf } from './base/rules.ts'
 export {
+  ID_BYTES,
   isSegmentName,
   MESSAGE_HEADER_BYTES,
   PAGE_BYTES,
@@ -37,6 +38,7 @@ export { lastOfTrailer } from './entry/leader-frame.ts'
 export { LiveMessages } from './entry/live-messages.ts'
 export type { Boot, NodeCommand } from './entry/node-command.ts'
 export { encodeNodeCommand } from './entry/node-command.ts'
+export type { KeyspaceView } from './keyspace/view.ts'
 export { type Listener, Machine, type QueueStats, type SessionSummary } from './machine.ts'
 export type { Destinations, ExchangeMessage } from './queries/explain-route.ts'
 export type { MessageCopy } from './queries/find.ts'
@@ -55,6 +57,6 @@ export { type JobId, jobKey } from './state/results.ts'
 export { destinationOf, type Schedule } from './state/schedules.ts'
 export { matchesAny } from './stream/cursor.ts'
 export type { Envelope } from './stream/envelope.ts'
-export { envelopeDestination, recordBytesOf } from './stream/envelope.ts'
+export { envelopeDestination, idAt, recordBytesOf } from './stream/envelope.ts'
+export { isInSpans, spanAround } from './stream/spans.ts'
 export { isMarker, type StreamRun, type TimeField } from './stream/tail.ts'
-export { isInSpans } from './stream/transactions.ts'

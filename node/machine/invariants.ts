@@ -19,6 +19,7 @@ import { canRefill } from './delivery/groups.ts'
 import { dueMsOf as latestDueMs } from './delivery/latest.ts'
 import { dueMsOf } from './delivery/results.ts'
 import { rowsOf } from './delivery/transactions.ts'
+import { keyspaceViolations } from './keyspace/invariants.ts'
 import { lackOfQueue, mayRespond } from './routing/authorize.ts'
 import { findRoute } from './routing/route.ts'
 import { ringsOf } from './state/consumer-ring.ts'
@@ -670,6 +671,11 @@ export const invariants: readonly Invariant[] = [
     number: 38,
     sentence: 'the members and offsets of consumer groups are counted once, and each offset has its partition',
     violations: totalViolations,
+  },
+  {
+    number: 39,
+    sentence: 'each pending entry belongs to one holder, and deleted messages lie apart within their stream',
+    violations: keyspaceViolations,
   },
   {
     number: 40,

@@ -16,6 +16,7 @@ import type {
   VirtualHostContents,
   VirtualHostRow,
 } from '../../wire/frames/session.ts'
+import { limits } from '../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { ConsumerGroupStats, ConsumerGroupView } from '../../wire/model/consumer-group.ts'
 import type { Endpoint } from '../../wire/model/endpoint.ts'
@@ -52,6 +53,7 @@ import { DryRun } from './dry-run.ts'
 import { type EntryReader, type EntryStamp, encodeEntry, readEntry } from './entry/entry.ts'
 import { type Boot, encodeNodeCommand } from './entry/node-command.ts'
 import { brokenInvariants } from './invariants.ts'
+import { KeyspaceView } from './keyspace/view.ts'
 import { endConsumer } from './lifecycle/consumers.ts'
 import { owedEffects, resumeEffects } from './lifecycle/resume.ts'
 import { closeSession } from './lifecycle/sessions.ts'
@@ -134,6 +136,7 @@ export class Machine {
     state.wallMs = state.rules.followsClockBack ? entry.stamp.wallMs : Math.max(state.wallMs, entry.stamp.wallMs)
     state.clockMs = state.rules.hasClock ? entry.stamp.clockMs : state.wallMs
     const context = new ApplyContext(state, index)
+    context.spareIds = limits.entryFramesMax - entry.frames
     this.#lastStep = context
     continueWork(context)
     runDueTimers(context)
@@ -559,6 +562,16 @@ export class Machine {
     return stream?.partitions[number] && new PartitionView(stream, number)
   }
 
+  /** Do not keep it beyond the next entry. */
+  get keyspace(): KeyspaceView {
+    return new KeyspaceView(this.#state)
+  }
+
+  /** Calls back whenever a queue may have a message to deliver. That is during an entry, so it may only take a note. */
+  watchQueues(onReady: ((queue: string) => void) | undefined): void {
+    this.#state.onReady = onReady
+  }
+
   /** Whether an open transaction has an offset of the consumer group for this partition. */
   isCommitting(group: string, stream: string, partition: number): boolean {
     const id = this.#state.streams.get(stream)?.id
@@ -719,7 +732,7 @@ export class Machine {
    */
   restore(restored: RestoredState): void {
     if (restored.group !== this.#group) throw new CheckpointFormatError(`a checkpoint of group ${restored.group}`)
-    this.#state = restored.take()
+    this.#state = Object.assign(restored.take(), { onReady: this.#state.onReady })
     this.#lastStep = undefined
   }
 

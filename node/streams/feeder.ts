@@ -15,6 +15,7 @@ import {
   isInSpans,
   type Machine,
   matchesAny,
+  spanAround,
 } from '../machine/index.ts'
 import type { SegmentRead, SegmentReader } from './segment-reader.ts'
 
@@ -117,7 +118,7 @@ export class Feeder implements GroupFeeder {
 
 /** Returns a frame for each run that the group takes, and the offset after the last frame. */
 function framesOf(group: number, plan: FeedPlan, read: SegmentRead): { frames: Uint8Array[]; next: number } {
-  const { queue, revision, partition, match, end, aborted } = plan
+  const { queue, revision, partition, match, end, skipped } = plan
   const frames: Uint8Array[] = []
   let { from, offset: next, room } = plan
   const add = (fed?: Parameters<typeof encodeFeedFrame>[2]) => {
@@ -127,22 +128,24 @@ function framesOf(group: number, plan: FeedPlan, read: SegmentRead): { frames: U
   if ('lostUntil' in read) next = Math.min(end, read.lostUntil)
   let missed = next - from
   for (const { offset, count, envelope, session, sequence, publishedMs, ...run } of 'runs' in read ? read.runs : []) {
-    if (room === 0 || next >= end) break
-    const skipped = next - offset
-    const isTaken = !run.isMarker && !isInSpans(aborted, next) && matchesAny(match, envelope.topic)
-    const messages = isTaken ? run.messages!.slice(skipped, skipped + room) : undefined
-    next += messages?.length ?? count - skipped
-    if (messages === undefined) continue
-    room -= messages.length
-    const attributes = { key: envelope.key, priority: envelope.priority }
-    add({
-      session,
-      sequence: sequence + skipped,
-      publishedMs,
-      destination: envelopeDestination(envelope),
-      attributes,
-      messages,
-    })
+    while (room > 0 && next < Math.min(end, offset + count)) {
+      const before = next - offset
+      const alike = Math.min(offset + count, end, spanAround(skipped, next)[1]) - next
+      const isTaken = !run.isMarker && !isInSpans(skipped, next) && matchesAny(match, envelope.topic)
+      const messages = isTaken ? run.messages!.slice(before, before + Math.min(room, alike)) : undefined
+      next += messages?.length ?? alike
+      if (messages === undefined) continue
+      room -= messages.length
+      const attributes = { key: envelope.key, priority: envelope.priority }
+      add({
+        session,
+        sequence: sequence + before,
+        publishedMs,
+        destination: envelopeDestination(envelope),
+        attributes,
+        messages,
+      })
+    }
   }
   if (next > from) add()
   return { frames, next }

@@ -4,13 +4,16 @@
  *      0 u32 bytes of the record   4 u16 count   6 u8 flags   7 u8 priority   8 f64 first offset
  *     16 f64 session   24 f64 first sequence   32 f64 time of the publish   40 f64 time at which it was stored
  *     48 f64 latest timestamp so far   56 u16 bytes of the topic   58 u16 of the exchange   60 u16 of the key
- *     62 topic | exchange | key | f64 former offset of the key, if flagged | u32[count] size of each message | messages
+ *     62 topic | exchange | key | f64 former offset of the key, if flagged | u128 id of the first message, if flagged
+ *        | u32[count] size of each message | messages
  */
 import { viewOf } from '../../wire/frame.ts'
 import type { PublishFrame } from '../../wire/frames/publish.ts'
 import { readyText, writeText } from '../../wire/values/utf8.ts'
 import {
   type Envelope,
+  ID_BYTES,
+  idAt,
   isMarker,
   MESSAGE_HEADER_BYTES,
   PREVIOUS_BYTES,
@@ -26,6 +29,7 @@ const IS_LOST = 8
 const HAS_PREVIOUS = 16
 /** The end of a transaction. Its one message is empty. */
 const IS_MARKER = 32
+const HAS_ID = 64
 
 const TEXT_LENGTHS_AT = 56
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
@@ -57,10 +61,11 @@ export interface StoredRun extends Origin {
 
 /** Returns the bytes before the messages. Without `logged`, the record says that they are lost. */
 export function encodeRecordHead(run: StreamRun, logged: LoggedMessages | undefined): Uint8Array {
-  const { topic, exchange, key, priority } = run.envelope
+  const { topic, exchange, key, priority, idBase } = run.envelope
   const texts = [readyText(topic), readyText(exchange ?? ''), readyText(key ?? '')]
   const textsEnd = texts.reduce((sum, { length }) => sum + length, RECORD_HEADER_BYTES)
-  const sizesAt = textsEnd + (run.previous === undefined ? 0 : PREVIOUS_BYTES)
+  const idsAt = textsEnd + (run.previous === undefined ? 0 : PREVIOUS_BYTES)
+  const sizesAt = idsAt + (idBase === undefined ? 0 : ID_BYTES)
   const head = Buffer.allocUnsafe(sizesAt + MESSAGE_HEADER_BYTES * run.count)
   const flag = (value: unknown, bit: number) => (value === undefined ? 0 : bit)
   head.writeUInt32LE(head.length + run.bytes, 0)
@@ -70,7 +75,8 @@ export function encodeRecordHead(run: StreamRun, logged: LoggedMessages | undefi
     flag(key, HAS_KEY) +
     flag(priority, HAS_PRIORITY) +
     (isMarker(run) ? IS_MARKER : logged ? 0 : IS_LOST) +
-    flag(run.previous, HAS_PREVIOUS)
+    flag(run.previous, HAS_PREVIOUS) +
+    flag(idBase, HAS_ID)
   head[7] = priority ?? 0
   head.writeDoubleLE(run.offset, 8)
   head.writeDoubleLE(logged?.session ?? 0, 16)
@@ -83,6 +89,11 @@ export function encodeRecordHead(run: StreamRun, logged: LoggedMessages | undefi
     writeText(head, at, texts[i]!)
   }
   if (run.previous !== undefined) head.writeDoubleLE(run.previous, textsEnd)
+  if (idBase !== undefined) {
+    const id = idAt(run, run.offset)
+    head.writeBigUInt64LE(BigInt.asUintN(64, id), idsAt)
+    head.writeBigUInt64LE(id >> 64n, idsAt + ID_BYTES / 2)
+  }
   for (let i = 0; i < run.count; i++) {
     head.writeUInt32LE(logged?.frame.size(logged.row + i) ?? 0, sizesAt + MESSAGE_HEADER_BYTES * i)
   }
@@ -137,7 +148,7 @@ export class RecordReader {
       at += view.getUint16(start + TEXT_LENGTHS_AT + 2 * i, true)
       return decoder.decode(this.#bytes.subarray(from, at))
     }
-    const envelope = {
+    let envelope: Envelope = {
       topic: text(0),
       exchange: flags & HAS_EXCHANGE ? text(1) : undefined,
       key: flags & HAS_KEY ? text(2) : undefined,
@@ -145,6 +156,11 @@ export class RecordReader {
     }
     const previous = flags & HAS_PREVIOUS ? view.getFloat64(at, true) : undefined
     if (previous !== undefined) at += PREVIOUS_BYTES
+    if (flags & HAS_ID) {
+      const id = view.getBigUint64(at, true) | (view.getBigUint64(at + ID_BYTES / 2, true) << 64n)
+      envelope = { ...envelope, idBase: id - BigInt(this.#number(8)) }
+      at += ID_BYTES
+    }
     const messages: Uint8Array[] = []
     for (let i = 0, from = at + MESSAGE_HEADER_BYTES * count; i < count; i++) {
       const to = from + view.getUint32(at + MESSAGE_HEADER_BYTES * i, true)

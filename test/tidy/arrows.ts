@@ -51,7 +51,7 @@ export const areas: readonly Area[] = [
     name: 'wire',
     folder: 'wire',
     may: [],
-    layers: words('. collections model values message frames'),
+    layers: words('. collections model keyspace values message frames'),
     packages: { msgpackr: ['wire/values/msgpack.ts'] },
   },
   // The client for Node and the nodes read and write their WebSockets in the same way.
@@ -94,7 +94,7 @@ export const areas: readonly Area[] = [
     may: ['wire'],
     layers: words(
       'base entry backlog stream coordinator/consumer-group.ts state routing coordinator delivery lifecycle queries ' +
-        'checkpoint commands apply .',
+        'checkpoint commands keyspace apply .',
     ),
     index: 'node/machine/index.ts',
   },

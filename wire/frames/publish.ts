@@ -11,7 +11,8 @@
  * message. Only the two SDKs read the bytes of a message (wire/message/message.ts).
  *
  * Only a transaction has acknowledged deliveries. If it publishes nothing, it has one empty message with an empty
- * topic, because its outcome needs a sequence. A batch (batch.ts) has the same mark, and its header in place of deliveries.
+ * topic, because its outcome needs a sequence. A batch (batch.ts) and a pipeline (pipeline.ts) have the same mark, and
+ * their own sections in place of deliveries.
  */
 
 import { releaseBuffer } from '../collections/buffer-pool.ts'
@@ -28,6 +29,7 @@ import { countedSizeInVersion4, countedSizeOf } from '../message/raw-message.ts'
 import { DESTINATION_BYTES_MAX } from '../model/destination.ts'
 import { type BatchHeader, encodeBatchHeader, isBatchHeader, readBatchHeader } from './batch.ts'
 import type { HandlerError } from './error-table.ts'
+import { PIPELINE_HEADER_BYTES, pipelineEnd } from './pipeline.ts'
 import {
   acksEnd,
   type DeliveryAck,
@@ -78,9 +80,10 @@ export class PublishFrameBuilder {
   /** The section of settled deliveries. Undefined: the frame is not a transaction. */
   readonly #acks: Uint8Array | undefined
 
-  /** Deliveries make the frame a transaction, and a header makes it a batch. */
-  constructor(section?: readonly DeliveryAck[] | BatchHeader) {
-    this.#acks = section && ('partition' in section ? encodeBatchHeader(section) : encodeAcks(section))
+  /** Deliveries make the frame a transaction, a header makes it a batch, and bytes from `encodePipeline` a pipeline. */
+  constructor(section?: readonly DeliveryAck[] | BatchHeader | Uint8Array) {
+    if (section === undefined || section instanceof Uint8Array) this.#acks = section
+    else this.#acks = 'partition' in section ? encodeBatchHeader(section) : encodeAcks(section)
   }
 
   get count(): number {
@@ -236,7 +239,16 @@ export class PublishFrame {
 
   /** The deliveries that the frame acknowledges. Undefined: it is not a transaction. */
   get acks(): ReadDeliveryAck[] | undefined {
-    return this.#acks === undefined || this.isBatch ? undefined : readAcks(this.#view, this.#acks)
+    return this.#acks === undefined || this.isBatch || this.isPipeline ? undefined : readAcks(this.#view, this.#acks)
+  }
+
+  get isPipeline(): boolean {
+    return this.#acks !== undefined && pipelineEnd(this.#view, this.#acks) !== undefined
+  }
+
+  /** The encoded transactions. Only for a pipeline that was validated. */
+  get pipeline(): Uint8Array {
+    return this.#bytes.subarray(this.#acks! + PIPELINE_HEADER_BYTES, this.#messages)
   }
 
   get isBatch(): boolean {
@@ -444,7 +456,8 @@ export function readPublishFrame(
     return undefined
   }
   const frame = new PublishFrame(bytes, view, at)
-  if (frame.count === 0 || frame.count > (frame.isBatch ? limits.batchMessagesMax : limits.frameMessagesMax))
+  const isLong = frame.count > limits.frameMessagesMax
+  if (frame.count === 0 || frame.count > limits.batchMessagesMax || (isLong && !frame.isBatch && !frame.isPipeline))
     return undefined
   const isValid = isFirstVersion
     ? frame.isValid(at + length, limits.nameBytesMax, limits.smallMessageBytesMax, ttlMsMax)

@@ -10,6 +10,7 @@
  */
 import { BATCH_HEADER_BYTES, isBatchHeader } from './batch.ts'
 import { ErrorTable, type HandlerError, readError } from './error-table.ts'
+import { pipelineEnd } from './pipeline.ts'
 
 export interface DeliveryAck {
   /** The consumer's incarnation: the number that the cluster gave it. */
@@ -76,7 +77,7 @@ function errorsOffset(view: DataView, start: number): number {
 export function acksEnd(view: DataView, start: number): number {
   if (start + WORD_BYTES > view.byteLength) return Number.POSITIVE_INFINITY
   if (isBatchHeader(view, start)) return start + BATCH_HEADER_BYTES
-  if (!hasRejects(view, start)) return start + acksSize(countOf(view, start))
+  if (!hasRejects(view, start)) return pipelineEnd(view, start) ?? start + acksSize(countOf(view, start))
   const errorsAt = errorsOffset(view, start)
   return errorsAt > view.byteLength ? errorsAt : errorsAt + view.getUint32(errorsAt - WORD_BYTES, true)
 }

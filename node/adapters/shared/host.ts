@@ -30,7 +30,7 @@ const CLIENT_SETTINGS = { logger: false, reconnect: false } as const
 
 /** What the adapters need from their node. */
 export interface NodeContext
-  extends Pick<AdapterHost, 'cluster' | 'coordinator' | 'partitions' | 'may' | 'isAttached'> {
+  extends Pick<AdapterHost, 'cluster' | 'coordinator' | 'partitions' | 'keyspace' | 'may' | 'isAttached'> {
   readonly config: NodeConfig
   readonly certificates: Certificates | undefined
   readonly access: Access

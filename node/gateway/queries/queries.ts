@@ -31,6 +31,7 @@ import type {
 } from '../../machine/index.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
 import type { ClientSession, QueryHandler } from '../client-session.ts'
+import { Keyspace } from '../keyspace/keyspace.ts'
 import { QueryAudit } from './audit.ts'
 import { DryRuns } from './dry-runs.ts'
 import { findMessage } from './find.ts'
@@ -93,6 +94,7 @@ export interface QueriesNode {
 export class Queries implements QueryHandler {
   readonly streams: StreamReads
   readonly partitions: PartitionReads
+  readonly keyspace: Keyspace
   readonly jobs: JobReads
   readonly #group: Pick<Group, 'machine' | 'barrier' | 'wallNow' | 'isAlone'>
   readonly #bodies: BodyReader
@@ -127,6 +129,7 @@ export class Queries implements QueryHandler {
     const sources = { group, bodies, segments: () => node.segments.reader, clock }
     this.streams = new StreamReads(sources)
     this.partitions = new PartitionReads(sources, this.streams)
+    this.keyspace = new Keyspace(sources, this.streams)
     this.jobs = new JobReads(group.machine, bodies, clock)
   }
 

@@ -4,7 +4,7 @@ import type { OutgoingDelivery } from '../../../wire/frames/deliver.ts'
 import { rowBytes } from '../../../wire/frames/split.ts'
 import type { OffsetRange } from '../../../wire/model/stream.ts'
 import { type BodyReader, MessageReader } from '../../group/body-reader.ts'
-import { isInSpans, type PlannedRun, type SealedRange } from '../../machine/index.ts'
+import { isInSpans, type PlannedRun, type SealedRange, spanAround } from '../../machine/index.ts'
 import type { StoredRun } from '../../streams/record.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
 
@@ -44,7 +44,7 @@ export class StreamBodies {
   }
 
   async sealed(
-    { partition, segment, offset: from, end, aborted }: SealedRange,
+    { partition, segment, offset: from, end, skipped }: SealedRange,
     bytesMax = PAGE_BYTES_MAX,
   ): Promise<Bodies> {
     const read = await this.#options.segments().read(segment, from, bytesMax, PAGE_MESSAGES_MAX)
@@ -55,11 +55,12 @@ export class StreamBodies {
     const ranges: Ranges = []
     for (const run of read.runs) {
       const { offset, count } = run
-      const [first, last] = [Math.max(from, offset), Math.min(end, offset + count)]
-      if (first >= last) break
-      const isPassed = run.isMarker || isInSpans(aborted, first)
-      if (!isPassed) for (let i = first; i < last; i++) messages.push(messageOf(run, i - offset))
-      addRange(ranges, partition, isPassed ? last : first, isPassed ? 0 : last - first)
+      for (let first = Math.max(from, offset), last = 0; first < Math.min(end, offset + count); first = last) {
+        last = Math.min(end, offset + count, spanAround(skipped, first)[1])
+        const isPassed = run.isMarker || isInSpans(skipped, first)
+        if (!isPassed) for (let i = first; i < last; i++) messages.push(messageOf(run, i - offset))
+        addRange(ranges, partition, isPassed ? last : first, isPassed ? 0 : last - first)
+      }
     }
     return { messages, ranges }
   }

@@ -9,10 +9,11 @@ import { streamNameProblem } from '../../../wire/model/names.ts'
 import { keyWriteOf, readKeyWrite } from '../../../wire/model/stream.ts'
 import { ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
 import { capacityIn, rejectionWhenFull, store } from '../delivery/admit.ts'
+import { Capacity } from '../delivery/capacity.ts'
 import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
 import { countsBytes, mayReject } from '../delivery/overflow.ts'
 import { checkSequence, rememberBatch } from '../delivery/producers.ts'
-import { appendRun, runAt } from '../delivery/streams.ts'
+import { appendRun, runsOf } from '../delivery/streams.ts'
 import { lackOfTransactionRows } from '../delivery/transactions.ts'
 import { lack, publishAuthorizer } from '../routing/authorize.ts'
 import { route } from '../routing/route.ts'
@@ -21,10 +22,8 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
 import { canRetainOutcome, type Rejection, retainOutcome } from '../state/outcomes.ts'
 import type { Route, Session, State, Stream } from '../state/state.ts'
-import { envelopeOf } from '../stream/envelope.ts'
 import { partitionKey, type StoredBatch } from '../stream/producers.ts'
-import type { LoggedRun } from '../stream/tail.ts'
-import { Capacity, inParts, rejectTransaction } from './transaction.ts'
+import { inParts, rejectTransaction } from './transaction.ts'
 
 const DELETION = { keyWrite: keyWriteOf({ expected: undefined, kind: 'delete' }) }
 
@@ -70,6 +69,8 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
   const runs = runsOf(
     context,
     frame,
+    0,
+    count,
     [stream, ...streams].some(({ latest }) => latest !== undefined),
   )
   const transaction = producer?.isTransactional ? state.producers.get(producer.id)!.transaction : undefined
@@ -111,16 +112,6 @@ function streamOf(state: State, session: Session, name: string, { partition }: B
 
 function deletesKey({ latest }: Stream, frame: PublishFrame, i: number): boolean {
   return latest !== undefined && readKeyWrite(frame.commonAttributesOf(i)?.keyWrite ?? 0).kind === 'delete'
-}
-
-function runsOf(context: ApplyContext, frame: PublishFrame, isOneByOne: boolean): LoggedRun[] {
-  const runs: LoggedRun[] = []
-  for (let i = 0; i < frame.count; i += runs.at(-1)!.count) {
-    const end = isOneByOne ? i + 1 : frame.orderedEnd(i, Math.min(frame.count, i + limits.frameMessagesMax))
-    const envelope = frame.isOrdered || i === 0 ? envelopeOf(frame, i) : runs[0]!.envelope
-    runs.push(runAt(context, frame, i, end - i, envelope))
-  }
-  return runs
 }
 
 /** Charges the routing budget, and checks the limits of the stream and of all other queues and streams. */

@@ -44,6 +44,7 @@ import {
 } from '../state/outcomes.ts'
 import type { Queue, Route, Session } from '../state/state.ts'
 import { applyBatch } from './batch.ts'
+import { applyPipeline } from './pipeline.ts'
 import { positionOf, reportOffsets } from './receipts.ts'
 import { applyTransaction, rejectTransaction } from './transaction.ts'
 
@@ -67,6 +68,7 @@ export function applyPublish(
   if (!context.state.rules.countsSizesByFlag) frame?.countSizesAsVersion4()
   processFrame(context, session, to, view, at, frame?.count, (from) => {
     if (frame!.isBatch) return applyBatch(context, session, to, frame!, from)
+    if (frame!.isPipeline) return applyPipeline(context, session, to, frame!, from)
     const acks = frame!.acks
     if (acks === undefined) return publishFrom(context, session, to, frame!, from)
     return applyTransaction(context, session, to, frame!, acks, from)
@@ -77,7 +79,8 @@ export function applyPublish(
 /** A frame with parts of a later machine version counts as one that does not decode. */
 function isKnown(rules: Rules, frame: PublishFrame): boolean {
   return (
-    (rules.rejectsInTransactions || !frame.hasRejects) && (rules.hasStreams || !(frame.hasAppends || frame.isBatch))
+    (rules.rejectsInTransactions || !frame.hasRejects) &&
+    (rules.hasStreams || !(frame.hasAppends || frame.isBatch || frame.isPipeline))
   )
 }
 

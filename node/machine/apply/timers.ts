@@ -25,12 +25,12 @@ import { appendDue, applyRetention } from '../delivery/streams.ts'
 import { raiseEpoch, releaseCommitted } from '../delivery/transactions.ts'
 import { endConsumer, expireDeliveries } from '../lifecycle/consumers.ts'
 import { countUse } from '../lifecycle/queue-expiry.ts'
-import { deleteQueue, isWanted } from '../lifecycle/queues.ts'
+import { deleteQueue, isIdleList, isWanted } from '../lifecycle/queues.ts'
 import { closeSession, endGrace, keptUntilMs } from '../lifecycle/sessions.ts'
 import { endRetryDelay } from '../lifecycle/single-messages.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { checkLimiters } from '../state/dispatch-policy.ts'
-import { type Consumer, currentAttachment, type Due, type Queue, type State } from '../state/state.ts'
+import { type Consumer, currentAttachment, type Due, type Queue, type State, settingOf } from '../state/state.ts'
 
 type DueOf<T extends Due['type']> = Extract<Due, { readonly type: T }>
 
@@ -73,8 +73,9 @@ const rules: { readonly [T in Due['type']]: (context: ApplyContext, due: DueOf<T
   results: ({ state }, { queue }, most) => expireResults(state, queue, most),
   schedule: (context, { queue }, most) => enqueueScheduled(context, queue, most),
   idleExpiry({ state }, { queue }) {
+    const mustBeIdle = queue.isTransient && settingOf(state, queue, 'expiresMs') === undefined
     // A queue that gets the dead letters of others stays.
-    if (!isWanted(state, queue)) deleteQueue(state, queue)
+    if (mustBeIdle ? isIdleList(state, queue) : !isWanted(state, queue)) deleteQueue(state, queue)
     else if (state.rules.suspendsDeadLetterQueueExpiry) state.timers.stop(queue.idleExpiry)
     else countUse(state, queue)
     return 1

@@ -7,15 +7,12 @@
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { type ReadSettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import type { ReadDeliveryAck } from '../../../wire/frames/transaction-acks.ts'
-import { limits } from '../../../wire/limits.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
-import { roundedSize } from '../backlog/message-metadata.ts'
 import { ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
 import { isLater, rejectionOf, store } from '../delivery/admit.ts'
+import { Capacity } from '../delivery/capacity.ts'
 import { dedupPrefix, dedupProblem, duplicateOf, remember, retainsId } from '../delivery/dedup.ts'
 import { KeyWrites } from '../delivery/key-writes.ts'
-import { type Ahead, findFull, mayReject } from '../delivery/overflow.ts'
-import { tooManyDelayed } from '../delivery/streams.ts'
 import { TRANSACTION_ERRORS_AT, TRANSACTION_ERRORS_MAX } from '../entry/entry.ts'
 import { isHeld, settleRun } from '../lifecycle/settle-run.ts'
 import { appendRoute } from '../routing/append.ts'
@@ -28,7 +25,7 @@ import type { FirstMessage } from '../state/dedup-ids.ts'
 import { DedupKey, nameText } from '../state/dedup-key.ts'
 import type { Attachment } from '../state/effect.ts'
 import { canRetainOutcome, type Rejection, retainOutcome } from '../state/outcomes.ts'
-import { type Queue, queuedCopies, type Route, type Session } from '../state/state.ts'
+import type { Route, Session } from '../state/state.ts'
 import { positionOf } from './receipts.ts'
 
 /** A validated message of the transaction. */
@@ -186,51 +183,4 @@ function validate(
 
 function inTransaction({ code, message, result }: Rejection, i: number): Rejection {
   return { code, message: `message ${i + 1} of the transaction: ${message}`, ...(result && { result }) }
-}
-
-/** The capacity of queues and streams, less what the messages validated so far will use. */
-export class Capacity {
-  readonly #step: ApplyContext
-  /** Copies that the transaction adds to each queue, less those that it acknowledges. */
-  readonly #copies = new Map<Queue, number>()
-  #allCopies = 0
-  #delayedRuns = 0
-  /** The added copies that are enqueued at once, without a delay. */
-  readonly #ahead = new Map<Queue, Ahead>()
-
-  constructor(context: ApplyContext, session: Session, acks: readonly ReadDeliveryAck[]) {
-    this.#step = context
-    for (const { consumer } of acks) this.#add(session.consumers.get(consumer)!.queue, -1)
-  }
-
-  /** Reserves capacity for the message. Returns a rejection if one of the queues is full. */
-  take({ queues, streams }: Route, bytes: number, joinsLater: boolean): Rejection | undefined {
-    const { state } = this.#step
-    if (!joinsLater && mayReject(state, queues)) {
-      const full = findFull(this.#step, queues, bytes, this.#ahead)
-      if (full !== undefined) return full.rejection
-    }
-    for (const queue of queues) {
-      this.#add(queue, 1)
-      if (queue.length + this.#copies.get(queue)! > limits.queueMessagesMax) {
-        return full(`the queue '${queue.name}'`, limits.queueMessagesMax)
-      }
-      if (joinsLater) continue
-      const { messages, bytes: before } = this.#ahead.get(queue) ?? { messages: 0, bytes: 0 }
-      this.#ahead.set(queue, { messages: messages + 1, bytes: before + roundedSize(bytes) })
-    }
-    if (joinsLater) this.#delayedRuns += streams?.length ?? 0
-    if (state.streamTotals.delayedRuns + this.#delayedRuns > limits.delayedBatchesMax) return tooManyDelayed
-    const isFull = queuedCopies(state) + this.#allCopies > limits.queuedMessagesMax
-    return isFull ? full('the queues', limits.queuedMessagesMax) : undefined
-  }
-
-  #add(queue: Queue, copies: number): void {
-    this.#copies.set(queue, (this.#copies.get(queue) ?? 0) + copies)
-    this.#allCopies += copies
-  }
-}
-
-function full(which: string, most: number): Rejection {
-  return { code: 'QueueFull', message: `${which} would hold more than ${most} messages` }
 }

@@ -21,6 +21,13 @@ export const TIMER_RUN_MAX = 4096
  */
 export const ROUTING_PER_ENTRY_MAX = 1_048_576
 
+/** One transaction of the keyspace may look at all pending entries, and do a little more (keyspace/work.ts). */
+export const TRANSACTION_WORK_MAX = ROUTING_PER_ENTRY_MAX + 65_536
+/** The markers and gaps that one operation passes over in a stream. */
+export const SKIPPED_RUNS_MAX = 1_000
+/** A queue that a push has created stays this long after its last message, since the next push often follows. */
+export const IDLE_LIST_KEPT_MS = 1_000
+
 /** What one unit of work on a committed transaction costs of that budget. */
 export const COMMITTED_ROUTING_COST = 32
 

@@ -8,6 +8,8 @@ export const PAGE_HEADER_BYTES = 32
 export const RECORD_HEADER_BYTES = 62
 /** A record of a stream with keys may have the former offset of its key. */
 export const PREVIOUS_BYTES = 8
+/** A record may have the id of its first message in the keyspace. */
+export const ID_BYTES = 16
 /** A record has the size of each message. */
 export const MESSAGE_HEADER_BYTES = 4
 

@@ -35,6 +35,7 @@ import { DedupRows } from './dedup-ids.ts'
 import { captureExchanges } from './exchanges.ts'
 import { CHECKPOINT_VERSION, inSectionOrder, Section } from './format.ts'
 import { captureGroups } from './groups.ts'
+import { captureKeyspace } from './keyspace.ts'
 import { MessageColumnWriter } from './message-columns.ts'
 import { captureProducers } from './producers.ts'
 import { captureResults } from './results.ts'
@@ -102,6 +103,7 @@ export class Capture {
       ...captureConsumerGroups(state),
       ...captureStreamKeys(state, references),
       ...captureProducers(state, references),
+      ...captureKeyspace(state),
     ])
   }
 

@@ -229,6 +229,8 @@ export const storedQueues = stored<Queue>()(
     'exclusiveConsumers',
     'results',
     'idleExpiry',
+    'pushedAt',
+    'isTransient',
   ],
 )
 

@@ -113,6 +113,13 @@ export const Section = {
   transactionOffsets: 118,
   transactionRuns: 119,
   endpoints: 120,
+  /** The keyspace: queues that were pushed, and streams that it has changed. */
+  lists: 150,
+  streamIds: 151,
+  deletedSpans: 152,
+  readerGroups: 153,
+  holders: 154,
+  pendingEntries: 155,
   /** The last section. It has the number of chunks, this one included, and the number of rows before it. */
   end: 19,
 } as const

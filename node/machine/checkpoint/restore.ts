@@ -54,6 +54,7 @@ import { restoreDedupIds } from './dedup-ids.ts'
 import { restoreBinding, restoreExchange, restoreExchangeOptions, restoreVirtualHost } from './exchanges.ts'
 import { CHECKPOINT_VERSION, CheckpointFormatError, type ChunkReader, Section } from './format.ts'
 import { restoreGroup, restoreGroupOffset } from './groups.ts'
+import { keyspaceSections, restorePendingEntries } from './keyspace.ts'
 import { MessageColumnReader, type MessageColumns } from './message-columns.ts'
 import { producerSections, restoreTransactionRuns } from './producers.ts'
 import { restoreResults, restoreRunningJobs } from './results.ts'
@@ -104,7 +105,8 @@ export class Restoration {
     if (section === Section.streamRuns) return this.#streams.runs(rows, from)
     if (section === Section.delayedStreamRuns) return this.#streams.delayedRuns(rows, from)
     if (section === Section.transactionRuns) return restoreTransactionRuns(this.state, this.references, rows, from)
-    const restore = producerSections[section] ?? (() => this.#row(section, from))
+    if (section === Section.pendingEntries) return restorePendingEntries(this.state, rows, from)
+    const restore = producerSections[section] ?? keyspaceSections[section] ?? (() => this.#row(section, from))
     for (let row = 0; row < rows; row++) restore(this.state, from)
   }
 

@@ -21,6 +21,7 @@ const HAS_TOPIC = 1
 const HAS_EXCHANGE = 2
 const HAS_KEY = 4
 const HAS_PRIORITY = 8
+const HAS_ID = 16
 
 export function captureStreams({ streams }: State, references: LiveMessages): Rows[] {
   const settings = new TableRows(Section.streams, 9, streams.size, 2)
@@ -140,11 +141,14 @@ export class RunRows implements Rows {
 
 function writeEnvelope(out: ChunkWriter, envelope: Envelope, before: Envelope | undefined): void {
   if (before !== undefined && isSameEnvelope(envelope, before)) return out.number(0)
-  const { topic, exchange, key, priority } = envelope
+  const { topic, exchange, key, priority, idBase } = envelope
   const bit = (value: unknown, has: number) => (value === undefined ? 0 : has)
-  out.number(HAS_TOPIC + bit(exchange, HAS_EXCHANGE) + bit(key, HAS_KEY) + bit(priority, HAS_PRIORITY))
+  out.number(
+    HAS_TOPIC + bit(exchange, HAS_EXCHANGE) + bit(key, HAS_KEY) + bit(priority, HAS_PRIORITY) + bit(idBase, HAS_ID),
+  )
   for (const text of [topic, exchange, key]) if (text !== undefined) out.text(text)
   if (priority !== undefined) out.number(priority)
+  if (idBase !== undefined) out.text(String(idBase))
 }
 
 function readEnvelope(from: ChunkReader, before: Envelope | undefined): Envelope {
@@ -158,7 +162,13 @@ function readEnvelope(from: ChunkReader, before: Envelope | undefined): Envelope
     exchange: bits & HAS_EXCHANGE ? from.text() : undefined,
     key: bits & HAS_KEY ? from.text() : undefined,
     priority: bits & HAS_PRIORITY ? from.integer() : undefined,
+    ...(bits & HAS_ID && { idBase: readIdBase(from.text()) }),
   }
+}
+
+function readIdBase(text: string): bigint {
+  if (!/^-?\d{1,39}$/.test(text)) throw new CheckpointFormatError('a run of a stream has an invalid id')
+  return BigInt(text)
 }
 
 export class StreamRestoration {

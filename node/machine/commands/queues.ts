@@ -75,6 +75,7 @@ export function declareQueue(context: ApplyContext, session: Session, fields: Fi
   }
   if (existing.owner !== undefined && existing.owner !== session) return notYours(existing)
   if (existing.durable === durable && existing.owner === owner) {
+    existing.isTransient = false
     countUse(context.state, existing)
     return undefined
   }
@@ -117,6 +118,7 @@ export function configureQueue(
     const wanted = isKept ? { durable: true, exclusive: false, ...changed, ...settings } : settings
     const difference = differenceOf(is, wanted, isKept)
     if (difference !== undefined) return { code: 'Precondition', message: `the queue '${name}' has ${difference}` }
+    existing.isTransient = false
     if (isKept) {
       countUse(state, existing)
       return undefined

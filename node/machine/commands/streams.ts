@@ -174,7 +174,7 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
     return precondition(`the stream '${stream.name}' has messages`)
   }
   const queues = [...stream.groups].map(({ queue }) => queue)
-  state.walked += stream.bindings.size + stream.partitions.length + queues.length
+  state.walked += stream.bindings.size + stream.partitions.length + queues.length + stream.readerGroups.size
   const rejection = queues.map((queue) => deletionRejection(state, queue)).find((each) => each !== undefined)
   if (rejection !== undefined) return rejection
   for (const queue of queues) deleteQueue(state, queue)
@@ -183,6 +183,7 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   state.exchanges.forget(stream)
   forgetOffsetsOf(state, stream)
   for (const pattern of stream.bindings) unbindStream(state, stream, pattern)
+  for (const group of stream.readerGroups.values()) state.readerTotals.count(group, -1)
   state.streams.delete(stream.name)
   state.users.queues.add(stream.creator, -1)
   for (const partition of stream.partitions) {
@@ -277,7 +278,7 @@ function unbindStream(state: State, stream: Stream, pattern: string): void {
   state.routes.clear()
 }
 
-function partitionCount(state: State): number {
+export function partitionCount(state: State): number {
   state.walked += state.streams.size
   let count = 0
   for (const { partitions } of state.streams.values()) count += partitions.length

@@ -8,15 +8,16 @@
 
 import { type DeadLetterRecord, isSuspect, type MessageMetadata, withTake } from '../backlog/message-metadata.ts'
 import { type MessageRun, withMetadata } from '../backlog/order-key.ts'
-import { ATTEMPTS_MAX } from '../base/constants.ts'
+import { ATTEMPTS_MAX, IDLE_LIST_KEPT_MS } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { advanceRing, joinRing, leaveRing, nextInRing, ringMembers } from '../state/consumer-ring.ts'
 import { countDelivered, rateCapacityOf, setThrottleTimer } from '../state/dispatch-policy.ts'
-import { type Channel, type Consumer, currentAttachment, type Queue, type State } from '../state/state.ts'
+import { type Channel, type Consumer, currentAttachment, type Queue, type State, settingOf } from '../state/state.ts'
 import { detach, takenRows } from './detach.ts'
 
 /** Marks the queue for dispatch before the entry ends. */
 export function markDirty(state: State, queue: Queue): void {
+  state.onReady?.(queue.name)
   if (queue.isDirty || (queue.reserved === undefined && nextInRing(queue) === undefined)) return
   queue.isDirty = true
   state.dirtyQueues.push(queue)
@@ -37,6 +38,9 @@ export function watchRemoval(state: State, queue: Queue): void {
   if (!state.rules.appliesTtlChanges) return
   watchExpiry(state, queue)
   markDirty(state, queue)
+  if (queue.isTransient && queue.consumers.size === 0 && settingOf(state, queue, 'expiresMs') === undefined) {
+    state.timers.setNoLater(queue.idleExpiry, state.timeMs + IDLE_LIST_KEPT_MS)
+  }
 }
 
 /**

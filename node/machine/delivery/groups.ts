@@ -152,21 +152,23 @@ function refill(context: ApplyContext, group: Group): void {
     cursor.turn = (number + 1) % partitions.length
     if (offset < tail.first || offset >= stable) continue
     cursor.missed += offset - cursor.offsetOf(number)
-    for (let row = tail.numberAt(offset); offset < stable && !isDone(); row++) {
+    for (let row = tail.numberAt(offset); offset < stable && !isDone(); ) {
       const run = tail.run(row)
       const { topic } = run.envelope
       work += topic === last.topic ? 1 : 1 + cursor.match.length
       if (topic !== last.topic) last = { topic, isMatch: matchesAny(cursor.match, topic) }
       const skipped = offset - run.offset
-      const isTaken = last.isMatch && !isMarker(run) && !partition.isAborted(offset)
-      const count = isTaken ? Math.min(run.count - skipped, roomIn(context.state, group)) : run.count - skipped
+      const isTaken = last.isMatch && !isMarker(run) && !partition.isSkipped(offset)
+      const alike = Math.min(run.count - skipped, partition.deletionEnd(offset) - offset)
+      const count = isTaken ? Math.min(alike, roomIn(context.state, group)) : alike
       offset += count
+      if (skipped + count === run.count) row++
       if (!isTaken) continue
       if (taken === 0) cursor.takenMs = run.wallMs
       const bytes = Math.ceil((run.bytes * count) / run.count)
       take(context, group, { index: run.index, position: run.position + skipped, count, bytes, envelope: run.envelope })
       taken += count
-      if (skipped + count < run.count) break
+      if (count < alike) break
     }
     cursor.moveTo(number, offset)
   }

@@ -25,7 +25,7 @@ const RETENTION_SHARE = 1 / 10
 /** Call it after the partition has grown. */
 export function sealIfDue(context: ApplyContext, stream: Stream, number: number): void {
   const { state } = context
-  if (!state.maySeal) return
+  if (!state.maySeal) return context.markUnsealed(stream, number)
   const { tail } = stream.partitions[number]!
   const isLong = tail.runs >= TAIL_RUNS_MAX || tail.recordBytes >= TAIL_SHARE * segmentBytesOf(state, stream)
   if (isLong) sealOlderHalf(context, stream, number)

@@ -65,8 +65,25 @@ export function storeInStreams(
   return runs
 }
 
+/** Splits messages of the current frame that have the same destination into runs. */
+export function runsOf(
+  context: ApplyContext,
+  frame: PublishFrame,
+  first: number,
+  count: number,
+  isOneByOne: boolean,
+): LoggedRun[] {
+  const runs: LoggedRun[] = []
+  for (let i = first, last = first + count; i < last; i += runs.at(-1)!.count) {
+    const end = isOneByOne ? i + 1 : frame.orderedEnd(i, Math.min(last, i + limits.frameMessagesMax))
+    const envelope = frame.isOrdered || i === first ? envelopeOf(frame, i) : runs[0]!.envelope
+    runs.push(runAt(context, frame, i, end - i, envelope))
+  }
+  return runs
+}
+
 /** Returns a run with as many of these messages of the current frame as fit into one. */
-export function runAt(
+function runAt(
   { index, frame }: ApplyContext,
   published: PublishFrame,
   first: number,
@@ -87,6 +104,8 @@ export interface AppendOptions extends Pick<CommonAttributes, 'keyWrite' | 'ttlM
   readonly timestampMs?: number | undefined
   /** The message says that its key is deleted, and is kept as its tombstone. */
   readonly isTombstone?: boolean
+  /** That of the first message in the keyspace. */
+  readonly id?: bigint
 }
 
 export function appendRun(
@@ -102,7 +121,9 @@ export function appendRun(
   const key = stream.keys && run.envelope.key
   const previous = key === undefined ? undefined : stream.keys!.get(key)
   state.streamTotals.count(partition, -1)
-  partition.append(run, state.timeMs, state.wallMs, previous, options.timestampMs)
+  const hasIds = partition.lastId !== undefined || options.id !== undefined
+  const stored = hasIds ? partition.withIds(run, options.id ?? partition.nextId(state.wallMs)) : run
+  partition.append(stored, state.timeMs, state.wallMs, previous, options.timestampMs)
   if (key !== undefined) stream.keys!.set(key, partition.next - 1)
   trimBySize(stream, partition)
   state.streamTotals.count(partition, 1)

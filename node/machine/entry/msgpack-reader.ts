@@ -9,7 +9,7 @@
  *
  * Reading never throws, and values that are nested more deeply than in any command are rejected.
  */
-import { LOG_HEADER_BYTES } from '../../../wire/frame.ts'
+import { LOG_HEADER_BYTES, viewOf } from '../../../wire/frame.ts'
 
 export type Value = undefined | null | boolean | number | string | readonly Value[] | { readonly [key: string]: Value }
 export type Fields = { readonly [key: string]: Value }
@@ -29,6 +29,13 @@ export function readFields(bytes: Uint8Array, view: DataView, at: number, length
   const value = reader.value(0)
   if (value === MALFORMED || !reader.isAtEnd || !isFields(value)) return undefined
   return value
+}
+
+/** Returns undefined unless the bytes are exactly one value. */
+export function readValue(bytes: Uint8Array): Value {
+  const reader = new Reader(bytes, viewOf(bytes), 0, bytes.length)
+  const value = reader.value(0)
+  return value === MALFORMED || !reader.isAtEnd ? undefined : value
 }
 
 export function isFields(value: Value): value is Fields {

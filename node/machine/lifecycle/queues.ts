@@ -56,6 +56,12 @@ export function isWanted({ overrides }: State, { name, deadLetterOf }: Queue): b
   return deadLetterOf > 0 || overrides.namesDeadLetterQueue(name)
 }
 
+/** Whether a push has created the queue, and it is empty and unused now. */
+export function isIdleList(state: State, queue: Queue): boolean {
+  if (!queue.isTransient || queue.length + queue.consumers.size + queue.bindings.size > 0) return false
+  return state.exchanges.countTo(queue) === 0 && !isWanted(state, queue)
+}
+
 /**
  * Call it when these settings no longer apply. Restarts the `expiresMs` of their dead-letter queue, unless another
  * queue names it.
@@ -113,6 +119,7 @@ export function purgeQueue(state: State, queue: Queue): { readonly ready: number
   state.timers.stop(queue.overflow)
   state.clockTimers.stop(queue.schedule)
   endReservation(state, queue)
+  if (queue.isTransient) countUse(state, queue)
   return { ready: ready + suspects, delayed }
 }
 

@@ -23,7 +23,12 @@ export interface DeadLetterFilter {
 }
 
 /** Messages whose delay is not over are left out. */
-export function peek({ backlog }: Queue, most: number, filter: DeadLetterFilter = {}): PeekedMessages {
+export function peek(queue: Queue, most: number, filter: DeadLetterFilter = {}): PeekedMessages {
+  return rowsOf(oldestRuns(queue, most, filter), most)
+}
+
+/** The runs of the `most` oldest ready messages, in their order. Later ones may follow. */
+export function oldestRuns({ backlog }: Queue, most: number, filter: DeadLetterFilter = {}): MessageRun[] {
   const { lists, suspects } = backlog.capture()
   const runs: MessageRun[] = []
   const heaps = [...lists.map(({ returned }) => returned), ...suspects]
@@ -45,7 +50,7 @@ export function peek({ backlog }: Queue, most: number, filter: DeadLetterFilter 
     }
   }
   for (const run of backlog.longestKeyed(most)) if (fits(run, filter)) runs.push(run)
-  return rowsOf(runs.sort(byOrder), most)
+  return runs.sort(byOrder)
 }
 
 export function fits({ metadata }: MessageRun, { origin, reason, isVisible }: DeadLetterFilter): boolean {

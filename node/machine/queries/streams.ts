@@ -12,10 +12,10 @@ import {
 import type { Segment } from '../base/segment.ts'
 import type { Retention, Stream } from '../state/state.ts'
 import type { Partition } from '../stream/partition.ts'
+import type { Span } from '../stream/spans.ts'
 import { isMarker, type StreamRun } from '../stream/tail.ts'
-import type { Span } from '../stream/transactions.ts'
 
-/** The aborted spans that one read of a segment may pass. */
+/** The aborted or deleted spans that one read of a segment may pass. */
 const SPANS_MAX = 1_024
 
 export function identityOf({ id, epoch }: Stream): string {
@@ -23,9 +23,9 @@ export function identityOf({ id, epoch }: Stream): string {
 }
 
 export function partitionStatsOf({ partitions }: Stream): PartitionStats[] {
-  return partitions.map(({ first, stable, next, bytes, latest }) => ({
+  return partitions.map(({ first, stable, next, bytes, latest, deleted }) => ({
     ...(latest === undefined
-      ? { first, next, bytes }
+      ? { first, next, bytes, ...(deleted?.count && { count: next - first - deleted.count }) }
       : { first: latest.rows.first?.offset ?? next, next, bytes: latest.valueBytes, count: latest.values }),
     ...(stable < next && { stable }),
   }))
@@ -86,7 +86,7 @@ export interface SealedRange {
   readonly offset: number
   readonly end: number
   /** The offsets that the reader passes over. The state may forget them while the segment is read. */
-  readonly aborted: readonly Span[]
+  readonly skipped: readonly Span[]
 }
 
 /** The range from this offset on, as far as it is in one segment. */
@@ -96,10 +96,8 @@ export function sealedRange(
   withAborted = false,
 ): SealedRange {
   const segment = partition.segmentAt(offset)!
-  const aborted =
-    withAborted || partition.abortedSpans === 0 ? [] : partition.transactions.abortedFrom(offset, SPANS_MAX)
-  const knownEnd = aborted[SPANS_MAX - 1]?.[1] ?? end
-  return { partition: number, segment, offset, end: Math.min(end, knownEnd, segment.next), aborted }
+  const { spans: skipped, end: knownEnd } = partition.skippedFrom(offset, SPANS_MAX, withAborted)
+  return { partition: number, segment, offset, end: Math.min(end, knownEnd, segment.next), skipped }
 }
 
 /** The offsets of a partition from `offset` on and below `end`. */
@@ -174,8 +172,8 @@ export function planRuns(
       if (runs.length > 0) break
       return { sealed: sealedRange(partitions[partition]!, head, withAborted), runs }
     }
-    const count = Math.min(end, run.offset + run.count) - offset
-    const isPassed = isMarker(run) || (!withAborted && partitions[partition]!.isAborted(offset))
+    const count = Math.min(end, run.offset + run.count, partitions[partition]!.deletionEnd(offset)) - offset
+    const isPassed = isMarker(run) || partitions[partition]!.isSkipped(offset, withAborted)
     if (isPassed) runs.push({ partition, offset: offset + count, count: 0, index: 0, position: 0 })
     else runs.push({ partition, offset, count, index: run.index, position: run.position + offset - run.offset })
     bytes += run.bytes

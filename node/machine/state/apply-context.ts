@@ -65,6 +65,10 @@ export class ApplyContext {
   refused: { readonly queue: Queue; readonly run: MessageRun }[] | undefined
   /** The last outcome with offsets, and the number of its first message in the frame (apply/receipts.ts). */
   receipt: Receipt | undefined
+  /** The ids of this entry that no frame has. */
+  spareIds = 0
+  #extraIds = 0
+  #unsealed: Map<Stream, Set<number>> | undefined
   #changedStreams: Set<Stream> | undefined
   #dispatchedGroups: Set<Group> | undefined
   #feedableGroups: Set<Group> | undefined
@@ -128,7 +132,25 @@ export class ApplyContext {
   /** Returns the id for an object that the current frame creates. A frame can create one object of each kind. */
   generateId(): number {
     if (this.frame < 0) throw new InvariantError('an id is generated outside of a frame')
-    return generateId(this.index, this.frame)
+    return generateId(this.index, this.frame + this.#extraIds)
+  }
+
+  /** Lets the current frame create one more object of each kind. It takes a spare id, and ids still rise with the log. */
+  nextId(): void {
+    if (--this.spareIds < 0) throw new InvariantError('an entry has no more ids')
+    this.#extraIds++
+  }
+
+  /** The partition has grown while nothing may be sealed. */
+  markUnsealed(stream: Stream, partition: number): void {
+    this.#unsealed ??= new Map()
+    this.#unsealed.set(stream, (this.#unsealed.get(stream) ?? new Set<number>()).add(partition))
+  }
+
+  takeUnsealed(): (readonly [Stream, number])[] {
+    const all = [...(this.#unsealed ?? [])]
+    this.#unsealed = undefined
+    return all.flatMap(([stream, partitions]) => Array.from(partitions, (partition) => [stream, partition] as const))
   }
 
   /**

@@ -9,6 +9,7 @@
 
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice, SettledNotice } from '../../../wire/frames/session.ts'
+import type { PipelineResult } from '../../../wire/keyspace/results.ts'
 import type { TakenRow } from '../../../wire/model/detached.ts'
 import type { Omission } from '../../../wire/model/job.ts'
 import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
@@ -39,6 +40,8 @@ export type Effect =
    * nothing to return, the outcome has no `result`.
    */
   | { readonly type: 'outcome'; readonly to: Attachment; readonly outcome: OutcomeNotice }
+  /** What a pipeline has done and read. It precedes the `confirm` of its frame, and is not repeated. */
+  | { readonly type: 'pipelineResult'; readonly to: Attachment; readonly result: PipelineResult }
   /** A frame was not applied, since frames before it are missing. The gateway sends again from `expected` on. */
   | { readonly type: 'gap'; readonly to: Attachment; readonly expected: number }
   /** A frame was not applied, since its epoch is not current: the session is no longer attached to the sender. */

@@ -12,6 +12,7 @@
 import { Deque } from '../../../wire/collections/deque.ts'
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
+import type { ListEnd } from '../../../wire/keyspace/operations.ts'
 import { limits } from '../../../wire/limits.ts'
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { AmqpDeclaration, ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
@@ -31,6 +32,7 @@ import { KeyOffsets } from '../stream/key-offsets.ts'
 import { Latest } from '../stream/latest.ts'
 import type { Partition } from '../stream/partition.ts'
 import { type Producer, Producers } from '../stream/producers.ts'
+import { type ReaderGroup, ReaderTotals } from '../stream/reader-group.ts'
 import { StreamTotals } from '../stream/totals.ts'
 import { DedupIds } from './dedup-ids.ts'
 import type { Attachment } from './effect.ts'
@@ -306,6 +308,10 @@ export class Queue {
   owner: Session | undefined
   /** The user for whose quota it counts. Empty: none. */
   creator = ''
+  /** As a list of the keyspace, the end at which it was last pushed. */
+  pushedAt: ListEnd | undefined
+  /** A push has created it and nobody has declared it, so it is deleted when it is empty and unused. */
+  isTransient = false
   /** Undefined unless it takes its messages from a stream. */
   group: Group | undefined
   /**
@@ -481,6 +487,8 @@ export class Stream {
   readonly partitions: Partition[] = []
   /** In the order of their ids. */
   readonly groups = new Set<Group>()
+  /** In the order in which they were made. They read its first partition. */
+  readonly readerGroups = new Map<string, ReaderGroup>()
   /** The limit of its keys. 0: it keeps none. Otherwise it has one partition, and `keys` or `latest`. */
   maxKeys = 0
   keys: KeyOffsets | undefined
@@ -657,12 +665,15 @@ export class State {
   /** By the ids of their queues. */
   readonly groups = new Map<number, Group>()
   readonly streamTotals = new StreamTotals()
+  readonly readerTotals = new ReaderTotals()
+  /** Is told the name of each queue that may have a message to deliver. It is not part of the state. */
+  onReady: ((queue: string) => void) | undefined
   readonly producers = new Producers<Due>()
   /** Run when idle producers can be forgotten, and while `producers.committed` has runs. */
   readonly producerExpiry = timerFor({ type: 'producerExpiry' }, 0)
   readonly committedRelease = timerFor({ type: 'committedRelease' }, 0)
   readonly endpoints = new Endpoints()
-  /** False while entries are applied whose effects no node performs. It is not part of the state. */
+  /** False during a transaction of the keyspace, and for entries whose effects no node performs. It is not part of the state. */
   maySeal = true
   readonly exchanges = new Exchanges<Queue | Stream>()
   readonly listening = new TopicTrie<Listening>()

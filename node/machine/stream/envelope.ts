@@ -1,14 +1,22 @@
 /** What a stream stores about a message beside its bytes. All messages of a run have the same envelope. */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import { idAtTime } from '../../../wire/keyspace/entry-id.ts'
 import { deliveredDestination, exchangeDestination } from '../../../wire/model/destination.ts'
-import { MESSAGE_HEADER_BYTES, PREVIOUS_BYTES, RECORD_HEADER_BYTES } from '../base/segment.ts'
+import { ID_BYTES, MESSAGE_HEADER_BYTES, PREVIOUS_BYTES, RECORD_HEADER_BYTES } from '../base/segment.ts'
 
 export interface Envelope {
   readonly topic: string
   readonly exchange: string | undefined
   readonly key: string | undefined
   readonly priority: number | undefined
+  /** The id of each message in the keyspace, less its offset. Only streams that the keyspace has changed store it. */
+  readonly idBase?: bigint | undefined
+}
+
+/** Without a stored id, a message has the time at which it was stored, and its offset. */
+export function idAt(run: { readonly envelope: Envelope; readonly wallMs: number }, offset: number): bigint {
+  return (run.envelope.idBase ?? idAtTime(run.wallMs)) + BigInt(offset)
 }
 
 export function envelopeOf(published: PublishFrame, i: number): Envelope {
@@ -22,20 +30,21 @@ export function envelopeDestination({ topic, exchange }: Envelope): string {
 }
 
 export function isSameEnvelope(a: Envelope, b: Envelope): boolean {
-  return a === b || (a.key === b.key && a.topic === b.topic && a.exchange === b.exchange && a.priority === b.priority)
+  if (a === b) return true
+  const isRoutedAlike = a.key === b.key && a.topic === b.topic && a.exchange === b.exchange
+  return isRoutedAlike && a.priority === b.priority && a.idBase === b.idBase
 }
 
 /** The size of the record of `count` messages that have `bytes` together. */
 export function recordBytesOf(
-  { topic, exchange = '', key = '' }: Envelope,
+  { topic, exchange = '', key = '', idBase }: Envelope,
   count: number,
   bytes: number,
   previous?: number,
 ): number {
   const texts = utf8Length(topic) + utf8Length(exchange) + utf8Length(key)
-  return (
-    RECORD_HEADER_BYTES + texts + (previous === undefined ? 0 : PREVIOUS_BYTES) + MESSAGE_HEADER_BYTES * count + bytes
-  )
+  const optional = (previous === undefined ? 0 : PREVIOUS_BYTES) + (idBase === undefined ? 0 : ID_BYTES)
+  return RECORD_HEADER_BYTES + texts + optional + MESSAGE_HEADER_BYTES * count + bytes
 }
 
 /** The text was decoded from UTF-8, so its surrogates come in pairs. */

@@ -2,9 +2,11 @@
  * One partition of a stream: the offsets from `first` to `next`. The older ones are in its segments, the newer ones in
  * its tail. A segment or a run stays whole until `first` has passed its end.
  */
+import { ID_MAX, idAtTime } from '../../../wire/keyspace/entry-id.ts'
 import { partitionPoint } from '../base/binary-search.ts'
 import type { Segment } from '../base/segment.ts'
 import type { Latest } from './latest.ts'
+import { DeletedOffsets, isInSpans, type Span, spanAfter, spanAround } from './spans.ts'
 import { type LoggedRun, Tail } from './tail.ts'
 import { PartitionTransactions } from './transactions.ts'
 
@@ -18,6 +20,11 @@ export class Partition {
   readonly tail: Tail
   /** With the retention 'latest': the messages. Tail and segments are empty then, and only count the offsets. */
   latest: Latest | undefined
+  /** The id of the last message in the keyspace. Undefined until the keyspace changes the partition. */
+  lastId: bigint | undefined
+  maxDeletedId = 0n
+  /** Undefined until a single message is deleted. No span begins at `first`. */
+  deleted: DeletedOffsets | undefined
   /** Undefined until a transaction writes to the partition. */
   #transactions: PartitionTransactions | undefined
   #first: number
@@ -61,6 +68,67 @@ export class Partition {
   /** Whether the message belongs to an aborted transaction. All messages of a run have the same answer. */
   isAborted(offset: number): boolean {
     return this.#transactions?.isAborted(offset) === true
+  }
+
+  /** Whether readers pass over the message, since it is deleted or aborted. */
+  isSkipped(offset: number, withAborted = false): boolean {
+    return (
+      (this.deleted !== undefined && isInSpans(this.deleted.spans, offset)) || (!withAborted && this.isAborted(offset))
+    )
+  }
+
+  /** Neighbouring offsets that are all deleted or none, and all aborted or none. */
+  alikeAround(offset: number): Span {
+    const [deleted, aborted] = [
+      spanAround(this.deleted?.spans ?? [], offset),
+      spanAround(this.#transactions?.aborted ?? [], offset),
+    ]
+    return [Math.max(deleted[0], aborted[0]), Math.min(deleted[1], aborted[1])]
+  }
+
+  /** The end of the offsets from this one on that are deleted if it is, and else not. */
+  deletionEnd(offset: number): number {
+    return this.deleted === undefined ? Number.POSITIVE_INFINITY : spanAround(this.deleted.spans, offset)[1]
+  }
+
+  /** The spans that readers pass over from this offset on. They are complete up to `end`, and about `most` of each kind. */
+  skippedFrom(offset: number, most: number, withAborted: boolean): { spans: Span[]; end: number } {
+    const lists = [this.deleted?.spans ?? [], (withAborted ? undefined : this.#transactions?.aborted) ?? []]
+    const parts = lists.map((spans) => spans.slice(spanAfter(spans, offset), spanAfter(spans, offset) + most))
+    const end = Math.min(...parts.map((spans) => spans[most - 1]?.[1] ?? Number.POSITIVE_INFINITY))
+    return { spans: parts.flat().sort((a, b) => a[0] - b[0]), end }
+  }
+
+  /** Deletes messages that are neither deleted nor aborted yet. Their bytes stay until `first` passes them. */
+  delete(first: number, end: number): void {
+    this.deleted ??= new DeletedOffsets()
+    this.deleted.add(first, end)
+    if (first === this.#first) this.trim(end)
+  }
+
+  /** The id of the last message in the keyspace, or 0. */
+  get highestId(): bigint {
+    const { tail, next, lastId } = this
+    const wallMs = lastId === undefined && (tail.runs > 0 ? tail.lastWallMs : this.#segments.at(-1)?.lastWallMs)
+    return lastId ?? (typeof wallMs === 'number' ? idAtTime(wallMs) + BigInt(next - 1) : 0n)
+  }
+
+  nextId(wallMs: number): bigint {
+    const [atTime, following] = [idAtTime(wallMs), this.highestId + 1n]
+    return atTime > following ? atTime : following
+  }
+
+  /** Gives ids to the run that is appended next. When there are none left, the last ones repeat. */
+  withIds({ index, position, count, bytes, envelope }: LoggedRun, first: bigint): LoggedRun {
+    const last = first + BigInt(count - 1)
+    this.lastId = last > ID_MAX ? ID_MAX : last
+    return {
+      index,
+      position,
+      count,
+      bytes,
+      envelope: { ...envelope, idBase: this.lastId - BigInt(this.next + count - 1) },
+    }
   }
 
   forgetAborted(below: number): void {
@@ -163,8 +231,9 @@ export class Partition {
   }
 
   /** Removes the messages below this offset, which must not be above `next`. */
-  trim(first: number): void {
-    if (first <= this.#first) return
+  trim(offset: number): void {
+    if (offset <= this.#first) return
+    const first = this.deleted?.pass(offset) ?? offset
     this.#first = first
     const passed = partitionPoint(this.#segments.length, (each) => this.#segments[each]!.next <= first)
     if (passed > 0) for (const segment of this.#segments.splice(0, passed)) this.#count(segment, -1)

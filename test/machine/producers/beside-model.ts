@@ -106,10 +106,10 @@ export class ProducersBesideModel {
     const { world } = this.#scene
     for (const queue of world.machine.groupIds()) {
       for (let plan = world.machine.planFeed(queue); plan !== undefined; plan = world.machine.planFeed(queue)) {
-        const { revision, partition, from, offset, aborted } = plan
+        const { revision, partition, from, offset, skipped } = plan
         const run = this.#sealed.get(`${partition} ${offset}`)!
         const next = run.offset + run.count
-        const isTaken = !isMarker(run) && !isInSpans(aborted, offset)
+        const isTaken = !isMarker(run) && !isInSpans(skipped, offset)
         const messages = Array.from({ length: next - offset }, (_, position) => {
           const place = { index: run.index, position: run.position + offset - run.offset + position }
           this.#fed.set(textOf({ index: world.entries.length + 1, position }), textOf(place))

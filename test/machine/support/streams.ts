@@ -43,7 +43,7 @@ export function readAll(machine: Machine, name: string, reading: Reading = {}): 
       expectEqual([segment.first <= offset, end <= segment.next], [true, true])
       pass(partition, offset, end - offset)
       for (let each = offset; each < end; each++)
-        if (!isInSpans(sealed.aborted, each)) read[partition]!.push([each, 0, 0])
+        if (!isInSpans(sealed.skipped, each)) read[partition]!.push([each, 0, 0])
     }
     for (const { partition, offset, count, index, position } of runs) {
       if (count === 0) pass(partition, next[partition]!, offset - next[partition]!)

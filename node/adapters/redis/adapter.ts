@@ -1,0 +1,39 @@
+/** The Redis adapter: turns each accepted socket into a connection. */
+import type { Socket } from 'node:net'
+import { atMostEvery, systemClock } from '../../base/clock.ts'
+import type { AdapterHost, ConnectionRejection, ProtocolHandler } from '../shared/adapter.ts'
+import type { Services } from './command.ts'
+import { RedisConnection } from './connection.ts'
+import { KeyLocks } from './execution/key-locks.ts'
+import { Waiters } from './execution/waiters.ts'
+import { commands } from './handlers.ts'
+
+const LOG_INTERVAL_MS = 1_000
+
+export function createHandler(host: AdapterHost): ProtocolHandler {
+  const connections = new Set<RedisConnection>()
+  const services: Services = {
+    host,
+    commands,
+    connections,
+    startedMs: Date.now(),
+    waiters: new Waiters(host.keyspace),
+    locks: new KeyLocks(),
+    logClosing: atMostEvery(systemClock, LOG_INTERVAL_MS, (from: string | undefined, reason: string) =>
+      host.config.logger.warn('closed a connection for Redis', { from, reason }),
+    ),
+  }
+  let lastId = 0
+  return {
+    serve(socket: Socket): void {
+      const connection = new RedisConnection(socket, services, ++lastId)
+      connections.add(connection)
+      void connection.ended.then(() => connections.delete(connection))
+    },
+    encodeRejection: ({ reason, message }: ConnectionRejection) =>
+      `-ERR ${reason === 'connection-limit' ? 'max number of clients reached: ' : ''}${message}\r\n`,
+    async drain(graceMs: number): Promise<void> {
+      await Promise.all([...connections].map((connection) => connection.shutDown(graceMs)))
+    },
+  }
+}

@@ -1,0 +1,77 @@
+/** Reads the arguments of commands. Each function throws an error reply if its argument is invalid. */
+import { ID_MAX, ID_PART_MAX } from '../../../wire/keyspace/entry-id.ts'
+import type { ErrorReply } from './codec/replies.ts'
+import { error, notAnInteger, syntaxError } from './errors.ts'
+
+/** The name of the command, and its arguments. */
+export type Args = readonly Buffer[]
+
+const INTEGER = /^(?:0|-?[1-9]\d{0,18})$/
+const DECIMAL = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i
+const ID = /^(\d{1,20})(?:-(\d{1,20}))?$/
+/** No keyword, number or id is longer. */
+const WORD_BYTES_MAX = 64
+
+export const invalidId = error('Invalid stream ID specified as stream command argument')
+
+/** In upper case. Empty if the argument is missing. */
+export function word(arg: Uint8Array | undefined): string {
+  return textOf(arg).toUpperCase()
+}
+
+function textOf(arg: Uint8Array | undefined): string {
+  let text = ''
+  if (arg !== undefined && arg.length <= WORD_BYTES_MAX) for (const byte of arg) text += String.fromCharCode(byte)
+  return text
+}
+
+export function required(arg: Buffer | undefined): Buffer {
+  if (arg === undefined) throw syntaxError
+  return arg
+}
+
+/** A signed number of 64 bits. */
+export function int64(arg: Uint8Array, problem: ErrorReply = notAnInteger): bigint {
+  const text = textOf(arg)
+  const value = INTEGER.test(text) ? BigInt(text) : undefined
+  if (value === undefined || BigInt.asIntN(64, value) !== value) throw problem
+  return value
+}
+
+/** The same as a safe integer, to which larger ones are reduced. */
+export function integer(arg: Buffer | undefined, problem?: ErrorReply): number {
+  return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(Number(int64(required(arg), problem)), Number.MAX_SAFE_INTEGER))
+}
+
+/** Reads seconds, and returns milliseconds. 0 means no limit. */
+export function timeoutMs(arg: Buffer): number {
+  const text = textOf(arg)
+  const ms = Math.ceil(1000 * Number(text))
+  if (!DECIMAL.test(text) || !Number.isFinite(ms)) throw error('timeout is not a float or out of range')
+  if (ms < 0) throw error('timeout is negative')
+  return ms
+}
+
+/** `count`: the second part of an id that has only its first. */
+export function entryId(arg: Uint8Array, count = 0n): bigint {
+  const [, first, second] = ID.exec(textOf(arg)) ?? []
+  if (first === undefined) throw invalidId
+  const parts = [BigInt(first), second === undefined ? count : BigInt(second)] as const
+  if (parts[0] > ID_PART_MAX || parts[1] > ID_PART_MAX) throw invalidId
+  return (parts[0] << 64n) | parts[1]
+}
+
+/** An id, or `-` or `+` for the lowest and the highest one. */
+export function looseId(arg: Buffer, count = 0n): bigint {
+  const text = textOf(arg)
+  return text === '-' ? 0n : text === '+' ? ID_MAX : entryId(arg, count)
+}
+
+/** An inclusive end of a range. A leading `(` excludes the id itself. */
+export function rangeEnd(arg: Buffer, which: 'start' | 'end'): bigint {
+  const count = which === 'start' ? 0n : ID_PART_MAX
+  if (arg.length < 2 || arg[0] !== 0x28) return looseId(arg, count)
+  const id = entryId(arg.subarray(1), count) + (which === 'start' ? 1n : -1n)
+  if (id < 0n || id > ID_MAX) throw error(`invalid ${which} ID for the interval`)
+  return id
+}

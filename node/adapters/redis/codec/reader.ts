@@ -1,0 +1,171 @@
+/** Splits the bytes of a connection into requests: arrays of bulk strings, or inline commands. */
+
+/** The bytes are no request, or one above the limits. The connection cannot go on. */
+export class ProtocolError extends Error {
+  override readonly name = 'ProtocolError'
+}
+
+export interface RequestLimits {
+  /** The size of the largest request that may come now. */
+  bytesMax(): number
+  /** Whether the current request may grow to this size. If not, the caller resumes the reader later. */
+  admits(bytes: number): boolean
+  /** Whether the next request must not be read yet. If so, the caller resumes the reader later. */
+  mustWait(): boolean
+}
+
+/** What an argument counts for beside its bytes. */
+const ARGUMENT_BYTES = 16
+const ARGUMENTS_MAX = 2 ** 17
+const LINE_BYTES_MAX = 64 * 1024
+/** That of a line with a length. */
+const LENGTH_BYTES_MAX = 24
+const [STAR, DOLLAR, CR, LF, MINUS, ZERO] = [0x2a, 0x24, 0x0d, 0x0a, 0x2d, 0x30]
+
+export class RequestReader {
+  readonly #limits: RequestLimits
+  readonly #onRequest: (args: Buffer[], bytes: number) => boolean
+  #buffer: Buffer = Buffer.alloc(0)
+  #at = 0
+  /** Chunks behind `#buffer`. They are joined when the next argument is complete. */
+  #chunks: Buffer[] = []
+  #chunkBytes = 0
+  #args: Buffer[] = []
+  #bytes = 0
+  /** The arguments that the request still lacks, and the length of the next one if it is known. */
+  #lacking = 0
+  #length: number | undefined
+  #isHeld = false
+
+  /** `onRequest` returns false to get the request again after `resume`. */
+  constructor(limits: RequestLimits, onRequest: (args: Buffer[], bytes: number) => boolean) {
+    this.#limits = limits
+    this.#onRequest = onRequest
+  }
+
+  get isHeld(): boolean {
+    return this.#isHeld
+  }
+
+  push(chunk: Uint8Array): void {
+    this.#chunks.push(chunk as Buffer)
+    this.#chunkBytes += chunk.length
+    if (!this.#isHeld) this.resume()
+  }
+
+  resume(): void {
+    this.#isHeld = false
+    for (let goesOn = true; goesOn && !this.#isHeld; ) {
+      if (this.#lacking > 0) goesOn = this.#length === undefined ? this.#readLength() : this.#readArgument(this.#length)
+      else if (this.#args.length === 0) goesOn = this.#readStart()
+      else if (this.#onRequest(this.#args, this.#bytes)) this.#args = []
+      else this.#isHeld = true
+    }
+  }
+
+  #readStart(): boolean {
+    if (!this.#has(1)) return false
+    this.#isHeld = this.#limits.mustWait()
+    if (this.#isHeld) return false
+    const isInline = this.#buffer[this.#at] !== STAR
+    const end = this.#lineEnd(isInline ? Math.min(LINE_BYTES_MAX, this.#limits.bytesMax()) : LENGTH_BYTES_MAX)
+    if (end < 0) return false
+    if (isInline) this.#args = splitInline(this.#buffer.toString('latin1', this.#at, end))
+    else this.#lacking = Math.max(0, this.#number(end, 'multibulk'))
+    if (this.#lacking > ARGUMENTS_MAX) throw new ProtocolError(`a request may have ${ARGUMENTS_MAX} arguments`)
+    this.#bytes = end - this.#at
+    this.#at = end + 1
+    return true
+  }
+
+  #readLength(): boolean {
+    if (!this.#has(1)) return false
+    const mark = this.#buffer[this.#at]!
+    if (mark !== DOLLAR) throw new ProtocolError(`expected '$', got '${String.fromCharCode(mark)}'`)
+    const end = this.#lineEnd(LENGTH_BYTES_MAX)
+    if (end < 0) return false
+    const length = this.#number(end, 'bulk')
+    if (length < 0) throw new ProtocolError('invalid bulk length')
+    const [bytes, most] = [this.#bytes + ARGUMENT_BYTES + length, this.#limits.bytesMax()]
+    if (bytes > most) throw new ProtocolError(`invalid bulk length: a request may have ${most} bytes`)
+    this.#isHeld = !this.#limits.admits(bytes)
+    if (this.#isHeld) return false
+    this.#bytes = bytes
+    this.#length = length
+    this.#at = end + 1
+    return true
+  }
+
+  #readArgument(length: number): boolean {
+    if (!this.#has(length + 2)) return false
+    const end = this.#at + length
+    if (this.#buffer[end] !== CR || this.#buffer[end + 1] !== LF) {
+      throw new ProtocolError('a bulk string is longer than its length')
+    }
+    this.#args.push(this.#buffer.subarray(this.#at, end))
+    this.#at = end + 2
+    this.#length = undefined
+    this.#lacking--
+    return true
+  }
+
+  /** The number between the mark and the end of this line. */
+  #number(end: number, kind: string): number {
+    const buffer = this.#buffer
+    const isNegative = buffer[this.#at + 1] === MINUS
+    const first = this.#at + 1 + Number(isNegative)
+    let number = buffer[end - 1] === CR && first < end - 1 ? 0 : Number.NaN
+    for (let at = first; at < end - 1; at++) {
+      const digit = buffer[at]! - ZERO
+      number = digit >= 0 && digit <= 9 ? 10 * number + digit : Number.NaN
+    }
+    if (Number.isNaN(number)) throw new ProtocolError(`invalid ${kind} length`)
+    return isNegative ? -number : number
+  }
+
+  /** The offset of the next line feed, or -1 if it has not arrived. */
+  #lineEnd(bytesMax: number): number {
+    for (let at = this.#at; at - this.#at <= bytesMax; at++) {
+      if (at === this.#buffer.length) {
+        const scanned = at - this.#at
+        if (!this.#has(scanned + 1)) return -1
+        at = this.#at + scanned
+      }
+      if (this.#buffer[at] === LF) return at
+    }
+    throw new ProtocolError('a line of the request is too long')
+  }
+
+  /** Whether so many bytes have arrived. If so, they are in `#buffer`. */
+  #has(bytes: number): boolean {
+    const left = this.#buffer.length - this.#at
+    if (left >= bytes) return true
+    if (left + this.#chunkBytes < bytes) return false
+    const chunks = this.#chunks
+    this.#buffer =
+      left === 0 && chunks.length === 1 ? chunks[0]! : Buffer.concat([this.#buffer.subarray(this.#at), ...chunks])
+    this.#at = 0
+    this.#chunks = []
+    this.#chunkBytes = 0
+    return true
+  }
+}
+
+const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' }
+
+/** Words are separated by spaces, and may be quoted. Double quotes allow escapes. */
+function splitInline(line: string): Buffer[] {
+  const word = /[ \t\r]*(?:$|(?:"((?:[^"\\]|\\.)*)"|'((?:\\'|[^'])*)'|([^ \t\r"']+))(?=[ \t\r]|$))/sy
+  const args: Buffer[] = []
+  for (;;) {
+    const match = word.exec(line)
+    if (match === null) throw new ProtocolError('unbalanced quotes in request')
+    const [, double, single, bare] = match
+    const unescaped = double?.replace(/\\(?:x([\da-f]{2})|(.))/gis, (_, hex: string | undefined, char: string) =>
+      hex === undefined ? (ESCAPES[char] ?? char) : String.fromCharCode(Number.parseInt(hex, 16)),
+    )
+    const text = bare ?? unescaped ?? single?.replaceAll("\\'", "'")
+    if (text === undefined) return args
+    args.push(Buffer.from(text, 'latin1'))
+  }
+}

@@ -1,0 +1,112 @@
+/** Encodes replies as RESP2 or RESP3, and buffers them until the next flush. */
+import { Aggregate, ErrorReply, NO_ARRAY, type Reply, Status, Verbatim } from './replies.ts'
+
+const BUFFER_BYTES = 16 * 1024
+/** A longer string is not copied. */
+const COPIED_BYTES_MAX = 4 * 1024
+const MARKS = { map: '%', rows: '%', set: '~', push: '>' } as const
+
+export class ReplyWriter {
+  version: 2 | 3 = 2
+  #parts: Uint8Array[] = []
+  #partsSize = 0
+  #buffer = Buffer.alloc(0)
+  #start = 0
+  #end = 0
+
+  get size(): number {
+    return this.#partsSize + this.#end - this.#start
+  }
+
+  take(): readonly Uint8Array[] {
+    this.#finishPart()
+    this.#partsSize = 0
+    return this.#parts.splice(0)
+  }
+
+  /** Begins an array, whose items are written next. */
+  array(length: number): void {
+    this.#ascii(`*${length}\r\n`)
+  }
+
+  write(reply: Reply): void {
+    if (typeof reply === 'string') this.#bulk(reply)
+    else if (reply instanceof Uint8Array) this.#bulk(reply)
+    else if (typeof reply === 'number' || typeof reply === 'bigint') this.#ascii(`:${reply}\r\n`)
+    else if (reply === null) this.#ascii(this.version === 3 ? '_\r\n' : '$-1\r\n')
+    else if (reply === NO_ARRAY) this.#ascii(this.version === 3 ? '_\r\n' : '*-1\r\n')
+    else if (reply instanceof Status) this.#line('+', reply.text)
+    else if (reply instanceof ErrorReply) this.#line('-', reply.text)
+    else if (reply instanceof Aggregate) this.#aggregate(reply)
+    else if (reply instanceof Verbatim) this.#bulk(...this.#verbatim(reply))
+    else {
+      this.array(reply.length)
+      for (const item of reply) this.write(item)
+    }
+  }
+
+  #verbatim({ text }: Verbatim): [text: string, mark: string] {
+    return this.version === 3 ? [`txt:${text}`, '='] : [text, '$']
+  }
+
+  #aggregate({ kind, items }: Aggregate): void {
+    const hasPairs = kind === 'map' || kind === 'rows'
+    const isNested = kind === 'rows' && this.version === 2
+    if (kind !== 'sequence' && this.version === 3) this.#ascii(`${MARKS[kind]}${items.length / (hasPairs ? 2 : 1)}\r\n`)
+    else if (kind !== 'sequence') this.array(items.length / (isNested ? 2 : 1))
+    for (const [i, item] of items.entries()) {
+      if (isNested && i % 2 === 0) this.array(2)
+      this.write(item)
+    }
+  }
+
+  /** An error may quote a client's bytes, which must not end its line. */
+  #line(mark: string, text: string): void {
+    this.#bytes(Buffer.from(`${mark}${text.replace(/[\r\n]/g, ' ')}\r\n`))
+  }
+
+  #bulk(value: string | Uint8Array, mark = '$'): void {
+    if (typeof value === 'string' && value.length <= 64 && Buffer.byteLength(value) === value.length) {
+      this.#ascii(`${mark}${value.length}\r\n${value}\r\n`)
+      return
+    }
+    const bytes = typeof value === 'string' ? Buffer.from(value) : value
+    this.#ascii(`${mark}${bytes.length}\r\n`)
+    this.#bytes(bytes)
+    this.#ascii('\r\n')
+  }
+
+  #ascii(text: string): void {
+    this.#reserve(text.length)
+    for (let i = 0; i < text.length; i++) this.#buffer[this.#end++] = text.charCodeAt(i)
+  }
+
+  #bytes(bytes: Uint8Array): void {
+    if (bytes.length > COPIED_BYTES_MAX) {
+      this.#finishPart()
+      this.#addPart(bytes)
+      return
+    }
+    this.#reserve(bytes.length)
+    this.#buffer.set(bytes, this.#end)
+    this.#end += bytes.length
+  }
+
+  #reserve(bytes: number): void {
+    if (this.#end + bytes <= this.#buffer.length) return
+    this.#finishPart()
+    this.#buffer = Buffer.allocUnsafe(BUFFER_BYTES)
+    this.#start = 0
+    this.#end = 0
+  }
+
+  #finishPart(): void {
+    if (this.#end > this.#start) this.#addPart(this.#buffer.subarray(this.#start, this.#end))
+    this.#start = this.#end
+  }
+
+  #addPart(part: Uint8Array): void {
+    this.#parts.push(part)
+    this.#partsSize += part.length
+  }
+}

@@ -1,0 +1,85 @@
+/** What a command is, and what it has to work with. */
+import type { RawClient } from '../../../client/raw/index.ts'
+import type { Condition } from '../../../wire/keyspace/operations.ts'
+import type { AdapterHost } from '../shared/adapter.ts'
+import type { Args } from './arguments.ts'
+import type { Reply } from './codec/replies.ts'
+import type { KeyLocks } from './execution/key-locks.ts'
+import type { Answer, Plan } from './execution/plan.ts'
+import type { Waiters } from './execution/waiters.ts'
+import type { ConnectionLogin } from './login.ts'
+
+/** What all connections of a node share. */
+export interface Services {
+  readonly host: AdapterHost
+  /** By their names in upper case. */
+  readonly commands: ReadonlyMap<string, Command>
+  readonly connections: { readonly size: number }
+  readonly startedMs: number
+  readonly waiters: Waiters
+  readonly locks: KeyLocks
+  readonly logClosing: (from: string | undefined, reason: string) => void
+}
+
+/** The state of a connection that its commands read and change. */
+export interface Connection {
+  readonly services: Services
+  readonly id: number
+  readonly login: ConnectionLogin
+  /** The version of RESP. */
+  version: 2 | 3
+  database: number
+  name: Buffer | undefined
+  /** The commands since MULTI. */
+  queued: QueuedCommands | undefined
+  readonly watched: Map<string, Condition>
+  /** Logs in anonymously if that is needed and allowed. Rejects with an error reply. */
+  client(): Promise<RawClient>
+  /** Closes the connection after the reply to the current command. */
+  quit(): void
+}
+
+export interface QueuedCommands {
+  readonly requests: Request[]
+  bytes: number
+  /** A command was refused, so EXEC fails. */
+  isAborted: boolean
+}
+
+export interface Request {
+  /** Undefined: it is unknown. */
+  readonly command: Command | undefined
+  readonly args: Args
+  readonly bytes: number
+}
+
+interface CommandInfo {
+  /** The number of words with its name. Negative: at least so many. */
+  readonly arity: number
+  /** The positions of its first and last key, the latter from the end if it is negative. */
+  readonly keys?: readonly [first: number, last: number]
+  readonly flags?: readonly ('write' | 'readonly' | 'blocking' | 'movablekeys' | 'pubsub' | 'no_auth' | 'no_multi')[]
+}
+
+/** Adds operations on the keyspace to a plan. It may be planned again and again, so it must change nothing else. */
+export interface PlannedCommand extends CommandInfo {
+  readonly plan: (plan: Plan, args: Args) => Answer | Promise<Answer>
+}
+
+/** Runs once, after all earlier commands have their replies. In a transaction that is after the commit. */
+interface LocalCommand extends CommandInfo {
+  readonly run: (connection: Connection, args: Args) => Reply | Promise<Reply>
+  /** It runs at once after MULTI, too. */
+  readonly isImmediate?: true
+}
+
+/** Ends a transaction, and returns its commands for the executor. */
+interface ExecCommand extends CommandInfo {
+  readonly take: (connection: Connection) => { readonly requests: readonly Request[]; readonly watched: Condition[] }
+  readonly isImmediate: true
+}
+
+export type Command = PlannedCommand | LocalCommand | ExecCommand
+
+/** By their names in upper case. */
+export type Commands = Readonly<Record<string, Command>>

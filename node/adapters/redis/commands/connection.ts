@@ -1,0 +1,118 @@
+/** Commands about the connection itself: its protocol, its login, its name and its database. */
+import { type Args, integer, word } from '../arguments.ts'
+import { ErrorReply, mapOf, OK, type Reply, Status } from '../codec/replies.ts'
+import type { Commands, Connection } from '../command.ts'
+import { error, quoted, syntaxError, wrongArity } from '../errors.ts'
+import { DATABASES } from '../names.ts'
+import { REDIS_VERSION } from './server.ts'
+import { subcommands } from './subcommands.ts'
+
+const NAME_BYTES_MAX = 1_024
+
+async function hello(connection: Connection, args: Args): Promise<Reply> {
+  const version =
+    args.length > 1 ? integer(args[1], error('Protocol version is not an integer or out of range')) : connection.version
+  if (version !== 2 && version !== 3) throw new ErrorReply('NOPROTO unsupported protocol version')
+  let [login, name]: [Args | undefined, Buffer | undefined] = [undefined, connection.name]
+  for (let i = 2; i < args.length; i += 2) {
+    if (word(args[i]) === 'AUTH' && i + 2 < args.length) login = args.slice(++i, i + 2)
+    else if (word(args[i]) === 'SETNAME' && i + 1 < args.length) name = checkedName(args[i + 1]!, 'Client names')
+    else throw error(`Syntax error in HELLO option ${quoted(args[i])}`)
+  }
+  if (login !== undefined) await connection.login.authenticate(`${login[0]}`, `${login[1]}`, `${name ?? ''}`)
+  if (connection.login.isNeeded) throw new ErrorReply('NOAUTH HELLO must be called with AUTH, or after a login')
+  connection.version = version
+  connection.name = name
+  const { id } = connection
+  return mapOf({
+    server: 'redis',
+    version: REDIS_VERSION,
+    proto: version,
+    id,
+    mode: 'standalone',
+    role: 'master',
+    modules: [],
+  })
+}
+
+/** Returns a copy, or undefined for the empty name. */
+function checkedName(name: Buffer, what: string): Buffer | undefined {
+  if (name.length > NAME_BYTES_MAX) throw error(`${what} may have ${NAME_BYTES_MAX} bytes`)
+  if (name.some((byte) => byte <= 0x20 || byte > 0x7e)) {
+    throw error(`${what} cannot contain spaces, newlines or special characters.`)
+  }
+  return name.length === 0 ? undefined : Buffer.from(name)
+}
+
+const client = subcommands<Connection, Reply>({
+  ID: [2, ({ id }) => id],
+  GETNAME: [2, ({ name }) => name ?? null],
+  SETNAME: [
+    3,
+    (connection, args) => {
+      connection.name = checkedName(args[2]!, 'Client names')
+      return OK
+    },
+  ],
+  SETINFO: [
+    4,
+    (_connection, args) => {
+      if (!['LIB-NAME', 'LIB-VER'].includes(word(args[2]))) throw error(`Unrecognized option ${quoted(args[2])}`)
+      checkedName(args[3]!, `${args[2]}`)
+      return OK
+    },
+  ],
+})
+
+export const connectionCommands: Commands = {
+  HELLO: { arity: -1, flags: ['no_auth', 'no_multi'], run: hello },
+  AUTH: {
+    arity: -2,
+    flags: ['no_auth', 'no_multi'],
+    async run({ login, name }, args) {
+      if (args.length > 3) throw syntaxError
+      await login.authenticate(args.length === 3 ? `${args[1]}` : 'default', `${args.at(-1)}`, `${name ?? ''}`)
+      return OK
+    },
+  },
+  SELECT: {
+    arity: 2,
+    flags: ['no_multi'],
+    run(connection, args) {
+      const database = integer(args[1])
+      if (database < 0 || database >= DATABASES) throw error('DB index is out of range')
+      connection.database = database
+      return OK
+    },
+  },
+  PING: {
+    arity: -1,
+    run({ services }, args) {
+      if (args.length > 2) throw wrongArity('ping')
+      if (!services.host.cluster.isReady) throw new ErrorReply('LOADING this node has no leader')
+      return args[1] ?? new Status('PONG')
+    },
+  },
+  ECHO: { arity: 2, run: (_connection, args) => args[1]! },
+  CLIENT: { arity: -2, run: client },
+  QUIT: {
+    arity: -1,
+    flags: ['no_auth'],
+    isImmediate: true,
+    run(connection) {
+      connection.quit()
+      return OK
+    },
+  },
+  RESET: {
+    arity: 1,
+    flags: ['no_auth'],
+    isImmediate: true,
+    async run(connection) {
+      Object.assign(connection, { version: 2, database: 0, name: undefined, queued: undefined })
+      connection.watched.clear()
+      await connection.login.close()
+      return new Status('RESET')
+    },
+  },
+}

@@ -1,0 +1,205 @@
+/** Commands on consumer groups, which are the reader groups of the keyspace. */
+import { ID_MAX, idText } from '../../../../wire/keyspace/entry-id.ts'
+import type { Operation } from '../../../../wire/keyspace/operations.ts'
+import type { EntryRun, Failure } from '../../../../wire/keyspace/results.ts'
+import { limits } from '../../../../wire/limits.ts'
+import { type Args, entryId, integer, looseId, rangeEnd, word } from '../arguments.ts'
+import { Aggregate, ErrorReply, NO_ARRAY, OK, type Reply } from '../codec/replies.ts'
+import type { Commands } from '../command.ts'
+import { error, hasFailed, quoted, succeeded, syntaxError } from '../errors.ts'
+import type { Answer, Plan } from '../execution/plan.ts'
+import { Blocked } from '../execution/waiters.ts'
+import { labelOf } from '../names.ts'
+import { readOptions, replyOfEntry } from './stream-reads.ts'
+import { subcommands } from './subcommands.ts'
+
+type Errors = Partial<Record<Failure['failure'], ErrorReply>>
+
+/** For the commands that do not tell a missing key from a missing group. */
+export function missing(key: Buffer | undefined, group: Buffer | undefined, suffix = ''): Errors {
+  const reply = new ErrorReply(`NOGROUP No such key ${quoted(key)} or consumer group ${quoted(group)}${suffix}`)
+  return { noKey: reply, noGroup: reply }
+}
+
+/** For XGROUP and XINFO. */
+export function noGroup([, , key, group]: Args): ErrorReply {
+  return new ErrorReply(`NOGROUP No such consumer group ${quoted(group)} for key name ${quoted(key)}`)
+}
+
+const noStream = error(
+  'The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM option to create an empty stream automatically.',
+)
+
+/** The arguments of XGROUP begin with the subcommand. */
+function groupOf(plan: Plan, args: Args) {
+  return { name: plan.name(args[2]), group: labelOf(args[3]!), errors: { noKey: noStream, noGroup: noGroup(args) } }
+}
+
+/** The cluster counts the entries that a group has read by itself, so ENTRIESREAD is only checked. */
+function readPosition(args: Args, mayCreate: boolean): { after: string | undefined; creates: boolean } {
+  let creates = false
+  for (let i = 5; i < args.length; i++) {
+    if (mayCreate && word(args[i]) === 'MKSTREAM') creates = true
+    else if (word(args[i]) !== 'ENTRIESREAD') throw syntaxError
+    else if (integer(args[++i]) < -1) throw error('value for ENTRIESREAD must be positive or -1')
+  }
+  return { after: word(args[4]) === '$' ? undefined : idText((mayCreate ? entryId : looseId)(args[4]!)), creates }
+}
+
+function onHolder(type: 'addHolder' | 'deleteHolder') {
+  return (plan: Plan, args: Args): Answer => {
+    const { errors, ...group } = groupOf(plan, args)
+    const result = plan.add({ type, ...group, holder: labelOf(args[4]!) })
+    return () => succeeded(result(), errors).count
+  }
+}
+
+const group = subcommands<Plan, Answer>({
+  CREATE: [
+    -5,
+    (plan, args) => {
+      const { errors, ...group } = groupOf(plan, args)
+      const result = plan.add({ type: 'createGroup', ...group, ...readPosition(args, true) })
+      return () => succeeded(result(), errors) && OK
+    },
+  ],
+  SETID: [
+    -5,
+    (plan, args) => {
+      const { errors, ...group } = groupOf(plan, args)
+      const result = plan.add({ type: 'moveGroup', ...group, after: readPosition(args, false).after })
+      return () => succeeded(result(), errors) && OK
+    },
+  ],
+  DESTROY: [
+    4,
+    (plan, args) => {
+      const { errors, ...group } = groupOf(plan, args)
+      const result = plan.add({ type: 'deleteGroup', ...group })
+      return () => (hasFailed(result(), 'noGroup') ? 0 : succeeded(result(), errors).count)
+    },
+  ],
+  CREATECONSUMER: [5, onHolder('addHolder')],
+  DELCONSUMER: [5, onHolder('deleteHolder')],
+})
+
+async function entriesOf({ reads }: Plan, runs: readonly EntryRun[], onlyIds = false): Promise<Reply[]> {
+  return onlyIds ? runs.map(({ id }) => idText(id!)) : (await reads.entries(runs)).flat().map(replyOfEntry)
+}
+
+function readGroup(plan: Plan, args: Args): Answer {
+  const { count, timeoutMs, holds, keys, ids, ...options } = readOptions(plan, args, true)
+  const [group, holder] = options.group!.map(labelOf) as [string, string]
+  const max = Math.min(count, limits.returnedMessagesMax)
+  const names = keys.map((key) => plan.name(key))
+  const afters = ids.map((id) => {
+    if (word(id) === '$' || word(id) === '+') {
+      throw error(
+        `The ${id} ID is meaningless in the context of XREADGROUP: use > for new entries, or an ID for pending ones`,
+      )
+    }
+    return word(id) === '>' ? undefined : entryId(id)
+  })
+  // Nothing is read unless all streams have the group.
+  const checks = names.map((name, i) => plan.add({ type: 'inspect', name, group, depth: 0, isChained: i > 0 }))
+  const results = names.map((name, i) => {
+    const [after, common] = [afters[i], { name, group, holder, isChained: true }]
+    if (after === undefined) return plan.add({ type: 'take', ...common, max, holds })
+    return plan.add({
+      type: 'retake',
+      ...common,
+      from: idText(after < ID_MAX ? after + 1n : after),
+      max: after < ID_MAX ? max : 0,
+    })
+  })
+  return async () => {
+    for (const [i, check] of checks.entries()) {
+      if ('failure' in check())
+        succeeded(check(), missing(keys[i], options.group![0], ' in XREADGROUP with GROUP option'))
+    }
+    const rows: Reply[] = []
+    for (const [i, result] of results.entries()) {
+      const { runs } = succeeded(result())
+      if (runs.length > 0 || afters[i] !== undefined) rows.push(keys[i]!, await entriesOf(plan, runs))
+    }
+    if (rows.length > 0) return new Aggregate('rows', rows)
+    if (timeoutMs === undefined) return NO_ARRAY
+    // A waiter whose group has gone is woken for its error.
+    const available = (name: string) => (plan.reads.view.unread(name, group) ?? Number.POSITIVE_INFINITY) / max
+    return new Blocked({ names, timeoutMs, competition: `group ${group}`, available, args })
+  }
+}
+
+function holderOf(plan: Plan, args: Args) {
+  const minIdleMs = Math.max(0, integer(args[4], error(`Invalid min-idle-time argument for ${word(args[0])}`)))
+  return { name: plan.name(args[1]), group: labelOf(args[2]!), holder: labelOf(args[3]!), minIdleMs }
+}
+
+function claim(plan: Plan, args: Args): Answer {
+  const holder = holderOf(plan, args)
+  const ids: string[] = []
+  let i = 5
+  for (; /^\d/.test(word(args[i])); i++) ids.push(idText(entryId(args[i]!)))
+  if (ids.length > limits.returnedMessagesMax) throw error(`XCLAIM takes up to ${limits.returnedMessagesMax} IDs`)
+  let options: Pick<Operation<'claim'>, 'delivers' | 'idleMs' | 'deliveries' | 'isForced' | 'after'> = {
+    delivers: true,
+  }
+  for (; i < args.length; i++) {
+    const [option, hasValue] = [word(args[i]), i + 1 < args.length]
+    const number = () => integer(args[++i], error(`Invalid ${option} option argument for XCLAIM`))
+    const idle = (ms: number) => ({ idleMs: ms < 0 || ms > Date.now() ? 0 : ms })
+    if (option === 'FORCE') options = { ...options, isForced: true }
+    else if (option === 'JUSTID') options = { ...options, delivers: false }
+    else if (option === 'IDLE' && hasValue) options = { ...options, ...idle(number()) }
+    else if (option === 'TIME' && hasValue) options = { ...options, ...idle(Date.now() - number()) }
+    else if (option === 'LASTID' && hasValue) options = { ...options, after: idText(entryId(args[++i]!)) }
+    else if (option === 'RETRYCOUNT' && hasValue) {
+      const count = number()
+      options = { ...options, deliveries: count < 0 ? undefined : count }
+    } else throw error(`Unrecognized XCLAIM option ${quoted(args[i])}`)
+  }
+  const result = plan.add({ type: 'claim', ...holder, ids, ...options })
+  return () => entriesOf(plan, succeeded(result(), missing(args[1], args[2])).runs, !options.delivers)
+}
+
+function claimIdle(plan: Plan, args: Args): Answer {
+  const holder = holderOf(plan, args)
+  const from = idText(rangeEnd(args[5]!, 'start'))
+  const badCount = error('COUNT must be > 0')
+  let [count, delivers] = [100, true]
+  for (let i = 6; i < args.length; i++) {
+    if (word(args[i]) === 'JUSTID') delivers = false
+    else if (word(args[i]) === 'COUNT') count = integer(args[++i], badCount)
+    else throw syntaxError
+    if (count < 1) throw badCount
+  }
+  const result = plan.add({
+    type: 'claimIdle',
+    ...holder,
+    from,
+    max: Math.min(count, limits.returnedMessagesMax),
+    delivers,
+  })
+  return async () => {
+    const { next, runs, dropped } = succeeded(result(), missing(args[1], args[2]))
+    return [idText(next), await entriesOf(plan, runs, !delivers), dropped.map(idText)]
+  }
+}
+
+const writing = { keys: [1, 1], flags: ['write'] } as const
+
+export const groupCommands: Commands = {
+  XGROUP: { arity: -2, keys: [2, 2], flags: ['write'], plan: group },
+  XREADGROUP: { arity: -7, flags: ['write', 'blocking', 'movablekeys'], plan: readGroup },
+  XACK: {
+    arity: -4,
+    ...writing,
+    plan(plan, args) {
+      const ids = args.slice(3).map((arg) => idText(entryId(arg)))
+      const result = plan.add({ type: 'acknowledge', name: plan.name(args[1]), group: labelOf(args[2]!), ids })
+      return () => (hasFailed(result(), 'noKey', 'noGroup') ? 0 : succeeded(result()).count)
+    },
+  },
+  XCLAIM: { arity: -6, ...writing, plan: claim },
+  XAUTOCLAIM: { arity: -6, ...writing, plan: claimIdle },
+}

@@ -1,0 +1,75 @@
+/** Commands on hashes. A hash is one value, so each change writes all of its fields. */
+import type { Args } from '../arguments.ts'
+import { Aggregate, type Reply } from '../codec/replies.ts'
+import type { Commands, PlannedCommand } from '../command.ts'
+import { succeeded, wrongArity, wrongType } from '../errors.ts'
+import type { Answer, Current, Plan } from '../execution/plan.ts'
+import { hashOf, messageOfFields } from '../mapping.ts'
+import { currentOf } from './strings.ts'
+
+/** Each field with its value, by the field's bytes as Latin-1. */
+type Hash = Map<string, readonly [Uint8Array, Uint8Array]>
+
+function textOf({ buffer, byteOffset, length }: Uint8Array): string {
+  return Buffer.from(buffer, byteOffset, length).toString('latin1')
+}
+
+function checkedHash(current: Current): Hash {
+  const fields = current.is === 'value' ? hashOf(current.message) : current.is === 'none' ? [] : undefined
+  if (fields === undefined) throw wrongType
+  const hash: Hash = new Map()
+  for (let i = 0; i < fields.length; i += 2) hash.set(textOf(fields[i]!), [fields[i]!, fields[i + 1]!])
+  return hash
+}
+
+function reading(arity: number, reply: (hash: Hash, args: Args) => Reply): PlannedCommand {
+  return {
+    arity,
+    keys: [1, 1],
+    flags: ['readonly'],
+    plan(plan, args) {
+      const result = plan.add({ type: 'describe', name: plan.name(args[1]) })
+      return async () => reply(checkedHash(await currentOf(plan.reads, succeeded(result()))), args)
+    },
+  }
+}
+
+function store(plan: Plan, name: string, hash: Hash, reply: number): Answer {
+  const result =
+    hash.size === 0
+      ? plan.add({ type: 'expire', name, ttlMs: 0, when: [] })
+      : plan.add({ type: 'put', name, ttlMs: 'kept', count: 1 }, [messageOfFields([...hash.values()].flat())])
+  return () => {
+    succeeded(result())
+    return reply
+  }
+}
+
+export const hashCommands: Commands = {
+  HGET: reading(3, (hash, args) => hash.get(textOf(args[2]!))?.[1] ?? null),
+  HGETALL: reading(2, (hash) => new Aggregate('map', [...hash.values()].flat())),
+  HSET: {
+    arity: -4,
+    keys: [1, 1],
+    flags: ['write'],
+    async plan(plan, args) {
+      if (args.length % 2 === 1) throw wrongArity('hset')
+      const name = plan.name(args[1])
+      const hash = checkedHash(await plan.current(name))
+      const { size } = hash
+      for (let i = 2; i < args.length; i += 2) hash.set(textOf(args[i]!), [args[i]!, args[i + 1]!])
+      return store(plan, name, hash, hash.size - size)
+    },
+  },
+  HDEL: {
+    arity: -3,
+    keys: [1, 1],
+    flags: ['write'],
+    async plan(plan, args) {
+      const name = plan.name(args[1])
+      const hash = checkedHash(await plan.current(name))
+      const count = args.slice(2).filter((field) => hash.delete(textOf(field))).length
+      return count === 0 ? () => 0 : store(plan, name, hash, count)
+    },
+  },
+}

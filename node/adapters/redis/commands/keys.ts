@@ -1,0 +1,147 @@
+/** Commands on keys of any type, and on their TTLs. */
+import type { Operation } from '../../../../wire/keyspace/operations.ts'
+import type { KeyDescription } from '../../../../wire/keyspace/results.ts'
+import { limits } from '../../../../wire/limits.ts'
+import { type Args, integer, word } from '../arguments.ts'
+import { type Reply, Status } from '../codec/replies.ts'
+import type { Commands, Connection, PlannedCommand } from '../command.ts'
+import { error, quoted, succeeded, syntaxError } from '../errors.ts'
+import { Reads } from '../execution/reads.ts'
+import { matchesGlob } from '../glob.ts'
+import { hashOf } from '../mapping.ts'
+import { keyOf } from '../names.ts'
+
+/** A page of SCAN has about so many keys or more, since each one looks at all keys. */
+const PAGE_KEYS_MIN = 1_000
+const PAGE_KEYS_MAX = 10_000
+const HASH_END = 2 ** 32
+
+const notAValue = error('meshmq expires only strings and hashes; give a queue expiresMs, and trim a stream with XTRIM')
+const conditions = new Map(Object.entries({ NX: 'none', XX: 'some', GT: 'longer', LT: 'shorter' } as const))
+
+/** Throws an error reply if the TTL is above the limit. */
+export function checkedTtl(ms: number, command: Buffer): number {
+  if (ms <= limits.ttlMsMax) return ms
+  throw error(`invalid expire time in '${word(command).toLowerCase()}' command: the limit is ten years`)
+}
+
+function exists({ kind, length }: KeyDescription): boolean {
+  return kind === 'list' ? length > 0 : kind !== 'none' && kind !== 'other'
+}
+
+async function typeOf(reads: Reads, key: KeyDescription): Promise<string> {
+  if (key.place === undefined) return exists(key) ? key.kind : 'none'
+  const [message] = await reads.messages([key.place])
+  return hashOf(message!) === undefined ? 'string' : 'hash'
+}
+
+function expire(unitMs: number): PlannedCommand {
+  return {
+    arity: -3,
+    keys: [1, 1],
+    flags: ['write'],
+    plan(plan, args) {
+      const when = new Set<Operation<'expire'>['when'][number]>()
+      for (const arg of args.slice(3)) {
+        const condition = conditions.get(word(arg))
+        if (condition === undefined) throw error(`Unsupported option ${quoted(arg)}`)
+        when.add(condition)
+      }
+      if (when.has('none') && when.size > 1)
+        throw error('NX and XX, GT or LT options at the same time are not compatible')
+      if (when.has('longer') && when.has('shorter'))
+        throw error('GT and LT options at the same time are not compatible')
+      const ttlMs = checkedTtl(Math.max(0, unitMs * integer(args[2])), args[0]!)
+      const result = plan.add({ type: 'expire', name: plan.name(args[1]), ttlMs, when: [...when] })
+      return () => succeeded(result(), { wrongKind: notAValue }).count
+    },
+  }
+}
+
+function describing(reply: (key: KeyDescription, reads: Reads) => Reply | Promise<Reply>): PlannedCommand {
+  return {
+    arity: 2,
+    keys: [1, 1],
+    flags: ['readonly'],
+    plan(plan, args) {
+      const result = plan.add({ type: 'describe', name: plan.name(args[1]) })
+      return () => reply(succeeded(result()), plan.reads)
+    },
+  }
+}
+
+function ttl(unitMs: number): PlannedCommand {
+  return describing((key) => (!exists(key) ? -2 : Number.isFinite(key.ttlMs) ? Math.round(key.ttlMs! / unitMs) : -1))
+}
+
+/** The cursor is a hash, and a page has the names whose hashes follow it. So it is valid at every node, whatever changes. */
+async function scan(connection: Connection, args: Args): Promise<Reply> {
+  const cursor = /^\d{1,20}$/.test(word(args[1])) ? Number(word(args[1])) : undefined
+  if (cursor === undefined) throw error('invalid cursor')
+  const options = new Map<string, Buffer>()
+  for (let i = 2; i < args.length; i += 2) {
+    if (!['MATCH', 'COUNT', 'TYPE'].includes(word(args[i])) || i + 1 === args.length) throw syntaxError
+    options.set(word(args[i]), args[i + 1]!)
+  }
+  const count = options.has('COUNT') ? integer(options.get('COUNT')) : 1
+  if (count < 1) throw syntaxError
+  const [pattern, type] = [
+    options.get('MATCH'),
+    options.has('TYPE') ? word(options.get('TYPE')).toLowerCase() : undefined,
+  ]
+  if (pattern !== undefined && pattern.length > limits.nameBytesMax)
+    throw error(`a pattern may have ${limits.nameBytesMax} bytes`)
+  const { host } = connection.services
+  const { session } = await connection.client()
+  const reads = new Reads(host, session)
+  await reads.catchUp()
+  const share = Math.min(PAGE_KEYS_MAX, Math.max(count, PAGE_KEYS_MIN)) / Math.max(1, reads.view.size)
+  const end = cursor + Math.ceil(HASH_END * share)
+  const keys: Buffer[] = []
+  for (const name of reads.view.names((each) => isIn(hashOfName(each), cursor, end))) {
+    const key = keyOf(name, connection.database)
+    if (key === undefined || (pattern && !matchesGlob(pattern, key)) || !host.may(session, 'queues', name)) continue
+    if (type === undefined || type === (await typeOf(reads, reads.describe(name)))) keys.push(key)
+  }
+  return [String(end < HASH_END ? end : 0), keys]
+}
+
+function isIn(value: number, first: number, end: number): boolean {
+  return value >= first && value < end
+}
+
+/** FNV-1a, with a last step that spreads names which differ only in their ends. */
+function hashOfName(name: string): number {
+  let hash = 0x811c9dc5
+  for (let i = 0; i < name.length; i++) hash = Math.imul(hash ^ name.charCodeAt(i), 0x01000193)
+  return Math.imul(hash ^ (hash >>> 16), 0x9e3779b1) >>> 0
+}
+
+export const keyCommands: Commands = {
+  DEL: {
+    arity: -2,
+    keys: [1, -1],
+    flags: ['write'],
+    plan(plan, args) {
+      const names = args.slice(1).map((key) => plan.name(key))
+      const results = names.map((name) => plan.add({ type: 'delete', name }))
+      return () => results.reduce((sum, result) => sum + succeeded(result()).count, 0)
+    },
+  },
+  EXISTS: {
+    arity: -2,
+    keys: [1, -1],
+    flags: ['readonly'],
+    plan(plan, args) {
+      const names = args.slice(1).map((key) => plan.name(key))
+      const results = names.map((name) => plan.add({ type: 'describe', name }))
+      return () => results.filter((result) => exists(succeeded(result()))).length
+    },
+  },
+  TYPE: describing(async (key, reads) => new Status(await typeOf(reads, key))),
+  TTL: ttl(1000),
+  PTTL: ttl(1),
+  EXPIRE: expire(1000),
+  PEXPIRE: expire(1),
+  SCAN: { arity: -2, flags: ['readonly', 'no_multi'], run: scan },
+}

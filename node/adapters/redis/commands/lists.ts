@@ -1,0 +1,186 @@
+/** Commands on lists, which are queues. */
+import type { ListEnd, Operation } from '../../../../wire/keyspace/operations.ts'
+import { limits } from '../../../../wire/limits.ts'
+import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
+import { type Args, integer, timeoutMs, word } from '../arguments.ts'
+import { NO_ARRAY } from '../codec/replies.ts'
+import type { Commands, PlannedCommand } from '../command.ts'
+import { error, succeeded, syntaxError, wrongArity, wrongType } from '../errors.ts'
+import type { Answer, Plan } from '../execution/plan.ts'
+import type { Reads } from '../execution/reads.ts'
+import { Blocked } from '../execution/waiters.ts'
+import { messageOfString, stringOf } from '../mapping.ts'
+
+/** LREM reads so many messages at a time. It has no reply that would limit their size. */
+const COMPARED_MAX = 4
+const BLOCKING_KEYS_MAX = 1_024
+
+function endOf(arg: Buffer | undefined): ListEnd {
+  const end = word(arg).toLowerCase()
+  if (end !== 'left' && end !== 'right') throw syntaxError
+  return end
+}
+
+async function stringsOf(reads: Reads, messages: readonly MessageHandle[]): Promise<Uint8Array[]> {
+  return (await reads.messages(messages.map(({ index, position }) => ({ index, position, count: 1 })))).map(stringOf)
+}
+
+function push(end: ListEnd): PlannedCommand {
+  return {
+    arity: -3,
+    keys: [1, 1],
+    flags: ['write'],
+    plan(plan, args) {
+      const messages = args.slice(2).map(messageOfString)
+      const result = plan.add({ type: 'push', name: plan.name(args[1]), end, count: messages.length }, messages)
+      return () => succeeded(result()).length
+    },
+  }
+}
+
+/** Returns the function that gives the list that had messages, and their values. */
+function take(plan: Plan, operation: Omit<Operation<'pop'>, 'type'>) {
+  const result = plan.add({ type: 'pop', ...operation })
+  return async () => {
+    const { name, places } = succeeded(result())
+    // The messages are gone from their list, so no limit may fail the reply now.
+    return { name, values: (await plan.reads.messages(places, { bytes: 0, add() {} })).map(stringOf) }
+  }
+}
+
+function pop(end: ListEnd): PlannedCommand {
+  return {
+    arity: -2,
+    keys: [1, 1],
+    flags: ['write'],
+    plan(plan, args) {
+      if (args.length > 3) throw wrongArity(word(args[0]))
+      const outOfRange = error('value is out of range, must be positive')
+      const count = args.length === 3 ? integer(args[2], outOfRange) : undefined
+      if ((count ?? 0) < 0) throw outOfRange
+      const taken = take(plan, { name: plan.name(args[1]), end, max: Math.min(count ?? 1, limits.returnedMessagesMax) })
+      return async () => {
+        const { name, values } = await taken()
+        return count === undefined ? (values[0] ?? null) : name === undefined ? NO_ARRAY : values
+      }
+    },
+  }
+}
+
+function waitFor({ reads }: Plan, names: readonly string[], timeoutMs: number, args: Args): Blocked {
+  return new Blocked({ names, timeoutMs, args, competition: 'pop', available: (name) => reads.view.poppable(name) })
+}
+
+function blockingPop(end: ListEnd): PlannedCommand {
+  return {
+    arity: -3,
+    keys: [1, -2],
+    flags: ['write', 'blocking'],
+    plan(plan, args) {
+      const [keys, ms] = [args.slice(1, -1), timeoutMs(args.at(-1)!)]
+      if (keys.length > BLOCKING_KEYS_MAX) throw error(`a command may wait for ${BLOCKING_KEYS_MAX} keys`)
+      const names = keys.map((key) => plan.name(key))
+      const taken = take(plan, { name: names[0]!, others: names.slice(1), end, max: 1 })
+      return async () => {
+        const { name, values } = await taken()
+        if (name !== undefined) return [keys[names.indexOf(name)]!, values[0]!]
+        return plan.isTransaction ? NO_ARRAY : waitFor(plan, names, ms, args)
+      }
+    },
+  }
+}
+
+/** `ends` reads the end of the source, and that of the destination. The last argument of a blocking one is its timeout. */
+function move(arity: number, isBlocking: boolean, ends: (args: Args) => readonly [ListEnd, ListEnd]): PlannedCommand {
+  return {
+    arity,
+    keys: [1, 2],
+    flags: isBlocking ? ['write', 'blocking'] : ['write'],
+    plan(plan, args) {
+      const [end, toEnd] = ends(args)
+      const ms = isBlocking ? timeoutMs(args.at(-1)!) : undefined
+      const name = plan.name(args[1])
+      const taken = take(plan, { name, end, max: 1, to: { name: plan.name(args[2]), end: toEnd } })
+      return async () =>
+        (await taken()).values[0] ?? (ms === undefined || plan.isTransaction ? null : waitFor(plan, [name], ms, args))
+    },
+  }
+}
+
+/** The machine reads no message, so the equal ones are found here. It removes them if all are still there. */
+async function remove(plan: Plan, args: Args): Promise<Answer> {
+  const { reads } = plan
+  const [count, name] = [integer(args[2]), plan.name(args[1])]
+  plan.expectUnchanged(name)
+  await reads.catchUp()
+  const { messages } = succeeded(reads.one({ type: 'peek', name, start: 0, stop: -1 }))
+  const { version } = reads.describe(name)
+  const ordered = count < 0 ? messages.toReversed() : messages
+  const most = Math.abs(count) || Number.POSITIVE_INFINITY
+  const equal: MessageHandle[] = []
+  for (let first = 0; first < ordered.length && equal.length < most; first += COMPARED_MAX) {
+    const part = ordered.slice(first, first + COMPARED_MAX)
+    const values = await stringsOf(reads, part)
+    equal.push(...part.filter((_, i) => args[3]!.equals(values[i]!)).slice(0, most - equal.length))
+    if (equal.length > limits.removedMessagesMax) {
+      throw error(`LREM removes up to ${limits.removedMessagesMax} elements at once: give a count`)
+    }
+  }
+  // Alone, it can take effect as of the read. In a transaction no other equal message may have come since.
+  const isComplete = equal.length === most || !plan.isTransaction
+  if (equal.length === 0 && isComplete) return () => 0
+  plan.require({ name, messages: equal, version: isComplete ? undefined : version })
+  const result = plan.add({ type: 'remove', name, messages: equal })
+  return () => succeeded(result()).count
+}
+
+const given = (args: Args) => [endOf(args[3]), endOf(args[4])] as const
+const rightToLeft = () => ['right', 'left'] as const
+const reading = { keys: [1, 1], flags: ['readonly'] } as const
+
+export const listCommands: Commands = {
+  LPUSH: push('left'),
+  RPUSH: push('right'),
+  LPOP: pop('left'),
+  RPOP: pop('right'),
+  BLPOP: blockingPop('left'),
+  BRPOP: blockingPop('right'),
+  LMOVE: move(5, false, given),
+  BLMOVE: move(6, true, given),
+  RPOPLPUSH: move(3, false, rightToLeft),
+  BRPOPLPUSH: move(4, true, rightToLeft),
+  LREM: { arity: 4, keys: [1, 1], flags: ['write'], plan: remove },
+  LLEN: {
+    arity: 2,
+    ...reading,
+    plan(plan, args) {
+      const result = plan.add({ type: 'describe', name: plan.name(args[1]) })
+      return () => {
+        const { kind, length } = succeeded(result())
+        return kind === 'list' || kind === 'none' ? length : wrongType
+      }
+    },
+  },
+  LRANGE: {
+    arity: 4,
+    ...reading,
+    plan(plan, args) {
+      const result = plan.add({
+        type: 'peek',
+        start: integer(args[2]),
+        stop: integer(args[3]),
+        name: plan.name(args[1]),
+      })
+      return () => stringsOf(plan.reads, succeeded(result()).messages)
+    },
+  },
+  LINDEX: {
+    arity: 3,
+    ...reading,
+    plan(plan, args) {
+      const index = integer(args[2])
+      const result = plan.add({ type: 'peek', name: plan.name(args[1]), start: index, stop: index })
+      return async () => (await stringsOf(plan.reads, succeeded(result()).messages))[0] ?? null
+    },
+  },
+}

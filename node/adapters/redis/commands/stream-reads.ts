@@ -1,0 +1,166 @@
+/** Commands that read streams without a group, and the parts that all reads of streams share. */
+import { ID_MAX, idText } from '../../../../wire/keyspace/entry-id.ts'
+import type { Entry } from '../../../../wire/keyspace/results.ts'
+import { limits } from '../../../../wire/limits.ts'
+import { type Args, entryId, integer, rangeEnd, word } from '../arguments.ts'
+import { Aggregate, NO_ARRAY, type Reply } from '../codec/replies.ts'
+import type { Commands, PlannedCommand } from '../command.ts'
+import { error, hasFailed, succeeded, syntaxError } from '../errors.ts'
+import type { Answer, Plan } from '../execution/plan.ts'
+import { REPLY_BYTES_MAX, ReplySize } from '../execution/reads.ts'
+import { Blocked } from '../execution/waiters.ts'
+import { fieldsOf } from '../mapping.ts'
+
+const STREAMS_MAX = 1_024
+
+/** An entry that was deleted has no fields. */
+export function replyOfEntry({ id, message }: Entry): Reply {
+  return [idText(id), message === undefined ? NO_ARRAY : fieldsOf(message)]
+}
+
+interface Range {
+  readonly from: bigint
+  readonly to: bigint
+  readonly count: number
+  readonly isReversed?: boolean
+  /** The reply may have fewer entries, rather than be too large. */
+  readonly mayEndEarly?: boolean
+}
+
+/** Returns the function that reads the entries. It reads those beyond the first result from the replica. */
+export function planRange(plan: Plan, name: string, { from, to, count, isReversed = false, mayEndEarly }: Range) {
+  const { reads } = plan
+  const maxOf = (left: number) => (from > to ? 0 : Math.min(left, limits.returnedMessagesMax))
+  const operation = {
+    type: 'range',
+    name,
+    from: idText(from > to ? 0n : from),
+    to: idText(from > to ? 0n : to),
+    isReversed,
+  } as const
+  const first = plan.add({ ...operation, max: maxOf(count) })
+  return async (size = new ReplySize()) => {
+    if (hasFailed(first(), 'noKey')) return { entries: [], lastId: 0n, version: '' }
+    const { lastId, version } = succeeded(first())
+    const entries: Entry[] = []
+    for (let page = first(); !('failure' in page); ) {
+      for (const run of await reads.entries(page.runs, size))
+        for (const entry of isReversed ? run.reverse() : run) entries.push(entry)
+      const max = maxOf(count - entries.length)
+      if (page.rest === undefined || max === 0 || (mayEndEarly && size.bytes > REPLY_BYTES_MAX / 4)) break
+      page = reads.one({ ...operation, max, rest: page.rest })
+    }
+    return { entries, lastId, version }
+  }
+}
+
+function range(isReversed: boolean): PlannedCommand {
+  return {
+    arity: -4,
+    keys: [1, 1],
+    flags: ['readonly'],
+    plan(plan, args) {
+      const [from, to] = [rangeEnd(args[isReversed ? 3 : 2]!, 'start'), rangeEnd(args[isReversed ? 2 : 3]!, 'end')]
+      let count = Number.POSITIVE_INFINITY
+      for (let i = 4; i < args.length; i += 2) {
+        if (word(args[i]) !== 'COUNT') throw syntaxError
+        count = Math.max(0, integer(args[i + 1]))
+      }
+      const read = planRange(plan, plan.name(args[1]), { from, to, count, isReversed })
+      return async () => {
+        const { entries, version } = await read()
+        return count === 0 && version !== '' ? NO_ARRAY : entries.map(replyOfEntry)
+      }
+    },
+  }
+}
+
+export interface ReadOptions {
+  readonly count: number
+  /** Undefined: the command does not wait. */
+  readonly timeoutMs: number | undefined
+  readonly group: readonly [group: Buffer, consumer: Buffer] | undefined
+  readonly holds: boolean
+  readonly keys: Args
+  readonly ids: Args
+}
+
+/** The options of XREAD and XREADGROUP. */
+export function readOptions(plan: Plan, args: Args, hasGroup: boolean): ReadOptions {
+  let [timeoutMs, group]: [number?, ReadOptions['group']?] = []
+  let [count, holds] = [0, true]
+  for (let i = 1; i < args.length; i++) {
+    const option = word(args[i])
+    const left = args.length - 1 - i
+    if ((option === 'NOACK' || (option === 'GROUP' && left > 1)) && !hasGroup) {
+      throw error(`The ${option} option is only supported by XREADGROUP. You called XREAD instead.`)
+    }
+    if (option === 'COUNT' && left > 0) count = Math.max(0, integer(args[++i]))
+    else if (option === 'BLOCK' && left > 0) {
+      timeoutMs = integer(args[++i], error('timeout is not an integer or out of range'))
+      if (timeoutMs < 0) throw error('timeout is negative')
+    } else if (option === 'GROUP' && left > 1) group = [args[++i]!, args[++i]!]
+    else if (option === 'NOACK') holds = false
+    else if (option === 'STREAMS' && left > 0) {
+      const command = word(args[0]).toLowerCase()
+      if (left % 2 === 1)
+        throw error(`Unbalanced '${command}' list of streams: for each stream key an ID must be specified.`)
+      if (left > 2 * STREAMS_MAX) throw error(`a command may read ${STREAMS_MAX} streams`)
+      if (hasGroup && group === undefined) throw error('Missing GROUP option for XREADGROUP')
+      const [keys, ids] = [args.slice(i + 1, -left / 2), args.slice(-left / 2)]
+      return {
+        count: count || Number.POSITIVE_INFINITY,
+        timeoutMs: plan.isTransaction ? undefined : timeoutMs,
+        group,
+        holds,
+        keys,
+        ids,
+      }
+    } else break
+  }
+  throw syntaxError
+}
+
+function read(plan: Plan, args: Args): Answer {
+  const { count, timeoutMs, keys, ids } = readOptions(plan, args, false)
+  const names = keys.map((key) => plan.name(key))
+  const ranges = ids.map((id): Range => {
+    const mark = word(id)
+    if (mark === '>') {
+      throw error('The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.')
+    }
+    if (mark === '$' || mark === '+') return { from: 0n, to: ID_MAX, count: Number(mark === '+'), isReversed: true }
+    return { from: entryId(id) + 1n, to: ID_MAX, count, mayEndEarly: true }
+  })
+  const readers = ranges.map((each, i) => planRange(plan, names[i]!, each))
+  return async () => {
+    const [rows, size] = [[] as Reply[], new ReplySize()]
+    const [nextIds, versions] = [[...ids], new Map<string, string>()]
+    for (const [i, reader] of readers.entries()) {
+      if (size.bytes > REPLY_BYTES_MAX / 4) break
+      const { entries, lastId, version } = await reader(size)
+      if (entries.length > 0) rows.push(keys[i]!, entries.map(replyOfEntry))
+      if (ranges[i]!.isReversed) nextIds[i] = Buffer.from(idText(lastId))
+      versions.set(names[i]!, version)
+    }
+    if (rows.length > 0) return new Aggregate('rows', rows)
+    if (timeoutMs === undefined) return NO_ARRAY
+    const available = (name: string) => {
+      const { kind, version } = plan.reads.describe(name)
+      return Number(kind === 'stream' && version !== versions.get(name))
+    }
+    return new Blocked({
+      names,
+      timeoutMs,
+      competition: undefined,
+      available,
+      args: [...args.slice(0, -ids.length), ...nextIds],
+    })
+  }
+}
+
+export const streamReadCommands: Commands = {
+  XRANGE: range(false),
+  XREVRANGE: range(true),
+  XREAD: { arity: -4, flags: ['readonly', 'blocking', 'movablekeys'], plan: read },
+}

@@ -1,0 +1,147 @@
+/** Commands on strings. */
+import type { Operation } from '../../../../wire/keyspace/operations.ts'
+import type { KeyDescription } from '../../../../wire/keyspace/results.ts'
+import { type Args, int64, integer, required, word } from '../arguments.ts'
+import { OK } from '../codec/replies.ts'
+import type { Commands } from '../command.ts'
+import { error, succeeded, syntaxError, wrongType } from '../errors.ts'
+import type { Answer, Current, Plan } from '../execution/plan.ts'
+import { type Reads, ReplySize } from '../execution/reads.ts'
+import { hashOf, messageOfString, stringOf } from '../mapping.ts'
+import { checkedTtl } from './keys.ts'
+
+type Ttl = Operation<'put'>['ttlMs']
+
+/** Reads what a key had when the operation `describe` was applied. */
+export async function currentOf(
+  reads: Reads,
+  { kind, length, place }: KeyDescription,
+  size?: ReplySize,
+): Promise<Current> {
+  if (place !== undefined) return { is: 'value', message: (await reads.messages([place], size))[0]! }
+  return { is: kind === 'none' || (kind === 'list' && length === 0) ? 'none' : 'other' }
+}
+
+/** Undefined: the key has another type. */
+function asString(current: Current): Uint8Array | null | undefined {
+  if (current.is !== 'value') return current.is === 'none' ? null : undefined
+  return hashOf(current.message) === undefined ? stringOf(current.message) : undefined
+}
+
+function checkedString(current: Current): Uint8Array | null {
+  const value = asString(current)
+  if (value === undefined) throw wrongType
+  return value
+}
+
+/** A TTL of 0 is over already. Returns the function that throws if the write has failed. */
+function put(plan: Plan, name: string, value: Uint8Array, ttlMs: Ttl): () => void {
+  const result = plan.add({ type: 'put', name, ttlMs: ttlMs || undefined, count: 1 }, [messageOfString(value)])
+  if (ttlMs === 0) plan.add({ type: 'expire', name, ttlMs, when: [], isChained: true })
+  return () => succeeded(result())
+}
+
+function ttlOf(option: string, arg: Buffer | undefined, command: Buffer): number {
+  const ms = integer(arg) * (option.startsWith('E') ? 1000 : 1)
+  if (ms <= 0) throw error(`invalid expire time in '${word(command).toLowerCase()}' command`)
+  return checkedTtl(option.endsWith('AT') ? Math.max(0, ms - Date.now()) : ms, command)
+}
+
+function readOptions(args: Args): { when: string | undefined; returnsOld: boolean; ttlMs: Ttl } {
+  let [when, expiry, time]: [string?, string?, Buffer?] = []
+  let returnsOld = false
+  for (let i = 3; i < args.length; i++) {
+    const option = word(args[i])
+    if (option === 'GET') returnsOld = true
+    else if ((option === 'NX' || option === 'XX') && (when ?? option) === option) when = option
+    else if (/^(KEEPTTL|[EP]X(AT)?)$/.test(option) && (expiry ?? option) === option) {
+      expiry = option
+      if (option !== 'KEEPTTL') time = required(args[++i])
+    } else throw syntaxError
+  }
+  return { when, returnsOld, ttlMs: expiry === undefined ? undefined : time ? ttlOf(expiry, time, args[0]!) : 'kept' }
+}
+
+function set(plan: Plan, args: Args): Answer | Promise<Answer> {
+  const { when, returnsOld, ttlMs } = readOptions(args)
+  const name = plan.name(args[1])
+  const write = (old?: Uint8Array | null): Answer => {
+    const check = put(plan, name, args[2]!, ttlMs)
+    return () => {
+      check()
+      return old === undefined ? OK : old
+    }
+  }
+  if (when === undefined && !returnsOld) return write()
+  return plan.current(name).then((current) => {
+    const old = returnsOld ? checkedString(current) : undefined
+    return when === (current.is === 'none' ? 'XX' : 'NX') ? () => old ?? null : write(old)
+  })
+}
+
+async function increment(plan: Plan, key: Buffer, by: bigint): Promise<Answer> {
+  const name = plan.name(key)
+  const old = checkedString(await plan.current(name))
+  const sum = (old === null ? 0n : int64(old)) + by
+  if (BigInt.asIntN(64, sum) !== sum) throw error('increment or decrement would overflow')
+  const check = put(plan, name, Buffer.from(String(sum)), 'kept')
+  return () => {
+    check()
+    return sum
+  }
+}
+
+const writing = { keys: [1, 1], flags: ['write'] } as const
+
+export const stringCommands: Commands = {
+  GET: {
+    arity: 2,
+    keys: [1, 1],
+    flags: ['readonly'],
+    plan(plan, args) {
+      const result = plan.add({ type: 'describe', name: plan.name(args[1]) })
+      return async () => checkedString(await currentOf(plan.reads, succeeded(result())))
+    },
+  },
+  MGET: {
+    arity: -2,
+    keys: [1, -1],
+    flags: ['readonly'],
+    plan(plan, args) {
+      const names = args.slice(1).map((key) => plan.name(key))
+      const results = names.map((name) => plan.add({ type: 'describe', name }))
+      return async () => {
+        const [values, size] = [[] as (Uint8Array | null)[], new ReplySize()]
+        for (const result of results)
+          values.push(asString(await currentOf(plan.reads, succeeded(result()), size)) ?? null)
+        return values
+      }
+    },
+  },
+  SET: { arity: -3, ...writing, plan: set },
+  SETEX: {
+    arity: 4,
+    ...writing,
+    plan: (plan, [command, key, seconds, value]) => set(plan, [command!, key!, value!, Buffer.from('EX'), seconds!]),
+  },
+  SETNX: {
+    arity: 3,
+    ...writing,
+    async plan(plan, args) {
+      const answer = await set(plan, [...args, Buffer.from('NX')])
+      return () => Number(answer() === OK)
+    },
+  },
+  GETDEL: {
+    arity: 2,
+    ...writing,
+    async plan(plan, args) {
+      const name = plan.name(args[1])
+      const old = checkedString(await plan.current(name))
+      if (old !== null) plan.add({ type: 'expire', name, ttlMs: 0, when: [] })
+      return () => old
+    },
+  },
+  INCR: { arity: 2, ...writing, plan: (plan, args) => increment(plan, args[1]!, 1n) },
+  INCRBY: { arity: 3, ...writing, plan: (plan, args) => increment(plan, args[1]!, int64(args[2]!)) },
+}

@@ -1,0 +1,17 @@
+/** Selects the subcommand of a command such as XGROUP. */
+import { type Args, word } from '../arguments.ts'
+import { wrongArity } from '../errors.ts'
+import { unknownSubcommand } from '../unsupported.ts'
+
+/** The arity is as that of a command. */
+export function subcommands<Context, Result>(
+  table: Readonly<Record<string, readonly [arity: number, handle: (context: Context, args: Args) => Result]>>,
+): (context: Context, args: Args) => Result {
+  const byName = new Map(Object.entries(table))
+  return (context, args) => {
+    const [arity, handle] = byName.get(word(args[1])) ?? []
+    if (arity === undefined) throw unknownSubcommand(args, [...byName.keys()])
+    if (arity > 0 ? args.length !== arity : args.length < -arity) throw wrongArity(`${word(args[0])}|${word(args[1])}`)
+    return handle!(context, args)
+  }
+}

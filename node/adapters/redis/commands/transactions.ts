@@ -1,0 +1,100 @@
+/** MULTI and WATCH. The connection passes the queued commands of an EXEC to its executor. */
+import type { Condition } from '../../../../wire/keyspace/operations.ts'
+import { limits } from '../../../../wire/limits.ts'
+import { word } from '../arguments.ts'
+import { ErrorReply, OK, type Reply, Status } from '../codec/replies.ts'
+import type { Commands, Connection, QueuedCommands, Request } from '../command.ts'
+import { error, succeeded } from '../errors.ts'
+import { Reads } from '../execution/reads.ts'
+import { nameOf } from '../names.ts'
+
+const QUEUED = new Status('QUEUED')
+const WATCHED_MAX = 4_096
+
+/** Returns the reply to a command after MULTI. A refusal aborts the transaction. */
+export function enqueue(queued: QueuedCommands, request: Request, refusal: ErrorReply | undefined): Reply {
+  const problem = refusal ?? problemOf(queued, request)
+  queued.isAborted ||= problem !== undefined
+  if (queued.isAborted) queued.requests.length = 0
+  else {
+    // An argument would keep the whole chunk in memory that it has arrived in.
+    queued.requests.push({ ...request, args: request.args.map((arg) => Buffer.from(arg)) })
+    queued.bytes += request.bytes
+  }
+  return problem ?? QUEUED
+}
+
+function problemOf({ requests, bytes }: QueuedCommands, request: Request): ErrorReply | undefined {
+  if (request.command!.flags?.includes('no_multi')) {
+    return error(`Command not allowed inside a transaction: ${word(request.args[0])}`)
+  }
+  const fits = requests.length < limits.batchMessagesMax && bytes + request.bytes <= limits.messageBytesMax
+  return fits
+    ? undefined
+    : error(`a transaction may have ${limits.batchMessagesMax} commands and ${limits.messageBytesMax} bytes`)
+}
+
+/** Ends the transaction of the connection. Throws an error reply if it must not run. */
+function takeTransaction(connection: Connection): { requests: readonly Request[]; watched: Condition[] } {
+  const { queued } = connection
+  if (queued === undefined) throw error('EXEC without MULTI')
+  const watched = [...connection.watched.values()]
+  discard(connection)
+  if (queued.isAborted) throw new ErrorReply('EXECABORT Transaction discarded because of previous errors.')
+  return { requests: queued.requests, watched }
+}
+
+function discard(connection: Connection): Reply {
+  connection.queued = undefined
+  connection.watched.clear()
+  return OK
+}
+
+export const transactionCommands: Commands = {
+  MULTI: {
+    arity: 1,
+    isImmediate: true,
+    run(connection) {
+      if (connection.queued !== undefined) throw error('MULTI calls can not be nested')
+      connection.queued = { requests: [], bytes: 0, isAborted: false }
+      return OK
+    },
+  },
+  EXEC: { arity: 1, isImmediate: true, take: takeTransaction },
+  DISCARD: {
+    arity: 1,
+    isImmediate: true,
+    run: (connection) => (connection.queued === undefined ? error('DISCARD without MULTI') : discard(connection)),
+  },
+  WATCH: {
+    arity: -2,
+    keys: [1, -1],
+    isImmediate: true,
+    async run(connection, args) {
+      const { queued, watched, database, services } = connection
+      if (queued !== undefined) throw error('WATCH inside MULTI is not allowed')
+      const names = new Set(
+        args
+          .slice(1)
+          .map((key) => nameOf(key, database))
+          .filter((name) => !watched.has(name)),
+      )
+      if (watched.size + names.size > WATCHED_MAX) throw error(`a connection may watch ${WATCHED_MAX} keys`)
+      const reads = new Reads(services.host, (await connection.client()).session)
+      await reads.catchUp()
+      const conditions = [...names].map((name) => ({
+        name,
+        version: succeeded(reads.one({ type: 'describe', name })).version,
+      }))
+      for (const condition of conditions) watched.set(condition.name, condition)
+      return OK
+    },
+  },
+  UNWATCH: {
+    arity: 1,
+    run({ watched }) {
+      watched.clear()
+      return OK
+    },
+  },
+}

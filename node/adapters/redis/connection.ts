@@ -1,0 +1,284 @@
+/** One connection of a Redis client. Its commands take effect in their order, and so do their replies. */
+import type { Socket } from 'node:net'
+import type { RawClient } from '../../../client/raw/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import type { Condition } from '../../../wire/keyspace/operations.ts'
+import { limits } from '../../../wire/limits.ts'
+import { systemClock } from '../../base/clock.ts'
+import { FramedSocket } from '../shared/framed-socket.ts'
+import { word } from './arguments.ts'
+import { ProtocolError, RequestReader } from './codec/reader.ts'
+import { ErrorReply, type Reply } from './codec/replies.ts'
+import { ReplyWriter } from './codec/writer.ts'
+import type { Connection, QueuedCommands, Request, Services } from './command.ts'
+import { enqueue } from './commands/transactions.ts'
+import { error, errorOf, noLogin, wrongArity } from './errors.ts'
+import { Executor, UnknownOutcome } from './execution/executor.ts'
+import { ConnectionLogin } from './login.ts'
+import { unknownCommand } from './unsupported.ts'
+
+/** A message of the greatest size, and the rest of its command. */
+const REQUEST_BYTES_MAX = limits.messageBytesMax - 16 * 1024
+/** The same before a login that the cluster needs. */
+const LOGIN_BYTES_MAX = 16 * 1024
+/** A larger request waits for the node's budget of large bodies before it is read, and must arrive within a minute. */
+const LARGE_BYTES = 2 * 1024 * 1024
+const ARRIVAL_MS = 60_000
+/** Reading pauses while the requests that wait for their turn have this size. */
+const WAITING_BYTES_MAX = 1024 * 1024
+const KEEP_ALIVE_MS = 300_000
+/** A web page can send an HTTP request to loopback, whose lines would be inline commands. */
+const HTTP_WORDS = new Set(['POST', 'HOST:'])
+
+class RedisSocket extends FramedSocket<[Buffer[], number], RequestReader, ReplyWriter> {
+  get replies(): ReplyWriter {
+    this.scheduleFlush()
+    return this.writer
+  }
+}
+
+export class RedisConnection implements Connection {
+  readonly services: Services
+  readonly id: number
+  readonly login: ConnectionLogin
+  readonly watched = new Map<string, Condition>()
+  database = 0
+  name: Buffer | undefined
+  queued: QueuedCommands | undefined
+  /** Resolves when the socket and the session are closed. */
+  readonly ended: Promise<void>
+  readonly #socket: RedisSocket
+  readonly #writer = new ReplyWriter()
+  readonly #address: string | undefined
+  readonly #executor: Executor
+  /** Ends blocked commands. */
+  readonly #stop = new AbortController()
+  #requests: Request[] = []
+  #waitingBytes = 0
+  /** Undefined while there are no requests. */
+  #running: Promise<void> | undefined
+  /** No further request begins. */
+  #isClosing = false
+  /** Malformed input, which is reported after the requests before it. */
+  #problem: ErrorReply | undefined
+  /** A large request that is arriving or waiting has a part of the budget of large bodies. */
+  #large: 'arriving' | 'waiting' | undefined
+  #cancelTimer = () => {}
+
+  constructor(socket: Socket, services: Services, id: number) {
+    const { host } = services
+    this.services = services
+    this.id = id
+    this.#address = socket.remoteAddress
+    this.login = new ConnectionLogin(host, socket, () => this.#close())
+    socket.setKeepAlive(true, KEEP_ALIVE_MS)
+    let closed = () => {}
+    this.ended = new Promise<void>((resolve) => {
+      closed = resolve
+    }).then(() => this.#release())
+    const requestLimits = {
+      bytesMax: () => (this.login.isNeeded ? LOGIN_BYTES_MAX : REQUEST_BYTES_MAX),
+      admits: (bytes: number) => this.#admits(bytes),
+      // Requests behind a login that is under way may be larger.
+      mustWait: () => this.login.isNeeded && this.#pauseWhileBusy(),
+    }
+    this.#socket = new RedisSocket(
+      socket,
+      systemClock,
+      (onRequest) => new RequestReader(requestLimits, onRequest),
+      this.#writer,
+      {
+        onFrame: (args, bytes) => this.#onRequest(args, bytes),
+        failed: (thrown) => this.#onMalformed(thrown),
+        disconnected: () => {
+          this.#stop.abort()
+          this.#socket.resume('budget')
+        },
+        closed: () => closed(),
+      },
+    )
+    this.#executor = new Executor(this, {
+      signal: this.#stop.signal,
+      send: (reply) => this.#send(reply),
+      beginArray: (length) => this.#socket.replies.array(length),
+      untilWritable: () => this.#untilWritable(),
+    })
+    this.#cancelTimer = systemClock.setTimer(host.config.handshakeTimeoutMs, () => {
+      if (this.login.isNeeded && this.#running === undefined) this.#close()
+    })
+  }
+
+  get version(): 2 | 3 {
+    return this.#writer.version
+  }
+
+  set version(version: 2 | 3) {
+    this.#writer.version = version
+  }
+
+  client(): Promise<RawClient> {
+    return this.login.anonymously(this.name?.toString() ?? '')
+  }
+
+  quit(): void {
+    this.#isClosing = true
+  }
+
+  /** Answers the requests that have begun, and closes the connection. */
+  async shutDown(graceMs: number): Promise<void> {
+    const cancel = systemClock.setTimer(graceMs, () => this.#socket.terminate())
+    this.#close()
+    await this.ended
+    cancel()
+  }
+
+  #close(): void {
+    this.#isClosing = true
+    this.#stop.abort()
+    if (this.#running === undefined) this.#socket.end()
+  }
+
+  #pauseWhileBusy(): boolean {
+    if (this.#running !== undefined) this.#socket.pause('busy')
+    return this.#running !== undefined
+  }
+
+  #admits(bytes: number): boolean {
+    const { largeBodies } = this.services.host
+    if (bytes <= LARGE_BYTES || this.#large === 'arriving') return true
+    // The request before it may block for long, and this one must not hold the budget meanwhile.
+    if (this.#pauseWhileBusy()) return false
+    if (!largeBodies.fits(REQUEST_BYTES_MAX) && this.#socket.isConnected) {
+      this.#socket.pause('budget')
+      largeBodies.onFreed(() => this.#socket.resume('budget'))
+      return false
+    }
+    largeBodies.add(REQUEST_BYTES_MAX)
+    this.#large = 'arriving'
+    this.#cancelTimer()
+    this.#cancelTimer = systemClock.setTimer(ARRIVAL_MS, () => this.#socket.terminate())
+    return true
+  }
+
+  #releaseBudget(): void {
+    if (this.#large !== undefined) this.services.host.largeBodies.add(-REQUEST_BYTES_MAX)
+    this.#large = undefined
+  }
+
+  #onRequest(args: Buffer[], bytes: number): boolean {
+    const name = word(args[0])
+    if (HTTP_WORDS.has(name)) throw new ProtocolError('this port speaks the protocol of Redis, not HTTP')
+    if (this.#large === 'arriving') {
+      this.#large = 'waiting'
+      this.#cancelTimer()
+    }
+    this.#requests.push({ command: this.services.commands.get(name), args, bytes })
+    this.#waitingBytes += bytes
+    if (this.#waitingBytes > WAITING_BYTES_MAX) this.#socket.pause('busy')
+    this.#running ??= this.#run()
+    return true
+  }
+
+  #onMalformed(thrown: unknown): void {
+    if (!(thrown instanceof ProtocolError)) return this.#fail(thrown)
+    this.services.logClosing(this.#address, thrown.message)
+    this.#problem = error(`Protocol error: ${thrown.message}`)
+    this.#running ??= this.#run()
+  }
+
+  /** Requests that arrived before the client closed its socket still take effect, up to the first one that may block. */
+  async #run(): Promise<void> {
+    // The reader first passes on all requests of its chunk.
+    await undefined
+    try {
+      while (this.#requests.length > 0 && !this.#isClosing) {
+        const done = this.#requests.splice(0, await this.#runNext())
+        for (const { bytes } of done) this.#waitingBytes -= bytes
+        if (this.#large === 'waiting') this.#releaseBudget()
+        if (this.#requests.length > 0 && this.#waitingBytes <= WAITING_BYTES_MAX) this.#socket.resume('busy')
+      }
+      if (this.#problem !== undefined && !this.#isClosing) this.#send(this.#problem)
+    } catch (thrown) {
+      this.#fail(thrown)
+    }
+    this.#running = undefined
+    if (this.#isClosing || this.#problem !== undefined) this.#socket.end()
+    else this.#socket.resume('busy')
+  }
+
+  /** Runs the leading requests, and returns their number. */
+  async #runNext(): Promise<number> {
+    const request = this.#requests[0]!
+    const { command, args } = request
+    try {
+      const refusal = this.#refusalOf(request)
+      if (this.queued !== undefined && (refusal !== undefined || !('isImmediate' in command!))) {
+        this.#send(enqueue(this.queued, request, refusal))
+      } else if (refusal !== undefined) this.#send(refusal)
+      else if ('plan' in command!) return await this.#executor.pipeline(await this.client(), this.#nextPlanned())
+      else if ('run' in command!) this.#send(await command.run(this, args))
+      else {
+        const { requests, watched } = command!.take(this)
+        await this.#executor.transaction(await this.client(), requests, watched)
+      }
+    } catch (thrown) {
+      const isRefused = thrown instanceof MeshError && thrown.outcome === 'not-applied' && thrown.code !== 'SessionLost'
+      if (!isRefused && !(thrown instanceof ErrorReply)) throw thrown
+      this.#send(isRefused ? errorOf(thrown) : (thrown as ErrorReply))
+    }
+    await this.#untilWritable()
+    return 1
+  }
+
+  #refusalOf({ command, args }: Request): ErrorReply | undefined {
+    if (command === undefined) return unknownCommand(args)
+    const { arity, flags } = command
+    if (arity > 0 ? args.length !== arity : args.length < -arity) return wrongArity(word(args[0]))
+    return this.login.isNeeded && !flags?.includes('no_auth') ? noLogin : undefined
+  }
+
+  /** The leading requests that can share a pipeline. Throws if the first one would pop for a client that has gone. */
+  #nextPlanned(): Request[] {
+    const isGone = this.#stop.signal.aborted
+    const window = this.#requests.slice(0, this.#executor.window)
+    const end = window.findIndex((request) => {
+      const isPlanned = this.#refusalOf(request) === undefined && 'plan' in request.command!
+      return !isPlanned || (isGone && request.command!.flags?.includes('blocking'))
+    })
+    if (end === 0) this.#stop.signal.throwIfAborted()
+    return end < 0 ? window : window.slice(0, end)
+  }
+
+  #send(reply: Reply): void {
+    this.#socket.replies.write(reply)
+  }
+
+  #untilWritable(): Promise<void> | undefined {
+    const { signal } = this.#stop
+    if (!this.#socket.isCongested || signal.aborted) return undefined
+    return new Promise((resolve) => {
+      const done = () => {
+        signal.removeEventListener('abort', done)
+        resolve()
+      }
+      signal.addEventListener('abort', done)
+      this.#socket.onDrain(done)
+    })
+  }
+
+  #fail(thrown: unknown): void {
+    const isExpected = thrown instanceof UnknownOutcome || thrown instanceof MeshError
+    if (isExpected) this.services.logClosing(this.#address, thrown.message)
+    else if (thrown !== this.#stop.signal.reason) {
+      this.services.host.config.logger.error('a Redis command has failed', { error: thrown })
+    }
+    this.#close()
+  }
+
+  async #release(): Promise<void> {
+    while (this.#running !== undefined) await this.#running
+    this.#cancelTimer()
+    this.#releaseBudget()
+    await this.login.close()
+  }
+}

@@ -1,0 +1,61 @@
+/** The errors of commands, in the words that clients of Redis look for. */
+import type { ErrorCode } from '../../../wire/errors.ts'
+import type { Failure } from '../../../wire/keyspace/results.ts'
+import { ErrorReply } from './codec/replies.ts'
+
+export function error(text: string): ErrorReply {
+  return new ErrorReply(`ERR ${text}`)
+}
+
+export const syntaxError = error('syntax error')
+export const notAnInteger = error('value is not an integer or out of range')
+export const wrongType = new ErrorReply('WRONGTYPE Operation against a key holding the wrong kind of value')
+export const noLogin = new ErrorReply('NOAUTH Authentication required.')
+
+export function wrongArity(command: string): ErrorReply {
+  return error(`wrong number of arguments for '${command.toLowerCase()}' command`)
+}
+
+/** A client's bytes, as an error may quote them. */
+export function quoted(bytes: Buffer | undefined): string {
+  return `'${bytes?.toString('utf8', 0, 128) ?? ''}'`
+}
+
+const codes: Partial<Record<ErrorCode, string>> = {
+  Forbidden: 'NOPERM',
+  QueueFull: 'OOM',
+  DiskFull: 'OOM',
+  LimitExceeded: 'OOM',
+  NoQuorum: 'LOADING',
+  Overloaded: 'TRYAGAIN',
+  Timeout: 'TRYAGAIN',
+}
+
+/** For an error of the cluster that has changed nothing. */
+export function errorOf({ code, message }: { readonly code: ErrorCode; readonly message: string }): ErrorReply {
+  return new ErrorReply(`${codes[code] ?? 'ERR'} ${message}`)
+}
+
+const failures: Record<Exclude<Failure['failure'], 'rejected'>, ErrorReply> = {
+  skipped: error('an earlier part of the command has failed'),
+  wrongKind: wrongType,
+  wrongEnd: error('a list of meshmq is a queue, not a stack: push at one end, and pop at the other'),
+  noKey: error('no such key'),
+  noGroup: new ErrorReply('NOGROUP No such consumer group'),
+  groupExists: new ErrorReply('BUSYGROUP Consumer Group name already exists'),
+  idTooLow: error('The ID specified in XADD is equal or smaller than the target stream top item'),
+  noIdsLeft: error('The stream has exhausted the last possible ID, unable to add more items'),
+}
+
+/** Returns the result, or throws the error for its failure. `others` replace the usual errors. */
+export function succeeded<Success extends object>(
+  result: Success | Failure,
+  others: Partial<Record<Failure['failure'], ErrorReply>> = {},
+): Success {
+  if (!('failure' in result)) return result
+  throw result.failure === 'rejected' ? errorOf(result) : (others[result.failure] ?? failures[result.failure])
+}
+
+export function hasFailed<Success extends object>(result: Success | Failure, ...kinds: Failure['failure'][]): boolean {
+  return 'failure' in result && kinds.includes(result.failure)
+}

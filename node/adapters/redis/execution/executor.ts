@@ -1,0 +1,207 @@
+/**
+ * Runs the commands of a connection that use the keyspace. One pipeline is under way at a time, and it has all commands
+ * that have arrived, so they share a log entry. Commands that only read need none.
+ */
+import type { RawClient } from '../../../../client/raw/index.ts'
+import { MeshError } from '../../../../wire/errors.ts'
+import type { Condition, Transaction } from '../../../../wire/keyspace/operations.ts'
+import type { PipelineResult, Stop } from '../../../../wire/keyspace/results.ts'
+import { systemClock } from '../../../base/clock.ts'
+import { Aggregate, ErrorReply, NO_ARRAY, type Reply } from '../codec/replies.ts'
+import type { Connection, Request } from '../command.ts'
+import { errorOf } from '../errors.ts'
+import { Plan, type Step } from './plan.ts'
+import { Reads } from './reads.ts'
+import { Blocked } from './waiters.ts'
+
+/** The most commands of one pipeline. */
+const WINDOW_MAX = 4_096
+/** A longer delay would make a timer run at once. */
+const TIMER_MS_MAX = 2 ** 31 - 1
+
+export interface Output {
+  /** Is aborted when the client has gone, or the node stops. */
+  readonly signal: AbortSignal
+  send(reply: Reply): void
+  /** Begins an array of so many replies. */
+  beginArray(length: number): void
+  /** Resolves when the client has read enough of the replies so far. Undefined: it has. */
+  untilWritable(): Promise<void> | undefined
+}
+
+/** The cluster may have applied commands whose replies are not known. Only closing the connection says that. */
+export class UnknownOutcome extends Error {
+  override readonly name = 'UnknownOutcome'
+}
+
+/** The steps that were applied, and why the next one was not. */
+interface Outcome {
+  readonly applied: readonly Step[]
+  readonly stopped?: Step | undefined
+  readonly stop?: ErrorReply | Extract<Stop, { unmet: number }> | undefined
+}
+
+export class Executor {
+  readonly #connection: Connection
+  readonly #output: Output
+  /** It shrinks when a pipeline stops early, since the rest is then planned and sent in vain. */
+  #window = WINDOW_MAX
+
+  constructor(connection: Connection, output: Output) {
+    this.#connection = connection
+    this.#output = output
+  }
+
+  get window(): number {
+    return this.#window
+  }
+
+  /** Runs the leading requests, at least one, and replies to them. Returns their number. */
+  async pipeline(raw: RawClient, requests: readonly Request[]): Promise<number> {
+    const { applied, stopped, stop } = await this.#apply(raw, requests)
+    let count = 0
+    for (const step of applied) {
+      const reply = await this.#replyOf(step.answers[0]!)
+      this.#output.send(reply instanceof Blocked ? await this.#wait(raw, requests[count]!, reply) : reply)
+      count += step.count
+      const writable = this.#output.untilWritable()
+      if (writable !== undefined) await writable
+    }
+    if (stop instanceof ErrorReply) {
+      for (let i = 0; i < stopped!.count; i++) this.#output.send(stop)
+      count += stopped!.count
+    }
+    this.#window = Math.min(WINDOW_MAX, stopped === undefined ? 2 * this.#window : 2 * count)
+    return count
+  }
+
+  /** Runs the requests as one transaction, and replies to its EXEC. */
+  async transaction(raw: RawClient, requests: readonly Request[], watched: readonly Condition[]): Promise<void> {
+    const { applied, stop } = await this.#apply(raw, requests, watched)
+    if (stop instanceof ErrorReply) {
+      return this.#output.send(new ErrorReply(`EXECABORT Transaction discarded because of: ${stop.text}`))
+    }
+    if (stop !== undefined) return this.#output.send(NO_ARRAY)
+    this.#output.beginArray(requests.length)
+    for (const answer of applied[0]!.answers) {
+      this.#output.send((await this.#replyOf(answer)) as Reply)
+      await this.#output.untilWritable()
+    }
+  }
+
+  /** Plans and sends requests until one has been applied or refused, or a watched key has changed. */
+  async #apply(raw: RawClient, all: readonly Request[], watched?: readonly Condition[]): Promise<Outcome> {
+    const { host, locks } = this.#connection.services
+    const reads = new Reads(host, raw.session)
+    let [requests, release] = [all, () => {}]
+    try {
+      for (let isLocked = false; ; ) {
+        const plan = new Plan(this.#connection, reads, requests, watched !== undefined)
+        const outcome = await this.#attempt(raw, plan, watched).catch((thrown: unknown): Outcome => {
+          const isRefused = thrown instanceof MeshError && thrown.code !== 'SessionLost'
+          if (!isRefused && !(thrown instanceof ErrorReply)) throw thrown
+          // Any of the commands may be the cause, so the first one is tried alone.
+          if (watched === undefined && requests.length > 1) return { applied: [] }
+          return {
+            applied: [],
+            stopped: plan.steps[0] ?? ALONE,
+            stop: isRefused ? errorOf(thrown) : (thrown as ErrorReply),
+          }
+        })
+        const { applied, stopped, stop } = outcome
+        if (applied.length > 0 || stop instanceof ErrorReply) return outcome
+        if (stop !== undefined && stop.unmet < (watched?.length ?? 0)) return outcome
+        if (stopped === undefined && watched === undefined) requests = requests.slice(0, 1)
+        if (stop === undefined || isLocked || !plan.writes) continue
+        release = await locks.acquire(stopped!.conditions[stop.unmet]!.name)
+        isLocked = true
+      }
+    } finally {
+      release()
+    }
+  }
+
+  async #attempt(raw: RawClient, plan: Plan, watched: readonly Condition[] | undefined): Promise<Outcome> {
+    const { keyspace } = this.#connection.services.host
+    await (watched === undefined ? plan.pipeline() : plan.transaction(watched))
+    const { steps, reads, writes } = plan
+    const isEmpty = steps.every(({ operations, conditions }) => operations.length + conditions.length === 0)
+    if (!writes && !isEmpty) await reads.catchUp()
+    for (let attempt = 0; ; attempt++) {
+      for (const step of steps) {
+        const needs = keyspace.view.needsOf(step.transaction)
+        if (needs.length > 0) step.transaction = await keyspace.withIds(step.transaction, needs, attempt)
+      }
+      const transactions: Transaction[] = steps.map(({ transaction }) => transaction)
+      const { results, stop } = writes ? await this.#send(raw, plan) : reads.run(transactions)
+      const needsIds = stop !== undefined && 'needs' in stop
+      if (needsIds && results.length === 0) continue
+      const applied = steps.slice(0, results.length)
+      for (const [i, step] of applied.entries()) step.results = results[i]!
+      const stopped = steps[results.length]
+      return {
+        applied,
+        stopped,
+        stop: stop === undefined || needsIds ? undefined : 'code' in stop ? errorOf(stop) : stop,
+      }
+    }
+  }
+
+  async #send(raw: RawClient, plan: Plan): Promise<PipelineResult> {
+    const { keyspace } = this.#connection.services.host
+    const frame = plan.frame()
+    const result = await keyspace
+      .resultOf(raw.session, () => raw.sendPipeline(frame))
+      .catch((thrown: unknown) => {
+        if (thrown instanceof MeshError && thrown.outcome !== 'not-applied') throw new UnknownOutcome(thrown.message)
+        throw thrown
+      })
+    if (result === undefined) throw new UnknownOutcome('this node has installed a checkpoint in place of the entry')
+    return result
+  }
+
+  async #replyOf({ answer, count, writes }: Step['answers'][number]): Promise<Reply | Blocked> {
+    try {
+      return await answer()
+    } catch (thrown) {
+      if (thrown instanceof MeshError && (writes || thrown.outcome !== 'not-applied')) {
+        throw new UnknownOutcome(thrown.message)
+      }
+      const reply = thrown instanceof MeshError ? errorOf(thrown) : thrown
+      if (!(reply instanceof ErrorReply)) throw thrown
+      return new Aggregate('sequence', new Array<Reply>(count).fill(reply))
+    }
+  }
+
+  /** Runs a blocked command again whenever it may succeed, until it does or its time is over. */
+  async #wait(raw: RawClient, request: Request, first: Blocked): Promise<Reply> {
+    const { signal } = this.#output
+    const waiter = this.#connection.services.waiters.add(first)
+    let isOver = false
+    const timeOut = () => {
+      isOver = true
+      waiter.wake()
+    }
+    const hasTimeout = first.timeoutMs > 0 && first.timeoutMs <= TIMER_MS_MAX
+    const cancel = hasTimeout ? systemClock.setTimer(first.timeoutMs, timeOut) : undefined
+    signal.addEventListener('abort', timeOut)
+    try {
+      for (let blocked = first; ; ) {
+        if (!isOver && !signal.aborted) await waiter.next(blocked)
+        signal.throwIfAborted()
+        if (isOver) return NO_ARRAY
+        const { applied, stop } = await this.#apply(raw, [{ ...request, args: blocked.args }])
+        const reply = applied.length === 0 ? (stop as ErrorReply) : await this.#replyOf(applied[0]!.answers[0]!)
+        if (!(reply instanceof Blocked)) return reply
+        blocked = reply
+      }
+    } finally {
+      signal.removeEventListener('abort', timeOut)
+      cancel?.()
+      waiter.end()
+    }
+  }
+}
+
+/** Stands for a single request that could not be planned. */
+const ALONE = { count: 1 } as Step

@@ -1,0 +1,252 @@
+/**
+ * Turns commands into a pipeline of the keyspace: a transaction for each command, or one for all commands of an EXEC.
+ *
+ * The machine reads no message, so a command such as INCR reads the value from the replica and adds the condition that it
+ * has not changed. Later commands of the plan see the values that earlier ones write, and need no condition.
+ */
+import { encodePipeline } from '../../../../wire/frames/pipeline.ts'
+import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
+import {
+  type Condition,
+  isRead,
+  namesOf,
+  type Operation,
+  type OperationType,
+  type Transaction,
+  VALUE_STORE,
+} from '../../../../wire/keyspace/operations.ts'
+import type { Result } from '../../../../wire/keyspace/results.ts'
+import { limits } from '../../../../wire/limits.ts'
+import { queueDestination } from '../../../../wire/model/destination.ts'
+import { storeDestination } from '../../../../wire/model/stream.ts'
+import type { Args } from '../arguments.ts'
+import type { Reply } from '../codec/replies.ts'
+import { ErrorReply } from '../codec/replies.ts'
+import type { Connection, Request } from '../command.ts'
+import { error, errorOf, quoted } from '../errors.ts'
+import { nameOf } from '../names.ts'
+import type { Reads } from './reads.ts'
+import type { Blocked } from './waiters.ts'
+
+/** Makes the reply from the results. It may throw an error reply. */
+export type Answer = () => Reply | Blocked | Promise<Reply | Blocked>
+
+/** What a key has. `other` is a list or a stream. */
+export type Current = { readonly is: 'none' | 'other' } | { readonly is: 'value'; readonly message: Uint8Array }
+
+/** A command depends on the result of an earlier one of the plan. */
+export class Dependency {
+  readonly name: string
+
+  constructor(name: string) {
+    this.name = name
+  }
+}
+
+/** The commands of one transaction. */
+export class Step {
+  readonly operations: Operation[] = []
+  readonly conditions: Condition[] = []
+  readonly messages: { readonly destination: string; readonly message: Uint8Array; readonly key?: string }[] = []
+  /** `count`: the requests that the answer is for. `writes`: it must not say that they were not applied. */
+  readonly answers: { readonly answer: Answer; readonly count: number; readonly writes: boolean }[] = []
+  transaction: Transaction = { operations: this.operations, conditions: this.conditions }
+  results: readonly Result[] = []
+
+  get count(): number {
+    return this.answers.reduce((sum, { count }) => sum + count, 0)
+  }
+}
+
+const TO_STORE = storeDestination(VALUE_STORE)
+const NONE: Current = { is: 'none' }
+
+export class Plan {
+  readonly steps: Step[] = []
+  readonly reads: Reads
+  /** Blocking commands do not wait in a transaction. */
+  readonly isTransaction: boolean
+  readonly #connection: Connection
+  readonly #requests: readonly Request[]
+  /** The number of the next request. */
+  #next = 0
+  #step = new Step()
+  #bytes = 0
+  #messages = 0
+  /** What the keys have after the operations so far. Undefined: that depends on their results. */
+  readonly #known = new Map<string, (Current & { readonly isUnchecked?: true }) | undefined>()
+
+  constructor(connection: Connection, reads: Reads, requests: readonly Request[], isTransaction: boolean) {
+    this.#connection = connection
+    this.reads = reads
+    this.#requests = requests
+    this.isTransaction = isTransaction
+  }
+
+  /** Plans the leading requests, as many as fit into one frame of the usual size. A blocking command is the last one. */
+  async pipeline(): Promise<void> {
+    while (this.#hasRoomFor(this.#requests[this.#next])) {
+      const isLast = this.#requests[this.#next]!.command!.flags?.includes('blocking')
+      try {
+        const planning = this.#planNext()
+        if (planning !== undefined) await planning
+      } catch (thrown) {
+        if (thrown instanceof Dependency) return
+        throw thrown
+      }
+      this.steps.push(this.#step)
+      this.#step = new Step()
+      if (isLast) return
+    }
+  }
+
+  /** Plans all requests as one step. Throws an error reply if they cannot be one. */
+  async transaction(watched: Iterable<Condition>): Promise<void> {
+    for (const condition of watched) this.#step.conditions.push(condition)
+    while (this.#next < this.#requests.length) {
+      const { args } = this.#requests[this.#next]!
+      try {
+        await this.#planNext()
+      } catch (thrown) {
+        if (!(thrown instanceof Dependency)) throw thrown
+        throw error(`${quoted(args[0])} cannot follow another change of the key '${thrown.name}' in one transaction`)
+      }
+    }
+    this.steps.push(this.#step)
+  }
+
+  #hasRoomFor(request: Request | undefined): boolean {
+    if (request === undefined) return false
+    const isSmall = this.#bytes + request.bytes <= limits.frameBytesTarget
+    return this.#next === 0 || (isSmall && this.#messages + request.args.length <= limits.frameMessagesMax)
+  }
+
+  #planNext(): Promise<void> | undefined {
+    const first = this.#next++
+    const { command, args, bytes } = this.#requests[first]!
+    const { operations, answers } = this.#step
+    const before = operations.length
+    this.#bytes += bytes
+    const done = (answer: Answer) => {
+      const writes = operations.slice(before).some((each) => !isRead(each))
+      answers.push({ answer, count: this.#next - first, writes })
+    }
+    // A command checks its arguments before it adds operations. Its conditions stay, since the error may depend on them.
+    const failed = (thrown: unknown) => {
+      if (!(thrown instanceof ErrorReply)) throw thrown
+      done(() => thrown)
+    }
+    try {
+      const run = () => ('run' in command! ? command.run(this.#connection, args) : null)
+      const answer = 'plan' in command! ? command.plan(this, args) : run
+      if (answer instanceof Promise) return answer.then(done, failed)
+      done(answer)
+    } catch (thrown) {
+      failed(thrown)
+    }
+    return undefined
+  }
+
+  /** Takes the next requests for the same command while they pass the test. The answer must have a reply for each. */
+  takeFollowing(test: (args: Args) => boolean): Args[] {
+    const { command } = this.#requests[this.#next - 1]!
+    const taken: Args[] = []
+    for (;;) {
+      const request = this.#requests[this.#next]
+      const fits = this.isTransaction || this.#hasRoomFor(request)
+      if (request === undefined || request.command !== command || !fits || !test(request.args)) return taken
+      taken.push(request.args)
+      this.#bytes += request.bytes
+      this.#next++
+    }
+  }
+
+  name(key: Buffer | undefined): string {
+    return nameOf(key!, this.#connection.database)
+  }
+
+  /** Returns the function that gives the operation's result to the answer. */
+  add<Type extends OperationType>(
+    operation: Operation<Type> & { readonly type: Type },
+    messages: readonly Uint8Array[] = [],
+  ): () => Result<Type> {
+    const step = this.#step
+    const added = operation as Operation
+    const { type, name } = added
+    const number = step.operations.push(added) - 1
+    const destination = type === 'put' ? TO_STORE : type === 'push' ? queueDestination(name) : name
+    for (const message of messages)
+      step.messages.push(type === 'put' ? { destination, message, key: name } : { destination, message })
+    this.#messages += messages.length
+    if (type === 'put') this.#bytes += messages[0]!.length
+    this.#foresee(added, messages[0])
+    return () => step.results[number] as Result<Type>
+  }
+
+  #foresee(operation: Operation, message: Uint8Array | undefined): void {
+    const { type, name } = operation
+    const known = this.#known
+    if (type === 'delete') known.set(name, NONE)
+    else if (type === 'put') {
+      // It fails if the key is a list or a stream.
+      const isUnchecked =
+        known.get(name) === undefined || known.get(name)!.isUnchecked || known.get(name)!.is === 'other'
+      known.set(name, { is: 'value', message: message!, ...(isUnchecked && { isUnchecked: true }) })
+    } else if (type === 'expire' && operation.ttlMs === 0) {
+      const isCertain = operation.when.length === 0 && known.get(name)?.is === 'value'
+      known.set(name, isCertain ? NONE : undefined)
+    } else if (type === 'push' || type === 'pop' || type === 'remove' || type === 'append' || type === 'createGroup') {
+      for (const each of namesOf(operation)) {
+        const before = known.get(each)
+        if (before?.is !== 'value' || before.isUnchecked) known.set(each, undefined)
+      }
+    }
+  }
+
+  /** What the key has when the command runs. */
+  async current(name: string): Promise<Current> {
+    if (this.#known.has(name)) return this.#known.get(name) ?? dependOn(name)
+    const { kind, version, length, place } = this.reads.describe(name)
+    this.require({ name, version, kinds: [kind] })
+    const [message] = place === undefined ? [] : await this.reads.messages([place])
+    const isNone = kind === 'none' || (kind === 'list' && length === 0)
+    const current: Current = message === undefined ? { is: isNone ? 'none' : 'other' } : { is: 'value', message }
+    this.#known.set(name, current)
+    return current
+  }
+
+  /** Call it before the command reads the key from the replica by other means. */
+  expectUnchanged(name: string): void {
+    const changes = (step: Step) => step.operations.some((each) => !isRead(each) && namesOf(each).includes(name))
+    if (changes(this.#step) || this.steps.some(changes)) dependOn(name)
+  }
+
+  /** If it does not hold, the commands are planned again. */
+  require(condition: Condition): void {
+    this.#step.conditions.push(condition)
+  }
+
+  get writes(): boolean {
+    return this.steps.some(({ operations }) => !operations.every(isRead))
+  }
+
+  /** Throws an error reply if the steps do not fit into a frame. */
+  frame(): PublishFrameBuilder {
+    const messages = this.steps.flatMap((step) => step.messages)
+    const items = this.steps.map(({ operations, conditions }) => Math.max(operations.length, conditions.length))
+    const keys = messages.length > limits.frameTopicsMax ? new Set(messages.map((each) => each.destination)).size : 0
+    if (Math.max(messages.length, ...items) > limits.batchMessagesMax || keys > limits.frameTopicsMax) {
+      const most = `${limits.batchMessagesMax} keys or messages, and add to ${limits.frameTopicsMax} lists and streams`
+      throw errorOf({ code: 'PayloadTooLarge', message: `a command or a transaction may have ${most}` })
+    }
+    const builder = new PublishFrameBuilder(encodePipeline(this.steps.map(({ transaction }) => transaction)))
+    for (const { destination, message, key } of messages)
+      builder.add(destination, message, key === undefined ? undefined : { key })
+    if (messages.length === 0) builder.add('', new Uint8Array(0))
+    return builder
+  }
+}
+
+function dependOn(name: string): never {
+  throw new Dependency(name)
+}

@@ -1,0 +1,76 @@
+/** Reads keys and messages from this node, for the commands of one plan. */
+import { MeshError } from '../../../../wire/errors.ts'
+import type { Operation, ReadType, Transaction } from '../../../../wire/keyspace/operations.ts'
+import type {
+  Entry,
+  EntryRun,
+  KeyDescription,
+  LogPlace,
+  PipelineResult,
+  Result,
+} from '../../../../wire/keyspace/results.ts'
+import type { AdapterHost } from '../../shared/adapter.ts'
+import type { Keyspace } from '../../shared/keyspace.ts'
+import { error, errorOf } from '../errors.ts'
+
+export const REPLY_BYTES_MAX = 64 * 1024 * 1024
+/** What a message counts for beside its bytes. */
+const ITEM_BYTES = 64
+
+/** Counts the messages of one reply, and throws an error reply when they are too many. */
+export class ReplySize {
+  bytes = 0
+
+  readonly add = (bytes: number): void => {
+    this.bytes += ITEM_BYTES + bytes
+    if (this.bytes > REPLY_BYTES_MAX)
+      throw error(`the reply would have more than ${REPLY_BYTES_MAX} bytes: ask for fewer`)
+  }
+}
+
+export class Reads {
+  readonly #host: AdapterHost
+  readonly #session: number
+  #caughtUp: Promise<void> | undefined
+
+  constructor(host: AdapterHost, session: number) {
+    this.#host = host
+    this.#session = session
+  }
+
+  get view(): Keyspace['view'] {
+    return this.#host.keyspace.view
+  }
+
+  /** Resolves when the replica has all that was confirmed before the first call. */
+  catchUp(): Promise<void> {
+    this.#caughtUp ??= this.#host.cluster.catchUp()
+    return this.#caughtUp
+  }
+
+  /** It checks no permission. */
+  describe(name: string): KeyDescription {
+    return this.view.describe(name)
+  }
+
+  run(transactions: readonly Transaction[]): PipelineResult {
+    const result = this.#host.keyspace.read(this.#session, transactions)
+    if (result === undefined) throw new MeshError('SessionLost', 'the session of the connection has ended')
+    return result
+  }
+
+  /** Runs an operation that needs no ids of sealed messages. Throws an error reply if it is not allowed. */
+  one<Type extends ReadType>(operation: Operation<Type> & { readonly type: Type }): Result<Type> {
+    const { results, stop } = this.run([{ operations: [operation as Operation] }])
+    if (stop !== undefined && 'code' in stop) throw errorOf(stop)
+    return results[0]![0] as Result<Type>
+  }
+
+  messages(places: readonly LogPlace[], size = new ReplySize()): Promise<Uint8Array[]> {
+    return this.#host.keyspace.messagesAt(places, size.add)
+  }
+
+  entries(runs: readonly EntryRun[], size = new ReplySize()): Promise<Entry[][]> {
+    return this.#host.keyspace.entriesOf(runs, size.add)
+  }
+}

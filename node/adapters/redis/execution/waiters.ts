@@ -1,0 +1,125 @@
+/**
+ * The blocked commands of a node. A waiter is woken when the replica shows something for it, and then runs its command
+ * again. Those that compete for the same messages are woken in the order in which they have blocked, and only as many as
+ * there are messages.
+ */
+import { backgroundClock, nextTick } from '../../../base/clock.ts'
+import type { Keyspace } from '../../shared/keyspace.ts'
+import type { Args } from '../arguments.ts'
+
+/** No change is reported when the node installs a checkpoint, so all waiters are checked at this interval. */
+const CHECK_MS = 1_000
+
+/** A command's answer when it has found nothing, and may wait. */
+export class Blocked {
+  declare readonly names: readonly string[]
+  /** 0: no limit. */
+  declare readonly timeoutMs: number
+  /** Waiters with the same text compete for a key's messages. Undefined: all of them get each message. */
+  declare readonly competition: string | undefined
+  /** For how many such waiters the key has messages now. */
+  declare readonly available: (name: string) => number
+  /** Those of the next attempt. */
+  declare readonly args: Args
+
+  constructor(fields: Blocked) {
+    Object.assign(this, fields)
+  }
+}
+
+export interface Waiter {
+  /** Resolves when the command should run again. The waiter keeps its place meanwhile. */
+  next(blocked: Blocked): Promise<void>
+  /** Resolves `next` at once. */
+  wake(): void
+  end(): void
+}
+
+interface Waiting {
+  blocked: Blocked
+  /** Undefined while its command runs. */
+  wake: (() => void) | undefined
+}
+
+export class Waiters {
+  readonly #keyspace: Pick<Keyspace, 'watch'>
+  readonly #byName = new Map<string, { readonly all: Set<Waiting>; readonly unwatch: () => void }>()
+  readonly #changed = new Set<string>()
+  #cancelCheck = () => {}
+  #size = 0
+
+  constructor(keyspace: Pick<Keyspace, 'watch'>) {
+    this.#keyspace = keyspace
+  }
+
+  get size(): number {
+    return this.#size
+  }
+
+  add(first: Blocked): Waiter {
+    const { names } = first
+    const waiting: Waiting = { blocked: first, wake: undefined }
+    if (this.#size++ === 0) this.#checkLater()
+    for (const name of names) {
+      const known = this.#byName.get(name) ?? {
+        all: new Set(),
+        unwatch: this.#keyspace.watch(name, () => this.#note(name)),
+      }
+      this.#byName.set(name, known)
+      known.all.add(waiting)
+    }
+    return {
+      next: (blocked) =>
+        new Promise((resolve) => {
+          waiting.blocked = blocked
+          waiting.wake = resolve
+          for (const name of names) this.#note(name)
+        }),
+      wake: () => wake(waiting),
+      end: () => {
+        if (--this.#size === 0) this.#cancelCheck()
+        for (const name of names) this.#remove(name, waiting)
+      },
+    }
+  }
+
+  #remove(name: string, waiting: Waiting): void {
+    const known = this.#byName.get(name)
+    known?.all.delete(waiting)
+    if (known === undefined || known.all.size > 0) return this.#note(name)
+    known.unwatch()
+    this.#byName.delete(name)
+  }
+
+  #checkLater(): void {
+    this.#cancelCheck = backgroundClock.setTimer(CHECK_MS, () => {
+      for (const name of this.#byName.keys()) this.#note(name)
+      this.#checkLater()
+    })
+  }
+
+  #note(name: string): void {
+    if (this.#changed.size === 0) nextTick(() => this.#wakeAll())
+    this.#changed.add(name)
+  }
+
+  #wakeAll(): void {
+    const names = [...this.#changed]
+    this.#changed.clear()
+    for (const name of names) {
+      /** What is left for each competition, after the waiters so far. */
+      const left = new Map<string | undefined, number>()
+      for (const waiting of this.#byName.get(name)?.all ?? []) {
+        const { competition, available } = waiting.blocked
+        const count = (competition === undefined ? undefined : left.get(competition)) ?? available(name)
+        left.set(competition, count - 1)
+        if (count > 0) wake(waiting)
+      }
+    }
+  }
+}
+
+function wake(waiting: Waiting): void {
+  waiting.wake?.()
+  waiting.wake = undefined
+}

@@ -1,0 +1,114 @@
+/**
+ * Converts between the values of Redis and messages. A string becomes a string if it is UTF-8, and bytes otherwise. Fields
+ * become an object of such values, in their order and with repeated names. If a name is not UTF-8, they become an array of
+ * bytes. These forms are written and read here without the MessagePack codec, which would not keep them exactly.
+ */
+import { isUtf8 } from 'node:buffer'
+import { decodeBody, decodeMessage } from '../../../wire/message/message.ts'
+import { convertMessage } from '../shared/body.ts'
+import { jsonOf } from '../shared/json.ts'
+
+/** Names and values in turn. */
+export type Fields = readonly Uint8Array[]
+
+/** The tags of MessagePack for a length of 8, 16 and 32 bits. */
+const [TEXT, BYTES] = [0xd9, 0xc4]
+const [SHORT_TEXT, SHORT_MAP, MAP, ARRAY] = [0xa0, 0x80, 0xdf, 0xdd]
+const HEAD_BYTES_MAX = 5
+/** The field of an entry whose body is no object. */
+const BODY = Buffer.from('body')
+
+export function messageOfString(value: Uint8Array): Uint8Array {
+  const message = Buffer.allocUnsafe(1 + HEAD_BYTES_MAX + value.length)
+  message[0] = 0
+  return message.subarray(0, writeString(message, 1, value, isText(value)))
+}
+
+/** The fields are those from `first` on. */
+export function messageOfFields(fields: Fields, first = 0): Uint8Array {
+  const count = fields.length - first
+  let [size, isMap] = [1 + HEAD_BYTES_MAX, true]
+  for (let i = first; i < fields.length; i++) size += HEAD_BYTES_MAX + fields[i]!.length
+  for (let i = first; i < fields.length; i += 2) isMap &&= isText(fields[i]!)
+  const message = Buffer.allocUnsafe(size)
+  const isShort = isMap && count < 32
+  message[0] = 0
+  message[1] = isShort ? SHORT_MAP + count / 2 : isMap ? MAP : ARRAY
+  let at = isShort ? 2 : message.writeUInt32BE(isMap ? count / 2 : count, 2)
+  for (let i = 0; i < count; i++) {
+    const field = fields[first + i]!
+    at = writeString(message, at, field, isMap && (i % 2 === 0 || isText(field)))
+  }
+  return message.subarray(0, at)
+}
+
+/** A loop is faster than the native call for a few bytes. */
+function isText(bytes: Uint8Array): boolean {
+  let bits = bytes.length > 16 ? 0x80 : 0
+  for (let i = 0; i < bytes.length && bits < 0x80; i++) bits |= bytes[i]!
+  return bits < 0x80 || isUtf8(bytes)
+}
+
+function writeString(message: Buffer, start: number, value: Uint8Array, asText: boolean): number {
+  const { length } = value
+  const width = length < 0x100 ? 0 : length < 0x10000 ? 1 : 2
+  const isShort = asText && length < 32
+  message[start] = isShort ? SHORT_TEXT + length : (asText ? TEXT : BYTES) + width
+  const at = isShort ? start + 1 : message.writeUIntBE(length, start + 1, 2 ** width)
+  message.set(value, at)
+  return at + length
+}
+
+/** The body of another client's message is its bytes, its text, or JSON. */
+export function stringOf(message: Uint8Array): Uint8Array {
+  return (message[0] === 0 ? readStrings(message, 1, 1)?.[0] : undefined) ?? convertMessage(message).body
+}
+
+/** Undefined unless the body is an object with properties. Values that are neither text nor bytes become JSON. */
+export function hashOf(message: Uint8Array): Fields | undefined {
+  const tag = message[0] === 0 ? message[1]! : 0
+  const length = tag === MAP || tag === ARRAY ? readLength(message, 2, 4) : tag - SHORT_MAP
+  const own =
+    tag === MAP || tag === ARRAY
+      ? readStrings(message, 6, tag === MAP ? 2 * length : length)
+      : length > 0 && length < 16 && readStrings(message, 2, 2 * length)
+  if (own && own.length > 0 && own.length % 2 === 0) return own
+  try {
+    const body = decodeBody(decodeMessage(message).body)
+    const isObject = typeof body === 'object' && body !== null && Object.getPrototypeOf(body) === Object.prototype
+    const fields = isObject ? Object.entries(body).flat() : []
+    const bytesOf = (value: unknown) =>
+      value instanceof Uint8Array ? value : Buffer.from(typeof value === 'string' ? value : jsonOf(value))
+    return fields.length === 0 ? undefined : fields.map(bytesOf)
+  } catch {
+    return undefined
+  }
+}
+
+/** The fields of an entry of a stream. */
+export function fieldsOf(message: Uint8Array): Fields {
+  return hashOf(message) ?? [BODY, stringOf(message)]
+}
+
+/** Undefined unless exactly so many strings follow. */
+function readStrings(message: Uint8Array, start: number, count: number): Uint8Array[] | undefined {
+  const strings: Uint8Array[] = []
+  let at = start
+  while (strings.length < count && at < message.length) {
+    const tag = message[at++]!
+    const isShort = tag >= SHORT_TEXT && tag < SHORT_TEXT + 32
+    const width = tag - (tag >= TEXT ? TEXT : BYTES)
+    if (!isShort && (width < 0 || width > 2)) return undefined
+    const length = isShort ? tag - SHORT_TEXT : readLength(message, at, 2 ** width)
+    if (!isShort) at += 2 ** width
+    strings.push(message.subarray(at, at + length))
+    at += length
+  }
+  return at === message.length && strings.length === count ? strings : undefined
+}
+
+function readLength(message: Uint8Array, at: number, bytes: number): number {
+  let length = 0
+  for (let i = 0; i < bytes; i++) length = 0x100 * length + (message[at + i] ?? 0)
+  return length
+}

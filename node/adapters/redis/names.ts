@@ -1,0 +1,58 @@
+/**
+ * Maps keys, which are bytes in one of 16 databases, to the names of the cluster, and back. A key of database 0 such as
+ * `orders.new` or `jobs:7` has the same name on both sides. The other databases have a prefix, such as `db3.`.
+ */
+import { isUtf8 } from 'node:buffer'
+import { limits } from '../../../wire/limits.ts'
+import { encodeName } from '../../../wire/model/name-escape.ts'
+import { error, quoted } from './errors.ts'
+
+export const DATABASES = 16
+const PREFIX = /^db([1-9]|1[0-5])\./
+/** No escape has lowercase letters, and `encodeName` escapes a percent sign before two digits. */
+const EMPTY = '%ee'
+
+/** Throws an error reply if the name would be too long. */
+export function nameOf(key: Buffer, database: number): string {
+  const escaped = key.length > limits.nameBytesMax ? undefined : escapeBytes(key, Math.sign(database))
+  const name = database > 0 ? `db${database}.${escaped}` : escaped?.replace(PREFIX, 'db$1%2E')
+  if (escaped !== undefined && Buffer.byteLength(name!) <= limits.nameBytesMax) return name!
+  throw error(
+    `${quoted(key)} is too long: a name may have ${limits.nameBytesMax} bytes, and a special byte counts as three`,
+  )
+}
+
+/** For the name of a group or of a consumer. */
+export function labelOf(bytes: Buffer): string {
+  return nameOf(bytes, 0)
+}
+
+function escapeBytes(bytes: Buffer, wordsBefore: number): string {
+  if (bytes.length === 0) return EMPTY
+  if (isUtf8(bytes)) return encodeName(bytes.toString(), wordsBefore)
+  return bytes
+    .toString('latin1')
+    .replace(/[^\w-]/g, (char) => `%${char.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`)
+}
+
+/** The bytes of a label, or of a key without its prefix. */
+export function bytesOfName(name: string): Buffer {
+  if (name === EMPTY) return Buffer.alloc(0)
+  const raw = Buffer.from(name).toString('latin1')
+  return Buffer.from(
+    raw.replace(/%([\dA-F]{2})/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16))),
+    'latin1',
+  )
+}
+
+/** Undefined: no key of this database has the name. */
+export function keyOf(name: string, database: number): Buffer | undefined {
+  const [prefix = '', number = 0] = PREFIX.exec(name) ?? []
+  if (Number(number) !== database) return undefined
+  const key = bytesOfName(name.slice(prefix.length))
+  try {
+    return nameOf(key, database) === name ? key : undefined
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,42 @@
+/** The node's services for an adapter that uses the keyspace (wire/keyspace/operations.ts). */
+import type { Transaction } from '../../../wire/keyspace/operations.ts'
+import type { Entry, EntryRun, KeyDescription, LogPlace, Need, PipelineResult } from '../../../wire/keyspace/results.ts'
+
+/** Reads from the node's replica, which may lag. It checks no permission. */
+interface KeyspaceReplica {
+  describe(name: string): KeyDescription
+  /** What the transaction would have to be told, if it were applied now. */
+  needsOf(transaction: Transaction): Need[]
+  /** How many messages a pop could take. */
+  poppable(name: string): number
+  /** How many offsets a reader group has yet to pass. Undefined: there is no such group. */
+  unread(name: string, group: string): number | undefined
+  /** An upper bound of the number of keys. */
+  readonly size: number
+  names(test: (name: string) => boolean): string[]
+}
+
+export interface Keyspace {
+  readonly view: KeyspaceReplica
+  /** Runs transactions that only read, with the session's permissions. Undefined: the session has ended. */
+  read(session: number, transactions: readonly Transaction[]): PipelineResult | undefined
+  /**
+   * Returns the result of the pipeline that `send` sends, which must be the session's only one. Undefined: it was applied,
+   * but this node has skipped its entry by installing a checkpoint.
+   */
+  resultOf(session: number, send: () => Promise<void>): Promise<PipelineResult | undefined>
+  /** Adds the ids of sealed messages that the transaction needs. `attempt` counts the earlier calls for it. */
+  withIds(transaction: Transaction, needs: readonly Need[], attempt: number): Promise<Transaction>
+  /**
+   * Reads the messages of a result. Call it soon: the log may drop those that were removed. `onBytes` is told the size of
+   * each, and may throw to end the read. Rejects with MeshError.
+   */
+  messagesAt(places: readonly LogPlace[], onBytes?: (bytes: number) => void): Promise<Uint8Array[]>
+  /** The same for each run of a stream. */
+  entriesOf(runs: readonly EntryRun[], onBytes?: (bytes: number) => void): Promise<Entry[][]>
+  /**
+   * Calls back when a list may have a message, or a stream has changed. That is while an entry is applied, so the callback
+   * may only take a note. A name has one watcher at a time. Returns the function that ends it.
+   */
+  watch(name: string, onChange: () => void): () => void
+}

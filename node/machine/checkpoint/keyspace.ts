@@ -1,0 +1,137 @@
+/** The keyspace in a checkpoint: the ends of lists, the ids and deleted messages of streams, and their reader groups. */
+import { idText, isIdText, readId } from '../../../wire/keyspace/entry-id.ts'
+import { listEnds } from '../../../wire/keyspace/operations.ts'
+import type { State, Stream } from '../state/state.ts'
+import { type Holder, type PendingEntry, ReaderGroup } from '../stream/reader-group.ts'
+import { CheckpointFormatError, type ChunkReader, type ChunkWriter, Section } from './format.ts'
+import { type Rows, TABLE_WORK, TableRows } from './rows.ts'
+
+export function captureKeyspace({ queues, streams }: State): Rows[] {
+  const lists = new TableRows(Section.lists, 2, 0, 1)
+  const ids = new TableRows(Section.streamIds, 0, 0, 3)
+  const deleted = new TableRows(Section.deletedSpans, 2, 0, 1)
+  const groups = new TableRows(Section.readerGroups, 1, 0, 3)
+  const holders = new TableRows(Section.holders, 2, 0, 3)
+  const pending: Rows[] = []
+  for (const { name, pushedAt, isTransient } of queues.values()) {
+    if (pushedAt !== undefined) lists.add([name], [listEnds.indexOf(pushedAt), Number(isTransient)])
+  }
+  for (const { name, partitions, readerGroups } of streams.values()) {
+    const first = partitions[0]!
+    if (first.lastId !== undefined) ids.add([name, idText(first.lastId), idText(first.maxDeletedId)], [])
+    for (const span of first.deleted?.spans ?? []) deleted.add([name], span)
+    for (const group of readerGroups.values()) {
+      groups.add([name, group.name, idText(group.lastId)], [group.offset ?? Number.POSITIVE_INFINITY])
+      for (const holder of group.holders.values()) {
+        holders.add([name, group.name, holder.name], [holder.seenMs, holder.activeMs])
+      }
+      if (group.pending.size > 0) pending.push(new PendingRows(name, group))
+    }
+  }
+  return [lists, ids, deleted, groups, holders, ...pending]
+}
+
+/** The pending entries of one group. An empty text stands for the holder of the row before. */
+class PendingRows implements Rows {
+  readonly section = Section.pendingEntries
+  readonly #head: readonly string[]
+  readonly #entries: readonly PendingEntry[]
+  #row = 0
+  #holder: Holder | undefined
+
+  constructor(stream: string, { name, pending }: ReaderGroup) {
+    this.#head = [stream, name]
+    this.#entries = pending.toArray()
+  }
+
+  get isDone(): boolean {
+    return this.#row === this.#entries.length
+  }
+
+  begin(out: ChunkWriter): void {
+    for (const text of this.#head) out.text(text)
+    this.#holder = undefined
+  }
+
+  write(out: ChunkWriter): void {
+    const { id, offset, holder, deliveredMs, deliveries } = this.#entries[this.#row++]!
+    out.text(holder === this.#holder ? '' : holder.name)
+    out.text(idText(id))
+    for (const value of [offset, deliveredMs, deliveries]) out.number(value)
+    out.count(2 * TABLE_WORK)
+    this.#holder = holder
+  }
+}
+
+export function restorePendingEntries(state: State, rows: number, from: ChunkReader): void {
+  const group = groupAt(state, from)
+  let holder: Holder | undefined
+  for (let row = 0; row < rows; row++) {
+    const name = from.text()
+    holder = present(name === '' ? holder : group.holders.get(name))
+    group.hold({
+      id: idAt(from),
+      offset: from.integer(),
+      holder,
+      deliveredMs: from.number(),
+      deliveries: from.integer(),
+    })
+  }
+}
+
+/** Reads one row of each section. */
+export const keyspaceSections: Partial<Record<number, (state: State, from: ChunkReader) => void>> = {
+  [Section.lists]({ queues }, from) {
+    const queue = present(queues.get(from.text()))
+    queue.pushedAt = present(listEnds[from.integer()])
+    queue.isTransient = from.flag()
+  },
+  [Section.streamIds](state, from) {
+    const partition = present(streamAt(state, from).partitions[0])
+    partition.lastId = idAt(from)
+    partition.maxDeletedId = idAt(from)
+  },
+  [Section.deletedSpans](state, from) {
+    const partition = present(streamAt(state, from).partitions[0])
+    const [first, end] = [from.integer(), from.integer()]
+    const isInOrder = first > (partition.deleted?.spans.at(-1)?.[1] ?? partition.first)
+    if (!isInOrder || first >= end || end > partition.next) {
+      throw new CheckpointFormatError('deleted messages are not in their partition')
+    }
+    partition.delete(first, end)
+  },
+  [Section.readerGroups](state, from) {
+    const { readerGroups } = streamAt(state, from)
+    const name = from.text()
+    if (readerGroups.has(name)) throw new CheckpointFormatError('a reader group is there twice')
+    const group = new ReaderGroup(name, state.readerTotals)
+    group.lastId = idAt(from)
+    const offset = from.number()
+    group.offset = Number.isFinite(offset) ? offset : undefined
+    readerGroups.set(name, group)
+  },
+  [Section.holders](state, from) {
+    const [group, name] = [groupAt(state, from), from.text()]
+    if (group.holders.has(name)) throw new CheckpointFormatError('a holder is there twice')
+    group.addHolder(name, from.number(), from.number())
+  },
+}
+
+function streamAt({ streams }: State, from: ChunkReader): Stream {
+  return present(streams.get(from.text()))
+}
+
+function groupAt(state: State, from: ChunkReader): ReaderGroup {
+  return present(streamAt(state, from).readerGroups.get(from.text()))
+}
+
+function idAt(from: ChunkReader): bigint {
+  const text = from.text()
+  if (!isIdText(text)) throw new CheckpointFormatError('an id of a message is invalid')
+  return readId(text)
+}
+
+function present<T>(item: T | undefined): T {
+  if (item === undefined) throw new CheckpointFormatError('a row refers to a part of the keyspace that is not there')
+  return item
+}

@@ -1,0 +1,61 @@
+/** The capacity of queues and streams, less what the messages that were validated so far will use. */
+import type { ReadDeliveryAck } from '../../../wire/frames/transaction-acks.ts'
+import { limits } from '../../../wire/limits.ts'
+import { roundedSize } from '../backlog/message-metadata.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import { type Queue, queuedCopies, type Route, type Session } from '../state/state.ts'
+import { type Ahead, findFull, mayReject } from './overflow.ts'
+import { tooManyDelayed } from './streams.ts'
+
+export class Capacity {
+  readonly #step: ApplyContext
+  /** Copies that the transaction adds to each queue, less those that it acknowledges. */
+  readonly #copies = new Map<Queue, number>()
+  #allCopies = 0
+  #delayedRuns = 0
+  /** The added copies that are enqueued at once, without a delay. */
+  readonly #ahead = new Map<Queue, Ahead>()
+
+  constructor(context: ApplyContext, session: Session, acks: readonly ReadDeliveryAck[]) {
+    this.#step = context
+    for (const { consumer } of acks) this.#add(session.consumers.get(consumer)!.queue, -1)
+  }
+
+  /** Reserves capacity for the message. Returns a rejection if one of the queues is full. */
+  take({ queues, streams }: Route, bytes: number, joinsLater: boolean): Rejection | undefined {
+    const { state } = this.#step
+    if (!joinsLater && mayReject(state, queues)) {
+      const full = findFull(this.#step, queues, bytes, this.#ahead)
+      if (full !== undefined) return full.rejection
+    }
+    for (const queue of queues) {
+      this.#add(queue, 1)
+      if (queue.length + this.#copies.get(queue)! > limits.queueMessagesMax) {
+        return full(`the queue '${queue.name}'`, limits.queueMessagesMax)
+      }
+      if (joinsLater) continue
+      const { messages, bytes: before } = this.#ahead.get(queue) ?? { messages: 0, bytes: 0 }
+      this.#ahead.set(queue, { messages: messages + 1, bytes: before + roundedSize(bytes) })
+    }
+    if (joinsLater) this.#delayedRuns += streams?.length ?? 0
+    if (state.streamTotals.delayedRuns + this.#delayedRuns > limits.delayedBatchesMax) return tooManyDelayed
+    const isFull = queuedCopies(state) + this.#allCopies > limits.queuedMessagesMax
+    return isFull ? full('the queues', limits.queuedMessagesMax) : undefined
+  }
+
+  /** The same for a queue that does not exist yet. */
+  takeInNewQueue(): Rejection | undefined {
+    this.#allCopies++
+    return this.take({ queues: [], cost: 0 }, 0, false)
+  }
+
+  #add(queue: Queue, copies: number): void {
+    this.#copies.set(queue, (this.#copies.get(queue) ?? 0) + copies)
+    this.#allCopies += copies
+  }
+}
+
+function full(which: string, most: number): Rejection {
+  return { code: 'QueueFull', message: `${which} would hold more than ${most} messages` }
+}

@@ -1,0 +1,158 @@
+/** Operations that change reader groups and their pending entries (stream/reader-group.ts). */
+import { readId } from '../../../wire/keyspace/entry-id.ts'
+import type { Operation, OperationType } from '../../../wire/keyspace/operations.ts'
+import type { EntryRun, Failure, Result } from '../../../wire/keyspace/results.ts'
+import type { Stream } from '../state/state.ts'
+import { type Holder, type PendingEntry, ReaderGroup } from '../stream/reader-group.ts'
+import { Entries } from './entries.ts'
+import { type ReadScope, streamAt, type WriteScope } from './keys.ts'
+import { streamFor } from './streams.ts'
+
+/** `claimIdle` looks at this many entries for each one that it may claim. */
+export const LOOKS_PER_CLAIM = 10
+
+interface Found {
+  readonly stream: Stream
+  readonly group: ReaderGroup
+  readonly entries: Entries
+}
+
+export function groupAt({ state, sealed }: ReadScope, name: string, groupName: string): Found | Failure {
+  const stream = streamAt(state, name)
+  if ('failure' in stream) return stream
+  const group = stream.readerGroups.get(groupName)
+  return group === undefined ? { failure: 'noGroup' } : { stream, group, entries: new Entries(stream, sealed) }
+}
+
+function onGroup<Type extends OperationType>(
+  apply: (scope: WriteScope, found: Found, operation: Operation<Type>) => Result<Type>,
+): (scope: WriteScope, operation: Operation<Type> & { readonly name: string; readonly group: string }) => Result<Type> {
+  return (scope, operation) => {
+    const found = groupAt(scope, operation.name, operation.group)
+    return 'failure' in found ? found : apply(scope, found, operation)
+  }
+}
+
+export function createGroup(scope: WriteScope, operation: Operation<'createGroup'>): Result<'createGroup'> {
+  const stream = streamFor(scope, operation.name, operation.creates)
+  if ('failure' in stream) return stream
+  if (stream.readerGroups.has(operation.group)) return { failure: 'groupExists' }
+  const group = new ReaderGroup(operation.group, scope.state.readerTotals)
+  stream.readerGroups.set(group.name, group)
+  moveTo(scope, { stream, group, entries: new Entries(stream, scope.sealed) }, operation.after)
+  return {}
+}
+
+export const moveGroup = onGroup<'moveGroup'>((scope, found, { after }) => {
+  moveTo(scope, found, after)
+  return {}
+})
+
+function moveTo({ context }: WriteScope, { stream, group, entries }: Found, after: string | undefined): void {
+  const { highestId } = entries.partition
+  group.lastId = after === undefined ? highestId : readId(after)
+  group.offset = group.lastId > highestId ? undefined : entries.offsetOf(group.lastId + 1n)
+  context.markChanged(stream)
+}
+
+export const deleteGroup = onGroup<'deleteGroup'>(({ state, context }, { stream, group }) => {
+  stream.readerGroups.delete(group.name)
+  state.readerTotals.count(group, -1)
+  context.markChanged(stream)
+  return { count: 1 }
+})
+
+export const addHolder = onGroup<'addHolder'>(({ nowMs }, { group }, { holder }) => {
+  if (group.holders.has(holder)) return { count: 0 }
+  group.addHolder(holder, nowMs)
+  return { count: 1 }
+})
+
+export const deleteHolder = onGroup<'deleteHolder'>((_scope, { group }, operation) => {
+  const holder = group.holders.get(operation.holder)
+  const count = holder?.pending.size ?? 0
+  if (holder !== undefined) group.deleteHolder(holder)
+  return { count }
+})
+
+function see(group: ReaderGroup, name: string, nowMs: number): Holder {
+  const holder = group.holders.get(name) ?? group.addHolder(name, nowMs)
+  holder.seenMs = nowMs
+  return holder
+}
+
+export const take = onGroup<'take'>(({ nowMs }, { group, entries }, { holder: name, max, holds }) => {
+  const holder = see(group, name, nowMs)
+  const { stable, highestId } = entries.partition
+  if (group.lastId > highestId) return { runs: [] }
+  const { runs, next } = entries.walk(entries.startOf(group), stable, max, { needsIds: true })
+  group.offset = next
+  for (const { offset, count, id } of runs) {
+    group.lastId = id! + BigInt(count - 1)
+    for (let i = 0; holds && i < count; i++) {
+      group.hold({ id: id! + BigInt(i), offset: offset + i, holder, deliveredMs: nowMs, deliveries: 1 })
+    }
+  }
+  if (holds && runs.length > 0) holder.activeMs = nowMs
+  return { runs }
+})
+
+export const retake = onGroup<'retake'>(({ nowMs }, { group, entries }, { holder, from, max }) => {
+  const pending = see(group, holder, nowMs).pending.slice(readId(from), max)
+  for (const entry of pending) {
+    if (entries.exists(entry.offset)) group.hold({ ...entry, deliveredMs: nowMs, deliveries: oneMore(entry) })
+  }
+  return { runs: pending.map(({ offset, id }) => entries.runAt(offset, id)) }
+})
+
+function oneMore({ deliveries }: PendingEntry): number {
+  return Math.min(deliveries + 1, Number.MAX_SAFE_INTEGER)
+}
+
+export const acknowledge = onGroup<'acknowledge'>((_scope, { group }, { ids }) => {
+  let count = 0
+  for (const id of ids) if (group.release(readId(id))) count++
+  return { count }
+})
+
+export const claim = onGroup<'claim'>((scope, found, operation) => {
+  const { nowMs } = scope
+  const { group, entries } = found
+  const { ids, minIdleMs, delivers, idleMs = 0, deliveries, isForced, after } = operation
+  if (after !== undefined && readId(after) > group.lastId) moveTo(scope, found, after)
+  const holder = see(group, operation.holder, nowMs)
+  const runs: EntryRun[] = []
+  for (const id of ids.map(readId)) {
+    const pending = group.pending.get(id)
+    const offset = pending?.offset ?? (isForced ? entries.offsetOfEntry(id) : undefined)
+    if (offset === undefined) continue
+    if (!entries.exists(offset)) group.release(id)
+    else if (pending === undefined || nowMs - pending.deliveredMs >= minIdleMs) {
+      const entry = { id, offset, holder, deliveredMs: nowMs - idleMs, deliveries: pending?.deliveries ?? 1 }
+      group.hold({ ...entry, deliveries: deliveries ?? (delivers ? oneMore(entry) : entry.deliveries) })
+      holder.activeMs = nowMs
+      runs.push(entries.runAt(offset, id))
+    }
+  }
+  return { runs }
+})
+
+export const claimIdle = onGroup<'claimIdle'>(({ nowMs }, { group, entries }, operation) => {
+  const { from, max, minIdleMs, delivers } = operation
+  const holder = see(group, operation.holder, nowMs)
+  const runs: EntryRun[] = []
+  const dropped: bigint[] = []
+  for (const [number, entry] of group.pending.slice(readId(from), LOOKS_PER_CLAIM * max + 1).entries()) {
+    const { id, offset } = entry
+    if (number === LOOKS_PER_CLAIM * max || runs.length + dropped.length === max) return { runs, dropped, next: id }
+    if (!entries.exists(offset)) {
+      group.release(id)
+      dropped.push(id)
+    } else if (nowMs - entry.deliveredMs >= minIdleMs) {
+      group.hold({ id, offset, holder, deliveredMs: nowMs, deliveries: delivers ? oneMore(entry) : entry.deliveries })
+      holder.activeMs = nowMs
+      runs.push(entries.runAt(offset, id))
+    }
+  }
+  return { runs, dropped, next: 0n }
+})

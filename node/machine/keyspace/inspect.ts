@@ -1,0 +1,72 @@
+/** Operations that describe streams, their reader groups and their pending entries. */
+import { readId } from '../../../wire/keyspace/entry-id.ts'
+import type { Operation } from '../../../wire/keyspace/operations.ts'
+import type { GroupRow, PendingRow, Result } from '../../../wire/keyspace/results.ts'
+import type { Partition } from '../stream/partition.ts'
+import type { PendingEntry, PendingList, ReaderGroup } from '../stream/reader-group.ts'
+import { groupAt } from './groups.ts'
+import { type ReadScope, streamAt, streamLength } from './keys.ts'
+
+export function inspect({ state, nowMs }: ReadScope, operation: Operation<'inspect'>): Result<'inspect'> {
+  const { name, depth, max = 0 } = operation
+  const stream = streamAt(state, name)
+  if ('failure' in stream) return stream
+  const { readerGroups } = stream
+  const named = operation.group === undefined ? undefined : readerGroups.get(operation.group)
+  if (operation.group !== undefined && named === undefined) return { failure: 'noGroup' }
+  const partition = stream.partitions[0]!
+  const listed = (pending: PendingList) => pending.slice(0n, max).map((entry) => rowOf(entry, nowMs))
+  const groupRow = (group: ReaderGroup): GroupRow => {
+    const { name, lastId, pending, holders } = group
+    return {
+      name,
+      lastId,
+      ...progressOf(partition, group),
+      pending: pending.size,
+      firstPending: pending.first?.id,
+      lastPending: pending.last?.id,
+      holderCount: holders.size,
+      holders: Array.from(depth < 2 ? [] : holders.values(), ({ name, pending, seenMs, activeMs }) => ({
+        name,
+        pending: pending.size,
+        idleMs: nowMs - seenMs,
+        inactiveMs: Number.isFinite(activeMs) ? nowMs - activeMs : undefined,
+        entries: listed(pending),
+      })),
+      entries: listed(pending),
+    }
+  }
+  return {
+    length: streamLength(partition),
+    added: partition.next,
+    lastId: partition.highestId,
+    maxDeletedId: partition.maxDeletedId,
+    groupCount: readerGroups.size,
+    groups: Array.from(depth < 1 ? [] : named ? [named] : readerGroups.values(), groupRow),
+  }
+}
+
+export function progressOf(partition: Partition, { offset, lastId }: ReaderGroup): Pick<GroupRow, 'read' | 'lag'> {
+  if (offset === undefined) return { read: undefined, lag: lastId >= partition.highestId ? 0 : undefined }
+  const { first, deleted } = partition
+  const passed = Math.max(0, offset - first) - (deleted?.countBelow(offset) ?? 0)
+  return { read: offset, lag: streamLength(partition) - passed }
+}
+
+export function listPending(scope: ReadScope, operation: Operation<'listPending'>): Result<'listPending'> {
+  const { name, from, max, minIdleMs, holder } = operation
+  const found = groupAt(scope, name, operation.group)
+  if ('failure' in found) return found
+  const pending = (holder === undefined ? found.group : found.group.holders.get(holder))?.pending
+  const to = readId(operation.to)
+  const entries: PendingRow[] = []
+  for (const entry of pending?.from(readId(from)) ?? []) {
+    if (entries.length === max || entry.id > to) break
+    if (scope.nowMs - entry.deliveredMs >= minIdleMs) entries.push(rowOf(entry, scope.nowMs))
+  }
+  return { entries }
+}
+
+function rowOf({ id, holder, deliveredMs, deliveries }: PendingEntry, nowMs: number): PendingRow {
+  return { id, holder: holder.name, idleMs: nowMs - deliveredMs, deliveries }
+}

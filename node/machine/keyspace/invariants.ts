@@ -1,0 +1,28 @@
+/** The invariants of the keyspace, for ../invariants.ts. */
+import type { State } from '../state/state.ts'
+import { ReaderTotals } from '../stream/reader-group.ts'
+
+export function* keyspaceViolations({ streams, queues, readerTotals }: State): Iterable<string> {
+  const totals = new ReaderTotals()
+  for (const { name, partitions, readerGroups } of streams.values()) {
+    const { first, next, deleted } = partitions[0]!
+    const spans = deleted?.spans ?? []
+    const isApart = spans.every(([from, end], i) => from > (spans[i - 1]?.[1] ?? first) && from < end && end <= next)
+    if (!isApart || (deleted?.count ?? 0) !== (deleted?.countBelow(next) ?? 0))
+      yield `the deleted messages of '${name}'`
+    for (const group of readerGroups.values()) {
+      totals.count(group, 1)
+      const entries = group.pending.toArray()
+      const held = [...group.holders.values()].reduce((sum, { pending }) => sum + pending.size, 0)
+      const isRight = entries.every((entry, i) => {
+        const { id, holder } = entry
+        return id > (entries[i - 1]?.id ?? -1n) && group.holders.get(holder.name)?.pending.get(id) === entry
+      })
+      if (!isRight || held !== entries.length || (group.offset ?? 0) > next)
+        yield `the group '${group.name}' of '${name}'`
+    }
+  }
+  if (JSON.stringify(totals) !== JSON.stringify(readerTotals)) yield 'the totals of reader groups'
+  for (const { name, isTransient, pushedAt } of queues.values())
+    if (isTransient && !pushedAt) yield `the list '${name}'`
+}

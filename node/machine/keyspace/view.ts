@@ -1,0 +1,72 @@
+/** Read-only access to the keyspace, for the node that serves its clients. Do not keep it beyond the next entry. */
+import type { Transaction } from '../../../wire/keyspace/operations.ts'
+import type { KeyDescription, Need, PipelineResult } from '../../../wire/keyspace/results.ts'
+import type { Segment } from '../base/segment.ts'
+import type { State } from '../state/state.ts'
+import { describe, kindOf, listLength, storeOf } from './keys.ts'
+import { poppable } from './lists.ts'
+import { needsOf } from './needs.ts'
+import { readTransactions } from './run.ts'
+
+export class KeyspaceView {
+  readonly #state: State
+
+  constructor(state: State) {
+    this.#state = state
+  }
+
+  /** `wallMs`: the time now, since machine time stands still between entries. Undefined: the session has ended. */
+  read(id: number, transactions: readonly Transaction[], wallMs: number): PipelineResult | undefined {
+    const state = this.#state
+    const session = state.sessions.get(id)
+    return session && readTransactions(state, session, state.timeMs + Math.max(0, wallMs - state.wallMs), transactions)
+  }
+
+  describe(name: string): KeyDescription {
+    return describe({ state: this.#state, nowMs: this.#state.timeMs }, name)
+  }
+
+  needsOf(transaction: Transaction): Need[] {
+    return needsOf(this.#state, transaction)
+  }
+
+  /** Undefined: there is no such stream any more. */
+  segmentsOf(name: string, streamId: number): readonly Segment[] | undefined {
+    const stream = this.#state.streams.get(name)
+    return stream?.id === streamId ? [...stream.partitions[0]!.segments] : undefined
+  }
+
+  poppable(name: string): number {
+    return kindOf(this.#state, name) === 'list' ? poppable(this.#state, this.#state.queues.get(name)!) : 0
+  }
+
+  /** The offsets that a reader group has yet to pass. Undefined: there is no such group. */
+  unread(name: string, groupName: string): number | undefined {
+    const stream = kindOf(this.#state, name) === 'stream' ? this.#state.streams.get(name) : undefined
+    const group = stream?.readerGroups.get(groupName)
+    if (group === undefined) return undefined
+    const { first, stable, highestId } = stream!.partitions[0]!
+    return group.offset === undefined
+      ? Number(highestId > group.lastId)
+      : Math.max(0, stable - Math.max(first, group.offset))
+  }
+
+  /** An upper bound of the number of keys. */
+  get size(): number {
+    const { queues, streams } = this.#state
+    return queues.size + streams.size + (storeOf(this.#state)?.latest?.values ?? 0)
+  }
+
+  /** The names that pass the test, of values, streams and lists that are not empty. */
+  names(test: (name: string) => boolean): string[] {
+    const state = this.#state
+    const names = new Set<string>()
+    for (const all of [state.queues.keys(), state.streams.keys()])
+      for (const name of all) if (test(name)) names.add(name)
+    for (const { key } of storeOf(state)?.latest?.rows.from(0) ?? []) if (test(key)) names.add(key)
+    return [...names].filter((name) => {
+      const kind = kindOf(state, name)
+      return kind === 'list' ? listLength(state.queues.get(name)!) > 0 : kind === 'value' || kind === 'stream'
+    })
+  }
+}

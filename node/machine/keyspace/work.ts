@@ -1,0 +1,84 @@
+/**
+ * Estimates the work of a transaction before it is applied, in the units of the routing budget. The estimate follows from
+ * lengths and counts alone, so it is the same on all replicas.
+ */
+import { namesOf, type Operation, type Transaction } from '../../../wire/keyspace/operations.ts'
+import { limits } from '../../../wire/limits.ts'
+import { SINGLE_MESSAGE_WORK, SKIPPED_RUNS_MAX } from '../base/constants.ts'
+import { countOf } from '../routing/streams.ts'
+import type { State } from '../state/state.ts'
+import { LOOKS_PER_CLAIM } from './groups.ts'
+import { listLength } from './keys.ts'
+import { othersOf } from './streams.ts'
+import { messagesOf } from './validate.ts'
+
+/** The work for a name, and for a row that changes or is listed. A row that is only looked at counts 1. */
+const ROW_WORK = 8
+
+export function workOf(state: State, { operations, conditions = [] }: Transaction): number {
+  let [work, added] = [0, 0]
+  for (const { messages = [] } of conditions) work += ROW_WORK + SINGLE_MESSAGE_WORK * messages.length
+  for (const operation of operations) {
+    work += ROW_WORK * namesOf(operation).length + workOfOperation(state, operation, added)
+    added += messagesOf(operation) + (operation.type === 'pop' && operation.to !== undefined ? operation.max : 0)
+  }
+  return work
+}
+
+/** `added`: the messages that earlier operations may have given the key. */
+function workOfOperation(state: State, operation: Operation, added: number): number {
+  const lengthOf = (name: string) => {
+    const queue = state.queues.get(name)
+    return added + (queue === undefined ? 0 : listLength(queue))
+  }
+  const stream = state.streams.get(operation.name)
+  const partition = stream?.partitions[0]
+  const offsets = added + (partition === undefined ? 0 : partition.next - partition.first)
+  const spans = partition?.deleted?.spans.length ?? 0
+  const group = 'group' in operation ? stream?.readerGroups.get(operation.group as string) : undefined
+  const pending = offsets + (group?.pending.size ?? 0)
+  switch (operation.type) {
+    case 'push':
+      return operation.count
+    case 'pop':
+      return (
+        ROW_WORK * namesOf(operation).reduce((most, name) => Math.max(most, Math.min(operation.max, lengthOf(name))), 0)
+      )
+    case 'peek':
+      return 2 * Math.min(lengthOf(operation.name), limits.peekedMessagesMax)
+    case 'remove':
+      return SINGLE_MESSAGE_WORK * operation.messages.length
+    case 'append': {
+      const others = othersOf(state, operation.name)
+      return others.cost + operation.count * (1 + ROW_WORK * countOf(others))
+    }
+    case 'trim':
+    case 'erase':
+      return (
+        (stream?.groups.size ?? 0) + (operation.type === 'erase' ? operation.ids.length : 1) * (ROW_WORK + (spans >> 8))
+      )
+    case 'range':
+    case 'take':
+      return ROW_WORK * Math.min(operation.max, offsets) + Math.min(SKIPPED_RUNS_MAX, offsets)
+    case 'inspect': {
+      const { depth, max = 0 } = operation
+      const groups = depth === 0 ? [] : group ? [group] : [...(stream?.readerGroups.values() ?? [])]
+      const rows = groups.reduce((sum, each) => sum + 1 + (depth > 1 ? each.holders.size : 0), 0)
+      const entries = groups.reduce((sum, each) => sum + each.pending.size, 0)
+      return ROW_WORK * (rows + Math.min(rows * max, 2 * entries)) + groups.length * (spans >> 4)
+    }
+    case 'deleteHolder':
+      return group?.holders.get(operation.holder)?.pending.size ?? 0
+    case 'retake':
+      return ROW_WORK * Math.min(operation.max, pending)
+    case 'acknowledge':
+    case 'claim':
+      return ROW_WORK * operation.ids.length
+    case 'listPending':
+      return operation.minIdleMs > 0 ? (group?.pending.size ?? 0) + added : Math.min(operation.max, pending)
+    case 'claimIdle':
+      return Math.min(LOOKS_PER_CLAIM * operation.max, pending) + ROW_WORK * Math.min(operation.max, pending)
+    default:
+      return 0
+  }
+}

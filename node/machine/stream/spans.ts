@@ -1,0 +1,70 @@
+/** Sorted lists of spans of offsets that do not overlap. */
+import { partitionPoint } from '../base/binary-search.ts'
+
+/** The offsets from `first` on and below `end`. */
+export type Span = readonly [first: number, end: number]
+
+/** The number of the first span that ends after this offset. */
+export function spanAfter(spans: readonly Span[], offset: number): number {
+  return partitionPoint(spans.length, (each) => spans[each]![1] <= offset)
+}
+
+export function isInSpans(spans: readonly Span[], offset: number): boolean {
+  const span = spans[spanAfter(spans, offset)]
+  return span !== undefined && span[0] <= offset
+}
+
+/** The span that has this offset, or the gap between the spans in which it is. */
+export function spanAround(spans: readonly Span[], offset: number): Span {
+  const number = spanAfter(spans, offset)
+  const span = spans[number]
+  if (span !== undefined && span[0] <= offset) return span
+  return [spans[number - 1]?.[1] ?? 0, span?.[0] ?? Number.POSITIVE_INFINITY]
+}
+
+/** The offsets of deleted messages. Neighbours share a span. */
+export class DeletedOffsets {
+  readonly spans: Span[] = []
+  count = 0
+
+  /** None of the offsets may be in a span yet. */
+  add(first: number, end: number): void {
+    const { spans } = this
+    const number = spanAfter(spans, first)
+    const [before, after] = [spans[number - 1], spans[number]]
+    const [joinsBefore, joinsAfter] = [before?.[1] === first, after?.[0] === end]
+    const joined: Span = [joinsBefore ? before![0] : first, joinsAfter ? after![1] : end]
+    spans.splice(number - Number(joinsBefore), Number(joinsBefore) + Number(joinsAfter), joined)
+    this.count += end - first
+  }
+
+  /** Forgets the spans that begin at this offset or before it. Returns the first offset from it on that is in none. */
+  pass(offset: number): number {
+    const { spans } = this
+    const passed = spans.splice(
+      0,
+      partitionPoint(spans.length, (each) => spans[each]![0] <= offset),
+    )
+    for (const [first, end] of passed) this.count -= end - first
+    return Math.max(offset, passed.at(-1)?.[1] ?? 0)
+  }
+
+  countBelow(offset: number): number {
+    let count = 0
+    for (const [first, end] of this.spans) {
+      if (first >= offset) break
+      count += Math.min(end, offset) - first
+    }
+    return count
+  }
+
+  /** The offset after `count` offsets from `from` on that are in no span. No span may begin before `from`. */
+  advance(from: number, count: number): number {
+    let offset = from + count
+    for (const [first, end] of this.spans) {
+      if (first >= offset) break
+      offset += end - first
+    }
+    return offset
+  }
+}

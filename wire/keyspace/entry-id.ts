@@ -1,0 +1,28 @@
+/**
+ * The id of a stream's message in the keyspace: two unsigned numbers of 64 bits, which are usually a time in milliseconds
+ * and a count. As one number of 128 bits, ids rise with the offsets.
+ */
+
+export const ID_PART_MAX = 2n ** 64n - 1n
+export const ID_MAX = 2n ** 128n - 1n
+
+const ID_TEXT = /^\d{1,20}-\d{1,20}$/
+
+/** The lowest id of this millisecond. */
+export function idAtTime(wallMs: number): bigint {
+  return BigInt(Math.max(0, Math.floor(wallMs))) << 64n
+}
+
+export function idText(id: bigint): string {
+  return `${id >> 64n}-${id & ID_PART_MAX}`
+}
+
+export function isIdText(text: unknown): text is string {
+  return typeof text === 'string' && ID_TEXT.test(text)
+}
+
+/** The text must have passed `isIdText`. */
+export function readId(text: string): bigint {
+  const dash = text.indexOf('-')
+  return ((BigInt(text.slice(0, dash)) & ID_PART_MAX) << 64n) | (BigInt(text.slice(dash + 1)) & ID_PART_MAX)
+}
