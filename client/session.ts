@@ -211,7 +211,11 @@ export class Session implements ConnectionCallbacks {
     this.receives.abandon(closed(true))
     this.#cancelAll(closed(true))
     this.settles.close(closed(true))
-    this.publisher.close(closed)
+    // The reason for the end, such as a revoked login, does not tell whether the cluster has applied what was sent.
+    const unknown =
+      error?.outcome === 'not-applied' &&
+      new MeshError(error.code, error.message, { outcome: 'unknown', cause: error.cause })
+    this.publisher.close((isSent) => (isSent && unknown) || closed(isSent))
     this.requests.close(closed)
     this.#settings.flushLogger()
     this.feed.emit({ type: 'closed', ...(error === undefined ? {} : { error }) })
