@@ -40,7 +40,7 @@ export class Takes {
     const result = await take.result
     unwatch()
     if (result instanceof MeshError) throw result
-    if (!take.isAbandoned) return result
+    if (!take.isAbandoned || take.isRepeatable) return result
     take.giveBack()
     return []
   }
@@ -57,6 +57,8 @@ export class Takes {
 
 class Take {
   readonly result: Promise<Taken[] | MeshError>
+  /** A repetition may have handed the same deliveries to another caller, so they are never given back. */
+  readonly isRepeatable: boolean
   isAbandoned = false
   readonly #context: SessionContext
   readonly #queue: string
@@ -68,7 +70,8 @@ class Take {
   #receipts: readonly TakenRow[] | undefined
   #resolve!: (result: Taken[] | MeshError) => void
 
-  constructor(context: SessionContext, { queue, waitMs }: TakeOptions, consumer: number, onEnd: () => void) {
+  constructor(context: SessionContext, { queue, waitMs, requestId }: TakeOptions, consumer: number, onEnd: () => void) {
+    this.isRepeatable = Boolean(requestId)
     this.#context = context
     this.#queue = queue
     this.#consumer = consumer
@@ -97,8 +100,11 @@ class Take {
   abandon(): void {
     if (this.isAbandoned) return
     this.isAbandoned = true
-    if (this.#receipts !== undefined) return this.end()
-    void this.#send({ type: 'cancel', consumer: this.#consumer }).then(() => this.end())
+    const end = () => {
+      if (!this.isRepeatable || this.#receipts === undefined) this.end()
+    }
+    if (this.#receipts !== undefined) return end()
+    void this.#send({ type: 'cancel', consumer: this.#consumer }).then(end)
   }
 
   /** Undoes the deliveries, which no caller has got. */

@@ -118,7 +118,10 @@ export class RawClient {
     return message === undefined ? undefined : new RawDelivery(message as Delivery)
   }
 
-  /** Takes messages as detached deliveries. After an abort it resolves with none, and returns those that it got. */
+  /**
+   * Takes messages as detached deliveries. An abort ends the wait. The messages that were assigned by then are
+   * given back, unless the take has a `requestId`: it then resolves with them.
+   */
   take(options: TakeOptions, signal: AbortSignal): Promise<Taken[]> {
     return this.#session.takes.take(options, signal)
   }
