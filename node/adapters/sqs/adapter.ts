@@ -16,6 +16,12 @@ const IDLE_TIMEOUT_MS = 120_000
 /** A client may pipeline its requests. Its connection is closed if more than these are unanswered. */
 const PIPELINED_MAX = 64
 
+interface Connection {
+  /** Ends its long polls. */
+  readonly controller: AbortController
+  unanswered: number
+}
+
 export function createHandler(host: AdapterHost<SqsOptions>): ProtocolHandler {
   return new SqsHandler(host)
 }
@@ -25,8 +31,7 @@ class SqsHandler implements ProtocolHandler {
   readonly #server = createServer({ keepAliveTimeout: IDLE_TIMEOUT_MS }, (request, response) =>
     this.#take(request, response),
   )
-  /** The unanswered requests of each connection. */
-  readonly #pending = new Map<Socket, Set<PendingRequest>>()
+  readonly #connections = new Map<Socket, Connection>()
   #onDrained: (() => void) | undefined
 
   constructor(host: AdapterHost<SqsOptions>) {
@@ -38,12 +43,13 @@ class SqsHandler implements ProtocolHandler {
   }
 
   serve(socket: Socket): void {
-    const requests = new Set<PendingRequest>()
-    this.#pending.set(socket, requests)
+    const controller = new AbortController()
+    if (this.#onDrained !== undefined) controller.abort()
+    this.#connections.set(socket, { controller, unanswered: 0 })
     socket.once('close', () => {
-      for (const request of requests) request.abort()
-      this.#pending.delete(socket)
-      if (this.#pending.size === 0) this.#onDrained?.()
+      controller.abort()
+      this.#connections.delete(socket)
+      if (this.#connections.size === 0) this.#onDrained?.()
     })
     this.#server.emit('connection', socket)
   }
@@ -61,30 +67,34 @@ class SqsHandler implements ProtocolHandler {
   /** Long polls end without messages. Each connection is closed after its last response. */
   async drain(graceMs: number): Promise<void> {
     await new Promise<void>((resolve) => {
-      const cancel = systemClock.setTimer(this.#pending.size === 0 ? 0 : graceMs, resolve)
+      const cancel = systemClock.setTimer(this.#connections.size === 0 ? 0 : graceMs, resolve)
       this.#onDrained = () => {
         cancel()
         resolve()
       }
-      for (const [socket, requests] of this.#pending) {
-        for (const request of requests) request.abort()
-        if (requests.size === 0) socket.destroySoon()
+      for (const [socket, { controller, unanswered }] of this.#connections) {
+        controller.abort()
+        if (unanswered === 0) socket.destroySoon()
       }
     })
     await this.#context.clients.closeAll()
   }
 
   #take(incoming: IncomingMessage, response: ServerResponse): void {
-    const requests = this.#pending.get(incoming.socket)
-    if (requests === undefined || requests.size >= PIPELINED_MAX) return void incoming.destroy()
-    const request = new PendingRequest(this.#context, incoming)
-    requests.add(request)
-    if (this.#onDrained !== undefined) request.abort()
+    const connection = this.#connections.get(incoming.socket)
+    if (connection === undefined || connection.unanswered >= PIPELINED_MAX) return void incoming.destroy()
+    connection.unanswered++
     // A response counts until the socket has taken it.
-    response.once('close', () => requests.delete(request))
-    void request.respond().then(({ status, headers, body }) => {
+    response.once('close', () => connection.unanswered--)
+    const respond = async () => {
+      const request = new PendingRequest(this.#context, incoming, connection.controller.signal)
+      const { status, headers, body } = await request.respond()
       if (this.#onDrained !== undefined) response.shouldKeepAlive = false
       response.writeHead(status, headers).end(body)
-    })
+    }
+    // A pipelined request waits until the earlier responses are written. So requests take effect in their order, and a
+    // client that does not read has only one response in memory.
+    if (response.socket === null) response.once('socket', respond)
+    else void respond()
   }
 }

@@ -1,4 +1,5 @@
 /** Batches of SQS and SNS: a bad batch is refused whole, and a bad entry fails alone. */
+import { MeshError } from '../../../wire/errors.ts'
 import { AwsError, quoted } from './codec/errors.ts'
 import { flag, structure, text, type ValueOf } from './codec/shapes.ts'
 import { awsErrorOf } from './errors.ts'
@@ -40,7 +41,7 @@ export function checkedEntries<T extends Entry>(entries: readonly T[] = []): rea
 
 /**
  * Starts all entries at once, in their order. If the cluster has taken none of them, the call fails with the cluster's
- * error, since clients retry only whole calls.
+ * error, since clients retry only whole calls. An unknown outcome goes before a refusal.
  */
 export async function runBatch<T extends Entry, Result extends object>(
   entries: readonly T[],
@@ -49,7 +50,7 @@ export async function runBatch<T extends Entry, Result extends object>(
 ): Promise<BatchResult<Result>> {
   const outcomes = await Promise.allSettled(entries.map(async (entry, i) => await run(entry, i)))
   const batch: BatchResult<Result> = { Successful: [], Failed: [] }
-  let ofCluster: unknown
+  let ofCluster: MeshError | undefined
   for (const [i, outcome] of outcomes.entries()) {
     const { Id } = entries[i]!
     if (outcome.status === 'fulfilled') {
@@ -58,9 +59,12 @@ export async function runBatch<T extends Entry, Result extends object>(
     }
     const translated = translate(outcome.reason)
     if (translated === undefined) throw outcome.reason
-    if (!(outcome.reason instanceof AwsError)) ofCluster ??= outcome.reason
+    const { reason } = outcome
+    if (reason instanceof MeshError && (ofCluster?.outcome ?? 'not-applied') === 'not-applied') ofCluster = reason
     const { error, code } = translated
-    batch.Failed.push({ Id, SenderFault: error.isSendersFault, Code: code, Message: error.message })
+    // Clients send an entry again only if it is not their fault.
+    const SenderFault = error.isSendersFault && !(reason instanceof MeshError && reason.retryable)
+    batch.Failed.push({ Id, SenderFault, Code: code, Message: error.message })
   }
   if (batch.Successful.length === 0 && ofCluster !== undefined) throw ofCluster
   return batch

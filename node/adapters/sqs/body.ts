@@ -19,17 +19,25 @@ export async function withBody<T>(
   const declared = request.headers['content-length']
   const size = request.headers['transfer-encoding'] === undefined ? Number(declared ?? 0) : BODY_BYTES_MAX
   if (size > BODY_BYTES_MAX) throw tooLarge()
-  const counted = size > SMALL_BYTES_MAX ? size : 0
+  let counted = shareOf(size)
   const cancelTimeout = backgroundClock.setTimer(READ_TIMEOUT_MS, () => request.destroy())
   while (counted > 0 && !budget.fits(counted) && !request.destroyed) {
     await new Promise<void>((resolve) => budget.onFreed(resolve))
   }
   budget.add(counted)
   try {
-    return await use(await read(request).finally(cancelTimeout))
+    const body = await read(request).finally(cancelTimeout)
+    // The size of a chunked body is known only now, and a long poll would hold the excess for its whole wait.
+    budget.add(shareOf(body.length) - counted)
+    counted = shareOf(body.length)
+    return await use(body)
   } finally {
     budget.add(-counted)
   }
+}
+
+function shareOf(size: number): number {
+  return size > SMALL_BYTES_MAX ? size : 0
 }
 
 function read(request: IncomingMessage): Promise<Buffer> {
@@ -45,7 +53,7 @@ function read(request: IncomingMessage): Promise<Buffer> {
       reject(tooLarge())
     })
     request.on('end', () => resolve(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks)))
-    request.on('close', () => request.complete || cutShort())
+    request.on('close', () => request.readableEnded || cutShort())
   })
 }
 

@@ -1,8 +1,11 @@
 /** The SDK clients of the adapter: one for each access key in use, whatever the number of HTTP connections. */
+
 import type { Client } from '../../../client/index.ts'
 import { RawClient } from '../../../client/raw/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
 import { backgroundClock } from '../../base/clock.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
+import { AwsError } from './codec/errors.ts'
 
 /** A client is closed when it has had no request for one to two of these intervals. It is above the longest poll. */
 const IDLE_MS = 120_000
@@ -27,7 +30,7 @@ export class ClientPool {
     this.#cancelSweep = backgroundClock.setTimer(IDLE_MS, this.#sweep)
   }
 
-  /** Rejects with MeshError. */
+  /** Rejects with MeshError or AwsError. */
   get(accessKeyId: string | undefined): RawClient | Promise<RawClient> {
     const known = this.#open.get(accessKeyId)
     if (known !== undefined && this.#host.isAttached(known.raw.session)) {
@@ -48,7 +51,15 @@ export class ClientPool {
   }
 
   async #connect(accessKeyId: string | undefined): Promise<RawClient> {
-    const client = await this.#host.connectAs(accessKeyId, `SQS ${accessKeyId ?? 'clients'}`)
+    const client = await this.#host
+      .connectAs(accessKeyId, `SQS ${accessKeyId ?? 'clients'}`)
+      .catch((error: unknown) => {
+        // The request was taken without a check of its signature, which may be valid.
+        const wasOpen = accessKeyId === undefined && error instanceof MeshError && error.code === 'Unauthorized'
+        throw wasOpen
+          ? new AwsError('ServiceUnavailable', 'The node has just learned of its users. Try again.', 503)
+          : error
+      })
     const raw = RawClient.of(client)
     try {
       await raw.require(MACHINE_VERSION, 'SQS adapter')

@@ -1,5 +1,7 @@
 /** Decides who sends a request. The key is checked before the body is read, and the signature before it is parsed. */
+
 import type { IncomingMessage } from 'node:http'
+import { MeshError } from '../../../wire/errors.ts'
 import { isLoopbackHost } from '../../config/address.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import { AwsError, quoted } from './codec/errors.ts'
@@ -37,8 +39,8 @@ export async function callerOf(host: AdapterHost, request: IncomingMessage): Pro
     throw new AwsError('MissingAuthenticationToken', 'The request must be signed with Signature Version 4.', 403)
   }
   // Another node may have made the key a moment ago.
-  if (host.accessKey(id) === undefined) await host.cluster.catchUp()
-  const key = host.accessKey(id)
+  if (keyOf(host, id) === undefined) await host.cluster.catchUp()
+  const key = keyOf(host, id)
   if (key === undefined) {
     host.rejectLogin(id, socket.remoteAddress)
     const advice = "Make one with 'meshmq user add NAME --access-key'."
@@ -53,6 +55,15 @@ export async function callerOf(host: AdapterHost, request: IncomingMessage): Pro
     }
   }
   return { accessKeyId: id, user: key.user, region, verify }
+}
+
+function keyOf(host: AdapterHost, id: string): ReturnType<AdapterHost['accessKey']> {
+  try {
+    return host.accessKey(id)
+  } catch (error) {
+    // The node's `accessKeySecret` does not fit. A client must not conclude that its message is invalid.
+    throw error instanceof MeshError ? new AwsError('InvalidClientTokenId', error.message, 403) : error
+  }
 }
 
 function denied(message: string): AwsError {

@@ -21,8 +21,8 @@ export interface Call {
   readonly baseUrl: string
   /** The path of the request. */
   readonly path: string
-  /** Returns a signal that aborts when the caller is gone, or the node stops. */
-  readonly whileConnected: () => AbortSignal
+  /** Aborts when the caller is gone, or the node stops. */
+  readonly signal: AbortSignal
 }
 
 export interface Operation {

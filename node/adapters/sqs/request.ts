@@ -36,19 +36,13 @@ export class PendingRequest {
   /** The header that names the operation in the JSON protocol. Undefined in the query protocol. */
   readonly #target: string | undefined
   #service: ServiceName = 'sqs'
-  #controller: AbortController | undefined
-  #isAborted = false
+  readonly #signal: AbortSignal
 
-  constructor(context: RequestContext, request: IncomingMessage) {
+  constructor(context: RequestContext, request: IncomingMessage, signal: AbortSignal) {
+    this.#signal = signal
     this.#context = context
     this.#request = request
     this.#target = request.headers['x-amz-target'] as string | undefined
-  }
-
-  /** Ends a long poll. */
-  abort(): void {
-    this.#isAborted = true
-    this.#controller?.abort()
   }
 
   /** Never rejects. */
@@ -67,7 +61,7 @@ export class PendingRequest {
   async #run(caller: Caller, body: Buffer): Promise<string> {
     caller.verify(body)
     if (!isUtf8(body)) throw new AwsError('SerializationException', 'The body of the request is not UTF-8.')
-    const [path = '/', query] = this.#request.url!.split('?', 2)
+    const [path = '/', query] = this.#request.url!.split(/\?(.*)/s, 2)
     if (this.#target !== undefined) {
       const operation = this.#operation(
         this.#target.startsWith(TARGET_PREFIX) ? this.#target.slice(TARGET_PREFIX.length) : this.#target,
@@ -99,19 +93,13 @@ export class PendingRequest {
     const { host, clients } = this.#context
     const client = await clients.get(accessKeyId)
     if (!operation.skipsCatchUp) await host.cluster.catchUp()
-    const call: Call = { host, client, user, region, path, baseUrl: this.#baseUrl, whileConnected: () => this.#signal }
+    const call: Call = { host, client, user, region, path, baseUrl: this.#baseUrl, signal: this.#signal }
     return ((await operation.handle(call, input as never)) as object | undefined) ?? {}
   }
 
   get #baseUrl(): string {
     const { headers, socket } = this.#request
     return this.#context.host.options.url ?? `${(socket as TLSSocket).encrypted ? 'https' : 'http'}://${headers.host}`
-  }
-
-  get #signal(): AbortSignal {
-    this.#controller ??= new AbortController()
-    if (this.#isAborted) this.#controller.abort()
-    return this.#controller.signal
   }
 
   #errorResponse(error: AwsError): Response {

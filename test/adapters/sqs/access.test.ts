@@ -1,11 +1,14 @@
 /** Signatures and permissions. */
+
 import { expect, it } from 'vitest'
 import type { UserRights } from '../../../wire/model/rights.ts'
+import { TestMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
-import { endpointOf, errorOf, newQueue, queueAt, sqsAt, useCluster } from './cluster.ts'
+import { endpointOf, errorOf, newQueue, queueAt, SQS_PORT, sqsAt, useCluster } from './cluster.ts'
 
-const mesh = useCluster(3, { tokens: ['master'], accessKeySecret: 'the value that all nodes share, 0123456789' })
+const accessKeySecret = 'the value that all nodes share, 0123456789'
+const mesh = useCluster(3, { tokens: ['master'], accessKeySecret })
 
 async function addUser(user: string, rights: UserRights) {
   const { admin } = closeAfterTest(await mesh().client('n1', { token: 'master' }))
@@ -48,4 +51,60 @@ it('A user neither uses nor sees the queues of others, even with a receipt handl
   expect(await Promise.all(calls.map(errorOf))).toEqual(calls.map(() => 'AccessDenied'))
   expect(await errorOf(queueAt(other, 'own').delete(message))).toBe('ReceiptHandleIsInvalid')
   expect([(await other.listQueues({})).QueueUrls, await queue.counts()]).toEqual([[QueueUrl], [0, 1, 0]])
+})
+
+it('A long poll ends with AccessDenied when its user loses the queue', async () => {
+  const { admin, credentials } = await addUser('dan', { queues: ['#'] })
+  const queue = await newQueue(sqsAt(endpointOf(mesh()), credentials))
+  const client = closeAfterTest(await mesh().client('n1', { token: 'master' }))
+  const poll = errorOf(queue.receive({ WaitTimeSeconds: 20 }))
+  await eventually(async () => (await client.queue(queue.name).consumers()).length === 1)
+  await admin.setUser('dan', { rights: { queues: ['other'] } })
+  expect(await poll).toBe('AccessDenied')
+})
+
+it('A send that is under way when its key is revoked is not both refused and stored', async () => {
+  const { admin, credentials } = await addUser('fay', { queues: ['#'] })
+  const queue = await newQueue(sqsAt(endpointOf(mesh()), credentials))
+  const errors: string[] = []
+  const senders = Array.from({ length: 8 }, async () => {
+    for (let error = 'no error'; error === 'no error' && errors.length < 5_000; errors.push(error)) {
+      error = await errorOf(queue.send('x'))
+    }
+  })
+  await eventually(() => errors.length >= 16)
+  await admin.setUser('fay', { accessKeys: { [credentials.accessKeyId]: null } })
+  await Promise.all(senders)
+  const { ready } = await closeAfterTest(await mesh().client('n1', { token: 'master' }))
+    .queue(queue.name)
+    .stats()
+  expect(ready).toBeLessThanOrEqual(errors.filter((name) => ['no error', 'ServiceUnavailable'].includes(name)).length)
+})
+
+it('A node that does not know the users yet calls no key invalid, unless its accessKeySecret differs', async () => {
+  const own = closeAfterTest(await TestMesh.prepare({ ...SQS_PORT, accessKeySecret }))
+  const startOthers = () => Promise.all(['n1', 'n2'].map((id) => own.startNode(id)))
+  await Promise.all([startOthers(), own.startNode('n3')])
+  await own.ready()
+  await own.stopNode('n3')
+  const client = await own.client('n1')
+  const { id, secret } = await client.admin.generateAccessKey()
+  await client.admin.setUser('root', {
+    password: 'a long password',
+    accessKeys: { [id]: true },
+    rights: { admin: true },
+  })
+  await client.close()
+  for (const each of ['n1', 'n2']) await own.stopNode(each)
+
+  const list = () => errorOf(sqsAt(endpointOf(own, 'n3'), { accessKeyId: id, secretAccessKey: secret }).listQueues({}))
+  await own.startNode('n3')
+  const early = list()
+  await startOthers()
+  expect(['ServiceUnavailable', 'no error']).toContain(await early)
+
+  await own.stopNode('n3')
+  await own.startNode('n3', { accessKeySecret: `${accessKeySecret}, and more` })
+  await own.ready()
+  expect(await list()).toBe('InvalidClientTokenId')
 })

@@ -1,5 +1,7 @@
 /** Sending, receiving and deleting, with Amazon's SDK. */
+
 import { describe, expect, it } from 'vitest'
+import { RawClient } from '../../../client/raw/index.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { endpointOf, errorOf, FIFO, newName, newQueue, queueAt, sqsAt, useCluster } from './cluster.ts'
@@ -180,6 +182,31 @@ describe('A FIFO queue', () => {
     expect([first.length, await queue.receive({ ReceiveRequestAttemptId: 'two' })]).toEqual([1, []])
     expect(await queue.receive({ ReceiveRequestAttemptId: 'one' })).toEqual(first)
   })
+
+  it('does not give back the messages of an aborted receive, if its repetition may have them', async () => {
+    const queue = await newQueue(newSqs(), FIFO)
+    await queue.send('job', { MessageGroupId: 'g' })
+    const [message] = await queue.receive({ ReceiveRequestAttemptId: 'one' })
+    const raw = RawClient.of(closeAfterTest(await mesh().client('n1')))
+    const late = { queue: queue.name, max: 1, waitMs: 0, visibilityTimeoutMs: 600_000, requestId: 'one' }
+    expect(await raw.take(late, AbortSignal.abort())).toHaveLength(1)
+    await raw.command({ type: 'countQueue', queue: queue.name })
+    expect([await queue.bodies(), await errorOf(queue.delete(message))]).toEqual([[], 'no error'])
+  })
+
+  it('refuses a shorter delay while it would let a message overtake a delayed one', async () => {
+    const sqs = newSqs()
+    const { QueueUrl, send } = await newQueue(sqs, { ...FIFO, DelaySeconds: '800' })
+    const delay = (DelaySeconds: string) => errorOf(sqs.setQueueAttributes({ QueueUrl, Attributes: { DelaySeconds } }))
+    await send('first', { MessageGroupId: 'g' })
+    expect([await delay('0'), await delay('800'), await delay('900')]).toEqual([
+      'InvalidAttributeValue',
+      'no error',
+      'no error',
+    ])
+    await sqs.purgeQueue({ QueueUrl })
+    expect(await delay('0')).toBe('no error')
+  })
 })
 
 it('In a standard queue, a message group holds nothing back', async () => {
@@ -211,6 +238,15 @@ describe('Other clients', () => {
       { n: text('1.5', 'Number'), flag: text('true') },
     ])
     expect([bytes!.Body, bytes!.MessageAttributes]).toEqual(['/wA=', { 'meshmq.encoding': text('base64') }])
+  })
+
+  it('may store invalid attributes, which count as the defaults', async () => {
+    const queue = await newQueue(newSqs())
+    const raw = RawClient.of(closeAfterTest(await mesh().client('n1')))
+    const values = { DelaySeconds: 'soon', ReceiveMessageWaitTimeSeconds: '-1' }
+    await raw.command({ type: 'configureQueue', queue: queue.name, settings: { protocol: { name: 'sqs', values } } })
+    await queue.send('job')
+    expect(await queue.bodies()).toEqual(['job'])
   })
 
   it('limit the length of a queue, and a batch that it refuses is throttled as a whole', async () => {

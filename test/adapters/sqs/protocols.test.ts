@@ -44,6 +44,12 @@ it('A form sends to the queue in its path, and XML brings the text back unchange
   )
 })
 
+it('A question mark in the query belongs to its value', async () => {
+  const { name, bodies } = await newQueue(sqsAt(endpointOf(mesh())))
+  await post('', {}, `/1/${name}?Action=SendMessage&MessageBody=why?not`)
+  expect(await bodies()).toEqual(['why?not'])
+})
+
 it('An error has the same code in both protocols', async () => {
   const code = 'AWS.SimpleQueueService.NonExistentQueue'
   expect((await form({ Action: 'GetQueueUrl', QueueName: 'missing' })).text).toContain(

@@ -1,6 +1,9 @@
 /** The administration of queues, with Amazon's SDK. */
+
 import { paginateListQueues } from '@aws-sdk/client-sqs'
 import { describe, expect, it } from 'vitest'
+import { RawClient } from '../../../client/raw/index.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { endpointOf, errorOf, FIFO, newName, newQueue, sqsAt, useCluster } from './cluster.ts'
 
@@ -130,4 +133,17 @@ it('A move task returns dead letters, and a slow one can be cancelled', async ()
     { ...slow, Status: 'CANCELLED', ApproximateNumberOfMessagesToMove: 200 },
     { Status: 'COMPLETED', ApproximateNumberOfMessagesMoved: 1 },
   ])
+})
+
+it('A move task starts and stops without an error, also if its queue cannot store its details', async () => {
+  const sqs = newSqs()
+  const [dead, other] = [await newQueue(sqs), await newQueue(sqs)]
+  await newQueue(sqs, policyFor(dead))
+  const raw = RawClient.of(closeAfterTest(await mesh().client('n1')))
+  await raw.command({ type: 'configureQueue', queue: dead.name, settings: { protocol: { name: 'other', values: {} } } })
+  await Promise.all(Array.from({ length: 100 }, () => dead.send('x')))
+  const slow = { SourceArn: dead.arn, DestinationArn: other.arn, MaxNumberOfMessagesPerSecond: 1 }
+  const { TaskHandle } = await sqs.startMessageMoveTask(slow)
+  const { ApproximateNumberOfMessagesMoved: moved } = await sqs.cancelMessageMoveTask({ TaskHandle })
+  expect(await dead.counts()).toEqual([100 - moved!, 0, 0])
 })

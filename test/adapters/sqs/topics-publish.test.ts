@@ -162,6 +162,8 @@ it('A bad entry of a batch fails alone, and a bad batch whole', async () => {
   })
   const large = { Message: 'x'.repeat(128 * 1024 + 1) }
   expect(await refusalOf(batch(large, large))).toMatch(/^400 BatchRequestTooLong/)
+  const heavy = { MessageAttributes: { a: { DataType: 'String', StringValue: large.Message } } }
+  expect(await refusalOf(batch(heavy, heavy))).toMatch(/^400 BatchRequestTooLong/)
   expect(await refusalOf(batch({}, { Id: 'e0' }))).toMatch(/^400 BatchEntryIdsNotDistinct/)
   expect(await refusalOf(batch())).toMatch(/^400 EmptyBatchRequest/)
   expect(await queue.bodies()).toEqual(['0', '3'])

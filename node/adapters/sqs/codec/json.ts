@@ -4,8 +4,14 @@ import { type Fields, fromBase64, type Shape, structure, toBase64 } from './shap
 
 export const JSON_TYPE = 'application/x-amz-json-1.0'
 
+/** A batch of ten messages with ten attributes each has about 400. */
+const VALUES_MAX = 10_000
+
 /** Unknown fields are ignored, since newer clients may send some. */
 export function readJson(body: string, fields: Fields): unknown {
+  if (body.length > VALUES_MAX && hasTooManyValues(body)) {
+    throw new AwsError('SerializationException', `The request has more than ${VALUES_MAX} values.`)
+  }
   let value: unknown
   try {
     value = JSON.parse(body || '{}')
@@ -13,6 +19,19 @@ export function readJson(body: string, fields: Fields): unknown {
     throw new AwsError('SerializationException', 'The body of the request is not JSON.')
   }
   return read(value, structure(fields), 'the request')
+}
+
+/** Parsing and checking millions of small values would block the node for seconds. */
+function hasTooManyValues(json: string): boolean {
+  let values = 0
+  let isInString = false
+  for (let i = 0; i < json.length && values <= VALUES_MAX; i++) {
+    const character = json[i]
+    if (character === '"') isInString = !isInString
+    else if (character === '\\') i++
+    else if (!isInString && (character === ',' || character === '[' || character === '{')) values++
+  }
+  return values > VALUES_MAX
 }
 
 function read(value: unknown, shape: Shape, name: string): unknown {

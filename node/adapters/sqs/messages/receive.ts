@@ -1,11 +1,13 @@
 /** ReceiveMessage. */
+
 import type { Taken } from '../../../../client/raw/index.ts'
+import { MeshError } from '../../../../wire/errors.ts'
 import { messageUuid } from '../../../../wire/model/message-uuid.ts'
 import { integer, list, structure, text, type ValueOf } from '../codec/shapes.ts'
 import { ACCOUNT, type Call, checkedId, inRange, operation } from '../operation.ts'
 import { attributeMap } from '../queues/administration.ts'
 import { attributeOf, VISIBILITY_SECONDS_MAX, visibilityMsOf, WAIT_SECONDS_MAX } from '../queues/attributes.ts'
-import { isFifo, queueArn, queueAt } from '../queues/names.ts'
+import { isFifo, queueArn, queueAt, queueNamed } from '../queues/names.ts'
 import { attributeValuesOf, md5Of, md5OfAttributes } from './attributes.ts'
 import { decodeSqsMessage, type SqsMessage, sequenceNumberOf } from './mapping.ts'
 import { receiptHandleOf } from './receipt-handle.ts'
@@ -51,13 +53,19 @@ export const receiveMessage = operation({
         requestId: checkedId('ReceiveRequestAttemptId', input.ReceiveRequestAttemptId) ?? '',
       }),
     }
-    const all = await call.client.take(options, call.whileConnected())
+    const all = await call.client.take(options, call.signal).catch((error) => explain(call, queue.name, error))
     if (options.visibilityTimeoutMs === 0 && all.length > 0) await release(call, queue.name, all)
     const system = [...AttributeNames, ...MessageSystemAttributeNames]
     const Messages = all.map((taken) => messageOf(call, queue.name, taken, system, MessageAttributeNames))
     return { Messages: Messages.length > 0 ? Messages : undefined }
   },
 })
+
+/** The cluster cancels a long poll if the queue is deleted, and also if the caller loses its right to it. */
+async function explain(call: Call, queue: string, error: unknown): Promise<never> {
+  if (error instanceof MeshError && error.code === 'Cancelled') await queueNamed(call, queue)
+  throw error
+}
 
 /** Otherwise the messages would count as in flight until the cluster's next timer. That timer also covers a failure. */
 async function release({ client }: Call, queue: string, all: readonly Taken[]): Promise<void> {

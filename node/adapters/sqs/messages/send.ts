@@ -5,7 +5,7 @@ import { queueDestination } from '../../../../wire/model/destination.ts'
 import { messageUuid } from '../../../../wire/model/message-uuid.ts'
 import { checkedEntries, failedEntry, runBatch } from '../batch.ts'
 import { AwsError, invalidParameter } from '../codec/errors.ts'
-import { integer, list, map, structure, text, type Values } from '../codec/shapes.ts'
+import { integer, list, map, structure, text, type ValueOf, type Values } from '../codec/shapes.ts'
 import { FORBIDDEN_CHARACTERS } from '../codec/xml.ts'
 import { type Call, checkedId, inRange, operation, required } from '../operation.ts'
 import { attributeOf, DELAY_SECONDS_MAX, MESSAGE_BYTES_MAX } from '../queues/attributes.ts'
@@ -52,7 +52,7 @@ export const sendMessageBatch = operation({
   async handle(call, { QueueUrl, Entries }) {
     const queue = await queueAt(call, QueueUrl)
     const entries = checkedEntries(Entries)
-    const size = entries.reduce((sum, entry) => sum + sizeOfEntry(entry), 0)
+    const size = entries.reduce((sum, entry) => sum + sizeOfEntry(entry.MessageBody, entry.MessageAttributes), 0)
     if (size > MESSAGE_BYTES_MAX) {
       throw new AwsError('BatchRequestTooLong', `The batch has ${size} bytes, and may have ${MESSAGE_BYTES_MAX}.`)
     }
@@ -61,11 +61,11 @@ export const sendMessageBatch = operation({
 })
 
 /** Attributes count too. The entry is not checked yet. */
-function sizeOfEntry({ MessageBody = '', MessageAttributes }: Values<typeof message>): number {
-  const given = Array.from(MessageAttributes ?? [], ([name, { DataType = '', StringValue, BinaryValue }]) => {
+export function sizeOfEntry(body = '', attributes?: ValueOf<typeof messageAttributeMap>): number {
+  const given = Array.from(attributes ?? [], ([name, { DataType = '', StringValue, BinaryValue }]) => {
     return [name, { type: DataType, value: StringValue ?? BinaryValue ?? '' }] as const
   })
-  return sizeOf(MessageBody, new Map(given))
+  return sizeOf(body, new Map(given))
 }
 
 /** The message is on its way before the first `await`, so the entries of a batch keep their order. */

@@ -3,7 +3,7 @@ import { MeshError } from '../../../../wire/errors.ts'
 import { AwsError } from '../codec/errors.ts'
 import { integer, list, map, text } from '../codec/shapes.ts'
 import { type Call, inRange, operation, pageOf, required } from '../operation.ts'
-import { firstDifference, parseAttributes, readAttributes, writeAttributes } from './attributes.ts'
+import { checkDelayChange, firstDifference, parseAttributes, readAttributes, writeAttributes } from './attributes.ts'
 import { checkNewName, checkPermission, isFifo, mayUse, nameInUrl, queueAt, queueNamed, queueUrl } from './names.ts'
 import { NO_REDRIVE } from './redrive-policy.ts'
 import { protocolOf, type Stored, storedValue, updateQueue } from './stored.ts'
@@ -84,9 +84,11 @@ export const getQueueAttributes = operation({
 export const setQueueAttributes = operation({
   input: { QueueUrl: text, Attributes: attributeMap },
   handle: (call, { QueueUrl, Attributes }) =>
-    updateQueue(call, nameInUrl(call, QueueUrl), (stored, { name }) => {
+    updateQueue(call, nameInUrl(call, QueueUrl), (stored, queue) => {
+      const parsed = parseAttributes(queue.name, required('Attributes', Attributes))
+      checkDelayChange(call, queue, parsed)
       stored.set('LastModifiedTimestamp', nowInSeconds())
-      return writeAttributes(call, name, parseAttributes(name, required('Attributes', Attributes)), stored)
+      return writeAttributes(call, queue.name, parsed, stored)
     }),
 })
 

@@ -12,6 +12,8 @@ export const VISIBILITY_SECONDS_MAX = 12 * 60 * 60
 export const DELAY_SECONDS_MAX = 900
 export const WAIT_SECONDS_MAX = 20
 const RETENTION_SECONDS_MAX = 14 * 24 * 60 * 60
+/** Far more than can be stored, since white space is removed. */
+const JSON_CHARACTERS_MAX = 256 * 1024
 const DEFAULT_KEY_REUSE_SECONDS = 300
 
 export interface Attribute {
@@ -44,13 +46,14 @@ export function oneOf(...values: [string, ...string[]]): Attribute {
 /** An empty text removes it. */
 export const json: Attribute = {
   parse(value) {
+    if (value.length > JSON_CHARACTERS_MAX) return undefined
     try {
       return value === '' ? '' : /^\{.*/s.exec(JSON.stringify(JSON.parse(value)))?.[0]
     } catch {
       return undefined
     }
   },
-  rule: 'a JSON object',
+  rule: `a JSON object of up to ${JSON_CHARACTERS_MAX} characters`,
 }
 
 function count(name: 'ready' | 'unsettled' | 'delayed'): Attribute {
@@ -105,9 +108,11 @@ export function visibilityMsOf({
   return visibilityTimeoutMs === 1 ? 0 : visibilityTimeoutMs
 }
 
-/** The value of an attribute that is stored as it is. */
+/** The value of an attribute that is stored as it is. Any client may have written it, so an invalid one is ignored. */
 export function attributeOf({ settings }: NamedQueue, name: string): string | undefined {
-  return storedValue(settings, name) ?? attributes[name]!.byDefault
+  const { parse, byDefault } = attributes[name]!
+  const value = storedValue(settings, name)
+  return (value === undefined || parse === undefined ? value : parse(value)) ?? byDefault
 }
 
 /** Leaves out those that the queue does not have. */
@@ -137,6 +142,15 @@ export function parseAttributes(queue: string, given: ReadonlyMap<string, string
     parsed.set(name, usual)
   }
   return parsed
+}
+
+/** Delayed messages keep their delay, so with a shorter one the next message of a group would overtake them. */
+export function checkDelayChange({ host }: Call, queue: NamedQueue, parsed: ReadonlyMap<string, string>): void {
+  const delay = parsed.get('DelaySeconds')
+  const isShorter = delay !== undefined && Number(delay) < Number(attributeOf(queue, 'DelaySeconds'))
+  if (!isShorter || !isFifo(queue.name) || !host.replica.queueFigures(queue.name)?.delayed) return
+  const rule = 'DelaySeconds of a FIFO queue cannot be lowered while it has delayed messages'
+  throw new AwsError('InvalidAttributeValue', `${rule}, since later ones would overtake them.`)
 }
 
 /** Sets parsed attributes: edits the stored values, and returns the changes of the other settings. */

@@ -40,11 +40,12 @@ function handleOf(queue: string, redrive: number): string {
   return Buffer.from(`task ${redrive} ${queue}`).toString('base64url')
 }
 
-function updateTasks(call: Call, queue: string, change: (tasks: Task[]) => Task[]): Promise<void> {
-  return updateQueue(call, queue, (stored) => {
+/** Never rejects: a task runs and can be cancelled also without these details. */
+async function updateTasks(call: Call, queue: string, change: (tasks: Task[]) => Task[]): Promise<void> {
+  await updateQueue(call, queue, (stored) => {
     stored.set(STORED_AS, JSON.stringify(change(JSON.parse(stored.get(STORED_AS) ?? '[]')).slice(-TASKS_MAX)))
     return undefined
-  })
+  }).catch(() => {})
 }
 
 export const startMoveTask = operation({

@@ -1,4 +1,5 @@
 /** The URLs and ARNs of queues. In those of requests only the name counts, since programs have Amazon's in their code. */
+import { limits } from '../../../../wire/limits.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { AwsError, invalidParameter, missingParameter, quoted } from '../codec/errors.ts'
 import { ACCOUNT, type Call } from '../operation.ts'
@@ -49,13 +50,15 @@ export function checkNewName(name: string, wantsFifo: boolean): void {
   )
 }
 
+/** A name that is too long for a queue is not matched against the caller's patterns. */
 export function mayUse({ host, client }: Call, name: string): boolean {
-  return host.may(client.session, 'queues', name)
+  return name.length <= limits.nameBytesMax && host.may(client.session, 'queues', name)
 }
 
 /** Throws unless the caller may use the name. Only then may it learn whether the name exists. */
 export function checkPermission(call: Call, name: string): void {
   if (mayUse(call, name)) return
+  if (name.length > limits.nameBytesMax) throw invalidParameter(`The name ${quoted(name)} is too long for a queue.`)
   if (!call.host.isAttached(call.client.session))
     throw new AwsError('ServiceUnavailable', 'The node has lost its cluster.', 503)
   throw new AwsError('AccessDenied', `The user ${quoted(call.user)} lacks the right queues for ${quoted(name)}.`, 403)

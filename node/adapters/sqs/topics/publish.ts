@@ -11,7 +11,7 @@ import { checkedEntries, failedEntry, runBatch } from '../batch.ts'
 import { AwsError, invalidParameter } from '../codec/errors.ts'
 import { list, structure, text, type Values } from '../codec/shapes.ts'
 import { headerOf, sequenceNumberOf } from '../messages/mapping.ts'
-import { DEDUPLICATION_MS, sha256 } from '../messages/send.ts'
+import { DEDUPLICATION_MS, sha256, sizeOfEntry } from '../messages/send.ts'
 import { type Call, operation } from '../operation.ts'
 import { attributeOf } from '../queues/attributes.ts'
 import { INCARNATION } from './administration.ts'
@@ -53,7 +53,7 @@ export const publishBatch = operation({
   async handle(call, { TopicArn, PublishBatchRequestEntries }) {
     const topic = topicNamed(call, topicNameIn('TopicArn', TopicArn), TO_PUBLISH)
     const entries = checkedEntries(PublishBatchRequestEntries)
-    const size = entries.reduce((sum, { Message = '' }) => sum + Buffer.byteLength(Message), 0)
+    const size = entries.reduce((sum, entry) => sum + sizeOfEntry(entry.Message, entry.MessageAttributes), 0)
     if (size > NOTIFICATION_BYTES_MAX) {
       throw new AwsError('BatchRequestTooLong', `The batch has ${size} bytes, and may have ${NOTIFICATION_BYTES_MAX}.`)
     }
@@ -107,13 +107,8 @@ function recipientsOf(call: Call, topic: Topic, { body, attributes }: Notificati
     if (filter !== undefined && !filter(candidate, budget)) continue
     const settings = call.host.replica.queueBrief(queue) ?? {}
     const delayMs = 1000 * Number(attributeOf({ name: queue, settings }, 'DelaySeconds'))
-    // Any client may have written the attribute. One more key is the name of the topic.
-    add(
-      binding.key,
-      isRaw,
-      Number.isInteger(delayMs) && delayMs <= limits.delayMsMax ? delayMs : 0,
-      limits.routingKeysMax - 1,
-    )
+    // One more key is the name of the topic.
+    add(binding.key, isRaw, delayMs, limits.routingKeysMax - 1)
   }
   return all
 }
