@@ -504,22 +504,20 @@ export class Publisher {
  * Returns the error if the command cannot be encoded. Encoding happens only at the flush, where an error could not
  * reach the caller.
  */
-function commandProblem(command: ControlCommand): MeshError | undefined {
-  for (const [field, value] of leavesOf(command)) {
+function commandProblem(command: ControlCommand, fields: object = command): MeshError | undefined {
+  for (const field of Object.keys(fields)) {
+    const value: unknown = fields[field as keyof object]
+    if (Array.isArray(value) || isOptions(value)) {
+      const inner = commandProblem(command, value)
+      if (inner !== undefined) return inner
+      continue
+    }
     const isPlain = value === null || ['undefined', 'boolean', 'number', 'string'].includes(typeof value)
     if (isPlain && !(typeof value === 'string' && hasLoneSurrogate(value))) continue
     const problem = isPlain ? 'half of a character in it' : `a value of a wrong type (${typeof value})`
     return new MeshError('Validation', `${command.type}: '${field}' has ${problem}`)
   }
   return undefined
-}
-
-/** The values in an object, and in the lists and objects in it, each with the name of its field. */
-function* leavesOf(fields: object): IterableIterator<[field: string, value: unknown]> {
-  for (const [field, value] of Object.entries(fields)) {
-    if (Array.isArray(value) || isOptions(value)) yield* leavesOf(value)
-    else yield [field, value]
-  }
 }
 
 function publishTo(destination: string): string {

@@ -44,7 +44,6 @@ export function withScheme(scheme: 'ws' | 'wss', url: string): string {
 }
 
 const loopback = new BlockList()
-loopback.addSubnet('127.0.0.0', 8, 'ipv4')
 loopback.addAddress('::1', 'ipv6')
 loopback.addSubnet('::ffff:127.0.0.0', 104, 'ipv6')
 
@@ -53,7 +52,8 @@ export function isLoopbackHost(host: string): boolean {
   const bare = host.startsWith('[') && host.endsWith(']') ? host.slice(1, -1) : host
   const version = isIP(bare)
   if (version === 0) return bare.toLowerCase() === 'localhost'
-  return loopback.check(bare, version === 4 ? 'ipv4' : 'ipv6')
+  // A check of the list takes microseconds, and adapters ask for each request.
+  return version === 4 ? bare.startsWith('127.') : loopback.check(bare, 'ipv6')
 }
 
 /** Whether the string is an origin in the form that browsers send. */

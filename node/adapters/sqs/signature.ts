@@ -4,7 +4,7 @@
  *
  * Texts are as Node's HTTP server gives them: one character for each byte on the wire.
  */
-import { createHash, createHmac, timingSafeEqual } from 'node:crypto'
+import { createHmac, hash, timingSafeEqual } from 'node:crypto'
 
 const ALGORITHM = 'AWS4-HMAC-SHA256'
 const TERMINATOR = 'aws4_request'
@@ -226,7 +226,8 @@ function headersOf(rawHeaders: readonly string[]): Map<string, string> {
   for (let i = 0; i + 1 < rawHeaders.length; i += 2) {
     const name = rawHeaders[i]!.toLowerCase()
     // `trim` and `\s` would also take the byte 0xa0, which may be part of a character.
-    const value = rawHeaders[i + 1]!.replace(/[ \t]+/g, ' ').replace(/^ | $/g, '')
+    const raw = rawHeaders[i + 1]!
+    const value = /^ | $| {2}|\t/.test(raw) ? raw.replace(/[ \t]+/g, ' ').replace(/^ | $/g, '') : raw
     const former = headers.get(name)
     headers.set(name, former === undefined ? value : `${former},${value}`)
   }
@@ -261,7 +262,7 @@ function bytesOf(text: string): Buffer {
 }
 
 function sha256(bytes: Uint8Array): string {
-  return createHash('sha256').update(bytes).digest('hex')
+  return hash('sha256', bytes)
 }
 
 function hmac(key: Buffer, text: string): Buffer {

@@ -25,8 +25,14 @@ export function takenRows({ id, queue, open }: Consumer): TakenRow[] {
   const rows: TakenRow[] = []
   for (let row = open.startRow; row < open.endRow; row++) {
     const run = open.runAt(row, row + 1)
-    const receipt = { queue: queue.id, consumer: id, delivery: open.deliveryAt(row), attempt: run.attempts }
-    rows.push({ ...receipt, message: handleOf(run), firstTakenMs: run.metadata!.firstTakenMs })
+    rows.push({
+      queue: queue.id,
+      consumer: id,
+      delivery: open.deliveryAt(row),
+      attempt: run.attempts,
+      message: handleOf(run),
+      firstTakenMs: run.metadata!.firstTakenMs,
+    })
   }
   return rows
 }

@@ -58,8 +58,9 @@ function convert(value: unknown, shape: Shape, name: string): unknown {
     case 'structure': {
       if (!isObject(value)) return undefined
       const values: Record<string, unknown> = {}
-      for (const [field, member] of Object.entries(shape.fields)) {
-        if (value[field] !== undefined && value[field] !== null) values[field] = read(value[field], member, field)
+      for (const field in shape.fields) {
+        const given = value[field]
+        if (given !== undefined && given !== null) values[field] = read(given, shape.fields[field]!, field)
       }
       return values
     }
@@ -75,7 +76,6 @@ export function writeJson(values: object, fields: Fields): string {
 }
 
 function plain(value: unknown, shape: Shape): unknown {
-  if (value === undefined) return undefined
   switch (shape.kind) {
     case 'bytes':
       return toBase64(value as Uint8Array)
@@ -86,10 +86,12 @@ function plain(value: unknown, shape: Shape): unknown {
         Array.from(value as Map<string, unknown>, ([key, item]) => [key, plain(item, shape.item)]),
       )
     case 'structure': {
-      const values = value as Readonly<Record<string, unknown>>
-      return Object.fromEntries(
-        Object.entries(shape.fields).map(([name, member]) => [name, plain(values[name], member)]),
-      )
+      const values: Record<string, unknown> = {}
+      for (const name in shape.fields) {
+        const field = (value as Readonly<Record<string, unknown>>)[name]
+        if (field !== undefined) values[name] = plain(field, shape.fields[name]!)
+      }
+      return values
     }
     default:
       return value

@@ -1,5 +1,5 @@
 /** The attributes of messages: their rules, their size and their MD5. */
-import { createHash } from 'node:crypto'
+import { createHash, hash } from 'node:crypto'
 import { invalidParameter, quoted } from '../codec/errors.ts'
 import { bytes, structure, text, type ValueOf } from '../codec/shapes.ts'
 import { FORBIDDEN_CHARACTERS } from '../codec/xml.ts'
@@ -60,24 +60,24 @@ export function sizeOf(body: string, attributes: Attributes): number {
 }
 
 export function md5Of(body: string): string {
-  return createHash('md5').update(body).digest('hex')
+  return hash('md5', body)
 }
 
 /** By Amazon's rule: in the order of the names, each part after its length, and a byte that tells text from bytes. */
 export function md5OfAttributes(attributes: Attributes): string | undefined {
   if (attributes.size === 0) return undefined
-  const hash = createHash('md5')
+  const md5 = createHash('md5')
   const add = (part: string | Uint8Array) => {
     const length = Buffer.alloc(4)
     length.writeUInt32BE(Buffer.byteLength(part))
-    hash.update(length).update(part)
+    md5.update(length).update(part)
   }
   for (const name of [...attributes.keys()].sort()) {
     const { type, value } = attributes.get(name)!
     add(name)
     add(type)
-    hash.update(Uint8Array.of(typeof value === 'string' ? 1 : 2))
+    md5.update(Uint8Array.of(typeof value === 'string' ? 1 : 2))
     add(value)
   }
-  return hash.digest('hex')
+  return md5.digest('hex')
 }

@@ -31,6 +31,7 @@ interface SqsProperty extends Extras {
 }
 
 export function encodeSqsMessage({ body, attributes, ...extras }: SqsMessage): Uint8Array {
+  if (attributes.size === 0 && !Object.values(extras).some(Boolean)) return encodeMessage(body, undefined)
   const headers = Array.from(attributes, ([name, attribute]) => [name, headerOf(attribute)] as const)
   const types = headers.flatMap(([name, value]) => {
     const { type } = attributes.get(name)!
@@ -39,7 +40,6 @@ export function encodeSqsMessage({ body, attributes, ...extras }: SqsMessage): U
   const fields = Object.entries({ ...extras, types: types.length > 0 && Object.fromEntries(types) }).filter(
     ([, value]) => value,
   )
-  if (headers.length + fields.length === 0) return encodeMessage(body, undefined)
   return encodeMessage(body, {
     ...(headers.length > 0 && { headers: Object.fromEntries(headers) }),
     ...(fields.length > 0 && { sqs: Object.fromEntries(fields) }),

@@ -1,5 +1,5 @@
 /** SendMessage and SendMessageBatch. */
-import { createHash } from 'node:crypto'
+import { hash } from 'node:crypto'
 import type { PositionAck } from '../../../../client/raw/index.ts'
 import { queueDestination } from '../../../../wire/model/destination.ts'
 import { messageUuid } from '../../../../wire/model/message-uuid.ts'
@@ -125,5 +125,5 @@ function deduplicationIdOf(queue: NamedQueue, body: string, input: Values<typeof
 }
 
 export function sha256(value: string): string {
-  return createHash('sha256').update(value).digest('hex')
+  return hash('sha256', value)
 }

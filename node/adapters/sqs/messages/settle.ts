@@ -14,7 +14,9 @@ const change = { ReceiptHandle: text, VisibilityTimeout: integer }
 type Read<F extends Fields> = (queue: string, input: Values<F>) => DetachedSettlement
 
 const readDeletion: Read<typeof deletion> = (queue, { ReceiptHandle }) => {
-  return { ...receiptOf(required('ReceiptHandle', ReceiptHandle)), action: isFifo(queue) ? 'ack' : 'ackLate' }
+  const { queue: id, consumer, delivery, attempt, message } = receiptOf(required('ReceiptHandle', ReceiptHandle))
+  // A spread with a further field takes several times as long.
+  return { queue: id, consumer, delivery, attempt, message, action: isFifo(queue) ? 'ack' : 'ackLate' }
 }
 
 const readChange: Read<typeof change> = (_queue, { ReceiptHandle, VisibilityTimeout }) => {

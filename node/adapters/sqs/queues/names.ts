@@ -31,8 +31,11 @@ export function nameInArn(arn: string): string | undefined {
 
 /** Older clients send the request to the queue's URL, and leave the parameter out. */
 export function nameInUrl({ path }: Call, url: string | undefined): string {
-  const encoded = (url || path).split('/').findLast((part) => part !== '')
-  if (encoded === undefined) throw missingParameter('QueueUrl')
+  const address = url || path
+  let end = address.length
+  while (address[end - 1] === '/') end--
+  const encoded = address.slice(address.lastIndexOf('/', end - 1) + 1, end)
+  if (encoded === '') throw missingParameter('QueueUrl')
   try {
     return decodeURIComponent(encoded)
   } catch {
