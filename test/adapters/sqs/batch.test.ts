@@ -13,7 +13,7 @@ function batchOf(errors: readonly (MeshError | undefined)[], translate?: Paramet
 }
 
 it('A batch of which one entry may have been stored does not fail as refused', async () => {
-  const unknown = new MeshError('NoQuorum', 'no outcome')
+  const unknown = new MeshError('Overloaded', 'the connection has ended', { outcome: 'unknown' })
   const error = await batchOf([full, unknown, full]).catch(awsErrorOf)
   expect(error).toMatchObject({ type: 'ServiceUnavailable', status: 503 })
 })

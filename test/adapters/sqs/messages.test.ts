@@ -84,8 +84,10 @@ describe('A visibility timeout', () => {
     await queue.send('job')
     const [first] = await queue.receive()
     expect(await queue.bodies()).toEqual([])
+    const startMs = performance.now()
     await queue.hide(first, 1)
     const [second] = await queue.receive(WAIT)
+    expect(performance.now() - startMs).toBeGreaterThan(500)
     expect(second!.Attributes).toEqual({ ...first!.Attributes, ApproximateReceiveCount: '2' })
     expect(await errorOf(queue.hide(first, 0))).toBe('MessageNotInflight')
     await queue.delete(first)
@@ -148,7 +150,21 @@ it('A long poll ends with its socket, and takes no later message', async () => {
   expect(await queue.receive(WAIT)).toMatchObject([{ Body: 'job', Attributes: { ApproximateReceiveCount: '1' } }])
 })
 
+it('A receive without WaitTimeSeconds waits as long as its queue says', async () => {
+  const queue = await newQueue(newSqs(), { ReceiveMessageWaitTimeSeconds: '20' })
+  const poll = queue.bodies()
+  await queue.send('job', { DelaySeconds: 1 })
+  expect(await poll).toEqual(['job'])
+})
+
 describe('A FIFO queue', () => {
+  it('drops a duplicate by its body, unless it has an id of its own', async () => {
+    const queue = await newQueue(newSqs(), FIFO)
+    for (const body of ['a', 'b', 'a']) await queue.send(body, { MessageGroupId: 'g' })
+    await queue.send('a', { MessageGroupId: 'g', MessageDeduplicationId: 'own' })
+    expect(await queue.bodies()).toEqual(['a', 'b', 'a'])
+  })
+
   it('gives several messages of a group at once, and no more until all are settled', async () => {
     const queue = await newQueue(newSqs(), FIFO)
     const sent = []

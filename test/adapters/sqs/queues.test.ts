@@ -60,6 +60,14 @@ describe('CreateQueue', () => {
   })
 })
 
+it('The retention and the visibility timeout are settings of the queue, in milliseconds', async () => {
+  const given = { MessageRetentionPeriod: '120', VisibilityTimeout: '7' }
+  const queue = await newQueue(newSqs(), given)
+  const client = closeAfterTest(await mesh().client('n1'))
+  expect(await client.queue(queue.name).stats()).toMatchObject({ ttlMs: 120_000, visibilityTimeoutMs: 7_000 })
+  expect(await queue.attributes()).toMatchObject(given)
+})
+
 it('A tag that is not valid Unicode is refused', async () => {
   const sqs = newSqs()
   const { QueueUrl } = await newQueue(sqs)
