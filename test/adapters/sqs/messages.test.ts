@@ -1,5 +1,7 @@
 /** Sending, receiving and deleting, with Amazon's SDK. */
+
 import { describe, expect, it } from 'vitest'
+import { RawClient } from '../../../client/raw/index.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { endpointOf, errorOf, FIFO, newName, newQueue, queueAt, sqsAt, useCluster } from './cluster.ts'
@@ -82,8 +84,10 @@ describe('A visibility timeout', () => {
     await queue.send('job')
     const [first] = await queue.receive()
     expect(await queue.bodies()).toEqual([])
+    const startMs = performance.now()
     await queue.hide(first, 1)
     const [second] = await queue.receive(WAIT)
+    expect(performance.now() - startMs).toBeGreaterThan(500)
     expect(second!.Attributes).toEqual({ ...first!.Attributes, ApproximateReceiveCount: '2' })
     expect(await errorOf(queue.hide(first, 0))).toBe('MessageNotInflight')
     await queue.delete(first)
@@ -146,7 +150,21 @@ it('A long poll ends with its socket, and takes no later message', async () => {
   expect(await queue.receive(WAIT)).toMatchObject([{ Body: 'job', Attributes: { ApproximateReceiveCount: '1' } }])
 })
 
+it('A receive without WaitTimeSeconds waits as long as its queue says', async () => {
+  const queue = await newQueue(newSqs(), { ReceiveMessageWaitTimeSeconds: '20' })
+  const poll = queue.bodies()
+  await queue.send('job', { DelaySeconds: 1 })
+  expect(await poll).toEqual(['job'])
+})
+
 describe('A FIFO queue', () => {
+  it('drops a duplicate by its body, unless it has an id of its own', async () => {
+    const queue = await newQueue(newSqs(), FIFO)
+    for (const body of ['a', 'b', 'a']) await queue.send(body, { MessageGroupId: 'g' })
+    await queue.send('a', { MessageGroupId: 'g', MessageDeduplicationId: 'own' })
+    expect(await queue.bodies()).toEqual(['a', 'b', 'a'])
+  })
+
   it('gives several messages of a group at once, and no more until all are settled', async () => {
     const queue = await newQueue(newSqs(), FIFO)
     const sent = []
@@ -180,6 +198,31 @@ describe('A FIFO queue', () => {
     expect([first.length, await queue.receive({ ReceiveRequestAttemptId: 'two' })]).toEqual([1, []])
     expect(await queue.receive({ ReceiveRequestAttemptId: 'one' })).toEqual(first)
   })
+
+  it('does not give back the messages of an aborted receive, if its repetition may have them', async () => {
+    const queue = await newQueue(newSqs(), FIFO)
+    await queue.send('job', { MessageGroupId: 'g' })
+    const [message] = await queue.receive({ ReceiveRequestAttemptId: 'one' })
+    const raw = RawClient.of(closeAfterTest(await mesh().client('n1')))
+    const late = { queue: queue.name, max: 1, waitMs: 0, visibilityTimeoutMs: 600_000, requestId: 'one' }
+    expect(await raw.take(late, AbortSignal.abort())).toHaveLength(1)
+    await raw.command({ type: 'countQueue', queue: queue.name })
+    expect([await queue.bodies(), await errorOf(queue.delete(message))]).toEqual([[], 'no error'])
+  })
+
+  it('refuses a shorter delay while it would let a message overtake a delayed one', async () => {
+    const sqs = newSqs()
+    const { QueueUrl, send } = await newQueue(sqs, { ...FIFO, DelaySeconds: '800' })
+    const delay = (DelaySeconds: string) => errorOf(sqs.setQueueAttributes({ QueueUrl, Attributes: { DelaySeconds } }))
+    await send('first', { MessageGroupId: 'g' })
+    expect([await delay('0'), await delay('800'), await delay('900')]).toEqual([
+      'InvalidAttributeValue',
+      'no error',
+      'no error',
+    ])
+    await sqs.purgeQueue({ QueueUrl })
+    expect(await delay('0')).toBe('no error')
+  })
 })
 
 it('In a standard queue, a message group holds nothing back', async () => {
@@ -211,6 +254,15 @@ describe('Other clients', () => {
       { n: text('1.5', 'Number'), flag: text('true') },
     ])
     expect([bytes!.Body, bytes!.MessageAttributes]).toEqual(['/wA=', { 'meshmq.encoding': text('base64') }])
+  })
+
+  it('may store invalid attributes, which count as the defaults', async () => {
+    const queue = await newQueue(newSqs())
+    const raw = RawClient.of(closeAfterTest(await mesh().client('n1')))
+    const values = { DelaySeconds: 'soon', ReceiveMessageWaitTimeSeconds: '-1' }
+    await raw.command({ type: 'configureQueue', queue: queue.name, settings: { protocol: { name: 'sqs', values } } })
+    await queue.send('job')
+    expect(await queue.bodies()).toEqual(['job'])
   })
 
   it('limit the length of a queue, and a batch that it refuses is throttled as a whole', async () => {

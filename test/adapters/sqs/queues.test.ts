@@ -1,6 +1,9 @@
 /** The administration of queues, with Amazon's SDK. */
+
 import { paginateListQueues } from '@aws-sdk/client-sqs'
 import { describe, expect, it } from 'vitest'
+import { RawClient } from '../../../client/raw/index.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { endpointOf, errorOf, FIFO, newName, newQueue, sqsAt, useCluster } from './cluster.ts'
 
@@ -55,6 +58,14 @@ describe('CreateQueue', () => {
     const errors = [await create('allowed'), await create('other'), await create('other', await newQueue(sqs, FIFO))]
     expect(errors).toEqual(['no error', 'InvalidParameterValue', 'InvalidParameterValue'])
   })
+})
+
+it('The retention and the visibility timeout are settings of the queue, in milliseconds', async () => {
+  const given = { MessageRetentionPeriod: '120', VisibilityTimeout: '7' }
+  const queue = await newQueue(newSqs(), given)
+  const client = closeAfterTest(await mesh().client('n1'))
+  expect(await client.queue(queue.name).stats()).toMatchObject({ ttlMs: 120_000, visibilityTimeoutMs: 7_000 })
+  expect(await queue.attributes()).toMatchObject(given)
 })
 
 it('A tag that is not valid Unicode is refused', async () => {
@@ -130,4 +141,17 @@ it('A move task returns dead letters, and a slow one can be cancelled', async ()
     { ...slow, Status: 'CANCELLED', ApproximateNumberOfMessagesToMove: 200 },
     { Status: 'COMPLETED', ApproximateNumberOfMessagesMoved: 1 },
   ])
+})
+
+it('A move task starts and stops without an error, also if its queue cannot store its details', async () => {
+  const sqs = newSqs()
+  const [dead, other] = [await newQueue(sqs), await newQueue(sqs)]
+  await newQueue(sqs, policyFor(dead))
+  const raw = RawClient.of(closeAfterTest(await mesh().client('n1')))
+  await raw.command({ type: 'configureQueue', queue: dead.name, settings: { protocol: { name: 'other', values: {} } } })
+  await Promise.all(Array.from({ length: 100 }, () => dead.send('x')))
+  const slow = { SourceArn: dead.arn, DestinationArn: other.arn, MaxNumberOfMessagesPerSecond: 1 }
+  const { TaskHandle } = await sqs.startMessageMoveTask(slow)
+  const { ApproximateNumberOfMessagesMoved: moved } = await sqs.cancelMessageMoveTask({ TaskHandle })
+  expect(await dead.counts()).toEqual([100 - moved!, 0, 0])
 })

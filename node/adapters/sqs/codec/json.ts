@@ -4,8 +4,14 @@ import { type Fields, fromBase64, type Shape, structure, toBase64 } from './shap
 
 export const JSON_TYPE = 'application/x-amz-json-1.0'
 
+/** A batch of ten messages with ten attributes each has about 400. */
+const VALUES_MAX = 10_000
+
 /** Unknown fields are ignored, since newer clients may send some. */
 export function readJson(body: string, fields: Fields): unknown {
+  if (body.length > VALUES_MAX && hasTooManyValues(body)) {
+    throw new AwsError('SerializationException', `The request has more than ${VALUES_MAX} values.`)
+  }
   let value: unknown
   try {
     value = JSON.parse(body || '{}')
@@ -13,6 +19,19 @@ export function readJson(body: string, fields: Fields): unknown {
     throw new AwsError('SerializationException', 'The body of the request is not JSON.')
   }
   return read(value, structure(fields), 'the request')
+}
+
+/** Parsing and checking millions of small values would block the node for seconds. */
+function hasTooManyValues(json: string): boolean {
+  let values = 0
+  let isInString = false
+  for (let i = 0; i < json.length && values <= VALUES_MAX; i++) {
+    const character = json[i]
+    if (character === '"') isInString = !isInString
+    else if (character === '\\') i++
+    else if (!isInString && (character === ',' || character === '[' || character === '{')) values++
+  }
+  return values > VALUES_MAX
 }
 
 function read(value: unknown, shape: Shape, name: string): unknown {
@@ -39,8 +58,9 @@ function convert(value: unknown, shape: Shape, name: string): unknown {
     case 'structure': {
       if (!isObject(value)) return undefined
       const values: Record<string, unknown> = {}
-      for (const [field, member] of Object.entries(shape.fields)) {
-        if (value[field] !== undefined && value[field] !== null) values[field] = read(value[field], member, field)
+      for (const field in shape.fields) {
+        const given = value[field]
+        if (given !== undefined && given !== null) values[field] = read(given, shape.fields[field]!, field)
       }
       return values
     }
@@ -56,7 +76,6 @@ export function writeJson(values: object, fields: Fields): string {
 }
 
 function plain(value: unknown, shape: Shape): unknown {
-  if (value === undefined) return undefined
   switch (shape.kind) {
     case 'bytes':
       return toBase64(value as Uint8Array)
@@ -67,10 +86,12 @@ function plain(value: unknown, shape: Shape): unknown {
         Array.from(value as Map<string, unknown>, ([key, item]) => [key, plain(item, shape.item)]),
       )
     case 'structure': {
-      const values = value as Readonly<Record<string, unknown>>
-      return Object.fromEntries(
-        Object.entries(shape.fields).map(([name, member]) => [name, plain(values[name], member)]),
-      )
+      const values: Record<string, unknown> = {}
+      for (const name in shape.fields) {
+        const field = (value as Readonly<Record<string, unknown>>)[name]
+        if (field !== undefined) values[name] = plain(field, shape.fields[name]!)
+      }
+      return values
     }
     default:
       return value
