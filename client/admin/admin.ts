@@ -197,8 +197,8 @@ export class Admin {
   }
 
   /**
-   * Lists the consumer groups of Kafka's clients that the user may see, in the order of their names. A group has one row
-   * for each stream in which it has committed offsets.
+   * Lists the consumer groups of clients of Kafka and Redis that the user may see, in the order of their names. A group has
+   * one row for each stream in which it has a position.
    */
   async consumerGroups(options: ConsumerGroupsOptions = {}): Promise<ConsumerGroupStats[]> {
     rejectUnknown('consumerGroups', options, [...STATS_OPTIONS, 'stream'])

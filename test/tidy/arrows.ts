@@ -159,6 +159,7 @@ export const areas: readonly Area[] = [
     layers: words('codec errors.ts options.ts operation.ts batch.ts queues messages topics .'),
     packages: { node: ['node'], zod: ['node/adapters/sqs'], 'fast-xml-builder': ['node/adapters/sqs/codec/xml.ts'] },
   },
+  { ...adapterArea, folder: 'node/adapters/redis' },
   { name: 'adapter-list', folder: 'node/adapters/list.ts', may: ['adapter'] },
   nodeArea('offline', 'storage checkpointing backup core', { packages: { node: ['node'] } }),
   // Users' tests import this. Nothing else in the product may.

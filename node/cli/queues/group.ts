@@ -49,7 +49,7 @@ export function addGroupCommands(program: Command): void {
     'after',
     `
 A group is a queue named STREAM.GROUP, so 'meshmq queue' pauses, changes and deletes it.
-'ls' and 'lag' also show the consumer groups of Kafka's clients, which Kafka's tools change.
+'ls' and 'lag' also show the consumer groups of clients of Kafka and Redis, which their own tools change.
 
 Examples:
   $ meshmq group declare orders fraud

@@ -1,0 +1,73 @@
+/** Logins, permissions and TLS. */
+import { readFileSync } from 'node:fs'
+import { expect, it } from 'vitest'
+import type { UserRights } from '../../../wire/model/rights.ts'
+import { TestMesh } from '../../integration/mesh.ts'
+import { TestAuthority } from '../../support/certificates.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
+import { encodeRequest, errorOf, REDIS_PORT, redisAt, socketAt, useCluster } from './cluster.ts'
+
+const [token, password] = ['node-token-0123456789', 'a long password']
+const mesh = useCluster(1, { tokens: [token] })
+const authority = new TestAuthority()
+
+async function addUser(username: string, rights: UserRights) {
+  const { admin } = closeAfterTest(await mesh().client('n1', { token }))
+  await admin.setUser(username, { password, rights })
+  return { admin, redis: redisAt(mesh(), 'n1', { username, password }) }
+}
+
+it('Nothing works before a login, and a large request may follow one at once', async () => {
+  const { exchange, socket } = await socketAt(mesh())
+  const large = encodeRequest('SET', 'large', 'x'.repeat(100_000))
+  const replies = await exchange(
+    Buffer.concat([Buffer.from(`GET a\r\nAUTH wrong\r\nMULTI\r\nAUTH ${token}\r\n`), large]),
+  )
+  expect(replies.split('\r\n').map((line) => line.split(' ')[0])).toEqual([
+    '-NOAUTH',
+    '-WRONGPASS',
+    '-NOAUTH',
+    '+OK',
+    '+OK',
+    '',
+  ])
+  socket.destroy()
+  const stranger = await socketAt(mesh())
+  stranger.socket.write(large.subarray(0, 100))
+  expect(await stranger.closed).toContain('invalid bulk length')
+})
+
+it('A user neither uses nor sees the keys of others, and a transaction with one is refused whole', async () => {
+  await redisAt(mesh(), 'n1', { password: token }).pipeline().set('other.count', 'text').rpush('other.jobs', 'a').exec()
+  const { redis } = await addUser('ann', { queues: ['ann.#'] })
+  const calls = [
+    redis.get('other.count'),
+    redis.incr('other.count'),
+    redis.lrem('other.jobs', 0, 'b'),
+    redis.blpop('ann.jobs', 'other.jobs', 1),
+    redis.watch('other.count'),
+    redis.xadd('ann.events', '*', 'needs', 'publish'),
+  ]
+  for (const error of await Promise.all(calls.map(errorOf))) expect(error).toMatch(/^NOPERM/)
+  await redis.set('ann.mark', 1)
+  expect(await errorOf(redis.multi().del('ann.mark').del('other.count').exec())).toMatch(/^EXECABORT.*NOPERM/)
+  expect(await redis.scan(0)).toEqual(['0', ['ann.mark']])
+})
+
+it('A user deletes its own streams only, and loses its connection when it is removed', async () => {
+  const { admin, redis } = await addUser('bob', { queues: ['#'], publish: ['#'] })
+  await redisAt(mesh(), 'n1', { password: token }).xadd('shared', '*', 'f', 'v')
+  await redis.xadd('own', '*', 'f', 'v')
+  expect([await redis.del('own'), await errorOf(redis.del('shared'))]).toEqual([1, expect.stringMatching(/^NOPERM/)])
+  const blocked = errorOf(redis.blpop('never', 0))
+  await admin.removeUser('bob')
+  expect(await blocked).toMatch(/closed|NOPERM/)
+})
+
+it('A node with TLS serves clients over TLS, and tells the others so', async () => {
+  const node = closeAfterTest(await TestMesh.start({ ...REDIS_PORT, tls: await authority.sign(), tokens: [token] }, 1))
+  expect(await redisAt(node, 'n1', { password: token, tls: { ca: readFileSync(authority.ca) } }).incr('a')).toBe(1)
+  const { socket, closed } = await socketAt(node)
+  socket.write('PING\r\n')
+  expect(await closed).toContain('write rediss://')
+})

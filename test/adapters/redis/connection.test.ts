@@ -1,0 +1,121 @@
+/** The protocol, bad requests, and the table of commands. */
+import { readFileSync } from 'node:fs'
+import { expect, it } from 'vitest'
+import { ProtocolError, RequestReader } from '../../../node/adapters/redis/codec/reader.ts'
+import { commands } from '../../../node/adapters/redis/handlers.ts'
+import { keyOf, nameOf } from '../../../node/adapters/redis/names.ts'
+import { queueNameProblem } from '../../../wire/model/names.ts'
+import { fc, runs } from '../../support/property.ts'
+import { encodeRequest, errorOf, newKey, redisAt, socketAt, useCluster } from './cluster.ts'
+
+const mesh = useCluster()
+
+it('The page lists exactly the commands of the adapter', () => {
+  const page = readFileSync('docs/REDIS.md', 'utf8')
+  const table = page.slice(page.indexOf('| For | Commands |')).split('\n\n')[0]!
+  expect(Array.from(table.matchAll(/`(\w+)`/g), (match) => match[1]).sort()).toEqual([...commands.keys()].sort())
+})
+
+it('Replies have the forms of the version that HELLO has chosen, and inline commands may be quoted', async () => {
+  const { exchange } = await socketAt(mesh())
+  const key = newKey()
+  const requests = `HSET ${key} "a\\x20b" 'c d'\r\n\r\nHGETALL ${key}\nGET none\r\nLPOP none 1\r\n`
+  const fields = '$3\r\na b\r\n$3\r\nc d\r\n'
+  expect(await exchange(requests)).toBe(`:1\r\n*2\r\n${fields}$-1\r\n*-1\r\n`)
+  expect(await exchange('HELLO 3\r\n')).toMatch(/^%7\r\n.*proto\r\n:3\r\n/s)
+  expect(await exchange(requests)).toBe(`:0\r\n%1\r\n${fields}_\r\n_\r\n`)
+  expect(await exchange('RESET\r\nGET none\r\n')).toBe('+RESET\r\n$-1\r\n')
+})
+
+it('A command that is missing is named with what to use, and the connection goes on', async () => {
+  const redis = redisAt(mesh())
+  expect(await errorOf(redis.eval('return 1', 0))).toMatch(/^ERR unknown command 'eval': meshmq runs no scripts/)
+  expect(await errorOf(redis.call('a\r\n+OK'))).toMatch(/^ERR unknown command 'a {2}\+OK'/i)
+  expect(await errorOf(redis.call('CLIENT', 'TRACKING', 'on'))).toMatch(/^ERR unknown subcommand 'TRACKING'/)
+  expect(await redis.ping()).toBe('PONG')
+})
+
+it.each([
+  ['above the size limit', '*2\r\n$3\r\nGET\r\n$99999999\r\n', 'invalid bulk length'],
+  ['with too many arguments', '*99999999\r\n', 'a request may have'],
+  ['with an endless line', 'x'.repeat(70_000), 'a line of the request is too long'],
+  ['of HTTP', 'POST / HTTP/1.1\r\nSET from-a-page 1\r\n', 'this port speaks the protocol of Redis'],
+])('A request %s closes the connection, after the earlier replies', async (_, bytes, problem) => {
+  const { socket, closed } = await socketAt(mesh())
+  socket.write(`INCR ${newKey()}\r\n${bytes}`)
+  expect(await closed).toContain(`:1\r\n-ERR Protocol error: ${problem}`)
+  expect(await redisAt(mesh()).exists('from-a-page')).toBe(0)
+})
+
+it('Commands that arrive before the client closes its socket take effect', async () => {
+  const [key, { socket, closed }] = [newKey(), await socketAt(mesh())]
+  socket.end(`RPUSH ${key} a\r\nRPUSH ${key} b\r\n`)
+  await closed
+  const redis = redisAt(mesh())
+  expect([await redis.blpop(key, 0), await redis.blpop(key, 0)].flat()).toEqual([key, 'a', key, 'b'])
+})
+
+function requestsIn(chunks: readonly Uint8Array[]): string[][] {
+  const requests: string[][] = []
+  const limits = { bytesMax: () => 1e6, admits: () => true, mustWait: () => false }
+  const reader = new RequestReader(limits, (args) => requests.push(args.map((arg) => arg.toString('hex'))) > 0)
+  for (const chunk of chunks) reader.push(Buffer.from(chunk))
+  return requests
+}
+
+it('The reader finds the same requests however their bytes are split, and throws nothing but its own error', () => {
+  const requests = fc.array(fc.array(fc.uint8Array(), { minLength: 1 }))
+  const property = fc.property(
+    requests,
+    fc.integer({ min: 1, max: 40 }),
+    fc.nat(),
+    fc.nat(255),
+    (all, size, at, byte) => {
+      const bytes = Buffer.concat(all.map((words) => encodeRequest(...words)))
+      const chunks = Array.from({ length: Math.ceil(bytes.length / size) }, (_, i) =>
+        bytes.subarray(size * i, size * (i + 1)),
+      )
+      expect(requestsIn(chunks)).toEqual(all.map((words) => words.map((word) => Buffer.from(word).toString('hex'))))
+      bytes[at % bytes.length] = byte
+      try {
+        requestsIn(chunks)
+      } catch (error) {
+        expect(error).toBeInstanceOf(ProtocolError)
+      }
+    },
+  )
+  fc.assert(property, { numRuns: runs(1000) })
+})
+
+it('Each key of each database has a valid name of its own', () => {
+  const part = fc.oneof(
+    fc.constantFrom('db3', '.', '%', '2E', 'ee', ' ', '#', 'é').map(Buffer.from),
+    fc.uint8Array({ maxLength: 2 }),
+  )
+  const property = fc.property(fc.array(part), fc.constantFrom(0, 3), (parts, database) => {
+    const key = Buffer.concat(parts)
+    const name = nameOf(key, database)
+    expect([queueNameProblem(name), keyOf(name, database), keyOf(name, 3 - database)]).toEqual([
+      undefined,
+      key,
+      undefined,
+    ])
+  })
+  fc.assert(property, { numRuns: runs(3000) })
+})
+
+it('No arguments make a command fail inside', async () => {
+  const { exchange } = await socketAt(mesh())
+  const names = [...commands].filter(([, command]) => 'plan' in command && !command.flags?.includes('blocking'))
+  const words = `a b g 0 1 -1 1-1 (0 - + $ * ~ 9223372036854775807 18446744073709551615-18446744073709551615 LEFT RIGHT
+    CREATE MKSTREAM STREAM FULL COUNT MAXLEN MINID LIMIT IDLE TIME RETRYCOUNT FORCE PX PXAT GT`.split(/\s+/)
+  const request = fc.tuple(
+    fc.constantFrom(...names.map(([name]) => name)),
+    fc.array(fc.constantFrom('', ...words), { maxLength: 7 }),
+  )
+  const property = fc.asyncProperty(fc.array(request, { minLength: 50, maxLength: 50 }), async (requests) => {
+    const bytes = Buffer.concat(requests.map(([name, args]) => encodeRequest(name, ...args)))
+    expect(await exchange(bytes)).not.toContain('malformed')
+  })
+  await fc.assert(property, { numRuns: runs(200) })
+})

@@ -1,0 +1,121 @@
+/** Strings, hashes, and transactions, on three nodes. */
+import { expect, it } from 'vitest'
+import { closeAfterTest } from '../../support/close-after-test.ts'
+import { eventually } from '../../support/eventually.ts'
+import { errorOf, newKey, redisAt, useCluster } from './cluster.ts'
+
+const mesh = useCluster(3)
+const upTo = (count: number) => Array.from({ length: count }, (_, n) => n + 1)
+const atAll = () => mesh().ids.flatMap((id) => [redisAt(mesh(), id), redisAt(mesh(), id)])
+const repliesOf = (results: [Error | null, unknown][] | null) =>
+  results?.map(([error, reply]) => error?.message.split(' ')[0] ?? reply)
+
+it('Clients of all nodes count together, and one of them gets a lock', async () => {
+  const [count, lock, clients] = [newKey(), newKey(), atAll()]
+  const counts: number[] = []
+  await Promise.all(
+    clients.map(async (redis) => {
+      for (const _ of upTo(10)) counts.push(await redis.incr(count))
+    }),
+  )
+  expect(counts.sort((a, b) => a - b)).toEqual(upTo(60))
+  const won = await Promise.all(clients.map((redis, n) => redis.set(lock, n, 'EX', 300, 'NX')))
+  expect(won.flatMap((reply, n) => (reply === 'OK' ? String(n) : []))).toEqual([await clients[0]!.get(lock)])
+})
+
+it('A read at any node sees the last write that has its reply', async () => {
+  const [key, clients] = [newKey(), atAll()]
+  for (const n of upTo(30)) {
+    await clients[n % 6]!.set(key, n)
+    expect(await Promise.all(clients.map((redis) => redis.get(key)))).toEqual(clients.map(() => String(n)))
+  }
+})
+
+it('A value expires, and INCR and HSET keep its TTL', async () => {
+  const [redis, count, hash] = [redisAt(mesh()), newKey(), newKey()]
+  await redis.set(count, 1, 'EX', 1000)
+  await redis.multi().hset(hash, 'a', 1).expire(hash, 1000).hset(hash, 'b', 2).incr(count).exec()
+  for (const key of [count, hash]) expect(await redis.ttl(key)).toBeGreaterThan(0)
+  expect([await redis.pexpire(hash, 1, 'GT'), await redis.pexpire(hash, 1, 'LT')]).toEqual([0, 1])
+  await eventually(async () => (await redis.exists(hash)) === 0)
+  await redis.set(count, 5)
+  expect(await redis.ttl(count)).toBe(-1)
+  await redis.rpush(hash, 'now a list')
+  expect(await errorOf(redis.expire(hash, 5))).toMatch(/expires only strings and hashes/)
+})
+
+it('Each command of a pipeline sees those before it, also when a key changes its type', async () => {
+  const [redis, key] = [redisAt(mesh()), newKey()]
+  const pipeline = redis.pipeline().rpush(key, 'a').incr(key).set(key, 1).lpop(key).incr(key).incr(key).get(key)
+  const replies = await pipeline.rpush(key, 'b').del(key).xadd(key, '1-1', 'f', 'v').type(key).exec()
+  expect(repliesOf(replies)).toEqual([1, 'WRONGTYPE', 'WRONGTYPE', 'a', 1, 2, '2', 'WRONGTYPE', 1, '1-1', 'stream'])
+})
+
+it('A transaction is one log entry, and may create several lists and streams', async () => {
+  const [redis, keys] = [redisAt(mesh()), upTo(6).map(newKey)]
+  const multi = redis.multi()
+  for (const [n, key] of keys.entries()) {
+    if (n % 2 === 1) multi.rpush(key, 'x')
+    else multi.xadd(key, '*', 'f', 'v')
+  }
+  await multi.exec()
+  expect(repliesOf(await redis.multi().lrange(keys[1]!, 0, -1).del(keys[1]!).xlen(keys[0]!).exec())).toEqual([
+    ['x'],
+    1,
+    1,
+  ])
+  expect(await redis.exists(keys)).toBe(5)
+  await mesh().agreedState()
+})
+
+it('A full queue stops the whole transaction, but only its own command of a pipeline', async () => {
+  const [redis, full, mark] = [redisAt(mesh()), newKey(), newKey()]
+  await closeAfterTest(await mesh().client('n1'))
+    .queue(full)
+    .declare({ maxLength: 1, overflow: 'reject' })
+  expect(await errorOf(redis.multi().set(mark, 1).rpush(full, 'a').rpush(full, 'b').exec())).toMatch(/^EXECABORT.*OOM/)
+  expect(await redis.exists(mark, full)).toBe(0)
+  const replies = await redis.pipeline().rpush(full, 'a').rpush(full, 'b').incr(mark).exec()
+  expect(repliesOf(replies)).toEqual([1, 'OOM', 1])
+})
+
+it.each([
+  ['a string', ['SET', 'v']],
+  ['a list', ['RPUSH', 'v']],
+  ['a stream', ['XADD', '*', 'f', 'v']],
+])('WATCH sees that another node has changed %s', async (_, [command, ...args]) => {
+  const [redis, other, key, mark] = [redisAt(mesh()), redisAt(mesh(), 'n2'), newKey(), newKey()]
+  await other.call(command!, key, ...args)
+  await redis.watch(key)
+  expect(repliesOf(await redis.multi().incr(mark).exec())).toEqual([1])
+  await redis.watch(key)
+  await other.call(command!, key, ...args)
+  expect([await redis.multi().incr(mark).exec(), await redis.get(mark)]).toEqual([null, '1'])
+})
+
+it('SCAN lists each key of its database once, with its pages from any node', async () => {
+  const clients = mesh().ids.map((id) => redisAt(mesh(), id, { db: 5 }))
+  const keys = upTo(2500).map((n) => `user ${n}`)
+  await clients[0]!
+    .pipeline(keys.map((key) => ['set', key, '1']))
+    .rpush('user list', 'x')
+    .set('other', 1)
+    .exec()
+  await redisAt(mesh()).set('user of database 0', 1)
+  const [found, cursors] = [[] as string[], ['0']]
+  do {
+    const [cursor, page] = await clients[cursors.length % 3]!.scan(cursors.at(-1)!, 'MATCH', 'user [^a]*')
+    found.push(...page)
+    cursors.push(cursor)
+  } while (cursors.at(-1) !== '0')
+  expect(found.sort()).toEqual([...keys, 'user list'].sort())
+  expect(cursors.length).toBeGreaterThan(2)
+})
+
+it('Strings and hashes are values of a store for the SDK', async () => {
+  const [redis, text, hash] = [redisAt(mesh()), newKey(), newKey()]
+  await redis.set(text, 'yes')
+  const store = closeAfterTest(await mesh().client('n2')).store('meshmq.keys')
+  await store.set(hash, { step: 2 })
+  expect([(await store.get(text))?.value, await redis.hgetall(hash)]).toEqual(['yes', { step: '2' }])
+})

@@ -1,0 +1,77 @@
+/** Lists, which are queues, on three nodes. */
+import { expect, it } from 'vitest'
+import { closeAfterTest } from '../../support/close-after-test.ts'
+import { eventually } from '../../support/eventually.ts'
+import { errorOf, newKey, redisAt, untilBlocked, useCluster } from './cluster.ts'
+
+const mesh = useCluster(3)
+const sdk = async () => closeAfterTest(await mesh().client('n2'))
+
+it('The first push fixes the direction of a list until it is empty', async () => {
+  const [redis, key] = [redisAt(mesh()), newKey()]
+  await redis.lpush(key, 'a', 'b', 'c')
+  expect([await redis.lrange(key, 0, -1), await redis.lindex(key, -1)]).toEqual([['c', 'b', 'a'], 'a'])
+  for (const call of [redis.lpop(key), redis.rpush(key, 'd')].map(errorOf)) expect(await call).toMatch(/not a stack/)
+  expect(await redis.rpop(key, 5)).toEqual(['a', 'b', 'c'])
+  await redis.rpush(key, 'd', 'e')
+  expect(await redis.lpop(key)).toBe('d')
+})
+
+it('Blocked clients are served in turn, and one that has left takes nothing', async () => {
+  const [observer, other, key] = [redisAt(mesh()), redisAt(mesh(), 'n2'), newKey()]
+  const clients = [1, 2, 3].map(() => redisAt(mesh()))
+  const pops: Promise<unknown>[] = []
+  for (const redis of clients) {
+    pops.push(redis.brpop(newKey(), key, 0).catch(() => []))
+    await untilBlocked(observer, pops.length)
+  }
+  clients[0]!.disconnect()
+  await untilBlocked(observer, 2)
+  await other.lpush(key, 'first', 'second', 'third')
+  expect(await Promise.all(pops)).toEqual([[], [key, 'first'], [key, 'second']])
+  expect([await other.rpop(key), await other.brpop(key, 0.01)]).toEqual(['third', null])
+})
+
+it('Workers at all nodes move each job once, and remove it when it is done', async () => {
+  const [jobs, atWork, redis] = [newKey(), newKey(), redisAt(mesh())]
+  const sent = Array.from({ length: 60 }, (_, n) => String(n % 20))
+  const done: string[] = []
+  const workers = mesh().ids.map(async (id) => {
+    const worker = redisAt(mesh(), id)
+    for (;;) {
+      const job = await worker.blmove(jobs, atWork, 'RIGHT', 'LEFT', 0)
+      if (job === 'stop') return
+      done.push(job!)
+      expect(await worker.lrem(atWork, 1, job!)).toBe(1)
+    }
+  })
+  await redis.lpush(jobs, ...sent, 'stop', 'stop', 'stop')
+  await Promise.all(workers)
+  expect([done.sort(), await redis.lrange(atWork, 0, -1)]).toEqual([sent.sort(), ['stop', 'stop', 'stop']])
+})
+
+it('A queue that a push has created goes when it is empty, and DEL only purges a declared one', async () => {
+  const [redis, client, pushed, declared] = [redisAt(mesh()), await sdk(), newKey(), newKey()]
+  for (const key of [declared, pushed]) await redis.rpush(key, 'a')
+  await client.queue(declared).declare()
+  expect(await redis.del(declared)).toBe(1)
+  const [message] = await client.queue(pushed).receive()
+  await message!.ack()
+  await eventually(async () => (await errorOf(client.queue(pushed).stats())).includes('no queue'))
+  expect(await client.queue(declared).stats()).toMatchObject({ ready: 0 })
+})
+
+it('A pop follows the priorities, the delays and the pause of its queue', async () => {
+  const [redis, observer, key] = [redisAt(mesh()), redisAt(mesh()), newKey()]
+  const queue = (await sdk()).queue(key)
+  await queue.declare()
+  await queue.send({ n: 1 })
+  await queue.send(Uint8Array.of(0xff), { priority: 9 })
+  await queue.send('later', { delayMs: 3_600_000 })
+  await queue.pause()
+  expect([await redis.llen(key), await redis.lpop(key)]).toEqual([2, null])
+  const popped = redis.blpopBuffer(key, 0)
+  await untilBlocked(observer, 1)
+  await queue.resume()
+  expect([(await popped)![1], await redis.lpop(key, 5)]).toEqual([Buffer.of(0xff), ['{"n":1}']])
+})

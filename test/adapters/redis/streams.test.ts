@@ -1,0 +1,169 @@
+/** Streams and their consumer groups, from the tail and from segments. */
+import { describe, expect, it } from 'vitest'
+import { limits } from '../../../wire/limits.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
+import { connected, KAFKA, kafkaJsOf } from '../kafka/cluster.ts'
+import { errorOf, newKey, redisAt, untilBlocked, useCluster } from './cluster.ts'
+
+const mesh = useCluster(3, KAFKA)
+const sdk = async () => closeAfterTest(await mesh().client('n2'))
+const idsOf = (entries: unknown) => (entries as [string][]).map(([id]) => id)
+const ids = (...numbers: number[]) => numbers.map((n) => `${n}-0`)
+const between = (first: number, last: number) => Array.from({ length: last - first + 1 }, (_, i) => first + i)
+
+describe.each([
+  ['in the tail', limits.segmentBytesMax],
+  ['in segments', limits.segmentBytesMin],
+])('entries %s', (_, segmentBytes) => {
+  /** The ids are 2-0, 4-0 and so on, up to 200-0. Another node than the writer's reads them. */
+  async function filled() {
+    const [key, client] = [newKey(), await sdk()]
+    await client.stream(key).declare({ retention: 'forever', segmentBytes })
+    const pipeline = redisAt(mesh()).pipeline()
+    for (const n of between(1, 100)) pipeline.xadd(key, `${2 * n}-0`, 'n', 2 * n, 'padding', 'x'.repeat(1000))
+    await pipeline.exec()
+    const redis = redisAt(mesh(), 'n3')
+    const read = async (consumer: string, after: string, count = 1000) => {
+      const reply = await redis.xreadgroup('GROUP', 'g', consumer, 'COUNT', count, 'STREAMS', key, after)
+      return ((reply as [string, [string, string[] | null][]][] | null)?.[0]?.[1] ?? []).map(([id, fields]) => [
+        id,
+        fields?.[1],
+      ])
+    }
+    return { key, client, redis, read }
+  }
+
+  it('are found by their ids, in both directions', async () => {
+    const { key, redis } = await filled()
+    expect(idsOf(await redis.xrange(key, '7', '(14-0'))).toEqual(ids(8, 10, 12))
+    expect(idsOf(await redis.xrevrange(key, '60', '-', 'COUNT', 20))).toEqual(
+      ids(...between(0, 19).map((n) => 60 - 2 * n)),
+    )
+    expect(idsOf((await redis.xread('COUNT', 2, 'STREAMS', key, '31-5'))![0]![1])).toEqual(ids(32, 34))
+    expect(await redis.xtrim(key, 'MINID', '21')).toBe(10)
+    expect(await redis.xrange(key, '-', '+')).toHaveLength(90)
+  })
+
+  it('stay pending with their consumers until they are acknowledged or claimed', async () => {
+    const { key, redis, read } = await filled()
+    await redis.xgroup('CREATE', key, 'g', '9')
+    expect(await read('ann', '>', 3)).toEqual([10, 12, 14].map((n) => [`${n}-0`, String(n)]))
+    expect(await read('bob', '>')).toHaveLength(93)
+    expect([await redis.xack(key, 'g', '10-0', '10-0', '11-0'), await redis.xdel(key, '12-0', '13-0')]).toEqual([1, 1])
+    expect(await read('ann', '0')).toEqual([
+      ['12-0', undefined],
+      ['14-0', '14'],
+    ])
+    expect(await redis.xclaim(key, 'g', 'cid', 3_600_000, '14-0')).toEqual([])
+    expect(await redis.xautoclaim(key, 'g', 'cid', 0, '0', 'COUNT', 3, 'JUSTID')).toEqual([
+      '18-0',
+      ids(14, 16),
+      ids(12),
+    ])
+    expect(await redis.xpending(key, 'g')).toEqual([
+      94,
+      '14-0',
+      '200-0',
+      [
+        ['bob', '92'],
+        ['cid', '2'],
+      ],
+    ])
+  })
+
+  it('reach exactly one of the consumers at all nodes', async () => {
+    const { key, redis } = await filled()
+    await redis.xgroup('CREATE', key, 'g', '0')
+    const got: string[] = []
+    const consumers = mesh().ids.map(async (id) => {
+      const consumer = redisAt(mesh(), id)
+      for (;;) {
+        const reply = await consumer.xreadgroup('GROUP', 'g', id, 'COUNT', 3, 'STREAMS', key, '>')
+        if (reply === null) return
+        got.push(...idsOf((reply as unknown[][])[0]![1]))
+      }
+    })
+    await Promise.all(consumers)
+    expect(got.sort()).toEqual(ids(...between(1, 100).map((n) => 2 * n)).sort())
+  })
+
+  it('are hidden from the readers and groups of the SDK when they are deleted', async () => {
+    const { key, client, redis } = await filled()
+    const added = await Promise.all(
+      between(1, 60).map((n) => redis.xadd(key, '*', 'n', -n, 'padding', 'x'.repeat(100))),
+    )
+    await redis.xtrim(key, 'MAXLEN', 60)
+    await redis.xadd(key, '*', 'n', 0, 'padding', 'x'.repeat(10_000))
+    expect(await redis.xdel(key, ...(added.filter((_, i) => i % 3 > 0) as string[]))).toBe(40)
+    const expected = [...between(0, 19).map((i) => String(-1 - 3 * i)), '0']
+    const [stream, read, taken] = [client.stream(key), [] as string[], [] as string[]]
+    for await (const { body } of stream.read({ from: 'first', follow: false })) read.push(body.n)
+    await stream.group('all').declare({ start: 'first' })
+    while (taken.at(-1) !== '0')
+      for (const { body } of await stream.group('all').receive({ max: 100, waitMs: 1000 })) taken.push(body.n)
+    expect([read, taken, await redis.xlen(key)]).toEqual([expected, expected, 21])
+  })
+})
+
+it('A new entry wakes all readers, and one consumer of a group', async () => {
+  const [key, redis, observer] = [newKey(), redisAt(mesh(), 'n2'), redisAt(mesh())]
+  await redis.xgroup('CREATE', key, 'g', '$', 'MKSTREAM')
+  const readers = [1, 2].map(() => redisAt(mesh()).xread('BLOCK', 0, 'STREAMS', newKey(), key, '$', '$'))
+  const consumers = ['a', 'b'].map((name) =>
+    redisAt(mesh())
+      .xreadgroup('GROUP', 'g', name, 'BLOCK', 0, 'STREAMS', key, '>')
+      .catch(({ message }) => message.split(' ')[0]),
+  )
+  await untilBlocked(observer, 4)
+  const expected = [[key, [[await redis.xadd(key, '*', 'f', 'v'), ['f', 'v']]]]]
+  expect([...(await Promise.all(readers)), await Promise.race(consumers)]).toEqual([expected, expected, expected])
+  await redis.xgroup('DESTROY', key, 'g')
+  expect(await Promise.all(consumers)).toContain('NOGROUP')
+})
+
+it('Fields keep their order, their repeats and their bytes, and a range may be longer than one result', async () => {
+  const [key, redis] = [newKey(), redisAt(mesh())]
+  const all = [
+    ['10', 'b', '2', '', '10', '\ufeffc'].map(Buffer.from as (text: string) => Buffer),
+    [Buffer.of(0xff), Buffer.of(0xfe)],
+  ]
+  for (const fields of all) await redis.xadd(key, '*', ...fields)
+  expect((await redis.xrangeBuffer(key, '-', '+')).map(([, fields]) => fields)).toEqual(all)
+  await redis.multi(between(1, limits.returnedMessagesMax).map((n) => ['xadd', key, '*', 'n', n])).exec()
+  expect(await redis.xrange(key, '-', '+')).toHaveLength(limits.returnedMessagesMax + 2)
+})
+
+it('A stream is one for Redis, Kafka and the SDK, and its entries reach a bound queue', async () => {
+  const [key, redis, client] = [newKey(), redisAt(mesh()), await sdk()]
+  const kafka = kafkaJsOf(mesh())
+  await (await connected(kafka.producer())).send({ topic: key, messages: [{ value: 'record' }] })
+  await client.stream(key).append(key, { n: 1, tags: ['a'] })
+  await client.queue(`${key}-copy`).declare()
+  await client.queue(`${key}-copy`).bind(key)
+  await redis.xadd(key, '*', 'n', '2')
+  await client.stream(key).append(key, 'text')
+  const entries = await redis.xrange(key, '-', '+')
+  expect(entries.map(([, fields]) => fields)).toEqual([
+    ['body', 'record'],
+    ['n', '1', 'tags', '["a"]'],
+    ['n', '2'],
+    ['body', 'text'],
+  ])
+  for (const entry of entries) expect(await redis.xrange(key, entry[0], entry[0])).toEqual([entry])
+  expect(await redis.lpop(`${key}-copy`, 5)).toEqual(['{"n":"2"}', 'text'])
+
+  const values: string[] = []
+  const consumer = await connected(kafka.consumer({ groupId: key, maxWaitTimeInMs: 50 }))
+  await consumer.subscribe({ topic: key, fromBeginning: true })
+  await new Promise<void>((resolve) =>
+    consumer.run({ eachMessage: async ({ message }) => void (values.push(String(message.value)) === 4 && resolve()) }),
+  )
+  expect(values[2]).toBe('{"n":"2"}')
+
+  await redis.xgroup('CREATE', key, 'billing', entries[0]![0])
+  expect(await client.admin.consumerGroups({ stream: key })).toContainEqual(
+    expect.objectContaining({ group: 'billing', lag: 3 }),
+  )
+  await client.stream(key).declare({ retention: 'forever', partitions: 2 })
+  expect(await errorOf(redis.xlen(key))).toMatch(/^WRONGTYPE/)
+})
