@@ -45,7 +45,7 @@ const projects = [
       'machine/{limits,machine.property,rest,checkpoint/checkpoint,streams/limits}',
       'machine/{apply/{bounded-work,work-bound},delivery/{dead-letter-bounds,dedup-release}}',
       'machine/coordinator/limits',
-      'machine/producers/random',
+      'machine/{keyspace,producers}/random',
       'releases/machine',
       'storage/{compaction-bound,compaction-cuts,level-store}',
     ),

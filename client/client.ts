@@ -22,6 +22,7 @@ import { findMessage, type MessageWhereabouts } from './queue/find.ts'
 import { Queue } from './queue/queue.ts'
 import { type Transaction, transact } from './queue/transaction.ts'
 import { validAnswer } from './request/answer-schema.ts'
+import type { BroadcastOptions, Listener, ListenOptions } from './request/broadcaster.ts'
 import type { RequestHandler } from './request/reply.ts'
 import type { RequestOptions } from './request/requester.ts'
 import type { Schedule, ScheduleMessage, ScheduleRule } from './schedule/schedule.ts'
@@ -355,6 +356,46 @@ export class Client implements AsyncDisposable {
   ): Promise<Subscription> {
     const responding = this.#respond(pattern, handler as Handler, signalOf(options))
     return this.#session.allowUnawaited('respond', responding, true)
+  }
+
+  /**
+   * Sends a message of up to 1 MiB to the listeners that exist now, and resolves with their number. It is never stored,
+   * and never sent again. The broadcasts of one client arrive in their order, unless it changes its node meanwhile.
+   */
+  broadcast(topic: string, body: unknown, options?: BroadcastOptions): Promise<number> {
+    return this.#session.allowUnawaited('broadcast', this.#broadcast(topic, body, options))
+  }
+
+  async #broadcast(topic: string, body: unknown, options: BroadcastOptions = {}): Promise<number> {
+    if (this.#session.phase === 'closing') throw closedError()
+    rejectUnknown('broadcast', options, ['headers'])
+    return await this.#session.broadcaster.send(topic, body, options)
+  }
+
+  /**
+   * Calls the handler with each broadcast on a matching topic, one at a time. Resolves when later broadcasts reach it. A
+   * listener that is too slow holds nobody up: it misses messages, and `onMissed` says so.
+   */
+  listen<T = Body>(
+    pattern: string,
+    handler: (message: Message<T>) => unknown,
+    options?: ListenOptions,
+  ): Promise<Listener> {
+    return this.#session.allowUnawaited(
+      'listen',
+      this.#listen(pattern, handler as (message: Message) => unknown, options),
+      true,
+    )
+  }
+
+  async #listen(
+    pattern: string,
+    handler: (message: Message) => unknown,
+    options: ListenOptions = {},
+  ): Promise<Listener> {
+    this.#session.checkOpen()
+    rejectUnknown('listen', options, ['onMissed', 'signal'])
+    return await this.#session.broadcaster.listen(pattern, handler, options)
   }
 
   /**

@@ -6,6 +6,7 @@
 
 import { MeshError } from '../wire/errors.ts'
 import { FrameKind, PROTOCOL_VERSION } from '../wire/frame.ts'
+import type { BroadcastNotice } from '../wire/frames/broadcast.ts'
 import { decodeDeliverFrame } from '../wire/frames/deliver.ts'
 import { decodeRowFrame } from '../wire/frames/rows.ts'
 import {
@@ -44,6 +45,7 @@ import { Takes } from './consume/takes.ts'
 import { Watchdog } from './consume/watchdog.ts'
 import { Publisher } from './publish/publisher.ts'
 import type { SessionContext } from './publish/session-context.ts'
+import { Broadcaster } from './request/broadcaster.ts'
 import { Requester } from './request/requester.ts'
 import { Responders } from './request/responders.ts'
 import { Dispatcher } from './subscribe/dispatcher.ts'
@@ -56,6 +58,7 @@ export class Session implements ConnectionCallbacks {
   readonly requests: Requester
   readonly machineVersion: FeatureGate
   readonly responders: Responders
+  readonly broadcaster: Broadcaster
   readonly receives: Receives
   readonly takes: Takes
   readonly subscriptions = new Set<BaseSubscription>()
@@ -116,6 +119,7 @@ export class Session implements ConnectionCallbacks {
     this.publisher = new Publisher(context, settings)
     this.requests = new Requester(context, settings.requestTimeoutMs)
     this.responders = new Responders(context)
+    this.broadcaster = new Broadcaster(context)
     this.settles = new SettleSender(context, {
       seen: () => this.publisher.sequencer.reportSeen(),
       stale: (consumer, first, count) => this.#consumers.get(consumer)?.stale(first, count),
@@ -217,6 +221,7 @@ export class Session implements ConnectionCallbacks {
       new MeshError(error.code, error.message, { outcome: 'unknown', cause: error.cause })
     this.publisher.close((isSent) => (isSent && unknown) || closed(isSent))
     this.requests.close(closed)
+    this.broadcaster.close(closed)
     this.#settings.flushLogger()
     this.feed.emit({ type: 'closed', ...(error === undefined ? {} : { error }) })
   }
@@ -250,6 +255,7 @@ export class Session implements ConnectionCallbacks {
     this.#isHelloPending = false
     this.#isSendingPaused = false
     this.requests.attached()
+    this.broadcaster.attached()
     this.#resync(lastSequence, outcomes, consumers)
     this.#watchdog.start()
     this.#onStart(undefined)
@@ -262,6 +268,7 @@ export class Session implements ConnectionCallbacks {
   detached(): void {
     this.#isSendingPaused = false
     this.#watchdog.stop()
+    this.broadcaster.detached()
     for (const consumer of this.#consumers.values()) consumer.detached()
   }
 
@@ -335,6 +342,8 @@ export class Session implements ConnectionCallbacks {
         return this.requests.replied(decodeRowFrame(frame) as RepliedItem[])
       case FrameKind.requested:
         return this.responders.requested(decodeRowFrame(frame) as RequestedItem[])
+      case FrameKind.heard:
+        return this.broadcaster.heard(decodeRowFrame(frame) as BroadcastNotice[], isFormer)
       case FrameKind.outcome:
         this.publisher.sequencer.outcome(decodeSessionFrame(frame) as OutcomeNotice)
         return this.#flushIfNeeded()
@@ -386,6 +395,7 @@ export class Session implements ConnectionCallbacks {
     if (this.publisher.sequencer.owesSeen) this.settles.sendSeen(this.#send)
     this.requests.flush(this.#send)
     this.responders.flush(this.#send)
+    this.broadcaster.flush(this.#send)
   }
 
   #sendNow(): void {

@@ -294,6 +294,7 @@ export class Node {
       replica: group.machine,
       partitions: gateway.partitions,
       keyspace: gateway.keyspace,
+      broadcasts: this.#core.broadcasts,
       coordinator: group.coordinator,
       cluster: {
         get id() {

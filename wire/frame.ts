@@ -32,6 +32,7 @@ export const FrameKind = {
   reply: 34,
   query: 35,
   leave: 36,
+  broadcast: 37,
   // node → client
   welcome: 64,
   confirm: 65,
@@ -49,6 +50,7 @@ export const FrameKind = {
   received: 78,
   suspended: 79,
   removed: 80,
+  heard: 81,
   // both ways
   heartbeat: 96,
 } as const

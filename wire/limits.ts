@@ -143,6 +143,9 @@ export const limits = {
   /** Batches of these transactions, and of aborted ones that streams still hold. Adjacent ones count once. */
   openBatchesMax: 100_000,
   abortedBatchesMax: 1_000_000,
+  /** The listeners for broadcasts at one node, and their different patterns. */
+  broadcastListenersMax: 100_000,
+  broadcastPatternsMax: 1_024,
   /** In the keyspace (keyspace/operations.ts): the reader groups of all streams, their holders and pending entries. */
   readerGroupsMax: 10_000,
   holdersMax: 100_000,

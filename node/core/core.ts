@@ -10,6 +10,7 @@
 
 import type { GroupId } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
+import type { BroadcastCall } from '../../wire/frames/broadcast.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { Endpoint } from '../../wire/model/endpoint.ts'
 import { Access } from '../auth/access.ts'
@@ -18,6 +19,7 @@ import { packageVersion } from '../base/version.ts'
 import { firstShareOf } from '../checkpointing/checkpointer.ts'
 import { Checkpointing } from '../checkpointing/checkpointing.ts'
 import { FreeSpace } from '../disk/free-space.ts'
+import type { ClientSession } from '../gateway/client-session.ts'
 import { Gateway, type GatewayNode } from '../gateway/gateway.ts'
 import { Traffic } from '../gateway/traffic.ts'
 import { BodyReader } from '../group/body-reader.ts'
@@ -29,6 +31,8 @@ import { MemberReplacer } from '../members/member-replacer.ts'
 import { MembershipOperations } from '../members/membership-operations.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { MeshNode } from '../peers/ports.ts'
+import { Broadcasts } from '../requests/broadcast/broadcasts.ts'
+import { ClientBroadcasts } from '../requests/broadcast/client-broadcasts.ts'
 import { Requests } from '../requests/requests.ts'
 import { Feeder } from '../streams/feeder.ts'
 import { Segments } from '../streams/segments.ts'
@@ -55,6 +59,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
   readonly replacer: MemberReplacer
   readonly gateway: Gateway
   readonly requests: Requests
+  readonly broadcasts: Broadcasts
   readonly readiness: Readiness
   readonly report: StatusReporter
   readonly #options: NodeCoreOptions
@@ -95,6 +100,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
     this.operations = this.#makeOperations()
     this.replacer = this.#makeReplacer()
     this.gateway = this.#makeGateway()
+    this.broadcasts = new Broadcasts({ clock: options.clock, boot: this.#boot, mesh: options.mesh })
     this.requests = this.#makeRequests()
     this.readiness = new Readiness({ config, clock: options.clock, group: this.group, gateway: this.gateway })
     this.report = this.#makeReport()
@@ -300,6 +306,12 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
     })
   }
 
+  /** Returns the function that handles the client's calls. */
+  broadcastsOf(session: ClientSession): (call: BroadcastCall) => void {
+    const broadcasts = new ClientBroadcasts(session, this.broadcasts)
+    return (call) => broadcasts.handle(call)
+  }
+
   #makeReport(): StatusReporter {
     const { adapters, certificate, clockAheadMs, config, memoryBytes, isWriteStalled, storage } = this.#options
     return new StatusReporter({
@@ -411,6 +423,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
     this.segments.stop()
     this.group.stop()
     this.requests.stop()
+    this.broadcasts.stop()
     this.mesh.stop()
   }
 }

@@ -5,6 +5,7 @@
  */
 
 import { MeshError } from '../../wire/errors.ts'
+import type { BroadcastCall } from '../../wire/frames/broadcast.ts'
 import type { DeathReason } from '../../wire/frames/deliver.ts'
 import { decodeRowFrame, isRows } from '../../wire/frames/rows.ts'
 import {
@@ -181,6 +182,18 @@ export function readReplies(frame: Uint8Array): ReplyItem[] {
     const isUnseen = (about as { unseen?: unknown } | null)?.unseen === true
     return [token, null, text, { ...readErrorDetails(about), ...(isUnseen ? { unseen: true } : {}) }]
   })
+}
+
+/** Throws MeshError `Protocol`. */
+export function readBroadcastCalls(frame: Uint8Array): BroadcastCall[] {
+  const rows = readRows(frame)
+  for (const [type, number, name, message] of rows) {
+    const hasName =
+      typeof name === 'string' && (type === 'listen' || (type === 'send' && message instanceof Uint8Array))
+    if (!isCount(number) || !(hasName || type === 'unlisten'))
+      throw new MeshError('Protocol', 'a broadcast call is malformed')
+  }
+  return rows as unknown as BroadcastCall[]
 }
 
 function readRows(frame: Uint8Array): unknown[][] {

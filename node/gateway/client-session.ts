@@ -8,6 +8,7 @@ import { queueFlush } from '../../client/ws/flush-queue.ts'
 import { type Clock, isInvariantError } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { FrameKind, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, viewOf } from '../../wire/frame.ts'
+import type { BroadcastCall } from '../../wire/frames/broadcast.ts'
 import { encodeRowFrame } from '../../wire/frames/rows.ts'
 import {
   encodeConfirmFrame,
@@ -32,7 +33,7 @@ import type { Router } from '../group/router.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { Attachment, Effect } from '../machine/index.ts'
 import type { FrameSocket } from '../net/frame-socket.ts'
-import { readLeave, readQuery, readReplies, readRequests } from './client-frames.ts'
+import { readBroadcastCalls, readLeave, readQuery, readReplies, readRequests } from './client-frames.ts'
 import { DeliveryPump } from './delivery-pump.ts'
 import type { Bindings } from './dispatch-topic.ts'
 import { LONG_POLLS_OPEN_MAX, QueryScheduler } from './query-scheduler.ts'
@@ -67,6 +68,8 @@ export interface SessionOptions {
   readonly bodies: BodyReader
   readonly bindings: Bindings
   readonly requests: RequestHandler
+  /** Is called at the client's first broadcast or listener. */
+  readonly broadcastsOf?: (session: ClientSession) => ((call: BroadcastCall) => void) | undefined
   readonly queries: QueryHandler
   readonly traffic: Traffic
   readonly logger: Logger
@@ -95,6 +98,7 @@ export class ClientSession {
   #confirmUpTo = 0
   #requested: RequestedItem[] = []
   #replied: RepliedItem[] = []
+  #onBroadcast: ((call: BroadcastCall) => void) | undefined
   #scheduled = false
   /** The client has no other node to move to, and will be disconnected for a while. It accepts no more requests. */
   #isLeaving = false
@@ -133,6 +137,10 @@ export class ClientSession {
         return this.#options.requests.ask(this, readRequests(frame))
       case FrameKind.reply:
         return this.#options.requests.answer(readReplies(frame))
+      case FrameKind.broadcast:
+        this.#onBroadcast ??= this.#options.broadcastsOf?.(this)
+        for (const call of readBroadcastCalls(frame)) this.#onBroadcast?.(call)
+        return
       case FrameKind.query:
         return this.#options.queries.answer(this, readQuery(frame))
       case FrameKind.leave:

@@ -10,6 +10,7 @@
 import type { Clock } from '../../raft/index.ts'
 import { type ErrorCode, MeshError } from '../../wire/errors.ts'
 import { FrameKind, PROTOCOL_VERSION } from '../../wire/frame.ts'
+import type { BroadcastCall } from '../../wire/frames/broadcast.ts'
 import { encodeSessionFrame, FIRST_CLIENT_FRAME_BYTES_MAX } from '../../wire/frames/session.ts'
 import type { Access, User } from '../auth/access.ts'
 import { every, nextTick } from '../base/clock.ts'
@@ -48,6 +49,7 @@ export interface GatewayOptions {
  */
 export interface GatewayNode extends QueriesNode {
   readonly requests: RequestHandler
+  broadcastsOf?(session: ClientSession): (call: BroadcastCall) => void
 }
 
 /** The maximum number of bytes of hello frames over all pending handshakes. A hello lists all deliveries that its client holds. */
@@ -437,6 +439,7 @@ export class Gateway implements ClientEffects {
       bodies,
       bindings: group.machine,
       requests: this.#node.requests,
+      broadcastsOf: (session) => this.#node.broadcastsOf?.(session),
       queries: this.#queries,
       traffic,
       logger: config.logger,

@@ -212,6 +212,14 @@ export class Mesh implements Transport {
     return this.#sendBulk(to, EnvelopeKind.notes, encodeNotes(notes))
   }
 
+  sendBroadcasts(to: string, payload: Uint8Array): boolean {
+    return this.#sendBulk(to, EnvelopeKind.broadcasts, payload)
+  }
+
+  get peerIds(): readonly string[] {
+    return [...this.#peers.keys()]
+  }
+
   /** Whether a note could overtake requests or replies of the last `withinMs`, because they were sent on the other link. */
   mayOvertake(to: string, withinMs: number): boolean {
     const peer = this.#peers.get(to)
@@ -410,6 +418,8 @@ export class Mesh implements Transport {
           node.space.onNotes(peer.node, notes)
           return node.requests.onNotes(peer.node, notes)
         }
+        case EnvelopeKind.broadcasts:
+          return node.broadcasts.onBroadcasts(peer.node, envelope.payload)
         case EnvelopeKind.replaced:
           return node.replacer.onReplaced(decodeReplacement(envelope.payload))
         case EnvelopeKind.fetchRequest:

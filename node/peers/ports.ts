@@ -18,6 +18,7 @@ export interface MeshNode {
     onPeerDown(peer: string): void
   }
   readonly requests: RequestInbox
+  readonly broadcasts: { onBroadcasts(from: string, payload: Uint8Array): void }
   readonly checkpointing: FetchInbox
   readonly space: SpaceInbox
   readonly replacer: MemberRegister

@@ -308,6 +308,7 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
       state.consumerGroups.setOffset(addConsumerGroup(state, 'g', ''), offset)
     },
   ],
+  39: [({ state }) => state.readerTotals.pending++],
   40: [
     (made) => Object.assign(keepResult(made).queue, { settings: {} }),
     (made) => made.state.timers.set(keepResult(made).timer, 1e12),

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { Section } from '../../node/machine/checkpoint/format.ts'
 import { ATTRIBUTE_BITS } from '../../wire/message/attributes.ts'
 import { fc, runs } from '../support/property.ts'
+import { KEYSPACE_SECTIONS, withKeyspace } from './keyspace/all-sections.ts'
 import { PRODUCER_SECTIONS, withProducers } from './producers/all-sections.ts'
 import { Coverage } from './random/coverage.ts'
 import { randomOf } from './random/log.ts'
@@ -17,6 +18,9 @@ const BATCHES_MAX = 40
 const OVERLOADS_PER_BATCH_MAX = 3
 /** The model knows which messages are left only after the entries at which it is compared, such as every eighth. */
 const REFERENCES_EVERY = 16
+
+const ADAPTER_SECTIONS = [...PRODUCER_SECTIONS, ...KEYSPACE_SECTIONS]
+const withAdapters = (restart: Restart) => withKeyspace(withProducers(restart))
 
 describe('random logs of all features together', () => {
   it('do on the machine what the model says, through upgrades and restarts, and reach every row of every table', () => {
@@ -43,14 +47,14 @@ describe('random logs of all features together', () => {
       for (let i = 0; i < OVERLOADS_PER_BATCH_MAX; i++) {
         const [best, ...others] = checkpoints.filter((each) => gain(each) > 0).sort((a, b) => gain(b) - gain(a))
         checkpoints = others
-        if (best !== undefined) coverage.seeCheckpoint(overload(best.version >= 5 ? withProducers(best) : best))
+        if (best !== undefined) coverage.seeCheckpoint(overload(best.version >= 5 ? withAdapters(best) : best))
       }
     }
-    // The model knows no producers, so they are added to checkpoints in the same way.
+    // The model knows no producers and no keyspace, so they are added to checkpoints in the same way.
     const produceSome = () => {
       for (const each of checkpoints) {
-        const adds = each.version >= 5 && PRODUCER_SECTIONS.some((section) => coverage.gainWith(each, section) > 0)
-        if (adds) coverage.seeCheckpoint(withProducers(each))
+        const adds = each.version >= 5 && ADAPTER_SECTIONS.some((section) => coverage.gainWith(each, section) > 0)
+        if (adds) coverage.seeCheckpoint(withAdapters(each))
       }
     }
     const { seed = Date.now() } = fc.readConfigureGlobal()

@@ -50,6 +50,7 @@ class Station {
         onPeerDown: quiet,
       },
       requests: { onRequests: quiet, onReplies: quiet, onNotes: quiet, onLost: quiet },
+      broadcasts: { onBroadcasts: quiet },
       checkpointing: { onFetchRequest: quiet, onFetchResponse: quiet, onRoute: quiet },
       space: { onNotes: quiet, onRoute: quiet },
       replacer: {

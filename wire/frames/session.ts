@@ -16,6 +16,7 @@ import type { ScheduleDefinition, ScheduleRule } from '../model/schedule.ts'
 import type { RetentionLimits, StreamCursor } from '../model/stream.ts'
 import { decode, encode } from '../values/msgpack.ts'
 import { truncate } from '../values/truncate.ts'
+import type { BroadcastCall, BroadcastNotice } from './broadcast.ts'
 import type { DeadLetterNotice, DeathReason } from './deliver.ts'
 
 /** The longest name or code of a responder's error that is sent, characters. */
@@ -600,6 +601,8 @@ export interface SessionFrames {
   [FrameKind.settled]: SettledNotice
   [FrameKind.requested]: readonly RequestedItem[]
   [FrameKind.replied]: readonly RepliedItem[]
+  [FrameKind.broadcast]: readonly BroadcastCall[]
+  [FrameKind.heard]: readonly BroadcastNotice[]
   [FrameKind.answer]: Answer
   [FrameKind.cancelled]: CancelledNotice
   [FrameKind.fault]: Fault

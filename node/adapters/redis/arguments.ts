@@ -12,7 +12,7 @@ const ID = /^(\d{1,20})(?:-(\d{1,20}))?$/
 /** No keyword, number or id is longer. */
 const WORD_BYTES_MAX = 64
 
-export const invalidId = error('Invalid stream ID specified as stream command argument')
+const invalidId = error('Invalid stream ID specified as stream command argument')
 
 /** In upper case. Empty if the argument is missing. */
 export function word(arg: Uint8Array | undefined): string {

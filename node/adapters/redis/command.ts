@@ -1,13 +1,16 @@
 /** What a command is, and what it has to work with. */
+
 import type { RawClient } from '../../../client/raw/index.ts'
-import type { Condition } from '../../../wire/keyspace/operations.ts'
+import type { Condition, Operation, OperationType } from '../../../wire/keyspace/operations.ts'
+import type { Result } from '../../../wire/keyspace/results.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import type { Args } from './arguments.ts'
 import type { Reply } from './codec/replies.ts'
 import type { KeyLocks } from './execution/key-locks.ts'
-import type { Answer, Plan } from './execution/plan.ts'
-import type { Waiters } from './execution/waiters.ts'
+import type { Reads } from './execution/reads.ts'
+import type { Blocked, Waiters } from './execution/waiters.ts'
 import type { ConnectionLogin } from './login.ts'
+import type { Subscriptions } from './pubsub/subscriptions.ts'
 
 /** What all connections of a node share. */
 export interface Services {
@@ -33,6 +36,9 @@ export interface Connection {
   /** The commands since MULTI. */
   queued: QueuedCommands | undefined
   readonly watched: Map<string, Condition>
+  readonly subscriptions: Subscriptions
+  /** Writes a reply before that of the current command. */
+  send(reply: Reply): void
   /** Logs in anonymously if that is needed and allowed. Rejects with an error reply. */
   client(): Promise<RawClient>
   /** Closes the connection after the reply to the current command. */
@@ -51,6 +57,34 @@ export interface Request {
   readonly command: Command | undefined
   readonly args: Args
   readonly bytes: number
+}
+
+/** Makes the reply from the results. It may throw an error reply. */
+export type Answer = () => Reply | Blocked | Promise<Reply | Blocked>
+
+/** What a key has. `other` is a list or a stream. */
+export type Current = { readonly is: 'none' | 'other' } | { readonly is: 'value'; readonly message: Uint8Array }
+
+/** Collects the operations of commands (execution/planner.ts). */
+export interface Plan {
+  readonly connection: Connection
+  readonly reads: Reads
+  /** Blocking commands do not wait in a transaction. */
+  readonly isTransaction: boolean
+  name(key: Buffer | undefined): string
+  /** Returns the function that gives the operation's result to the answer. */
+  add<Type extends OperationType>(
+    operation: Operation<Type> & { readonly type: Type },
+    messages?: readonly Uint8Array[],
+  ): () => Result<Type>
+  /** What the key has when the command runs. */
+  current(name: string): Promise<Current>
+  /** Call it before the command reads the key from the replica by other means. */
+  expectUnchanged(name: string): void
+  /** If it does not hold, the commands are planned again. */
+  require(condition: Condition): void
+  /** Takes the next requests for the same command while they pass the test. The answer must have a reply for each. */
+  takeFollowing(test: (args: Args) => boolean): Args[]
 }
 
 interface CommandInfo {

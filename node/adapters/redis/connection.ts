@@ -1,4 +1,5 @@
 /** One connection of a Redis client. Its commands take effect in their order, and so do their replies. */
+
 import type { Socket } from 'node:net'
 import type { RawClient } from '../../../client/raw/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
@@ -15,6 +16,7 @@ import { enqueue } from './commands/transactions.ts'
 import { error, errorOf, noLogin, wrongArity } from './errors.ts'
 import { Executor, UnknownOutcome } from './execution/executor.ts'
 import { ConnectionLogin } from './login.ts'
+import { Subscriptions } from './pubsub/subscriptions.ts'
 import { unknownCommand } from './unsupported.ts'
 
 /** A message of the greatest size, and the rest of its command. */
@@ -26,6 +28,10 @@ const LARGE_BYTES = 2 * 1024 * 1024
 const ARRIVAL_MS = 60_000
 /** Reading pauses while the requests that wait for their turn have this size. */
 const WAITING_BYTES_MAX = 1024 * 1024
+/** As Redis's default limit for the output buffer of a subscriber. */
+const SUBSCRIBER_BYTES_MAX = 32 * 1024 * 1024
+/** RESP2 could not tell the replies of other commands from messages. */
+const SUBSCRIBER_COMMANDS = /^([PS]?(UN)?SUBSCRIBE|PING|QUIT|RESET)$/
 const KEEP_ALIVE_MS = 300_000
 /** A web page can send an HTTP request to loopback, whose lines would be inline commands. */
 const HTTP_WORDS = new Set(['POST', 'HOST:'])
@@ -42,6 +48,7 @@ export class RedisConnection implements Connection {
   readonly id: number
   readonly login: ConnectionLogin
   readonly watched = new Map<string, Condition>()
+  readonly subscriptions: Subscriptions
   database = 0
   name: Buffer | undefined
   queued: QueuedCommands | undefined
@@ -63,6 +70,8 @@ export class RedisConnection implements Connection {
   #problem: ErrorReply | undefined
   /** A large request that is arriving or waiting has a part of the budget of large bodies. */
   #large: 'arriving' | 'waiting' | undefined
+  /** Messages for a subscriber wait while the replies of an EXEC are written, and count as unsent. */
+  #pushes: { readonly replies: Reply[]; bytes: number } | undefined
   #cancelTimer = () => {}
 
   constructor(socket: Socket, services: Services, id: number) {
@@ -71,6 +80,11 @@ export class RedisConnection implements Connection {
     this.id = id
     this.#address = socket.remoteAddress
     this.login = new ConnectionLogin(host, socket, () => this.#close())
+    this.subscriptions = new Subscriptions(host.broadcasts, {
+      may: (channel) => this.login.raw !== undefined && host.may(this.login.raw.session, 'subscribe', channel),
+      push: (reply, bytes) => this.#push(reply, bytes, socket.writableLength),
+      drop: (reason) => this.#drop(reason),
+    })
     socket.setKeepAlive(true, KEEP_ALIVE_MS)
     let closed = () => {}
     this.ended = new Promise<void>((resolve) => {
@@ -92,6 +106,7 @@ export class RedisConnection implements Connection {
         failed: (thrown) => this.#onMalformed(thrown),
         disconnected: () => {
           this.#stop.abort()
+          this.subscriptions.clear()
           this.#socket.resume('budget')
         },
         closed: () => closed(),
@@ -99,7 +114,7 @@ export class RedisConnection implements Connection {
     )
     this.#executor = new Executor(this, {
       signal: this.#stop.signal,
-      send: (reply) => this.#send(reply),
+      send: (reply) => this.send(reply),
       beginArray: (length) => this.#socket.replies.array(length),
       untilWritable: () => this.#untilWritable(),
     })
@@ -197,7 +212,7 @@ export class RedisConnection implements Connection {
         if (this.#large === 'waiting') this.#releaseBudget()
         if (this.#requests.length > 0 && this.#waitingBytes <= WAITING_BYTES_MAX) this.#socket.resume('busy')
       }
-      if (this.#problem !== undefined && !this.#isClosing) this.#send(this.#problem)
+      if (this.#problem !== undefined && !this.#isClosing) this.send(this.#problem)
     } catch (thrown) {
       this.#fail(thrown)
     }
@@ -213,18 +228,18 @@ export class RedisConnection implements Connection {
     try {
       const refusal = this.#refusalOf(request)
       if (this.queued !== undefined && (refusal !== undefined || !('isImmediate' in command!))) {
-        this.#send(enqueue(this.queued, request, refusal))
-      } else if (refusal !== undefined) this.#send(refusal)
+        this.send(enqueue(this.queued, request, refusal))
+      } else if (refusal !== undefined) this.send(refusal)
       else if ('plan' in command!) return await this.#executor.pipeline(await this.client(), this.#nextPlanned())
-      else if ('run' in command!) this.#send(await command.run(this, args))
+      else if ('run' in command!) this.send(await command.run(this, args))
       else {
         const { requests, watched } = command!.take(this)
-        await this.#executor.transaction(await this.client(), requests, watched)
+        await this.#withoutPushes(async () => this.#executor.transaction(await this.client(), requests, watched))
       }
     } catch (thrown) {
       const isRefused = thrown instanceof MeshError && thrown.outcome === 'not-applied' && thrown.code !== 'SessionLost'
       if (!isRefused && !(thrown instanceof ErrorReply)) throw thrown
-      this.#send(isRefused ? errorOf(thrown) : (thrown as ErrorReply))
+      this.send(isRefused ? errorOf(thrown) : (thrown as ErrorReply))
     }
     await this.#untilWritable()
     return 1
@@ -234,6 +249,10 @@ export class RedisConnection implements Connection {
     if (command === undefined) return unknownCommand(args)
     const { arity, flags } = command
     if (arity > 0 ? args.length !== arity : args.length < -arity) return wrongArity(word(args[0]))
+    if (this.version === 2 && this.subscriptions.size > 0 && !SUBSCRIBER_COMMANDS.test(word(args[0]))) {
+      const allowed = 'only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context'
+      return error(`Can't execute '${word(args[0]).toLowerCase()}': ${allowed}`)
+    }
     return this.login.isNeeded && !flags?.includes('no_auth') ? noLogin : undefined
   }
 
@@ -249,8 +268,34 @@ export class RedisConnection implements Connection {
     return end < 0 ? window : window.slice(0, end)
   }
 
-  #send(reply: Reply): void {
+  send(reply: Reply): void {
     this.#socket.replies.write(reply)
+  }
+
+  #push(reply: Reply, bytes: number, socketBytes: number): void {
+    const held = this.#pushes
+    if (socketBytes + this.#writer.size + (held?.bytes ?? 0) > SUBSCRIBER_BYTES_MAX) {
+      this.#drop(`a subscriber has left more than ${SUBSCRIBER_BYTES_MAX} bytes unread`)
+    } else if (held === undefined) this.send(reply)
+    else {
+      held.replies.push(reply)
+      held.bytes += bytes
+    }
+  }
+
+  async #withoutPushes(write: () => Promise<void>): Promise<void> {
+    const replies: Reply[] = []
+    this.#pushes = { replies, bytes: 0 }
+    await write().finally(() => {
+      this.#pushes = undefined
+    })
+    for (const reply of replies) this.send(reply)
+  }
+
+  #drop(reason: string): void {
+    this.services.logClosing(this.#address, reason)
+    this.subscriptions.clear()
+    this.#close()
   }
 
   #untilWritable(): Promise<void> | undefined {
@@ -279,6 +324,7 @@ export class RedisConnection implements Connection {
     while (this.#running !== undefined) await this.#running
     this.#cancelTimer()
     this.#releaseBudget()
+    this.subscriptions.clear()
     await this.login.close()
   }
 }

@@ -1,4 +1,5 @@
 /** The table of all commands. docs/REDIS.md lists them, and a test compares the two. */
+
 import type { Command } from './command.ts'
 import { connectionCommands } from './commands/connection.ts'
 import { groupCommands } from './commands/groups.ts'
@@ -11,6 +12,7 @@ import { streamReadCommands } from './commands/stream-reads.ts'
 import { streamCommands } from './commands/streams.ts'
 import { stringCommands } from './commands/strings.ts'
 import { transactionCommands } from './commands/transactions.ts'
+import { pubsubCommands } from './pubsub/commands.ts'
 
 export const commands: ReadonlyMap<string, Command> = new Map(
   Object.entries({
@@ -25,5 +27,6 @@ export const commands: ReadonlyMap<string, Command> = new Map(
     ...streamReadCommands,
     ...groupCommands,
     ...streamInfoCommands,
+    ...pubsubCommands,
   }),
 )

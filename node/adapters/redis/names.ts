@@ -27,6 +27,12 @@ export function labelOf(bytes: Buffer): string {
   return nameOf(bytes, 0)
 }
 
+/** A channel is the topic of the same name. Throws an error reply if that would be too long. */
+export function channelOf(bytes: Buffer): string {
+  const name = bytes.length > limits.nameBytesMax ? undefined : escapeBytes(bytes, 0)
+  return name !== undefined && Buffer.byteLength(name) <= limits.nameBytesMax ? name : labelOf(bytes)
+}
+
 function escapeBytes(bytes: Buffer, wordsBefore: number): string {
   if (bytes.length === 0) return EMPTY
   if (isUtf8(bytes)) return encodeName(bytes.toString(), wordsBefore)

@@ -17,6 +17,7 @@ import type { PartitionOffsets, StreamBrief, StreamOutline } from '../../../wire
 import type { Access } from '../../auth/access.ts'
 import type { HostPort } from '../../config/address.ts'
 import type { AdapterOptions, NodeConfig, OptionChecks } from '../../config/config.ts'
+import type { Broadcasts } from './broadcasts.ts'
 import type { Keyspace } from './keyspace.ts'
 import type { Login } from './login.ts'
 import type { MemoryBudget } from './memory-budget.ts'
@@ -167,6 +168,7 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly replica: Replica
   readonly partitions: PartitionReader
   readonly keyspace: Keyspace
+  readonly broadcasts: Broadcasts
   /** An HTTP-based adapter must reject a request whose `Origin` header is not accepted: any web page can reach loopback. */
   readonly origins: { accepts(origin: string, host?: string): boolean }
   /** Bounds the memory of large message bodies that are being received. All adapters of the node share it. */

@@ -30,7 +30,10 @@ const CLIENT_SETTINGS = { logger: false, reconnect: false } as const
 
 /** What the adapters need from their node. */
 export interface NodeContext
-  extends Pick<AdapterHost, 'cluster' | 'coordinator' | 'partitions' | 'keyspace' | 'may' | 'isAttached'> {
+  extends Pick<
+    AdapterHost,
+    'cluster' | 'coordinator' | 'partitions' | 'keyspace' | 'broadcasts' | 'may' | 'isAttached'
+  > {
   readonly config: NodeConfig
   readonly certificates: Certificates | undefined
   readonly access: Access

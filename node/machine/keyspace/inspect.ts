@@ -46,7 +46,7 @@ export function inspect({ state, nowMs }: ReadScope, operation: Operation<'inspe
   }
 }
 
-export function progressOf(partition: Partition, { offset, lastId }: ReaderGroup): Pick<GroupRow, 'read' | 'lag'> {
+function progressOf(partition: Partition, { offset, lastId }: ReaderGroup): Pick<GroupRow, 'read' | 'lag'> {
   if (offset === undefined) return { read: undefined, lag: lastId >= partition.highestId ? 0 : undefined }
   const { first, deleted } = partition
   const passed = Math.max(0, offset - first) - (deleted?.countBelow(offset) ?? 0)

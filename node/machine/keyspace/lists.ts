@@ -115,7 +115,7 @@ function countThatFits({ backlog, unsizedBytes, unsizedCount }: Queue): number {
 }
 
 /** The numbers of the wanted messages, counted from the oldest, and whether that one is at the right. */
-export function peekedPart(queue: Queue, { start, stop }: Operation<'peek'>) {
+function peekedPart(queue: Queue, { start, stop }: Operation<'peek'>) {
   const length = listLength(queue)
   const first = start < 0 ? Math.max(0, length + start) : start
   const end = Math.min(length, (stop < 0 ? length + stop : stop) + 1)

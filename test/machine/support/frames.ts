@@ -32,6 +32,8 @@ interface Published extends Sender {
   readonly attributes?: MessageAttributes | readonly MessageAttributes[]
   /** Makes the frame a batch. */
   readonly batch?: BatchHeader
+  /** Makes the frame a pipeline. */
+  readonly pipeline?: Uint8Array
 }
 
 /** A leader's proposal for a group. */
@@ -109,7 +111,9 @@ export function encodeFrame(frame: TestFrame, group = 0): Uint8Array {
   switch (frame.kind) {
     case 'publish':
     case 'refused': {
-      const builder = new PublishFrameBuilder(frame.batch ?? (frame.kind === 'publish' ? frame.acks : undefined))
+      const builder = new PublishFrameBuilder(
+        frame.pipeline ?? frame.batch ?? (frame.kind === 'publish' ? frame.acks : undefined),
+      )
       for (const [i, topic] of frame.topics.entries()) builder.add(topic, messageOf(frame, i), attributesOf(frame, i))
       const published = builder.finish({ group, session, epoch, sequence: frame.sequence, seen })
       return frame.kind === 'publish' ? published : refusePublishFrame(published, 'DiskFull')

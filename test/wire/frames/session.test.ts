@@ -49,6 +49,8 @@ const frames: { [K in keyof SessionFrames]: SessionFrames[K] } = {
   [FrameKind.received]: { consumer: 4098, count: 2 },
   [FrameKind.suspended]: { consumer: 4098 },
   [FrameKind.removed]: { consumer: 4098, delivery: 3 },
+  [FrameKind.broadcast]: [['listen', 1, 'a.*']],
+  [FrameKind.heard]: [['missed', 1, 3]],
   [FrameKind.fault]: { code: 'Unauthorized', message: 'no' },
   [FrameKind.goodbye]: { graceMs: 5000 },
   [FrameKind.leave]: { ends: true },
@@ -119,6 +121,7 @@ describe('kinds of frames', () => {
       reply: 34,
       query: 35,
       leave: 36,
+      broadcast: 37,
       welcome: 64,
       confirm: 65,
       outcome: 66,
@@ -135,6 +138,7 @@ describe('kinds of frames', () => {
       received: 78,
       suspended: 79,
       removed: 80,
+      heard: 81,
       heartbeat: 96,
     })
   })

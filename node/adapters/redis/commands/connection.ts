@@ -87,9 +87,10 @@ export const connectionCommands: Commands = {
   },
   PING: {
     arity: -1,
-    run({ services }, args) {
+    run({ services, subscriptions, version }, args) {
       if (args.length > 2) throw wrongArity('ping')
       if (!services.host.cluster.isReady) throw new ErrorReply('LOADING this node has no leader')
+      if (version === 2 && subscriptions.size > 0) return ['pong', args[1] ?? '']
       return args[1] ?? new Status('PONG')
     },
   },
@@ -111,6 +112,7 @@ export const connectionCommands: Commands = {
     async run(connection) {
       Object.assign(connection, { version: 2, database: 0, name: undefined, queued: undefined })
       connection.watched.clear()
+      connection.subscriptions.clear()
       await connection.login.close()
       return new Status('RESET')
     },

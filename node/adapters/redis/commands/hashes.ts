@@ -1,9 +1,8 @@
 /** Commands on hashes. A hash is one value, so each change writes all of its fields. */
 import type { Args } from '../arguments.ts'
 import { Aggregate, type Reply } from '../codec/replies.ts'
-import type { Commands, PlannedCommand } from '../command.ts'
+import type { Answer, Commands, Current, Plan, PlannedCommand } from '../command.ts'
 import { succeeded, wrongArity, wrongType } from '../errors.ts'
-import type { Answer, Current, Plan } from '../execution/plan.ts'
 import { hashOf, messageOfFields } from '../mapping.ts'
 import { currentOf } from './strings.ts'
 

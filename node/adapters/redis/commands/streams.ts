@@ -3,9 +3,8 @@ import { idText } from '../../../../wire/keyspace/entry-id.ts'
 import type { Operation } from '../../../../wire/keyspace/operations.ts'
 import { type Args, entryId, integer, word } from '../arguments.ts'
 import { Aggregate } from '../codec/replies.ts'
-import type { Commands } from '../command.ts'
+import type { Answer, Commands, Plan } from '../command.ts'
 import { error, hasFailed, succeeded, syntaxError, wrongArity, wrongType } from '../errors.ts'
-import type { Answer, Plan } from '../execution/plan.ts'
 import { messageOfFields } from '../mapping.ts'
 
 type Trim = Pick<Operation<'trim'>, 'length' | 'id' | 'max'>

@@ -10,7 +10,7 @@ import { systemClock } from '../../../base/clock.ts'
 import { Aggregate, ErrorReply, NO_ARRAY, type Reply } from '../codec/replies.ts'
 import type { Connection, Request } from '../command.ts'
 import { errorOf } from '../errors.ts'
-import { Plan, type Step } from './plan.ts'
+import { Planner, type Step } from './planner.ts'
 import { Reads } from './reads.ts'
 import { Blocked } from './waiters.ts'
 
@@ -96,7 +96,7 @@ export class Executor {
     let [requests, release] = [all, () => {}]
     try {
       for (let isLocked = false; ; ) {
-        const plan = new Plan(this.#connection, reads, requests, watched !== undefined)
+        const plan = new Planner(this.#connection, reads, requests, watched !== undefined)
         const outcome = await this.#attempt(raw, plan, watched).catch((thrown: unknown): Outcome => {
           const isRefused = thrown instanceof MeshError && thrown.code !== 'SessionLost'
           if (!isRefused && !(thrown instanceof ErrorReply)) throw thrown
@@ -121,7 +121,7 @@ export class Executor {
     }
   }
 
-  async #attempt(raw: RawClient, plan: Plan, watched: readonly Condition[] | undefined): Promise<Outcome> {
+  async #attempt(raw: RawClient, plan: Planner, watched: readonly Condition[] | undefined): Promise<Outcome> {
     const { keyspace } = this.#connection.services.host
     await (watched === undefined ? plan.pipeline() : plan.transaction(watched))
     const { steps, reads, writes } = plan
@@ -147,7 +147,7 @@ export class Executor {
     }
   }
 
-  async #send(raw: RawClient, plan: Plan): Promise<PipelineResult> {
+  async #send(raw: RawClient, plan: Planner): Promise<PipelineResult> {
     const { keyspace } = this.#connection.services.host
     const frame = plan.frame()
     const result = await keyspace

@@ -2,11 +2,11 @@
 import type { ReadDeliveryAck } from '../../../wire/frames/transaction-acks.ts'
 import { limits } from '../../../wire/limits.ts'
 import { roundedSize } from '../backlog/message-metadata.ts'
+import { type Ahead, findFull, mayReject } from '../delivery/overflow.ts'
+import { tooManyDelayed } from '../delivery/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { type Queue, queuedCopies, type Route, type Session } from '../state/state.ts'
-import { type Ahead, findFull, mayReject } from './overflow.ts'
-import { tooManyDelayed } from './streams.ts'
 
 export class Capacity {
   readonly #step: ApplyContext

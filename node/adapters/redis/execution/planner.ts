@@ -20,22 +20,14 @@ import { limits } from '../../../../wire/limits.ts'
 import { queueDestination } from '../../../../wire/model/destination.ts'
 import { storeDestination } from '../../../../wire/model/stream.ts'
 import type { Args } from '../arguments.ts'
-import type { Reply } from '../codec/replies.ts'
 import { ErrorReply } from '../codec/replies.ts'
-import type { Connection, Request } from '../command.ts'
+import type { Answer, Connection, Current, Plan, Request } from '../command.ts'
 import { error, errorOf, quoted } from '../errors.ts'
 import { nameOf } from '../names.ts'
 import type { Reads } from './reads.ts'
-import type { Blocked } from './waiters.ts'
-
-/** Makes the reply from the results. It may throw an error reply. */
-export type Answer = () => Reply | Blocked | Promise<Reply | Blocked>
-
-/** What a key has. `other` is a list or a stream. */
-export type Current = { readonly is: 'none' | 'other' } | { readonly is: 'value'; readonly message: Uint8Array }
 
 /** A command depends on the result of an earlier one of the plan. */
-export class Dependency {
+class Dependency {
   readonly name: string
 
   constructor(name: string) {
@@ -61,12 +53,11 @@ export class Step {
 const TO_STORE = storeDestination(VALUE_STORE)
 const NONE: Current = { is: 'none' }
 
-export class Plan {
+export class Planner implements Plan {
   readonly steps: Step[] = []
   readonly reads: Reads
-  /** Blocking commands do not wait in a transaction. */
   readonly isTransaction: boolean
-  readonly #connection: Connection
+  readonly connection: Connection
   readonly #requests: readonly Request[]
   /** The number of the next request. */
   #next = 0
@@ -77,7 +68,7 @@ export class Plan {
   readonly #known = new Map<string, (Current & { readonly isUnchecked?: true }) | undefined>()
 
   constructor(connection: Connection, reads: Reads, requests: readonly Request[], isTransaction: boolean) {
-    this.#connection = connection
+    this.connection = connection
     this.reads = reads
     this.#requests = requests
     this.isTransaction = isTransaction
@@ -137,7 +128,7 @@ export class Plan {
       done(() => thrown)
     }
     try {
-      const run = () => ('run' in command! ? command.run(this.#connection, args) : null)
+      const run = () => ('run' in command! ? command.run(this.connection, args) : null)
       const answer = 'plan' in command! ? command.plan(this, args) : run
       if (answer instanceof Promise) return answer.then(done, failed)
       done(answer)
@@ -147,7 +138,6 @@ export class Plan {
     return undefined
   }
 
-  /** Takes the next requests for the same command while they pass the test. The answer must have a reply for each. */
   takeFollowing(test: (args: Args) => boolean): Args[] {
     const { command } = this.#requests[this.#next - 1]!
     const taken: Args[] = []
@@ -162,10 +152,9 @@ export class Plan {
   }
 
   name(key: Buffer | undefined): string {
-    return nameOf(key!, this.#connection.database)
+    return nameOf(key!, this.connection.database)
   }
 
-  /** Returns the function that gives the operation's result to the answer. */
   add<Type extends OperationType>(
     operation: Operation<Type> & { readonly type: Type },
     messages: readonly Uint8Array[] = [],
@@ -203,7 +192,6 @@ export class Plan {
     }
   }
 
-  /** What the key has when the command runs. */
   async current(name: string): Promise<Current> {
     if (this.#known.has(name)) return this.#known.get(name) ?? dependOn(name)
     const { kind, version, length, place } = this.reads.describe(name)
@@ -215,13 +203,11 @@ export class Plan {
     return current
   }
 
-  /** Call it before the command reads the key from the replica by other means. */
   expectUnchanged(name: string): void {
     const changes = (step: Step) => step.operations.some((each) => !isRead(each) && namesOf(each).includes(name))
     if (changes(this.#step) || this.steps.some(changes)) dependOn(name)
   }
 
-  /** If it does not hold, the commands are planned again. */
   require(condition: Condition): void {
     this.#step.conditions.push(condition)
   }

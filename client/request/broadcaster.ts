@@ -1,0 +1,271 @@
+/**
+ * Sends broadcasts, and passes those that arrive to their listeners (wire/frames/broadcast.ts). A node knows a listener only
+ * as long as its socket, so listeners are registered again on each new one.
+ */
+import { Deque } from '../../wire/collections/deque.ts'
+import { MeshError } from '../../wire/errors.ts'
+import { FrameKind } from '../../wire/frame.ts'
+import {
+  BROADCAST_VERSION,
+  type BroadcastCall,
+  type BroadcastNotice,
+  broadcastRowBytes,
+} from '../../wire/frames/broadcast.ts'
+import { encodeRowFrame } from '../../wire/frames/rows.ts'
+import { splitIntoFrames } from '../../wire/frames/split.ts'
+import { checkPattern, checkTopic } from '../../wire/model/name-checks.ts'
+import { onAbort } from '../base/abort.ts'
+import { encodeRequestOrReply } from '../message/encode.ts'
+import { type Message, RequestReplyMessage } from '../message/message.ts'
+import type { SessionContext } from '../publish/session-context.ts'
+
+/** The messages that wait for one listener's handler, and the broadcasts that wait for their counts. Bytes. */
+const WAITING_BYTES_MAX = 16 * 1024 * 1024
+/** What a message counts for beside its bytes. */
+const MESSAGE_BYTES = 256
+
+/** The options of `client.broadcast`. */
+export interface BroadcastOptions {
+  /** As for `publish`. */
+  readonly headers?: Readonly<Record<string, unknown>>
+}
+
+/** The options of `client.listen`. */
+export interface ListenOptions {
+  /**
+   * Is called in place of messages that the listener has missed, because it was too slow or a connection was lost. `count`
+   * is the most that it can have missed, or undefined if that is not known. Default: a warning is logged.
+   */
+  readonly onMissed?: (count: number | undefined) => unknown
+  /** Closes the listener when it is aborted. */
+  readonly signal?: AbortSignal
+}
+
+/** The result of `client.listen`. */
+export interface Listener extends AsyncDisposable {
+  /** The pattern of its topics. */
+  readonly pattern: string
+  /** Resolves when it is closed. Rejects if it could not be registered again after a reconnect. */
+  readonly closed: Promise<void>
+  /** Its handler gets no more messages. Resolves when its node has forgotten it. Never rejects. */
+  close(): Promise<void>
+}
+
+interface Call {
+  readonly row: BroadcastCall
+  isSent: boolean
+  readonly end: (result: number | MeshError) => void
+}
+
+export class Broadcaster {
+  readonly #context: SessionContext
+  readonly #calls = new Map<number, Call>()
+  #unsent: Call[] = []
+  #bytes = 0
+  #lastNumber = 0
+  readonly #listeners = new Map<number, ActiveListener>()
+  #closed: MeshError | undefined
+
+  constructor(context: SessionContext) {
+    this.#context = context
+  }
+
+  async send(topic: string, body: unknown, options: BroadcastOptions | undefined): Promise<number> {
+    checkTopic(topic)
+    const message = encodeRequestOrReply(body, options)
+    // Calls resume in their order, so broadcasts keep it.
+    await this.#context.machineVersion.until(BROADCAST_VERSION, 'broadcast', this.#context.commandTimeoutMs)
+    if (this.#bytes > WAITING_BYTES_MAX) throw new MeshError('Overloaded', 'too many broadcasts wait for their counts')
+    return await this.#call(['send', ++this.#lastNumber, topic, message])
+  }
+
+  async listen(pattern: string, handler: (message: Message) => unknown, options: ListenOptions): Promise<Listener> {
+    checkPattern(pattern)
+    if (typeof handler !== 'function') throw new MeshError('Validation', 'listen needs a function for its messages')
+    const { signal } = options
+    await this.#context.machineVersion.until(BROADCAST_VERSION, 'listen', this.#context.commandTimeoutMs, signal)
+    const number = ++this.#lastNumber
+    const listener = new ActiveListener(pattern, handler, options, this.#context, async () => {
+      if (this.#listeners.delete(number)) await this.#call(['unlisten', number]).catch(() => {})
+    })
+    this.#listeners.set(number, listener)
+    await this.#call(['listen', number, pattern]).catch((error: unknown) => {
+      void listener.close()
+      throw error
+    })
+    listener.isRegistered = true
+    if (signal?.aborted) await listener.close()
+    else if (signal !== undefined) {
+      const unwatch = onAbort(signal, () => void listener.close())
+      listener.closed.then(unwatch, unwatch)
+    }
+    return listener
+  }
+
+  #call(row: BroadcastCall): Promise<number> {
+    const { clock, commandTimeoutMs } = this.#context
+    const [number, bytes] = [row[1], MESSAGE_BYTES + broadcastRowBytes(row)]
+    if (this.#closed !== undefined) return Promise.reject(this.#closed)
+    this.#calls.get(number)?.end(0)
+    return new Promise((resolve, reject) => {
+      const end = (result: number | MeshError) => {
+        cancel()
+        this.#calls.delete(number)
+        this.#bytes -= bytes
+        if (result instanceof MeshError) reject(result)
+        else resolve(result)
+      }
+      const call: Call = { row, isSent: false, end }
+      const cancel = clock.setTimer(commandTimeoutMs, () =>
+        end(failure('Timeout', 'no answer before the deadline', call)),
+      )
+      this.#calls.set(number, call)
+      this.#bytes += bytes
+      this.#unsent.push(call)
+      this.#context.scheduleFlush()
+    })
+  }
+
+  /** Only allowed while attached. */
+  flush(send: (frame: Uint8Array) => void): void {
+    if (this.#unsent.length === 0) return
+    const calls = this.#unsent.filter((call) => this.#calls.get(call.row[1]) === call)
+    this.#unsent = []
+    for (const call of calls) call.isSent = true
+    const rows = calls.map(({ row }) => row)
+    for (const part of splitIntoFrames(rows, broadcastRowBytes)) send(encodeRowFrame(FrameKind.broadcast, part))
+  }
+
+  /** `isFormer`: they come from the socket that the client is leaving, whose listeners have been replaced. */
+  heard(notices: readonly BroadcastNotice[], isFormer: boolean): void {
+    for (const notice of notices) {
+      const [call, listener] = [this.#calls.get(notice[1]), isFormer ? undefined : this.#listeners.get(notice[1])]
+      const answered = isFormer && call?.row[0] !== 'send' ? undefined : call
+      if (notice[0] === 'message') listener?.take(notice[2], notice[3])
+      else if (notice[0] === 'missed') listener?.miss(notice[2])
+      else answered?.end(notice[0] === 'done' ? notice[2] : new MeshError(notice[2], notice[3]))
+    }
+  }
+
+  detached(): void {
+    for (const call of this.#calls.values()) {
+      if (call.isSent && call.row[0] === 'send') call.end(failure('Connection', 'the connection was lost', call))
+    }
+  }
+
+  /** The client has a new socket. */
+  attached(): void {
+    for (const call of this.#calls.values()) {
+      if (call.isSent && call.row[0] !== 'send') this.#unsent.push(call)
+    }
+    for (const [number, listener] of this.#listeners) {
+      if (listener.isRegistered && !this.#calls.has(number)) void this.#registerAgain(number, listener)
+    }
+  }
+
+  /** The listener is told afterwards, so that it misses no change if it reads some state anew. */
+  async #registerAgain(number: number, listener: ActiveListener): Promise<void> {
+    while (this.#listeners.has(number)) {
+      const error = await this.#call(['listen', number, listener.pattern]).then(
+        () => undefined,
+        (thrown: MeshError) => thrown,
+      )
+      if (error === undefined) return listener.miss(undefined)
+      if (error.code !== 'Timeout') return await listener.close(this.#closed === undefined ? error : undefined)
+    }
+  }
+
+  close(errorOf: (isSent: boolean) => MeshError): void {
+    this.#closed = errorOf(false)
+    for (const call of this.#calls.values()) call.end(errorOf(call.isSent))
+    for (const listener of this.#listeners.values()) void listener.close()
+  }
+}
+
+function failure(code: 'Timeout' | 'Connection', text: string, { row, isSent }: Call): MeshError {
+  return new MeshError(code, `${row[0] === 'send' ? 'broadcast' : 'listen'}: ${text}`, {
+    outcome: isSent ? 'unknown' : 'not-applied',
+  })
+}
+
+/** Calls the handler with one message at a time. */
+class ActiveListener implements Listener {
+  readonly pattern: string
+  readonly closed: Promise<void>
+  isRegistered = false
+  readonly #handler: (message: Message) => unknown
+  readonly #onMissed: NonNullable<ListenOptions['onMissed']>
+  readonly #context: SessionContext
+  readonly #unregister: () => Promise<void>
+  readonly #waiting = new Deque<{ readonly topic: string; readonly bytes: Uint8Array } | { missed: number }>()
+  /** The last item of `#waiting`, if that is a gap. Its count is NaN if it is not known. */
+  #gap: { missed: number } | undefined
+  #bytes = 0
+  #isRunning = false
+  #isClosed = false
+  #end!: (error: MeshError | undefined) => void
+
+  constructor(
+    pattern: string,
+    handler: (message: Message) => unknown,
+    { onMissed }: ListenOptions,
+    context: SessionContext,
+    unregister: () => Promise<void>,
+  ) {
+    this.pattern = pattern
+    this.#handler = handler
+    this.#onMissed =
+      onMissed ?? ((count) => context.logger.warn('a listener has missed broadcasts', { pattern, count }))
+    this.#context = context
+    this.#unregister = unregister
+    this.closed = new Promise((resolve, reject) => {
+      this.#end = (error) => (error === undefined ? resolve() : reject(error))
+    })
+    this.closed.catch((error: unknown) => context.logger.error('a listener has ended', { pattern, error }))
+  }
+
+  take(topic: string, bytes: Uint8Array): void {
+    if (this.#bytes > WAITING_BYTES_MAX) return this.miss(1)
+    this.#bytes += MESSAGE_BYTES + bytes.length
+    this.#gap = undefined
+    // A view would keep its whole frame in memory.
+    this.#waiting.push({ topic, bytes: this.#isRunning ? new Uint8Array(bytes) : bytes })
+    void this.#run()
+  }
+
+  miss(count: number | undefined): void {
+    if (this.#gap === undefined) {
+      this.#gap = { missed: 0 }
+      this.#waiting.push(this.#gap)
+    }
+    this.#gap.missed += count ?? Number.NaN
+    void this.#run()
+  }
+
+  async #run(): Promise<void> {
+    if (this.#isRunning) return
+    this.#isRunning = true
+    while (this.#waiting.size > 0 && !this.#isClosed) {
+      const item = this.#waiting.shift()!
+      if (item === this.#gap) this.#gap = undefined
+      if ('bytes' in item) this.#bytes -= MESSAGE_BYTES + item.bytes.length
+      try {
+        if ('missed' in item) await this.#onMissed(Number.isNaN(item.missed) ? undefined : item.missed)
+        else await this.#handler(new RequestReplyMessage({ ...item, id: '', wallMs: this.#context.clock.wallMs() }))
+      } catch (error) {
+        this.#context.logger.error('the handler of a listener has failed', { pattern: this.pattern, error })
+      }
+    }
+    this.#isRunning = false
+  }
+
+  async close(error?: MeshError): Promise<void> {
+    this.#isClosed = true
+    await this.#unregister()
+    this.#end(error)
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+}

@@ -1,0 +1,136 @@
+/** The commands of Pub/Sub, which are broadcasts. Channels belong to no database. */
+import { limits } from '../../../../wire/limits.ts'
+import type { ListenerKind } from '../../shared/broadcasts.ts'
+import { type Args, word } from '../arguments.ts'
+import { Aggregate, ErrorReply, type Reply } from '../codec/replies.ts'
+import type { Command, Commands, Connection, PlannedCommand } from '../command.ts'
+import { subcommands } from '../commands/subcommands.ts'
+import { error, quoted, wrongArity } from '../errors.ts'
+import { matchesGlob } from '../glob.ts'
+import { messageOfString } from '../mapping.ts'
+import { bytesOfName, channelOf } from '../names.ts'
+import { GLOB } from './subscriptions.ts'
+
+const SUBSCRIPTIONS_MAX = 10_000
+
+function forbidden(channel: Buffer): ErrorReply {
+  return new ErrorReply(`NOPERM this user has no permissions to access the ${quoted(channel)} channel`)
+}
+
+function checkPattern(pattern: Buffer): void {
+  if (pattern.length > limits.nameBytesMax) throw error(`a pattern may have ${limits.nameBytesMax} bytes`)
+}
+
+/** Each reply is written as soon as its subscription exists, so that no message comes before it. */
+function subscribe(kind: ListenerKind): Command {
+  return {
+    arity: -2,
+    flags: ['pubsub', 'no_multi'],
+    async run(connection, args) {
+      const { subscriptions, services } = connection
+      const [names, { session }] = [args.slice(1), await connection.client()]
+      if (subscriptions.size + names.length > SUBSCRIPTIONS_MAX) {
+        throw error(`a connection may have ${SUBSCRIPTIONS_MAX} subscriptions`)
+      }
+      for (const name of names) {
+        if (kind === 'pattern') checkPattern(name)
+        else if (!services.host.may(session, 'subscribe', channelOf(name))) throw forbidden(name)
+      }
+      for (const name of names) {
+        subscriptions.add(kind, name)
+        connection.send(new Aggregate('push', [word(args[0]).toLowerCase(), name, subscriptions.countFor(kind)]))
+      }
+      return new Aggregate('sequence', [])
+    },
+  }
+}
+
+function unsubscribe(kind: ListenerKind): Command {
+  return {
+    arity: -1,
+    flags: ['pubsub', 'no_multi'],
+    run({ subscriptions }, args) {
+      const names = args.length > 1 ? args.slice(1) : subscriptions.list(kind)
+      const replies = (names.length > 0 ? names : [null]).map((name) => {
+        if (name !== null) subscriptions.remove(kind, name)
+        return new Aggregate('push', [word(args[0]).toLowerCase(), name, subscriptions.countFor(kind)])
+      })
+      return new Aggregate('sequence', replies)
+    },
+  }
+}
+
+/** The messages are sent with the reply, so after the writes before them. Consecutive ones share a round trip. */
+function publish(isShard: boolean): PlannedCommand {
+  return {
+    arity: 3,
+    flags: ['pubsub'],
+    plan(plan, args) {
+      const { services, login } = plan.connection
+      const send = ([, name, value]: Args): Promise<Reply> => {
+        const channel = channelOf(name!)
+        if (!services.host.may(login.raw!.session, 'publish', channel)) throw forbidden(name!)
+        if (value!.length > limits.smallMessageBytesMax - 8) throw error('a message of Pub/Sub may have 1 MiB')
+        return services.host.broadcasts.send(channel, isShard, messageOfString(value!))
+      }
+      const all = [args, ...plan.takeFollowing(() => true)]
+      const replyTo = async (each: Args) => send(each)
+      const failed = (thrown: unknown) => (thrown instanceof ErrorReply ? thrown : Promise.reject(thrown))
+      return async () => new Aggregate('sequence', await Promise.all(all.map((each) => replyTo(each).catch(failed))))
+    },
+  }
+}
+
+/** The counts of the channels that the user may read. */
+async function countsOf(connection: Connection, kind: ListenerKind, names: readonly string[] | null) {
+  const { host } = connection.services
+  const { session } = await connection.client()
+  const counts = await host.broadcasts.counts(kind, names)
+  return new Map([...counts].filter(([name]) => host.may(session, 'subscribe', name)))
+}
+
+function channels(kind: ListenerKind) {
+  return async (connection: Connection, args: Args): Promise<Reply> => {
+    if (args.length > 3) throw wrongArity(`pubsub|${word(args[1])}`)
+    if (args.length === 3) checkPattern(args[2]!)
+    const all = Array.from((await countsOf(connection, kind, null)).keys(), bytesOfName)
+    return all.filter((channel) => args.length === 2 || matchesGlob(args[2]!, channel))
+  }
+}
+
+function subscribers(kind: ListenerKind) {
+  return async (connection: Connection, args: Args): Promise<Reply> => {
+    if (args.length - 2 > SUBSCRIPTIONS_MAX) throw error(`a command may name ${SUBSCRIPTIONS_MAX} channels`)
+    const names = args.slice(2).map(channelOf)
+    const counts = await countsOf(connection, kind, [...new Set(names)])
+    return names.flatMap((name, i) => [args[2 + i]!, counts.get(name) ?? 0])
+  }
+}
+
+export const pubsubCommands: Commands = {
+  SUBSCRIBE: subscribe('channel'),
+  PSUBSCRIBE: subscribe('pattern'),
+  SSUBSCRIBE: subscribe('shard'),
+  UNSUBSCRIBE: unsubscribe('channel'),
+  PUNSUBSCRIBE: unsubscribe('pattern'),
+  SUNSUBSCRIBE: unsubscribe('shard'),
+  PUBLISH: publish(false),
+  SPUBLISH: publish(true),
+  PUBSUB: {
+    arity: -2,
+    flags: ['pubsub'],
+    run: subcommands<Connection, Promise<Reply>>({
+      CHANNELS: [-2, channels('channel')],
+      SHARDCHANNELS: [-2, channels('shard')],
+      NUMSUB: [-2, subscribers('channel')],
+      SHARDNUMSUB: [-2, subscribers('shard')],
+      NUMPAT: [
+        2,
+        async ({ services }) => {
+          const patterns = await services.host.broadcasts.counts('pattern', null)
+          return [...patterns.keys()].filter((name) => name.startsWith(GLOB)).length
+        },
+      ],
+    }),
+  },
+}

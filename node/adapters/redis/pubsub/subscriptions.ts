@@ -1,0 +1,82 @@
+/** The channels and patterns that one connection has subscribed to. */
+import type { AdapterHost } from '../../shared/adapter.ts'
+import type { ListenerKind } from '../../shared/broadcasts.ts'
+import { Aggregate, type Reply } from '../codec/replies.ts'
+import { matchesGlob } from '../glob.ts'
+import { stringOf } from '../mapping.ts'
+import { bytesOfName, channelOf } from '../names.ts'
+
+const PUSHES = { channel: 'message', shard: 'smessage', pattern: 'pmessage' } as const
+export const GLOB = 'glob '
+
+export interface Subscriber {
+  /** Whether its user may read the channel. */
+  may(channel: string): boolean
+  push(reply: Reply, bytes: number): void
+  /** Redis has no way to tell a subscriber that it has missed messages, other than to close its connection. */
+  drop(reason: string): void
+}
+
+export class Subscriptions {
+  readonly #broadcasts: AdapterHost['broadcasts']
+  readonly #subscriber: Subscriber
+  /** The function that ends each, by its bytes as Latin-1. */
+  readonly #all: Record<ListenerKind, Map<string, () => void>> = {
+    channel: new Map(),
+    shard: new Map(),
+    pattern: new Map(),
+  }
+
+  constructor(broadcasts: AdapterHost['broadcasts'], subscriber: Subscriber) {
+    this.#broadcasts = broadcasts
+    this.#subscriber = subscriber
+  }
+
+  get size(): number {
+    return this.countFor('channel') + this.countFor('shard')
+  }
+
+  /** The number that replies have. Channels and patterns count together. */
+  countFor(kind: ListenerKind): number {
+    const { channel, shard, pattern } = this.#all
+    return kind === 'shard' ? shard.size : channel.size + pattern.size
+  }
+
+  list(kind: ListenerKind): Buffer[] {
+    return Array.from(this.#all[kind].keys(), (text) => Buffer.from(text, 'latin1'))
+  }
+
+  /** Throws MeshError. */
+  add(kind: ListenerKind, bytes: Buffer): void {
+    const text = bytes.toString('latin1')
+    if (this.#all[kind].has(text)) return
+    const [own, subscriber] = [Buffer.from(bytes), this.#subscriber]
+    const isPattern = kind === 'pattern'
+    const unlisten = this.#broadcasts.listen({
+      kind,
+      name: isPattern ? GLOB + text : channelOf(own),
+      matches: isPattern ? (channel) => matchesGlob(own, bytesOfName(channel)) : undefined,
+      deliver(channel, message) {
+        if (!subscriber.may(channel)) return false
+        const names = isPattern ? [own, bytesOfName(channel)] : [own]
+        subscriber.push(new Aggregate('push', [PUSHES[kind], ...names, stringOf(message)]), message.length)
+        return true
+      },
+      missed: () => subscriber.drop('a subscriber may have missed messages of another node'),
+    })
+    this.#all[kind].set(text, unlisten)
+  }
+
+  remove(kind: ListenerKind, bytes: Buffer): void {
+    const text = bytes.toString('latin1')
+    this.#all[kind].get(text)?.()
+    this.#all[kind].delete(text)
+  }
+
+  clear(): void {
+    for (const all of Object.values(this.#all)) {
+      for (const unlisten of all.values()) unlisten()
+      all.clear()
+    }
+  }
+}

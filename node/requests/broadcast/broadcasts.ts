@@ -1,0 +1,168 @@
+/**
+ * Sends messages to whoever listens now, beside the log. A listener is known only to its own node. Each batch goes to all
+ * other nodes, which reply with the numbers of their listeners. Delivery is at-most-once: batches are numbered and never
+ * repeated, and a node that finds a gap tells its listeners.
+ */
+
+import { queueFlush } from '../../../client/ws/flush-queue.ts'
+import type { Clock } from '../../../raft/index.ts'
+import { rowBytes, splitIntoFrames } from '../../../wire/frames/split.ts'
+import { decode, encode } from '../../../wire/values/msgpack.ts'
+import type { Mesh } from '../../peers/mesh.ts'
+import { type BroadcastListener, type ListenerKind, Listeners } from './listeners.ts'
+
+/** A node that has not replied in this time is not waited for, until it replies again. */
+const REPLY_MS = 1_000
+/** The most names that one node lists. */
+const NAMES_MAX = 10_000
+
+type Broadcast = readonly [channel: string, isShard: boolean, message: Uint8Array]
+type Counts = readonly (readonly [name: string, count: number])[]
+
+type Question =
+  /** `first`: the messages that this boot has sent before. `ageMs`: the time since the last of them. */
+  | { readonly boot: number; readonly first: number; readonly ageMs: number; readonly messages: readonly Broadcast[] }
+  | { readonly kind: ListenerKind; readonly names: readonly string[] | null }
+
+type Payload = { readonly call: number } & ({ readonly question: Question } | { readonly reply: unknown })
+
+interface Call {
+  readonly awaited: Set<string>
+  readonly replies: unknown[]
+  readonly end: () => void
+}
+
+export interface BroadcastsOptions {
+  readonly clock: Clock
+  readonly boot: { readonly bootId: number }
+  readonly mesh: Pick<Mesh, 'peerIds' | 'sendBroadcasts'>
+}
+
+export class Broadcasts {
+  readonly #options: BroadcastsOptions
+  readonly #listeners = new Listeners()
+  #batch: { readonly broadcast: Broadcast; readonly resolve: (count: number) => void }[] = []
+  #sent = 0
+  #sentMs = 0
+  /** How many messages each node's boot has sent, as far as they have arrived. */
+  readonly #received = new Map<string, { readonly boot: number; readonly count: number }>()
+  readonly #calls = new Map<number, Call>()
+  #lastCall = 0
+  /** The nodes that have not replied to a call in time. They get empty batches until they do, so that they find their gaps. */
+  readonly #silent = new Set<string>()
+  #cancelProbe: (() => void) | undefined
+  #isStopped = false
+
+  constructor(options: BroadcastsOptions) {
+    this.#options = options
+  }
+
+  /** The listener gets each later broadcast of any node. Returns the function that ends it. Throws MeshError. */
+  listen(listener: BroadcastListener): () => void {
+    return this.#listeners.add(listener, this.#options.clock.now())
+  }
+
+  /** Resolves with the number of listeners at the nodes that have replied in time. */
+  send(channel: string, isShard: boolean, message: Uint8Array): Promise<number> {
+    if (this.#batch.length === 0) queueFlush(() => this.#flush())
+    return new Promise((resolve) => this.#batch.push({ broadcast: [channel, isShard, message], resolve }))
+  }
+
+  /** The number of listeners in the cluster for each of these names, or for all names, if it is above 0. */
+  async counts(kind: ListenerKind, names: readonly string[] | null): Promise<Map<string, number>> {
+    const sums = new Map<string, number>()
+    for (const counts of await this.#ask({ kind, names })) {
+      for (const [name, count] of counts as Counts) sums.set(name, (sums.get(name) ?? 0) + count)
+    }
+    return sums
+  }
+
+  onBroadcasts(from: string, bytes: Uint8Array): void {
+    const payload = decode(bytes) as Payload
+    if ('question' in payload) {
+      const reply = this.#answer(payload.question, from)
+      this.#options.mesh.sendBroadcasts(from, encode({ call: payload.call, reply }))
+      return
+    }
+    const call = this.#calls.get(payload.call)
+    if (call === undefined) return
+    this.#silent.delete(from)
+    call.replies.push(payload.reply)
+    if (call.awaited.delete(from) && call.awaited.size === 0) call.end()
+  }
+
+  stop(): void {
+    this.#isStopped = true
+    this.#cancelProbe?.()
+    for (const { end } of this.#calls.values()) end()
+  }
+
+  #flush(): void {
+    const batch = this.#batch
+    this.#batch = []
+    for (const part of splitIntoFrames(batch, ({ broadcast: [channel, , message] }) => rowBytes(message, channel))) {
+      void this.#sendAll(part.map(({ broadcast }) => broadcast)).then((replies) => {
+        for (const [i, { resolve }] of part.entries()) {
+          resolve((replies as number[][]).reduce((sum, counts) => sum + (counts[i] ?? 0), 0))
+        }
+      })
+    }
+  }
+
+  #sendAll(messages: readonly Broadcast[], isProbe = false): Promise<unknown[]> {
+    const { boot, clock } = this.#options
+    const question = { boot: boot.bootId, first: this.#sent, ageMs: clock.now() - this.#sentMs, messages }
+    this.#sent += messages.length
+    if (!isProbe) this.#sentMs = clock.now()
+    return this.#ask(question, isProbe)
+  }
+
+  /** Resolves with this node's own answer, and with those of the others. A probe waits for the silent ones too. */
+  #ask(question: Question, isProbe = false): Promise<unknown[]> {
+    const { clock, mesh } = this.#options
+    const number = ++this.#lastCall
+    const bytes = encode({ call: number, question })
+    const [awaited, replies] = [new Set<string>(), [this.#answer(question)]]
+    for (const node of this.#isStopped ? [] : mesh.peerIds) {
+      if (!mesh.sendBroadcasts(node, bytes)) this.#silent.add(node)
+      else if (isProbe || !this.#silent.has(node)) awaited.add(node)
+    }
+    this.#probeLater()
+    if (awaited.size === 0) return Promise.resolve(replies)
+    return new Promise((resolve) => {
+      const end = () => {
+        cancel()
+        this.#calls.delete(number)
+        for (const node of awaited) this.#silent.add(node)
+        this.#probeLater()
+        resolve(replies)
+      }
+      const cancel = clock.setTimer(REPLY_MS, end)
+      this.#calls.set(number, { awaited, replies, end })
+    })
+  }
+
+  #probeLater(): void {
+    const { clock, mesh } = this.#options
+    for (const node of this.#silent) if (!mesh.peerIds.includes(node)) this.#silent.delete(node)
+    if (this.#silent.size === 0 || this.#isStopped) return
+    this.#cancelProbe ??= clock.setTimer(REPLY_MS / 4, () => {
+      this.#cancelProbe = undefined
+      void this.#sendAll([], true)
+    })
+  }
+
+  #answer(question: Question, from?: string): unknown {
+    if ('kind' in question) return this.#listeners.counts(question.kind, question.names, NAMES_MAX)
+    const { boot, first, ageMs, messages } = question
+    if (from !== undefined) {
+      const known = this.#received.get(from)
+      const expected = known?.boot === boot ? known.count : 0
+      // A batch that another one has overtaken on a second link was reported as missed.
+      if (first < expected) return []
+      if (first > expected) this.#listeners.missed(first - expected, this.#options.clock.now() - ageMs)
+      this.#received.set(from, { boot, count: first + messages.length })
+    }
+    return messages.map((broadcast) => this.#listeners.deliver(...broadcast))
+  }
+}

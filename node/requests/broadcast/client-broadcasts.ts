@@ -1,0 +1,101 @@
+/** Serves the broadcasts and the listeners of one SDK client. They end with its socket. */
+import { queueFlush } from '../../../client/ws/flush-queue.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import { FrameKind } from '../../../wire/frame.ts'
+import { type BroadcastCall, type BroadcastNotice, broadcastRowBytes } from '../../../wire/frames/broadcast.ts'
+import { encodeRowFrame } from '../../../wire/frames/rows.ts'
+import { splitIntoFrames } from '../../../wire/frames/split.ts'
+import { limits } from '../../../wire/limits.ts'
+import { checkPattern, checkTopic } from '../../../wire/model/name-checks.ts'
+import { topicMatches } from '../../../wire/model/topic-match.ts'
+import type { ClientSession } from '../../gateway/client-session.ts'
+import type { Broadcasts } from './broadcasts.ts'
+
+export class ClientBroadcasts {
+  readonly #session: ClientSession
+  readonly #broadcasts: Broadcasts
+  readonly #unlisten = new Map<number, () => void>()
+  /** What each listener has missed since it was last told. */
+  readonly #missed = new Map<number, number>()
+  #notices: BroadcastNotice[] = []
+  #noticeBytes = 0
+
+  constructor(session: ClientSession, broadcasts: Broadcasts) {
+    this.#session = session
+    this.#broadcasts = broadcasts
+    session.socket.onDrain(() => this.#reportMissed())
+    session.socket.onClose(() => {
+      for (const unlisten of this.#unlisten.values()) unlisten()
+    })
+  }
+
+  handle(call: BroadcastCall): void {
+    const number = call[1]
+    try {
+      if (call[0] === 'send') return this.#send(number, call[2], call[3])
+      this.#unlisten.get(number)?.()
+      this.#unlisten.delete(number)
+      this.#missed.delete(number)
+      if (call[0] === 'listen') this.#listen(number, call[2])
+      this.#tell(['done', number, 0])
+    } catch (error) {
+      if (!(error instanceof MeshError)) throw error
+      this.#tell(['failed', number, error.code, error.message])
+    }
+  }
+
+  #send(call: number, topic: string, message: Uint8Array): void {
+    checkTopic(topic)
+    this.#session.require('publish', topic)
+    if (message.length > limits.smallMessageBytesMax) {
+      throw new MeshError('PayloadTooLarge', `a broadcast may have ${limits.smallMessageBytesMax} bytes`)
+    }
+    void this.#broadcasts.send(topic, false, message).then((count) => this.#tell(['done', call, count]))
+  }
+
+  #listen(number: number, pattern: string): void {
+    const session = this.#session
+    checkPattern(pattern)
+    session.require('subscribe', pattern)
+    if (this.#unlisten.size >= limits.listenersPerSessionMax) {
+      throw new MeshError('LimitExceeded', `the client has ${limits.listenersPerSessionMax} listeners already`)
+    }
+    const missed = (count: number) => {
+      this.#missed.set(number, (this.#missed.get(number) ?? 0) + count)
+      this.#reportMissed()
+    }
+    const deliver = (topic: string, message: Uint8Array) => {
+      if (!session.may('subscribe', topic)) return false
+      this.#reportMissed()
+      if (this.#session.congested) missed(1)
+      else this.#tell(['message', number, topic, message])
+      return true
+    }
+    const matches = /[*#]/.test(pattern) ? (topic: string) => topicMatches(pattern, topic) : undefined
+    const name = matches === undefined ? pattern : `topic ${pattern}`
+    const kind = matches === undefined ? 'channel' : 'pattern'
+    if (session.socket.open)
+      this.#unlisten.set(number, this.#broadcasts.listen({ kind, name, matches, deliver, missed }))
+  }
+
+  #reportMissed(): void {
+    if (this.#missed.size === 0 || this.#session.congested) return
+    for (const [listener, count] of this.#missed) this.#tell(['missed', listener, count])
+    this.#missed.clear()
+  }
+
+  #tell(notice: BroadcastNotice): void {
+    if (this.#notices.push(notice) === 1) queueFlush(() => this.#flush())
+    this.#noticeBytes += broadcastRowBytes(notice)
+    // The socket must know of its bytes before the next message is judged.
+    if (this.#noticeBytes > limits.frameBytesTarget) this.#flush()
+  }
+
+  #flush(): void {
+    const notices = this.#notices
+    this.#notices = []
+    this.#noticeBytes = 0
+    for (const rows of splitIntoFrames(notices, broadcastRowBytes))
+      this.#session.send(encodeRowFrame(FrameKind.heard, rows))
+  }
+}

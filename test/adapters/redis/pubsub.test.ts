@@ -1,0 +1,78 @@
+/** Pub/Sub on three nodes. */
+import { expect, it } from 'vitest'
+import { matchesGlob } from '../../../node/adapters/redis/glob.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
+import { eventually } from '../../support/eventually.ts'
+import { newKey, redisAt, socketAt, useCluster } from './cluster.ts'
+
+const mesh = useCluster(3)
+
+it('Subscribers of all nodes get and count by channel, pattern and shard channel', async () => {
+  const [channel, publisher, got] = [`${newKey()} #`, redisAt(mesh()), [] as string[]]
+  const [ann, bob] = [redisAt(mesh(), 'n2'), redisAt(mesh(), 'n3')]
+  for (const redis of [ann, bob]) {
+    for (const event of ['message', 'pmessage', 'smessage'])
+      redis.on(event, (...args) => got.push(`${event} ${args.at(-1)}`))
+  }
+  await Promise.all([ann.subscribe(channel), bob.psubscribe('test-[0-9]* ?'), bob.ssubscribe(channel)])
+  const counts = await publisher.pipeline().publish(channel, 'a').publish('other', 'b').spublish(channel, 'c').exec()
+  expect(counts!.map(([, count]) => count)).toEqual([2, 0, 1])
+  await eventually(() => got.length === 3)
+  expect(got.sort()).toEqual(['message a', 'pmessage a', 'smessage c'])
+  const listed = [
+    publisher.pubsub('CHANNELS', 'test*'),
+    publisher.pubsub('NUMSUB', channel),
+    publisher.pubsub('NUMPAT'),
+  ]
+  expect(await Promise.all(listed)).toEqual([[channel], [channel, 1], 1])
+  ann.disconnect()
+  await eventually(async () => (await publisher.publish(channel, 'd')) === 1)
+})
+
+it('A subscriber may run other commands only in RESP3, and its messages do not split the reply of EXEC', async () => {
+  const [channel, two, three] = [newKey(), await socketAt(mesh()), await socketAt(mesh())]
+  expect(await two.exchange(`SUBSCRIBE ${channel}\r\nGET a\r\nPING\r\nUNSUBSCRIBE\r\n`)).toMatch(
+    /:1\r\n-ERR Can't execute 'get'.*pong.*:0\r\n$/s,
+  )
+  await three.exchange(`HELLO 3\r\nSUBSCRIBE ${channel}\r\n`)
+  expect(await three.exchange(`MULTI\r\nPUBLISH ${channel} x\r\nGET a\r\nEXEC\r\n`)).toContain(
+    '*2\r\n:1\r\n_\r\n>3\r\n$7\r\nmessage',
+  )
+})
+
+it('A subscriber that does not read is disconnected, and holds no publisher up', async () => {
+  const [channel, publisher, { socket }] = [newKey(), redisAt(mesh()), await socketAt(mesh())]
+  socket.write(`SUBSCRIBE ${channel}\r\n`)
+  socket.pause()
+  await eventually(async () => (await publisher.publish(channel, 'x')) === 1)
+  let count = 1
+  for (let sent = 0; sent < 200 && count > 0; sent++) count = await publisher.publish(channel, Buffer.alloc(1_000_000))
+  expect(count).toBe(0)
+})
+
+it('Channels are the topics of broadcasts', async () => {
+  const [topic, redis, client, got] = [
+    newKey(),
+    redisAt(mesh()),
+    closeAfterTest(await mesh().client('n2')),
+    [] as unknown[],
+  ]
+  await client.listen(`${topic}.*`, ({ body }) => got.push(body))
+  const subscriber = redisAt(mesh(), 'n3').on('message', (_channel, message) => got.push(message))
+  await subscriber.subscribe(topic)
+  expect([await redis.publish(`${topic}.a`, 'text'), await client.broadcast(topic, { n: 1 })]).toEqual([1, 1])
+  await eventually(() => got.length === 2)
+  expect(got.sort()).toEqual(['text', '{"n":1}'])
+})
+
+it.each([
+  ['a*c*d', 'abcbcd', true],
+  ['a*c', 'abcb', false],
+  ['[^a-c]?', 'dx', true],
+  ['[c-a]', 'b', true],
+  ['\\*[\\]]', '*]', true],
+  ['\\*', 'a', false],
+  [`${'*a'.repeat(100)}b`, 'a'.repeat(250), false],
+])('The pattern %s and %s: %s', (pattern, text, isMatch) => {
+  expect(matchesGlob(Buffer.from(pattern), Buffer.from(text))).toBe(isMatch)
+})

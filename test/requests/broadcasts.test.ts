@@ -1,0 +1,35 @@
+/** Two nodes' broadcasts over a link that loses them. */
+import { expect, it } from 'vitest'
+import { systemClock } from '../../node/base/clock.ts'
+import { Broadcasts } from '../../node/requests/broadcast/broadcasts.ts'
+import { eventually } from '../support/eventually.ts'
+
+it('A node that has lost batches tells the listeners that it had then, without a further broadcast', async () => {
+  let isLinked = true
+  const nodes: Broadcasts[] = [0, 1].map((own) => {
+    const sendBroadcasts = (_to: string, bytes: Uint8Array) => {
+      if (isLinked) queueMicrotask(() => nodes[1 - own]!.onBroadcasts(`n${own}`, bytes))
+      return true
+    }
+    return new Broadcasts({
+      clock: systemClock,
+      boot: { bootId: 1 },
+      mesh: { peerIds: [`n${1 - own}`], sendBroadcasts },
+    })
+  })
+  const listen = (events: unknown[]) => {
+    const deliver = (_channel: string, [byte]: Uint8Array) => events.push(byte) > 0
+    nodes[1]!.listen({ kind: 'channel', name: 'news', deliver, missed: (count) => events.push(`missed ${count}`) })
+    return events
+  }
+  const send = (byte: number) => nodes[0]!.send('news', false, Uint8Array.of(byte))
+  const early = listen([])
+  expect(await send(1)).toBe(1)
+  isLinked = false
+  expect(await Promise.all([send(2), send(3)])).toEqual([0, 0])
+  const late = listen([])
+  isLinked = true
+  await eventually(() => early.length === 2)
+  expect([await send(4), early, late]).toEqual([2, [1, 'missed 2', 4], [4]])
+  for (const node of nodes) node.stop()
+})
