@@ -285,7 +285,8 @@ export type ControlCommand =
   | { readonly type: 'deleteExchange'; readonly exchange: string; readonly ifUnused?: boolean }
   /**
    * With `ifArguments` the binding replaces those with the same source, key and destination. It fails with Conflict unless
-   * one of them has these arguments, or for null, unless there is none. Since machine version 5.
+   * one of them has these arguments, or for null, unless there is none. A binding from an exchange that has `protocol`
+   * always replaces them. Since machine version 5.
    */
   | ({ readonly type: 'bindExchange'; readonly ifArguments?: string | null } & ExchangeBinding)
   /** Has no effect if there is no such binding. */

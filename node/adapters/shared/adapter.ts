@@ -53,6 +53,8 @@ export type OptionsOfAdapters<List extends AdapterList> = {
 }
 
 interface ReplicaQueue extends BaseQueueStats, Pick<QueueSettings, 'protocol'> {
+  /** The settings that an operator has overridden. */
+  readonly overridden?: readonly string[]
   /** The running redrives and moves of its messages, and the last ones that are done. */
   readonly redrives?: readonly {
     readonly redrive: number

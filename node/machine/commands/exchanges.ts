@@ -139,7 +139,9 @@ export function bindExchange(context: ApplyContext, session: Session, fields: Fi
   const { to } = binding
   if ('group' in to && to.group !== undefined) return boundGroup(to.name)
   const ifArguments = state.rules.hasExchangeOptions ? fields.ifArguments : undefined
-  const replaced = ifArguments === undefined ? [] : replacedBy(state, binding, ifArguments)
+  // The arguments of an adapter's binding are its settings, so an import of definitions must replace them.
+  const replaces = ifArguments !== undefined || binding.from.protocol !== undefined
+  const replaced = replaces ? replacedBy(state, binding, ifArguments) : []
   if ('code' in replaced) return replaced
   if (isOfTopics(binding)) {
     if (to instanceof Stream) return addStreamBinding(context, session, { stream: to.name, pattern: binding.key })
@@ -161,12 +163,13 @@ export function bindExchange(context: ApplyContext, session: Session, fields: Fi
 
 /** The bindings that differ from this one at most in their arguments, if they meet the condition. */
 function replacedBy(state: State, { from, to, key }: QueueBinding, ifArguments: Value): QueueBinding[] | Rejection {
-  if (ifArguments !== null && typeof ifArguments !== 'string') return invalid('ifArguments is neither a text nor null')
-  if (from.name === TOPICS_EXCHANGE) return invalid(`a binding from ${TOPICS_EXCHANGE} cannot replace others`)
+  if (typeof (ifArguments ?? '') !== 'string') return invalid('ifArguments is neither a text nor null')
+  if (from.name === TOPICS_EXCHANGE && ifArguments !== undefined)
+    return invalid(`a binding from ${TOPICS_EXCHANGE} cannot replace others`)
   state.walked += state.exchanges.countTo(to)
   const alike = [...state.exchanges.leadingTo(to)].filter((each) => each.from === from && each.key === key)
   const isMet = ifArguments === null ? alike.length === 0 : alike.some((each) => each.arguments === ifArguments)
-  return isMet ? alike : { code: 'Conflict', message: 'the binding has changed meanwhile' }
+  return isMet || ifArguments === undefined ? alike : { code: 'Conflict', message: 'the binding has changed meanwhile' }
 }
 
 function conditionProblem({ from, key, arguments: values }: QueueBinding): string | undefined {

@@ -141,7 +141,8 @@ function applyBindingCommand(
   else if (exchangeNamed(model, from)!.kind === 'consistent-hash' && !isWeight(key)) return rejected('Validation')
   else {
     if (!model.bindings.some(isThere)) model.bindings.push(way)
-    if (replaces) removeBindings(model, (each) => isAlike(each) && !isThere(each))
+    if (replaces || exchangeNamed(model, from)!.protocol !== undefined)
+      removeBindings(model, (each) => isAlike(each) && !isThere(each))
   }
   return undefined
 }

@@ -170,14 +170,17 @@ export function writeAttributes(
   return changes
 }
 
-/** The first of the parsed attributes that the queue has with another value. */
+/** The first of the parsed attributes that the queue has with another value, unless an operator has overridden it. */
 export function firstDifference(
   call: Call,
   queue: NamedQueue,
   parsed: ReadonlyMap<string, string>,
 ): string | undefined {
   const present = readAttributes(call, queue, [...parsed.keys()])
+  const { overridden = [] } = call.host.replica.queueFigures(queue.name) ?? {}
   return [...parsed].find(([name, value]) => {
+    const settings = Object.keys(attributes[name]!.write?.(value, queue.name, call) ?? {})
+    if (settings.some((setting) => overridden.includes(setting))) return false
     if (name !== 'RedrivePolicy' || value === '') return value !== (present.get(name) ?? '')
     const { deadLetter, maxAttempts } = redriveChanges(value, queue.name, call)
     return deadLetter !== queue.settings.deadLetter || maxAttempts !== queue.settings.maxAttempts

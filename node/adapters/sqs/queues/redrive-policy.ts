@@ -25,7 +25,12 @@ export function redrivePolicyOf({ settings: { deadLetter, maxAttempts } }: Named
 /** `policy` is a JSON object, or empty. */
 export function redriveChanges(policy: string, queue: string, call: Call): SettingChanges {
   const fields: Readonly<Record<string, unknown>> = JSON.parse(policy || '{}')
-  if (Object.keys(fields).length === 0) return NO_REDRIVE
+  if (Object.keys(fields).length === 0) {
+    const settings = call.host.replica.queueBrief(queue)
+    if (settings === undefined || storedValue(settings, 'CreatedTimestamp') !== undefined) return NO_REDRIVE
+    // A queue that another client has declared keeps its dead letters.
+    return redrivePolicyOf({ name: queue, settings }, call) === undefined ? {} : { ...NO_REDRIVE, deadLetter: null }
+  }
   const { deadLetterTargetArn: arn, maxReceiveCount = DEFAULT_RECEIVE_COUNT } = fields
   const maxAttempts = ['string', 'number'].includes(typeof maxReceiveCount) ? Number(maxReceiveCount) : 0
   if (!Number.isInteger(maxAttempts) || maxAttempts < 1 || maxAttempts > RECEIVE_COUNT_MAX) {

@@ -41,7 +41,6 @@ export function subscribersOf(call: Call, topic: string): Subscribers {
   for (const binding of bindings) {
     if (!subscriptionsByBinding.has(binding)) subscriptionsByBinding.set(binding, subscriptionOf(topic, binding))
     const subscription = subscriptionsByBinding.get(binding)
-    // An import of definitions may add a binding that differs only in its arguments. The later one counts.
     if (subscription) subscriptions.set(subscription.id, subscription)
     else otherKeys.add(binding.key)
   }
