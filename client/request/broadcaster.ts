@@ -27,7 +27,7 @@ const MESSAGE_BYTES = 256
 /** The options of `client.broadcast`. */
 export interface BroadcastOptions {
   /** As for `publish`. */
-  readonly headers?: Readonly<Record<string, unknown>>
+  readonly headers?: Readonly<Record<string, unknown>> | undefined
 }
 
 /** The options of `client.listen`. */
@@ -36,9 +36,9 @@ export interface ListenOptions {
    * Is called in place of messages that the listener has missed, because it was too slow or a connection was lost. `count`
    * is the most that it can have missed, or undefined if that is not known. Default: a warning is logged.
    */
-  readonly onMissed?: (count: number | undefined) => unknown
+  readonly onMissed?: ((count: number | undefined) => unknown) | undefined
   /** Closes the listener when it is aborted. */
-  readonly signal?: AbortSignal
+  readonly signal?: AbortSignal | undefined
 }
 
 /** The result of `client.listen`. */

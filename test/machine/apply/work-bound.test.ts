@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest'
 import * as constants from '../../../node/machine/base/constants.ts'
 import type { Machine } from '../../../node/machine/index.ts'
+import { limits } from '../../../wire/limits.ts'
 import { fc, runs } from '../../support/property.ts'
 import { restoredFrom } from '../support/checkpoints.ts'
 import { largeState } from '../support/large-state.ts'
@@ -11,16 +12,21 @@ import { World } from '../support/world.ts'
 const SIZE = 2000
 /** The unit of work that reaches a bound may overrun it. The largest one applies settings to all queues. */
 const OVERRUN = (constants.SETTINGS_WORK + 4) * SIZE
-/** Deleting the stream is larger still: it visits the keys of all its groups. */
-const DELETE_STREAM_OVERRUN = (SIZE / 20) * (SIZE / 2)
+/** The commands that are larger still. */
+const overruns: Record<string, number> = {
+  // It visits the keys of all groups of the stream.
+  deleteStream: (SIZE / 20) * (SIZE / 2),
+  // It searches the queue for each message that is no longer in flight.
+  settleDetached: limits.namedMessagesMax * constants.SINGLE_MESSAGE_WORK,
+}
 const FRAMES_MAX = 100
 
-function expectBounded({ lastWork }: Machine, settleFrames = 0, deletesStream = false) {
+function expectBounded({ lastWork }: Machine, settleFrames = 0, overrun = 0) {
   const bounds = {
     background: constants.WORK_PER_ENTRY_MAX + OVERRUN,
     routing: constants.ROUTING_PER_ENTRY_MAX + OVERRUN,
     deadLetterRouting: constants.DEAD_LETTER_ROUTING_PER_ENTRY_MAX + OVERRUN,
-    commands: constants.COMMAND_WORK_PER_ENTRY_MAX + OVERRUN + (deletesStream ? DELETE_STREAM_OVERRUN : 0),
+    commands: constants.COMMAND_WORK_PER_ENTRY_MAX + OVERRUN + overrun,
     // A command settles at most two rows for each unit of its work.
     settles: settleFrames * (SIZE + 1) + 2 * lastWork!.commands,
     assignments: constants.ASSIGNMENTS_PER_ENTRY_MAX,
@@ -45,8 +51,8 @@ it('No entry exceeds its budgets, whichever calls it holds, and a restored machi
       }
       world.apply(...frames)
       follow()
-      const deletesStream = frames.some((each) => each.kind === 'control' && each.command.type === 'deleteStream')
-      expectBounded(world.machine, frames.filter(({ kind }) => kind === 'settle').length, deletesStream)
+      const overrun = Math.max(...frames.map((each) => (each.kind === 'control' && overruns[each.command.type]) || 0))
+      expectBounded(world.machine, frames.filter(({ kind }) => kind === 'settle').length, overrun)
       for (const each of senders) each.sequence = (world.machine.session(each.session)?.lastSequence ?? 0) + 1
       world.advance(1)
       follow()
