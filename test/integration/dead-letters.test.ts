@@ -29,9 +29,7 @@ it('A message that fails too often is kept with its errors, also over a restart,
   expect(attempts).toEqual([1, 2, 3])
   await failing.close()
 
-  for (const id of mesh.ids) await mesh.stopNode(id)
-  await Promise.all(mesh.ids.map((id) => mesh.startNode(id)))
-  await mesh.ready()
+  await mesh.restart()
   expect(await dead.deadLetterCounts()).toEqual([
     { queue: 'mails', reason: 'rejected', messages: 1 },
     { queue: 'mails', reason: 'failed', messages: 1 },

@@ -38,9 +38,7 @@ it('An operator on one node cancels, promotes and retries the jobs of a worker o
   expect([await jobs.remove(cancelled!), await jobs.promote(promoted!)]).toEqual([true, true])
   expect(await dead.redrive({ ids: [fails!] })).toBe(1)
 
-  for (const id of mesh.ids) await mesh.stopNode(id)
-  await Promise.all(mesh.ids.map((id) => mesh.startNode(id)))
-  await mesh.ready()
+  await mesh.restart()
   const again = (await mesh.client('n3', quiet)).queue('jobs')
   expect((await again.list()).messages).toMatchObject([
     { body: 'promoted' },

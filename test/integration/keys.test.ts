@@ -32,9 +32,7 @@ it('A key and a priority are delivered and peeked, also after a restart of all n
     ['with a key', ['ü', 4]],
   ])
 
-  for (const id of mesh.ids) await mesh.stopNode(id)
-  await Promise.all(mesh.ids.map((id) => mesh.startNode(id)))
-  await mesh.ready()
+  await mesh.restart()
   const shown = await jobs.peek({ max: 10 })
   expect(new Map(shown.map(({ body, key, priority }) => [body, [key, priority]]))).toEqual(expected)
   const received = await jobs.receive({ max: 10, waitMs: 5_000 })

@@ -98,6 +98,13 @@ export class TestMesh {
     await node.stop()
   }
 
+  /** Stops all nodes, and then starts them again. Resolves when they are ready. */
+  async restart(): Promise<void> {
+    for (const id of this.ids) await this.stopNode(id)
+    await Promise.all(this.ids.map((id) => this.startNode(id)))
+    await this.ready()
+  }
+
   /** The id of the node that all running nodes follow. */
   leader(): Promise<string> {
     return agreedLeader(this.runningUrls)

@@ -11,9 +11,7 @@ it('A message with a known id is stored once, also if another client publishes i
   await mails.bind('user.*')
   const options = { dedupId: 'user-17' }
   const first = await client.publish('user.created', 1, options)
-  for (const id of mesh.ids) await mesh.stopNode(id)
-  await Promise.all(mesh.ids.map((id) => mesh.startNode(id)))
-  await mesh.ready()
+  await mesh.restart()
   const other = await mesh.clientOf()
   expect(await other.publish('user.created', 2, options)).toEqual({ id: first.id, duplicate: true })
   const results = await other.publishBatch([{ topic: 'user.created', body: 3, ...options }])

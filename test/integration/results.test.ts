@@ -70,9 +70,7 @@ it('Results outlast compaction, the install of a checkpoint, a restart of all no
   await mesh.ready()
   await mesh.agreedState()
   expect((await statusOf(mesh.url(absent))).checkpointIndex).toBeGreaterThan(0)
-  for (const id of mesh.ids) await mesh.stopNode(id)
-  await Promise.all(mesh.ids.map((id) => mesh.startNode(id)))
-  await mesh.ready()
+  await mesh.restart()
   for (const id of mesh.ids) await expectResults(await mesh.client(id, quiet))
   expect(await metricOf(mesh.url(absent), 'meshmq_results')).toBe(41)
 

@@ -52,9 +52,7 @@ it('Values and keys outlast compaction, the install of a checkpoint and a restar
   await mesh.startNode(absent)
   await mesh.ready()
   await mesh.agreedState()
-  for (const id of mesh.ids) await mesh.stopNode(id)
-  await Promise.all(mesh.ids.map((id) => mesh.startNode(id)))
-  await mesh.ready()
+  await mesh.restart()
   for (const id of mesh.ids) {
     const local = await mesh.client(id, quiet)
     const values = await Promise.all(upTo(60).map(async (n) => (await local.store('s').get(`cold${n}`))?.value))

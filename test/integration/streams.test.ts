@@ -70,9 +70,7 @@ it('A stream outlasts compaction, the install of a checkpoint and a restart of a
   await mesh.ready()
   await mesh.agreedState()
   expect((await statusOf(mesh.url(absent))).checkpointIndex).toBeGreaterThan(0)
-  for (const id of mesh.ids) await mesh.stopNode(id)
-  await Promise.all(mesh.ids.map((id) => mesh.startNode(id)))
-  await mesh.ready()
+  await mesh.restart()
   for (const id of mesh.ids) {
     const own = await mesh.client(id, quiet)
     expect(await readAll(own.stream('kept'))).toEqual(upTo(61).map((n) => [n, n === 0 ? large : n]))

@@ -44,9 +44,7 @@ it('All kinds of keys outlast compaction, an install, a restart of all nodes and
   await mesh.ready()
   await mesh.agreedState()
   expect((await statusOf(mesh.url(absent))).checkpointIndex).toBeGreaterThan(0)
-  for (const id of mesh.ids) await mesh.stopNode(id)
-  await Promise.all(mesh.ids.map((id) => mesh.startNode(id)))
-  await mesh.ready()
+  await mesh.restart()
   expect(await contentsAt(redisAt(mesh, absent))).toEqual(expected)
 
   const file = path.join(realDiskFolder(), 'cluster.backup')
