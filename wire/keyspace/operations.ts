@@ -5,7 +5,9 @@
  * A pipeline is a list of transactions, and a transaction is a list of operations that take effect together. Operations
  * with a `count` use the next messages of their frame (wire/frames/pipeline.ts). Ids are texts (entry-id.ts).
  */
+import { queueDestination } from '../model/destination.ts'
 import type { MessageHandle } from '../model/queued-message.ts'
+import { storeDestination } from '../model/stream.ts'
 
 export const VALUE_STORE = 'meshmq.keys'
 
@@ -166,4 +168,11 @@ export function namesOf(operation: Operation): readonly string[] {
   if (operation.type !== 'pop') return [operation.name]
   const { name, others = [], to } = operation
   return to === undefined ? [name, ...others] : [name, ...others, to.name]
+}
+
+const TO_STORE = storeDestination(VALUE_STORE)
+
+/** The destination that the operation's messages have in their frame. */
+export function messageDestination({ type, name }: Operation): string {
+  return type === 'put' ? TO_STORE : type === 'push' ? queueDestination(name) : name
 }

@@ -4,7 +4,7 @@ import type { MessageHandle } from '../model/queued-message.ts'
 import type { KeyKind, OperationType, RangeRest } from './operations.ts'
 
 /** Neighbouring messages in the log. */
-export interface LogPlace {
+export interface LogRange {
   readonly index: number
   readonly position: number
   readonly count: number
@@ -16,7 +16,7 @@ export interface EntryRun {
   readonly count: number
   /** That of the first message. A segment has the ids too, so its runs may lack it. */
   readonly id: bigint | undefined
-  readonly place?: LogPlace
+  readonly place?: LogRange
   /** Only the node knows what it is. */
   readonly segment?: object
 }
@@ -35,7 +35,7 @@ export interface KeyDescription {
   readonly length: number
   /** Of a value. Infinity: it does not expire. */
   readonly ttlMs?: number
-  readonly place?: LogPlace
+  readonly place?: LogRange
 }
 
 export interface PendingRow {
@@ -83,7 +83,7 @@ export interface Results extends Record<OperationType, object> {
   delete: Counted
   push: { readonly length: number }
   /** No name: all lists are empty. */
-  pop: { readonly name: string | undefined; readonly places: readonly LogPlace[] }
+  pop: { readonly name: string | undefined; readonly places: readonly LogRange[] }
   /** From left to right. */
   peek: { readonly messages: readonly MessageHandle[] }
   remove: Counted

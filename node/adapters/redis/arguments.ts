@@ -25,6 +25,11 @@ function textOf(arg: Uint8Array | undefined): string {
   return text
 }
 
+/** `arity` counts the name of the command too. A negative one is a minimum. */
+export function hasArity(args: Args, arity: number): boolean {
+  return arity > 0 ? args.length === arity : args.length >= -arity
+}
+
 export function required(arg: Buffer | undefined): Buffer {
   if (arg === undefined) throw syntaxError
   return arg

@@ -7,7 +7,7 @@ import type { AdapterHost } from '../shared/adapter.ts'
 import type { Args } from './arguments.ts'
 import type { Reply } from './codec/replies.ts'
 import type { KeyLocks } from './execution/key-locks.ts'
-import type { Reads } from './execution/reads.ts'
+import type { Current, Reads } from './execution/reads.ts'
 import type { Blocked, Waiters } from './execution/waiters.ts'
 import type { ConnectionLogin } from './login.ts'
 import type { Subscriptions } from './pubsub/subscriptions.ts'
@@ -61,9 +61,6 @@ export interface Request {
 
 /** Makes the reply from the results. It may throw an error reply. */
 export type Answer = () => Reply | Blocked | Promise<Reply | Blocked>
-
-/** What a key has. `other` is a list or a stream. */
-export type Current = { readonly is: 'none' | 'other' } | { readonly is: 'value'; readonly message: Uint8Array }
 
 /** Collects the operations of commands (execution/planner.ts). */
 export interface Plan {

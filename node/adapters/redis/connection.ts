@@ -7,7 +7,7 @@ import type { Condition } from '../../../wire/keyspace/operations.ts'
 import { limits } from '../../../wire/limits.ts'
 import { systemClock } from '../../base/clock.ts'
 import { FramedSocket } from '../shared/framed-socket.ts'
-import { word } from './arguments.ts'
+import { hasArity, word } from './arguments.ts'
 import { ProtocolError, RequestReader } from './codec/reader.ts'
 import { ErrorReply, type Reply } from './codec/replies.ts'
 import { ReplyWriter } from './codec/writer.ts'
@@ -248,7 +248,7 @@ export class RedisConnection implements Connection {
   #refusalOf({ command, args }: Request): ErrorReply | undefined {
     if (command === undefined) return unknownCommand(args)
     const { arity, flags } = command
-    if (arity > 0 ? args.length !== arity : args.length < -arity) return wrongArity(word(args[0]))
+    if (!hasArity(args, arity)) return wrongArity(word(args[0]))
     if (this.version === 2 && this.subscriptions.size > 0 && !SUBSCRIBER_COMMANDS.test(word(args[0]))) {
       const allowed = 'only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context'
       return error(`Can't execute '${word(args[0]).toLowerCase()}': ${allowed}`)

@@ -1,6 +1,6 @@
 /** The node's services for an adapter that uses the keyspace (wire/keyspace/operations.ts). */
 import type { Transaction } from '../../../wire/keyspace/operations.ts'
-import type { Entry, EntryRun, KeyDescription, LogPlace, Need, PipelineResult } from '../../../wire/keyspace/results.ts'
+import type { Entry, EntryRun, KeyDescription, LogRange, Need, PipelineResult } from '../../../wire/keyspace/results.ts'
 
 /** Reads from the node's replica, which may lag. It checks no permission. */
 interface KeyspaceReplica {
@@ -31,7 +31,7 @@ export interface Keyspace {
    * Reads the messages of a result. Call it soon: the log may drop those that were removed. `onBytes` is told the size of
    * each, and may throw to end the read. Rejects with MeshError.
    */
-  messagesAt(places: readonly LogPlace[], onBytes?: (bytes: number) => void): Promise<Uint8Array[]>
+  messagesAt(places: readonly LogRange[], onBytes?: (bytes: number) => void): Promise<Uint8Array[]>
   /** The same for each run of a stream. */
   entriesOf(runs: readonly EntryRun[], onBytes?: (bytes: number) => void): Promise<Entry[][]>
   /**

@@ -1,7 +1,7 @@
 /** Serves the keyspace to the adapters of this node: the results of their pipelines, reads, and the bodies of messages. */
 import { MeshError } from '../../../wire/errors.ts'
 import type { Transaction } from '../../../wire/keyspace/operations.ts'
-import type { Entry, EntryRun, LogPlace, Need, PipelineResult } from '../../../wire/keyspace/results.ts'
+import type { Entry, EntryRun, LogRange, Need, PipelineResult } from '../../../wire/keyspace/results.ts'
 import type { KeyspaceView, Machine, Segment } from '../../machine/index.ts'
 import { StreamBodies, type StreamBodiesOptions } from '../queries/stream-bodies.ts'
 import type { StreamReads } from '../queries/stream-reads.ts'
@@ -65,7 +65,7 @@ export class Keyspace {
     }
   }
 
-  async messagesAt(places: readonly LogPlace[], onBytes?: (bytes: number) => void): Promise<Uint8Array[]> {
+  async messagesAt(places: readonly LogRange[], onBytes?: (bytes: number) => void): Promise<Uint8Array[]> {
     const messages: Uint8Array[] = []
     const left = places.map(({ index, position, count }) => ({ partition: 0, offset: 0, index, position, count }))
     for (let first = 0; first < left.length; ) {

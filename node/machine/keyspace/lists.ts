@@ -1,6 +1,6 @@
 /** Operations on lists. A pop is a delivery that is acknowledged at once, so the settings of the queue apply to it. */
 import type { ListEnd, Operation } from '../../../wire/keyspace/operations.ts'
-import type { Failure, LogPlace, Result } from '../../../wire/keyspace/results.ts'
+import type { Failure, LogRange, Result } from '../../../wire/keyspace/results.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import { handleOf } from '../backlog/backlog.ts'
@@ -81,7 +81,7 @@ export function pop(scope: WriteScope, { name: first, others = [], end, max, to 
   return { name: undefined, places: [] }
 }
 
-function takeFrom({ state, context }: WriteScope, queue: Queue, max: number, target: Queue | undefined): LogPlace[] {
+function takeFrom({ state, context }: WriteScope, queue: Queue, max: number, target: Queue | undefined): LogRange[] {
   const { backlog } = queue
   const places: MessageRun[] = []
   for (let left = Math.min(max, countThatFits(queue)); left > 0 && poppable(state, queue) > 0; ) {

@@ -4,17 +4,15 @@ import { isIdText } from '../../../wire/keyspace/entry-id.ts'
 import {
   keyKinds,
   listEnds,
+  messageDestination,
   type Operation,
   type OperationFields,
   type OperationType,
   type Transaction,
   ttlConditions,
-  VALUE_STORE,
 } from '../../../wire/keyspace/operations.ts'
 import { limits } from '../../../wire/limits.ts'
-import { queueDestination } from '../../../wire/model/destination.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
-import { storeDestination } from '../../../wire/model/stream.ts'
 import { isHandle } from '../commands/messages.ts'
 import { isFields, type Value } from '../entry/msgpack-reader.ts'
 
@@ -137,14 +135,13 @@ export function messagesOf(operation: Operation): number {
 export function transactionsOf(value: Value, frame: PublishFrame): readonly Transaction[] | undefined {
   if (!pipeline(value)) return undefined
   const transactions = value as unknown as readonly Transaction[]
-  const toStore = storeDestination(VALUE_STORE)
   let i = 0
   for (const { operations } of transactions) {
     for (const operation of operations) {
       const { type, name } = operation
       const end = i + messagesOf(operation)
       if (end > frame.count) return undefined
-      const destination = type === 'put' ? toStore : type === 'push' ? queueDestination(name) : name
+      const destination = messageDestination(operation)
       for (; i < end; i++) {
         const isKeyRight = frame.keyOf(i) === (type === 'put' ? name : undefined) && frame.priorityOf(i) === undefined
         if (frame.topic(frame.topicNumber(i)) !== destination || !isKeyRight) return undefined

@@ -119,3 +119,10 @@ it('Strings and hashes are values of a store for the SDK', async () => {
   await store.set(hash, { step: 2 })
   expect([(await store.get(text))?.value, await redis.hgetall(hash)]).toEqual(['yes', { step: '2' }])
 })
+
+it('A command or a subcommand with too few or too many arguments is refused', async () => {
+  const [key, redis] = [newKey(), redisAt(mesh())]
+  for (const [name, ...args] of [['GET'], ['GET', key, key], ['MGET'], ['CLIENT', 'ID', key], ['XINFO', 'STREAM']]) {
+    expect(await errorOf(redis.call(name!, ...args))).toMatch(/^ERR wrong number of arguments/)
+  }
+})

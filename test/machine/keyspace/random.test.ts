@@ -14,7 +14,7 @@ import {
 import { type Effect, idAt, Machine, type Segment } from '../../../node/machine/index.ts'
 import { viewOf } from '../../../wire/frame.ts'
 import type { Operation } from '../../../wire/keyspace/operations.ts'
-import type { EntryRun, LogPlace, Result } from '../../../wire/keyspace/results.ts'
+import type { EntryRun, LogRange, Result } from '../../../wire/keyspace/results.ts'
 import { limits } from '../../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { expectEqual } from '../../support/equal.ts'
@@ -33,7 +33,7 @@ import { type Expected, KeyspaceModel } from './model.ts'
 
 const NAMES = { values: ['v', 'w'], lists: ['l', 'm'], streams: ['s', 's', 's', 't'] }
 
-function textsOf({ index, position, count = 1 }: Omit<LogPlace, 'count'> & { count?: number }): string[] {
+function textsOf({ index, position, count = 1 }: Omit<LogRange, 'count'> & { count?: number }): string[] {
   return Array.from({ length: count }, (_, i) => `${index} ${position + i}`)
 }
 

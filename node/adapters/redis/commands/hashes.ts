@@ -1,10 +1,12 @@
 /** Commands on hashes. A hash is one value, so each change writes all of its fields. */
+
 import type { Args } from '../arguments.ts'
 import { Aggregate, type Reply } from '../codec/replies.ts'
-import type { Answer, Commands, Current, Plan, PlannedCommand } from '../command.ts'
+import type { Answer, Commands, Plan, PlannedCommand } from '../command.ts'
 import { succeeded, wrongArity, wrongType } from '../errors.ts'
+import type { Current } from '../execution/reads.ts'
 import { hashOf, messageOfFields } from '../mapping.ts'
-import { currentOf } from './strings.ts'
+import { describing } from './describe.ts'
 
 /** Each field with its value, by the field's bytes as Latin-1. */
 type Hash = Map<string, readonly [Uint8Array, Uint8Array]>
@@ -22,15 +24,7 @@ function checkedHash(current: Current): Hash {
 }
 
 function reading(arity: number, reply: (hash: Hash, args: Args) => Reply): PlannedCommand {
-  return {
-    arity,
-    keys: [1, 1],
-    flags: ['readonly'],
-    plan(plan, args) {
-      const result = plan.add({ type: 'describe', name: plan.name(args[1]) })
-      return async () => reply(checkedHash(await currentOf(plan.reads, succeeded(result()))), args)
-    },
-  }
+  return describing(async (key, reads, args) => reply(checkedHash(await reads.current(key)), args), arity)
 }
 
 function store(plan: Plan, name: string, hash: Hash, reply: number): Answer {

@@ -1,4 +1,5 @@
 /** Commands on keys of any type, and on their TTLs. */
+
 import type { Operation } from '../../../../wire/keyspace/operations.ts'
 import type { KeyDescription } from '../../../../wire/keyspace/results.ts'
 import { limits } from '../../../../wire/limits.ts'
@@ -10,6 +11,7 @@ import { Reads } from '../execution/reads.ts'
 import { matchesGlob } from '../glob.ts'
 import { hashOf } from '../mapping.ts'
 import { keyOf } from '../names.ts'
+import { describing, describingAll } from './describe.ts'
 
 /** A page of SCAN has about so many keys or more, since each one looks at all keys. */
 const PAGE_KEYS_MIN = 1_000
@@ -54,18 +56,6 @@ function expire(unitMs: number): PlannedCommand {
       const ttlMs = checkedTtl(Math.max(0, unitMs * integer(args[2])), args[0]!)
       const result = plan.add({ type: 'expire', name: plan.name(args[1]), ttlMs, when: [...when] })
       return () => succeeded(result(), { wrongKind: notAValue }).count
-    },
-  }
-}
-
-function describing(reply: (key: KeyDescription, reads: Reads) => Reply | Promise<Reply>): PlannedCommand {
-  return {
-    arity: 2,
-    keys: [1, 1],
-    flags: ['readonly'],
-    plan(plan, args) {
-      const result = plan.add({ type: 'describe', name: plan.name(args[1]) })
-      return () => reply(succeeded(result()), plan.reads)
     },
   }
 }
@@ -128,16 +118,7 @@ export const keyCommands: Commands = {
       return () => results.reduce((sum, result) => sum + succeeded(result()).count, 0)
     },
   },
-  EXISTS: {
-    arity: -2,
-    keys: [1, -1],
-    flags: ['readonly'],
-    plan(plan, args) {
-      const names = args.slice(1).map((key) => plan.name(key))
-      const results = names.map((name) => plan.add({ type: 'describe', name }))
-      return () => results.filter((result) => exists(succeeded(result()))).length
-    },
-  },
+  EXISTS: describingAll((keys) => keys.filter(exists).length),
   TYPE: describing(async (key, reads) => new Status(await typeOf(reads, key))),
   TTL: ttl(1000),
   PTTL: ttl(1),

@@ -1,14 +1,16 @@
 /** Commands on lists, which are queues. */
+
 import type { ListEnd, Operation } from '../../../../wire/keyspace/operations.ts'
 import { limits } from '../../../../wire/limits.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
 import { type Args, integer, timeoutMs, word } from '../arguments.ts'
 import { NO_ARRAY } from '../codec/replies.ts'
 import type { Answer, Commands, Plan, PlannedCommand } from '../command.ts'
-import { error, succeeded, syntaxError, wrongArity, wrongType } from '../errors.ts'
+import { error, succeeded, syntaxError, wrongArity } from '../errors.ts'
 import type { Reads } from '../execution/reads.ts'
 import { Blocked } from '../execution/waiters.ts'
 import { messageOfString, stringOf } from '../mapping.ts'
+import { lengthOf } from './describe.ts'
 
 /** LREM reads so many messages at a time. It has no reply that would limit their size. */
 const COMPARED_MAX = 4
@@ -149,17 +151,7 @@ export const listCommands: Commands = {
   RPOPLPUSH: move(3, false, rightToLeft),
   BRPOPLPUSH: move(4, true, rightToLeft),
   LREM: { arity: 4, keys: [1, 1], flags: ['write'], plan: remove },
-  LLEN: {
-    arity: 2,
-    ...reading,
-    plan(plan, args) {
-      const result = plan.add({ type: 'describe', name: plan.name(args[1]) })
-      return () => {
-        const { kind, length } = succeeded(result())
-        return kind === 'list' || kind === 'none' ? length : wrongType
-      }
-    },
-  },
+  LLEN: lengthOf('list'),
   LRANGE: {
     arity: 4,
     ...reading,

@@ -1,11 +1,13 @@
 /** Commands that add to streams and remove from them. */
+
 import { idText } from '../../../../wire/keyspace/entry-id.ts'
 import type { Operation } from '../../../../wire/keyspace/operations.ts'
 import { type Args, entryId, integer, word } from '../arguments.ts'
 import { Aggregate } from '../codec/replies.ts'
 import type { Answer, Commands, Plan } from '../command.ts'
-import { error, hasFailed, succeeded, syntaxError, wrongArity, wrongType } from '../errors.ts'
+import { error, hasFailed, succeeded, syntaxError, wrongArity } from '../errors.ts'
 import { messageOfFields } from '../mapping.ts'
+import { lengthOf } from './describe.ts'
 
 type Trim = Pick<Operation<'trim'>, 'length' | 'id' | 'max'>
 
@@ -98,16 +100,5 @@ export const streamCommands: Commands = {
       return () => (hasFailed(result(), 'noKey') ? 0 : succeeded(result()).count)
     },
   },
-  XLEN: {
-    arity: 2,
-    keys: [1, 1],
-    flags: ['readonly'],
-    plan(plan, args) {
-      const result = plan.add({ type: 'describe', name: plan.name(args[1]) })
-      return () => {
-        const { kind, length } = succeeded(result())
-        return kind === 'stream' || kind === 'none' ? length : wrongType
-      }
-    },
-  },
+  XLEN: lengthOf('stream'),
 }

@@ -1,25 +1,16 @@
 /** Commands on strings. */
+
 import type { Operation } from '../../../../wire/keyspace/operations.ts'
-import type { KeyDescription } from '../../../../wire/keyspace/results.ts'
 import { type Args, int64, integer, required, word } from '../arguments.ts'
 import { OK } from '../codec/replies.ts'
-import type { Answer, Commands, Current, Plan } from '../command.ts'
+import type { Answer, Commands, Plan } from '../command.ts'
 import { error, succeeded, syntaxError, wrongType } from '../errors.ts'
-import { type Reads, ReplySize } from '../execution/reads.ts'
+import { type Current, ReplySize } from '../execution/reads.ts'
 import { hashOf, messageOfString, stringOf } from '../mapping.ts'
+import { describing, describingAll } from './describe.ts'
 import { checkedTtl } from './keys.ts'
 
 type Ttl = Operation<'put'>['ttlMs']
-
-/** Reads what a key had when the operation `describe` was applied. */
-export async function currentOf(
-  reads: Reads,
-  { kind, length, place }: KeyDescription,
-  size?: ReplySize,
-): Promise<Current> {
-  if (place !== undefined) return { is: 'value', message: (await reads.messages([place], size))[0]! }
-  return { is: kind === 'none' || (kind === 'list' && length === 0) ? 'none' : 'other' }
-}
 
 /** Undefined: the key has another type. */
 function asString(current: Current): Uint8Array | null | undefined {
@@ -93,30 +84,12 @@ async function increment(plan: Plan, key: Buffer, by: bigint): Promise<Answer> {
 const writing = { keys: [1, 1], flags: ['write'] } as const
 
 export const stringCommands: Commands = {
-  GET: {
-    arity: 2,
-    keys: [1, 1],
-    flags: ['readonly'],
-    plan(plan, args) {
-      const result = plan.add({ type: 'describe', name: plan.name(args[1]) })
-      return async () => checkedString(await currentOf(plan.reads, succeeded(result())))
-    },
-  },
-  MGET: {
-    arity: -2,
-    keys: [1, -1],
-    flags: ['readonly'],
-    plan(plan, args) {
-      const names = args.slice(1).map((key) => plan.name(key))
-      const results = names.map((name) => plan.add({ type: 'describe', name }))
-      return async () => {
-        const [values, size] = [[] as (Uint8Array | null)[], new ReplySize()]
-        for (const result of results)
-          values.push(asString(await currentOf(plan.reads, succeeded(result()), size)) ?? null)
-        return values
-      }
-    },
-  },
+  GET: describing(async (key, reads) => checkedString(await reads.current(key))),
+  MGET: describingAll(async (keys, reads) => {
+    const [values, size] = [[] as (Uint8Array | null)[], new ReplySize()]
+    for (const key of keys) values.push(asString(await reads.current(key, size)) ?? null)
+    return values
+  }),
   SET: { arity: -3, ...writing, plan: set },
   SETEX: {
     arity: 4,

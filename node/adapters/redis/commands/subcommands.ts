@@ -1,5 +1,5 @@
 /** Selects the subcommand of a command such as XGROUP. */
-import { type Args, word } from '../arguments.ts'
+import { type Args, hasArity, word } from '../arguments.ts'
 import { wrongArity } from '../errors.ts'
 import { unknownSubcommand } from '../unsupported.ts'
 
@@ -11,7 +11,7 @@ export function subcommands<Context, Result>(
   return (context, args) => {
     const [arity, handle] = byName.get(word(args[1])) ?? []
     if (arity === undefined) throw unknownSubcommand(args, [...byName.keys()])
-    if (arity > 0 ? args.length !== arity : args.length < -arity) throw wrongArity(`${word(args[0])}|${word(args[1])}`)
+    if (!hasArity(args, arity)) throw wrongArity(`${word(args[0])}|${word(args[1])}`)
     return handle!(context, args)
   }
 }

@@ -9,22 +9,20 @@ import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
 import {
   type Condition,
   isRead,
+  messageDestination,
   namesOf,
   type Operation,
   type OperationType,
   type Transaction,
-  VALUE_STORE,
 } from '../../../../wire/keyspace/operations.ts'
 import type { Result } from '../../../../wire/keyspace/results.ts'
 import { limits } from '../../../../wire/limits.ts'
-import { queueDestination } from '../../../../wire/model/destination.ts'
-import { storeDestination } from '../../../../wire/model/stream.ts'
 import type { Args } from '../arguments.ts'
 import { ErrorReply } from '../codec/replies.ts'
-import type { Answer, Connection, Current, Plan, Request } from '../command.ts'
+import type { Answer, Connection, Plan, Request } from '../command.ts'
 import { error, errorOf, quoted } from '../errors.ts'
 import { nameOf } from '../names.ts'
-import type { Reads } from './reads.ts'
+import type { Current, Reads } from './reads.ts'
 
 /** A command depends on the result of an earlier one of the plan. */
 class Dependency {
@@ -50,7 +48,6 @@ export class Step {
   }
 }
 
-const TO_STORE = storeDestination(VALUE_STORE)
 const NONE: Current = { is: 'none' }
 
 export class Planner implements Plan {
@@ -163,7 +160,7 @@ export class Planner implements Plan {
     const added = operation as Operation
     const { type, name } = added
     const number = step.operations.push(added) - 1
-    const destination = type === 'put' ? TO_STORE : type === 'push' ? queueDestination(name) : name
+    const destination = messageDestination(added)
     for (const message of messages)
       step.messages.push(type === 'put' ? { destination, message, key: name } : { destination, message })
     this.#messages += messages.length
@@ -194,11 +191,9 @@ export class Planner implements Plan {
 
   async current(name: string): Promise<Current> {
     if (this.#known.has(name)) return this.#known.get(name) ?? dependOn(name)
-    const { kind, version, length, place } = this.reads.describe(name)
-    this.require({ name, version, kinds: [kind] })
-    const [message] = place === undefined ? [] : await this.reads.messages([place])
-    const isNone = kind === 'none' || (kind === 'list' && length === 0)
-    const current: Current = message === undefined ? { is: isNone ? 'none' : 'other' } : { is: 'value', message }
+    const key = this.reads.describe(name)
+    this.require({ name, version: key.version, kinds: [key.kind] })
+    const current = await this.reads.current(key)
     this.#known.set(name, current)
     return current
   }

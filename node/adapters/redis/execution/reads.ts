@@ -5,7 +5,7 @@ import type {
   Entry,
   EntryRun,
   KeyDescription,
-  LogPlace,
+  LogRange,
   PipelineResult,
   Result,
 } from '../../../../wire/keyspace/results.ts'
@@ -27,6 +27,9 @@ export class ReplySize {
       throw error(`the reply would have more than ${REPLY_BYTES_MAX} bytes: ask for fewer`)
   }
 }
+
+/** What a key has. `other` is a list or a stream. */
+export type Current = { readonly is: 'none' | 'other' } | { readonly is: 'value'; readonly message: Uint8Array }
 
 export class Reads {
   readonly #host: AdapterHost
@@ -66,7 +69,13 @@ export class Reads {
     return results[0]![0] as Result<Type>
   }
 
-  messages(places: readonly LogPlace[], size = new ReplySize()): Promise<Uint8Array[]> {
+  /** Reads what a key had when it was described. */
+  async current({ kind, length, place }: KeyDescription, size?: ReplySize): Promise<Current> {
+    if (place !== undefined) return { is: 'value', message: (await this.messages([place], size))[0]! }
+    return { is: kind === 'none' || (kind === 'list' && length === 0) ? 'none' : 'other' }
+  }
+
+  messages(places: readonly LogRange[], size = new ReplySize()): Promise<Uint8Array[]> {
     return this.#host.keyspace.messagesAt(places, size.add)
   }
 

@@ -67,16 +67,15 @@ function publish(isShard: boolean): PlannedCommand {
     flags: ['pubsub'],
     plan(plan, args) {
       const { services, login } = plan.connection
-      const send = ([, name, value]: Args): Promise<Reply> => {
+      const send = async ([, name, value]: Args): Promise<Reply> => {
         const channel = channelOf(name!)
         if (!services.host.may(login.raw!.session, 'publish', channel)) throw forbidden(name!)
         if (value!.length > limits.smallMessageBytesMax - 8) throw error('a message of Pub/Sub may have 1 MiB')
         return services.host.broadcasts.send(channel, isShard, messageOfString(value!))
       }
       const all = [args, ...plan.takeFollowing(() => true)]
-      const replyTo = async (each: Args) => send(each)
       const failed = (thrown: unknown) => (thrown instanceof ErrorReply ? thrown : Promise.reject(thrown))
-      return async () => new Aggregate('sequence', await Promise.all(all.map((each) => replyTo(each).catch(failed))))
+      return async () => new Aggregate('sequence', await Promise.all(all.map((each) => send(each).catch(failed))))
     },
   }
 }

@@ -2,8 +2,10 @@
  * A receipt handle is the receipt of a detached delivery as text. It needs no signature, since the cluster checks the
  * caller's right to the queue. It begins with a letter, so that no command line takes it for a flag.
  */
+
 import { z } from 'zod'
 import type { Receipt } from '../../../../wire/model/detached.ts'
+import { hasLoneSurrogate } from '../../../../wire/model/name-checks.ts'
 import { AwsError, quoted } from '../codec/errors.ts'
 
 /** The format, and the Raft group of the queue. */
@@ -11,7 +13,7 @@ const PREFIX = 'R0'
 const CHARACTERS_MAX = 4_096
 
 const [positive, count] = [z.int().min(1), z.int().min(0)]
-const name = z.string().refine((value) => !/\p{Surrogate}/u.test(value))
+const name = z.string().refine((value) => !hasLoneSurrogate(value))
 const layout = z.tuple([
   positive,
   positive,

@@ -1,5 +1,7 @@
 /** What the adapter keeps in the setting `protocol` of a queue: attributes without an equivalent, tags and move tasks. */
+
 import { MeshError } from '../../../../wire/errors.ts'
+import { hasLoneSurrogate } from '../../../../wire/model/name-checks.ts'
 import type { ProtocolSettings, QueueSettings, SettingChanges } from '../../../../wire/model/queue-settings.ts'
 import { invalidParameter } from '../codec/errors.ts'
 import type { Call } from '../operation.ts'
@@ -22,7 +24,7 @@ export function storedOf({ protocol }: Pick<QueueSettings, 'protocol'>): Stored 
 }
 
 export function protocolOf(stored: Stored): ProtocolSettings {
-  if ([...stored].flat().some((each) => /\p{Surrogate}/u.test(each))) {
+  if ([...stored].flat().some(hasLoneSurrogate)) {
     throw invalidParameter('A tag or an attribute has half of a surrogate pair.')
   }
   return { name: PROTOCOL, values: Object.fromEntries(stored) }

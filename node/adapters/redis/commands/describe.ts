@@ -1,0 +1,44 @@
+/** Commands whose replies follow from the descriptions of their keys. */
+import type { KeyDescription } from '../../../../wire/keyspace/results.ts'
+import type { Args } from '../arguments.ts'
+import type { Reply } from '../codec/replies.ts'
+import type { PlannedCommand } from '../command.ts'
+import { succeeded, wrongType } from '../errors.ts'
+import type { Reads } from '../execution/reads.ts'
+
+export function describing(
+  reply: (key: KeyDescription, reads: Reads, args: Args) => Reply | Promise<Reply>,
+  arity = 2,
+): PlannedCommand {
+  return {
+    arity,
+    keys: [1, 1],
+    flags: ['readonly'],
+    plan(plan, args) {
+      const result = plan.add({ type: 'describe', name: plan.name(args[1]) })
+      return () => reply(succeeded(result()), plan.reads, args)
+    },
+  }
+}
+
+/** All arguments are keys. */
+export function describingAll(reply: (keys: KeyDescription[], reads: Reads) => Reply | Promise<Reply>): PlannedCommand {
+  return {
+    arity: -2,
+    keys: [1, -1],
+    flags: ['readonly'],
+    plan(plan, args) {
+      const names = args.slice(1).map((key) => plan.name(key))
+      const results = names.map((name) => plan.add({ type: 'describe', name }))
+      return () =>
+        reply(
+          results.map((result) => succeeded(result())),
+          plan.reads,
+        )
+    },
+  }
+}
+
+export function lengthOf(expected: 'list' | 'stream'): PlannedCommand {
+  return describing(({ kind, length }) => (kind === expected || kind === 'none' ? length : wrongType))
+}
