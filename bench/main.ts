@@ -137,7 +137,7 @@ async function measure(options: BenchOptions): Promise<Row[]> {
   requireRealDisk(options.directory)
   const stopping = new AbortController()
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => stopping.abort(new Error('stopped')))
-  const compares = options.amqp || options.peers.length > 0
+  const compares = options.amqp || options.redis || options.peers.length > 0
   const rows: Row[] = []
   const before = machineTime()
   try {

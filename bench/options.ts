@@ -118,6 +118,8 @@ export interface BenchOptions {
   readonly programs: string | undefined
   /** meshmq is used through amqplib, too. */
   readonly amqp: boolean
+  /** meshmq is used through ioredis, like Redis. */
+  readonly redis: boolean
   /** With amqplib, each acknowledgement is for this many messages. */
   readonly ackEvery: number
   /** The directory for the cluster's data during the benchmark. */
@@ -183,6 +185,7 @@ Other brokers (${sharedNames.join(', ')}):
   --slices=20       ${slicedNames.join(', ')}: all brokers stay up, and each gets 20 slices of 0.5 s (alias: --turns)
   --programs=DIR    the peers' executables, if they are not in the PATH; sqs: ElasticMQ's jars
   --amqp            uses meshmq through amqplib, too
+  --redis           uses meshmq through ioredis, like Redis
   --ack-every=100   with amqplib: messages per acknowledgement
 
 Single workloads:
@@ -216,6 +219,7 @@ const definitions = {
   turns: { type: 'string' },
   programs: { type: 'string' },
   amqp: { type: 'boolean', default: false },
+  redis: { type: 'boolean', default: false },
   'ack-every': { type: 'string', default: '100' },
   build: { type: 'string' },
   dir: { type: 'string' },
@@ -245,9 +249,10 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
     return undefined
   }
   if (values.on !== 'leader' && values.on !== 'follower') throw new Error('--on must be leader or follower')
-  const { amqp } = values
+  const { amqp, redis } = values
+  if (amqp && redis) throw new Error('choose --amqp or --redis')
   const peers = split(values.peers).map(contenderName)
-  const compares = amqp || peers.length > 0
+  const compares = amqp || redis || peers.length > 0
   const slicesText = values.slices ?? values.turns
   const slices = slicesText === undefined ? undefined : integer('slices', slicesText)
   if (slices !== undefined && peers.length === 0) throw new Error('--slices compares brokers: add --peers')
@@ -268,7 +273,7 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
   // Only the SDK sends the options of messages and queues. The others would run plain messages under the feature's
   // name.
   if (compares && features.some((name) => name !== 'plain'))
-    throw new Error('--with is for the SDK of meshmq: leave out --peers and --amqp')
+    throw new Error('--with is for the SDK of meshmq: leave out --peers, --amqp and --redis')
   return {
     workloads,
     sizes: nonEmptyList('size', values.size).map((text) => integer('size', text)),
@@ -286,6 +291,7 @@ export function parseBenchOptions(args: readonly string[], defaultDirectory: str
     slices,
     programs: values.programs,
     amqp,
+    redis,
     ackEvery: integer('ack-every', values['ack-every']),
     directory: values.dir ?? defaultDirectory,
     port: integer('port', values.port),

@@ -17,7 +17,7 @@ const SQS_PORTS_AT = 20
 
 /** The options that a cluster and its client processes need. */
 export type ClusterOptions = Pick<BenchOptions, 'build' | 'directory' | 'on' | 'port' | 'profile'> &
-  Partial<Pick<BenchOptions, 'workloads'>>
+  Partial<Pick<BenchOptions, 'workloads' | 'redis'>>
 
 export class BenchCluster {
   /** WebSocket URL of each node. */
@@ -28,6 +28,8 @@ export class BenchCluster {
   readonly kafkaServers: readonly string[]
   /** Likewise for SQS's clients and the workload `sqs`. */
   readonly sqsServers: readonly string[]
+  /** Likewise with `--redis`, which has no workload `kafka`, and takes its ports. */
+  readonly redisUrls: readonly string[]
   readonly directory: string
   readonly #options: ClusterOptions
   readonly #processes: (ChildProcess | undefined)[] = []
@@ -38,7 +40,10 @@ export class BenchCluster {
    */
   static async start(options: ClusterOptions, nodes = 3): Promise<BenchCluster> {
     const cluster = new BenchCluster(options, nodes)
-    await refuseUsedPorts({ port: options.port, nodes: 2 * nodes + cluster.kafkaServers.length })
+    await refuseUsedPorts({
+      port: options.port,
+      nodes: 2 * nodes + cluster.kafkaServers.length + cluster.redisUrls.length,
+    })
     await refuseUsedPorts({ port: options.port + SQS_PORTS_AT, nodes: cluster.sqsServers.length })
     rmSync(cluster.directory, { recursive: true, force: true })
     mkdirSync(cluster.directory, { recursive: true })
@@ -61,6 +66,7 @@ export class BenchCluster {
     this.kafkaServers = hasKafka ? this.urls.map((_, i) => `127.0.0.1:${options.port + 2 * nodes + i}`) : []
     const hasSqs = options.workloads?.includes('sqs') === true
     this.sqsServers = hasSqs ? this.urls.map((_, i) => `127.0.0.1:${options.port + SQS_PORTS_AT + i}`) : []
+    this.redisUrls = options.redis ? this.urls.map((_, i) => `redis://127.0.0.1:${options.port + 2 * nodes + i}`) : []
   }
 
   /** The process ids of the running nodes. */
@@ -95,6 +101,7 @@ export class BenchCluster {
         ...amqp,
         ...(this.kafkaServers.length > 0 ? ['--kafka', this.kafkaServers[i]!] : []),
         ...(this.sqsServers.length > 0 ? ['--sqs', this.sqsServers[i]!] : []),
+        ...(this.redisUrls.length > 0 ? ['--redis', new URL(this.redisUrls[i]!).host] : []),
         '--log-level',
         'warn',
       ],

@@ -1,13 +1,12 @@
-/** An installed Redis: a master with two replicas. A queue is a consumer group of a stream. */
+/** An installed Redis: a master with two replicas. */
 import { mkdirSync, rmSync } from 'node:fs'
 import path from 'node:path'
-import { Redis } from 'ioredis'
 import type { BenchOptions } from '../options.ts'
-import { type Broker, topicOf, whenReady } from './broker.ts'
+import { type Broker, whenReady } from './broker.ts'
+import { RedisProtocolBroker } from './redis-protocol.ts'
 import { ServerProcess } from './server-process.ts'
 
 const NODES = [0, 1, 2]
-const POLL_MS = 50
 
 const meanings = {
   always: 'the master has synced the message, and two replicas have received it',
@@ -40,23 +39,19 @@ export async function startRedis(options: BenchOptions, program: string, sync: S
   return whenReady(new RedisBroker(options, directory, nodes, meanings[sync]))
 }
 
-class RedisBroker implements Broker {
+class RedisBroker extends RedisProtocolBroker {
   version = ''
-  readonly reorders = true
   readonly confirms: string
   readonly urls: readonly string[]
   readonly directory: string
   readonly #nodes: readonly ServerProcess[]
-  readonly #master: Redis
 
   constructor(options: BenchOptions, directory: string, nodes: readonly ServerProcess[], confirms: string) {
+    super(`redis://127.0.0.1:${options.port}`)
     this.confirms = confirms
     this.directory = directory
     this.#nodes = nodes
     this.urls = NODES.map((i) => `redis://127.0.0.1:${options.port + i}`)
-    this.#master = new Redis(this.urls[0]!, { lazyConnect: true, retryStrategy: () => POLL_MS })
-    // Before the server listens, each attempt to connect is reported here as well.
-    this.#master.on('error', () => {})
   }
 
   get pids(): number[] {
@@ -65,40 +60,15 @@ class RedisBroker implements Broker {
 
   async ready(): Promise<void> {
     const [master] = this.#nodes
-    await master!.ready(() => this.#master.ping())
+    await master!.ready(() => this.client.ping())
     await master!.ready(async () => {
-      const replication = await this.#master.info('replication')
+      const replication = await this.client.info('replication')
       if (replication.match(/state=online/g)?.length !== NODES.length - 1) throw new Error(replication)
     })
-    this.version = /redis_version:(\S+)/.exec(await this.#master.info('server'))?.[1] ?? ''
+    this.version = /redis_version:(\S+)/.exec(await this.client.info('server'))?.[1] ?? ''
   }
 
-  /** The first message creates the stream, and the first consumer its group. */
-  async declare(): Promise<void> {}
-
-  /** Only the master accepts writes. */
-  async clientUrl(): Promise<string> {
-    return this.urls[0]!
+  protected stopNodes(): Promise<unknown> {
+    return Promise.all(this.#nodes.map((node) => node.stop()))
   }
-
-  async messagesIn(queue: string): Promise<number> {
-    const stream = topicOf(queue)
-    const groups = (await this.#master.xinfo('GROUPS', stream)) as unknown[][]
-    const group = groups.map(fieldsOf).find(({ name }) => name === queue)
-    return group === undefined ? this.#master.xlen(stream) : Number(group.pending) + Number(group.lag)
-  }
-
-  async delete([queue]: readonly string[]): Promise<void> {
-    await this.#master.del(topicOf(queue!))
-  }
-
-  async stop(): Promise<void> {
-    this.#master.disconnect()
-    await Promise.all(this.#nodes.map((node) => node.stop()))
-  }
-}
-
-/** Redis replies with a flat list of alternating names and values. */
-function fieldsOf(list: readonly unknown[]): Record<string, unknown> {
-  return Object.fromEntries(list.flatMap((name, i) => (i % 2 === 0 ? [[name, list[i + 1]]] : [])))
 }

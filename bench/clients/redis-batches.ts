@@ -12,6 +12,8 @@ const WAIT_MS = 5_000
  * since replicas report their synced offset only once a second.
  */
 export async function waitsForReplicas(redis: Redis): Promise<boolean> {
+  // meshmq replies when a majority has synced.
+  if ((await redis.info('server')).includes('meshmq_version:')) return false
   const [, sync] = await redis.config('GET', 'appendfsync')
   return sync === 'always'
 }

@@ -12,9 +12,9 @@ const HEADER_BYTES = 8
 export async function openRedis(url: string, inFlight: number): Promise<BrokerClient> {
   const options = { enableAutoPipelining: inFlight > 1 }
   const reader = new Redis(url, options)
-  const [role, host, port] = (await reader.role()) as [string, string, number]
-  // Only the master accepts writes.
-  const master = role === 'master' ? url : `redis://${host}:${port}`
+  const [, host, port] = /master_host:(\S+)\s+master_port:(\d+)/.exec(await reader.info('replication')) ?? []
+  // A replica of Redis accepts no writes.
+  const master = host === undefined ? url : `redis://${host}:${port}`
   const writers = Array.from(
     { length: inFlight < CONNECTIONS_FROM ? 1 : CONNECTIONS },
     () => new Redis(master, options),

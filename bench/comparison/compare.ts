@@ -4,6 +4,7 @@ import type { Broker } from '../brokers/broker.ts'
 import { startFloor } from '../brokers/floor.ts'
 import { MeshmqBroker } from '../brokers/meshmq.ts'
 import { startMeshmqAmqp } from '../brokers/meshmq-amqp.ts'
+import { startMeshmqRedis } from '../brokers/meshmq-redis.ts'
 import { findPeer, PORTS } from '../brokers/programs.ts'
 import { readBuild } from '../build.ts'
 import { type BenchOptions, buildOf, type ContenderName, canRun, isPeer, type WorkloadName } from '../options.ts'
@@ -18,11 +19,7 @@ import { type Comparison, formatComparison } from './table.ts'
  * stopped, they show the runs so far.
  */
 export async function compareBrokers(options: BenchOptions, stopped: AbortSignal, rows: Row[]): Promise<void> {
-  const contenders = [
-    options.amqp
-      ? new Contender('meshmq by AMQP', () => startMeshmqAmqp(options), options, stopped)
-      : new Contender('meshmq', () => MeshmqBroker.start(options), options, stopped),
-  ]
+  const contenders = [ownContender(options, stopped)]
   const missing: string[] = []
   for (const name of options.peers) {
     const apart = {
@@ -51,6 +48,12 @@ export async function compareBrokers(options: BenchOptions, stopped: AbortSignal
     for (const { name, brokers } of comparisons)
       rows.push(...brokers.map((broker) => ({ ...broker, name: `${name}, ${broker.name}` })))
   }
+}
+
+function ownContender(options: BenchOptions, stopped: AbortSignal): Contender {
+  if (options.amqp) return new Contender('meshmq by AMQP', () => startMeshmqAmqp(options), options, stopped)
+  if (options.redis) return new Contender('meshmq by RESP', () => startMeshmqRedis(options), options, stopped)
+  return new Contender('meshmq', () => MeshmqBroker.start(options), options, stopped)
 }
 
 /** Undefined if the contender is a peer that is not installed. */
