@@ -22,6 +22,7 @@ const projects = [
   { name: 'programs', include: files('programs/**/*'), ...withProcesses },
   { name: 'dashboard', include: files('dashboard/**/*') },
   { name: 'differential-kafka', include: files('differential/kafka/*') },
+  { name: 'differential-redis', include: files('differential/redis/*') },
   { name: 'differential-sqs', include: files('differential/sqs/*') },
   { name: 'differential', include: files('differential/**/*') },
   // The tests of the tools that measure and inject faults, and the searches of the simulators.

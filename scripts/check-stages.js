@@ -76,16 +76,9 @@ export function stagesOf(isFull) {
         command: 'node scripts/install-programs.js rabbitmq && npm run test:differential',
         hasTests: true,
       },
-      {
-        name: 'differential-kafka',
-        command: 'node scripts/install-programs.js kafka && npm run test:differential:kafka',
-        hasTests: true,
-      },
-      {
-        name: 'differential-sqs',
-        command: 'node scripts/install-programs.js moto && npm run test:differential:sqs',
-        hasTests: true,
-      },
+      differential('kafka', 'kafka'),
+      differential('sqs', 'moto'),
+      differential('redis', 'redis'),
       // This takes a minute if each mutation's recorded seed still finds it, and much longer otherwise.
       { name: 'sim-selftest', command: 'npm run sim:selftest', isBackground: true },
     ),
@@ -93,6 +86,11 @@ export function stagesOf(isFull) {
     { name: 'system', command: `npm run system -- ${seeds(40, 200)}`, isBackground: true },
     { name: 'sim', command: `npm run sim -- ${seeds(200, 1000)}`, isBackground: true },
   ]
+}
+
+function differential(protocol, program) {
+  const command = `node scripts/install-programs.js ${program} && npm run test:differential:${protocol}`
+  return { name: `differential-${protocol}`, command, hasTests: true }
 }
 
 /** Besides its `seconds`, a run needs about fifteen to start, heal, drain and converge. */

@@ -8,6 +8,7 @@
  * | `rabbitmq` | `npm run test:differential`                | RabbitMQ 4 from conda-forge, by micromamba              |
  * | `kafka`    | `npm run test:differential:kafka`          | Kafka 4.4 from Maven Central, by mvn                    |
  * | `moto`     | `npm run test:differential:sqs`            | moto 5.2 from PyPI, by pip                              |
+ * | `redis`    | `npm run test:differential:redis`          | Redis 8.8 from conda-forge, by micromamba               |
  */
 import { spawnSync } from 'node:child_process'
 import {
@@ -47,6 +48,8 @@ const RABBITMQ_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cach
 const KAFKA_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/kafka-4.4.0')
 /** test/differential/sqs/moto.ts runs the Python of this virtual environment. */
 const MOTO_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/moto-5.2.7')
+/** test/differential/redis/server.ts runs the server in this folder. */
+const REDIS_FOLDER = path.resolve(import.meta.dirname, '../node_modules/.cache/redis-8.8.0')
 const pathFolders = (process.env.PATH ?? '').split(path.delimiter)
 
 const wanted = process.argv.slice(2).join(' ')
@@ -54,7 +57,8 @@ if (wanted === '') installDebianPackages()
 else if (wanted === 'rabbitmq') installRabbitmq()
 else if (wanted === 'kafka') installKafka()
 else if (wanted === 'moto') installMoto()
-else exit(`The argument is \`rabbitmq\`, \`kafka\` or \`moto\`, not: ${wanted}`)
+else if (wanted === 'redis') installRedis()
+else exit(`The argument is \`rabbitmq\`, \`kafka\`, \`moto\` or \`redis\`, not: ${wanted}`)
 
 function installDebianPackages() {
   const packages = needs.flatMap(({ debian, isInstalled }) => (isInstalled() ? [] : [debian]))
@@ -66,15 +70,23 @@ function installDebianPackages() {
   if (missing.length > 0) fail(`apt-get has installed no ${missing.map(({ name }) => name).join(', ')}`)
 }
 
-/** The version is fixed, so that the test only fails because of a change in this repository. */
 function installRabbitmq() {
-  if (hasRabbitmq4()) return
-  const source = ['--override-channels', '--channel', 'conda-forge', 'rabbitmq-server=4.2.5']
-  const args = ['create', '--yes', '--quiet', '--prefix', RABBITMQ_FOLDER, ...source]
-  const { status, error } = spawnSync('micromamba', args, { stdio: ['ignore', 'ignore', 'inherit'] })
-  if (status === 0 && hasRabbitmq4()) return
-  const reason = error?.message ?? `exit code ${status}`
-  exit(`micromamba has not installed RabbitMQ: ${reason}. Install micromamba, or put RabbitMQ 4 on the PATH.`)
+  const advice = 'Install micromamba, or put RabbitMQ 4 on the PATH.'
+  installFromCondaForge('rabbitmq-server=4.2.5', RABBITMQ_FOLDER, hasRabbitmq4, advice)
+}
+
+function installRedis() {
+  const isInstalled = () => existsSync(path.join(REDIS_FOLDER, 'bin/redis-server'))
+  installFromCondaForge('redis-server=8.8.0', REDIS_FOLDER, isInstalled, 'Install micromamba.')
+}
+
+/** The version is fixed, so that a test only fails because of a change in this repository. */
+function installFromCondaForge(version, folder, isInstalled, advice) {
+  if (isInstalled()) return
+  const args = ['create', '--yes', '--quiet', '--prefix', folder, '--override-channels', '--channel', 'conda-forge']
+  const { status, error } = spawnSync('micromamba', [...args, version], { stdio: ['ignore', 'ignore', 'inherit'] })
+  if (status === 0 && isInstalled()) return
+  exit(`micromamba has not installed ${version}: ${error?.message ?? `exit code ${status}`}. ${advice}`)
 }
 
 /** The jars get their place only when all are there. The second one lets Kafka log why it does not start. */

@@ -54,6 +54,7 @@ export function timeoutMs(arg: Buffer): number {
   const ms = Math.ceil(1000 * Number(text))
   if (!DECIMAL.test(text) || !Number.isFinite(ms)) throw error('timeout is not a float or out of range')
   if (ms < 0) throw error('timeout is negative')
+  if (ms >= 2 ** 63) throw error('timeout is out of range')
   return ms
 }
 

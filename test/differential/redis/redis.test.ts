@@ -1,0 +1,68 @@
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { limits } from '../../../wire/limits.ts'
+import { useCluster } from '../../adapters/redis/cluster.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
+import { freePorts } from '../../support/place.ts'
+import { Random } from '../../support/random.ts'
+import { seeds } from '../seeds.ts'
+import { Draw, STREAMS } from './draw.ts'
+import type { Command, Value } from './resp.ts'
+import { startRedis } from './server.ts'
+import { Side } from './side.ts'
+
+const BATCHES = 100
+
+const mesh = useCluster()
+let port: number
+let stopRedis: () => Promise<void>
+
+beforeAll(async () => {
+  port = (await freePorts(1))[0]!
+  stopRedis = await startRedis(port)
+})
+
+afterAll(() => stopRedis?.())
+
+function show(value: unknown): string {
+  return JSON.stringify(value)?.replace(/p{20,}/g, 'p…')
+}
+
+/** meshmq checks the arguments first, while Redis looks for the key first in some commands. */
+function isRefusedEarlier(expected: Value | undefined, found: Value | undefined): boolean {
+  return /^-ERR /.test(`${found}`) && /^(-|(:0|_|\$-1)$)/.test(`${expected}`)
+}
+
+it.for(seeds(300))('meshmq answers as Redis does, seed %i', async (seed) => {
+  const [prefix, hasSegments] = [`seed${seed}-`, seed % 3 === 0]
+  const [version, database] = [seed % 2 === 0 ? 2 : 3, hasSegments ? 0 : seed % 4] as const
+  const ports = [port, mesh().node('n1').adapterPorts.redis!]
+  const sides = await Promise.all(ports.map(async (each) => closeAfterTest(await Side.open(each, version, database))))
+  const random = new Random(seed)
+  const draw = new Draw(random, prefix, sides[0]!.generatedIds, hasSegments ? limits.segmentBytesMin / 4 : 0)
+  const log = [`Replay: MESHMQ_SEEDS=${seed} npm run test:differential:redis`]
+  const both = async (commands: readonly Command[], send: (side: Side) => Promise<Value[]>) => {
+    const [expected, found] = (await Promise.all(sides.map(send))) as [Value[], Value[]]
+    for (let i = 0; i < Math.max(expected.length, found.length); i++) {
+      log.push(`${show(commands[i] ?? [])} -> ${show(expected[i])}`)
+      if (draw.spoiled.has(commands[i]!) && isRefusedEarlier(expected[i], found[i])) continue
+      if (show(found[i]) !== show(expected[i])) expect.fail(`${log.join('\n')}\nmeshmq: ${show(found[i])}`)
+    }
+  }
+  const run = (commands: readonly Command[]) => both(commands, (side) => side.run(commands))
+
+  const streams = STREAMS.map((name) => prefix + name)
+  if (hasSegments) {
+    const client = await mesh().client('n1')
+    const settings = { retention: 'forever', segmentBytes: limits.segmentBytesMin } as const
+    for (const name of streams) await client.stream(name).declare(settings)
+  }
+  await run(streams.map((name) => ['XGROUP', 'CREATE', name, 'g', '0', 'MKSTREAM']))
+  for (let i = 0; i < BATCHES; i++) {
+    await run(draw.batch())
+    if (random.chance(0.8)) continue
+    const [subscription, options] = [draw.subscription(), draw.scan()]
+    await both([subscription], (side) => side.subscribe([subscription]))
+    await both([['SCAN', ...options]], (side) => side.scan(options))
+  }
+  await run([...streams.map((name) => ['XINFO', 'STREAM', name, 'FULL', 'COUNT', '0']), ['DEL', ...streams]])
+})
