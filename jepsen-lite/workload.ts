@@ -39,7 +39,7 @@ export interface Workload {
   check(history: readonly Event[], context: CheckContext): CheckResult
 }
 
-export type AdapterName = 'amqp' | 'kafka' | 'sqs'
+export type AdapterName = 'amqp' | 'kafka' | 'sqs' | 'redis'
 
 /**
  * Where the nodes listen for an adapter that the workload's `nodeOptions` enable. The URLs have a login if the cluster

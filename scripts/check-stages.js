@@ -63,6 +63,7 @@ export function stagesOf(isFull) {
       faults('faults-amqp', 'amqp', 'kill', MIXED),
       faults('faults-kafka', 'kafka', 'kill,partition,lag', '', 120),
       faults('faults-sqs', 'sqs', 'kill,partition', '', 120),
+      faults('faults-redis', 'redis', 'kill,partition', '', 120),
       faults('faults-large', 'fifo', 'kill,lost-writes', MIXED_ON_SMALL_LOG, 180),
       faults('faults-stream', 'stream', 'kill,partition,lost-writes', '', 120),
       faults('faults-stream-damage', 'stream', 'partition,bit-flip,wipe,lost-writes', '', 120),

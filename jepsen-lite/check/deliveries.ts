@@ -94,7 +94,7 @@ export function anomaliesOf(deliveries: readonly Delivery[]): Anomaly[] {
 }
 
 /** `corrupt`: a message was delivered with another body than it was published with. */
-function corruptions(deliveries: readonly Delivery[]): Anomaly[] {
+export function corruptions(deliveries: readonly Delivery[]): Anomaly[] {
   return deliveries
     .filter(({ corrupt }) => corrupt)
     .map(({ id, queue, event, difference }) => ({

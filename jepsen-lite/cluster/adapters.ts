@@ -1,7 +1,7 @@
 /** The adapters through which a workload may reach the nodes. A node gets those that its options name. */
 import type { AdapterName } from '../workload.ts'
 
-const USUAL_PORTS: Readonly<Record<AdapterName, number>> = { amqp: 5672, kafka: 9092, sqs: 9324 }
+const USUAL_PORTS: Readonly<Record<AdapterName, number>> = { amqp: 5672, kafka: 9092, sqs: 9324, redis: 6379 }
 
 export const ADAPTERS = Object.keys(USUAL_PORTS) as readonly AdapterName[]
 

@@ -481,6 +481,34 @@ export const plantedBugs: readonly PlantedBug[] = [
     anomalies: ['overtaken'],
     quick: true,
   },
+  {
+    name: 'Redis increment without its condition',
+    rule: 'a command that has read a value writes only if the key has not changed since',
+    edits: [
+      {
+        file: 'node/adapters/redis/execution/planner.js',
+        find: 'this.require({ name, version: key.version, kinds: [key.kind] });',
+        replace: '',
+      },
+    ],
+    finder: { workload: 'redis', nemesis: 'none', seconds: 8, seed: 1 },
+    anomalies: ['duplicated', 'halved', 'stale'],
+    quick: true,
+  },
+  {
+    name: 'Redis read at a stale replica',
+    rule: 'a node catches up before it answers a command that only reads',
+    edits: [
+      {
+        file: 'node/adapters/redis/execution/executor.js',
+        find: 'await reads.catchUp();',
+        replace: ';',
+      },
+    ],
+    finder: { workload: 'redis', nemesis: 'lag', seconds: 15, seed: 1 },
+    anomalies: ['stale', 'resurrected'],
+    quick: false,
+  },
 ]
 
 export const simulatedBugs: readonly SimulatedBug[] = [

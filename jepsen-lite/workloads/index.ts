@@ -10,6 +10,7 @@ import { journey } from './journey.ts'
 import { kafka } from './kafka/kafka.ts'
 import { linearizable } from './linearizable.ts'
 import { queue } from './queue.ts'
+import { redis } from './redis/redis.ts'
 import { requestReply } from './request-reply.ts'
 import { schedules } from './schedules.ts'
 import { sqs } from './sqs/sqs.ts'
@@ -32,4 +33,5 @@ export const workloads: readonly Workload[] = [
   amqp,
   kafka,
   sqs,
+  redis,
 ]
