@@ -11,6 +11,8 @@ const EVERY_MS = 250
 interface Ticks {
   /** The due time and the run number of each message in the queue, in its order. */
   listed?: { readonly dueMs: number; readonly run: number }[]
+  /** The runs that were overdue at the last one. They stay unpublished if the clock jumps back. */
+  backlog?: number
   /** The runs whose removal was tried, and those for which it was confirmed. */
   readonly tried: Set<number>
   readonly removed: Set<number>
@@ -42,6 +44,8 @@ function ticker(ticks: Ticks) {
     async #list(client: Client): Promise<void> {
       const queue = client.queue(TICKS)
       await queue.declare()
+      const last = (await client.schedules()).find(({ id }) => id === 'tick')?.lastRun
+      if (last !== undefined) ticks.backlog = (Number(last.at) - Number(last.scheduledFor)) / EVERY_MS
       await client.unschedule('tick')
       const listed: NonNullable<Ticks['listed']> = []
       let after: string | undefined
@@ -62,7 +66,7 @@ it('A schedule runs once for each due time, and only removed messages are missin
     const ticks: Ticks = { tried: new Set(), removed: new Set() }
     const result = await runSeed(seed, {}, ticker(ticks))
     expect(describeFailure(result, 'system')).toBe(`seed ${seed} passes`)
-    const { listed = [], tried, removed } = ticks
+    const { listed = [], backlog = 0, tried, removed } = ticks
     const all = Array.from({ length: listed.at(-1)?.run ?? 0 }, (_, i) => i + 1)
     const isThere = (run: number) => listed.some((each) => each.run === run)
     const expected = all.filter((run) => !tried.has(run) || (!removed.has(run) && isThere(run)))
@@ -71,7 +75,7 @@ it('A schedule runs once for each due time, and only removed messages are missin
       const before = listed[i - 1] ?? { dueMs: dueMs - EVERY_MS, run: run - 1 }
       const skipped = (dueMs - before.dueMs) / EVERY_MS - (run - before.run)
       // Only a clock that jumps ahead by more than the 1,000 runs of a backlog leaves due times out.
-      expect(skipped === 0 || (skipped > 0 && listed.length > 900)).toBe(true)
+      expect(skipped === 0 || (skipped > 0 && listed.length + backlog > 900)).toBe(true)
     }
     totals.listed += listed.length
     totals.removed += removed.size
