@@ -126,3 +126,12 @@ it('A command or a subcommand with too few or too many arguments is refused', as
     expect(await errorOf(redis.call(name!, ...args))).toMatch(/^ERR wrong number of arguments/)
   }
 })
+
+it('A transaction writes a hash once for consecutive commands, and stops planning at its size limit', async () => {
+  const [redis, one, other, value] = [redisAt(mesh()), newKey(), newKey(), 'x'.repeat(10_000)]
+  const together = redis.multi(upTo(100).map((n) => ['hset', one, `${Math.min(n, 99)}`, value]))
+  expect(repliesOf(await together.exec())).toEqual(upTo(100).map((n) => Number(n < 100)))
+  const alternating = redis.multi(upTo(100).map((n) => ['hset', n % 2 === 0 ? one : other, `${n}`, 'y'.repeat(10_000)]))
+  expect(await errorOf(alternating.exec())).toMatch(/^EXECABORT.*each change of a hash writes all/)
+  expect(Object.values(await redis.hgetall(one))).toEqual(upTo(99).map(() => value))
+})

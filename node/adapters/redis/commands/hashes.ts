@@ -27,7 +27,7 @@ function reading(arity: number, reply: (hash: Hash, args: Args) => Reply): Plann
   return describing(async (key, reads, args) => reply(checkedHash(await reads.current(key)), args), arity)
 }
 
-function store(plan: Plan, name: string, hash: Hash, reply: number): Answer {
+function store(plan: Plan, name: string, hash: Hash, reply: Reply): Answer {
   const result =
     hash.size === 0
       ? plan.add({ type: 'expire', name, ttlMs: 0, when: [] })
@@ -36,6 +36,13 @@ function store(plan: Plan, name: string, hash: Hash, reply: number): Answer {
     succeeded(result())
     return reply
   }
+}
+
+/** Returns the number of new fields. */
+function setFields(hash: Hash, args: Args): number {
+  const { size } = hash
+  for (let i = 2; i < args.length; i += 2) hash.set(textOf(args[i]!), [args[i]!, args[i + 1]!])
+  return hash.size - size
 }
 
 export const hashCommands: Commands = {
@@ -49,9 +56,10 @@ export const hashCommands: Commands = {
       if (args.length % 2 === 1) throw wrongArity('hset')
       const name = plan.name(args[1])
       const hash = checkedHash(await plan.current(name))
-      const { size } = hash
-      for (let i = 2; i < args.length; i += 2) hash.set(textOf(args[i]!), [args[i]!, args[i + 1]!])
-      return store(plan, name, hash, hash.size - size)
+      // Consecutive commands for one hash write it once.
+      const all = [args, ...plan.takeFollowing((other) => other.length % 2 === 0 && other[1]!.equals(args[1]!))]
+      const added = all.map((each) => setFields(hash, each))
+      return store(plan, name, hash, new Aggregate('sequence', added))
     },
   },
   HDEL: {

@@ -49,6 +49,9 @@ export class Step {
 }
 
 const NONE: Current = { is: 'none' }
+const tooManyValueBytes = error(
+  `a transaction may write ${limits.messageBytesMax} bytes, and each change of a hash writes all of its fields`,
+)
 
 export class Planner implements Plan {
   readonly steps: Step[] = []
@@ -60,6 +63,7 @@ export class Planner implements Plan {
   #next = 0
   #step = new Step()
   #bytes = 0
+  #valueBytes = 0
   #messages = 0
   /** What the keys have after the operations so far. Undefined: that depends on their results. */
   readonly #known = new Map<string, (Current & { readonly isUnchecked?: true }) | undefined>()
@@ -99,6 +103,7 @@ export class Planner implements Plan {
         if (!(thrown instanceof Dependency)) throw thrown
         throw error(`${quoted(args[0])} cannot follow another change of the key '${thrown.name}' in one transaction`)
       }
+      if (this.#valueBytes > limits.messageBytesMax) throw tooManyValueBytes
     }
     this.steps.push(this.#step)
   }
@@ -164,7 +169,9 @@ export class Planner implements Plan {
     for (const message of messages)
       step.messages.push(type === 'put' ? { destination, message, key: name } : { destination, message })
     this.#messages += messages.length
-    if (type === 'put') this.#bytes += messages[0]!.length
+    const valueBytes = type === 'put' ? messages[0]!.length : 0
+    this.#bytes += valueBytes
+    this.#valueBytes += valueBytes
     this.#foresee(added, messages[0])
     return () => step.results[number] as Result<Type>
   }
