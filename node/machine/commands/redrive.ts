@@ -1,9 +1,11 @@
 /** Commands that redrive dead letters, or move the messages of a queue to another one. */
+
 import { deathReasons } from '../../../wire/frames/deliver.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
 import { REDRIVES_MAX } from '../base/constants.ts'
 import { endRedrive, freeRedriveSlot } from '../delivery/redrive.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
+import { keepList } from '../lifecycle/queue-expiry.ts'
 import { onlyFromStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type Queue, Redrive, type Session } from '../state/state.ts'
@@ -60,6 +62,7 @@ function begin(context: ApplyContext, queue: Queue, session: Session, fields: Fi
     endIndex,
     endNumber,
   })
+  for (const each of [queue, begun.to]) keepList(state, each)
   state.redrives.set(begun.id, begun)
   state.timers.set(begun.next, state.timeMs)
   return { result: { redrive: begun.id } }

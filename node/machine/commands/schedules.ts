@@ -1,8 +1,10 @@
 /** Commands that set, remove and run schedules. They check their own rights, which depend on the schedule's owner. */
+
 import { limits } from '../../../wire/limits.ts'
 import { loginNameProblem } from '../../../wire/model/rights.ts'
 import { type ScheduleDefinition, scheduleDefinitionProblem, scheduleIdProblem } from '../../../wire/model/schedule.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
+import { keepList } from '../lifecycle/queue-expiry.ts'
 import { obstacleTo } from '../queries/schedules.ts'
 import { lack } from '../routing/authorize.ts'
 import { lackOfOwner } from '../routing/schedules.ts'
@@ -36,6 +38,7 @@ export function setSchedule(context: ApplyContext, session: Session, fields: Fie
     excessOf(state, definition, known) ??
     (isAdded ? quotaRejection(state, owner, 'schedules') : undefined)
   if (rejection !== undefined) return rejection
+  keepList(state, state.queues.get(definition.queue ?? ''))
   const revision = context.generateId()
   const counts = known ?? { id: revision, runs: 0, skipped: 0, requested: 0, lastDueMs: 0, lastRunMs: 0 }
   const unplanned = { isPlanned: false, dueMs: state.clockMs, fromMs: state.clockMs, firedMs: 0 }

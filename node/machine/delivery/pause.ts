@@ -3,6 +3,7 @@
  * with their consumers.
  */
 
+import { countUse } from '../lifecycle/queue-expiry.ts'
 import type { Queue, State } from '../state/state.ts'
 import { markDirty } from './dispatch.ts'
 
@@ -17,4 +18,5 @@ export function resumeQueue(state: State, queue: Queue): void {
   queue.isPaused = false
   state.timers.stop(queue.resumption)
   markDirty(state, queue)
+  if (queue.isTransient) countUse(state, queue)
 }

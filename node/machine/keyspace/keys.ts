@@ -33,6 +33,7 @@ export function rejected({ code, message }: Rejection): Failure {
 
 /** A queue or a stream that a client of another protocol has declared hides a value of the same name. */
 export function kindOf(state: State, name: string): KeyKind {
+  if (name === VALUE_STORE) return 'other'
   const stream = state.streams.get(name)
   if (stream !== undefined) return stream.partitions.length === 1 && stream.latest === undefined ? 'stream' : 'other'
   const queue = state.queues.get(name)
@@ -59,6 +60,11 @@ export function streamAt(state: State, name: string): Stream | Failure {
 /** Delayed messages and those in flight are not in the list. */
 export function listLength({ backlog }: Queue): number {
   return backlog.ready + backlog.suspects
+}
+
+/** Call it after a removal. Other clients may fill a declared queue next, and then a pop may use either end. */
+export function releaseDirection(queue: Queue): void {
+  if (!queue.isTransient && listLength(queue) === 0) queue.pushedAt = undefined
 }
 
 export function streamLength({ first, next, deleted }: Partition): number {

@@ -17,7 +17,7 @@ import { locate, removeWaiting } from '../lifecycle/single-messages.ts'
 import { oldestRuns } from '../queries/peek.ts'
 import { countDelivered, rateCapacityOf, setThrottleTimer } from '../state/dispatch-policy.ts'
 import type { Queue, State } from '../state/state.ts'
-import { kindOf, listLength, type ReadScope, rejected, type WriteScope, wrongKind } from './keys.ts'
+import { kindOf, listLength, type ReadScope, rejected, releaseDirection, type WriteScope, wrongKind } from './keys.ts'
 
 const wrongEnd: Failure = { failure: 'wrongEnd' }
 
@@ -105,6 +105,7 @@ function takeFrom({ state, context }: WriteScope, queue: Queue, max: number, tar
   if (queue.policy !== undefined) setThrottleTimer(state, queue)
   watchRemoval(state, queue)
   countUse(state, queue)
+  releaseDirection(queue)
   return places.map(({ index, position, count }) => ({ index, position, count }))
 }
 
@@ -162,5 +163,6 @@ export function remove({ state }: WriteScope, { name, messages }: Operation<'rem
   }
   state.totals.dropped += count
   countUse(state, queue)
+  releaseDirection(queue)
   return { count }
 }

@@ -8,7 +8,7 @@ import { deleteQueue, isIdleList, purgeQueue } from '../lifecycle/queues.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { LatestRow } from '../stream/latest.ts'
-import { kindOf, listLength, rejected, storeOf, valueAt, type WriteScope, wrongKind } from './keys.ts'
+import { kindOf, listLength, rejected, releaseDirection, storeOf, valueAt, type WriteScope, wrongKind } from './keys.ts'
 
 /** The store counts for no user's quota, since all users share it. */
 export function ensureStore(context: ApplyContext): Rejection | undefined {
@@ -51,8 +51,11 @@ export function deleteKey({ state, context, session }: WriteScope, { name }: Ope
   const count = Number(kind === 'list' ? listLength(queue!) > 0 : kind !== 'none')
   const result = kind === 'stream' ? deleteStream(context, session, { stream: name }) : undefined
   if (result !== undefined && 'code' in result) return rejected(result)
-  if (queue !== undefined) purgeQueue(state, queue)
-  if (queue !== undefined && isIdleList(state, queue)) deleteQueue(state, queue)
+  if (queue !== undefined) {
+    purgeQueue(state, queue)
+    releaseDirection(queue)
+    if (isIdleList(state, queue)) deleteQueue(state, queue)
+  }
   if (valueAt(state, name) !== undefined) write(context, name, undefined)
   return { count }
 }

@@ -15,3 +15,10 @@ export function countUse(state: State, queue: Queue): void {
   if (mayStay || queue.consumers.size > 0 || queue.deleted) state.timers.stop(queue.idleExpiry)
   else state.timers.set(queue.idleExpiry, state.timeMs + expiresMs)
 }
+
+/** Makes a queue that a push has created stay, as a declaration does. Call it for a queue that later work relies on. */
+export function keepList(state: State, queue: Queue | undefined): void {
+  if (!queue?.isTransient) return
+  queue.isTransient = false
+  countUse(state, queue)
+}

@@ -58,7 +58,8 @@ export function isWanted({ overrides }: State, { name, deadLetterOf }: Queue): b
 
 /** Whether a push has created the queue, and it is empty and unused now. */
 export function isIdleList(state: State, queue: Queue): boolean {
-  if (!queue.isTransient || queue.length + queue.consumers.size + queue.bindings.size > 0) return false
+  if (!queue.isTransient || queue.isPaused) return false
+  if (queue.length + queue.consumers.size + queue.bindings.size > 0) return false
   return state.exchanges.countTo(queue) === 0 && !isWanted(state, queue)
 }
 

@@ -1,10 +1,12 @@
 /** Lists, which are queues, on three nodes. */
+import amqp from 'amqplib'
 import { expect, it } from 'vitest'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
+import { endpointOf, sqsAt } from '../sqs/cluster.ts'
 import { errorOf, newKey, redisAt, untilBlocked, useCluster } from './cluster.ts'
 
-const mesh = useCluster(3)
+const mesh = useCluster(3, { amqp: { listen: '127.0.0.1:0' }, sqs: { listen: '127.0.0.1:0' } })
 const sdk = async () => closeAfterTest(await mesh().client('n2'))
 
 it('The first push fixes the direction of a list until it is empty', async () => {
@@ -59,6 +61,44 @@ it('A queue that a push has created goes when it is empty, and DEL only purges a
   await message!.ack()
   await eventually(async () => (await errorOf(client.queue(pushed).stats())).includes('no queue'))
   expect(await client.queue(declared).stats()).toMatchObject({ ready: 0 })
+})
+
+it('A list that AMQP or SQS has declared, or that has a pause, a schedule or a move, stays when it is empty', async () => {
+  const [redis, client] = [redisAt(mesh()), await sdk()]
+  const [byAmqp, bySqs, paused, scheduled, unused] = [newKey(), newKey(), newKey(), newKey(), newKey()]
+  const [source, target] = [newKey(), newKey()]
+  const kept = [paused, byAmqp, bySqs, scheduled, source, target]
+  for (const key of [...kept, unused]) await redis.rpush(key, 'a')
+  const connection = closeAfterTest(await amqp.connect(`amqp://127.0.0.1:${mesh().node('n1').adapterPorts.amqp}`))
+  await (await connection.createChannel()).assertQueue(byAmqp, { durable: true })
+  await sqsAt(endpointOf(mesh())).createQueue({ QueueName: bySqs })
+  await client.queue(paused).pause()
+  await client.schedule(scheduled, { everyMs: 3_600_000 }, { queue: scheduled, body: 0 })
+  await client.queue(source).move({ to: target })
+  await redis.del(...kept, unused)
+  const exist = (keys: string[]) =>
+    Promise.all(keys.map(async (key) => /^no error/.test(await errorOf(client.queue(key).stats({ consistent: true })))))
+  expect(await exist([...kept, unused])).toEqual([...kept.map(() => true), false])
+  await client.queue(paused).resume()
+  await eventually(async () => !(await exist([paused]))[0])
+  expect(await exist(kept)).toEqual(kept.map((key) => key !== paused))
+})
+
+it.for(['LPOP', 'LREM', 'DEL'])('A declared queue that %s has emptied has no direction', async (command) => {
+  const [redis, key] = [redisAt(mesh()), newKey()]
+  const queue = (await sdk()).queue(key)
+  await queue.declare()
+  await redis.rpush(key, 'a')
+  await redis.call(command, key, ...(command === 'LREM' ? [1, 'a'] : []))
+  await queue.send('b')
+  expect(await redis.rpop(key)).toBe('b')
+})
+
+it('The name of the store of values is no key', async () => {
+  const [redis, key] = [redisAt(mesh()), newKey()]
+  expect(await errorOf(redis.rpush('meshmq.keys', 'a'))).toMatch(/^WRONGTYPE/)
+  await redis.set(key, 'a')
+  expect(await redis.del(key, 'meshmq.keys')).toBe(1)
 })
 
 it('A pop follows the priorities, the delays and the pause of its queue', async () => {

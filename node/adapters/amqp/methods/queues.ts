@@ -5,6 +5,7 @@ import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { STREAMS_VERSION, type StreamBrief } from '../../../../wire/model/stream.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import type { Replica } from '../../shared/adapter.ts'
+import { keepQueue } from '../../shared/keep-queue.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
 import { hasCode, locked, named, notForStreams, notFound, ofQueue, reserved } from '../errors.ts'
@@ -141,6 +142,8 @@ export class Queues {
     await this.#raw.command(command).catch(async (error: unknown) => {
       if (!hasCode(error, 'Precondition')) throw error
       await this.#compare(queue, settings)
+      const isGone = this.#replica.version >= STREAMS_VERSION && !(await keepQueue(this.#raw, command.queue))
+      if (isGone) await this.#raw.command(command)
     })
   }
 

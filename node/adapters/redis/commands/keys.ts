@@ -1,12 +1,12 @@
 /** Commands on keys of any type, and on their TTLs. */
 
 import type { Operation } from '../../../../wire/keyspace/operations.ts'
-import type { KeyDescription } from '../../../../wire/keyspace/results.ts'
+import type { KeyDescription, Result } from '../../../../wire/keyspace/results.ts'
 import { limits } from '../../../../wire/limits.ts'
 import { type Args, integer, word } from '../arguments.ts'
 import { type Reply, Status } from '../codec/replies.ts'
 import type { Commands, Connection, PlannedCommand } from '../command.ts'
-import { error, quoted, succeeded, syntaxError } from '../errors.ts'
+import { error, hasFailed, quoted, succeeded, syntaxError } from '../errors.ts'
 import { Reads } from '../execution/reads.ts'
 import { matchesGlob } from '../glob.ts'
 import { hashOf } from '../mapping.ts'
@@ -115,7 +115,9 @@ export const keyCommands: Commands = {
     plan(plan, args) {
       const names = args.slice(1).map((key) => plan.name(key))
       const results = names.map((name) => plan.add({ type: 'delete', name }))
-      return () => results.reduce((sum, result) => sum + succeeded(result()).count, 0)
+      // A store, for example, is no key to EXISTS either. An error would hide that the other keys are gone.
+      const countOf = (result: Result<'delete'>) => (hasFailed(result, 'wrongKind') ? 0 : succeeded(result).count)
+      return () => results.reduce((sum, result) => sum + countOf(result()), 0)
     },
   },
   EXISTS: describingAll((keys) => keys.filter(exists).length),

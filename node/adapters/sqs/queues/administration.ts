@@ -1,5 +1,7 @@
 /** Operations that create, change, list and delete queues. */
+
 import { MeshError } from '../../../../wire/errors.ts'
+import { keepQueue } from '../../shared/keep-queue.ts'
 import { AwsError } from '../codec/errors.ts'
 import { integer, list, map, text } from '../codec/shapes.ts'
 import { type Call, inRange, operation, pageOf, required } from '../operation.ts'
@@ -34,7 +36,7 @@ export const createQueue = operation({
     if (!exists()) checkNewName(name, Attributes.get('FifoQueue')?.toLowerCase() === 'true')
     const parsed = parseAttributes(name, Attributes)
     try {
-      if (!exists()) await create(call, name, parsed, tags)
+      if (!exists() || !(await keepQueue(call.client, name))) await create(call, name, parsed, tags)
     } catch (error) {
       // Another call has made the queue first.
       if (!(error instanceof MeshError && error.code === 'Precondition' && exists())) throw error
