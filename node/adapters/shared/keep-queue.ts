@@ -1,12 +1,16 @@
 /** For a declaration that has found a matching queue, and so sends no settings. */
-import type { RawClient } from '../../../client/raw/index.ts'
+
 import { MeshError } from '../../../wire/errors.ts'
+import type { ControlCommand } from '../../../wire/frames/control.ts'
 
 /**
  * Counts as a declaration, so the queue stays even if a push of Redis has created it. Resolves with false if the queue has
  * gone meanwhile. Needs machine version 5.
  */
-export async function keepQueue(client: Pick<RawClient, 'command'>, queue: string): Promise<boolean> {
+export async function keepQueue(
+  client: { command(command: ControlCommand): Promise<unknown> },
+  queue: string,
+): Promise<boolean> {
   try {
     await client.command({ type: 'configureQueue', queue, settings: {}, ifProtocol: null })
     return true

@@ -3,9 +3,8 @@
  * with their consumers.
  */
 
-import { countUse } from '../lifecycle/queue-expiry.ts'
 import type { Queue, State } from '../state/state.ts'
-import { markDirty } from './dispatch.ts'
+import { markDirty, watchRemoval } from './dispatch.ts'
 
 /** Pauses the queue for `forMs`, or until it is resumed. Replaces the end time of a running pause. */
 export function pauseQueue({ timers, timeMs }: State, queue: Queue, forMs: number | undefined): void {
@@ -18,5 +17,6 @@ export function resumeQueue(state: State, queue: Queue): void {
   queue.isPaused = false
   state.timers.stop(queue.resumption)
   markDirty(state, queue)
-  if (queue.isTransient) countUse(state, queue)
+  // The pause has kept an empty list from being deleted.
+  if (queue.isTransient) watchRemoval(state, queue)
 }
