@@ -1,12 +1,15 @@
 /** The Redis adapter: turns each accepted socket into a connection. */
+
 import type { Socket } from 'node:net'
 import { atMostEvery, systemClock } from '../../base/clock.ts'
 import type { AdapterHost, ConnectionRejection, ProtocolHandler } from '../shared/adapter.ts'
+import { MemoryBudget } from '../shared/memory-budget.ts'
 import type { Services } from './command.ts'
 import { RedisConnection } from './connection.ts'
 import { KeyLocks } from './execution/key-locks.ts'
 import { Waiters } from './execution/waiters.ts'
 import { commands } from './handlers.ts'
+import { NODE_BACKLOG_BYTES_MAX } from './socket.ts'
 
 const LOG_INTERVAL_MS = 1_000
 
@@ -23,10 +26,11 @@ export function createHandler(host: AdapterHost): ProtocolHandler {
       host.config.logger.warn('closed a connection for Redis', { from, reason }),
     ),
   }
+  const backlogs = new MemoryBudget(NODE_BACKLOG_BYTES_MAX)
   let lastId = 0
   return {
     serve(socket: Socket): void {
-      const connection = new RedisConnection(socket, services, ++lastId)
+      const connection = new RedisConnection(socket, services, ++lastId, backlogs)
       connections.add(connection)
       void connection.ended.then(() => connections.delete(connection))
     },

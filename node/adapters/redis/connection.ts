@@ -6,9 +6,10 @@ import { MeshError } from '../../../wire/errors.ts'
 import type { Condition } from '../../../wire/keyspace/operations.ts'
 import { limits } from '../../../wire/limits.ts'
 import { systemClock } from '../../base/clock.ts'
-import { FramedSocket } from '../shared/framed-socket.ts'
+import type { MemoryBudget } from '../shared/memory-budget.ts'
 import { hasArity, word } from './arguments.ts'
-import { ProtocolError, RequestReader } from './codec/reader.ts'
+import { observeBlocking } from './blocking.ts'
+import { ProtocolError } from './codec/reader.ts'
 import { ErrorReply, type Reply } from './codec/replies.ts'
 import { ReplyWriter } from './codec/writer.ts'
 import type { Connection, QueuedCommands, Request, Services } from './command.ts'
@@ -17,6 +18,8 @@ import { error, errorOf, noLogin, wrongArity } from './errors.ts'
 import { Executor, UnknownOutcome } from './execution/executor.ts'
 import { ConnectionLogin } from './login.ts'
 import { Subscriptions } from './pubsub/subscriptions.ts'
+import { RequestQueue } from './request-queue.ts'
+import { RedisSocket, type Stall } from './socket.ts'
 import { unknownCommand } from './unsupported.ts'
 
 /** A message of the greatest size, and the rest of its command. */
@@ -26,8 +29,6 @@ const LOGIN_BYTES_MAX = 16 * 1024
 /** A larger request waits for the node's budget of large bodies before it is read, and must arrive within a minute. */
 const LARGE_BYTES = 2 * 1024 * 1024
 const ARRIVAL_MS = 60_000
-/** Reading pauses while the requests that wait for their turn have this size. */
-const WAITING_BYTES_MAX = 1024 * 1024
 /** As Redis's default limit for the output buffer of a subscriber. */
 const SUBSCRIBER_BYTES_MAX = 32 * 1024 * 1024
 /** RESP2 could not tell the replies of other commands from messages. */
@@ -35,13 +36,6 @@ const SUBSCRIBER_COMMANDS = /^([PS]?(UN)?SUBSCRIBE|PING|QUIT|RESET)$/
 const KEEP_ALIVE_MS = 300_000
 /** A web page can send an HTTP request to loopback, whose lines would be inline commands. */
 const HTTP_WORDS = new Set(['POST', 'HOST:'])
-
-class RedisSocket extends FramedSocket<[Buffer[], number], RequestReader, ReplyWriter> {
-  get replies(): ReplyWriter {
-    this.scheduleFlush()
-    return this.writer
-  }
-}
 
 export class RedisConnection implements Connection {
   readonly services: Services
@@ -60,8 +54,7 @@ export class RedisConnection implements Connection {
   readonly #executor: Executor
   /** Ends blocked commands. */
   readonly #stop = new AbortController()
-  #requests: Request[] = []
-  #waitingBytes = 0
+  readonly #requests = new RequestQueue()
   /** Undefined while there are no requests. */
   #running: Promise<void> | undefined
   /** No further request begins. */
@@ -74,7 +67,7 @@ export class RedisConnection implements Connection {
   #pushes: { readonly replies: Reply[]; bytes: number } | undefined
   #cancelTimer = () => {}
 
-  constructor(socket: Socket, services: Services, id: number) {
+  constructor(socket: Socket, services: Services, id: number, backlogs: MemoryBudget) {
     const { host } = services
     this.services = services
     this.id = id
@@ -90,31 +83,31 @@ export class RedisConnection implements Connection {
     this.ended = new Promise<void>((resolve) => {
       closed = resolve
     }).then(() => this.#release())
-    const requestLimits = {
-      bytesMax: () => (this.login.isNeeded ? LOGIN_BYTES_MAX : REQUEST_BYTES_MAX),
-      admits: (bytes: number) => this.#admits(bytes),
-      // Requests behind a login that is under way may be larger.
-      mustWait: () => this.login.isNeeded && this.#pauseWhileBusy(),
-    }
-    this.#socket = new RedisSocket(
-      socket,
-      systemClock,
-      (onRequest) => new RequestReader(requestLimits, onRequest),
-      this.#writer,
-      {
-        onFrame: (args, bytes) => this.#onRequest(args, bytes),
-        failed: (thrown) => this.#onMalformed(thrown),
-        disconnected: () => {
-          this.#stop.abort()
-          this.subscriptions.clear()
-          this.#socket.resume('budget')
-        },
-        closed: () => closed(),
+    this.#socket = new RedisSocket(socket, this.#writer, {
+      limits: {
+        bytesMax: () => (this.login.isNeeded ? LOGIN_BYTES_MAX : REQUEST_BYTES_MAX),
+        admits: (bytes) => this.#admits(bytes),
+        // Requests behind a login that is under way may be larger.
+        mustWait: () => this.#requests.isFull || (this.login.isNeeded && this.#running !== undefined),
       },
-    )
+      backlogs,
+      timeoutMs: host.config.handshakeTimeoutMs,
+      overflowed: (reason) => this.#drop(reason),
+      onFrame: (args, bytes) => this.#onRequest(args, bytes),
+      failed: (thrown) => this.#onMalformed(thrown),
+      disconnected: () => {
+        this.#stop.abort()
+        this.subscriptions.clear()
+        this.#socket.readOn()
+      },
+      closed: () => closed(),
+    })
     this.#executor = new Executor(this, {
       signal: this.#stop.signal,
-      send: (reply) => this.send(reply),
+      send: (reply) => {
+        this.#socket.setStall(undefined)
+        this.send(reply)
+      },
       beginArray: (length) => this.#socket.replies.array(length),
       untilWritable: () => this.#untilWritable(),
     })
@@ -153,19 +146,17 @@ export class RedisConnection implements Connection {
     if (this.#running === undefined) this.#socket.end()
   }
 
-  #pauseWhileBusy(): boolean {
-    if (this.#running !== undefined) this.#socket.pause('busy')
-    return this.#running !== undefined
+  #stall(stall: Stall): void {
+    if (!this.login.isNeeded) this.#socket.setStall(stall)
   }
 
   #admits(bytes: number): boolean {
     const { largeBodies } = this.services.host
     if (bytes <= LARGE_BYTES || this.#large === 'arriving') return true
     // The request before it may block for long, and this one must not hold the budget meanwhile.
-    if (this.#pauseWhileBusy()) return false
+    if (this.#running !== undefined) return false
     if (!largeBodies.fits(REQUEST_BYTES_MAX) && this.#socket.isConnected) {
-      this.#socket.pause('budget')
-      largeBodies.onFreed(() => this.#socket.resume('budget'))
+      largeBodies.onFreed(() => this.#socket.readOn())
       return false
     }
     largeBodies.add(REQUEST_BYTES_MAX)
@@ -188,8 +179,6 @@ export class RedisConnection implements Connection {
       this.#cancelTimer()
     }
     this.#requests.push({ command: this.services.commands.get(name), args, bytes })
-    this.#waitingBytes += bytes
-    if (this.#waitingBytes > WAITING_BYTES_MAX) this.#socket.pause('busy')
     this.#running ??= this.#run()
     return true
   }
@@ -206,11 +195,11 @@ export class RedisConnection implements Connection {
     // The reader first passes on all requests of its chunk.
     await undefined
     try {
-      while (this.#requests.length > 0 && !this.#isClosing) {
-        const done = this.#requests.splice(0, await this.#runNext())
-        for (const { bytes } of done) this.#waitingBytes -= bytes
+      while (!this.#requests.isEmpty && !this.#isClosing) {
+        this.#requests.remove(await this.#runNext())
+        this.#socket.setStall(undefined)
         if (this.#large === 'waiting') this.#releaseBudget()
-        if (this.#requests.length > 0 && this.#waitingBytes <= WAITING_BYTES_MAX) this.#socket.resume('busy')
+        if (!this.#requests.isEmpty && !this.#requests.isFull) this.#socket.readOn()
       }
       if (this.#problem !== undefined && !this.#isClosing) this.send(this.#problem)
     } catch (thrown) {
@@ -218,12 +207,12 @@ export class RedisConnection implements Connection {
     }
     this.#running = undefined
     if (this.#isClosing || this.#problem !== undefined) this.#socket.end()
-    else this.#socket.resume('busy')
+    else this.#socket.readOn()
   }
 
   /** Runs the leading requests, and returns their number. */
   async #runNext(): Promise<number> {
-    const request = this.#requests[0]!
+    const request = this.#requests.first!
     const { command, args } = request
     try {
       const refusal = this.#refusalOf(request)
@@ -259,13 +248,13 @@ export class RedisConnection implements Connection {
   /** The leading requests that can share a pipeline. Throws if the first one would pop for a client that has gone. */
   #nextPlanned(): Request[] {
     const isGone = this.#stop.signal.aborted
-    const window = this.#requests.slice(0, this.#executor.window)
-    const end = window.findIndex((request) => {
+    const requests = this.#requests.leading(this.#executor.window, (request) => {
       const isPlanned = this.#refusalOf(request) === undefined && 'plan' in request.command!
-      return !isPlanned || (isGone && request.command!.flags?.includes('blocking'))
+      return isPlanned && !(isGone && request.command!.flags?.includes('blocking'))
     })
-    if (end === 0) this.#stop.signal.throwIfAborted()
-    return end < 0 ? window : window.slice(0, end)
+    if (requests.length === 0) this.#stop.signal.throwIfAborted()
+    const onBlocked = () => this.#stall('blocked')
+    return requests.map((request) => observeBlocking(request, onBlocked))
   }
 
   send(reply: Reply): void {
@@ -304,10 +293,12 @@ export class RedisConnection implements Connection {
     return new Promise((resolve) => {
       const done = () => {
         signal.removeEventListener('abort', done)
+        this.#socket.setStall(undefined)
         resolve()
       }
       signal.addEventListener('abort', done)
       this.#socket.onDrain(done)
+      this.#stall('congested')
     })
   }
 
@@ -324,6 +315,7 @@ export class RedisConnection implements Connection {
     while (this.#running !== undefined) await this.#running
     this.#cancelTimer()
     this.#releaseBudget()
+    this.#socket.release()
     this.subscriptions.clear()
     await this.login.close()
   }

@@ -1,14 +1,24 @@
 /** The protocol, bad requests, and the table of commands. */
+
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { ProtocolError, RequestReader } from '../../../node/adapters/redis/codec/reader.ts'
 import { commands } from '../../../node/adapters/redis/handlers.ts'
 import { keyOf, nameOf } from '../../../node/adapters/redis/names.ts'
+import { silentLogger } from '../../../node/logging/logger.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
+import { type MeshNodeOptions, TestMesh } from '../../integration/mesh.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
+import { eventually } from '../../support/eventually.ts'
 import { fc, runs } from '../../support/property.ts'
-import { encodeRequest, errorOf, newKey, redisAt, socketAt, useCluster } from './cluster.ts'
+import { encodeRequest, errorOf, newKey, REDIS_PORT, redisAt, socketAt, untilBlocked, useCluster } from './cluster.ts'
 
+const MIB = 1024 * 1024
 const mesh = useCluster()
+
+const startNode = async (options: MeshNodeOptions) =>
+  closeAfterTest(await TestMesh.start({ ...REDIS_PORT, ...options }, 1))
+const echoes = (count: number) => Buffer.concat(new Array(count).fill(encodeRequest('ECHO', Buffer.alloc(MIB))))
 
 it('The page lists exactly the commands of the adapter', () => {
   const page = readFileSync('docs/REDIS.md', 'utf8')
@@ -53,6 +63,45 @@ it('Commands that arrive before the client closes its socket take effect', async
   await closed
   const redis = redisAt(mesh())
   expect([await redis.blpop(key, 0), await redis.blpop(key, 0)].flat()).toEqual([key, 'a', key, 'b'])
+})
+
+it('A client may write a whole pipeline before it reads, also behind a very large reply', async () => {
+  const [key, { socket, closed }] = [newKey(), await socketAt(mesh())]
+  await redisAt(mesh()).set(key, Buffer.alloc(MIB))
+  socket.pause().write(encodeRequest('MGET', ...new Array<string>(24).fill(key)))
+  socket.write(echoes(20))
+  socket.write(encodeRequest('ECHO', Buffer.alloc(3 * MIB)))
+  await new Promise((resolve) => socket.write('QUIT\r\n', resolve))
+  socket.resume()
+  const replies = await closed
+  expect([Math.floor(replies.length / MIB), replies.slice(-5)]).toEqual([47, '+OK\r\n'])
+})
+
+it('The blocked pop of a closed client takes nothing, however much it has sent behind it', async () => {
+  const [key, redis, { socket }] = [newKey(), redisAt(mesh()), await socketAt(mesh())]
+  socket.write(`BLPOP ${key} 0\r\n`)
+  await untilBlocked(redis, 1)
+  socket.end(echoes(4))
+  await untilBlocked(redis, 0)
+  expect([await redis.rpush(key, 'job'), await redis.lpop(key)]).toEqual([1, 'job'])
+})
+
+it.each([
+  ['behind a blocked command', 'BLPOP none 0\r\n'],
+  ['without reading its replies', ''],
+])('A client that sends too much %s is closed, and the log says why', async (reason, first) => {
+  const warnings: string[] = []
+  const logger = {
+    ...silentLogger,
+    warn: (_: string, fields?: object) => void warnings.push(JSON.stringify(fields ?? {})),
+  }
+  const { socket, closed } = await socketAt(await startNode({ logger, handshakeTimeoutMs: 300 }))
+  socket.pause().write(first)
+  const request = echoes(1)
+  for (let i = 0; i < 120; i++) socket.write(request)
+  await eventually(() => warnings.some((line) => line.includes(`${64 * MIB} bytes of requests ${reason}`)))
+  socket.resume()
+  await closed
 })
 
 function requestsIn(chunks: readonly Uint8Array[]): string[][] {

@@ -1,4 +1,5 @@
 /** Splits the bytes of a connection into requests: arrays of bulk strings, or inline commands. */
+import { Deque } from '../../../../wire/collections/deque.ts'
 
 /** The bytes are no request, or one above the limits. The connection cannot go on. */
 export class ProtocolError extends Error {
@@ -16,6 +17,8 @@ export interface RequestLimits {
 
 /** What an argument counts for beside its bytes. */
 const ARGUMENT_BYTES = 16
+/** The same for a chunk. */
+const CHUNK_BYTES = 256
 const ARGUMENTS_MAX = 2 ** 17
 const LINE_BYTES_MAX = 64 * 1024
 /** That of a line with a length. */
@@ -28,7 +31,7 @@ export class RequestReader {
   #buffer: Buffer = Buffer.alloc(0)
   #at = 0
   /** Chunks behind `#buffer`. They are joined when the next argument is complete. */
-  #chunks: Buffer[] = []
+  readonly #chunks = new Deque<Buffer>()
   #chunkBytes = 0
   #args: Buffer[] = []
   #bytes = 0
@@ -45,6 +48,11 @@ export class RequestReader {
 
   get isHeld(): boolean {
     return this.#isHeld
+  }
+
+  /** The memory of the input that has not been parsed. */
+  get unparsedBytes(): number {
+    return this.#buffer.length - this.#at + this.#chunkBytes + CHUNK_BYTES * this.#chunks.size
   }
 
   push(chunk: Uint8Array): void {
@@ -141,12 +149,16 @@ export class RequestReader {
     const left = this.#buffer.length - this.#at
     if (left >= bytes) return true
     if (left + this.#chunkBytes < bytes) return false
-    const chunks = this.#chunks
-    this.#buffer =
-      left === 0 && chunks.length === 1 ? chunks[0]! : Buffer.concat([this.#buffer.subarray(this.#at), ...chunks])
+    const parts = left === 0 ? [] : [this.#buffer.subarray(this.#at)]
+    // A long backlog is not copied all at once.
+    for (let size = left; size < Math.max(bytes, LINE_BYTES_MAX) && this.#chunks.size > 0; ) {
+      const chunk = this.#chunks.shift()!
+      parts.push(chunk)
+      size += chunk.length
+      this.#chunkBytes -= chunk.length
+    }
+    this.#buffer = parts.length === 1 ? parts[0]! : Buffer.concat(parts)
     this.#at = 0
-    this.#chunks = []
-    this.#chunkBytes = 0
     return true
   }
 }

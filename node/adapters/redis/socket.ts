@@ -1,0 +1,107 @@
+/**
+ * The socket of a Redis client, and its flow control. Reading pauses while the reader is held, unless the connection is
+ * stalled: a client may write a whole pipeline before it reads, and only reading shows that a blocked client has gone.
+ * The input then stays unparsed, up to a limit.
+ */
+import type { Socket } from 'node:net'
+import { systemClock } from '../../base/clock.ts'
+import { FramedSocket, type FramedSocketCallbacks } from '../shared/framed-socket.ts'
+import type { MemoryBudget } from '../shared/memory-budget.ts'
+import { type RequestLimits, RequestReader } from './codec/reader.ts'
+import type { ReplyWriter } from './codec/writer.ts'
+
+/** The unparsed input of one connection, and of all connections of a node. */
+const BACKLOG_BYTES_MAX = 64 * 1024 * 1024
+export const NODE_BACKLOG_BYTES_MAX = 4 * BACKLOG_BYTES_MAX
+/** A connection may have this much even if others have used up the node's budget. */
+const BACKLOG_BYTES_MIN = 1024 * 1024
+
+type Frame = [args: Buffer[], bytes: number]
+
+/** Why the requests do not advance: a command is blocked, or the client has not read its replies. */
+export type Stall = 'blocked' | 'congested'
+
+interface Options extends FramedSocketCallbacks<Frame> {
+  readonly limits: RequestLimits
+  readonly backlogs: MemoryBudget
+  /** How long a client with a full backlog has to read its replies. */
+  readonly timeoutMs: number
+  /** The backlog is full, and the connection must close. */
+  overflowed(reason: string): void
+}
+
+export class RedisSocket extends FramedSocket<Frame, RequestReader, ReplyWriter> {
+  readonly #options: Options
+  #stall: Stall | undefined
+  #backlogBytes = 0
+  #isEnded = false
+  #cancelTimer: (() => void) | undefined
+
+  constructor(socket: Socket, writer: ReplyWriter, options: Options) {
+    super(socket, systemClock, (onRequest) => new RequestReader(options.limits, onRequest), writer, options)
+    this.#options = options
+    socket.on('data', () => this.#controlFlow())
+  }
+
+  get replies(): ReplyWriter {
+    this.scheduleFlush()
+    return this.writer
+  }
+
+  setStall(stall: Stall | undefined): void {
+    if (stall === this.#stall) return
+    this.#stall = stall
+    this.#cancelTimer?.()
+    this.#cancelTimer = undefined
+    if (stall !== undefined) this.readOn()
+  }
+
+  /** Lets a held reader try again. */
+  readOn(): void {
+    if (!this.reader.isHeld) return
+    super.pause('held')
+    this.resume('held')
+    this.#controlFlow()
+  }
+
+  /** Unsent replies do not pause reading here, since the connection runs no request while it is congested. */
+  override pause(): void {}
+
+  override end(): void {
+    this.release()
+    super.end()
+  }
+
+  /** Returns the backlog's bytes to the node's budget, for good. */
+  release(): void {
+    this.#isEnded = true
+    this.#cancelTimer?.()
+    this.#setBacklog(0)
+  }
+
+  #setBacklog(bytes: number): void {
+    this.#options.backlogs.add(bytes - this.#backlogBytes)
+    this.#backlogBytes = bytes
+  }
+
+  #controlFlow(): void {
+    if (this.#isEnded) return
+    const { backlogs, timeoutMs, overflowed } = this.#options
+    this.#setBacklog(this.reader.isHeld ? this.reader.unparsedBytes : 0)
+    if (!this.reader.isHeld) return
+    const bytesMax = backlogs.fits(0) ? BACKLOG_BYTES_MAX : BACKLOG_BYTES_MIN
+    if (this.#stall !== undefined && this.#backlogBytes <= bytesMax) return
+    super.pause('held')
+    if (this.#stall === undefined) return
+    const excess =
+      this.#backlogBytes > BACKLOG_BYTES_MAX
+        ? `more than ${BACKLOG_BYTES_MAX} bytes of requests`
+        : `more requests than fit into the node's ${backlogs.bytesMax} bytes`
+    if (this.#stall === 'blocked') overflowed(`a client has sent ${excess} behind a blocked command`)
+    else {
+      // A client that reads while it writes is only slow, and backpressure is enough for it.
+      const reason = `a client has sent ${excess} without reading its replies`
+      this.#cancelTimer ??= systemClock.setTimer(timeoutMs, () => overflowed(reason))
+    }
+  }
+}
