@@ -6,6 +6,7 @@ import { MeshError } from '../../../wire/errors.ts'
 import type { Condition } from '../../../wire/keyspace/operations.ts'
 import { limits } from '../../../wire/limits.ts'
 import { systemClock } from '../../base/clock.ts'
+import { nextTurn, TimeSlice } from '../../base/time-slice.ts'
 import type { MemoryBudget } from '../shared/memory-budget.ts'
 import { hasArity, word } from './arguments.ts'
 import { observeBlocking } from './blocking.ts'
@@ -65,6 +66,7 @@ export class RedisConnection implements Connection {
   #large: 'arriving' | 'waiting' | undefined
   /** Messages for a subscriber wait while the replies of an EXEC are written, and count as unsent. */
   #pushes: { readonly replies: Reply[]; bytes: number } | undefined
+  readonly #slice = new TimeSlice(systemClock)
   #cancelTimer = () => {}
 
   constructor(socket: Socket, services: Services, id: number, backlogs: MemoryBudget) {
@@ -172,7 +174,7 @@ export class RedisConnection implements Connection {
   }
 
   #onRequest(args: Buffer[], bytes: number): boolean {
-    const name = word(args[0])
+    const name = args.length === 0 ? '' : word(args[0])
     if (HTTP_WORDS.has(name)) throw new ProtocolError('this port speaks the protocol of Redis, not HTTP')
     if (this.#large === 'arriving') {
       this.#large = 'waiting'
@@ -194,12 +196,17 @@ export class RedisConnection implements Connection {
   async #run(): Promise<void> {
     // The reader first passes on all requests of its chunk.
     await undefined
+    this.#slice.begin()
     try {
       while (!this.#requests.isEmpty && !this.#isClosing) {
-        this.#requests.remove(await this.#runNext())
+        this.#requests.remove(this.#requests.first === undefined ? 0 : await this.#runNext())
         this.#socket.setStall(undefined)
         if (this.#large === 'waiting') this.#releaseBudget()
-        if (!this.#requests.isEmpty && !this.#requests.isFull) this.#socket.readOn()
+        if (this.#slice.isOver && (!this.#requests.isEmpty || this.#socket.hasBacklog)) {
+          await nextTurn(systemClock)
+          this.#slice.begin()
+        }
+        if (!this.#requests.isFull) this.#socket.readOn()
       }
       if (this.#problem !== undefined && !this.#isClosing) this.send(this.#problem)
     } catch (thrown) {

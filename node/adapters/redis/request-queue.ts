@@ -2,19 +2,25 @@
 import { Deque } from '../../../wire/collections/deque.ts'
 import type { Request } from './command.ts'
 
-const BYTES_MAX = 1024 * 1024
+const BYTES_MAX = 2 * 1024 * 1024
+/** What a request and each of its arguments count for beside their bytes. It limits the work of filling the queue. */
+const OVERHEAD_BYTES = 96
+
+const sizeOf = ({ args, bytes }: Request): number => bytes + OVERHEAD_BYTES * (1 + args.length)
 
 export class RequestQueue {
   readonly #requests = new Deque<Request>()
   #bytes = 0
+  /** Blank lines need no reply and are not kept, but count until the next `remove`. */
+  #blankBytes = 0
 
   get isEmpty(): boolean {
-    return this.#requests.size === 0
+    return this.#requests.size === 0 && this.#blankBytes === 0
   }
 
   /** No further request should be parsed. */
   get isFull(): boolean {
-    return this.#bytes > BYTES_MAX
+    return this.#bytes + this.#blankBytes > BYTES_MAX
   }
 
   get first(): Request | undefined {
@@ -22,8 +28,11 @@ export class RequestQueue {
   }
 
   push(request: Request): void {
-    this.#requests.push(request)
-    this.#bytes += request.bytes
+    if (request.args.length === 0) this.#blankBytes += sizeOf(request)
+    else {
+      this.#requests.push(request)
+      this.#bytes += sizeOf(request)
+    }
   }
 
   /** The requests before the first one that fails the test. They stay in the queue. */
@@ -38,6 +47,7 @@ export class RequestQueue {
 
   /** Removes the leading requests. */
   remove(count: number): void {
-    for (let i = 0; i < count; i++) this.#bytes -= this.#requests.shift()!.bytes
+    for (let i = 0; i < count; i++) this.#bytes -= sizeOf(this.#requests.shift()!)
+    this.#blankBytes = 0
   }
 }

@@ -48,6 +48,11 @@ export class RedisSocket extends FramedSocket<Frame, RequestReader, ReplyWriter>
     return this.writer
   }
 
+  /** Input waits for `readOn`. */
+  get hasBacklog(): boolean {
+    return this.reader.isHeld
+  }
+
   setStall(stall: Stall | undefined): void {
     if (stall === this.#stall) return
     this.#stall = stall

@@ -1,5 +1,6 @@
 /** The protocol, bad requests, and the table of commands. */
 
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { ProtocolError, RequestReader } from '../../../node/adapters/redis/codec/reader.ts'
@@ -102,6 +103,23 @@ it.each([
   await eventually(() => warnings.some((line) => line.includes(`${64 * MIB} bytes of requests ${reason}`)))
   socket.resume()
   await closed
+})
+
+it.each([
+  ['small requests', 'SELECT 0\r\n'.repeat(60_000), 60_000],
+  ['blank lines', '\n'.repeat(600_000), 0],
+])('The node yields between many %s that have waited behind a blocked command', async (_, requests, count) => {
+  const [key, redis, { socket, exchange }] = [newKey(), redisAt(mesh()), await socketAt(mesh())]
+  const replies = exchange(`BLPOP ${key} 0\r\n${requests}`)
+  await untilBlocked(redis, 1)
+  await eventually(() => socket.writableLength === 0)
+  // The node runs in this process, so replies arrive in parts only if it yields.
+  const first = once(socket, 'data')
+  await redis.rpush(key, 'job')
+  await first
+  const bytesAtFirst = socket.bytesRead
+  expect((await replies).split('+OK').length - 1).toBe(count)
+  expect(bytesAtFirst).toBeLessThan(socket.bytesRead / (count > 0 ? 5 : 1))
 })
 
 function requestsIn(chunks: readonly Uint8Array[]): string[][] {

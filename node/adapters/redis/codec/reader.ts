@@ -38,9 +38,10 @@ export class RequestReader {
   /** The arguments that the request still lacks, and the length of the next one if it is known. */
   #lacking = 0
   #length: number | undefined
+  #hasStarted = false
   #isHeld = false
 
-  /** `onRequest` returns false to get the request again after `resume`. */
+  /** `onRequest` returns false to get the request again after `resume`. A blank line is a request without arguments. */
   constructor(limits: RequestLimits, onRequest: (args: Buffer[], bytes: number) => boolean) {
     this.#limits = limits
     this.#onRequest = onRequest
@@ -65,9 +66,11 @@ export class RequestReader {
     this.#isHeld = false
     for (let goesOn = true; goesOn && !this.#isHeld; ) {
       if (this.#lacking > 0) goesOn = this.#length === undefined ? this.#readLength() : this.#readArgument(this.#length)
-      else if (this.#args.length === 0) goesOn = this.#readStart()
-      else if (this.#onRequest(this.#args, this.#bytes)) this.#args = []
-      else this.#isHeld = true
+      else if (!this.#hasStarted) goesOn = this.#readStart()
+      else if (this.#onRequest(this.#args, this.#bytes)) {
+        this.#args = []
+        this.#hasStarted = false
+      } else this.#isHeld = true
     }
   }
 
@@ -81,6 +84,7 @@ export class RequestReader {
     if (isInline) this.#args = splitInline(this.#buffer.toString('latin1', this.#at, end))
     else this.#lacking = Math.max(0, this.#number(end, 'multibulk'))
     if (this.#lacking > ARGUMENTS_MAX) throw new ProtocolError(`a request may have ${ARGUMENTS_MAX} arguments`)
+    this.#hasStarted = true
     this.#bytes = end - this.#at
     this.#at = end + 1
     return true
