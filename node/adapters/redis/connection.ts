@@ -113,9 +113,6 @@ export class RedisConnection implements Connection {
       beginArray: (length) => this.#socket.replies.array(length),
       untilWritable: () => this.#untilWritable(),
     })
-    this.#cancelTimer = systemClock.setTimer(host.config.handshakeTimeoutMs, () => {
-      if (this.login.isNeeded && this.#running === undefined) this.#close()
-    })
   }
 
   get version(): 2 | 3 {
@@ -148,7 +145,9 @@ export class RedisConnection implements Connection {
     if (this.#running === undefined) this.#socket.end()
   }
 
+  /** The client decides how long a stall lasts, so its large request must not keep the shared budget meanwhile. */
   #stall(stall: Stall): void {
+    if (this.#large === 'waiting') this.#releaseBudget()
     if (!this.login.isNeeded) this.#socket.setStall(stall)
   }
 
@@ -324,6 +323,6 @@ export class RedisConnection implements Connection {
     this.#releaseBudget()
     this.#socket.release()
     this.subscriptions.clear()
-    await this.login.close()
+    await this.login.dispose()
   }
 }

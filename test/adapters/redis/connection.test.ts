@@ -122,6 +122,30 @@ it.each([
   expect(bytesAtFirst).toBeLessThan(socket.bytesRead / (count > 0 ? 5 : 1))
 })
 
+it('A client without a login is closed after RESET, and while it leaves replies unread', async () => {
+  const token = 'node-token-0123456789'
+  const node = await startNode({ tokens: [token], handshakeTimeoutMs: 300 })
+  const [reset, busy] = [await socketAt(node), await socketAt(node)]
+  reset.socket.write(`AUTH ${token}\r\n`)
+  // Its writes fail once the node has closed the socket.
+  const flood = 'a\r\n'.repeat(100_000)
+  busy.socket.pause()
+  await eventually(() => {
+    if (busy.socket.writableLength === 0) busy.socket.write(flood)
+    return busy.socket.destroyed
+  })
+  reset.socket.write('RESET\r\n')
+  expect(await reset.closed).toBe('+OK\r\n+RESET\r\n')
+})
+
+it('Clients that do not read the replies to their large requests keep no other large request waiting', async () => {
+  for (let i = 0; i < 3; i++) {
+    const { socket } = await socketAt(mesh())
+    await new Promise((resolve) => socket.pause().write(encodeRequest('ECHO', Buffer.alloc(15 * MIB)), resolve))
+  }
+  expect(await redisAt(mesh()).echo('x'.repeat(3 * MIB))).toHaveLength(3 * MIB)
+})
+
 function requestsIn(chunks: readonly Uint8Array[]): string[][] {
   const requests: string[][] = []
   const limits = { bytesMax: () => 1e6, admits: () => true, mustWait: () => false }
