@@ -4,26 +4,37 @@ const [STAR, ANY, OPEN, CLOSE, NOT, RANGE, ESCAPE] = Buffer.from('*?[]^-\\')
 
 /** Only the last star is tried again, so the time is at most the product of the lengths. */
 export function matchesGlob(pattern: Uint8Array, bytes: Uint8Array): boolean {
-  let [at, i, starAt, starI] = [0, 0, -1, 0]
+  let at = 0
+  let i = 0
+  let starAt = -1
+  let starI = 0
   while (i < bytes.length) {
-    const next = pattern[at] === STAR || at === pattern.length ? undefined : afterMatch(pattern, at, bytes[i]!)
-    if (next !== undefined) [at, i] = [next, i + 1]
-    else if (pattern[at] === STAR) [starAt, starI] = [++at, i]
-    else if (starAt >= 0) [at, i] = [starAt, ++starI]
-    else return false
+    if (at < pattern.length && pattern[at] === STAR) {
+      starAt = ++at
+      starI = i
+      if (at === pattern.length) return true
+      continue
+    }
+    at = at < pattern.length ? afterMatch(pattern, at, bytes[i++]!) : -1
+    if (at >= 0) continue
+    if (starAt < 0) return false
+    at = starAt
+    i = ++starI
   }
-  return pattern.subarray(at).every((byte) => byte === STAR)
+  while (at < pattern.length && pattern[at] === STAR) at++
+  return at === pattern.length
 }
 
-/** The position after the item at `at`, if it matches the byte. */
-function afterMatch(pattern: Uint8Array, at: number, byte: number): number | undefined {
+/** The position after the item at `at`, or -1 if it does not match the byte. */
+function afterMatch(pattern: Uint8Array, at: number, byte: number): number {
   if (pattern[at] === ANY) return at + 1
   if (pattern[at] !== OPEN) {
     const literalAt = pattern[at] === ESCAPE && at + 1 < pattern.length ? at + 1 : at
-    return pattern[literalAt] === byte ? literalAt + 1 : undefined
+    return pattern[literalAt] === byte ? literalAt + 1 : -1
   }
   const isNegated = pattern[at + 1] === NOT
-  let [i, isIn] = [at + 1 + Number(isNegated), false]
+  let i = at + 1 + Number(isNegated)
+  let isIn = false
   while (i < pattern.length && pattern[i] !== CLOSE) {
     const isEscaped = pattern[i] === ESCAPE && i + 1 < pattern.length
     const isRange = !isEscaped && pattern[i + 1] === RANGE && i + 2 < pattern.length
@@ -32,5 +43,5 @@ function afterMatch(pattern: Uint8Array, at: number, byte: number): number | und
     isIn ||= byte >= Math.min(first, last) && byte <= Math.max(first, last)
     i += isRange ? 3 : isEscaped ? 2 : 1
   }
-  return isIn === isNegated ? undefined : Math.min(i + 1, pattern.length)
+  return isIn === isNegated ? -1 : Math.min(i + 1, pattern.length)
 }

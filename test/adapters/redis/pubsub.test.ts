@@ -3,7 +3,7 @@ import { expect, it } from 'vitest'
 import { matchesGlob } from '../../../node/adapters/redis/glob.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
-import { newKey, redisAt, socketAt, useCluster } from './cluster.ts'
+import { errorOf, newKey, redisAt, socketAt, useCluster } from './cluster.ts'
 
 const mesh = useCluster(3)
 
@@ -48,6 +48,14 @@ it('A subscriber that does not read is disconnected, and holds no publisher up',
   let count = 1
   for (let sent = 0; sent < 200 && count > 0; sent++) count = await publisher.publish(channel, Buffer.alloc(1_000_000))
   expect(count).toBe(0)
+})
+
+it('One connection cannot take all patterns of its node', async () => {
+  const [redis, patterns] = [redisAt(mesh()), Array.from({ length: 128 }, (_, i) => `many-${i}*`)]
+  expect(await errorOf(redis.psubscribe(...patterns, 'more*'))).toBe('ERR a connection may have 128 patterns')
+  expect([await redis.psubscribe(...patterns, patterns[0]!), await redis.psubscribe(patterns[1]!)]).toEqual([128, 128])
+  expect(await errorOf(redis.psubscribe('more*'))).toBe('ERR a connection may have 128 patterns')
+  expect(await redisAt(mesh()).psubscribe('more*')).toBe(1)
 })
 
 it('Channels are the topics of broadcasts', async () => {

@@ -12,6 +12,8 @@ import { bytesOfName, channelOf } from '../names.ts'
 import { GLOB } from './subscriptions.ts'
 
 const SUBSCRIPTIONS_MAX = 10_000
+/** A node has few patterns, since it tries each on every new channel. */
+const PATTERNS_MAX = limits.broadcastPatternsMax / 8
 
 function forbidden(channel: Buffer): ErrorReply {
   return new ErrorReply(`NOPERM this user has no permissions to access the ${quoted(channel)} channel`)
@@ -35,6 +37,9 @@ function subscribe(kind: ListenerKind): Command {
       for (const name of names) {
         if (kind === 'pattern') checkPattern(name)
         else if (!services.host.may(session, 'subscribe', channelOf(name))) throw forbidden(name)
+      }
+      if (kind === 'pattern' && subscriptions.countWith(kind, names) > PATTERNS_MAX) {
+        throw error(`a connection may have ${PATTERNS_MAX} patterns`)
       }
       for (const name of names) {
         subscriptions.add(kind, name)

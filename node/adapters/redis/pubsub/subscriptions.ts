@@ -42,6 +42,11 @@ export class Subscriptions {
     return kind === 'shard' ? shard.size : channel.size + pattern.size
   }
 
+  /** How many of this kind there would be after subscribing to the names. */
+  countWith(kind: ListenerKind, names: readonly Buffer[]): number {
+    return new Set([...this.#all[kind].keys(), ...names.map((name) => name.toString('latin1'))]).size
+  }
+
   list(kind: ListenerKind): Buffer[] {
     return Array.from(this.#all[kind].keys(), (text) => Buffer.from(text, 'latin1'))
   }
