@@ -58,6 +58,16 @@ it('One connection cannot take all patterns of its node', async () => {
   expect(await redisAt(mesh()).psubscribe('more*')).toBe(1)
 })
 
+it('A message of the size that the error names reaches another node', async () => {
+  const [channel, redis, subscriber] = [newKey(), redisAt(mesh()), redisAt(mesh(), 'n2')]
+  await subscriber.subscribe(channel)
+  const error = await errorOf(redis.publish(channel, Buffer.alloc(1024 * 1024)))
+  expect(error).toBe('ERR a message of Pub/Sub may have 1048568 bytes, and this one has 1048576')
+  const message = new Promise<Buffer>((resolve) => subscriber.once('messageBuffer', (_, bytes) => resolve(bytes)))
+  expect(await redis.publish(channel, Buffer.alloc(1_048_568))).toBe(1)
+  expect((await message).length).toBe(1_048_568)
+})
+
 it('Channels are the topics of broadcasts', async () => {
   const [topic, redis, client, got] = [
     newKey(),

@@ -11,6 +11,8 @@ import { messageOfString } from '../mapping.ts'
 import { bytesOfName, channelOf } from '../names.ts'
 import { GLOB } from './subscriptions.ts'
 
+/** A broadcast of the greatest size, less the encoding of its body. */
+const MESSAGE_BYTES_MAX = limits.smallMessageBytesMax - 8
 const SUBSCRIPTIONS_MAX = 10_000
 /** A node has few patterns, since it tries each on every new channel. */
 const PATTERNS_MAX = limits.broadcastPatternsMax / 8
@@ -75,7 +77,9 @@ function publish(isShard: boolean): PlannedCommand {
       const send = async ([, name, value]: Args): Promise<Reply> => {
         const channel = channelOf(name!)
         if (!services.host.may(login.raw!.session, 'publish', channel)) throw forbidden(name!)
-        if (value!.length > limits.smallMessageBytesMax - 8) throw error('a message of Pub/Sub may have 1 MiB')
+        if (value!.length > MESSAGE_BYTES_MAX) {
+          throw error(`a message of Pub/Sub may have ${MESSAGE_BYTES_MAX} bytes, and this one has ${value!.length}`)
+        }
         return services.host.broadcasts.send(channel, isShard, messageOfString(value!))
       }
       const all = [args, ...plan.takeFollowing(() => true)]
