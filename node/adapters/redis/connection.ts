@@ -55,6 +55,9 @@ export class RedisConnection implements Connection {
   readonly #executor: Executor
   /** Ends blocked commands. */
   readonly #stop = new AbortController()
+  /** Ends the wait for the client to read. */
+  readonly #stopWriting = new AbortController()
+  #hasInputEnded = false
   readonly #requests = new RequestQueue()
   /** Undefined while there are no requests. */
   #running: Promise<void> | undefined
@@ -81,6 +84,13 @@ export class RedisConnection implements Connection {
       drop: (reason) => this.#drop(reason),
     })
     socket.setKeepAlive(true, KEEP_ALIVE_MS)
+    // A client that has closed only its own end still gets its replies.
+    socket.allowHalfOpen = true
+    socket.once('end', () => {
+      this.#hasInputEnded = true
+      this.#stop.abort()
+      this.#running ??= this.#run()
+    })
     let closed = () => {}
     this.ended = new Promise<void>((resolve) => {
       closed = resolve
@@ -99,6 +109,7 @@ export class RedisConnection implements Connection {
       failed: (thrown) => this.#onMalformed(thrown),
       disconnected: () => {
         this.#stop.abort()
+        this.#stopWriting.abort()
         this.subscriptions.clear()
         this.#socket.readOn()
       },
@@ -142,6 +153,7 @@ export class RedisConnection implements Connection {
   #close(): void {
     this.#isClosing = true
     this.#stop.abort()
+    this.#stopWriting.abort()
     if (this.#running === undefined) this.#socket.end()
   }
 
@@ -212,7 +224,8 @@ export class RedisConnection implements Connection {
       this.#fail(thrown)
     }
     this.#running = undefined
-    if (this.#isClosing || this.#problem !== undefined) this.#socket.end()
+    const isFinished = this.#hasInputEnded && !this.#socket.hasBacklog
+    if (this.#isClosing || this.#problem !== undefined || isFinished) this.#socket.end()
     else this.#socket.readOn()
   }
 
@@ -294,7 +307,7 @@ export class RedisConnection implements Connection {
   }
 
   #untilWritable(): Promise<void> | undefined {
-    const { signal } = this.#stop
+    const { signal } = this.#stopWriting
     if (!this.#socket.isCongested || signal.aborted) return undefined
     return new Promise((resolve) => {
       const done = () => {

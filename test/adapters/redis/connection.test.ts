@@ -58,6 +58,14 @@ it.each([
   expect(await redisAt(mesh()).exists('from-a-page')).toBe(0)
 })
 
+it('A client that has closed only its own end gets the replies, up to a command that blocks', async () => {
+  for (const rest of ['', 'BLPOP none 0\r\nPING\r\n']) {
+    const { socket, closed } = await socketAt(mesh())
+    socket.end(`INCR ${newKey()}\r\nECHO a\r\n${rest}`)
+    expect(await closed).toBe(':1\r\n$1\r\na\r\n')
+  }
+})
+
 it('Commands that arrive before the client closes its socket take effect', async () => {
   const [key, { socket, closed }] = [newKey(), await socketAt(mesh())]
   socket.end(`RPUSH ${key} a\r\nRPUSH ${key} b\r\n`)
