@@ -169,7 +169,7 @@ export class RedisConnection implements Connection {
     // The request before it may block for long, and this one must not hold the budget meanwhile.
     if (this.#running !== undefined) return false
     if (!largeBodies.fits(REQUEST_BYTES_MAX) && this.#socket.isConnected) {
-      largeBodies.onFreed(() => this.#socket.readOn())
+      largeBodies.onFreed(() => this.#readOn())
       return false
     }
     largeBodies.add(REQUEST_BYTES_MAX)
@@ -224,9 +224,14 @@ export class RedisConnection implements Connection {
       this.#fail(thrown)
     }
     this.#running = undefined
-    const isFinished = this.#hasInputEnded && !this.#socket.hasBacklog
-    if (this.#isClosing || this.#problem !== undefined || isFinished) this.#socket.end()
-    else this.#socket.readOn()
+    if (this.#isClosing || this.#problem !== undefined) this.#socket.end()
+    else this.#readOn()
+  }
+
+  /** Parses the input that has waited, and closes the connection if its last request has a reply. */
+  #readOn(): void {
+    this.#socket.readOn()
+    if (this.#hasInputEnded && this.#running === undefined && !this.#socket.hasBacklog) this.#socket.end()
   }
 
   /** Runs the leading requests, and returns their number. */

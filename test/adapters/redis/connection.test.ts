@@ -66,6 +66,12 @@ it('A client that has closed only its own end gets the replies, up to a command 
   }
 })
 
+it('A connection ends if its input ends within a large request that had to wait', async () => {
+  const { socket, closed } = await socketAt(mesh())
+  socket.end(`INCR ${newKey()}\r\n*2\r\n$4\r\nECHO\r\n$${3 * MIB}\r\nabc`)
+  expect(await closed).toBe(':1\r\n')
+})
+
 it('Commands that arrive before the client closes its socket take effect', async () => {
   const [key, { socket, closed }] = [newKey(), await socketAt(mesh())]
   socket.end(`RPUSH ${key} a\r\nRPUSH ${key} b\r\n`)
@@ -132,9 +138,10 @@ it.each([
 
 it('A client without a login is closed after RESET, and while it leaves replies unread', async () => {
   const token = 'node-token-0123456789'
-  const node = await startNode({ tokens: [token], handshakeTimeoutMs: 300 })
-  const [reset, busy] = [await socketAt(node), await socketAt(node)]
+  const node = await startNode({ tokens: [token], handshakeTimeoutMs: 1_000 })
+  const reset = await socketAt(node)
   reset.socket.write(`AUTH ${token}\r\n`)
+  const busy = await socketAt(node)
   // Its writes fail once the node has closed the socket.
   const flood = 'a\r\n'.repeat(100_000)
   busy.socket.pause()
