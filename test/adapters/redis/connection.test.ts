@@ -1,14 +1,25 @@
 /** The protocol, bad requests, and the table of commands. */
+
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import { ProtocolError, RequestReader } from '../../../node/adapters/redis/codec/reader.ts'
 import { commands } from '../../../node/adapters/redis/handlers.ts'
 import { keyOf, nameOf } from '../../../node/adapters/redis/names.ts'
+import { silentLogger } from '../../../node/logging/logger.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
+import { type MeshNodeOptions, TestMesh } from '../../integration/mesh.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
+import { eventually } from '../../support/eventually.ts'
 import { fc, runs } from '../../support/property.ts'
-import { encodeRequest, errorOf, newKey, redisAt, socketAt, useCluster } from './cluster.ts'
+import { encodeRequest, errorOf, newKey, REDIS_PORT, redisAt, socketAt, untilBlocked, useCluster } from './cluster.ts'
 
+const MIB = 1024 * 1024
 const mesh = useCluster()
+
+const startNode = async (options: MeshNodeOptions) =>
+  closeAfterTest(await TestMesh.start({ ...REDIS_PORT, ...options }, 1))
+const echoes = (count: number) => Buffer.concat(new Array(count).fill(encodeRequest('ECHO', Buffer.alloc(MIB))))
 
 it('The page lists exactly the commands of the adapter', () => {
   const page = readFileSync('docs/REDIS.md', 'utf8')
@@ -47,12 +58,107 @@ it.each([
   expect(await redisAt(mesh()).exists('from-a-page')).toBe(0)
 })
 
+it('A client that has closed only its own end gets the replies, up to a command that blocks', async () => {
+  for (const rest of ['', 'BLPOP none 0\r\nPING\r\n']) {
+    const { socket, closed } = await socketAt(mesh())
+    socket.end(`INCR ${newKey()}\r\nECHO a\r\n${rest}`)
+    expect(await closed).toBe(':1\r\n$1\r\na\r\n')
+  }
+})
+
+it('A connection ends if its input ends within a large request that had to wait', async () => {
+  const { socket, closed } = await socketAt(mesh())
+  socket.end(`INCR ${newKey()}\r\n*2\r\n$4\r\nECHO\r\n$${3 * MIB}\r\nabc`)
+  expect(await closed).toBe(':1\r\n')
+})
+
 it('Commands that arrive before the client closes its socket take effect', async () => {
   const [key, { socket, closed }] = [newKey(), await socketAt(mesh())]
   socket.end(`RPUSH ${key} a\r\nRPUSH ${key} b\r\n`)
   await closed
   const redis = redisAt(mesh())
   expect([await redis.blpop(key, 0), await redis.blpop(key, 0)].flat()).toEqual([key, 'a', key, 'b'])
+})
+
+it('A client may write a whole pipeline before it reads, also behind a very large reply', async () => {
+  const [key, { socket, closed }] = [newKey(), await socketAt(mesh())]
+  await redisAt(mesh()).set(key, Buffer.alloc(MIB))
+  socket.pause().write(encodeRequest('MGET', ...new Array<string>(24).fill(key)))
+  socket.write(echoes(20))
+  socket.write(encodeRequest('ECHO', Buffer.alloc(3 * MIB)))
+  await new Promise((resolve) => socket.write('QUIT\r\n', resolve))
+  socket.resume()
+  const replies = await closed
+  expect([Math.floor(replies.length / MIB), replies.slice(-5)]).toEqual([47, '+OK\r\n'])
+})
+
+it('The blocked pop of a closed client takes nothing, however much it has sent behind it', async () => {
+  const [key, redis, { socket }] = [newKey(), redisAt(mesh()), await socketAt(mesh())]
+  socket.write(`BLPOP ${key} 0\r\n`)
+  await untilBlocked(redis, 1)
+  socket.end(echoes(4))
+  await untilBlocked(redis, 0)
+  expect([await redis.rpush(key, 'job'), await redis.lpop(key)]).toEqual([1, 'job'])
+})
+
+it.each([
+  ['behind a blocked command', 'BLPOP none 0\r\n'],
+  ['without reading its replies', ''],
+])('A client that sends too much %s is closed, and the log says why', async (reason, first) => {
+  const warnings: string[] = []
+  const logger = {
+    ...silentLogger,
+    warn: (_: string, fields?: object) => void warnings.push(JSON.stringify(fields ?? {})),
+  }
+  const { socket, closed } = await socketAt(await startNode({ logger, handshakeTimeoutMs: 300 }))
+  socket.pause().write(first)
+  const request = echoes(1)
+  for (let i = 0; i < 120; i++) socket.write(request)
+  await eventually(() => warnings.some((line) => line.includes(`${64 * MIB} bytes of requests ${reason}`)))
+  socket.resume()
+  await closed
+})
+
+it.each([
+  ['small requests', 'SELECT 0\r\n'.repeat(60_000), 60_000],
+  ['blank lines', '\n'.repeat(600_000), 0],
+])('The node yields between many %s that have waited behind a blocked command', async (_, requests, count) => {
+  const [key, redis, { socket, exchange }] = [newKey(), redisAt(mesh()), await socketAt(mesh())]
+  const replies = exchange(`BLPOP ${key} 0\r\n${requests}`)
+  await untilBlocked(redis, 1)
+  await eventually(() => socket.writableLength === 0)
+  // The node runs in this process, so replies arrive in parts only if it yields.
+  const first = once(socket, 'data')
+  await redis.rpush(key, 'job')
+  await first
+  const bytesAtFirst = socket.bytesRead
+  expect((await replies).split('+OK').length - 1).toBe(count)
+  expect(bytesAtFirst).toBeLessThan(socket.bytesRead / (count > 0 ? 5 : 1))
+})
+
+it('A client without a login is closed after RESET, and while it leaves replies unread', async () => {
+  const token = 'node-token-0123456789'
+  const node = await startNode({ tokens: [token], handshakeTimeoutMs: 1_000 })
+  const reset = await socketAt(node)
+  reset.socket.write(`AUTH ${token}\r\n`)
+  const busy = await socketAt(node)
+  // Its writes fail once the node has closed the socket.
+  const flood = 'a\r\n'.repeat(100_000)
+  busy.socket.pause()
+  await eventually(() => {
+    if (busy.socket.writableLength === 0) busy.socket.write(flood)
+    return busy.socket.destroyed
+  })
+  reset.socket.write('RESET\r\n')
+  expect(await reset.closed).toBe('+OK\r\n+RESET\r\n')
+})
+
+it('Clients that do not read the replies to their large requests keep no other large request waiting', async () => {
+  for (let i = 0; i < 3; i++) {
+    const { socket } = await socketAt(mesh())
+    await new Promise((resolve) => socket.pause().write(encodeRequest('ECHO', Buffer.alloc(15 * MIB)), resolve))
+  }
+  expect(await redisAt(mesh()).echo('x'.repeat(3 * MIB))).toHaveLength(3 * MIB)
 })
 
 function requestsIn(chunks: readonly Uint8Array[]): string[][] {

@@ -11,7 +11,11 @@ import { messageOfString } from '../mapping.ts'
 import { bytesOfName, channelOf } from '../names.ts'
 import { GLOB } from './subscriptions.ts'
 
+/** A broadcast of the greatest size, less the encoding of its body. */
+const MESSAGE_BYTES_MAX = limits.smallMessageBytesMax - 8
 const SUBSCRIPTIONS_MAX = 10_000
+/** A node has few patterns, since it tries each on every new channel. */
+const PATTERNS_MAX = limits.broadcastPatternsMax / 8
 
 function forbidden(channel: Buffer): ErrorReply {
   return new ErrorReply(`NOPERM this user has no permissions to access the ${quoted(channel)} channel`)
@@ -35,6 +39,9 @@ function subscribe(kind: ListenerKind): Command {
       for (const name of names) {
         if (kind === 'pattern') checkPattern(name)
         else if (!services.host.may(session, 'subscribe', channelOf(name))) throw forbidden(name)
+      }
+      if (kind === 'pattern' && subscriptions.countWith(kind, names) > PATTERNS_MAX) {
+        throw error(`a connection may have ${PATTERNS_MAX} patterns`)
       }
       for (const name of names) {
         subscriptions.add(kind, name)
@@ -70,7 +77,9 @@ function publish(isShard: boolean): PlannedCommand {
       const send = async ([, name, value]: Args): Promise<Reply> => {
         const channel = channelOf(name!)
         if (!services.host.may(login.raw!.session, 'publish', channel)) throw forbidden(name!)
-        if (value!.length > limits.smallMessageBytesMax - 8) throw error('a message of Pub/Sub may have 1 MiB')
+        if (value!.length > MESSAGE_BYTES_MAX) {
+          throw error(`a message of Pub/Sub may have ${MESSAGE_BYTES_MAX} bytes, and this one has ${value!.length}`)
+        }
         return services.host.broadcasts.send(channel, isShard, messageOfString(value!))
       }
       const all = [args, ...plan.takeFollowing(() => true)]
