@@ -96,7 +96,7 @@ export interface OperationFields {
   claim: OfHolder & {
     readonly ids: readonly string[]
     readonly minIdleMs: number
-    /** The claim counts as a delivery. */
+    /** The claim counts as a delivery, and ends when its messages have too many bytes for one result. */
     readonly delivers: boolean
     /** The idle time and the number of deliveries that the entries get. */
     readonly idleMs?: number | undefined

@@ -23,6 +23,34 @@ interface WalkOptions {
   readonly isReversed?: boolean | undefined
   /** Each run must have its id. */
   readonly needsIds?: boolean
+  /** It is charged with the messages. By default the walk has one of its own. */
+  readonly budget?: ByteBudget
+}
+
+/**
+ * The bytes of messages that the operations of one transaction may return. After `returnedBytesMax` each operation still
+ * gets one message, since an empty result says that there is none. After three times as much it gets nothing.
+ */
+export class ByteBudget {
+  #left: number
+
+  constructor(bytes: number = limits.returnedBytesMax) {
+    this.#left = bytes
+  }
+
+  /** How many more messages of this size an operation may return. `isFirst`: it has none so far. */
+  fitting(size: number, isFirst: boolean): number {
+    if (this.#left > 0) return Math.ceil(this.#left / Math.max(1, size))
+    return Number(isFirst && this.#left > -2 * limits.returnedBytesMax)
+  }
+
+  hasRoom(isFirst: boolean): boolean {
+    return this.fitting(1, isFirst) > 0
+  }
+
+  charge(bytes: number): void {
+    this.#left -= bytes
+  }
 }
 
 export class Entries {
@@ -78,26 +106,29 @@ export class Entries {
   }
 
   /** The message that was read at this offset with this id. */
-  runAt(offset: number, id: bigint): EntryRun {
+  runAt(offset: number, id: bigint, budget?: ByteBudget): EntryRun {
     if (!this.exists(offset)) return { offset, count: 1, id }
-    return { ...this.walk(offset, offset + 1, 1).runs[0]!, id }
+    const { size, runAt } = this.#stretchAt(offset, false)!
+    budget?.charge(size)
+    return { ...runAt!(offset, 1), id }
   }
 
   /** Lists up to `max` messages from `first` on and below `end`, as far as they fit into one result. */
-  walk(first: number, end: number, max: number, { isReversed = false, needsIds = false }: WalkOptions = {}): Walk {
+  walk(first: number, end: number, max: number, options: WalkOptions = {}): Walk {
+    const { isReversed = false, needsIds = false, budget = new ByteBudget() } = options
     const runs: EntryRun[] = []
-    let [left, bytesLeft, skipsLeft] = [max, limits.returnedBytesMax, SKIPPED_RUNS_MAX]
-    while (first < end && left > 0 && bytesLeft > 0 && skipsLeft > 0) {
+    let [left, skipsLeft] = [max, SKIPPED_RUNS_MAX]
+    while (first < end && left > 0 && budget.hasRoom(runs.length === 0) && skipsLeft > 0) {
       const stretch = this.#stretchAt(isReversed ? end - 1 : first, needsIds)
       if (stretch === undefined) return { runs, next: first, lacksIds: true }
       const { size, runAt } = stretch
       const whole = Math.min(end, stretch.end) - Math.max(first, stretch.first)
-      const count = runAt === undefined ? whole : Math.min(whole, left, Math.ceil(bytesLeft / Math.max(1, size)))
+      const count = runAt === undefined ? whole : Math.min(whole, left, budget.fitting(size, runs.length === 0))
       if (runAt === undefined) skipsLeft--
       else {
         runs.push(runAt(isReversed ? end - count : first, count))
         left -= count
-        bytesLeft -= count * size
+        budget.charge(count * size)
       }
       if (isReversed) end -= count
       else first += count

@@ -4,12 +4,16 @@ import type { Operation, OperationType } from '../../../wire/keyspace/operations
 import type { EntryRun, Failure, Result } from '../../../wire/keyspace/results.ts'
 import type { Stream } from '../state/state.ts'
 import { type Holder, type PendingEntry, ReaderGroup } from '../stream/reader-group.ts'
-import { Entries } from './entries.ts'
+import { type ByteBudget, Entries } from './entries.ts'
 import { type ReadScope, streamAt, type WriteScope } from './keys.ts'
 import { streamFor } from './streams.ts'
 
 /** `claimIdle` looks at this many entries for each one that it may claim. */
 export const LOOKS_PER_CLAIM = 10
+
+export interface GroupScope extends WriteScope {
+  readonly budget: ByteBudget
+}
 
 interface Found {
   readonly stream: Stream
@@ -25,8 +29,8 @@ export function groupAt({ state, sealed }: ReadScope, name: string, groupName: s
 }
 
 function onGroup<Type extends OperationType>(
-  apply: (scope: WriteScope, found: Found, operation: Operation<Type>) => Result<Type>,
-): (scope: WriteScope, operation: Operation<Type> & { readonly name: string; readonly group: string }) => Result<Type> {
+  apply: (scope: GroupScope, found: Found, operation: Operation<Type>) => Result<Type>,
+): (scope: GroupScope, operation: Operation<Type> & { readonly name: string; readonly group: string }) => Result<Type> {
   return (scope, operation) => {
     const found = groupAt(scope, operation.name, operation.group)
     return 'failure' in found ? found : apply(scope, found, operation)
@@ -81,11 +85,11 @@ function see(group: ReaderGroup, name: string, nowMs: number): Holder {
   return holder
 }
 
-export const take = onGroup<'take'>(({ nowMs }, { group, entries }, { holder: name, max, holds }) => {
+export const take = onGroup<'take'>(({ nowMs, budget }, { group, entries }, { holder: name, max, holds }) => {
   const holder = see(group, name, nowMs)
   const { stable, highestId } = entries.partition
   if (group.lastId > highestId) return { runs: [] }
-  const { runs, next } = entries.walk(entries.startOf(group), stable, max, { needsIds: true })
+  const { runs, next } = entries.walk(entries.startOf(group), stable, max, { needsIds: true, budget })
   group.offset = next
   for (const { offset, count, id } of runs) {
     group.lastId = id! + BigInt(count - 1)
@@ -97,12 +101,14 @@ export const take = onGroup<'take'>(({ nowMs }, { group, entries }, { holder: na
   return { runs }
 })
 
-export const retake = onGroup<'retake'>(({ nowMs }, { group, entries }, { holder, from, max }) => {
-  const pending = see(group, holder, nowMs).pending.slice(readId(from), max)
-  for (const entry of pending) {
+export const retake = onGroup<'retake'>(({ nowMs, budget }, { group, entries }, { holder, from, max }) => {
+  const runs: EntryRun[] = []
+  for (const entry of see(group, holder, nowMs).pending.slice(readId(from), max)) {
+    if (!budget.hasRoom(runs.length === 0)) break
+    runs.push(entries.runAt(entry.offset, entry.id, budget))
     if (entries.exists(entry.offset)) group.hold({ ...entry, deliveredMs: nowMs, deliveries: oneMore(entry) })
   }
-  return { runs: pending.map(({ offset, id }) => entries.runAt(offset, id)) }
+  return { runs }
 })
 
 function oneMore({ deliveries }: PendingEntry): number {
@@ -115,6 +121,11 @@ export const acknowledge = onGroup<'acknowledge'>((_scope, { group }, { ids }) =
   return { count }
 })
 
+/** A claim that is no delivery is for the ids alone. */
+function budgetOf({ budget }: GroupScope, delivers: boolean): ByteBudget | undefined {
+  return delivers ? budget : undefined
+}
+
 export const claim = onGroup<'claim'>((scope, found, operation) => {
   const { nowMs } = scope
   const { group, entries } = found
@@ -122,7 +133,9 @@ export const claim = onGroup<'claim'>((scope, found, operation) => {
   if (after !== undefined && readId(after) > group.lastId) moveTo(scope, found, after)
   const holder = see(group, operation.holder, nowMs)
   const runs: EntryRun[] = []
+  const budget = budgetOf(scope, delivers)
   for (const id of ids.map(readId)) {
+    if (budget?.hasRoom(runs.length === 0) === false) break
     const pending = group.pending.get(id)
     const offset = pending?.offset ?? (isForced ? entries.offsetOfEntry(id) : undefined)
     if (offset === undefined) continue
@@ -131,27 +144,30 @@ export const claim = onGroup<'claim'>((scope, found, operation) => {
       const entry = { id, offset, holder, deliveredMs: nowMs - idleMs, deliveries: pending?.deliveries ?? 1 }
       group.hold({ ...entry, deliveries: deliveries ?? (delivers ? oneMore(entry) : entry.deliveries) })
       holder.activeMs = nowMs
-      runs.push(entries.runAt(offset, id))
+      runs.push(entries.runAt(offset, id, budget))
     }
   }
   return { runs }
 })
 
-export const claimIdle = onGroup<'claimIdle'>(({ nowMs }, { group, entries }, operation) => {
+export const claimIdle = onGroup<'claimIdle'>((scope, { group, entries }, operation) => {
+  const { nowMs } = scope
   const { from, max, minIdleMs, delivers } = operation
+  const budget = budgetOf(scope, delivers)
   const holder = see(group, operation.holder, nowMs)
   const runs: EntryRun[] = []
   const dropped: bigint[] = []
   for (const [number, entry] of group.pending.slice(readId(from), LOOKS_PER_CLAIM * max + 1).entries()) {
     const { id, offset } = entry
-    if (number === LOOKS_PER_CLAIM * max || runs.length + dropped.length === max) return { runs, dropped, next: id }
+    const isFull = runs.length + dropped.length === max || budget?.hasRoom(runs.length === 0) === false
+    if (isFull || number === LOOKS_PER_CLAIM * max) return { runs, dropped, next: id }
     if (!entries.exists(offset)) {
       group.release(id)
       dropped.push(id)
     } else if (nowMs - entry.deliveredMs >= minIdleMs) {
       group.hold({ id, offset, holder, deliveredMs: nowMs, deliveries: delivers ? oneMore(entry) : entry.deliveries })
       holder.activeMs = nowMs
-      runs.push(entries.runAt(offset, id))
+      runs.push(entries.runAt(offset, id, budget))
     }
   }
   return { runs, dropped, next: 0n }

@@ -1,4 +1,5 @@
 /** Runs the transactions of a pipeline one after the other, until one of them cannot be applied. */
+
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import {
   isRead,
@@ -14,9 +15,10 @@ import { sealIfDue } from '../delivery/sealing.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Session, State } from '../state/state.ts'
 import { Growth, lackOfRoom, stopOf } from './check.ts'
+import { ByteBudget } from './entries.ts'
 import * as groups from './groups.ts'
 import { inspect, listPending } from './inspect.ts'
-import { describe, type ReadScope, type WriteScope } from './keys.ts'
+import { describe, type ReadScope } from './keys.ts'
 import { peek, pop, push, remove } from './lists.ts'
 import { append, erase, range, trim } from './streams.ts'
 import { messagesOf } from './validate.ts'
@@ -35,7 +37,7 @@ const reads: Handlers<ReadScope, ReadType> = {
   listPending,
 }
 
-const handlers: Handlers<WriteScope, OperationType> = {
+const handlers: Handlers<groups.GroupScope, OperationType> = {
   ...reads,
   put,
   expire,
@@ -72,7 +74,8 @@ export function applyTransactions(
   for (const transaction of transactions) {
     if (context.routing <= 0 || context.commandWork <= 0) break
     const { operations, sealed = [] } = transaction
-    const scope: WriteScope = { state, session, nowMs: state.timeMs, sealed, context, frame, message }
+    const budget = new ByteBudget()
+    const scope: groups.GroupScope = { state, session, nowMs: state.timeMs, sealed, context, frame, message, budget }
     const work = workOf(state, transaction)
     context.routing -= Math.min(work, TRANSACTION_WORK_MAX)
     const growth = new Growth(scope, operations)
@@ -89,14 +92,14 @@ export function applyTransactions(
 }
 
 /** Nothing is sealed meanwhile, since the check has relied on the ids that the tails have. */
-function applyOperations(scope: WriteScope, operations: readonly Operation[]): Result[] {
+function applyOperations(scope: groups.GroupScope, operations: readonly Operation[]): Result[] {
   const { state, context } = scope
   const { maySeal } = state
   state.maySeal = false
   const results = inTurn(
     operations,
     (operation) => {
-      return (handlers[operation.type] as (scope: WriteScope, operation: Operation) => Result)(scope, operation)
+      return (handlers[operation.type] as (scope: groups.GroupScope, operation: Operation) => Result)(scope, operation)
     },
     (operation) => {
       scope.message += messagesOf(operation)

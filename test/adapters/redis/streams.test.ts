@@ -1,4 +1,5 @@
 /** Streams and their consumer groups, from the tail and from segments. */
+import type { Redis } from 'ioredis'
 import { describe, expect, it } from 'vitest'
 import { limits } from '../../../wire/limits.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
@@ -166,4 +167,50 @@ it('A stream is one for Redis, Kafka and the SDK, and its entries reach a bound 
   )
   await client.stream(key).declare({ retention: 'forever', partitions: 2 })
   expect(await errorOf(redis.xlen(key))).toMatch(/^WRONGTYPE/)
+})
+
+describe('At the limits', () => {
+  const alone = useCluster()
+  const MIB = 'x'.repeat(1024 * 1024)
+  const repeat = <Item>(length: number, item: Item) => Array<Item>(length).fill(item)
+  const countsOf = (reply: unknown) => (reply as [string, unknown[]][]).map(([, entries]) => entries.length)
+  const readGroup = (...rest: (string | number)[]) => ['xreadgroup', 'GROUP', 'g', 'ann', ...rest]
+  const call = (redis: Redis, [command, ...args]: (string | number)[]) => redis.call(command as string, ...args)
+
+  /** A stream with the group `g` at its start. The ids are 1-0, 2-0 and so on, and each is a run of its own. */
+  async function streamOf(count: number, options: { segmentBytes?: number; keys?: boolean } = {}) {
+    const [key, redis, client] = [newKey(), redisAt(alone()), closeAfterTest(await alone().client('n1'))]
+    await client.stream(key).declare({ retention: 'forever', ...options })
+    await redis.xgroup('CREATE', key, 'g', '0')
+    for (let first = 1; first <= count; first += 2000) {
+      const numbers = between(first, Math.min(count, first + 1999))
+      await redis.multi(numbers.map((n) => ['xadd', key, `${n}-0`, 'n', n])).exec()
+    }
+    return { key, redis, stream: client.stream(key) }
+  }
+
+  it('claims and repeated reads return only what fits, and change nothing else', async () => {
+    const { key, redis } = await streamOf(0)
+    for (const id of ids(...between(1, 18))) await redis.xadd(key, id, 'f', MIB)
+    const read = async (...after: string[]) =>
+      countsOf(await call(redis, readGroup('STREAMS', ...repeat(after.length, key), ...after)))
+    expect(await read('>', '>')).toEqual([16, 1])
+    expect(await read('>')).toEqual([1])
+    expect(await read(...repeat(34, '0'))).toEqual([16, ...repeat(32, 1), 0])
+    const [next, claimed] = await redis.xautoclaim(key, 'g', 'bob', 0, '0')
+    expect([next, idsOf(claimed)]).toEqual(['17-0', ids(...between(1, 16))])
+    expect(await redis.xclaim(key, 'g', 'cid', 0, ...ids(...between(1, 18)))).toHaveLength(16)
+    expect(await redis.xpending(key, 'g', '17', '+', 5)).toEqual(
+      ids(17, 18).map((id) => [id, 'ann', expect.any(Number), 1]),
+    )
+    expect(await redis.xclaim(key, 'g', 'cid', 0, ...ids(...between(1, 18)), 'JUSTID')).toHaveLength(18)
+  })
+
+  it('a claim of entries far above the average of their segment has its reply, or closes the connection', async () => {
+    const { key, redis } = await streamOf(1000, { segmentBytes: 16 * 1024 * 1024 })
+    for (const id of ids(2000, 2001, 2002)) await redis.xadd(key, id, 'f', MIB.repeat(4))
+    const claim = (times: number) => redis.xclaim(key, 'g', 'ann', 0, ...repeat(times, '2000-0'), 'FORCE')
+    expect(await claim(17).then(({ length }) => length)).toBe(17)
+    expect(await errorOf(claim(70))).toBe('Connection is closed.')
+  })
 })

@@ -1,4 +1,5 @@
 /** Commands on consumer groups, which are the reader groups of the keyspace. */
+
 import { ID_MAX, idText } from '../../../../wire/keyspace/entry-id.ts'
 import type { Operation } from '../../../../wire/keyspace/operations.ts'
 import type { EntryRun, Failure } from '../../../../wire/keyspace/results.ts'
@@ -7,6 +8,7 @@ import { type Args, entryId, integer, looseId, rangeEnd, word } from '../argumen
 import { Aggregate, ErrorReply, NO_ARRAY, OK, type Reply } from '../codec/replies.ts'
 import type { Answer, Commands, Plan } from '../command.ts'
 import { error, hasFailed, quoted, succeeded, syntaxError } from '../errors.ts'
+import { ReplySize, WRITE_REPLY_BYTES_MAX } from '../execution/reads.ts'
 import { Blocked } from '../execution/waiters.ts'
 import { labelOf } from '../names.ts'
 import { readOptions, replyOfEntry } from './stream-reads.ts'
@@ -82,8 +84,13 @@ const group = subcommands<Plan, Answer>({
   DELCONSUMER: [5, onHolder('deleteHolder')],
 })
 
-async function entriesOf({ reads }: Plan, runs: readonly EntryRun[], onlyIds = false): Promise<Reply[]> {
-  return onlyIds ? runs.map(({ id }) => idText(id!)) : (await reads.entries(runs)).flat().map(replyOfEntry)
+async function entriesOf(
+  { reads }: Plan,
+  runs: readonly EntryRun[],
+  onlyIds: boolean,
+  size = new ReplySize(WRITE_REPLY_BYTES_MAX),
+): Promise<Reply[]> {
+  return onlyIds ? runs.map(({ id }) => idText(id!)) : (await reads.entries(runs, size)).flat().map(replyOfEntry)
 }
 
 function readGroup(plan: Plan, args: Args): Answer {
@@ -116,10 +123,10 @@ function readGroup(plan: Plan, args: Args): Answer {
       if ('failure' in check())
         succeeded(check(), missing(keys[i], options.group![0], ' in XREADGROUP with GROUP option'))
     }
-    const rows: Reply[] = []
+    const [rows, size] = [[] as Reply[], new ReplySize(WRITE_REPLY_BYTES_MAX)]
     for (const [i, result] of results.entries()) {
       const { runs } = succeeded(result())
-      if (runs.length > 0 || afters[i] !== undefined) rows.push(keys[i]!, await entriesOf(plan, runs))
+      if (runs.length > 0 || afters[i] !== undefined) rows.push(keys[i]!, await entriesOf(plan, runs, false, size))
     }
     if (rows.length > 0) return new Aggregate('rows', rows)
     if (timeoutMs === undefined) return NO_ARRAY

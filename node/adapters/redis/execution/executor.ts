@@ -11,7 +11,7 @@ import { Aggregate, ErrorReply, NO_ARRAY, type Reply } from '../codec/replies.ts
 import type { Connection, Request } from '../command.ts'
 import { errorOf } from '../errors.ts'
 import { Planner, type Step } from './planner.ts'
-import { Reads } from './reads.ts'
+import { Reads, ReplyTooLarge } from './reads.ts'
 import { Blocked } from './waiters.ts'
 
 /** The most commands of one pipeline. */
@@ -167,6 +167,7 @@ export class Executor {
       if (thrown instanceof MeshError && (writes || thrown.outcome !== 'not-applied')) {
         throw new UnknownOutcome(thrown.message)
       }
+      if (thrown instanceof ReplyTooLarge && writes) throw new UnknownOutcome(thrown.text)
       const reply = thrown instanceof MeshError ? errorOf(thrown) : thrown
       if (!(reply instanceof ErrorReply)) throw thrown
       return new Aggregate('sequence', new Array<Reply>(count).fill(reply))

@@ -11,20 +11,30 @@ import type {
 } from '../../../../wire/keyspace/results.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import type { Keyspace } from '../../shared/keyspace.ts'
-import { error, errorOf } from '../errors.ts'
+import { ErrorReply } from '../codec/replies.ts'
+import { errorOf } from '../errors.ts'
 
 export const REPLY_BYTES_MAX = 64 * 1024 * 1024
+/**
+ * The machine keeps the reply to a write within the usual limit, but knows only the average size of a segment's messages.
+ * This leaves room for two whole segments.
+ */
+export const WRITE_REPLY_BYTES_MAX = 4 * REPLY_BYTES_MAX
 /** What a message counts for beside its bytes. */
 const ITEM_BYTES = 64
 
-/** Counts the messages of one reply, and throws an error reply when they are too many. */
+export class ReplyTooLarge extends ErrorReply {}
+
+/** Counts the messages of one reply, and throws ReplyTooLarge when they are too many. */
 export class ReplySize {
   bytes = 0
+  readonly add: (bytes: number) => void
 
-  readonly add = (bytes: number): void => {
-    this.bytes += ITEM_BYTES + bytes
-    if (this.bytes > REPLY_BYTES_MAX)
-      throw error(`the reply would have more than ${REPLY_BYTES_MAX} bytes: ask for fewer`)
+  constructor(max = REPLY_BYTES_MAX) {
+    this.add = (bytes) => {
+      this.bytes += ITEM_BYTES + bytes
+      if (this.bytes > max) throw new ReplyTooLarge(`ERR the reply would have more than ${max} bytes: ask for fewer`)
+    }
   }
 }
 
