@@ -2,11 +2,14 @@
  * Estimates the work of a transaction before it is applied, in the units of the routing budget. The estimate follows from
  * lengths and counts alone, so it is the same on all replicas.
  */
+
+import { readId } from '../../../wire/keyspace/entry-id.ts'
 import { namesOf, type Operation, type Transaction } from '../../../wire/keyspace/operations.ts'
 import { limits } from '../../../wire/limits.ts'
 import { SINGLE_MESSAGE_WORK, SKIPPED_RUNS_MAX } from '../base/constants.ts'
 import { countOf } from '../routing/streams.ts'
-import type { State } from '../state/state.ts'
+import type { State, Stream } from '../state/state.ts'
+import { Entries } from './entries.ts'
 import { LOOKS_PER_CLAIM } from './groups.ts'
 import { listLength } from './keys.ts'
 import { othersOf } from './streams.ts'
@@ -16,17 +19,18 @@ import { messagesOf } from './validate.ts'
 const ROW_WORK = 8
 
 export function workOf(state: State, { operations, conditions = [] }: Transaction): number {
-  let [work, added] = [0, 0]
+  let [work, added, hasMoved] = [0, 0, false]
   for (const { messages = [] } of conditions) work += ROW_WORK + SINGLE_MESSAGE_WORK * messages.length
   for (const operation of operations) {
-    work += ROW_WORK * namesOf(operation).length + workOfOperation(state, operation, added)
+    work += ROW_WORK * namesOf(operation).length + workOfOperation(state, operation, added, hasMoved)
+    hasMoved ||= operation.type === 'createGroup' || operation.type === 'moveGroup'
     added += messagesOf(operation) + (operation.type === 'pop' && operation.to !== undefined ? operation.max : 0)
   }
   return work
 }
 
-/** `added`: the messages that earlier operations may have given the key. */
-function workOfOperation(state: State, operation: Operation, added: number): number {
+/** `added`: the messages that earlier operations may have given the key. `hasMoved`: they may have moved a group back. */
+function workOfOperation(state: State, operation: Operation, added: number, hasMoved: boolean): number {
   const lengthOf = (name: string) => {
     const queue = state.queues.get(name)
     return added + (queue === undefined ? 0 : listLength(queue))
@@ -58,8 +62,11 @@ function workOfOperation(state: State, operation: Operation, added: number): num
         (stream?.groups.size ?? 0) + (operation.type === 'erase' ? operation.ids.length : 1) * (ROW_WORK + (spans >> 8))
       )
     case 'range':
-    case 'take':
-      return ROW_WORK * Math.min(operation.max, offsets) + Math.min(SKIPPED_RUNS_MAX, offsets)
+      return workOfWalk(operation.max, added + (stream === undefined ? 0 : offsetsIn(stream, operation)))
+    case 'take': {
+      const passed = hasMoved || group?.offset === undefined ? 0 : Math.max(0, group.offset - partition!.first)
+      return workOfWalk(operation.max, offsets - passed)
+    }
     case 'inspect': {
       const { depth, max = 0 } = operation
       const groups = depth === 0 ? [] : group ? [group] : [...(stream?.readerGroups.values() ?? [])]
@@ -81,4 +88,16 @@ function workOfOperation(state: State, operation: Operation, added: number): num
     default:
       return 0
   }
+}
+
+function workOfWalk(max: number, offsets: number): number {
+  return ROW_WORK * Math.min(max, offsets) + Math.min(SKIPPED_RUNS_MAX, offsets)
+}
+
+/** The most offsets that the range may have. A sealed id counts as the farthest that it may be. */
+function offsetsIn(stream: Stream, { from, to, rest }: Operation<'range'>): number {
+  const entries = new Entries(stream, [])
+  const { first, next } = entries.partition
+  const start = Math.max(first, rest?.[1] ?? entries.find(readId(from)) ?? first)
+  return Math.max(0, Math.min(next, rest?.[2] ?? entries.offsetOf(readId(to) + 1n)) - start)
 }

@@ -213,4 +213,18 @@ describe('At the limits', () => {
     expect(await claim(17).then(({ length }) => length)).toBe(17)
     expect(await errorOf(claim(70))).toBe('Connection is closed.')
   })
+
+  it('a read of many long streams is not refused', async () => {
+    const { key, redis } = await streamOf(0)
+    await redis.multi(repeat(limits.returnedMessagesMax, ['xadd', key, '*', 'f', 'v'])).exec()
+    const [lastId] = idsOf(await redis.xrevrange(key, '+', '-', 'COUNT', 1))
+    const streams = (count: number, id: string) => ['STREAMS', ...repeat(count, key), ...repeat(count, id)]
+    expect(countsOf(await call(redis, ['xread', 'COUNT', 20, ...streams(1024, '0')]))).toEqual(repeat(1024, 20))
+    expect(countsOf(await call(redis, readGroup(...streams(1024, '>'))))).toEqual(repeat(1024, 9))
+    await redis.xgroup('SETID', key, 'g', '$')
+    const idle = [...repeat(14, readGroup(...streams(1, '>'))), ...repeat(14, ['xread', ...streams(1, lastId!)])]
+    expect(await redis.multi(idle).exec()).toEqual(repeat(28, [null, null]))
+    const rewound = redis.multi([['xgroup', 'SETID', key, 'g', '0'], ...idle]).exec()
+    expect(await errorOf(rewound)).toMatch(/^EXECABORT.* too many messages/)
+  })
 })

@@ -11,7 +11,7 @@ import { error, hasFailed, quoted, succeeded, syntaxError } from '../errors.ts'
 import { ReplySize, WRITE_REPLY_BYTES_MAX } from '../execution/reads.ts'
 import { Blocked } from '../execution/waiters.ts'
 import { labelOf } from '../names.ts'
-import { readOptions, replyOfEntry } from './stream-reads.ts'
+import { readOptions, replyOfEntry, shareOf } from './stream-reads.ts'
 import { subcommands } from './subcommands.ts'
 
 type Errors = Partial<Record<Failure['failure'], ErrorReply>>
@@ -96,7 +96,7 @@ async function entriesOf(
 function readGroup(plan: Plan, args: Args): Answer {
   const { count, timeoutMs, holds, keys, ids, ...options } = readOptions(plan, args, true)
   const [group, holder] = options.group!.map(labelOf) as [string, string]
-  const max = Math.min(count, limits.returnedMessagesMax)
+  const max = Math.min(count, shareOf(keys.length))
   const names = keys.map((key) => plan.name(key))
   const afters = ids.map((id) => {
     if (word(id) === '$' || word(id) === '+') {

@@ -12,6 +12,11 @@ import { fieldsOf } from '../mapping.ts'
 
 const STREAMS_MAX = 1_024
 
+/** The entries that one operation may return, if its command reads so many streams. */
+export function shareOf(streams: number): number {
+  return Math.floor(limits.returnedMessagesMax / streams)
+}
+
 /** An entry that was deleted has no fields. */
 export function replyOfEntry({ id, message }: Entry): Reply {
   return [idText(id), message === undefined ? NO_ARRAY : fieldsOf(message)]
@@ -27,7 +32,8 @@ interface Range {
 }
 
 /** Returns the function that reads the entries. It reads those beyond the first result from the replica. */
-export function planRange(plan: Plan, name: string, { from, to, count, isReversed = false, mayEndEarly }: Range) {
+export function planRange(plan: Plan, name: string, range: Range, streams = 1) {
+  const { from, to, count, isReversed = false, mayEndEarly } = range
   const { reads } = plan
   const maxOf = (left: number) => (from > to ? 0 : Math.min(left, limits.returnedMessagesMax))
   const operation = {
@@ -37,7 +43,7 @@ export function planRange(plan: Plan, name: string, { from, to, count, isReverse
     to: idText(from > to ? 0n : to),
     isReversed,
   } as const
-  const first = plan.add({ ...operation, max: maxOf(count) })
+  const first = plan.add({ ...operation, max: Math.min(maxOf(count), shareOf(streams)) })
   return async (size = new ReplySize()) => {
     if (hasFailed(first(), 'noKey')) return { entries: [], lastId: 0n, version: '' }
     const { lastId, version } = succeeded(first())
@@ -131,7 +137,7 @@ function read(plan: Plan, args: Args): Answer {
     if (mark === '$' || mark === '+') return { from: 0n, to: ID_MAX, count: Number(mark === '+'), isReversed: true }
     return { from: entryId(id) + 1n, to: ID_MAX, count, mayEndEarly: true }
   })
-  const readers = ranges.map((each, i) => planRange(plan, names[i]!, each))
+  const readers = ranges.map((each, i) => planRange(plan, names[i]!, each, names.length))
   return async () => {
     const [rows, size] = [[] as Reply[], new ReplySize()]
     const [nextIds, versions] = [[...ids], new Map<string, string>()]
