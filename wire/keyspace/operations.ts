@@ -155,6 +155,8 @@ export interface SealedIds {
   readonly offsets: readonly (readonly [id: string, offset: number])[]
   /** In the order of their offsets. */
   readonly runs: readonly IdRun[]
+  /** The runs have reached the sender's limit. A `take` ends where they do, unless it has no message by then. */
+  readonly isFull?: boolean | undefined
 }
 
 export interface Transaction {

@@ -13,12 +13,16 @@ const READ_BYTES_MAX = 512 * 1024
 const REMEMBERED_MAX = 65_536
 /** The ids of more messages are told than are needed, since other holders move the group meanwhile. */
 const EXTRA_IDS = 64
-const RUNS_MAX = 30_000
+/** When the runs of one stream have so many ids or bytes, a transaction gets only `EXTRA_IDS` for each further need. */
+const IDS_MAX = 30_000
+const BYTES_MAX = 2 * limits.returnedBytesMax
 
 export class SealedReads {
   readonly #reader: () => SegmentReader
   /** Offsets by segment and id. Oldest first. */
   readonly #offsets = new Map<string, number>()
+  /** The bytes of the messages of each run that a transaction has. */
+  readonly #bytes = new WeakMap<IdRun, number>()
 
   constructor(reader: () => SegmentReader) {
     this.#reader = reader
@@ -42,19 +46,27 @@ export class SealedReads {
     if ('id' in need) {
       return { ...known, offsets: [...known.offsets, [idText(need.id), await this.#offsetOf(segments, need.id)]] }
     }
-    const end = need.offset + Math.min(RUNS_MAX / 2, (need.count + EXTRA_IDS) * 2 ** attempt)
-    const runs = new Map(known.runs.length > RUNS_MAX / 2 ? [] : known.runs.map((run) => [run[0], run]))
-    let bytes = 0
+    const runs = new Map(known.runs.map((run) => [run[0], run]))
+    let ids = known.runs.reduce((sum, [, count]) => sum + count, 0)
+    let bytes = known.runs.reduce((sum, run) => sum + (this.#bytes.get(run) ?? 0), 0)
+    const wanted = Math.min(IDS_MAX - ids, (need.count + EXTRA_IDS) * 2 ** attempt)
+    const end = need.offset + (known.isFull ? EXTRA_IDS : wanted)
+    const bytesMax = known.isFull ? bytes + READ_BYTES_MAX : BYTES_MAX
     for (const segment of segments) {
-      if (segment.next <= need.offset || segment.first >= end || bytes > 2 * limits.returnedBytesMax) continue
+      if (segment.next <= need.offset || segment.first >= end || bytes >= bytesMax) continue
       for await (const run of this.#runs(segment, Math.max(need.offset, segment.first), Math.min(end, segment.next))) {
+        if (runs.has(run.offset)) continue
         const told: IdRun = [run.offset, run.count, run.isMarker ? '' : idText(idAt(run, run.offset))]
+        const size = run.messages!.reduce((sum, { length }) => sum + length, 0)
         runs.set(run.offset, told)
-        bytes += run.messages!.reduce((sum, { length }) => sum + length, 0)
-        if (bytes > 2 * limits.returnedBytesMax) break
+        this.#bytes.set(told, size)
+        ids += run.count
+        bytes += size
+        if (bytes >= bytesMax) break
       }
     }
-    return { ...known, runs: [...runs.values()].sort((a, b) => a[0] - b[0]) }
+    const isFull = ids >= IDS_MAX || bytes >= BYTES_MAX
+    return { ...known, runs: [...runs.values()].sort((a, b) => a[0] - b[0]), isFull }
   }
 
   /** A binary search of the runs. Lost messages count as lower, so that they do not keep readers from the later ones. */

@@ -15,7 +15,7 @@ export interface Walk {
   readonly runs: EntryRun[]
   /** The offset at which it has stopped. Going backwards, the one after the next message. */
   readonly next: number
-  /** It has stopped at a sealed message whose id is not known. */
+  /** It has stopped at a sealed message whose id is not known, and the sender is to add it. */
   readonly lacksIds: boolean
 }
 
@@ -120,7 +120,8 @@ export class Entries {
     let [left, skipsLeft] = [max, SKIPPED_RUNS_MAX]
     while (first < end && left > 0 && budget.hasRoom(runs.length === 0) && skipsLeft > 0) {
       const stretch = this.#stretchAt(isReversed ? end - 1 : first, needsIds)
-      if (stretch === undefined) return { runs, next: first, lacksIds: true }
+      if (stretch === undefined)
+        return { runs, next: first, lacksIds: runs.length === 0 || this.#sealed?.isFull !== true }
       const { size, runAt } = stretch
       const whole = Math.min(end, stretch.end) - Math.max(first, stretch.first)
       const count = runAt === undefined ? whole : Math.min(whole, left, budget.fitting(size, runs.length === 0))

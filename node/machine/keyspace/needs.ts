@@ -12,6 +12,8 @@ export function needsOf(state: State, { operations, sealed = [] }: Transaction):
   const streams = new Map<Stream, Entries>()
   /** The next offsets of the groups that earlier operations move. */
   const positions = new Map<string, number | undefined>()
+  /** The numbers of the needs by stream and offset. The takes that stop at one offset need their ids together. */
+  const numbers = new Map<string, number>()
   for (const operation of operations) {
     const { name } = operation
     const stream = state.streams.get(name)
@@ -35,7 +37,13 @@ export function needsOf(state: State, { operations, sealed = [] }: Transaction):
       const start = positions.has(key) ? positions.get(key) : group && (group.offset ?? find(group.lastId + 1n))
       if (start === undefined || start >= tail.first) continue
       const { next, lacksIds } = entries.walk(Math.max(first, start), stable, operation.max, { needsIds: true })
-      if (lacksIds) needs.push({ name, streamId: stream.id, offset: next, count: operation.max })
+      if (lacksIds) {
+        const number = numbers.get(`${name} ${next}`) ?? needs.length
+        const before = needs[number]
+        const count = operation.max + (before !== undefined && 'count' in before ? before.count : 0)
+        needs[number] = { name, streamId: stream.id, offset: next, count }
+        numbers.set(`${name} ${next}`, number)
+      }
       positions.set(key, next)
     }
   }

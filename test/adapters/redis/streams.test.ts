@@ -227,4 +227,22 @@ describe('At the limits', () => {
     const rewound = redis.multi([['xgroup', 'SETID', key, 'g', '0'], ...idle]).exec()
     expect(await errorOf(rewound)).toMatch(/^EXECABORT.* too many messages/)
   })
+
+  it('a transaction that reads very many sealed entries gets fewer, or is refused', async () => {
+    const { key, redis } = await streamOf(34_000, { segmentBytes: limits.segmentBytesMin })
+    const read = (count: number) => readGroup('COUNT', count, 'NOACK', 'STREAMS', key, '>')
+    const endless = redis.multi([...repeat(3, read(10_000)), ...repeat(40, read(100))]).exec()
+    expect(await errorOf(endless)).toMatch(/^EXECABORT.* too many entries/)
+    const replies = (await redis.multi(repeat(4, read(10_000))).exec())!
+    const got = replies.flatMap(([, reply]) => idsOf((reply as unknown[][])[0]![1]))
+    expect(got.length).toBeGreaterThan(30_000)
+    expect(got.findIndex((id, i) => id !== `${i + 1}-0`)).toBe(-1)
+  })
+
+  it('a read of new entries goes by their real sizes, not by the average of their segment', async () => {
+    const { key, redis } = await streamOf(2000, { segmentBytes: 64 * 1024 * 1024 })
+    for (const id of ids(...between(2001, 2016))) await redis.xadd(key, id, 'f', MIB.repeat(4))
+    await redis.xgroup('SETID', key, 'g', '2000')
+    expect(countsOf(await call(redis, readGroup('NOACK', 'STREAMS', key, '>')))).toEqual([8])
+  })
 })

@@ -2,10 +2,11 @@
  * Runs the commands of a connection that use the keyspace. One pipeline is under way at a time, and it has all commands
  * that have arrived, so they share a log entry. Commands that only read need none.
  */
+import { isDeepStrictEqual } from 'node:util'
 import type { RawClient } from '../../../../client/raw/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
 import type { Condition, Transaction } from '../../../../wire/keyspace/operations.ts'
-import type { PipelineResult, Stop } from '../../../../wire/keyspace/results.ts'
+import type { Need, PipelineResult, Stop } from '../../../../wire/keyspace/results.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { Aggregate, ErrorReply, NO_ARRAY, type Reply } from '../codec/replies.ts'
 import type { Connection, Request } from '../command.ts'
@@ -18,6 +19,13 @@ import { Blocked } from './waiters.ts'
 const WINDOW_MAX = 4_096
 /** A longer delay would make a timer run at once. */
 const TIMER_MS_MAX = 2 ** 31 - 1
+/** How often a transaction is sent, while other consumers take the sealed entries whose ids it has. */
+const ATTEMPTS_MAX = 100
+/** How often the ids of sealed entries are added to a transaction before it is sent. */
+const ROUNDS_MAX = 32
+
+const contended = errorOf({ code: 'Overloaded', message: 'other clients keep changing what the command reads' })
+const tooManyIds = errorOf({ code: 'LimitExceeded', message: 'the transaction would read too many entries from disk' })
 
 export interface Output {
   /** Is aborted when the client has gone, or the node stops. */
@@ -122,20 +130,23 @@ export class Executor {
   }
 
   async #attempt(raw: RawClient, plan: Planner, watched: readonly Condition[] | undefined): Promise<Outcome> {
-    const { keyspace } = this.#connection.services.host
     await (watched === undefined ? plan.pipeline() : plan.transaction(watched))
     const { steps, reads, writes } = plan
     const isEmpty = steps.every(({ operations, conditions }) => operations.length + conditions.length === 0)
     if (!writes && !isEmpty) await reads.catchUp()
-    for (let attempt = 0; ; attempt++) {
+    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       for (const step of steps) {
-        const needs = keyspace.view.needsOf(step.transaction)
-        if (needs.length > 0) step.transaction = await keyspace.withIds(step.transaction, needs, attempt)
+        if (attempt > 0) step.transaction = withoutRuns(step.transaction)
+        const needs = reads.view.needsOf(step.transaction)
+        if (needs.length > 0) await this.#addIds(step, needs, attempt)
       }
       const transactions: Transaction[] = steps.map(({ transaction }) => transaction)
       const { results, stop } = writes ? await this.#send(raw, plan) : reads.run(transactions)
       const needsIds = stop !== undefined && 'needs' in stop
-      if (needsIds && results.length === 0) continue
+      if (needsIds && results.length === 0) {
+        this.#output.signal.throwIfAborted()
+        continue
+      }
       const applied = steps.slice(0, results.length)
       for (const [i, step] of applied.entries()) step.results = results[i]!
       const stopped = steps[results.length]
@@ -144,6 +155,23 @@ export class Executor {
         stopped,
         stop: stop === undefined || needsIds ? undefined : 'code' in stop ? errorOf(stop) : stop,
       }
+    }
+    throw contended
+  }
+
+  /** The ids that were asked for may show that the transaction needs more. */
+  async #addIds(step: Step, first: readonly Need[], attempt: number): Promise<void> {
+    const { keyspace } = this.#connection.services.host
+    const before = step.transaction
+    for (let [needs, round] = [first, 0]; needs.length > 0; round++) {
+      if (round === ROUNDS_MAX) {
+        // If the first needs are not the same any more, others have changed the stream, and another attempt may succeed.
+        if (isDeepStrictEqual(keyspace.view.needsOf(before), first)) throw tooManyIds
+        return
+      }
+      if (round > 0) this.#output.signal.throwIfAborted()
+      step.transaction = await keyspace.withIds(step.transaction, needs, attempt + round)
+      needs = keyspace.view.needsOf(step.transaction)
     }
   }
 
@@ -201,6 +229,14 @@ export class Executor {
       cancel?.()
       waiter.end()
     }
+  }
+}
+
+/** The groups have moved since the runs were read. The offsets of ids stay true. */
+function withoutRuns(transaction: Transaction): Transaction {
+  return {
+    ...transaction,
+    sealed: transaction.sealed?.map(({ streamId, offsets }) => ({ streamId, offsets, runs: [] })),
   }
 }
 
