@@ -1,53 +1,144 @@
 /** Finds the ids of sealed messages that a transaction needs, and that its sender has not told. */
+
 import { readId } from '../../../wire/keyspace/entry-id.ts'
-import type { Operation, Transaction } from '../../../wire/keyspace/operations.ts'
+import type { Operation, SealedIds, Transaction } from '../../../wire/keyspace/operations.ts'
 import type { Need } from '../../../wire/keyspace/results.ts'
+import { limits } from '../../../wire/limits.ts'
 import type { State, Stream } from '../state/state.ts'
-import { Entries } from './entries.ts'
+import { ByteBudget, Entries } from './entries.ts'
 import { kindOf } from './keys.ts'
+import { trimmedPart } from './streams.ts'
 
 export function needsOf(state: State, { operations, sealed = [] }: Transaction): Need[] {
-  const needs: Need[] = []
-  if (state.streamTotals.segments === 0) return needs
-  const streams = new Map<Stream, Entries>()
-  /** The next offsets of the groups that earlier operations move. */
-  const positions = new Map<string, number | undefined>()
-  /** The numbers of the needs by stream and offset. The takes that stop at one offset need their ids together. */
-  const numbers = new Map<string, number>()
+  if (state.streamTotals.segments === 0) return []
+  const streams = new Map<Stream, StreamNeeds>()
   for (const operation of operations) {
     const { name } = operation
     const stream = state.streams.get(name)
     if (stream === undefined || stream.partitions[0]!.segments.length === 0 || kindOf(state, name) !== 'stream')
       continue
-    const entries = streams.get(stream) ?? new Entries(stream, sealed)
-    streams.set(stream, entries)
-    const find = (id: bigint) => {
-      const offset = entries.find(id)
-      if (offset === undefined) needs.push({ name, streamId: stream.id, id })
-      return offset
-    }
-    for (const id of idsOf(operation)) find(id)
-    const { first, stable, tail } = entries.partition
-    if (operation.type === 'createGroup' || operation.type === 'moveGroup') {
-      const isIgnored = operation.type === 'createGroup' && stream.readerGroups.has(operation.group)
-      const offset = operation.after === undefined ? undefined : find(readId(operation.after) + 1n)
-      if (!isIgnored) positions.set(`${name} ${operation.group}`, offset)
-    } else if (operation.type === 'take') {
-      const [key, group] = [`${name} ${operation.group}`, stream.readerGroups.get(operation.group)]
-      const start = positions.has(key) ? positions.get(key) : group && (group.offset ?? find(group.lastId + 1n))
-      if (start === undefined || start >= tail.first) continue
-      const { next, lacksIds } = entries.walk(Math.max(first, start), stable, operation.max, { needsIds: true })
-      if (lacksIds) {
-        const number = numbers.get(`${name} ${next}`) ?? needs.length
-        const before = needs[number]
-        const count = operation.max + (before !== undefined && 'count' in before ? before.count : 0)
-        needs[number] = { name, streamId: stream.id, offset: next, count }
-        numbers.set(`${name} ${next}`, number)
+    if (!streams.has(stream)) streams.set(stream, new StreamNeeds(stream, sealed))
+    streams.get(stream)!.add(operation)
+  }
+  return [...streams.values()].flatMap((each) => each.all())
+}
+
+/** Follows the operations on one stream, to predict where each `take` begins. */
+class StreamNeeds {
+  readonly #stream: Stream
+  readonly #entries: Entries
+  readonly #ids = new Set<bigint>()
+  /** The numbers of ids by their first offset. The takes that stop at one offset need their ids together. */
+  readonly #counts = new Map<number, number>()
+  /** Whether the groups exist that earlier operations create or delete. */
+  readonly #exists = new Map<string, boolean>()
+  /** The next offsets of the groups that earlier operations move. Undefined: it is not sealed, or not known yet. */
+  readonly #positions = new Map<string, number | undefined>()
+  /** Where their last takes end, if the chained trims are applied. */
+  readonly #likelyEnds = new Map<string, number>()
+  /** The first offset after the trims so far: without those that a failure before them would skip, and with them. */
+  #first: readonly [certain: number, likely: number]
+  #erased = 0
+  #appended = 0
+  /** The appended messages that may have made a trim remove more. */
+  #displaced = 0
+  #extraLeft = 4 * limits.batchMessagesMax
+
+  constructor(stream: Stream, sealed: readonly SealedIds[]) {
+    this.#stream = stream
+    this.#entries = new Entries(stream, sealed)
+    const { first } = this.#entries.partition
+    this.#first = [first, first]
+  }
+
+  all(): Need[] {
+    const { name, id: streamId } = this.#stream
+    const ids = [...this.#ids].map((id) => ({ name, streamId, id }))
+    return [...ids, ...[...this.#counts].map(([offset, count]) => ({ name, streamId, offset, count }))]
+  }
+
+  add(operation: Operation): void {
+    const isKnown = idsOf(operation).map((id) => this.#find(id) !== undefined)
+    switch (operation.type) {
+      case 'append':
+        this.#appended += operation.count
+        break
+      case 'erase':
+        this.#erased += operation.ids.length
+        break
+      case 'trim':
+        if (isKnown.every(Boolean)) this.#trim(operation)
+        break
+      case 'createGroup':
+      case 'moveGroup': {
+        const { type, group, after } = operation
+        const offset = after === undefined ? undefined : this.#find(readId(after) + 1n)
+        const exists = this.#exists.get(group) ?? this.#stream.readerGroups.has(group)
+        if (exists !== (type === 'moveGroup')) break
+        this.#exists.set(group, true)
+        this.#positions.set(group, offset)
+        this.#likelyEnds.delete(group)
+        break
       }
-      positions.set(key, next)
+      case 'deleteGroup':
+        this.#exists.set(operation.group, false)
+        this.#positions.set(operation.group, undefined)
+        break
+      case 'claim': {
+        const { group, after } = operation
+        const start = after === undefined ? undefined : this.#positionOf(group)
+        if (start !== undefined) this.#positions.set(group, Math.max(start, this.#find(readId(after!) + 1n) ?? start))
+        break
+      }
+      case 'take':
+        this.#take(operation)
     }
   }
-  return needs
+
+  #find(id: bigint): number | undefined {
+    const offset = this.#entries.find(id)
+    if (offset === undefined) this.#ids.add(id)
+    return offset
+  }
+
+  #positionOf(name: string): number | undefined {
+    if (this.#positions.has(name)) return this.#positions.get(name)
+    const group = this.#stream.readerGroups.get(name)
+    return group && (group.offset ?? this.#find(group.lastId + 1n))
+  }
+
+  #trim(operation: Operation<'trim'>): void {
+    const [certain, likely] = this.#first
+    const after = (first: number) => trimmedPart(this.#entries, operation, first, this.#erased).end
+    this.#first = [operation.isChained ? certain : after(certain), after(likely)]
+    if (operation.length !== undefined) this.#displaced = this.#appended
+  }
+
+  #take({ group, max }: Operation<'take'>): void {
+    const position = this.#positionOf(group)
+    if (position === undefined) return
+    const [certain = 0, likely = 0] = this.#first.map((first) => Math.max(first, position))
+    const likelyStart = Math.max(likely, this.#likelyEnds.get(group) ?? 0)
+    this.#positions.set(group, this.#walk(certain, max))
+    if (likelyStart > certain) this.#likelyEnds.set(group, this.#walk(likelyStart, max))
+  }
+
+  /** Returns the offset after `max` messages. It asks for more ids where earlier operations may have removed messages. */
+  #walk(start: number, max: number): number {
+    const entries = this.#entries
+    const { stable, tail } = entries.partition
+    if (start >= tail.first) return start
+    // An erased message counts twice: a trim was predicted to end earlier for it, and the take passes over it.
+    const extra = 2 * this.#erased + this.#displaced
+    const walk = entries.walk(start, stable, max, { needsIds: true })
+    // All takes together look at no more than so many extra messages, since their work does not count them.
+    const more = Math.min(extra, this.#extraLeft)
+    this.#extraLeft -= more
+    const options = { needsIds: true, budget: new ByteBudget(Number.POSITIVE_INFINITY) }
+    const { next, lacksIds } = walk.lacksIds || more === 0 ? walk : entries.walk(start, stable, max + more, options)
+    if (lacksIds) this.#counts.set(next, (this.#counts.get(next) ?? 0) + max + more)
+    return walk.next
+  }
 }
 
 /** The ids whose offsets the operation looks up. A message has an id if the next id has a higher offset. */

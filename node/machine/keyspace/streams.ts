@@ -67,17 +67,31 @@ function firstIdOf(
   return first > highestId ? first : { failure: 'idTooLow' }
 }
 
-export function trim(scope: WriteScope, { name, length, id, max }: Operation<'trim'>): Result<'trim'> {
-  const stream = streamAt(scope.state, name)
+export function trim(scope: WriteScope, operation: Operation<'trim'>): Result<'trim'> {
+  const stream = streamAt(scope.state, operation.name)
   if ('failure' in stream) return stream
-  const partition = stream.partitions[0]!
-  const { first, deleted } = partition
-  const below = (offset: number) => offset - first - (deleted?.countBelow(offset) ?? 0)
-  const byId = id === undefined ? 0 : below(new Entries(stream, scope.sealed).offsetOf(readId(id)))
-  const byLength = length === undefined ? 0 : streamLength(partition) - length
-  const count = Math.min(Math.max(byId, byLength), max ?? Number.POSITIVE_INFINITY)
-  if (count > 0) change(scope, stream, () => partition.trim(deleted?.advance(first, count) ?? first + count))
+  const entries = new Entries(stream, scope.sealed)
+  const { partition } = entries
+  const { count, end } = trimmedPart(entries, operation, partition.first)
+  if (count > 0) change(scope, stream, () => partition.trim(end))
   return { count }
+}
+
+/** The messages that a trim removes, and the offset after them, if the stream begins at `first` and has lost `erased` more. */
+export function trimmedPart(
+  entries: Entries,
+  { length, id, max = Number.POSITIVE_INFINITY }: Operation<'trim'>,
+  first: number,
+  erased = 0,
+): { readonly count: number; readonly end: number } {
+  const { partition } = entries
+  const { deleted } = partition
+  const below = (offset: number) => offset - partition.first - (deleted?.countBelow(offset) ?? 0)
+  const gone = below(first)
+  const byId = id === undefined ? 0 : below(entries.offsetOf(readId(id)))
+  const byLength = length === undefined ? 0 : streamLength(partition) - erased - length
+  const count = Math.min(Math.max(0, byId - gone, byLength - gone), max)
+  return { count, end: count === 0 ? first : (deleted?.advance(partition.first, gone + count) ?? first + count) }
 }
 
 export function erase(scope: WriteScope, { name, ids }: Operation<'erase'>): Result<'erase'> {

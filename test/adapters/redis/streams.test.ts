@@ -229,7 +229,7 @@ describe('At the limits', () => {
   })
 
   it('a transaction that reads very many sealed entries gets fewer, or is refused', async () => {
-    const { key, redis } = await streamOf(34_000, { segmentBytes: limits.segmentBytesMin })
+    const { key, redis } = await streamOf(34_000, { segmentBytes: 256 * 1024 })
     const read = (count: number) => readGroup('COUNT', count, 'NOACK', 'STREAMS', key, '>')
     const endless = redis.multi([...repeat(3, read(10_000)), ...repeat(40, read(100))]).exec()
     expect(await errorOf(endless)).toMatch(/^EXECABORT.* too many entries/)
@@ -244,5 +244,25 @@ describe('At the limits', () => {
     for (const id of ids(...between(2001, 2016))) await redis.xadd(key, id, 'f', MIB.repeat(4))
     await redis.xgroup('SETID', key, 'g', '2000')
     expect(countsOf(await call(redis, readGroup('NOACK', 'STREAMS', key, '>')))).toEqual([8])
+  })
+
+  it('a read of sealed entries sees what its transaction has changed before it', async () => {
+    const { key, redis } = await streamOf(4000, { segmentBytes: limits.segmentBytesMin })
+    const firstAfter = async (...commands: (string | number)[][]) => {
+      const replies = await redis.multi([...commands, readGroup('COUNT', 1, 'STREAMS', key, '>')]).exec()
+      return idsOf((replies!.at(-1)![1] as unknown[][] | null)?.[0]?.[1] ?? [])
+    }
+    expect(await firstAfter(['xtrim', key, 'MAXLEN', 3800])).toEqual(ids(201))
+    expect(await firstAfter(['xtrim', key, 'MINID', 400])).toEqual(ids(400))
+    expect(await firstAfter(...repeat(2, ['xtrim', key, 'MAXLEN', '~', 0, 'LIMIT', 100]))).toEqual(ids(600))
+    expect(await firstAfter(['xdel', key, ...ids(...between(600, 799))])).toEqual(ids(800))
+    expect(await firstAfter(['xadd', key, 'MAXLEN', 3000, '1-0', 'is', 'refused'])).toEqual(ids(801))
+    expect(await firstAfter(...repeat(200, ['xadd', key, 'MAXLEN', 3000, '*', 'f', 'v']))).toEqual(ids(1201))
+    expect(await firstAfter(['xclaim', key, 'g', 'ann', 0, '1-0', 'LASTID', '1500-0'])).toEqual(ids(1501))
+    const again = [
+      ['xgroup', 'DESTROY', key, 'g'],
+      ['xgroup', 'CREATE', key, 'g', '1300'],
+    ]
+    expect(await firstAfter(...again)).toEqual(ids(1301))
   })
 })
