@@ -133,9 +133,9 @@ export type Failure =
 
 export type Result<Type extends OperationType = OperationType> = Results[Type] | Failure
 
-/** The offset for an id, or the ids of `count` messages from an offset on. */
+/** The offsets for some ids, or the ids of `count` messages from an offset on. */
 export type Need = { readonly name: string; readonly streamId: number } & (
-  | { readonly id: bigint }
+  | { readonly ids: readonly bigint[] }
   | { readonly offset: number; readonly count: number }
 )
 

@@ -9,6 +9,8 @@ import type { StoredRun } from '../../streams/record.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
 
 const READ_BYTES_MAX = 512 * 1024
+/** A step of a search reads so many bytes for each of its ids, since one read is cheaper than many small ones. */
+const SEARCH_BYTES_PER_ID = 1024
 /** A reader goes on after the last id that it got, and deletes those that it got. Their offsets need no search. */
 const REMEMBERED_MAX = 65_536
 /** The ids of more messages are told than are needed, since other holders move the group meanwhile. */
@@ -43,8 +45,9 @@ export class SealedReads {
 
   /** Returns `known` with what the need asks for. `attempt` counts the times that the machine has asked. */
   async meet(need: Need, segments: readonly Segment[], known: SealedIds, attempt: number): Promise<SealedIds> {
-    if ('id' in need) {
-      return { ...known, offsets: [...known.offsets, [idText(need.id), await this.#offsetOf(segments, need.id)]] }
+    if ('ids' in need) {
+      const found = [...(await this.#offsetsOf(segments, need.ids))]
+      return { ...known, offsets: known.offsets.concat(found.map(([id, offset]) => [idText(id), offset] as const)) }
     }
     const runs = new Map(known.runs.map((run) => [run[0], run]))
     let ids = known.runs.reduce((sum, [, count]) => sum + count, 0)
@@ -69,27 +72,53 @@ export class SealedReads {
     return { ...known, runs: [...runs.values()].sort((a, b) => a[0] - b[0]), isFull }
   }
 
-  /** A binary search of the runs. Lost messages count as lower, so that they do not keep readers from the later ones. */
-  async #offsetOf(segments: readonly Segment[], id: bigint): Promise<number> {
-    if (segments.length === 0) return 0
-    const same = this.#offsets.get(keyOf(segments[0]!, id))
-    const before = this.#offsets.get(keyOf(segments[0]!, id - 1n))
-    if (same !== undefined || before !== undefined) return same ?? before! + 1
-    let [low, high] = [segments[0]!.first, segments.at(-1)!.next]
-    for (let middle = low; low < high; middle = Math.floor((low + high) / 2)) {
-      const segment = segments.findLast(({ first }) => first <= middle)!
-      const read = await this.#reader().read(segment, middle, 1, 1)
-      const run = 'runs' in read ? read.runs[0]! : undefined
-      const ahead = run && id - idAt(run, run.offset)
-      if (run === undefined) low = Math.max(middle + 1, 'lostUntil' in read ? read.lostUntil : 0)
-      else if (ahead! < 0n) high = run.offset
-      else if (ahead! >= BigInt(run.count)) low = run.offset + run.count
-      else {
-        this.#remember(segment, id, run.offset + Number(ahead))
-        return run.offset + Number(ahead)
+  async #offsetsOf(segments: readonly Segment[], ids: readonly bigint[]): Promise<Map<bigint, number>> {
+    if (segments.length === 0) return new Map(ids.map((id) => [id, 0]))
+    const [found, unknown] = [new Map<bigint, number>(), [] as bigint[]]
+    for (const id of ids) {
+      const same = this.#offsets.get(keyOf(segments[0]!, id))
+      const before = this.#offsets.get(keyOf(segments[0]!, id - 1n))
+      if (same !== undefined || before !== undefined) found.set(id, same ?? before! + 1)
+      else unknown.push(id)
+    }
+    unknown.sort((a, b) => (a < b ? -1 : Number(a > b)))
+    const { first } = segments[0]!
+    await this.#search(segments, unknown, [first, first, segments.at(-1)!.next], found)
+    return found
+  }
+
+  /**
+   * A binary search of the runs for all these ids together, which are in order. Lost messages count as lower, so that they
+   * do not keep readers from the later ones.
+   */
+  async #search(
+    segments: readonly Segment[],
+    ids: readonly bigint[],
+    [low, middle, high]: readonly [number, number, number],
+    found: Map<bigint, number>,
+  ): Promise<void> {
+    if (low >= high) for (const id of ids) found.set(id, low)
+    if (low >= high || ids.length === 0) return
+    const within = (part: readonly bigint[], first: number, end: number) =>
+      this.#search(segments, part, [first, Math.floor((first + end) / 2), end], found)
+    const segment = segments.findLast(({ first }) => first <= middle)!
+    const bytes = Math.min(READ_BYTES_MAX, SEARCH_BYTES_PER_ID * ids.length)
+    const read = await this.#reader().read(segment, middle, bytes, high - middle)
+    if (!('runs' in read)) return within(ids, Math.max(middle + 1, read.lostUntil), high)
+    const [first, last] = [read.runs[0]!, read.runs.at(-1)!]
+    const firstId = idAt(first, first.offset)
+    const lower = ids.filter((id) => id < firstId)
+    let i = lower.length
+    for (const run of read.runs) {
+      const runId = idAt(run, run.offset)
+      for (; i < ids.length && ids[i]! < runId + BigInt(run.count); i++) {
+        const id = ids[i]!
+        found.set(id, run.offset + Math.max(0, Number(id - runId)))
+        if (id >= runId) this.#remember(segment, id, found.get(id)!)
       }
     }
-    return low
+    await within(lower, low, first.offset)
+    await within(ids.slice(i), last.offset + last.count, high)
   }
 
   async *#runs(segment: Segment, first: number, end: number): AsyncIterable<StoredRun> {

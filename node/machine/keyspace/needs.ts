@@ -53,7 +53,7 @@ class StreamNeeds {
 
   all(): Need[] {
     const { name, id: streamId } = this.#stream
-    const ids = [...this.#ids].map((id) => ({ name, streamId, id }))
+    const ids = this.#ids.size === 0 ? [] : [{ name, streamId, ids: [...this.#ids] }]
     return [...ids, ...[...this.#counts].map(([offset, count]) => ({ name, streamId, offset, count }))]
   }
 

@@ -1,6 +1,8 @@
 /** Streams and their consumer groups, from the tail and from segments. */
+
 import type { Redis } from 'ioredis'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { SegmentReader } from '../../../node/streams/segment-reader.ts'
 import { limits } from '../../../wire/limits.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { connected, KAFKA, kafkaJsOf } from '../kafka/cluster.ts'
@@ -264,5 +266,16 @@ describe('At the limits', () => {
       ['xgroup', 'CREATE', key, 'g', '1300'],
     ]
     expect(await firstAfter(...again)).toEqual(ids(1301))
+  })
+
+  it('many sealed entries are deleted with few reads of their segments', async () => {
+    const { key, redis } = await streamOf(4000, { segmentBytes: limits.segmentBytesMin })
+    const reads = vi.spyOn(SegmentReader.prototype, 'read')
+    onTestFinished(() => reads.mockRestore())
+    const doomed = ids(...between(1, 1000).map((n) => 4 * n)).reverse()
+    expect(await redis.xdel(key, ...doomed, '0-1', '4-0', '7-1')).toBe(1000)
+    expect(reads.mock.calls.length).toBeGreaterThan(0)
+    expect(reads.mock.calls.length).toBeLessThan(200)
+    expect(idsOf(await redis.xrange(key, '-', '+'))).toEqual(ids(...between(1, 4000).filter((n) => n % 4 > 0)))
   })
 })

@@ -76,12 +76,14 @@ export class KeyspaceClient {
       const { streamId } = need
       const [runs, known] = [this.sealed.get(streamId)!, told.get(streamId) ?? { streamId, offsets: [], runs: [] }]
       told.set(streamId, known)
-      if ('id' in need) {
+      if ('ids' in need) {
         const offsets = runs.flatMap((run) =>
           Array.from({ length: run.count }, (_, i) => [run, run.offset + i] as const),
         )
-        const found = offsets.find(([run, offset]) => idAt(run, offset) >= need.id)
-        known.offsets.push([idText(need.id), found?.[1] ?? offsets.at(-1)![1] + 1])
+        for (const id of need.ids) {
+          const found = offsets.find(([run, offset]) => idAt(run, offset) >= id)
+          known.offsets.push([idText(id), found?.[1] ?? offsets.at(-1)![1] + 1])
+        }
       } else known.runs = runs.map((run) => [run.offset, run.count, isMarker(run) ? '' : idText(idAt(run, run.offset))])
     }
   }
