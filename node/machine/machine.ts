@@ -540,6 +540,11 @@ export class Machine {
     return stream && placeOf(stream, offset)
   }
 
+  /** Whether readers pass over this message of the stream's first partition, since it is deleted or aborted. */
+  isSkipped(name: string, offset: number): boolean {
+    return this.#state.streams.get(name)?.partitions[0]?.isSkipped(offset) === true
+  }
+
   /** Undefined unless the stream has the retention 'latest'. */
   storeOf(name: string): StoreView | undefined {
     const stream = this.#state.streams.get(name)

@@ -10,7 +10,7 @@ import { messageOf, PAGE_BYTES_MAX, pageBytesOf, type StreamBodies } from './str
 const LINKS_MAX = 256
 
 export interface ChainSource {
-  readonly machine: Pick<Machine, 'placeOf'>
+  readonly machine: Pick<Machine, 'placeOf' | 'isSkipped'>
   readonly bodies: StreamBodies
   readonly segments: SegmentReader
 }
@@ -51,7 +51,7 @@ export async function readChain(source: ChainSource, { stream, key, from, end, l
     if (link === undefined) break
     if ('lostUntil' in link) return link
     if (link.message.key !== key) throw new MeshError('Validation', `the message at offset ${offset} has another key`)
-    if (offset < end) {
+    if (offset < end && !source.machine.isSkipped(stream, offset)) {
       bytes += pageBytesOf(link.message)
       if (bytes > PAGE_BYTES_MAX && messages.length > 0) return { earlier: offset }
       messages.push(link.message)

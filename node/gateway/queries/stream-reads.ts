@@ -29,7 +29,7 @@ import {
 /** The longest wait of a long poll. So the query of a client that has gone does not stay. */
 const WAIT_MS_MAX = 5_000
 
-type Reads = 'planRead' | 'stream' | 'findTime' | 'lastOffsetOf' | 'placeOf' | 'storeOf'
+type Reads = 'planRead' | 'stream' | 'findTime' | 'lastOffsetOf' | 'placeOf' | 'isSkipped' | 'storeOf'
 
 export interface StreamReadsOptions extends StreamBodiesOptions {
   readonly group: { readonly machine: Pick<Machine, Reads>; readonly isAlone: boolean }

@@ -278,4 +278,14 @@ describe('At the limits', () => {
     expect(reads.mock.calls.length).toBeLessThan(200)
     expect(idsOf(await redis.xrange(key, '-', '+'))).toEqual(ids(...between(1, 4000).filter((n) => n % 4 > 0)))
   })
+
+  it('a read by key of the SDK passes over deleted entries, in segments and in the tail', async () => {
+    const { key, redis, stream } = await streamOf(0, { keys: true, segmentBytes: limits.segmentBytesMin })
+    for (const n of between(0, 5)) await stream.append(key, 'x'.repeat(n === 2 ? 20_000 : 1), { key: 'a' })
+    const all = idsOf(await redis.xrange(key, '-', '+'))
+    await redis.xdel(key, all[1]!, all[3]!, all[5]!)
+    const offsets: number[] = []
+    for await (const { offset } of stream.read({ key: 'a', follow: false })) offsets.push(offset)
+    expect(offsets).toEqual([0, 2, 4])
+  })
 })
