@@ -96,7 +96,7 @@ export interface OperationFields {
   claim: OfHolder & {
     readonly ids: readonly string[]
     readonly minIdleMs: number
-    /** The claim counts as a delivery. */
+    /** The claim counts as a delivery, and ends when its messages have too many bytes for one result. */
     readonly delivers: boolean
     /** The idle time and the number of deliveries that the entries get. */
     readonly idleMs?: number | undefined
@@ -155,6 +155,8 @@ export interface SealedIds {
   readonly offsets: readonly (readonly [id: string, offset: number])[]
   /** In the order of their offsets. */
   readonly runs: readonly IdRun[]
+  /** The runs have reached the sender's limit. A `take` ends where they do, unless it has no message by then. */
+  readonly isFull?: boolean | undefined
 }
 
 export interface Transaction {

@@ -1,5 +1,8 @@
 /** Streams and their consumer groups, from the tail and from segments. */
-import { describe, expect, it } from 'vitest'
+
+import type { Redis } from 'ioredis'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { SegmentReader } from '../../../node/streams/segment-reader.ts'
 import { limits } from '../../../wire/limits.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { connected, KAFKA, kafkaJsOf } from '../kafka/cluster.ts'
@@ -166,4 +169,123 @@ it('A stream is one for Redis, Kafka and the SDK, and its entries reach a bound 
   )
   await client.stream(key).declare({ retention: 'forever', partitions: 2 })
   expect(await errorOf(redis.xlen(key))).toMatch(/^WRONGTYPE/)
+})
+
+describe('At the limits', () => {
+  const alone = useCluster()
+  const MIB = 'x'.repeat(1024 * 1024)
+  const repeat = <Item>(length: number, item: Item) => Array<Item>(length).fill(item)
+  const countsOf = (reply: unknown) => (reply as [string, unknown[]][]).map(([, entries]) => entries.length)
+  const readGroup = (...rest: (string | number)[]) => ['xreadgroup', 'GROUP', 'g', 'ann', ...rest]
+  const call = (redis: Redis, [command, ...args]: (string | number)[]) => redis.call(command as string, ...args)
+
+  /** A stream with the group `g` at its start. The ids are 1-0, 2-0 and so on, and each is a run of its own. */
+  async function streamOf(count: number, options: { segmentBytes?: number; keys?: boolean } = {}) {
+    const [key, redis, client] = [newKey(), redisAt(alone()), closeAfterTest(await alone().client('n1'))]
+    await client.stream(key).declare({ retention: 'forever', ...options })
+    await redis.xgroup('CREATE', key, 'g', '0')
+    for (let first = 1; first <= count; first += 2000) {
+      const numbers = between(first, Math.min(count, first + 1999))
+      await redis.multi(numbers.map((n) => ['xadd', key, `${n}-0`, 'n', n])).exec()
+    }
+    return { key, redis, stream: client.stream(key) }
+  }
+
+  it('claims and repeated reads return only what fits, and change nothing else', async () => {
+    const { key, redis } = await streamOf(0)
+    for (const id of ids(...between(1, 18))) await redis.xadd(key, id, 'f', MIB)
+    const read = async (...after: string[]) =>
+      countsOf(await call(redis, readGroup('STREAMS', ...repeat(after.length, key), ...after)))
+    expect(await read('>', '>')).toEqual([16, 1])
+    expect(await read('>')).toEqual([1])
+    expect(await read(...repeat(34, '0'))).toEqual([16, ...repeat(32, 1), 0])
+    const [next, claimed] = await redis.xautoclaim(key, 'g', 'bob', 0, '0')
+    expect([next, idsOf(claimed)]).toEqual(['17-0', ids(...between(1, 16))])
+    expect(await redis.xclaim(key, 'g', 'cid', 0, ...ids(...between(1, 18)))).toHaveLength(16)
+    expect(await redis.xpending(key, 'g', '17', '+', 5)).toEqual(
+      ids(17, 18).map((id) => [id, 'ann', expect.any(Number), 1]),
+    )
+    expect(await redis.xclaim(key, 'g', 'cid', 0, ...ids(...between(1, 18)), 'JUSTID')).toHaveLength(18)
+  })
+
+  it('a claim of entries far above the average of their segment has its reply, or closes the connection', async () => {
+    const { key, redis } = await streamOf(1000, { segmentBytes: 16 * 1024 * 1024 })
+    for (const id of ids(2000, 2001, 2002)) await redis.xadd(key, id, 'f', MIB.repeat(4))
+    const claim = (times: number) => redis.xclaim(key, 'g', 'ann', 0, ...repeat(times, '2000-0'), 'FORCE')
+    expect(await claim(17).then(({ length }) => length)).toBe(17)
+    expect(await errorOf(claim(70))).toBe('Connection is closed.')
+  })
+
+  it('a read of many long streams is not refused', async () => {
+    const { key, redis } = await streamOf(0)
+    await redis.multi(repeat(limits.returnedMessagesMax, ['xadd', key, '*', 'f', 'v'])).exec()
+    const [lastId] = idsOf(await redis.xrevrange(key, '+', '-', 'COUNT', 1))
+    const streams = (count: number, id: string) => ['STREAMS', ...repeat(count, key), ...repeat(count, id)]
+    expect(countsOf(await call(redis, ['xread', 'COUNT', 20, ...streams(1024, '0')]))).toEqual(repeat(1024, 20))
+    expect(countsOf(await call(redis, readGroup(...streams(1024, '>'))))).toEqual(repeat(1024, 9))
+    await redis.xgroup('SETID', key, 'g', '$')
+    const idle = [...repeat(14, readGroup(...streams(1, '>'))), ...repeat(14, ['xread', ...streams(1, lastId!)])]
+    expect(await redis.multi(idle).exec()).toEqual(repeat(28, [null, null]))
+    const rewound = redis.multi([['xgroup', 'SETID', key, 'g', '0'], ...idle]).exec()
+    expect(await errorOf(rewound)).toMatch(/^EXECABORT.* too many messages/)
+  })
+
+  it('a transaction that reads very many sealed entries gets fewer, or is refused', async () => {
+    const { key, redis } = await streamOf(34_000, { segmentBytes: 256 * 1024 })
+    const read = (count: number) => readGroup('COUNT', count, 'NOACK', 'STREAMS', key, '>')
+    const endless = redis.multi([...repeat(3, read(10_000)), ...repeat(40, read(100))]).exec()
+    expect(await errorOf(endless)).toMatch(/^EXECABORT.* too many entries/)
+    const replies = (await redis.multi(repeat(4, read(10_000))).exec())!
+    const got = replies.flatMap(([, reply]) => idsOf((reply as unknown[][])[0]![1]))
+    expect(got.length).toBeGreaterThan(30_000)
+    expect(got.findIndex((id, i) => id !== `${i + 1}-0`)).toBe(-1)
+  })
+
+  it('a read of new entries goes by their real sizes, not by the average of their segment', async () => {
+    const { key, redis } = await streamOf(2000, { segmentBytes: 64 * 1024 * 1024 })
+    for (const id of ids(...between(2001, 2016))) await redis.xadd(key, id, 'f', MIB.repeat(4))
+    await redis.xgroup('SETID', key, 'g', '2000')
+    expect(countsOf(await call(redis, readGroup('NOACK', 'STREAMS', key, '>')))).toEqual([8])
+  })
+
+  it('a read of sealed entries sees what its transaction has changed before it', async () => {
+    const { key, redis } = await streamOf(4000, { segmentBytes: limits.segmentBytesMin })
+    const firstAfter = async (...commands: (string | number)[][]) => {
+      const replies = await redis.multi([...commands, readGroup('COUNT', 1, 'STREAMS', key, '>')]).exec()
+      return idsOf((replies!.at(-1)![1] as unknown[][] | null)?.[0]?.[1] ?? [])
+    }
+    expect(await firstAfter(['xtrim', key, 'MAXLEN', 3800])).toEqual(ids(201))
+    expect(await firstAfter(['xtrim', key, 'MINID', 400])).toEqual(ids(400))
+    expect(await firstAfter(...repeat(2, ['xtrim', key, 'MAXLEN', '~', 0, 'LIMIT', 100]))).toEqual(ids(600))
+    expect(await firstAfter(['xdel', key, ...ids(...between(600, 799))])).toEqual(ids(800))
+    expect(await firstAfter(['xadd', key, 'MAXLEN', 3000, '1-0', 'is', 'refused'])).toEqual(ids(801))
+    expect(await firstAfter(...repeat(200, ['xadd', key, 'MAXLEN', 3000, '*', 'f', 'v']))).toEqual(ids(1201))
+    expect(await firstAfter(['xclaim', key, 'g', 'ann', 0, '1-0', 'LASTID', '1500-0'])).toEqual(ids(1501))
+    const again = [
+      ['xgroup', 'DESTROY', key, 'g'],
+      ['xgroup', 'CREATE', key, 'g', '1300'],
+    ]
+    expect(await firstAfter(...again)).toEqual(ids(1301))
+  })
+
+  it('many sealed entries are deleted with few reads of their segments', async () => {
+    const { key, redis } = await streamOf(4000, { segmentBytes: limits.segmentBytesMin })
+    const reads = vi.spyOn(SegmentReader.prototype, 'read')
+    onTestFinished(() => reads.mockRestore())
+    const doomed = ids(...between(1, 1000).map((n) => 4 * n)).reverse()
+    expect(await redis.xdel(key, ...doomed, '0-1', '4-0', '7-1')).toBe(1000)
+    expect(reads.mock.calls.length).toBeGreaterThan(0)
+    expect(reads.mock.calls.length).toBeLessThan(200)
+    expect(idsOf(await redis.xrange(key, '-', '+'))).toEqual(ids(...between(1, 4000).filter((n) => n % 4 > 0)))
+  })
+
+  it('a read by key of the SDK passes over deleted entries, in segments and in the tail', async () => {
+    const { key, redis, stream } = await streamOf(0, { keys: true, segmentBytes: limits.segmentBytesMin })
+    for (const n of between(0, 5)) await stream.append(key, 'x'.repeat(n === 2 ? 20_000 : 1), { key: 'a' })
+    const all = idsOf(await redis.xrange(key, '-', '+'))
+    await redis.xdel(key, all[1]!, all[3]!, all[5]!)
+    const offsets: number[] = []
+    for await (const { offset } of stream.read({ key: 'a', follow: false })) offsets.push(offset)
+    expect(offsets).toEqual([0, 2, 4])
+  })
 })
