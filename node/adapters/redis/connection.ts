@@ -9,7 +9,6 @@ import { systemClock } from '../../base/clock.ts'
 import { nextTurn, TimeSlice } from '../../base/time-slice.ts'
 import type { MemoryBudget } from '../shared/memory-budget.ts'
 import { hasArity, word } from './arguments.ts'
-import { observeBlocking } from './blocking.ts'
 import { ProtocolError } from './codec/reader.ts'
 import { ErrorReply, type Reply } from './codec/replies.ts'
 import { ReplyWriter } from './codec/writer.ts'
@@ -121,6 +120,7 @@ export class RedisConnection implements Connection {
         this.#socket.setStall(undefined)
         this.send(reply)
       },
+      onBlocked: () => this.#stall('blocked'),
       beginArray: (length) => this.#socket.replies.array(length),
       untilWritable: () => this.#untilWritable(),
     })
@@ -277,8 +277,7 @@ export class RedisConnection implements Connection {
       return isPlanned && !(isGone && request.command!.flags?.includes('blocking'))
     })
     if (requests.length === 0) this.#stop.signal.throwIfAborted()
-    const onBlocked = () => this.#stall('blocked')
-    return requests.map((request) => observeBlocking(request, onBlocked))
+    return requests
   }
 
   send(reply: Reply): void {

@@ -31,6 +31,8 @@ export interface Output {
   /** Is aborted when the client has gone, or the node stops. */
   readonly signal: AbortSignal
   send(reply: Reply): void
+  /** A command has found nothing, and waits until its reply is sent. */
+  onBlocked(): void
   /** Begins an array of so many replies. */
   beginArray(length: number): void
   /** Resolves when the client has read enough of the replies so far. Undefined: it has. */
@@ -215,6 +217,7 @@ export class Executor {
     const cancel = hasTimeout ? systemClock.setTimer(first.timeoutMs, timeOut) : undefined
     signal.addEventListener('abort', timeOut)
     try {
+      this.#output.onBlocked()
       for (let blocked = first; ; ) {
         if (!isOver && !signal.aborted) await waiter.next(blocked)
         signal.throwIfAborted()
