@@ -231,14 +231,17 @@ describe('At the limits', () => {
   })
 
   it('a transaction that reads very many sealed entries gets fewer, or is refused', async () => {
-    const { key, redis } = await streamOf(34_000, { segmentBytes: 256 * 1024 })
+    const { key, redis } = await streamOf(0, { segmentBytes: 64 * 1024 })
+    // Consecutive ids are one run, so these are runs of 50.
+    const add = (n: number) => ['xadd', key, n % 50 === 0 ? `${10 ** 15 + n}-0` : '*', 'n', n]
+    for (let n = 0; n < 36_000; n += 1000) await redis.multi(between(n, n + 999).map(add)).exec()
     const read = (count: number) => readGroup('COUNT', count, 'NOACK', 'STREAMS', key, '>')
-    const endless = redis.multi([...repeat(3, read(10_000)), ...repeat(40, read(100))]).exec()
+    const endless = redis.multi([...repeat(3, read(10_000)), ...repeat(40, read(200))]).exec()
     expect(await errorOf(endless)).toMatch(/^EXECABORT.* too many entries/)
     const replies = (await redis.multi(repeat(4, read(10_000))).exec())!
-    const got = replies.flatMap(([, reply]) => idsOf((reply as unknown[][])[0]![1]))
+    const got = replies.flatMap(([, reply]) => (reply as [string, [string, string[]][]][])[0]![1])
     expect(got.length).toBeGreaterThan(30_000)
-    expect(got.findIndex((id, i) => id !== `${i + 1}-0`)).toBe(-1)
+    expect(got.findIndex(([, fields], n) => fields[1] !== String(n))).toBe(-1)
   })
 
   it('a read of new entries goes by their real sizes, not by the average of their segment', async () => {
