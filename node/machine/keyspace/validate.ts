@@ -116,6 +116,7 @@ const sealedIds = fields({
     tuple(whole, upTo(limits.frameMessagesMax), (value) => value === '' || id(value)),
     ITEMS_MAX,
   ),
+  isFull: optional(flag),
 })
 const pipeline = listOf(
   fields({
