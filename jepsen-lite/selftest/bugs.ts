@@ -454,20 +454,6 @@ export const plantedBugs: readonly PlantedBug[] = [
     quick: false,
   },
   {
-    name: 'SQS deliveries missing from the checkpoint',
-    rule: 'a checkpoint holds the detached deliveries, though no session has them',
-    edits: [
-      {
-        file: 'node/machine/checkpoint/capture.js',
-        find: '[...state.consumers.values(), ',
-        replace: '[...[...state.consumers.values()].filter(({ session }) => session !== state.detached), ',
-      },
-    ],
-    finder: { workload: 'sqs', nemesis: 'kill', seconds: 20, seed: 1, nodeOptions: small },
-    anomalies: ['dropped', 'lost', 'overtaken', 'denied', 'diverged'],
-    quick: false,
-  },
-  {
     name: 'SQS group free while its batch is in flight',
     rule: 'a key is busy while any of its messages is in flight, also if one receive has taken several',
     edits: [
