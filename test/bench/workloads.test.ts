@@ -39,6 +39,12 @@ it('The workloads of streams append, replay, and measure a stream at two lengths
   expect(long!['stream GB']! / short!['stream GB']!).toBeCloseTo(10)
 })
 
+it('With --redis, the workloads use the protocol of Redis', async () => {
+  const { stdout } = await bench('publish,publish-consume', '--redis', '--size=128', '--messages=2000', '--window=100')
+  const rows = stdout.matchAll(/^\| \*\*(\S+) .*\| meshmq by RESP \| [1-9]/gm)
+  expect(Array.from(rows, ([, workload]) => workload)).toEqual(['publish', 'publish-consume'])
+})
+
 describe('mixed-sizes', () => {
   it('measures small publishes alone, and beside a client with large messages', async () => {
     const { rows } = await bench('mixed-sizes', '--size=128', '--rate=200', '--large=65536', '--window=2')
