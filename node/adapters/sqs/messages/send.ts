@@ -7,6 +7,7 @@ import { checkedEntries, failedEntry, runBatch } from '../batch.ts'
 import { AwsError, invalidParameter } from '../codec/errors.ts'
 import { integer, list, map, structure, text, type ValueOf, type Values } from '../codec/shapes.ts'
 import { FORBIDDEN_CHARACTERS } from '../codec/xml.ts'
+import { type PreparedEntry, type StoredMessage, sendFifoBatch } from '../fifo-batch.ts'
 import { type Call, checkedId, inRange, operation, required } from '../operation.ts'
 import { attributeOf, DELAY_SECONDS_MAX, MESSAGE_BYTES_MAX } from '../queues/attributes.ts'
 import { isFifo, type NamedQueue, queueAt } from '../queues/names.ts'
@@ -39,7 +40,7 @@ export const sendMessage = operation({
   input: { QueueUrl: text, ...message },
   output: result,
   skipsCatchUp: true,
-  handle: async (call, input) => await send(call, await queueAt(call, input.QueueUrl), input),
+  handle: async (call, input) => await prepare(call, await queueAt(call, input.QueueUrl), input).sendAlone(),
 })
 
 export const sendMessageBatch = operation({
@@ -56,7 +57,9 @@ export const sendMessageBatch = operation({
     if (size > MESSAGE_BYTES_MAX) {
       throw new AwsError('BatchRequestTooLong', `The batch has ${size} bytes, and may have ${MESSAGE_BYTES_MAX}.`)
     }
-    return await runBatch(entries, (entry) => send(call, queue, entry))
+    if (!isFifo(queue.name)) return await runBatch(entries, (entry) => prepare(call, queue, entry).sendAlone())
+    const outcomes = sendFifoBatch(call.client, entries, (entry) => prepare(call, queue, entry))
+    return await runBatch(entries, (_, i) => outcomes[i]!)
   },
 })
 
@@ -68,8 +71,7 @@ export function sizeOfEntry(body = '', attributes?: ValueOf<typeof messageAttrib
   return sizeOf(body, new Map(given))
 }
 
-/** The message is on its way before the first `await`, so the entries of a batch keep their order. */
-async function send(call: Call, queue: NamedQueue, input: Values<typeof message>): Promise<Values<typeof result>> {
+function prepare(call: Call, queue: NamedQueue, input: Values<typeof message>): PreparedEntry<Values<typeof result>> {
   const body = required('MessageBody', input.MessageBody)
   if (FORBIDDEN_CHARACTERS.test(body)) {
     throw new AwsError('InvalidMessageContents', 'The body has a control character, or another one that XML forbids.')
@@ -85,21 +87,32 @@ async function send(call: Call, queue: NamedQueue, input: Values<typeof message>
   const traceHeader = system.get(TRACE_HEADER)?.value as string | undefined
   const encoded = encodeSqsMessage({ body, attributes, deduplicationId, traceHeader, sender: call.user })
   const isByGroup = attributeOf(queue, 'DeduplicationScope') === 'messageGroup'
-  const ack = await call.client.send(queueDestination(queue.name), encoded, {
+  const destination = queueDestination(queue.name)
+  const options = {
     key,
     delayMs: delaySeconds === 0 ? undefined : 1000 * delaySeconds,
     ...(deduplicationId && {
       dedupId: isByGroup ? `${sha256(key!)} ${deduplicationId}` : deduplicationId,
       dedupMs: DEDUPLICATION_MS,
     }),
-  })
-  const [sequence, session] = ack.id.split('-').reverse().map(Number)
-  return {
-    MessageId: messageUuid(call.client.idPrefix, session!, sequence!),
+  }
+  const digests = {
     MD5OfMessageBody: md5Of(body),
     MD5OfMessageAttributes: md5OfAttributes(attributes),
     MD5OfMessageSystemAttributes: md5OfAttributes(system),
-    SequenceNumber: deduplicationId && sequenceNumberOf(ack as PositionAck),
+  }
+  const resultOf = (ack: StoredMessage) => {
+    const [sequence, session] = ack.id.split('-').reverse().map(Number)
+    return {
+      MessageId: messageUuid(call.client.idPrefix, session!, sequence!),
+      SequenceNumber: deduplicationId && sequenceNumberOf(ack),
+      ...digests,
+    }
+  }
+  return {
+    messages: [{ destination, bytes: encoded, attributes: options }],
+    sendAlone: async () => resultOf((await call.client.send(destination, encoded, options)) as PositionAck),
+    resultOf,
   }
 }
 

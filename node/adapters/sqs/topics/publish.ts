@@ -2,7 +2,7 @@
  * Publish and PublishBatch. The adapter judges the filters, and names the chosen subscriptions as routing keys. Queues that
  * get the same form after the same delay share one stored message. All messages of a publish are one transaction.
  */
-import type { Packed, PositionAck } from '../../../../client/raw/index.ts'
+import type { Packed } from '../../../../client/raw/index.ts'
 import { limits } from '../../../../wire/limits.ts'
 import { headersText } from '../../../../wire/message/header-text.ts'
 import { exchangeDestination } from '../../../../wire/model/destination.ts'
@@ -10,10 +10,12 @@ import { checkDestination } from '../../../../wire/model/name-checks.ts'
 import { checkedEntries, failedEntry, runBatch } from '../batch.ts'
 import { AwsError, invalidParameter } from '../codec/errors.ts'
 import { list, structure, text, type Values } from '../codec/shapes.ts'
+import { DESTINATIONS_BYTES_MAX, type PreparedEntry, type StoredMessage, sendFifoBatch } from '../fifo-batch.ts'
 import { headerOf, sequenceNumberOf } from '../messages/mapping.ts'
 import { DEDUPLICATION_MS, sha256, sizeOfEntry } from '../messages/send.ts'
 import { type Call, operation } from '../operation.ts'
 import { attributeOf } from '../queues/attributes.ts'
+import { isFifo } from '../queues/names.ts'
 import { INCARNATION } from './administration.ts'
 import { Budget } from './conditions.ts'
 import { snsErrorOf } from './errors.ts'
@@ -32,8 +34,6 @@ import { TO_PUBLISH, type Topic, topicNamed, topicNameIn } from './topic.ts'
 
 /** The keys of other clients may have 255 bytes, and a destination 65,535. */
 const OTHER_KEYS_PER_MESSAGE = 128
-/** Below the size of a frame's table of destinations. */
-const DESTINATIONS_BYTES_MAX = 1024 * 1024
 
 const result = { MessageId: text, SequenceNumber: text }
 
@@ -43,7 +43,7 @@ export const publish = operation({
   async handle(call, input) {
     if (input.PhoneNumber) throw invalidParameter('meshmq does not support PhoneNumber: it publishes only to topics.')
     const name = topicNameIn('TopicArn', input.TopicArn ?? input.TargetArn)
-    return await send(call, topicNamed(call, name, TO_PUBLISH), input, new Budget())
+    return await prepare(call, topicNamed(call, name, TO_PUBLISH), input, new Budget()).sendAlone()
   },
 })
 
@@ -58,7 +58,10 @@ export const publishBatch = operation({
       throw new AwsError('BatchRequestTooLong', `The batch has ${size} bytes, and may have ${NOTIFICATION_BYTES_MAX}.`)
     }
     const budget = new Budget()
-    return await runBatch(entries, (entry) => send(call, topic, entry, budget), inSns)
+    const prepared = (entry: NotificationInput) => prepare(call, topic, entry, budget)
+    if (!isFifo(topic.name)) return await runBatch(entries, (entry) => prepared(entry).sendAlone(), inSns)
+    const outcomes = sendFifoBatch(call.client, entries, prepared)
+    return await runBatch(entries, (_, i) => outcomes[i]!, inSns)
   },
 })
 
@@ -67,20 +70,21 @@ function inSns(thrown: unknown): { error: AwsError; code: string } | undefined {
   return error && { error, code: error.type }
 }
 
-/** The message is on its way before the first `await`, so the entries of a batch keep their order. */
-async function send(
+function prepare(
   call: Call,
   topic: Topic,
   input: NotificationInput,
   budget: Budget,
-): Promise<Values<typeof result>> {
+): PreparedEntry<Values<typeof result>> {
   const notification = notificationOf(topic, input)
   const { id: MessageId, deduplicationId } = notification
   const recipients = recipientsOf(call, topic, notification, budget)
   // A FIFO topic remembers the id of a message that no queue gets.
   if (recipients.length === 0 && deduplicationId !== undefined) recipients.push({ isRaw: true, delayMs: 0, keys: [] })
-  const ack: unknown = await call.client.transaction([], messagesOf(call, topic, notification, recipients))
-  return { MessageId, SequenceNumber: deduplicationId && sequenceNumberOf(ack as PositionAck) }
+  const messages = messagesOf(call, topic, notification, recipients)
+  const resultOf = (ack: StoredMessage) => ({ MessageId, SequenceNumber: deduplicationId && sequenceNumberOf(ack) })
+  const sendAlone = async () => resultOf((await call.client.transaction([], messages)) as unknown as StoredMessage)
+  return { messages, sendAlone, resultOf }
 }
 
 /** The bindings that share one stored message. */

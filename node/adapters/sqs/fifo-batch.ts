@@ -1,0 +1,83 @@
+/**
+ * Stores a batch for a FIFO queue or topic. No entry may be stored behind a refused one of its message group, since the
+ * sender's retry would reorder the group. So the valid entries are one transaction. If the cluster refuses that, they
+ * are sent one at a time.
+ */
+import type { Packed, PositionAck, RawClient } from '../../../client/raw/index.ts'
+import { type ErrorCode, MeshError } from '../../../wire/errors.ts'
+
+/** Below the size of a frame's table of destinations. */
+export const DESTINATIONS_BYTES_MAX = 1024 * 1024
+
+/** An entry that fails with one of these would fail again, so its group goes on. */
+const INVALID: readonly ErrorCode[] = ['Validation', 'PayloadTooLarge', 'Precondition']
+/** These may spare other entries. All other errors would fail them too. */
+const REFUSALS: readonly ErrorCode[] = [...INVALID, 'QueueFull', 'LimitExceeded']
+
+export type StoredMessage = Pick<PositionAck, 'id' | 'index' | 'position'>
+
+/** A valid entry. Its messages have the same key and the same `dedupId`. */
+export interface PreparedEntry<Result> {
+  readonly messages: readonly Packed[]
+  /** The messages are on their way when it returns. */
+  sendAlone(): Promise<Result>
+  resultOf(first: StoredMessage): Result
+}
+
+/** Returns the outcome of each entry. An entry for which `prepare` throws fails alone. */
+export function sendFifoBatch<Entry, Result>(
+  client: RawClient,
+  entries: readonly Entry[],
+  prepare: (entry: Entry) => PreparedEntry<Result>,
+): Promise<Result>[] {
+  const valid: PreparedEntry<Result>[] = []
+  // Runs when all entries are prepared.
+  const outcomes = Promise.resolve().then(async () => (await together(client, valid)) ?? (await inTurn(valid)))
+  return entries.map(async (entry) => {
+    const count = valid.push(prepare(entry))
+    const outcome = (await outcomes)[count - 1]!
+    if (outcome.status === 'rejected') throw outcome.reason
+    return outcome.value
+  })
+}
+
+/** Undefined: nothing was stored, and the entries need their own outcomes. */
+async function together<Result>(
+  client: RawClient,
+  entries: readonly PreparedEntry<Result>[],
+): Promise<PromiseSettledResult<Result>[] | undefined> {
+  const messages = entries.flatMap((entry) => entry.messages)
+  // Within a transaction, a topic takes messages with the same id for the copies of one message.
+  const hasDuplicates = new Set(messages.map(({ attributes }) => attributes!.dedupId)).size < entries.length
+  const destinationBytes = messages.reduce((sum, { destination }) => sum + Buffer.byteLength(destination), 0)
+  if (entries.length < 2 || hasDuplicates || destinationBytes > DESTINATIONS_BYTES_MAX) return undefined
+  try {
+    const ack = await client.transaction([], messages)
+    const { index, position } = ack as unknown as PositionAck
+    return entries.map((entry) => {
+      const first = messages.indexOf(entry.messages[0]!)
+      return { status: 'fulfilled', value: entry.resultOf({ id: ack.ids[first]!, index, position: position + first }) }
+    })
+  } catch (reason) {
+    return isOneOf(REFUSALS, reason) ? undefined : entries.map(() => ({ status: 'rejected', reason }))
+  }
+}
+
+async function inTurn<Result>(entries: readonly PreparedEntry<Result>[]): Promise<PromiseSettledResult<Result>[]> {
+  const outcomes: PromiseSettledResult<Result>[] = []
+  const ofGroups = new Map<string | undefined, PromiseRejectedResult>()
+  let ofAll: PromiseRejectedResult | undefined
+  for (const entry of entries) {
+    const group = entry.messages[0]!.attributes!.key
+    const outcome = ofGroups.get(group) ?? ofAll ?? (await Promise.allSettled([entry.sendAlone()]))[0]
+    outcomes.push(outcome)
+    if (outcome.status === 'fulfilled' || isOneOf(INVALID, outcome.reason)) continue
+    if (isOneOf(REFUSALS, outcome.reason)) ofGroups.set(group, outcome)
+    else ofAll = outcome
+  }
+  return outcomes
+}
+
+function isOneOf(codes: readonly ErrorCode[], error: unknown): boolean {
+  return error instanceof MeshError && error.outcome === 'not-applied' && codes.includes(error.code)
+}
