@@ -9,12 +9,15 @@ import { AwsError } from './codec/errors.ts'
 import { XML_TYPE, xmlError } from './codec/xml.ts'
 import type { SqsOptions } from './options.ts'
 import { PendingRequest, type RequestContext } from './request.ts'
+import { ResponseBudget } from './response-budget.ts'
 
 const LOG_INTERVAL_MS = 1_000
 /** Longer than clients keep an idle connection, so that none sends a request into one that is closing. */
 const IDLE_TIMEOUT_MS = 120_000
 /** A client may pipeline its requests. Its connection is closed if more than these are unanswered. */
 const PIPELINED_MAX = 64
+/** The memory for unread responses, as a multiple of `gatewayPendingBytesMax`. */
+const RESPONSES_FACTOR = 4
 
 interface Connection {
   /** Ends its long polls. */
@@ -38,7 +41,14 @@ class SqsHandler implements ProtocolHandler {
     const logFault = atMostEvery(systemClock, LOG_INTERVAL_MS, (error: unknown) =>
       host.config.logger.error('cannot answer a request for SQS', { error }),
     )
-    this.#context = { host, clients: new ClientPool(host), logFault }
+    const responses = new ResponseBudget({
+      bytesMax: RESPONSES_FACTOR * host.config.gatewayPendingBytesMax,
+      timeoutMs: host.config.handshakeTimeoutMs,
+      onClosing: atMostEvery(systemClock, LOG_INTERVAL_MS, (from: string | undefined) =>
+        host.config.logger.warn('closed a connection for SQS', { from, reason: 'a client has not read its response' }),
+      ),
+    })
+    this.#context = { host, clients: new ClientPool(host), responses, logFault }
     this.#server.timeout = IDLE_TIMEOUT_MS
   }
 
@@ -87,7 +97,7 @@ class SqsHandler implements ProtocolHandler {
     // A response counts until the socket has taken it.
     response.once('close', () => connection.unanswered--)
     const respond = async () => {
-      const request = new PendingRequest(this.#context, incoming, connection.controller.signal)
+      const request = new PendingRequest(this.#context, incoming, response, connection.controller.signal)
       const { status, headers, body } = await request.respond()
       if (this.#onDrained !== undefined) response.shouldKeepAlive = false
       response.writeHead(status, headers).end(body)

@@ -1,6 +1,7 @@
 /** The services on the adapter's port, with their operations by name. */
 import type { AwsError } from './codec/errors.ts'
 import { awsErrorOf } from './errors.ts'
+import { giveBack } from './messages/give-back.ts'
 import { receiveMessage } from './messages/receive.ts'
 import { sendMessage, sendMessageBatch } from './messages/send.ts'
 import * as settle from './messages/settle.ts'
@@ -29,7 +30,7 @@ export const services: Readonly<Record<ServiceName, Service>> = {
     operations: {
       SendMessage: sendMessage,
       SendMessageBatch: sendMessageBatch,
-      ReceiveMessage: receiveMessage,
+      ReceiveMessage: { ...receiveMessage, undo: giveBack },
       DeleteMessage: settle.deleteMessage,
       DeleteMessageBatch: settle.deleteMessageBatch,
       ChangeMessageVisibility: settle.changeVisibility,

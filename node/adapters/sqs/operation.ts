@@ -32,6 +32,8 @@ export interface Operation {
   /** The operation needs no current replica: its command is judged by the cluster. All others wait for one. */
   readonly skipsCatchUp?: true
   handle(call: Call, input: never): Promise<unknown> | unknown
+  /** Is called if the node has no memory for the response. An operation with effects and a large result needs it. */
+  undo?(call: Call, input: never, result: never): Promise<void>
 }
 
 /** Infers the types of the handler from the shapes. */

@@ -1,8 +1,9 @@
 /** One request and its response: finds the protocol and the operation, and encodes the result or the error. */
 import { isUtf8 } from 'node:buffer'
 import { randomUUID } from 'node:crypto'
-import type { IncomingMessage, OutgoingHttpHeaders } from 'node:http'
+import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http'
 import type { TLSSocket } from 'node:tls'
+import { MeshError } from '../../../wire/errors.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import { withBody } from './body.ts'
 import type { ClientPool } from './clients.ts'
@@ -14,6 +15,7 @@ import { type ServiceName, serviceOf, services } from './handlers.ts'
 import { type Caller, callerOf } from './login.ts'
 import type { Call, Operation } from './operation.ts'
 import type { SqsOptions } from './options.ts'
+import type { ResponseBudget } from './response-budget.ts'
 
 const TARGET_PREFIX = 'AmazonSQS.'
 
@@ -26,22 +28,25 @@ export interface Response {
 export interface RequestContext {
   readonly host: AdapterHost<SqsOptions>
   readonly clients: ClientPool
+  readonly responses: ResponseBudget
   readonly logFault: (error: unknown) => void
 }
 
 export class PendingRequest {
   readonly #context: RequestContext
   readonly #request: IncomingMessage
+  readonly #outgoing: ServerResponse
   readonly #id = randomUUID()
   /** The header that names the operation in the JSON protocol. Undefined in the query protocol. */
   readonly #target: string | undefined
   #service: ServiceName = 'sqs'
   readonly #signal: AbortSignal
 
-  constructor(context: RequestContext, request: IncomingMessage, signal: AbortSignal) {
+  constructor(context: RequestContext, request: IncomingMessage, outgoing: ServerResponse, signal: AbortSignal) {
     this.#signal = signal
     this.#context = context
     this.#request = request
+    this.#outgoing = outgoing
     this.#target = request.headers['x-amz-target'] as string | undefined
   }
 
@@ -66,16 +71,16 @@ export class PendingRequest {
       const operation = this.#operation(
         this.#target.startsWith(TARGET_PREFIX) ? this.#target.slice(TARGET_PREFIX.length) : this.#target,
       )
-      const result = await this.#call(caller, path, operation, readJson(body.toString(), operation.input))
-      return writeJson(result, operation.output ?? {})
+      const input = readJson(body.toString(), operation.input)
+      return await this.#call(caller, path, operation, input, (result) => writeJson(result, operation.output ?? {}))
     }
     const form = parseForm(query === undefined ? body.toString() : `${query}&${body}`)
     const action = form.children.get('Action')?.value
     if (!action) throw new AwsError('MissingAction', 'This port serves SQS and SNS. The request names no action.')
     this.#service = serviceOf(action, form.children.get('Version')?.value)
     const operation = this.#operation(action)
-    const result = await this.#call(caller, path, operation, readForm(form, operation.input))
-    return writeXml(this.#service, action, result, operation.output, this.#id)
+    const encode = (result: object) => writeXml(this.#service, action, result, operation.output, this.#id)
+    return await this.#call(caller, path, operation, readForm(form, operation.input), encode)
   }
 
   #operation(action: string): Operation {
@@ -89,12 +94,17 @@ export class PendingRequest {
     path: string,
     operation: Operation,
     input: unknown,
-  ): Promise<object> {
-    const { host, clients } = this.#context
+    encode: (result: object) => string,
+  ): Promise<string> {
+    const { host, clients, responses } = this.#context
     const client = await clients.get(accessKeyId)
     if (!operation.skipsCatchUp) await host.cluster.catchUp()
     const call: Call = { host, client, user, region, path, baseUrl: this.#baseUrl, signal: this.#signal }
-    return ((await operation.handle(call, input as never)) as object | undefined) ?? {}
+    const result = ((await operation.handle(call, input as never)) as object | undefined) ?? {}
+    const body = encode(result)
+    if (responses.reserve(this.#outgoing, user, Buffer.byteLength(body))) return body
+    await operation.undo?.(call, input as never, result as never)
+    throw new MeshError('Overloaded', "the node holds too many responses that this user's clients have not read yet")
   }
 
   get #baseUrl(): string {

@@ -1,0 +1,73 @@
+/**
+ * Bounds the memory of the large responses that their clients have not read yet. A connection has one response at a
+ * time, so the limit on connections bounds the small ones.
+ */
+import type { ServerResponse } from 'node:http'
+import { systemClock } from '../../base/clock.ts'
+
+const SMALL_BYTES_MAX = 64 * 1024
+
+interface Unread {
+  readonly user: string
+  readonly bytes: number
+  readonly sinceMs: number
+}
+
+export interface ResponseBudgetOptions {
+  readonly bytesMax: number
+  /** How long a client has to read a response whose memory is needed. */
+  readonly timeoutMs: number
+  readonly onClosing: (address: string | undefined) => void
+}
+
+export class ResponseBudget {
+  readonly #options: ResponseBudgetOptions
+  /** The oldest is first. */
+  readonly #unread = new Map<ServerResponse, Unread>()
+  readonly #bytesByUser = new Map<string, number>()
+  #bytes = 0
+
+  constructor(options: ResponseBudgetOptions) {
+    this.#options = options
+  }
+
+  /** Counts the response until its socket has taken it. False: it does not fit, and must not be sent. */
+  reserve(response: ServerResponse, user: string, bytes: number): boolean {
+    if (bytes <= SMALL_BYTES_MAX || response.req.socket.destroyed) return true
+    if (!this.#fits(user, bytes)) this.#closeOverdue(user, bytes)
+    if (!this.#fits(user, bytes)) return false
+    this.#unread.set(response, { user, bytes, sinceMs: systemClock.now() })
+    this.#add(user, bytes)
+    response.once('close', () => this.#release(response))
+    return true
+  }
+
+  /** A user may have as much as stays free, and always one response. So no user can hold up another. */
+  #fits(user: string, bytes: number): boolean {
+    const own = this.#bytesByUser.get(user)
+    return own === undefined || own + bytes <= this.#options.bytesMax - this.#bytes - bytes
+  }
+
+  #closeOverdue(user: string, bytes: number): void {
+    const { timeoutMs, onClosing } = this.#options
+    for (const [response, { sinceMs }] of this.#unread) {
+      if (systemClock.now() - sinceMs < timeoutMs || this.#fits(user, bytes)) return
+      onClosing(response.req.socket.remoteAddress)
+      response.destroy()
+      this.#release(response)
+    }
+  }
+
+  #release(response: ServerResponse): void {
+    const unread = this.#unread.get(response)
+    this.#unread.delete(response)
+    if (unread !== undefined) this.#add(unread.user, -unread.bytes)
+  }
+
+  #add(user: string, bytes: number): void {
+    this.#bytes += bytes
+    const own = (this.#bytesByUser.get(user) ?? 0) + bytes
+    if (own === 0) this.#bytesByUser.delete(user)
+    else this.#bytesByUser.set(user, own)
+  }
+}
