@@ -312,6 +312,7 @@ export class Node {
         advertise: (protocol, address) => this.#core.advertise(protocol, address),
       },
       may: (session, right, subject) => gateway.session(session)?.may(right, subject) === true,
+      userOf: (session) => gateway.session(session)?.user.name,
       isAttached: (session) => gateway.session(session) !== undefined,
       connect: (options, remote) => {
         return connectWith(inProcessSockets(gateway, systemClock.defer, remote), { servers: this.url, ...options })

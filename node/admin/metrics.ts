@@ -15,7 +15,14 @@ import { addLoopDelays, addProcess, type DescriptorStats } from './process-metri
 import { addQueues, QUEUE_SERIES_MAX } from './queue-metrics.ts'
 import { addResults } from './result-metrics.ts'
 import { addCounter, addCounters, addGauge, addGauges, type Sample } from './series.ts'
-import type { MessageTotals, MetricsSnapshot, RaftMetrics, StorageMetrics, TrafficMetrics } from './source.ts'
+import type {
+  BroadcastMetrics,
+  MessageTotals,
+  MetricsSnapshot,
+  RaftMetrics,
+  StorageMetrics,
+  TrafficMetrics,
+} from './source.ts'
 import { addStreamPages, addStreams } from './stream-metrics.ts'
 
 /** From a fast NVMe drive to a failing one, seconds. */
@@ -96,6 +103,7 @@ export class NodeMetrics {
       if (state.streams !== undefined) await addStreams(scrape, state.streams, queueSeriesMax)
     }
     addTraffic(scrape, traffic)
+    if (snapshot.broadcasts !== undefined) addBroadcasts(scrape, snapshot.broadcasts)
     addGauge(scrape, 'meshmq_warnings', 'Warnings in the response of /readyz', warnings)
     addGauge(scrape, 'meshmq_connections', 'Client connections on this node', connections)
     addCounter(scrape, 'meshmq_failed_logins_total', 'Rejected logins of clients and HTTP requests', failedLogins)
@@ -186,6 +194,16 @@ function addTraffic(registry: Registry, traffic: TrafficMetrics): void {
     'Client connections on this node, by state',
     Object.entries(clients).map(([state, count]) => [{ state }, count]),
   )
+}
+
+function addBroadcasts(registry: Registry, { sent, delivered, missed, listeners, patterns }: BroadcastMetrics): void {
+  const counter = (name: string, help: string, value: number) =>
+    addCounter(registry, `meshmq_broadcasts_${name}_total`, help, value)
+  counter('sent', 'Broadcasts that clients of this node sent', sent)
+  counter('delivered', 'Broadcasts passed to listeners on this node, once per listener', delivered)
+  counter('missed', 'Broadcasts that listeners on this node may have missed, once per listener', missed)
+  addGauge(registry, 'meshmq_broadcast_listeners', 'Listeners for broadcasts on this node', listeners)
+  addGauge(registry, 'meshmq_broadcast_patterns', 'Different patterns of the listeners on this node', patterns)
 }
 
 function addRaft(registry: Registry, groups: readonly RaftMetrics[]): void {

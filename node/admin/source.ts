@@ -300,6 +300,7 @@ export interface MetricsSnapshot {
    */
   readonly state: StateMetrics | undefined
   readonly traffic: TrafficMetrics
+  readonly broadcasts?: BroadcastMetrics
   /** Client connections on this node. */
   readonly connections: number
   /** The enabled protocol adapters, by name. */
@@ -312,4 +313,15 @@ export interface MetricsSnapshot {
   readonly clockAheadMs?: number | undefined
   /** When this node's certificate expires; undefined without TLS. */
   readonly certificateEnds?: Date | undefined
+}
+
+/** The broadcasts of this node's clients, those of Redis's Pub/Sub included. */
+export interface BroadcastMetrics {
+  readonly sent: number
+  /** This and `missed` count a message once for each listener. */
+  readonly delivered: number
+  readonly missed: number
+  readonly listeners: number
+  /** The different patterns of the listeners. */
+  readonly patterns: number
 }

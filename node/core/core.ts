@@ -321,6 +321,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       group: this.group,
       gateway: this.gateway,
       mesh: this.mesh,
+      broadcasts: this.broadcasts,
       space: this.space,
       checkpointing: this.checkpointing,
       segments: this.segments,

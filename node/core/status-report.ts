@@ -51,6 +51,7 @@ export interface StatusReporterOptions {
   readonly group: Group
   readonly gateway: Gateway
   readonly mesh: Mesh
+  readonly broadcasts: { readonly metrics: NonNullable<MetricsSnapshot['broadcasts']> }
   readonly space: FreeSpace
   readonly checkpointing: Checkpointing
   readonly segments: Pick<Segments, 'pages' | 'hasWrongSizes'>
@@ -282,6 +283,7 @@ export class StatusReporter implements AdminSource, StatusReport {
         ? { ...stateMetrics(machine, gateway), schedules, streams: streamsMetrics(machine, group.wallNow()) }
         : undefined,
       traffic: trafficMetrics(gateway),
+      broadcasts: this.#options.broadcasts.metrics,
       connections: gateway.connections,
       adapters: this.#options.adapters(),
       failedLogins: gateway.failedLogins,

@@ -36,3 +36,18 @@ it('the counters of a node begin at 0 when it starts, and those of the cluster g
   await mesh.ready()
   expect(await counters()).toEqual({ dead: 0, received: 0, confirmed: 0, publishes: 0, deliveries: 0, published: 2 })
 })
+
+it('broadcasts and their listeners are counted', async () => {
+  const mesh = closeAfterTest(await TestMesh.start({}, 1))
+  const client = await mesh.client('n1')
+  for (const pattern of ['news.sport', 'news.*', 'weather']) await client.listen(pattern, () => {})
+  await client.broadcast('news.sport', 1)
+  const text = await (await get(mesh.url('n1'), '/metrics')).text()
+  expect(text.match(/^meshmq_broadcast.*/gm)).toEqual([
+    'meshmq_broadcasts_sent_total 1',
+    'meshmq_broadcasts_delivered_total 2',
+    'meshmq_broadcasts_missed_total 0',
+    'meshmq_broadcast_listeners 3',
+    'meshmq_broadcast_patterns 1',
+  ])
+})

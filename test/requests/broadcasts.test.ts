@@ -2,6 +2,8 @@
 import { expect, it } from 'vitest'
 import { systemClock } from '../../node/base/clock.ts'
 import { Broadcasts } from '../../node/requests/broadcast/broadcasts.ts'
+import { Listeners } from '../../node/requests/broadcast/listeners.ts'
+import { limits } from '../../wire/limits.ts'
 import { eventually } from '../support/eventually.ts'
 
 it('A node that has lost batches tells the listeners that it had then, without a further broadcast', async () => {
@@ -19,7 +21,13 @@ it('A node that has lost batches tells the listeners that it had then, without a
   })
   const listen = (events: unknown[]) => {
     const deliver = (_channel: string, [byte]: Uint8Array) => events.push(byte) > 0
-    nodes[1]!.listen({ kind: 'channel', name: 'news', deliver, missed: (count) => events.push(`missed ${count}`) })
+    nodes[1]!.listen({
+      kind: 'channel',
+      name: 'news',
+      user: '',
+      deliver,
+      missed: (count) => events.push(`missed ${count}`),
+    })
     return events
   }
   const send = (byte: number) => nodes[0]!.send('news', false, Uint8Array.of(byte))
@@ -31,5 +39,26 @@ it('A node that has lost batches tells the listeners that it had then, without a
   isLinked = true
   await eventually(() => early.length === 2)
   expect([await send(4), early, late]).toEqual([2, [1, 'missed 2', 4], [4]])
+  expect(nodes.map(({ metrics }) => metrics)).toMatchObject([{ sent: 4 }, { delivered: 3, missed: 2, listeners: 2 }])
   for (const node of nodes) node.stop()
+})
+
+it.each([
+  ['channel', limits.broadcastListenersMax],
+  ['pattern', limits.broadcastPatternsMax],
+] as const)('A user gets half of the free listeners for a %s, and gets them back when they end', (kind, most) => {
+  const listeners = new Listeners()
+  const fill = (user: string) => {
+    const ends: (() => void)[] = []
+    expect(() => {
+      while (ends.length <= most) {
+        ends.push(listeners.add({ kind, name: user + ends.length, user, deliver: () => true, missed() {} }, 0))
+      }
+    }).toThrow(/for broadcasts/)
+    return ends
+  }
+  const all = [fill('ann'), fill('bob'), fill('')]
+  expect(all.map(({ length }) => length)).toEqual([most / 2, most / 4, most / 4])
+  for (const end of all.flat()) end()
+  expect(fill('ann')).toHaveLength(most / 2)
 })

@@ -164,6 +164,8 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly access: Pick<Access, 'hasUsers' | 'isOpen' | 'may'>
   /** The same for the user of an SDK client, by its session. False once that is no longer attached here. */
   readonly may: (session: number, right: Right, subject?: string) => boolean
+  /** The name of that user. Empty for other clients, and undefined once the session is no longer attached here. */
+  readonly userOf: (session: number) => string | undefined
   readonly isAttached: (session: number) => boolean
   readonly cluster: Cluster
   readonly coordinator: Coordinator

@@ -9,6 +9,8 @@ export interface Broadcasts {
     readonly kind: ListenerKind
     /** The channel, or a text that tells this pattern from all others. */
     readonly name: string
+    /** Each user gets only a share of the node's listeners and patterns. Empty: the client is no user. */
+    readonly user: string
     readonly matches?: ((channel: string) => boolean) | undefined
     /** Returns false if the listener may not read the channel. */
     deliver(channel: string, message: Uint8Array): boolean

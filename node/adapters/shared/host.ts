@@ -32,7 +32,7 @@ const CLIENT_SETTINGS = { logger: false, reconnect: false } as const
 export interface NodeContext
   extends Pick<
     AdapterHost,
-    'cluster' | 'coordinator' | 'partitions' | 'keyspace' | 'broadcasts' | 'may' | 'isAttached'
+    'cluster' | 'coordinator' | 'partitions' | 'keyspace' | 'broadcasts' | 'may' | 'userOf' | 'isAttached'
   > {
   readonly config: NodeConfig
   readonly certificates: Certificates | undefined

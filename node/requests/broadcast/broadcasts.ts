@@ -57,6 +57,10 @@ export class Broadcasts {
     this.#options = options
   }
 
+  get metrics(): Listeners['metrics'] & { sent: number } {
+    return { sent: this.#sent, ...this.#listeners.metrics }
+  }
+
   /** The listener gets each later broadcast of any node. Returns the function that ends it. Throws MeshError. */
   listen(listener: BroadcastListener): () => void {
     return this.#listeners.add(listener, this.#options.clock.now())

@@ -67,15 +67,21 @@ export class ClientBroadcasts {
     const deliver = (topic: string, message: Uint8Array) => {
       if (!session.may('subscribe', topic)) return false
       this.#reportMissed()
-      if (this.#session.congested) missed(1)
-      else this.#tell(['message', number, topic, message])
+      if (this.#session.congested) {
+        missed(1)
+        return 'missed'
+      }
+      this.#tell(['message', number, topic, message])
       return true
     }
     const matches = /[*#]/.test(pattern) ? (topic: string) => topicMatches(pattern, topic) : undefined
     const name = matches === undefined ? pattern : `topic ${pattern}`
     const kind = matches === undefined ? 'channel' : 'pattern'
     if (session.socket.open)
-      this.#unlisten.set(number, this.#broadcasts.listen({ kind, name, matches, deliver, missed }))
+      this.#unlisten.set(
+        number,
+        this.#broadcasts.listen({ kind, name, user: session.user.name, matches, deliver, missed }),
+      )
   }
 
   #reportMissed(): void {

@@ -9,12 +9,21 @@ export interface BroadcastListener {
   readonly kind: ListenerKind
   /** The channel, or a text that tells this pattern from all others. */
   readonly name: string
+  /** Empty for a client that has not logged in as a user. */
+  readonly user: string
   /** Only a pattern has it. */
   readonly matches?: ((channel: string) => boolean) | undefined
-  /** False if the listener may not read the channel. */
-  deliver(channel: string, message: Uint8Array): boolean
+  /** False if the listener may not read the channel, and `missed` if it is too slow for the message. */
+  deliver(channel: string, message: Uint8Array): boolean | 'missed'
   /** Up to so many messages of another node have not arrived here. */
   missed(count: number): void
+}
+
+/** What one user has. */
+interface Usage {
+  listeners: number
+  /** The number of its listeners for each pattern. */
+  readonly patterns: Map<string, number>
 }
 
 const CACHED_CHANNELS_MAX = 1_024
@@ -29,26 +38,48 @@ export class Listeners {
   }
   /** The listeners of the patterns that match each channel. It is cleared when a pattern comes or goes. */
   readonly #matching = new Map<string, readonly Set<BroadcastListener>[]>()
+  readonly #usages = new Map<string, Usage>()
+  #delivered = 0
+  #missed = 0
+
+  get metrics(): { delivered: number; missed: number; listeners: number; patterns: number } {
+    const [listeners, patterns] = [this.#since.size, this.#byName.pattern.size]
+    return { delivered: this.#delivered, missed: this.#missed, listeners, patterns }
+  }
 
   /** Returns the function that removes it. Throws MeshError `LimitExceeded`. */
   add(listener: BroadcastListener, nowMs: number): () => void {
-    const { kind, name } = listener
+    const { kind, name, user } = listener
     const named = this.#byName[kind]
     const isNewPattern = kind === 'pattern' && !named.has(name)
-    const [size, most, what] = isNewPattern
-      ? [named.size, limits.broadcastPatternsMax, 'patterns']
-      : [this.#since.size, limits.broadcastListenersMax, 'listeners']
-    if (size >= most) throw new MeshError('LimitExceeded', `this node has ${most} ${what} for broadcasts already`)
+    const usage = this.#usages.get(user) ?? { listeners: 0, patterns: new Map<string, number>() }
+    checkRoom('listeners', this.#since.size, limits.broadcastListenersMax, user, usage.listeners)
+    if (kind === 'pattern' && !usage.patterns.has(name)) {
+      // A pattern that others have counts too, since this listener keeps it when they have gone.
+      const others = named.size - Number(!isNewPattern)
+      checkRoom('patterns', others, limits.broadcastPatternsMax, user, usage.patterns.size)
+    }
+    this.#count(listener, usage, 1)
     if (isNewPattern) this.#matching.clear()
     const same = named.get(name) ?? new Set()
     named.set(name, same.add(listener))
     this.#since.set(listener, nowMs)
     return () => {
-      this.#since.delete(listener)
+      if (this.#since.delete(listener)) this.#count(listener, usage, -1)
       if (!same.delete(listener) || same.size > 0) return
       named.delete(name)
       if (kind === 'pattern') this.#matching.clear()
     }
+  }
+
+  #count({ kind, name, user }: BroadcastListener, usage: Usage, change: number): void {
+    usage.listeners += change
+    if (usage.listeners === 0) this.#usages.delete(user)
+    else this.#usages.set(user, usage)
+    if (kind !== 'pattern') return
+    const count = (usage.patterns.get(name) ?? 0) + change
+    if (count === 0) usage.patterns.delete(name)
+    else usage.patterns.set(name, count)
   }
 
   /** Returns the number of listeners that have got the message. */
@@ -56,7 +87,13 @@ export class Listeners {
     const exact = this.#byName[isShard ? 'shard' : 'channel'].get(channel) ?? []
     let count = 0
     for (const listeners of [exact, ...(isShard ? [] : this.#patternsOf(channel))]) {
-      for (const listener of listeners) count += Number(listener.deliver(channel, message))
+      for (const listener of listeners) {
+        const outcome = listener.deliver(channel, message)
+        if (outcome === false) continue
+        count++
+        if (outcome === 'missed') this.#missed++
+        else this.#delivered++
+      }
     }
     return count
   }
@@ -72,7 +109,11 @@ export class Listeners {
 
   /** Tells the listeners that existed at this time. */
   missed(count: number, atMs: number): void {
-    for (const [listener, sinceMs] of [...this.#since]) if (sinceMs <= atMs) listener.missed(count)
+    for (const [listener, sinceMs] of [...this.#since]) {
+      if (sinceMs > atMs) continue
+      this.#missed += count
+      listener.missed(count)
+    }
   }
 
   /** The number of listeners of each name that has some. Without `names`, the first `most` of all names. */
@@ -81,4 +122,12 @@ export class Listeners {
     const known = (names ?? [...named.keys()]).filter((name) => named.has(name))
     return known.slice(0, most).map((name) => [name, named.get(name)!.size])
   }
+}
+
+/** A user may have only as many as are free, so that it leaves room for the others. */
+function checkRoom(what: string, used: number, most: number, user: string, own: number): void {
+  if (used >= most) throw new MeshError('LimitExceeded', `this node has ${most} ${what} for broadcasts already`)
+  if (user === '' || own < most - used) return
+  const problem = `the user '${user}' has ${own} ${what} for broadcasts at this node, and the rest is kept for other users`
+  throw new MeshError('LimitExceeded', problem)
 }

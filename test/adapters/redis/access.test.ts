@@ -71,3 +71,20 @@ it('A node with TLS serves clients over TLS, and tells the others so', async () 
   socket.write('PING\r\n')
   expect(await closed).toContain('write rediss://')
 })
+
+it('One user cannot take all patterns of a node, whatever the number of its connections', async () => {
+  await addUser('greedy', {})
+  const outcomes: string[] = []
+  for (let i = 0; i < 8; i++) {
+    const patterns = Array.from({ length: 128 }, (_, j) => `${i}-${j}*`)
+    outcomes.push(await errorOf(redisAt(mesh(), 'n1', { username: 'greedy', password }).psubscribe(...patterns)))
+  }
+  const { redis } = await addUser('modest', { subscribe: ['#'] })
+  expect(await redis.psubscribe('news.*')).toBe(1)
+  expect(outcomes.map((each) => each.includes("the user 'greedy' has 512 patterns"))).toEqual(
+    outcomes.map((_, i) => i >= 4),
+  )
+  const client = closeAfterTest(await mesh().client('n1', { user: 'greedy', password }))
+  await closeAfterTest(await mesh().client('n1', { token })).admin.setUser('greedy', { rights: { subscribe: ['#'] } })
+  await expect(client.listen('news.*', () => {})).rejects.toMatchObject({ code: 'LimitExceeded' })
+})

@@ -5,7 +5,7 @@ import { type Args, word } from '../arguments.ts'
 import { Aggregate, ErrorReply, type Reply } from '../codec/replies.ts'
 import type { Command, Commands, Connection, PlannedCommand } from '../command.ts'
 import { subcommands } from '../commands/subcommands.ts'
-import { error, quoted, wrongArity } from '../errors.ts'
+import { error, noLogin, quoted, wrongArity } from '../errors.ts'
 import { matchesGlob } from '../glob.ts'
 import { messageOfString } from '../mapping.ts'
 import { bytesOfName, channelOf } from '../names.ts'
@@ -33,6 +33,8 @@ function subscribe(kind: ListenerKind): Command {
     async run(connection, args) {
       const { subscriptions, services } = connection
       const [names, { session }] = [args.slice(1), await connection.client()]
+      const user = services.host.userOf(session)
+      if (user === undefined) throw noLogin
       if (subscriptions.size + names.length > SUBSCRIPTIONS_MAX) {
         throw error(`a connection may have ${SUBSCRIPTIONS_MAX} subscriptions`)
       }
@@ -44,7 +46,7 @@ function subscribe(kind: ListenerKind): Command {
         throw error(`a connection may have ${PATTERNS_MAX} patterns`)
       }
       for (const name of names) {
-        subscriptions.add(kind, name)
+        subscriptions.add(kind, name, user)
         connection.send(new Aggregate('push', [word(args[0]).toLowerCase(), name, subscriptions.countFor(kind)]))
       }
       return new Aggregate('sequence', [])

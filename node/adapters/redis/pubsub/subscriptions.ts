@@ -52,7 +52,7 @@ export class Subscriptions {
   }
 
   /** Throws MeshError. */
-  add(kind: ListenerKind, bytes: Buffer): void {
+  add(kind: ListenerKind, bytes: Buffer, user: string): void {
     const text = bytes.toString('latin1')
     if (this.#all[kind].has(text)) return
     const [own, subscriber] = [Buffer.from(bytes), this.#subscriber]
@@ -60,6 +60,7 @@ export class Subscriptions {
     const unlisten = this.#broadcasts.listen({
       kind,
       name: isPattern ? GLOB + text : channelOf(own),
+      user,
       matches: isPattern ? (channel) => matchesGlob(own, bytesOfName(channel)) : undefined,
       deliver(channel, message) {
         if (!subscriber.may(channel)) return false
