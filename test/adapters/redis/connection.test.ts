@@ -119,6 +119,32 @@ it.each([
   await closed
 })
 
+it('The backlogs of all connections share one limit, and a closed connection frees its part', async () => {
+  const warnings: string[] = []
+  const logger = {
+    ...silentLogger,
+    warn: (_: string, fields?: object) => void warnings.push(JSON.stringify(fields ?? {})),
+  }
+  const node = await startNode({ logger })
+  const [redis, request] = [redisAt(node), echoes(1)]
+  const block = async (mebibytes: number) => {
+    const { socket } = await socketAt(node)
+    socket.write('BLPOP none 0\r\n')
+    for (let i = 0; i < mebibytes; i++) await new Promise((resolve) => socket.write(request, resolve))
+    return socket
+  }
+  const sockets = [await block(60), await block(60), await block(60), await block(60)]
+  await untilBlocked(redis, 4)
+  const excess = await block(60)
+  await eventually(() => excess.destroyed)
+  expect(warnings.join()).toContain(`more requests than fit into the node's ${256 * MIB} bytes`)
+  await untilBlocked(redis, 4)
+  sockets[0]!.destroy()
+  await untilBlocked(redis, 3)
+  await block(60)
+  await untilBlocked(redis, 4)
+})
+
 it.each([
   ['small requests', 'SELECT 0\r\n'.repeat(60_000), 60_000],
   ['blank lines', '\n'.repeat(600_000), 0],
@@ -139,8 +165,13 @@ it.each([
 it('A client without a login is closed after RESET, and while it leaves replies unread', async () => {
   const token = 'node-token-0123456789'
   const node = await startNode({ tokens: [token], handshakeTimeoutMs: 1_000 })
-  const reset = await socketAt(node)
-  reset.socket.write(`AUTH ${token}\r\n`)
+  // On a busy machine, the time for a login may be over before the node has read AUTH.
+  const reset = await eventually(async () => {
+    const attempt = await socketAt(node)
+    attempt.socket.write(`AUTH ${token}\r\n`)
+    expect(String(await Promise.race([once(attempt.socket, 'data'), attempt.closed]))).toBe('+OK\r\n')
+    return attempt
+  })
   const busy = await socketAt(node)
   // Its writes fail once the node has closed the socket.
   const flood = 'a\r\n'.repeat(100_000)
