@@ -4,6 +4,8 @@ import path from 'node:path'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { connect } from '../../client/index.ts'
 import { type MeshNode, startNode } from '../../node/index.ts'
+import { TestMesh } from '../integration/mesh.ts'
+import { closeAfterTest } from '../support/close-after-test.ts'
 import { freePorts, realDiskFolder } from '../support/place.ts'
 import { runCli } from './run-cli.ts'
 
@@ -134,4 +136,16 @@ it('meshmq user prints a new access key once, lists its id, and revokes it', asy
   expect(await drop()).toMatchObject({ code: 0, stdout: '' })
   expect((await drop()).stderr).toContain("the user 'sqs' has no access key with this id")
   expect(JSON.parse((await mesh('user', 'ls', '--json')).stdout).at(-1).accessKeys).toEqual([second])
+})
+
+it('meshmq user warns of no lost connection when the change ends its own login', async () => {
+  const open = closeAfterTest(await TestMesh.start({}, 1))
+  const run = (MESHMQ_TOKEN: string, ...args: string[]) =>
+    runCli(['user', ...args], { environment: { MESHMQ_SERVERS: open.url('n1'), MESHMQ_TOKEN } })
+  const first = await run('', 'add', 'ann', '--new-token', 'main', '--admin')
+  expect(first).toMatchObject({ code: 0, stderr: '' })
+  const renewed = await run(first.stdout.trim(), 'passwd', 'ann', '--new-token', 'next', '--drop-token', 'main')
+  expect(renewed).toMatchObject({ code: 0, stderr: '' })
+  await run(renewed.stdout.trim(), 'add', 'bob', '--new-token', 'main', '--admin')
+  expect(await run(renewed.stdout.trim(), 'rm', 'ann', '--yes')).toMatchObject({ code: 0, stderr: '' })
 })

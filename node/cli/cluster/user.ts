@@ -12,7 +12,7 @@ import {
   plainRights,
   rightProblem,
 } from '../../../wire/model/rights.ts'
-import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
+import { addSessionOptions, muteWarnings, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
 import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
 import { readNewPassword } from '../io/password-prompt.ts'
@@ -217,12 +217,15 @@ async function changeSecrets(name: string, options: SecretOptions & SessionOptio
 
 /** Applies the changes, and with `--access-key` adds a new key in the same command. Returns that key. */
 async function setUser(
-  { admin }: Client,
+  client: Client,
   name: string,
   changes: UserChanges,
   { accessKey }: SecretOptions,
 ): Promise<AccessKey | undefined> {
+  const { admin } = client
   const key = accessKey ? await admin.generateAccessKey() : undefined
+  // The first user of a cluster ends this connection, and so does a change of the caller's own credential.
+  muteWarnings(client)
   await admin.setUser(name, { ...changes, ...(key && { accessKeys: { ...changes.accessKeys, [key.id]: true } }) })
   return key
 }
@@ -246,7 +249,11 @@ async function changeRights(name: string, options: RightOptions & SessionOptions
 
 async function removeUser(name: string, options: SessionOptions & { readonly yes?: boolean }): Promise<void> {
   if (!options.yes) await confirm(`Remove the user '${name}' and close all its connections?`)
-  await withClient(options, (client) => client.admin.removeUser(name))
+  await withClient(options, (client) => {
+    // The caller may be this user.
+    muteWarnings(client)
+    return client.admin.removeUser(name)
+  })
 }
 
 async function userNamed(client: Client, name: string): Promise<UserInfo> {
