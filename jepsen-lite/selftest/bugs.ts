@@ -468,6 +468,20 @@ export const plantedBugs: readonly PlantedBug[] = [
     quick: true,
   },
   {
+    name: 'SQS message deduplicated by its group',
+    rule: 'a confirmed message is stored, unless an earlier one had the same deduplication id',
+    edits: [
+      {
+        file: 'node/adapters/sqs/messages/send.js',
+        find: ': deduplicationId,',
+        replace: ': key,',
+      },
+    ],
+    finder: { workload: 'sqs', nemesis: 'none', seconds: 8, seed: 1 },
+    anomalies: ['lost'],
+    quick: false,
+  },
+  {
     name: 'Redis increment without its condition',
     rule: 'a command that has read a value writes only if the key has not changed since',
     edits: [

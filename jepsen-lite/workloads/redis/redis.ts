@@ -11,6 +11,7 @@ import type { Random } from '../../random.ts'
 import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../../workload.ts'
 import { DRAIN } from '../draining.ts'
 import { padded } from '../padding.ts'
+import { slotsOf } from '../slots.ts'
 import { Connections, loadIoredis, type Redis, transact } from './connections.ts'
 import { type Entry, GROUP, inspectText, type ReceivePlan, Receiver } from './receiver.ts'
 
@@ -62,17 +63,16 @@ export const redis: Workload = {
   check: checkRedis,
 }
 
-function generator({ random, concurrency }: GeneratorContext): OperationGenerator {
-  const slots = Array.from({ length: concurrency }, (_, slot) => ({ rng: random.fork(`slot ${slot}`), sent: 0 }))
+function generator(context: GeneratorContext): OperationGenerator {
+  const slots = slotsOf(context)
   return {
     next(slot): Operation {
-      const state = slots[slot]!
-      const { rng } = state
+      const { rng, nextId } = slots[slot]!
       // Otherwise all clients would gather at the nodes that have not failed for the longest time.
       const move = { ...(rng.chance(0.03) && { changesNode: true }) }
       if (rng.chance(0.5)) return { f: 'receive', value: { ...drawReceive(rng), ...move } }
       const f = rng.pick(OTHER_OPERATIONS)
-      return { f, value: f === 'incr' || f === 'get' ? move : { id: slot + concurrency * state.sent++, ...move } }
+      return { f, value: f === 'incr' || f === 'get' ? move : { id: nextId(), ...move } }
     },
     // An indeterminate transaction may take effect at any time, so each of its halves is looked for after the other.
     drain: () => [REPLAY, DRAIN, REPLAY],

@@ -14,6 +14,7 @@ import { completionOfBurst, type MessageOutcome } from '../../workers/completion
 import type { ClientContext, GeneratorContext, OperationGenerator, Workload, WorkloadClient } from '../../workload.ts'
 import { DRAIN } from '../draining.ts'
 import { padded } from '../padding.ts'
+import { slotsOf } from '../slots.ts'
 import { Endpoints, urlOf } from './endpoints.ts'
 import { type ReceivePlan, Receiver } from './receiver.ts'
 
@@ -75,17 +76,16 @@ export const sqs: Workload = {
   check: checkSqs,
 }
 
-function generator({ random, concurrency }: GeneratorContext): OperationGenerator {
-  const slots = Array.from({ length: concurrency }, (_, slot) => ({ rng: random.fork(`slot ${slot}`), sent: 0 }))
+function generator(context: GeneratorContext): OperationGenerator {
+  const slots = slotsOf(context)
   return {
     next(slot): Operation {
-      const state = slots[slot]!
-      const { rng } = state
+      const { rng, nextId } = slots[slot]!
       const queue = rng.pick(QUEUES)
       const isBatch = rng.chance(0.4)
       if (rng.chance(0.6)) return { f: 'receive', value: drawReceive(rng, queue, isBatch) }
       const length = isBatch ? rng.between(1, BATCH_MAX) : 1
-      const plan: SendPlan = { queue, isBatch, ids: Array.from({ length }, () => slot + concurrency * state.sent++) }
+      const plan: SendPlan = { queue, isBatch, ids: Array.from({ length }, nextId) }
       if (queue === STANDARD) return { f: 'send', value: plan }
       const repeats = { isResent: rng.chance(0.15), ...(rng.chance(0.1) && { firstMs: rng.between(1, 10) }) }
       return { f: 'send', value: { ...plan, group: `group-${rng.below(GROUPS)}`, ...repeats } }
