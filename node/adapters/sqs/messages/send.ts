@@ -7,11 +7,11 @@ import { checkedEntries, failedEntry, runBatch } from '../batch.ts'
 import { AwsError, invalidParameter } from '../codec/errors.ts'
 import { integer, list, map, structure, text, type ValueOf, type Values } from '../codec/shapes.ts'
 import { FORBIDDEN_CHARACTERS } from '../codec/xml.ts'
-import { type PreparedEntry, type StoredMessage, sendFifoBatch } from '../fifo-batch.ts'
 import { type Call, checkedId, inRange, operation, required } from '../operation.ts'
 import { attributeOf, DELAY_SECONDS_MAX, MESSAGE_BYTES_MAX } from '../queues/attributes.ts'
 import { isFifo, type NamedQueue, queueAt } from '../queues/names.ts'
 import { type Attributes, attributeValue, checkedAttributes, md5Of, md5OfAttributes, sizeOf } from './attributes.ts'
+import { type PreparedEntry, type StoredMessage, sendFifoBatch } from './fifo-batch.ts'
 import { encodeSqsMessage, sequenceNumberOf } from './mapping.ts'
 
 export const DEDUPLICATION_MS = 5 * 60 * 1000

@@ -10,7 +10,12 @@ import { checkDestination } from '../../../../wire/model/name-checks.ts'
 import { checkedEntries, failedEntry, runBatch } from '../batch.ts'
 import { AwsError, invalidParameter } from '../codec/errors.ts'
 import { list, structure, text, type Values } from '../codec/shapes.ts'
-import { DESTINATIONS_BYTES_MAX, type PreparedEntry, type StoredMessage, sendFifoBatch } from '../fifo-batch.ts'
+import {
+  DESTINATIONS_BYTES_MAX,
+  type PreparedEntry,
+  type StoredMessage,
+  sendFifoBatch,
+} from '../messages/fifo-batch.ts'
 import { headerOf, sequenceNumberOf } from '../messages/mapping.ts'
 import { DEDUPLICATION_MS, sha256, sizeOfEntry } from '../messages/send.ts'
 import { type Call, operation } from '../operation.ts'

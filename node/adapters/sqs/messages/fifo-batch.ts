@@ -3,8 +3,8 @@
  * sender's retry would reorder the group. So the valid entries are one transaction. If the cluster refuses that, they
  * are sent one at a time.
  */
-import type { Packed, PositionAck, RawClient } from '../../../client/raw/index.ts'
-import { type ErrorCode, MeshError } from '../../../wire/errors.ts'
+import type { Packed, PositionAck, RawClient } from '../../../../client/raw/index.ts'
+import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
 
 /** Below the size of a frame's table of destinations. */
 export const DESTINATIONS_BYTES_MAX = 1024 * 1024
