@@ -149,4 +149,6 @@ export type Stop =
 export interface PipelineResult {
   readonly results: readonly (readonly Result[])[]
   readonly stop?: Stop | undefined
+  /** Of a read from a replica: it has seen a value whose TTL is over by the node's clock, but not yet in machine time. */
+  readonly mayBeExpired?: boolean | undefined
 }

@@ -3,7 +3,7 @@ import type { Transaction } from '../../../wire/keyspace/operations.ts'
 import type { KeyDescription, Need, PipelineResult } from '../../../wire/keyspace/results.ts'
 import type { Segment } from '../base/segment.ts'
 import type { State } from '../state/state.ts'
-import { describe, kindOf, listLength, storeOf } from './keys.ts'
+import { describe, kindOf, listLength, storeOf, valueAt } from './keys.ts'
 import { poppable } from './lists.ts'
 import { needsOf } from './needs.ts'
 import { readTransactions } from './run.ts'
@@ -19,7 +19,15 @@ export class KeyspaceView {
   read(id: number, transactions: readonly Transaction[], wallMs: number): PipelineResult | undefined {
     const state = this.#state
     const session = state.sessions.get(id)
-    return session && readTransactions(state, session, state.timeMs + Math.max(0, wallMs - state.wallMs), transactions)
+    if (session === undefined) return undefined
+    const nowMs = state.timeMs + Math.max(0, wallMs - state.wallMs)
+    const result = readTransactions(state, session, nowMs, transactions)
+    // Wall times are whole milliseconds, so up to one more may have passed.
+    const isDue = ({ name }: { readonly name: string }) => (valueAt(state, name)?.expiresMs ?? Infinity) <= nowMs + 1
+    const mayBeExpired = transactions.some(
+      ({ operations, conditions }) => operations.some(isDue) || conditions?.some(isDue),
+    )
+    return mayBeExpired ? { ...result, mayBeExpired } : result
   }
 
   describe(name: string): KeyDescription {

@@ -110,8 +110,9 @@ export const stringCommands: Commands = {
     async plan(plan, args) {
       const name = plan.name(args[1])
       const old = checkedString(await plan.current(name))
-      if (old !== null) plan.add({ type: 'expire', name, ttlMs: 0, when: [] })
-      return () => old
+      if (old === null) return () => null
+      const result = plan.add({ type: 'expire', name, ttlMs: 0, when: [] })
+      return () => (succeeded(result()).count > 0 ? old : null)
     },
   },
   INCR: { arity: 2, ...writing, plan: (plan, args) => increment(plan, args[1]!, 1n) },

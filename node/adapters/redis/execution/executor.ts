@@ -143,7 +143,7 @@ export class Executor {
         if (needs.length > 0) await this.#addIds(step, needs, attempt)
       }
       const transactions: Transaction[] = steps.map(({ transaction }) => transaction)
-      const { results, stop } = writes ? await this.#send(raw, plan) : reads.run(transactions)
+      const { results, stop } = writes ? await this.#send(raw, plan) : await this.#read(raw, plan, transactions)
       const needsIds = stop !== undefined && 'needs' in stop
       if (needsIds && results.length === 0) {
         this.#output.signal.throwIfAborted()
@@ -175,6 +175,16 @@ export class Executor {
       step.transaction = await keyspace.withIds(step.transaction, needs, attempt + round)
       needs = keyspace.view.needsOf(step.transaction)
     }
+  }
+
+  /** Only an entry of the log can tell that a TTL is over. A node that went by its own clock might contradict another. */
+  async #read(raw: RawClient, plan: Planner, transactions: readonly Transaction[]): Promise<PipelineResult> {
+    const result = plan.reads.run(transactions)
+    if (!result.mayBeExpired) return result
+    return this.#send(raw, plan).catch((thrown: unknown) => {
+      if (thrown instanceof MeshError && thrown.code === 'DiskFull') return result
+      throw thrown
+    })
   }
 
   async #send(raw: RawClient, plan: Planner): Promise<PipelineResult> {

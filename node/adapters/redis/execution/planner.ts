@@ -2,7 +2,7 @@
  * Turns commands into a pipeline of the keyspace: a transaction for each command, or one for all commands of an EXEC.
  *
  * The machine reads no message, so a command such as INCR reads the value from the replica and adds the condition that it
- * has not changed. Later commands of the plan see the values that earlier ones write, and need no condition.
+ * has not changed. Later commands of the plan see the values that earlier ones write (predictions.ts).
  */
 import { encodePipeline } from '../../../../wire/frames/pipeline.ts'
 import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
@@ -22,6 +22,7 @@ import { ErrorReply } from '../codec/replies.ts'
 import type { Answer, Connection, Plan, Request } from '../command.ts'
 import { error, errorOf, quoted } from '../errors.ts'
 import { nameOf } from '../names.ts'
+import { type Change, MISSING, OTHER_CHANGE, type Prediction, predict, takesValue, UNREAD } from './predictions.ts'
 import type { Current, Reads } from './reads.ts'
 
 /** A command depends on the result of an earlier one of the plan. */
@@ -48,7 +49,6 @@ export class Step {
   }
 }
 
-const NONE: Current = { is: 'none' }
 const tooManyValueBytes = error(
   `a transaction may write ${limits.messageBytesMax} bytes, and each change of a hash writes all of its fields`,
 )
@@ -65,8 +65,9 @@ export class Planner implements Plan {
   #bytes = 0
   #valueBytes = 0
   #messages = 0
-  /** What the keys have after the operations so far. Undefined: that depends on their results. */
-  readonly #known = new Map<string, (Current & { readonly isUnchecked?: true }) | undefined>()
+  /** What the keys had when a command last needed their values, and their changes since. */
+  readonly #known = new Map<string, Prediction>()
+  readonly #changes = new Map<string, Change[]>()
 
   constructor(connection: Connection, reads: Reads, requests: readonly Request[], isTransaction: boolean) {
     this.connection = connection
@@ -172,37 +173,50 @@ export class Planner implements Plan {
     const valueBytes = type === 'put' ? messages[0]!.length : 0
     this.#bytes += valueBytes
     this.#valueBytes += valueBytes
-    this.#foresee(added, messages[0])
+    this.#record(added, messages[0])
     return () => step.results[number] as Result<Type>
   }
 
-  #foresee(operation: Operation, message: Uint8Array | undefined): void {
+  #record(operation: Operation, message: Uint8Array | undefined): void {
     const { type, name } = operation
-    const known = this.#known
-    if (type === 'delete') known.set(name, NONE)
-    else if (type === 'put') {
-      // It fails if the key is a list or a stream.
-      const isUnchecked =
-        known.get(name) === undefined || known.get(name)!.isUnchecked || known.get(name)!.is === 'other'
-      known.set(name, { is: 'value', message: message!, ...(isUnchecked && { isUnchecked: true }) })
-    } else if (type === 'expire' && operation.ttlMs === 0) {
-      const isCertain = operation.when.length === 0 && known.get(name)?.is === 'value'
-      known.set(name, isCertain ? NONE : undefined)
-    } else if (type === 'push' || type === 'pop' || type === 'remove' || type === 'append' || type === 'createGroup') {
-      for (const each of namesOf(operation)) {
-        const before = known.get(each)
-        if (before?.is !== 'value' || before.isUnchecked) known.set(each, undefined)
-      }
+    if (type === 'put') this.#addChange(name, { ...operation, message: message! })
+    else if (type === 'expire' || type === 'delete') this.#addChange(name, operation)
+    else if (type === 'push' || type === 'pop' || type === 'remove' || type === 'append' || type === 'createGroup') {
+      for (const each of namesOf(operation)) this.#addChange(each, OTHER_CHANGE)
     }
   }
 
+  #addChange(name: string, change: Change): void {
+    const changes = this.#changes.get(name)
+    if (changes === undefined) this.#changes.set(name, [change])
+    else if (changes.at(-1) !== change) changes.push(change)
+  }
+
   async current(name: string): Promise<Current> {
-    if (this.#known.has(name)) return this.#known.get(name) ?? dependOn(name)
+    const changes = this.#changes.get(name) ?? []
+    const before = this.#known.get(name) ?? (await this.#before(name, changes))
+    const after = changes.reduce(predict, before) ?? dependOn(name)
+    // In a pipeline the changes belong to earlier steps, so a condition of this step sees their results.
+    const isChecked = after.isAssumed && !this.isTransaction
+    if (isChecked) this.require({ name, kinds: [after.kind] })
+    this.#known.set(name, isChecked ? { ...after, isAssumed: false } : after)
+    this.#changes.delete(name)
+    return after.current
+  }
+
+  /** What the key has before the plan, as far as that matters after these changes. */
+  async #before(name: string, changes: readonly Change[]): Promise<Prediction | undefined> {
+    const [first] = changes
+    if (first !== undefined && !this.isTransaction) return UNREAD
+    if (changes.includes(OTHER_CHANGE)) return undefined
     const key = this.reads.describe(name)
+    const isReplaced = first?.type === 'delete' || (first?.type === 'put' && first.ttlMs !== 'kept')
+    if (isReplaced && takesValue(key.kind)) {
+      this.require({ name, kinds: ['none', 'value'] })
+      return MISSING
+    }
     this.require({ name, version: key.version, kinds: [key.kind] })
-    const current = await this.reads.current(key)
-    this.#known.set(name, current)
-    return current
+    return { kind: key.kind, current: await this.reads.current(key), hasTtl: Number.isFinite(key.ttlMs) }
   }
 
   expectUnchanged(name: string): void {

@@ -1,0 +1,66 @@
+/** Commands that need a key's value: after other commands on the key, and at the end of its TTL. */
+import { expect, it } from 'vitest'
+import { closeAfterTest } from '../../support/close-after-test.ts'
+import { newKey, redisAt, useCluster } from './cluster.ts'
+
+const mesh = useCluster()
+
+/** Sends commands on one key together, each as words without the key. An error is its first word. */
+async function replies(mode: 'multi' | 'pipeline', key: string, ...commands: string[]): Promise<unknown[]> {
+  const batch = redisAt(mesh())[mode](commands.map((each) => each.split(' ').toSpliced(1, 0, key)))
+  return (await batch.exec())!.map(([error, reply]) => error?.message.split(' ')[0] ?? reply)
+}
+
+const MODES = ['multi', 'pipeline'] as const
+
+it.for(MODES)('In a %s, a command sees whether EXPIRE 0 has deleted the key', async (mode) => {
+  const cases: [before: string, commands: string[], count: number][] = [
+    ['set 5', ['expire 0'], 1],
+    ['set 5', ['expire 0 GT'], 6],
+    ['set 5', ['expire 0 LT'], 1],
+    ['set 5', ['expire 0 XX'], 6],
+    ['set 5', ['expire 0 NX'], 1],
+    ['set 5 EX 900', ['expire 0 NX'], 6],
+    ['set 5 EX 900', ['set 7 KEEPTTL', 'expire 0 XX LT'], 1],
+    ['set 5 EX 900', ['set 7', 'expire 0 XX'], 8],
+    ['set 5', ['expire 900', 'expire 0 XX'], 1],
+    ['set 5', ['expire 900 GT', 'expire 0 XX'], 6],
+    ['set 5', ['incr', 'expire 900 NX', 'expire 0 NX'], 7],
+  ]
+  for (const [before, commands, count] of cases) {
+    const key = newKey()
+    await replies(mode, key, before)
+    expect([before, commands, (await replies(mode, key, ...commands, 'incr')).at(-1)]).toEqual([
+      before,
+      commands,
+      count,
+    ])
+  }
+})
+
+it.for(MODES)('In a %s, no command sees the value of a SET that has failed', async (mode) => {
+  const [list, declared] = [newKey(), newKey()]
+  await replies(mode, list, 'rpush a')
+  for (const command of ['getdel', 'set w NX GET', 'incr'])
+    expect(await replies(mode, list, 'set v', command)).toEqual(['WRONGTYPE', 'WRONGTYPE'])
+  await closeAfterTest(await mesh().client('n1'))
+    .queue(declared)
+    .declare()
+  expect(await replies(mode, declared, 'set v', 'getdel')).toEqual(['WRONGTYPE', null])
+  expect(await replies(mode, declared, 'del', 'set v', 'getdel')).toEqual([0, 'WRONGTYPE', null])
+  expect(await replies(mode, list, 'del', 'set v', 'getdel')).toEqual([1, 'OK', 'v'])
+})
+
+it.for([
+  [['GET'], null],
+  [['SET', 'w', 'NX'], 'OK'],
+] as const)('%j does not see a value after its TTL', async ([[command, ...args], gone]) => {
+  const redis = redisAt(mesh())
+  for (let round = 0; round < 30; round++) {
+    const key = newKey()
+    await redis.set(key, 'v', 'PX', 5)
+    const endMs = performance.now() + 5
+    while (performance.now() <= endMs);
+    expect(await redis.call(command, key, ...args)).toBe(gone)
+  }
+})
