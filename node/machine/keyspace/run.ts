@@ -14,9 +14,11 @@ import { limitExceeded } from '../commands/result.ts'
 import { sealIfDue } from '../delivery/sealing.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Session, State } from '../state/state.ts'
-import { Growth, lackOfRoom, stopOf } from './check.ts'
+import { capacityRejection } from './capacity.ts'
+import { stopOf } from './check.ts'
 import { ByteBudget } from './entries.ts'
 import * as groups from './groups.ts'
+import { Growth } from './growth.ts'
 import { inspect, listPending } from './inspect.ts'
 import { describe, type ReadScope } from './keys.ts'
 import { peek, pop, push, remove } from './lists.ts'
@@ -83,7 +85,7 @@ export function applyTransactions(
       work > TRANSACTION_WORK_MAX ? tooLarge : (stopOf(scope, transaction) ?? growth.rejection())
     if (stop !== undefined) return { results, stop }
     if (growth.ids > context.spareIds) break
-    const full = lackOfRoom(scope, operations)
+    const full = capacityRejection(scope, operations)
     if (full !== undefined) return { results, stop: { code: full.code, message: full.message } }
     results.push(applyOperations(scope, operations))
     message = scope.message

@@ -9,28 +9,28 @@ import { limits } from '../../../wire/limits.ts'
 import { SINGLE_MESSAGE_WORK, SKIPPED_RUNS_MAX } from '../base/constants.ts'
 import { countOf } from '../routing/streams.ts'
 import type { State, Stream } from '../state/state.ts'
+import { EarlierOperations } from './earlier-operations.ts'
 import { Entries } from './entries.ts'
 import { LOOKS_PER_CLAIM } from './groups.ts'
 import { listLength } from './keys.ts'
 import { othersOf } from './streams.ts'
-import { messagesOf } from './validate.ts'
 
 /** The work for a name, and for a row that changes or is listed. A row that is only looked at counts 1. */
 const ROW_WORK = 8
 
 export function workOf(state: State, { operations, conditions = [] }: Transaction): number {
-  let [work, added, hasMoved] = [0, 0, false]
+  const earlier = new EarlierOperations()
+  let work = 0
   for (const { messages = [] } of conditions) work += ROW_WORK + SINGLE_MESSAGE_WORK * messages.length
   for (const operation of operations) {
-    work += ROW_WORK * namesOf(operation).length + workOfOperation(state, operation, added, hasMoved)
-    hasMoved ||= operation.type === 'createGroup' || operation.type === 'moveGroup'
-    added += messagesOf(operation) + (operation.type === 'pop' && operation.to !== undefined ? operation.max : 0)
+    work += ROW_WORK * namesOf(operation).length + workOfOperation(state, operation, earlier)
+    earlier.add(operation)
   }
   return work
 }
 
-/** `added`: the messages that earlier operations may have given the key. `hasMoved`: they may have moved a group back. */
-function workOfOperation(state: State, operation: Operation, added: number, hasMoved: boolean): number {
+function workOfOperation(state: State, operation: Operation, earlier: EarlierOperations): number {
+  const { added } = earlier
   const lengthOf = (name: string) => {
     const queue = state.queues.get(name)
     return added + (queue === undefined ? 0 : listLength(queue))
@@ -63,10 +63,8 @@ function workOfOperation(state: State, operation: Operation, added: number, hasM
       )
     case 'range':
       return workOfWalk(operation.max, added + (stream === undefined ? 0 : offsetsIn(stream, operation)))
-    case 'take': {
-      const passed = hasMoved || group?.offset === undefined ? 0 : Math.max(0, group.offset - partition!.first)
-      return workOfWalk(operation.max, offsets - passed)
-    }
+    case 'take':
+      return workOfWalk(operation.max, earlier.unread(stream, group))
     case 'inspect': {
       const { depth, max = 0 } = operation
       const groups = depth === 0 ? [] : group ? [group] : [...(stream?.readerGroups.values() ?? [])]

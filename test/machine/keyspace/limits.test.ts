@@ -11,6 +11,10 @@ import { pipelineFrame, pipelineResultOf } from './client.ts'
 const push = (name: string): Operation => ({ type: 'push', name, end: 'left', count: 1 })
 const append = (name: string, count = 1): Operation => ({ type: 'append', name, count, creates: true })
 
+const move = (name: string, to: string, others?: string[]): Operation => {
+  return { type: 'pop', name, others, end: 'right', max: 1, to: { name: to, end: 'left' } }
+}
+
 function frameOf(client: Client, ...transactions: Operation[][]) {
   const frame = pipelineFrame(
     client,
@@ -57,6 +61,58 @@ it('A quota stops the whole transaction, and the later ones', () => {
   )!
   expect([results.length, stop]).toEqual([1, expect.objectContaining({ code: 'LimitExceeded' })])
   expect([world.machine.keyspace.describe('a').length, world.machine.kindOf('b')]).toEqual([1, undefined])
+})
+
+it.for<[string, Operation[]]>([
+  ['a push that creates it', [{ type: 'push', name: 'small', end: 'left', count: 2 }]],
+  ['moves that create it', [move('two', 'small'), move('two', 'small')]],
+  ['a move of a new message', [push('small'), push('a'), move('a', 'small')]],
+  ['a move of a moved message', [push('small'), move('two', 'a'), move('a', 'small')]],
+  ['a move of an appended message', [push('small'), append('s'), move('bound', 'small')]],
+  ['a move from a further list', [push('small'), move('a', 'small', ['two'])]],
+])('The length limit of a list stops %s', ([, operations]) => {
+  for (const settings of [{ maxLength: 1 }, { maxBytes: 3 }]) {
+    const { world, client, set } = scene()
+    set('small', { ...settings, overflow: 'reject' })
+    client.queue('bound', 's')
+    world.apply(frameOf(client, [push('two'), push('two')]))
+    expect(pipelineResultOf(world.apply(frameOf(client, operations)))).toMatchObject({ stop: { code: 'QueueFull' } })
+    world.apply(frameOf(client, [push('a'), move('a', 'small')]))
+    expect(world.machine.keyspace.describe('small').length).toBe(1)
+  }
+})
+
+it('A group that moves back within a transaction does not pass the limit of pending entries', () => {
+  const { world, client } = scene(new World())
+  const max = limits.returnedMessagesMax
+  const create = (group: string, after?: string): Operation => {
+    return { type: 'createGroup', name: 's', group, after, creates: false }
+  }
+  const take = (group: string): Operation => ({ type: 'take', name: 's', group, holder: 'ann', max, holds: true })
+  const stopOf = (...all: Operation[][]) => pipelineResultOf(world.apply(frameOf(client, ...all)))!.stop
+  stopOf([append('s', max), create('g')])
+  const filling = Array.from({ length: limits.pendingEntriesMax / max }, (_, n) => [
+    create(`${n}`, '0-0'),
+    take(`${n}`),
+  ])
+  while (filling.length > 0) expect(stopOf(...filling.splice(0, 10))).toBeUndefined()
+  expect(stopOf([take('g')])).toBeUndefined()
+  const full = { message: expect.stringContaining('pending entries') }
+  expect(stopOf([{ type: 'moveGroup', name: 's', group: 'g', after: '0-0' }, take('g')])).toMatchObject(full)
+  expect(stopOf([{ type: 'deleteGroup', name: 's', group: 'g' }, create('g', '0-0'), take('g')])).toMatchObject(full)
+})
+
+it('A pop counts as use of all its queues, also if it takes nothing from them', () => {
+  const { world, client, configure } = scene()
+  for (const name of ['a', 'b', 'unused']) configure(name, { expiresMs: 5000 })
+  world.advance(4000)
+  world.apply(frameOf(client, [push('a'), { type: 'pop', name: 'a', others: ['b'], end: 'right', max: 1 }]))
+  world.advance(4000)
+  expect(['a', 'b', 'unused'].map((name) => world.machine.keyspace.describe(name).kind)).toEqual([
+    'list',
+    'list',
+    'none',
+  ])
 })
 
 it('A transaction with too much work is refused, and an entry takes only so many of those below that', () => {
