@@ -228,3 +228,6 @@ export const defaults = {
   maxKeys: 100_000,
   maxBytes: 64 * 1024 * 1024,
 } as const
+
+/** Timers of browsers and of Node count in 31 bits. A longer timer would fire at once. */
+export const TIMER_MS_MAX = 2 ** 31 - 1

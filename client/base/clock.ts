@@ -1,6 +1,7 @@
 /**
  * Time and randomness for the client. They are passed in, so that tests control both.
  */
+import { TIMER_MS_MAX } from '../../wire/limits.ts'
 
 /** The client's source of time and randomness. Pass your own to `connectWith` to control both in a test. */
 export interface Clock {
@@ -20,9 +21,6 @@ export interface Clock {
   /** A random number in [0, 1). */
   random(): number
 }
-
-/** Timers of browsers and of Node count in 31 bits. A longer timer would fire at once. */
-const TIMER_MS_MAX = 2 ** 31 - 1
 
 export const systemClock: Clock = {
   now: () => performance.now(),

@@ -41,7 +41,10 @@ export interface OperationFields {
   delete: object
 
   push: { readonly end: ListEnd; readonly count: number }
-  /** Takes from the first of `name` and `others` that has a message. With `to`, the messages go to that list. */
+  /**
+   * Takes from the first of `name` and `others` that has a message, and counts as use of all. With `to`, the messages go to
+   * that list.
+   */
   pop: {
     readonly others?: readonly string[] | undefined
     readonly end: ListEnd

@@ -36,6 +36,8 @@ export interface KeyDescription {
   /** Of a value. Infinity: it does not expire. */
   readonly ttlMs?: number
   readonly place?: LogRange
+  /** Of a list: it is deleted when it has not been used for so long. */
+  readonly expiresMs?: number | undefined
 }
 
 export interface PendingRow {

@@ -5,7 +5,7 @@ import type { Failure, KeyDescription } from '../../../wire/keyspace/results.ts'
 import { isIdleList } from '../lifecycle/queues.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
-import type { Queue, Session, State, Stream } from '../state/state.ts'
+import { type Queue, type Session, type State, type Stream, settingOf } from '../state/state.ts'
 import type { LatestRow } from '../stream/latest.ts'
 import type { Partition } from '../stream/partition.ts'
 
@@ -95,5 +95,6 @@ export function describe({ state, nowMs }: Pick<ReadScope, 'state' | 'nowMs'>, n
   }
   const queue = kind === 'list' ? state.queues.get(name)! : undefined
   const length = queue === undefined ? 0 : listLength(queue)
-  return { kind, version: length === 0 ? '' : `list ${queue!.id} ${queue!.published} ${length}`, length }
+  const version = length === 0 ? '' : `list ${queue!.id} ${queue!.published} ${length}`
+  return { kind, version, length, expiresMs: queue && settingOf(state, queue, 'expiresMs') }
 }

@@ -66,7 +66,9 @@ export function poppable(state: State, queue: Queue): number {
 
 export function pop(scope: WriteScope, { name: first, others = [], end, max, to }: Operation<'pop'>): Result<'pop'> {
   const { state } = scope
-  for (const name of [first, ...others]) {
+  const names = [first, ...others]
+  for (const name of names) if (kindOf(state, name) === 'list') countUse(state, state.queues.get(name)!)
+  for (const name of names) {
     const kind = kindOf(state, name)
     if (kind === 'none') continue
     if (kind !== 'list') return wrongKind

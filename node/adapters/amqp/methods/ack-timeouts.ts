@@ -1,8 +1,6 @@
 /** Detects deliveries of a channel that stay unacknowledged for longer than `x-consumer-timeout`. */
+import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import type { Clock } from '../../shared/adapter.ts'
-
-/** The longest delay that Node's timers support. */
-const TIMER_MS_MAX = 2 ** 31 - 1
 
 interface Deadline {
   readonly atMs: number

@@ -8,7 +8,7 @@ import { NO_ARRAY } from '../codec/replies.ts'
 import type { Answer, Commands, Plan, PlannedCommand } from '../command.ts'
 import { error, succeeded, syntaxError, wrongArity } from '../errors.ts'
 import type { Reads } from '../execution/reads.ts'
-import { Blocked } from '../execution/waiters.ts'
+import { Blocked, POP } from '../execution/waiters.ts'
 import { messageOfString, stringOf } from '../mapping.ts'
 import { lengthOf } from './describe.ts'
 
@@ -69,7 +69,7 @@ function pop(end: ListEnd): PlannedCommand {
 }
 
 function waitFor({ reads }: Plan, names: readonly string[], timeoutMs: number, args: Args): Blocked {
-  return new Blocked({ names, timeoutMs, args, competition: 'pop', available: (name) => reads.view.poppable(name) })
+  return new Blocked({ names, timeoutMs, args, competition: POP, available: (name) => reads.view.poppable(name) })
 }
 
 function blockingPop(end: ListEnd): PlannedCommand {

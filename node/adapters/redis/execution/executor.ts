@@ -7,6 +7,7 @@ import type { RawClient } from '../../../../client/raw/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
 import type { Condition, Transaction } from '../../../../wire/keyspace/operations.ts'
 import type { Need, PipelineResult, Stop } from '../../../../wire/keyspace/results.ts'
+import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { Aggregate, ErrorReply, NO_ARRAY, type Reply } from '../codec/replies.ts'
 import type { Connection, Request } from '../command.ts'
@@ -17,8 +18,6 @@ import { Blocked } from './waiters.ts'
 
 /** The most commands of one pipeline. */
 const WINDOW_MAX = 4_096
-/** A longer delay would make a timer run at once. */
-const TIMER_MS_MAX = 2 ** 31 - 1
 /** How often a transaction is sent, while other consumers take the sealed entries whose ids it has. */
 const ATTEMPTS_MAX = 100
 /** How often the ids of sealed entries are added to a transaction before it is sent. */

@@ -1,14 +1,21 @@
 /**
  * The blocked commands of a node. A waiter is woken when the replica shows something for it, and then runs its command
  * again. Those that compete for the same messages are woken in the order in which they have blocked, and only as many as
- * there are messages.
+ * there are messages. On a queue that expires, one pop also runs again at intervals, since that counts as use.
  */
+import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import { backgroundClock, nextTick } from '../../../base/clock.ts'
 import type { Keyspace } from '../../shared/keyspace.ts'
 import type { Args } from '../arguments.ts'
 
 /** No change is reported when the node installs a checkpoint, so all waiters are checked at this interval. */
 const CHECK_MS = 1_000
+/** A blocked pop uses its queue so many times within `expiresMs`, but not more often than the shortest interval. */
+const RENEWALS_PER_EXPIRY = 3
+const RENEWAL_MS_MIN = 20
+
+/** The competition of the commands that wait for a list. */
+export const POP = 'pop'
 
 /** A command's answer when it has found nothing, and may wait. */
 export class Blocked {
@@ -41,14 +48,21 @@ interface Waiting {
   wake: (() => void) | undefined
 }
 
+/** The waiters for one name. */
+interface Watched {
+  readonly all: Set<Waiting>
+  readonly unwatch: () => void
+  renewal?: { readonly expiresMs: number; readonly cancel: () => void } | undefined
+}
+
 export class Waiters {
-  readonly #keyspace: Pick<Keyspace, 'watch'>
-  readonly #byName = new Map<string, { readonly all: Set<Waiting>; readonly unwatch: () => void }>()
+  readonly #keyspace: Pick<Keyspace, 'watch' | 'view'>
+  readonly #byName = new Map<string, Watched>()
   readonly #changed = new Set<string>()
   #cancelCheck = () => {}
   #size = 0
 
-  constructor(keyspace: Pick<Keyspace, 'watch'>) {
+  constructor(keyspace: Pick<Keyspace, 'watch' | 'view'>) {
     this.#keyspace = keyspace
   }
 
@@ -88,6 +102,7 @@ export class Waiters {
     known?.all.delete(waiting)
     if (known === undefined || known.all.size > 0) return this.#note(name)
     known.unwatch()
+    known.renewal?.cancel()
     this.#byName.delete(name)
   }
 
@@ -115,7 +130,24 @@ export class Waiters {
         left.set(competition, count - 1)
         if (count > 0) wake(waiting)
       }
+      if (left.has(POP)) this.#renewLater(name, this.#byName.get(name)!)
     }
+  }
+
+  #renewLater(name: string, watched: Watched): void {
+    const { expiresMs } = this.#keyspace.view.describe(name)
+    if (expiresMs === watched.renewal?.expiresMs) return
+    watched.renewal?.cancel()
+    watched.renewal = undefined
+    if (expiresMs === undefined) return
+    const delayMs = Math.min(Math.max(RENEWAL_MS_MIN, expiresMs / RENEWALS_PER_EXPIRY), TIMER_MS_MAX)
+    const cancel = backgroundClock.setTimer(delayMs, () => {
+      watched.renewal = undefined
+      // The waiter's next call, or its end, sets the timer again.
+      const waiting = [...watched.all].find(({ blocked }) => blocked.competition === POP)
+      if (waiting !== undefined) wake(waiting)
+    })
+    watched.renewal = { expiresMs, cancel }
   }
 }
 
