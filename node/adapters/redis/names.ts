@@ -11,6 +11,7 @@ export const DATABASES = 16
 const PREFIX = /^db([1-9]|1[0-5])\./
 /** No escape has lowercase letters, and `encodeName` escapes a percent sign before two digits. */
 const EMPTY = '%ee'
+const SURROGATE = 0xdc00
 
 /** Throws an error reply if the name would be too long. */
 export function nameOf(key: Buffer, database: number): string {
@@ -36,9 +37,21 @@ export function channelOf(bytes: Buffer): string {
 function escapeBytes(bytes: Buffer, wordsBefore: number): string {
   if (bytes.length === 0) return EMPTY
   if (isUtf8(bytes)) return encodeName(bytes.toString(), wordsBefore)
-  return bytes
-    .toString('latin1')
-    .replace(/[^\w-]/g, (char) => `%${char.charCodeAt(0).toString(16).toUpperCase().padStart(2, '0')}`)
+  return encodeName(withSurrogates(bytes), wordsBefore).replace(
+    /\p{Surrogate}/gu,
+    (char) => `%${(char.charCodeAt(0) - SURROGATE).toString(16).toUpperCase()}`,
+  )
+}
+
+/** Decodes the bytes. Each one that is not part of a UTF-8 character becomes a lone surrogate, which `encodeName` keeps. */
+function withSurrogates(bytes: Buffer): string {
+  let text = ''
+  for (let at = 0; at < bytes.length; ) {
+    const length = [1, 2, 3, 4].find((each) => isUtf8(bytes.subarray(at, at + each)))
+    text += length === undefined ? String.fromCharCode(SURROGATE + bytes[at]!) : bytes.toString('utf8', at, at + length)
+    at += length ?? 1
+  }
+  return text
 }
 
 /** The bytes of a label, or of a key without its prefix. */

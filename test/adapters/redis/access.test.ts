@@ -51,6 +51,7 @@ it('A user neither uses nor sees the keys of others, and a transaction with one 
   for (const error of await Promise.all(calls.map(errorOf))) expect(error).toMatch(/^NOPERM/)
   await redis.set('ann.mark', 1)
   expect(await errorOf(redis.multi().del('ann.mark').del('other.count').exec())).toMatch(/^EXECABORT.*NOPERM/)
+  expect(await redis.rpop(Buffer.from('ann.\xff', 'latin1'))).toBe(null)
   expect(await redis.scan(0)).toEqual(['0', ['ann.mark']])
 })
 

@@ -210,6 +210,14 @@ it('Each key of each database has a valid name of its own', () => {
   fc.assert(property, { numRuns: runs(3000) })
 })
 
+it.for([
+  ['shop.\xff', 'shop.%FF'],
+  ['\xc3.a:b.\xc3\xa4 \xe2\x82', '%C3.a:b.ä%20%E2%82'],
+  ['db3.%41..\xff.', 'db3%2E%2541.%2E%FF%2E'],
+])('Bytes that are not UTF-8 change nothing else in the name of %j', ([key, name]) => {
+  expect(nameOf(Buffer.from(key!, 'latin1'), 0)).toBe(name)
+})
+
 it('No arguments make a command fail inside', async () => {
   const { exchange } = await socketAt(mesh())
   const names = [...commands].filter(([, command]) => 'plan' in command && !command.flags?.includes('blocking'))
