@@ -35,8 +35,8 @@ export interface OperationFields {
   describe: object
   /** Replaces a value. `ttlMs`: how long it lives, or `kept` for as long as the one before. */
   put: { readonly ttlMs?: number | 'kept' | undefined; readonly count: 1 }
-  /** A TTL of 0 deletes the value. */
-  expire: { readonly ttlMs: number; readonly when: readonly (typeof ttlConditions)[number][] }
+  /** A TTL of 0 deletes the value. Without one, it does not expire any more. */
+  expire: { readonly ttlMs?: number | undefined; readonly when: readonly (typeof ttlConditions)[number][] }
   /** A queue that no push has created, or that is in use, is only purged. */
   delete: object
 

@@ -92,6 +92,9 @@ interface CommandInfo {
   readonly flags?: readonly ('write' | 'readonly' | 'blocking' | 'movablekeys' | 'pubsub' | 'no_auth' | 'no_multi')[]
 }
 
+/** For a command that writes one key, which is its first argument. */
+export const writing = { keys: [1, 1], flags: ['write'] } as const
+
 /** Adds operations on the keyspace to a plan. It may be planned again and again, so it must change nothing else. */
 export interface PlannedCommand extends CommandInfo {
   readonly plan: (plan: Plan, args: Args) => Answer | Promise<Answer>

@@ -62,7 +62,7 @@ const [group, holder] = [label, label]
 const operationChecks: { readonly [Type in OperationType]: Checks<OperationFields[Type]> } = {
   describe: {},
   put: { ttlMs: optional((value) => value === 'kept' || (value !== 0 && ttlMs(value))), count: oneOf([1]) },
-  expire: { ttlMs, when: listOf(oneOf(ttlConditions), ttlConditions.length) },
+  expire: { ttlMs: optional(ttlMs), when: listOf(oneOf(ttlConditions), ttlConditions.length) },
   delete: {},
   push: { end, count },
   pop: { others: optional(listOf(name, ITEMS_MAX)), end, max, to: optional(fields({ name, end })) },

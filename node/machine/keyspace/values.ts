@@ -31,7 +31,8 @@ export function put(scope: WriteScope, { name, ttlMs = Number.POSITIVE_INFINITY 
   return {}
 }
 
-export function expire({ state, context }: WriteScope, { name, ttlMs, when }: Operation<'expire'>): Result<'expire'> {
+export function expire({ state, context }: WriteScope, operation: Operation<'expire'>): Result<'expire'> {
+  const { name, ttlMs = Number.POSITIVE_INFINITY, when } = operation
   const kind = kindOf(state, name)
   const isEmptyList = kind === 'list' && listLength(state.queues.get(name)!) === 0
   if (kind !== 'value') return kind === 'none' || isEmptyList ? { count: 0 } : wrongKind

@@ -26,6 +26,7 @@ it.for(MODES)('In a %s, a command sees whether EXPIRE 0 has deleted the key', as
     ['set 5', ['expire 900', 'expire 0 XX'], 1],
     ['set 5', ['expire 900 GT', 'expire 0 XX'], 6],
     ['set 5', ['incr', 'expire 900 NX', 'expire 0 NX'], 7],
+    ['set 5 EX 900', ['persist', 'expire 0 XX'], 6],
   ]
   for (const [before, commands, count] of cases) {
     const key = newKey()
@@ -63,4 +64,28 @@ it.for([
     while (performance.now() <= endMs);
     expect(await redis.call(command, key, ...args)).toBe(gone)
   }
+})
+
+it.for(MODES)('In a %s, counters go down, and a TTL is set and removed', async (mode) => {
+  const key = newKey()
+  const commands = ['persist', 'psetex 900000 5', 'decr', 'decrby 6', 'persist', 'persist', 'ttl', 'unlink', 'decr']
+  expect(await replies(mode, key, ...commands)).toEqual([0, 'OK', 4, -2, 1, 0, -1, 1, -1])
+  expect(await replies(mode, key, 'decrby -9223372036854775808', 'psetex 0 v', 'get')).toEqual(['ERR', 'ERR', '-1'])
+  expect(await replies(mode, newKey(), 'rpush a', 'persist', 'unlink')).toEqual([1, 0, 1])
+})
+
+it.for(MODES)('In a %s, several fields of a hash are set and read, and one counts', async (mode) => {
+  const commands = [
+    'hmset a 1 b x',
+    'hmset c 3',
+    'hincrby a 4',
+    'hincrby d -2',
+    'hincrby b 1',
+    'hexists b',
+    'hexists e',
+  ]
+  expect(await replies(mode, newKey(), ...commands, 'hmget a e c')).toEqual([
+    ...['OK', 'OK', 5, -2, 'ERR', 1, 0],
+    ['5', null, '3'],
+  ])
 })

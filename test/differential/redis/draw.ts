@@ -175,17 +175,28 @@ export class Draw {
     const condition = this.#pick([], [], ['NX'], ['XX'])
     return this.#pick(
       ['SET', key, this.#value(), ...condition, ...this.#maybe(0.3, () => ['GET']), ...expiry],
-      this.#pick(['SETEX', key, this.#ttl(), this.#value()], ['SETNX', any, this.#value()]),
+      this.#pick(
+        ['SETEX', key, this.#ttl(), this.#value()],
+        ['PSETEX', key, `${this.#ttl()}000`, this.#value()],
+        ['SETNX', any, this.#value()],
+      ),
       this.#pick(['GET', any], ['MGET', any, key], ['GETDEL', any]),
-      this.#pick(['INCR', any], ['INCRBY', any, this.#value()]),
+      this.#pick([this.#pick('INCR', 'DECR'), any], [this.#pick('INCRBY', 'DECRBY'), any, this.#amount()]),
     )
   }
 
   #hash(): Command {
     const key = this.#orAny(this.#valueKey())
     const field = () => this.#pick('f', 'g', '2', '1', '\xfe', '__proto__')
-    const set = ['HSET', key, ...this.#some(3, () => [field(), this.#value()]).flat()]
-    return this.#pick(set, set, ['HGET', key, field()], ['HGETALL', key], ['HDEL', key, ...this.#some(3, field)])
+    const set = [this.#pick('HSET', 'HSET', 'HMSET'), key, ...this.#some(3, () => [field(), this.#value()]).flat()]
+    return this.#pick(
+      set,
+      set,
+      ['HINCRBY', key, field(), this.#amount()],
+      this.#pick([this.#pick('HGET', 'HEXISTS'), key, field()], ['HMGET', key, ...this.#some(3, field)]),
+      ['HGETALL', key],
+      ['HDEL', key, ...this.#some(3, field)],
+    )
   }
 
   #key(): Command {
@@ -193,9 +204,10 @@ export class Draw {
     const condition = this.#maybe(0.5, () => [this.#pick('NX', 'XX', 'GT', 'LT')])
     const ttl = this.#pick(this.#ttl(), this.#ttl(), '0')
     return this.#pick(
-      [this.#pick('DEL', 'EXISTS'), ...this.#some(2, key)],
+      [this.#pick('DEL', 'UNLINK', 'EXISTS', 'EXISTS'), ...this.#some(2, key)],
       [this.#pick('TYPE', 'TTL', 'PTTL'), key()],
       [this.#pick('TTL', 'PTTL'), this.#valueKey()],
+      ['PERSIST', this.#pick(key(), this.#valueKey())],
       ['EXPIRE', this.#valueKey(), ttl, ...condition],
       ['PEXPIRE', this.#valueKey(), `${1000 * Number(ttl)}`, ...condition],
     )
@@ -245,6 +257,7 @@ export class Draw {
   }
 
   #value = (): string => this.#pick(...VALUES)
+  #amount = (): string => this.#pick('2', '-9223372036854775808', this.#value(), this.#value())
   #channel = (): string => this.#prefix + this.#pick('news.a', 'news.b', 'other \xff')
   #groupName = (): string => this.#pick('g', 'g', 'g 2')
   #consumer = (): string => this.#pick('ann', 'bob', '\xff')

@@ -130,7 +130,7 @@ export class KeyspaceClient {
       describe: () => ({}),
       put: () => ({ ttlMs: random.maybe<number | 'kept'>(0.6, 30, 500, 'kept'), count: 1 }),
       expire: () => ({
-        ttlMs: random.oneOf(0, 30, 500),
+        ttlMs: random.maybe(0.8, 0, 30, 500),
         when: random.oneOf([], [], ['none'], ['some', 'longer'], ['shorter']),
       }),
       delete: () => ({}),

@@ -6,7 +6,7 @@ import type { EntryRun, Failure } from '../../../../wire/keyspace/results.ts'
 import { limits } from '../../../../wire/limits.ts'
 import { type Args, entryId, integer, looseId, rangeEnd, word } from '../arguments.ts'
 import { Aggregate, ErrorReply, NO_ARRAY, OK, type Reply } from '../codec/replies.ts'
-import type { Answer, Commands, Plan } from '../command.ts'
+import { type Answer, type Commands, type Plan, writing } from '../command.ts'
 import { error, hasFailed, quoted, succeeded, syntaxError } from '../errors.ts'
 import { ReplySize, WRITE_REPLY_BYTES_MAX } from '../execution/reads.ts'
 import { Blocked } from '../execution/waiters.ts'
@@ -191,8 +191,6 @@ function claimIdle(plan: Plan, args: Args): Answer {
     return [idText(next), await entriesOf(plan, runs, !delivers), dropped.map(idText)]
   }
 }
-
-const writing = { keys: [1, 1], flags: ['write'] } as const
 
 export const groupCommands: Commands = {
   XGROUP: { arity: -2, keys: [2, 2], flags: ['write'], plan: group },

@@ -1,12 +1,13 @@
 /** Commands on hashes. A hash is one value, so each change writes all of its fields. */
 
-import type { Args } from '../arguments.ts'
-import { Aggregate, type Reply } from '../codec/replies.ts'
-import type { Answer, Commands, Plan, PlannedCommand } from '../command.ts'
-import { succeeded, wrongArity, wrongType } from '../errors.ts'
-import type { Current } from '../execution/reads.ts'
+import { type Args, int64, word } from '../arguments.ts'
+import { Aggregate, OK, type Reply } from '../codec/replies.ts'
+import { type Answer, type Commands, type Plan, type PlannedCommand, writing } from '../command.ts'
+import { error, succeeded, wrongArity, wrongType } from '../errors.ts'
+import { type Current, ReplySize } from '../execution/reads.ts'
 import { hashOf, messageOfFields } from '../mapping.ts'
 import { describing } from './describe.ts'
+import { checkedSum } from './strings.ts'
 
 /** Each field with its value, by the field's bytes as Latin-1. */
 type Hash = Map<string, readonly [Uint8Array, Uint8Array]>
@@ -45,27 +46,56 @@ function setFields(hash: Hash, args: Args): number {
   return hash.size - size
 }
 
-export const hashCommands: Commands = {
-  HGET: reading(3, (hash, args) => hash.get(textOf(args[2]!))?.[1] ?? null),
-  HGETALL: reading(2, (hash) => new Aggregate('map', [...hash.values()].flat())),
-  HSET: {
+/** `reply` gets the number of new fields. */
+function setting(reply: (added: number) => Reply): PlannedCommand {
+  return {
     arity: -4,
-    keys: [1, 1],
-    flags: ['write'],
+    ...writing,
     async plan(plan, args) {
-      if (args.length % 2 === 1) throw wrongArity('hset')
+      if (args.length % 2 === 1) throw wrongArity(word(args[0]))
       const name = plan.name(args[1])
       const hash = checkedHash(await plan.current(name))
       // Consecutive commands for one hash write it once.
       const all = [args, ...plan.takeFollowing((other) => other.length % 2 === 0 && other[1]!.equals(args[1]!))]
-      const added = all.map((each) => setFields(hash, each))
-      return store(plan, name, hash, new Aggregate('sequence', added))
+      const replies = all.map((each) => reply(setFields(hash, each)))
+      return store(plan, name, hash, new Aggregate('sequence', replies))
+    },
+  }
+}
+
+function fieldValue(hash: Hash, field: Buffer): Uint8Array | null {
+  return hash.get(textOf(field))?.[1] ?? null
+}
+
+const notAnIntegerField = error('hash value is not an integer')
+
+export const hashCommands: Commands = {
+  HGET: reading(3, (hash, args) => fieldValue(hash, args[2]!)),
+  HMGET: reading(-3, (hash, args) => {
+    // A field may be named many times.
+    const [values, size] = [args.slice(2).map((field) => fieldValue(hash, field)), new ReplySize()]
+    for (const value of values) size.add(value?.length ?? 0)
+    return values
+  }),
+  HEXISTS: reading(3, (hash, args) => Number(hash.has(textOf(args[2]!)))),
+  HGETALL: reading(2, (hash) => new Aggregate('map', [...hash.values()].flat())),
+  HSET: setting((added) => added),
+  HMSET: setting(() => OK),
+  HINCRBY: {
+    arity: 4,
+    ...writing,
+    async plan(plan, [, key, field, increment]) {
+      const [by, name] = [int64(increment!), plan.name(key)]
+      const hash = checkedHash(await plan.current(name))
+      const old = fieldValue(hash, field!)
+      const sum = checkedSum(old === null ? 0n : int64(old, notAnIntegerField), by)
+      hash.set(textOf(field!), [field!, Buffer.from(String(sum))])
+      return store(plan, name, hash, sum)
     },
   },
   HDEL: {
     arity: -3,
-    keys: [1, 1],
-    flags: ['write'],
+    ...writing,
     async plan(plan, args) {
       const name = plan.name(args[1])
       const hash = checkedHash(await plan.current(name))

@@ -5,7 +5,7 @@ import type { KeyDescription, Result } from '../../../../wire/keyspace/results.t
 import { limits } from '../../../../wire/limits.ts'
 import { type Args, integer, word } from '../arguments.ts'
 import { type Reply, Status } from '../codec/replies.ts'
-import type { Commands, Connection, PlannedCommand } from '../command.ts'
+import { type Commands, type Connection, type PlannedCommand, writing } from '../command.ts'
 import { error, hasFailed, quoted, succeeded, syntaxError } from '../errors.ts'
 import { Reads } from '../execution/reads.ts'
 import { matchesGlob } from '../glob.ts'
@@ -40,8 +40,7 @@ async function typeOf(reads: Reads, key: KeyDescription): Promise<string> {
 function expire(unitMs: number): PlannedCommand {
   return {
     arity: -3,
-    keys: [1, 1],
-    flags: ['write'],
+    ...writing,
     plan(plan, args) {
       const when = new Set<Operation<'expire'>['when'][number]>()
       for (const arg of args.slice(3)) {
@@ -107,24 +106,36 @@ function hashOfName(name: string): number {
   return Math.imul(hash ^ (hash >>> 16), 0x9e3779b1) >>> 0
 }
 
-export const keyCommands: Commands = {
-  DEL: {
-    arity: -2,
-    keys: [1, -1],
-    flags: ['write'],
-    plan(plan, args) {
-      const names = args.slice(1).map((key) => plan.name(key))
-      const results = names.map((name) => plan.add({ type: 'delete', name }))
-      // A store, for example, is no key to EXISTS either. An error would hide that the other keys are gone.
-      const countOf = (result: Result<'delete'>) => (hasFailed(result, 'wrongKind') ? 0 : succeeded(result).count)
-      return () => results.reduce((sum, result) => sum + countOf(result()), 0)
-    },
+const deletion: PlannedCommand = {
+  arity: -2,
+  keys: [1, -1],
+  flags: ['write'],
+  plan(plan, args) {
+    const names = args.slice(1).map((key) => plan.name(key))
+    const results = names.map((name) => plan.add({ type: 'delete', name }))
+    // A store, for example, is no key to EXISTS either. An error would hide that the other keys are gone.
+    const countOf = (result: Result<'delete'>) => (hasFailed(result, 'wrongKind') ? 0 : succeeded(result).count)
+    return () => results.reduce((sum, result) => sum + countOf(result()), 0)
   },
+}
+
+export const keyCommands: Commands = {
+  DEL: deletion,
+  UNLINK: deletion,
   EXISTS: describingAll((keys) => keys.filter(exists).length),
   TYPE: describing(async (key, reads) => new Status(await typeOf(reads, key))),
   TTL: ttl(1000),
   PTTL: ttl(1),
   EXPIRE: expire(1000),
   PEXPIRE: expire(1),
+  PERSIST: {
+    arity: 2,
+    ...writing,
+    plan(plan, args) {
+      const result = plan.add({ type: 'expire', name: plan.name(args[1]), when: ['some'] })
+      // A list or a stream has no TTL.
+      return () => (hasFailed(result(), 'wrongKind') ? 0 : succeeded(result()).count)
+    },
+  },
   SCAN: { arity: -2, flags: ['readonly', 'no_multi'], run: scan },
 }

@@ -4,7 +4,7 @@ import { idText } from '../../../../wire/keyspace/entry-id.ts'
 import type { Operation } from '../../../../wire/keyspace/operations.ts'
 import { type Args, entryId, integer, word } from '../arguments.ts'
 import { Aggregate } from '../codec/replies.ts'
-import type { Answer, Commands, Plan } from '../command.ts'
+import { type Answer, type Commands, type Plan, writing } from '../command.ts'
 import { error, hasFailed, succeeded, syntaxError, wrongArity } from '../errors.ts'
 import { messageOfFields } from '../mapping.ts'
 import { lengthOf } from './describe.ts'
@@ -78,8 +78,6 @@ function isSame(a: Buffer, b: Buffer): boolean {
   for (let i = 0; i < a.length; i++) if (a[i] !== b[i]) return false
   return true
 }
-
-const writing = { keys: [1, 1], flags: ['write'] } as const
 
 export const streamCommands: Commands = {
   XADD: { arity: -5, ...writing, plan: add },

@@ -3,7 +3,7 @@
 import type { Operation } from '../../../../wire/keyspace/operations.ts'
 import { type Args, int64, integer, required, word } from '../arguments.ts'
 import { OK } from '../codec/replies.ts'
-import type { Answer, Commands, Plan } from '../command.ts'
+import { type Answer, type Commands, type Plan, type PlannedCommand, writing } from '../command.ts'
 import { error, succeeded, syntaxError, wrongType } from '../errors.ts'
 import { type Current, ReplySize } from '../execution/reads.ts'
 import { hashOf, messageOfString, stringOf } from '../mapping.ts'
@@ -69,19 +69,36 @@ function set(plan: Plan, args: Args): Answer | Promise<Answer> {
   })
 }
 
+function setWithTtl(option: 'EX' | 'PX'): PlannedCommand {
+  return {
+    arity: 4,
+    ...writing,
+    plan: (plan, [command, key, ttl, value]) => set(plan, [command!, key!, value!, Buffer.from(option), ttl!]),
+  }
+}
+
+/** Throws an error reply if the sum does not fit into 64 bits. */
+export function checkedSum(value: bigint, by: bigint): bigint {
+  const sum = value + by
+  if (BigInt.asIntN(64, sum) !== sum) throw error('increment or decrement would overflow')
+  return sum
+}
+
+function negated(value: bigint): bigint {
+  if (BigInt.asIntN(64, -value) !== -value) throw error('decrement would overflow')
+  return -value
+}
+
 async function increment(plan: Plan, key: Buffer, by: bigint): Promise<Answer> {
   const name = plan.name(key)
   const old = checkedString(await plan.current(name))
-  const sum = (old === null ? 0n : int64(old)) + by
-  if (BigInt.asIntN(64, sum) !== sum) throw error('increment or decrement would overflow')
+  const sum = checkedSum(old === null ? 0n : int64(old), by)
   const check = put(plan, name, Buffer.from(String(sum)), 'kept')
   return () => {
     check()
     return sum
   }
 }
-
-const writing = { keys: [1, 1], flags: ['write'] } as const
 
 export const stringCommands: Commands = {
   GET: describing(async (key, reads) => checkedString(await reads.current(key))),
@@ -91,11 +108,8 @@ export const stringCommands: Commands = {
     return values
   }),
   SET: { arity: -3, ...writing, plan: set },
-  SETEX: {
-    arity: 4,
-    ...writing,
-    plan: (plan, [command, key, seconds, value]) => set(plan, [command!, key!, value!, Buffer.from('EX'), seconds!]),
-  },
+  SETEX: setWithTtl('EX'),
+  PSETEX: setWithTtl('PX'),
   SETNX: {
     arity: 3,
     ...writing,
@@ -117,4 +131,6 @@ export const stringCommands: Commands = {
   },
   INCR: { arity: 2, ...writing, plan: (plan, args) => increment(plan, args[1]!, 1n) },
   INCRBY: { arity: 3, ...writing, plan: (plan, args) => increment(plan, args[1]!, int64(args[2]!)) },
+  DECR: { arity: 2, ...writing, plan: (plan, args) => increment(plan, args[1]!, -1n) },
+  DECRBY: { arity: 3, ...writing, plan: (plan, args) => increment(plan, args[1]!, negated(int64(args[2]!))) },
 }

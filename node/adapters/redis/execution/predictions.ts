@@ -43,6 +43,8 @@ export function takesValue(kind: KeyKind): boolean {
 
 function afterExpire(before: Prediction, { ttlMs, when }: Operation<'expire'>): Prediction | undefined {
   const { hasTtl, isAssumed } = before
+  if (ttlMs === undefined)
+    return when.includes('none') || when.includes('shorter') ? before : { ...before, hasTtl: false }
   if (ttlMs !== 0) {
     const needsTtl = when.includes('some') || when.includes('longer')
     return needsTtl ? before : { ...before, hasTtl: true }
