@@ -19,12 +19,14 @@ const overruns: Record<string, number> = {
   // It searches the queue for each message that is no longer in flight.
   settleDetached: limits.namedMessagesMax * constants.SINGLE_MESSAGE_WORK,
 }
+/** The largest transaction of the keyspace has three operations, with up to 20 units for each message. */
+const TRANSACTION_OVERRUN = Math.max(OVERRUN, 3 * 20 * SIZE)
 const FRAMES_MAX = 100
 
-function expectBounded({ lastWork }: Machine, settleFrames = 0, overrun = 0) {
+function expectBounded({ lastWork }: Machine, settleFrames = 0, overrun = 0, hasPipeline = false) {
   const bounds = {
     background: constants.WORK_PER_ENTRY_MAX + OVERRUN,
-    routing: constants.ROUTING_PER_ENTRY_MAX + OVERRUN,
+    routing: constants.ROUTING_PER_ENTRY_MAX + (hasPipeline ? TRANSACTION_OVERRUN : OVERRUN),
     deadLetterRouting: constants.DEAD_LETTER_ROUTING_PER_ENTRY_MAX + OVERRUN,
     commands: constants.COMMAND_WORK_PER_ENTRY_MAX + OVERRUN + overrun,
     // A command settles at most two rows for each unit of its work.
@@ -52,7 +54,8 @@ it('No entry exceeds its budgets, whichever calls it holds, and a restored machi
       world.apply(...frames)
       follow()
       const overrun = Math.max(...frames.map((each) => (each.kind === 'control' && overruns[each.command.type]) || 0))
-      expectBounded(world.machine, frames.filter(({ kind }) => kind === 'settle').length, overrun)
+      const hasPipeline = frames.some((each) => 'pipeline' in each)
+      expectBounded(world.machine, frames.filter(({ kind }) => kind === 'settle').length, overrun, hasPipeline)
       for (const each of senders) each.sequence = (world.machine.session(each.session)?.lastSequence ?? 0) + 1
       world.advance(1)
       follow()
@@ -60,6 +63,17 @@ it('No entry exceeds its budgets, whichever calls it holds, and a restored machi
     }
   })
   fc.assert(property, { numRuns: runs(30), endOnFailure: true })
+})
+
+it('An entry applies only as many pipelines as its budget has work for', () => {
+  const { world, calls } = largeState(SIZE)
+  const [, make] = calls.find(([name]) => name === 'pipeline claimIdle')!
+  const applied = world
+    .apply(...Array.from({ length: FRAMES_MAX }, make))
+    .filter(({ type }) => type === 'pipelineResult')
+  expectBounded(world.machine, 0, 0, true)
+  expect(applied.length).toBeGreaterThan(1)
+  expect(applied.length).toBeLessThan(FRAMES_MAX)
 })
 
 it('Commands that an entry leaves over take effect when they are sent again', () => {

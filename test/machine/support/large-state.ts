@@ -5,8 +5,11 @@
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
+import { ID_MAX, idText } from '../../../wire/keyspace/entry-id.ts'
+import type { Operation, OperationFields, OperationType } from '../../../wire/keyspace/operations.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { MessageState } from '../../../wire/model/queued-message.ts'
+import { pipelineFrame } from '../keyspace/client.ts'
 import { encodeFrame, entryOf, type TestFrame } from './frames.ts'
 import { finish } from './listings.ts'
 import { DEAD_LETTERS, scene } from './scene.ts'
@@ -99,6 +102,25 @@ export function largeState(size: number) {
     .control({ type: 'take', ...taking, max: size / 4, requestId: 'r' })
     .flatMap((effect) => (effect.type === 'received' ? effect.taken! : []))
     .slice(0, limits.namedMessagesMax)
+
+  const pipeline = (operations: readonly Operation[]) => {
+    const frame = pipelineFrame(client, [{ operations }])
+    client.sequence += frame.topics.length
+    return frame
+  }
+  // The stream of the keyspace has the name of a topic, so an append to it reaches all the other streams.
+  client.control({ type: 'deleteStream', stream: 'streams.0' })
+  const reading = { group: 'g', holder: 'ann' }
+  const ids = each((i) => `1-${i}`)
+  world.apply(
+    pipeline([
+      { type: 'push', name: 'list', end: 'left', count: size },
+      { type: 'createGroup', name: 'streamed', group: 'g', creates: true },
+    ]),
+  )
+  for (let i = 0; i < size; i += 100)
+    world.apply(pipeline([{ type: 'append', name: 'streamed', count: 100, creates: false, id: ids[i] }]))
+  world.apply(pipeline([{ type: 'take', name: 'streamed', ...reading, max: size, holds: true }]))
 
   const handles = (queue: string, state: MessageState) =>
     finish(world.machine.list(queue, state, undefined, 5)!).map(({ copy }) => copy.handle)
@@ -193,6 +215,34 @@ export function largeState(size: number) {
     deleteQueue: [{ queue: 'target' }, { queue: 'held' }],
     closeSession: [{}],
   }
+  const all = { from: '0-0', to: idText(ID_MAX), max: size }
+  const claiming = { ...reading, minIdleMs: 0, delivers: true }
+  const operations: { readonly [T in OperationType]: OperationFields[T] & { readonly name?: string } } = {
+    describe: {},
+    put: { name: 'value', count: 1 },
+    expire: { name: 'value', ttlMs: DAY_MS, when: [] },
+    push: { name: 'list', end: 'left', count: 20 },
+    pop: { name: 'list', end: 'right', max: size, to: { name: 'list', end: 'left' } },
+    peek: { name: 'priorities', start: 0, stop: -1 },
+    remove: { name: 'keys', messages: handles('keys', 'ready') },
+    append: { count: 1, creates: true },
+    range: all,
+    inspect: { depth: 2, max: size },
+    createGroup: { group: 'h', creates: true },
+    moveGroup: { group: 'g', after: '0-0' },
+    addHolder: reading,
+    take: { ...reading, max: size, holds: true },
+    retake: { ...reading, from: '0-0', max: size },
+    listPending: { group: 'g', ...all, minIdleMs: DAY_MS },
+    claim: { ...claiming, ids: ids.slice(0, 100), isForced: true },
+    claimIdle: { ...claiming, from: '0-0', max: size },
+    acknowledge: { group: 'g', ids: ids.slice(0, 100) },
+    erase: { ids: ids.filter((_, i) => i % 20 === 1) },
+    trim: { length: size / 2 },
+    deleteHolder: reading,
+    deleteGroup: { group: 'g' },
+    delete: { name: 'list' },
+  }
   const settle = (outcome: SettleOutcome, count: number) => () =>
     client.settleFrame({ consumer: holder, firstDelivery: 1, count, outcome, ms: DAY_MS })
   const frames: [name: string, make: () => TestFrame][] = [
@@ -212,6 +262,10 @@ export function largeState(size: number) {
       }),
     ],
     ['delay for many streams', () => ({ ...client.publishFrame('streamed'), attributes: { delayMs: 1 } })],
+    ...Object.entries(operations).map(([type, row]): (typeof frames)[number] => [
+      `pipeline ${type}`,
+      () => pipeline(Array(3).fill({ type, name: 'streamed', ...row })),
+    ]),
     ['extend', settle(SettleOutcome.extended, size)],
     ['reject', settle(SettleOutcome.rejected, 20)],
     ['nodeLost', () => ({ kind: 'node', command: { type: 'nodeLost', node: 'n2', bootId: 1 } })],
