@@ -26,8 +26,8 @@ export interface OfGroup {
   readonly group: string
 }
 
-export interface OfHolder extends OfGroup {
-  readonly holder: string
+export interface OfConsumer extends OfGroup {
+  readonly consumer: string
 }
 
 /** The fields of each operation, beside its type and the name of its key. */
@@ -73,30 +73,30 @@ export interface OperationFields {
     readonly isReversed?: boolean | undefined
     readonly rest?: RangeRest | undefined
   }
-  /** Describes a stream, and with `depth` 1 its groups or one of them, and with 2 their holders. Each lists `max` entries. */
+  /** Describes a stream, and with `depth` 1 its groups or one of them, and with 2 their consumers. Each lists `max` entries. */
   inspect: { readonly depth: number; readonly group?: string | undefined; readonly max?: number | undefined }
 
   /** The group goes on after the id `after`, or after the last message. */
   createGroup: OfGroup & { readonly after?: string | undefined; readonly creates: boolean }
   moveGroup: OfGroup & { readonly after?: string | undefined }
   deleteGroup: OfGroup
-  addHolder: OfHolder
+  addConsumer: OfConsumer
   /** Its pending entries go with it. */
-  deleteHolder: OfHolder
+  deleteConsumer: OfConsumer
   /** Reads the group's next messages. With `holds`, they are pending until they are acknowledged. */
-  take: OfHolder & { readonly max: number; readonly holds: boolean }
-  /** Delivers the holder's pending entries from this id on again. */
-  retake: OfHolder & { readonly from: string; readonly max: number }
+  take: OfConsumer & { readonly max: number; readonly holds: boolean }
+  /** Delivers the consumer's pending entries from this id on again. */
+  retake: OfConsumer & { readonly from: string; readonly max: number }
   acknowledge: OfGroup & { readonly ids: readonly string[] }
   listPending: OfGroup & {
     readonly from: string
     readonly to: string
     readonly max: number
     readonly minIdleMs: number
-    readonly holder?: string | undefined
+    readonly consumer?: string | undefined
   }
-  /** Gives pending entries to the holder. Those whose messages are gone are dropped. */
-  claim: OfHolder & {
+  /** Gives pending entries to the consumer. Those whose messages are gone are dropped. */
+  claim: OfConsumer & {
     readonly ids: readonly string[]
     readonly minIdleMs: number
     /** The claim counts as a delivery, and ends when its messages have too many bytes for one result. */
@@ -110,7 +110,7 @@ export interface OperationFields {
     readonly after?: string | undefined
   }
   /** The same for the first `max` idle entries from an id on, among ten times as many. */
-  claimIdle: OfHolder & {
+  claimIdle: OfConsumer & {
     readonly from: string
     readonly max: number
     readonly minIdleMs: number
@@ -151,7 +151,7 @@ export interface Condition {
 /** Consecutive messages with consecutive ids. The id is empty for the marker of a transaction. */
 export type IdRun = readonly [offset: number, count: number, id: string]
 
-/** The machine reads no segment, so the sender tells it those ids of sealed messages that a transaction needs. */
+/** The machine reads no segment, so the sender provides those ids of sealed messages that a transaction needs. */
 export interface SealedIds {
   readonly streamId: number
   /** For each id, the offset of the first message that has it or a higher one. */

@@ -42,12 +42,12 @@ export interface KeyDescription {
 
 export interface PendingRow {
   readonly id: bigint
-  readonly holder: string
+  readonly consumer: string
   readonly idleMs: number
   readonly deliveries: number
 }
 
-export interface HolderRow {
+export interface ConsumerRow {
   readonly name: string
   readonly pending: number
   /** The times since its last attempt, and since it last got a message. */
@@ -65,8 +65,8 @@ export interface GroupRow {
   readonly pending: number
   readonly firstPending: bigint | undefined
   readonly lastPending: bigint | undefined
-  readonly holderCount: number
-  readonly holders: readonly HolderRow[]
+  readonly consumerCount: number
+  readonly consumers: readonly ConsumerRow[]
   readonly entries: readonly PendingRow[]
 }
 
@@ -106,9 +106,9 @@ export interface Results extends Record<OperationType, object> {
   createGroup: object
   moveGroup: object
   deleteGroup: Counted
-  addHolder: Counted
+  addConsumer: Counted
   /** The number of its pending entries. */
-  deleteHolder: Counted
+  deleteConsumer: Counted
   take: Entries
   retake: Entries
   acknowledge: Counted

@@ -48,7 +48,7 @@ export interface Connection {
 export interface QueuedCommands {
   readonly requests: Request[]
   bytes: number
-  /** A command was refused, so EXEC fails. */
+  /** A command was rejected, so EXEC fails. */
   isAborted: boolean
 }
 

@@ -13,7 +13,7 @@ const READ_BYTES_MAX = 512 * 1024
 const SEARCH_BYTES_PER_ID = 1024
 /** A reader goes on after the last id that it got, and deletes those that it got. Their offsets need no search. */
 const REMEMBERED_MAX = 65_536
-/** The ids of more messages are told than are needed, since other holders move the group meanwhile. */
+/** The ids of more messages are provided than are needed, since other consumers move the group meanwhile. */
 const EXTRA_IDS = 64
 /** When the runs of one stream have so many ids or bytes, a transaction gets only `EXTRA_IDS` for each further need. */
 const IDS_MAX = 30_000
@@ -59,10 +59,10 @@ export class SealedReads {
       if (segment.next <= need.offset || segment.first >= end || bytes >= bytesMax) continue
       for await (const run of this.#runs(segment, Math.max(need.offset, segment.first), Math.min(end, segment.next))) {
         if (runs.has(run.offset)) continue
-        const told: IdRun = [run.offset, run.count, run.isMarker ? '' : idText(idAt(run, run.offset))]
+        const provided: IdRun = [run.offset, run.count, run.isMarker ? '' : idText(idAt(run, run.offset))]
         const size = run.messages!.reduce((sum, { length }) => sum + length, 0)
-        runs.set(run.offset, told)
-        this.#bytes.set(told, size)
+        runs.set(run.offset, provided)
+        this.#bytes.set(provided, size)
         ids += run.count
         bytes += size
         if (bytes >= bytesMax) break

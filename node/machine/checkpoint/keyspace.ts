@@ -11,7 +11,7 @@ export function captureKeyspace({ queues, streams }: State): Rows[] {
   const ids = new TableRows(Section.streamIds, 0, 0, 3)
   const deleted = new TableRows(Section.deletedSpans, 2, 0, 1)
   const groups = new TableRows(Section.readerGroups, 1, 0, 3)
-  const holders = new TableRows(Section.holders, 2, 0, 3)
+  const consumers = new TableRows(Section.holders, 2, 0, 3)
   const pending: Rows[] = []
   for (const { name, pushedAt, isTransient } of queues.values()) {
     if (pushedAt !== undefined) lists.add([name], [listEnds.indexOf(pushedAt), Number(isTransient)])
@@ -22,22 +22,22 @@ export function captureKeyspace({ queues, streams }: State): Rows[] {
     for (const span of first.deleted?.spans ?? []) deleted.add([name], span)
     for (const group of readerGroups.values()) {
       groups.add([name, group.name, idText(group.lastId)], [group.offset ?? Number.POSITIVE_INFINITY])
-      for (const holder of group.holders.values()) {
-        holders.add([name, group.name, holder.name], [holder.seenMs, holder.activeMs])
+      for (const consumer of group.holders.values()) {
+        consumers.add([name, group.name, consumer.name], [consumer.seenMs, consumer.activeMs])
       }
       if (group.pending.size > 0) pending.push(new PendingRows(name, group))
     }
   }
-  return [lists, ids, deleted, groups, holders, ...pending]
+  return [lists, ids, deleted, groups, consumers, ...pending]
 }
 
-/** The pending entries of one group. An empty text stands for the holder of the row before. */
+/** The pending entries of one group. An empty text stands for the consumer of the row before. */
 class PendingRows implements Rows {
   readonly section = Section.pendingEntries
   readonly #head: readonly string[]
   readonly #entries: readonly PendingEntry[]
   #row = 0
-  #holder: Holder | undefined
+  #consumer: Holder | undefined
 
   constructor(stream: string, { name, pending }: ReaderGroup) {
     this.#head = [stream, name]
@@ -50,29 +50,29 @@ class PendingRows implements Rows {
 
   begin(out: ChunkWriter): void {
     for (const text of this.#head) out.text(text)
-    this.#holder = undefined
+    this.#consumer = undefined
   }
 
   write(out: ChunkWriter): void {
-    const { id, offset, holder, deliveredMs, deliveries } = this.#entries[this.#row++]!
-    out.text(holder === this.#holder ? '' : holder.name)
+    const { id, offset, holder: consumer, deliveredMs, deliveries } = this.#entries[this.#row++]!
+    out.text(consumer === this.#consumer ? '' : consumer.name)
     out.text(idText(id))
     for (const value of [offset, deliveredMs, deliveries]) out.number(value)
     out.count(2 * TABLE_WORK)
-    this.#holder = holder
+    this.#consumer = consumer
   }
 }
 
 export function restorePendingEntries(state: State, rows: number, from: ChunkReader): void {
   const group = groupAt(state, from)
-  let holder: Holder | undefined
+  let consumer: Holder | undefined
   for (let row = 0; row < rows; row++) {
     const name = from.text()
-    holder = present(name === '' ? holder : group.holders.get(name))
+    consumer = present(name === '' ? consumer : group.holders.get(name))
     group.hold({
       id: idAt(from),
       offset: from.integer(),
-      holder,
+      holder: consumer,
       deliveredMs: from.number(),
       deliveries: from.integer(),
     })
@@ -112,7 +112,7 @@ export const keyspaceSections: Partial<Record<number, (state: State, from: Chunk
   },
   [Section.holders](state, from) {
     const [group, name] = [groupAt(state, from), from.text()]
-    if (group.holders.has(name)) throw new CheckpointFormatError('a holder is there twice')
+    if (group.holders.has(name)) throw new CheckpointFormatError('a consumer is there twice')
     group.addHolder(name, from.number(), from.number())
   },
 }

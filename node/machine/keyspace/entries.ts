@@ -16,7 +16,7 @@ export interface Walk {
   /** The offset at which it has stopped. Going backwards, the one after the next message. */
   readonly next: number
   /** It has stopped at a sealed message whose id is not known, and the sender is to add it. */
-  readonly lacksIds: boolean
+  readonly needsIds: boolean
 }
 
 interface WalkOptions {
@@ -44,7 +44,7 @@ export class ByteBudget {
     return Number(isFirst && this.#left > -2 * limits.returnedBytesMax)
   }
 
-  hasRoom(isFirst: boolean): boolean {
+  hasCapacity(isFirst: boolean): boolean {
     return this.fitting(1, isFirst) > 0
   }
 
@@ -63,7 +63,7 @@ export class Entries {
     this.#sealed = sealed.find(({ streamId }) => streamId === id)
   }
 
-  /** The first offset whose id is this one or higher. Undefined: it may be sealed, and the sender has not told it. */
+  /** The first offset whose id is this one or higher. Undefined: it may be sealed, and the sender has not provided it. */
   find(id: bigint): number | undefined {
     const { first, next, tail, highestId } = this.partition
     if (id > highestId) return next
@@ -78,11 +78,11 @@ export class Entries {
     }
     if (first >= tail.first) return first
     this.#offsets ??= new Map(this.#sealed?.offsets.map(([text, offset]) => [readId(text), offset]))
-    const told = this.#offsets.get(id)
-    return told === undefined ? undefined : Math.max(first, Math.min(told, tail.first))
+    const provided = this.#offsets.get(id)
+    return provided === undefined ? undefined : Math.max(first, Math.min(provided, tail.first))
   }
 
-  /** The same after the transaction was checked. An id that was not told then was above all sealed ones. */
+  /** The same after the transaction was checked. An id that was not provided then was above all sealed ones. */
   offsetOf(id: bigint): number {
     return this.find(id) ?? this.partition.tail.first
   }
@@ -108,7 +108,7 @@ export class Entries {
   /** The message that was read at this offset with this id. */
   runAt(offset: number, id: bigint, budget?: ByteBudget): EntryRun {
     if (!this.exists(offset)) return { offset, count: 1, id }
-    const { size, runAt } = this.#stretchAt(offset, false)!
+    const { size, runAt } = this.#rangeAt(offset, false)!
     budget?.charge(size)
     return { ...runAt!(offset, 1), id }
   }
@@ -118,12 +118,12 @@ export class Entries {
     const { isReversed = false, needsIds = false, budget = new ByteBudget() } = options
     const runs: EntryRun[] = []
     let [left, skipsLeft] = [max, SKIPPED_RUNS_MAX]
-    while (first < end && left > 0 && budget.hasRoom(runs.length === 0) && skipsLeft > 0) {
-      const stretch = this.#stretchAt(isReversed ? end - 1 : first, needsIds)
-      if (stretch === undefined)
-        return { runs, next: first, lacksIds: runs.length === 0 || this.#sealed?.isFull !== true }
-      const { size, runAt } = stretch
-      const whole = Math.min(end, stretch.end) - Math.max(first, stretch.first)
+    while (first < end && left > 0 && budget.hasCapacity(runs.length === 0) && skipsLeft > 0) {
+      const range = this.#rangeAt(isReversed ? end - 1 : first, needsIds)
+      if (range === undefined)
+        return { runs, next: first, needsIds: runs.length === 0 || this.#sealed?.isFull !== true }
+      const { size, runAt } = range
+      const whole = Math.min(end, range.end) - Math.max(first, range.first)
       const count = runAt === undefined ? whole : Math.min(whole, left, budget.fitting(size, runs.length === 0))
       if (runAt === undefined) skipsLeft--
       else {
@@ -134,11 +134,11 @@ export class Entries {
       if (isReversed) end -= count
       else first += count
     }
-    return { runs, next: isReversed ? end : first, lacksIds: false }
+    return { runs, next: isReversed ? end : first, needsIds: false }
   }
 
   /** The neighbours of this offset that are stored with it, or are all skipped. Undefined: their ids are not known. */
-  #stretchAt(at: number, needsIds: boolean): Stretch | undefined {
+  #rangeAt(at: number, needsIds: boolean): OffsetRange | undefined {
     const { partition } = this
     const { tail } = partition
     const [first, end] = partition.alikeAround(at)
@@ -156,8 +156,9 @@ export class Entries {
     const whole = within(segment.first, segment.next - segment.first)
     const size = segment.bytes / (segment.next - segment.first)
     if (!needsIds) return { ...whole, size, runAt: (offset, count) => ({ offset, count, id: undefined, segment }) }
-    const told = this.#sealed?.runs ?? []
-    const [from = 0, length = 0, id = ''] = told[partitionPoint(told.length, (each) => told[each]![0] <= at) - 1] ?? []
+    const provided = this.#sealed?.runs ?? []
+    const [from = 0, length = 0, id = ''] =
+      provided[partitionPoint(provided.length, (each) => provided[each]![0] <= at) - 1] ?? []
     if (at < from || at >= from + length) return undefined
     const runAt = (offset: number, count: number) => ({
       offset,
@@ -169,7 +170,7 @@ export class Entries {
   }
 }
 
-interface Stretch {
+interface OffsetRange {
   readonly first: number
   readonly end: number
   /** The average size of its messages. */

@@ -66,27 +66,27 @@ export const deleteGroup = onGroup<'deleteGroup'>(({ state, context }, { stream,
   return { count: 1 }
 })
 
-export const addHolder = onGroup<'addHolder'>(({ nowMs }, { group }, { holder }) => {
-  if (group.holders.has(holder)) return { count: 0 }
-  group.addHolder(holder, nowMs)
+export const addConsumer = onGroup<'addConsumer'>(({ nowMs }, { group }, { consumer }) => {
+  if (group.holders.has(consumer)) return { count: 0 }
+  group.addHolder(consumer, nowMs)
   return { count: 1 }
 })
 
-export const deleteHolder = onGroup<'deleteHolder'>((_scope, { group }, operation) => {
-  const holder = group.holders.get(operation.holder)
-  const count = holder?.pending.size ?? 0
-  if (holder !== undefined) group.deleteHolder(holder)
+export const deleteConsumer = onGroup<'deleteConsumer'>((_scope, { group }, operation) => {
+  const consumer = group.holders.get(operation.consumer)
+  const count = consumer?.pending.size ?? 0
+  if (consumer !== undefined) group.deleteHolder(consumer)
   return { count }
 })
 
 function see(group: ReaderGroup, name: string, nowMs: number): Holder {
-  const holder = group.holders.get(name) ?? group.addHolder(name, nowMs)
-  holder.seenMs = nowMs
-  return holder
+  const consumer = group.holders.get(name) ?? group.addHolder(name, nowMs)
+  consumer.seenMs = nowMs
+  return consumer
 }
 
-export const take = onGroup<'take'>(({ nowMs, budget }, { group, entries }, { holder: name, max, holds }) => {
-  const holder = see(group, name, nowMs)
+export const take = onGroup<'take'>(({ nowMs, budget }, { group, entries }, { consumer: name, max, holds }) => {
+  const consumer = see(group, name, nowMs)
   const { stable, highestId } = entries.partition
   if (group.lastId > highestId) return { runs: [] }
   const { runs, next } = entries.walk(entries.startOf(group), stable, max, { needsIds: true, budget })
@@ -94,17 +94,17 @@ export const take = onGroup<'take'>(({ nowMs, budget }, { group, entries }, { ho
   for (const { offset, count, id } of runs) {
     group.lastId = id! + BigInt(count - 1)
     for (let i = 0; holds && i < count; i++) {
-      group.hold({ id: id! + BigInt(i), offset: offset + i, holder, deliveredMs: nowMs, deliveries: 1 })
+      group.hold({ id: id! + BigInt(i), offset: offset + i, holder: consumer, deliveredMs: nowMs, deliveries: 1 })
     }
   }
-  if (holds && runs.length > 0) holder.activeMs = nowMs
+  if (holds && runs.length > 0) consumer.activeMs = nowMs
   return { runs }
 })
 
-export const retake = onGroup<'retake'>(({ nowMs, budget }, { group, entries }, { holder, from, max }) => {
+export const retake = onGroup<'retake'>(({ nowMs, budget }, { group, entries }, { consumer, from, max }) => {
   const runs: EntryRun[] = []
-  for (const entry of see(group, holder, nowMs).pending.slice(readId(from), max)) {
-    if (!budget.hasRoom(runs.length === 0)) break
+  for (const entry of see(group, consumer, nowMs).pending.slice(readId(from), max)) {
+    if (!budget.hasCapacity(runs.length === 0)) break
     runs.push(entries.runAt(entry.offset, entry.id, budget))
     if (entries.exists(entry.offset)) group.hold({ ...entry, deliveredMs: nowMs, deliveries: oneMore(entry) })
   }
@@ -131,19 +131,19 @@ export const claim = onGroup<'claim'>((scope, found, operation) => {
   const { group, entries } = found
   const { ids, minIdleMs, delivers, idleMs = 0, deliveries, isForced, after } = operation
   if (after !== undefined && readId(after) > group.lastId) moveTo(scope, found, after)
-  const holder = see(group, operation.holder, nowMs)
+  const consumer = see(group, operation.consumer, nowMs)
   const runs: EntryRun[] = []
   const budget = budgetOf(scope, delivers)
   for (const id of ids.map(readId)) {
-    if (budget?.hasRoom(runs.length === 0) === false) break
+    if (budget?.hasCapacity(runs.length === 0) === false) break
     const pending = group.pending.get(id)
     const offset = pending?.offset ?? (isForced ? entries.offsetOfEntry(id) : undefined)
     if (offset === undefined) continue
     if (!entries.exists(offset)) group.release(id)
     else if (pending === undefined || nowMs - pending.deliveredMs >= minIdleMs) {
-      const entry = { id, offset, holder, deliveredMs: nowMs - idleMs, deliveries: pending?.deliveries ?? 1 }
+      const entry = { id, offset, holder: consumer, deliveredMs: nowMs - idleMs, deliveries: pending?.deliveries ?? 1 }
       group.hold({ ...entry, deliveries: deliveries ?? (delivers ? oneMore(entry) : entry.deliveries) })
-      holder.activeMs = nowMs
+      consumer.activeMs = nowMs
       runs.push(entries.runAt(offset, id, budget))
     }
   }
@@ -154,19 +154,25 @@ export const claimIdle = onGroup<'claimIdle'>((scope, { group, entries }, operat
   const { nowMs } = scope
   const { from, max, minIdleMs, delivers } = operation
   const budget = budgetOf(scope, delivers)
-  const holder = see(group, operation.holder, nowMs)
+  const consumer = see(group, operation.consumer, nowMs)
   const runs: EntryRun[] = []
   const dropped: bigint[] = []
   for (const [number, entry] of group.pending.slice(readId(from), LOOKS_PER_CLAIM * max + 1).entries()) {
     const { id, offset } = entry
-    const isFull = runs.length + dropped.length === max || budget?.hasRoom(runs.length === 0) === false
+    const isFull = runs.length + dropped.length === max || budget?.hasCapacity(runs.length === 0) === false
     if (isFull || number === LOOKS_PER_CLAIM * max) return { runs, dropped, next: id }
     if (!entries.exists(offset)) {
       group.release(id)
       dropped.push(id)
     } else if (nowMs - entry.deliveredMs >= minIdleMs) {
-      group.hold({ id, offset, holder, deliveredMs: nowMs, deliveries: delivers ? oneMore(entry) : entry.deliveries })
-      holder.activeMs = nowMs
+      group.hold({
+        id,
+        offset,
+        holder: consumer,
+        deliveredMs: nowMs,
+        deliveries: delivers ? oneMore(entry) : entry.deliveries,
+      })
+      consumer.activeMs = nowMs
       runs.push(entries.runAt(offset, id, budget))
     }
   }

@@ -16,7 +16,7 @@ export class Growth {
   needsStore = false
   readonly #scope: WriteScope
   #groups = 0
-  #holders = 0
+  #consumers = 0
   #pending = 0
   #spans = 0
 
@@ -45,7 +45,7 @@ export class Growth {
       }
       if ((operation.type === 'append' || operation.type === 'createGroup') && operation.creates) plan(name, 'stream')
       if (operation.type === 'createGroup' && group === undefined) this.#groups++
-      if (addsHolder(operation) && !group?.holders.has(operation.holder)) this.#holders++
+      if (addsConsumer(operation) && !group?.holders.has(operation.consumer)) this.#consumers++
       earlier.add(operation)
     }
   }
@@ -58,7 +58,7 @@ export class Growth {
   rejection(): Rejection | undefined {
     const { state, session } = this.#scope
     const { queues, streams } = this
-    const { groups, holders, pending } = state.readerTotals
+    const { groups, holders: consumers, pending } = state.readerTotals
     return (
       excess(0, this.ids, limits.createdKeysMax, 'new lists and streams in one transaction') ??
       excess(state.queues.size, queues, limits.queuesMax, 'queues') ??
@@ -71,7 +71,12 @@ export class Growth {
       (queues + streams > 0 ? quotaRejection(state, session.user, 'queues', queues + streams) : undefined) ??
       (streams > 0 ? quotaRejection(state, session.user, 'partitions', streams) : undefined) ??
       excess(groups, this.#groups, limits.readerGroupsMax, 'reader groups') ??
-      excess(holders, this.#holders, limits.holdersMax, 'consumers in reader groups; delete those that have ended') ??
+      excess(
+        consumers,
+        this.#consumers,
+        limits.holdersMax,
+        'consumers in reader groups; delete those that have ended',
+      ) ??
       excess(pending, this.#pending, limits.pendingEntriesMax, 'pending entries; acknowledge them') ??
       excess(
         state.streamTotals.deletedSpans,
@@ -83,10 +88,10 @@ export class Growth {
   }
 }
 
-function addsHolder(
+function addsConsumer(
   operation: Operation,
-): operation is Operation<'addHolder' | 'take' | 'retake' | 'claim' | 'claimIdle'> {
-  return ['addHolder', 'take', 'retake', 'claim', 'claimIdle'].includes(operation.type)
+): operation is Operation<'addConsumer' | 'take' | 'retake' | 'claim' | 'claimIdle'> {
+  return ['addConsumer', 'take', 'retake', 'claim', 'claimIdle'].includes(operation.type)
 }
 
 function excess(present: number, more: number, max: number, what: string): Rejection | undefined {

@@ -17,7 +17,7 @@ export function inspect({ state, nowMs }: ReadScope, operation: Operation<'inspe
   const partition = stream.partitions[0]!
   const listed = (pending: PendingList) => pending.slice(0n, max).map((entry) => rowOf(entry, nowMs))
   const groupRow = (group: ReaderGroup): GroupRow => {
-    const { name, lastId, pending, holders } = group
+    const { name, lastId, pending, holders: consumers } = group
     return {
       name,
       lastId,
@@ -25,8 +25,8 @@ export function inspect({ state, nowMs }: ReadScope, operation: Operation<'inspe
       pending: pending.size,
       firstPending: pending.first?.id,
       lastPending: pending.last?.id,
-      holderCount: holders.size,
-      holders: Array.from(depth < 2 ? [] : holders.values(), ({ name, pending, seenMs, activeMs }) => ({
+      consumerCount: consumers.size,
+      consumers: Array.from(depth < 2 ? [] : consumers.values(), ({ name, pending, seenMs, activeMs }) => ({
         name,
         pending: pending.size,
         idleMs: nowMs - seenMs,
@@ -54,10 +54,10 @@ function progressOf(partition: Partition, { offset, lastId }: ReaderGroup): Pick
 }
 
 export function listPending(scope: ReadScope, operation: Operation<'listPending'>): Result<'listPending'> {
-  const { name, from, max, minIdleMs, holder } = operation
+  const { name, from, max, minIdleMs, consumer } = operation
   const found = groupAt(scope, name, operation.group)
   if ('failure' in found) return found
-  const pending = (holder === undefined ? found.group : found.group.holders.get(holder))?.pending
+  const pending = (consumer === undefined ? found.group : found.group.holders.get(consumer))?.pending
   const to = readId(operation.to)
   const entries: PendingRow[] = []
   for (const entry of pending?.from(readId(from)) ?? []) {
@@ -67,6 +67,6 @@ export function listPending(scope: ReadScope, operation: Operation<'listPending'
   return { entries }
 }
 
-function rowOf({ id, holder, deliveredMs, deliveries }: PendingEntry, nowMs: number): PendingRow {
-  return { id, holder: holder.name, idleMs: nowMs - deliveredMs, deliveries }
+function rowOf({ id, holder: consumer, deliveredMs, deliveries }: PendingEntry, nowMs: number): PendingRow {
+  return { id, consumer: consumer.name, idleMs: nowMs - deliveredMs, deliveries }
 }

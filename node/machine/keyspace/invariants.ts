@@ -15,8 +15,8 @@ export function* keyspaceViolations({ streams, queues, readerTotals }: State): I
       const entries = group.pending.toArray()
       const held = [...group.holders.values()].reduce((sum, { pending }) => sum + pending.size, 0)
       const isRight = entries.every((entry, i) => {
-        const { id, holder } = entry
-        return id > (entries[i - 1]?.id ?? -1n) && group.holders.get(holder.name)?.pending.get(id) === entry
+        const { id, holder: consumer } = entry
+        return id > (entries[i - 1]?.id ?? -1n) && group.holders.get(consumer.name)?.pending.get(id) === entry
       })
       if (!isRight || held !== entries.length || (group.offset ?? 0) > next)
         yield `the group '${group.name}' of '${name}'`

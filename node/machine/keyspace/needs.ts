@@ -1,4 +1,4 @@
-/** Finds the ids of sealed messages that a transaction needs, and that its sender has not told. */
+/** Finds the ids of sealed messages that a transaction needs, and that its sender has not provided. */
 
 import { readId } from '../../../wire/keyspace/entry-id.ts'
 import type { Operation, SealedIds, Transaction } from '../../../wire/keyspace/operations.ts'
@@ -135,8 +135,8 @@ class StreamNeeds {
     const more = Math.min(extra, this.#extraLeft)
     this.#extraLeft -= more
     const options = { needsIds: true, budget: new ByteBudget(Number.POSITIVE_INFINITY) }
-    const { next, lacksIds } = walk.lacksIds || more === 0 ? walk : entries.walk(start, stable, max + more, options)
-    if (lacksIds) this.#counts.set(next, (this.#counts.get(next) ?? 0) + max + more)
+    const { next, needsIds } = walk.needsIds || more === 0 ? walk : entries.walk(start, stable, max + more, options)
+    if (needsIds) this.#counts.set(next, (this.#counts.get(next) ?? 0) + max + more)
     return walk.next
   }
 }

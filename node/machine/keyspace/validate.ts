@@ -57,7 +57,7 @@ const id: Check = isIdText
 const ids = listOf(id, ITEMS_MAX)
 const max = upTo(limits.returnedMessagesMax)
 const messages = listOf(isHandle, limits.removedMessagesMax)
-const [group, holder] = [label, label]
+const [group, consumer] = [label, label]
 
 const operationChecks: { readonly [Type in OperationType]: Checks<OperationFields[Type]> } = {
   describe: {},
@@ -76,15 +76,15 @@ const operationChecks: { readonly [Type in OperationType]: Checks<OperationField
   createGroup: { group, after: optional(id), creates: flag },
   moveGroup: { group, after: optional(id) },
   deleteGroup: { group },
-  addHolder: { group, holder },
-  deleteHolder: { group, holder },
-  take: { group, holder, max, holds: flag },
-  retake: { group, holder, from: id, max },
+  addConsumer: { group, consumer },
+  deleteConsumer: { group, consumer },
+  take: { group, consumer, max, holds: flag },
+  retake: { group, consumer, from: id, max },
   acknowledge: { group, ids },
-  listPending: { group, from: id, to: id, max: whole, minIdleMs: whole, holder: optional(holder) },
+  listPending: { group, from: id, to: id, max: whole, minIdleMs: whole, consumer: optional(consumer) },
   claim: {
     group,
-    holder,
+    consumer,
     ids,
     minIdleMs: whole,
     delivers: flag,
@@ -93,7 +93,7 @@ const operationChecks: { readonly [Type in OperationType]: Checks<OperationField
     isForced: optional(flag),
     after: optional(id),
   },
-  claimIdle: { group, holder, from: id, max, minIdleMs: whole, delivers: flag },
+  claimIdle: { group, consumer, from: id, max, minIdleMs: whole, delivers: flag },
 }
 
 const byType = new Map<Value, Check>(

@@ -72,8 +72,8 @@ function workOfOperation(state: State, operation: Operation, earlier: EarlierOpe
       const entries = groups.reduce((sum, each) => sum + each.pending.size, 0)
       return ROW_WORK * (rows + Math.min(rows * max, 2 * entries)) + groups.length * (spans >> 4)
     }
-    case 'deleteHolder':
-      return group?.holders.get(operation.holder)?.pending.size ?? 0
+    case 'deleteConsumer':
+      return group?.holders.get(operation.consumer)?.pending.size ?? 0
     case 'retake':
       return ROW_WORK * Math.min(operation.max, pending)
     case 'acknowledge':

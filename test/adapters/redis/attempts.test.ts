@@ -29,7 +29,7 @@ async function readAgainst(conflicts: number): Promise<{ attempts: number; repli
     const { streamId, offset } = view.needsOf(transaction)[0] as { streamId: number; offset: number }
     return { ...transaction, sealed: [{ streamId, offsets: [], runs: [[offset, 1, `1-${offset}`]] }] }
   }
-  const other: Operation = { type: 'take', name: 's', group: 'g', holder: 'other', max: 1, holds: false }
+  const other: Operation = { type: 'take', name: 's', group: 'g', consumer: 'other', max: 1, holds: false }
   let [attempts, sent] = [0, { operations: [] } as Transaction]
   const keyspace: Partial<Keyspace> = {
     view,

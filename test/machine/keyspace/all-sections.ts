@@ -22,7 +22,7 @@ export function withKeyspace({ chunks }: Restart): Restart {
     { type: 'push', name: 'pushed', end: 'left', count: 1 },
     { type: 'append', name: 'entries', count: 3, creates: true, id: '1-1' },
     { type: 'createGroup', name: 'entries', group: 'g', after: '0-0', creates: false },
-    { type: 'take', name: 'entries', group: 'g', holder: 'ann', max: 2, holds: true },
+    { type: 'take', name: 'entries', group: 'g', consumer: 'ann', max: 2, holds: true },
     { type: 'erase', name: 'entries', ids: ['1-2'] },
   ]
   const frames = [opening(3), pipelineFrame({ session, epoch: session, sequence: 1 }, [{ operations }])]

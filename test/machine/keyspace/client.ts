@@ -68,14 +68,14 @@ export class KeyspaceClient {
 
   /** Adds what the machine would need now. */
   withIds(transaction: Transaction): Transaction {
-    const told = new Map<number, { streamId: number; offsets: [string, number][]; runs: IdRun[] }>()
+    const provided = new Map<number, { streamId: number; offsets: [string, number][]; runs: IdRun[] }>()
     for (;;) {
-      const complete = { ...transaction, sealed: [...told.values()] }
+      const complete = { ...transaction, sealed: [...provided.values()] }
       const [need] = this.#machine.keyspace.needsOf(complete)
       if (need === undefined) return complete
       const { streamId } = need
-      const [runs, known] = [this.sealed.get(streamId)!, told.get(streamId) ?? { streamId, offsets: [], runs: [] }]
-      told.set(streamId, known)
+      const [runs, known] = [this.sealed.get(streamId)!, provided.get(streamId) ?? { streamId, offsets: [], runs: [] }]
+      provided.set(streamId, known)
       if ('ids' in need) {
         const offsets = runs.flatMap((run) =>
           Array.from({ length: run.count }, (_, i) => [run, run.offset + i] as const),
@@ -123,7 +123,7 @@ export class KeyspaceClient {
     const next = () => idText(((known.at(-1) ?? 0n) + random.oneOf(0n, 1n, 2n, 1n << 64n, ID_MAX)) & ID_MAX)
     const max = () => random.oneOf(0, 1, 2, 5, 100)
     const group = () => ({ group: random.oneOf('g', 'g', 'h') })
-    const holder = () => ({ ...group(), holder: random.oneOf('ann', 'bob') })
+    const consumer = () => ({ ...group(), consumer: random.oneOf('ann', 'bob') })
     const idle = () => ({ minIdleMs: random.oneOf(0, 0, 50), delivers: random.chance(0.7) })
     const after = () => random.maybe(0.8, from(), from(), next())
     return {
@@ -156,10 +156,10 @@ export class KeyspaceClient {
       createGroup: () => ({ ...group(), after: after(), creates: random.chance(0.8) }),
       moveGroup: () => ({ ...group(), after: after() }),
       deleteGroup: group,
-      addHolder: holder,
-      deleteHolder: holder,
-      take: () => ({ ...holder(), max: max(), holds: random.chance(0.9) }),
-      retake: () => ({ ...holder(), from: from(), max: max() }),
+      addConsumer: consumer,
+      deleteConsumer: consumer,
+      take: () => ({ ...consumer(), max: max(), holds: random.chance(0.9) }),
+      retake: () => ({ ...consumer(), from: from(), max: max() }),
       acknowledge: () => ({ ...group(), ids: ids() }),
       listPending: () => ({
         ...group(),
@@ -167,10 +167,10 @@ export class KeyspaceClient {
         to: to(),
         max: max(),
         minIdleMs: random.oneOf(0, 50),
-        holder: random.maybe(0.3, 'ann'),
+        consumer: random.maybe(0.3, 'ann'),
       }),
       claim: () => ({
-        ...holder(),
+        ...consumer(),
         ...idle(),
         ids: ids(),
         isForced: random.maybe(0.3, true),
@@ -178,7 +178,7 @@ export class KeyspaceClient {
         deliveries: random.maybe(0.2, 7),
         after: random.maybe(0.1, id()),
       }),
-      claimIdle: () => ({ ...holder(), ...idle(), from: from(), max: random.oneOf(1, 3) }),
+      claimIdle: () => ({ ...consumer(), ...idle(), from: from(), max: random.oneOf(1, 3) }),
     }
   }
 

@@ -88,7 +88,7 @@ it('A group that moves back within a transaction does not pass the limit of pend
   const create = (group: string, after?: string): Operation => {
     return { type: 'createGroup', name: 's', group, after, creates: false }
   }
-  const take = (group: string): Operation => ({ type: 'take', name: 's', group, holder: 'ann', max, holds: true })
+  const take = (group: string): Operation => ({ type: 'take', name: 's', group, consumer: 'ann', max, holds: true })
   const stopOf = (...all: Operation[][]) => pipelineResultOf(world.apply(frameOf(client, ...all)))!.stop
   stopOf([append('s', max), create('g')])
   const filling = Array.from({ length: limits.pendingEntriesMax / max }, (_, n) => [

@@ -4,14 +4,14 @@ import type { ListEnd, Operation } from '../../../wire/keyspace/operations.ts'
 
 interface Pending {
   id: bigint
-  holder: string
+  consumer: string
   atMs: number
   deliveries: number
 }
 
 interface Group {
   lastId: bigint
-  holders: Set<string>
+  consumers: Set<string>
   pending: Pending[]
 }
 
@@ -142,7 +142,7 @@ export class KeyspaceModel {
         return { length: entries.length, lastId, groupCount: groups.size }
       case 'createGroup':
         if (groups.has(operation.group)) return 'groupExists'
-        groups.set(operation.group, { lastId: 0n, holders: new Set(), pending: [] })
+        groups.set(operation.group, { lastId: 0n, consumers: new Set(), pending: [] })
         return this.#onStream({ ...operation, type: 'moveGroup' }, stream, [])
       default: {
         const { group: name } = operation as Operation<'deleteGroup'>
@@ -167,7 +167,7 @@ function onList(operation: Operation<'peek' | 'remove'>, list: List | undefined)
 }
 
 function onGroup(operation: Operation, { entries, lastId }: Stream, group: Group, nowMs: number): Expected {
-  const holder = 'holder' in operation ? (operation.holder ?? '') : ''
+  const consumer = 'consumer' in operation ? (operation.consumer ?? '') : ''
   const entryOf = (id: bigint) => entries.find((each) => each.id === id)
   const drop = (test: (each: Pending) => boolean) => {
     const { length } = group.pending
@@ -176,21 +176,21 @@ function onGroup(operation: Operation, { entries, lastId }: Stream, group: Group
   }
   const hold = (id: bigint, deliveries: number, atMs = nowMs) => {
     drop((each) => each.id === id)
-    group.pending = [...group.pending, { id, holder, atMs, deliveries }].sort((a, b) => (a.id < b.id ? -1 : 1))
+    group.pending = [...group.pending, { id, consumer, atMs, deliveries }].sort((a, b) => (a.id < b.id ? -1 : 1))
     return entryOf(id)!
   }
   const pendingFrom = (from: string) => group.pending.filter(({ id }) => id >= readId(from))
-  const isNew = !group.holders.has(holder)
-  if (holder !== '' && operation.type !== 'listPending') group.holders.add(holder)
+  const isNew = !group.consumers.has(consumer)
+  if (consumer !== '' && operation.type !== 'listPending') group.consumers.add(consumer)
   switch (operation.type) {
     case 'moveGroup':
       group.lastId = operation.after === undefined ? lastId : readId(operation.after)
       return {}
-    case 'addHolder':
+    case 'addConsumer':
       return { count: Number(isNew) }
-    case 'deleteHolder':
-      group.holders.delete(holder)
-      return drop((each) => each.holder === holder)
+    case 'deleteConsumer':
+      group.consumers.delete(consumer)
+      return drop((each) => each.consumer === consumer)
     case 'acknowledge':
       return drop(({ id }) => operation.ids.map(readId).includes(id))
     case 'take': {
@@ -199,7 +199,7 @@ function onGroup(operation: Operation, { entries, lastId }: Stream, group: Group
       return { runs: runs.map((entry) => (operation.holds ? hold(entry.id, 1) : entry)) }
     }
     case 'retake': {
-      const own = pendingFrom(operation.from).filter((each) => each.holder === holder)
+      const own = pendingFrom(operation.from).filter((each) => each.consumer === consumer)
       return {
         runs: own
           .slice(0, operation.max)
@@ -210,7 +210,7 @@ function onGroup(operation: Operation, { entries, lastId }: Stream, group: Group
       const { from, to, minIdleMs, max } = operation
       const rows = pendingFrom(from).map(({ atMs, ...row }) => ({ ...row, idleMs: nowMs - atMs }))
       const isListed = (row: (typeof rows)[number]) =>
-        row.id <= readId(to) && row.idleMs >= minIdleMs && (holder || row.holder) === row.holder
+        row.id <= readId(to) && row.idleMs >= minIdleMs && (consumer || row.consumer) === row.consumer
       return { entries: rows.filter(isListed).slice(0, max) }
     }
     case 'claim': {

@@ -110,7 +110,7 @@ export function largeState(size: number) {
   }
   // The stream of the keyspace has the name of a topic, so an append to it reaches all the other streams.
   client.control({ type: 'deleteStream', stream: 'streams.0' })
-  const reading = { group: 'g', holder: 'ann' }
+  const reading = { group: 'g', consumer: 'ann' }
   const ids = each((i) => `1-${i}`)
   world.apply(
     pipeline([
@@ -230,7 +230,7 @@ export function largeState(size: number) {
     inspect: { depth: 2, max: size },
     createGroup: { group: 'h', creates: true },
     moveGroup: { group: 'g', after: '0-0' },
-    addHolder: reading,
+    addConsumer: reading,
     take: { ...reading, max: size, holds: true },
     retake: { ...reading, from: '0-0', max: size },
     listPending: { group: 'g', ...all, minIdleMs: DAY_MS },
@@ -239,7 +239,7 @@ export function largeState(size: number) {
     acknowledge: { group: 'g', ids: ids.slice(0, 100) },
     erase: { ids: ids.filter((_, i) => i % 20 === 1) },
     trim: { length: size / 2 },
-    deleteHolder: reading,
+    deleteConsumer: reading,
     deleteGroup: { group: 'g' },
     delete: { name: 'list' },
   }

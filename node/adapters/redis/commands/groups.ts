@@ -47,10 +47,10 @@ function readPosition(args: Args, mayCreate: boolean): { after: string | undefin
   return { after: word(args[4]) === '$' ? undefined : idText((mayCreate ? entryId : looseId)(args[4]!)), creates }
 }
 
-function onHolder(type: 'addHolder' | 'deleteHolder') {
+function onConsumer(type: 'addConsumer' | 'deleteConsumer') {
   return (plan: Plan, args: Args): Answer => {
     const { errors, ...group } = groupOf(plan, args)
-    const result = plan.add({ type, ...group, holder: labelOf(args[4]!) })
+    const result = plan.add({ type, ...group, consumer: labelOf(args[4]!) })
     return () => succeeded(result(), errors).count
   }
 }
@@ -80,8 +80,8 @@ const group = subcommands<Plan, Answer>({
       return () => (hasFailed(result(), 'noGroup') ? 0 : succeeded(result(), errors).count)
     },
   ],
-  CREATECONSUMER: [5, onHolder('addHolder')],
-  DELCONSUMER: [5, onHolder('deleteHolder')],
+  CREATECONSUMER: [5, onConsumer('addConsumer')],
+  DELCONSUMER: [5, onConsumer('deleteConsumer')],
 })
 
 async function entriesOf(
@@ -95,7 +95,7 @@ async function entriesOf(
 
 function readGroup(plan: Plan, args: Args): Answer {
   const { count, timeoutMs, holds, keys, ids, ...options } = readOptions(plan, args, true)
-  const [group, holder] = options.group!.map(labelOf) as [string, string]
+  const [group, consumer] = options.group!.map(labelOf) as [string, string]
   const max = Math.min(count, shareOf(keys.length))
   const names = keys.map((key) => plan.name(key))
   const afters = ids.map((id) => {
@@ -109,7 +109,7 @@ function readGroup(plan: Plan, args: Args): Answer {
   // Nothing is read unless all streams have the group.
   const checks = names.map((name, i) => plan.add({ type: 'inspect', name, group, depth: 0, isChained: i > 0 }))
   const results = names.map((name, i) => {
-    const [after, common] = [afters[i], { name, group, holder, isChained: true }]
+    const [after, common] = [afters[i], { name, group, consumer, isChained: true }]
     if (after === undefined) return plan.add({ type: 'take', ...common, max, holds })
     return plan.add({
       type: 'retake',
@@ -136,13 +136,13 @@ function readGroup(plan: Plan, args: Args): Answer {
   }
 }
 
-function holderOf(plan: Plan, args: Args) {
+function consumerOf(plan: Plan, args: Args) {
   const minIdleMs = Math.max(0, integer(args[4], error(`Invalid min-idle-time argument for ${word(args[0])}`)))
-  return { name: plan.name(args[1]), group: labelOf(args[2]!), holder: labelOf(args[3]!), minIdleMs }
+  return { name: plan.name(args[1]), group: labelOf(args[2]!), consumer: labelOf(args[3]!), minIdleMs }
 }
 
 function claim(plan: Plan, args: Args): Answer {
-  const holder = holderOf(plan, args)
+  const consumer = consumerOf(plan, args)
   const ids: string[] = []
   let i = 5
   for (; /^\d/.test(word(args[i])); i++) ids.push(idText(entryId(args[i]!)))
@@ -164,12 +164,12 @@ function claim(plan: Plan, args: Args): Answer {
       options = { ...options, deliveries: count < 0 ? undefined : count }
     } else throw error(`Unrecognized XCLAIM option ${quoted(args[i])}`)
   }
-  const result = plan.add({ type: 'claim', ...holder, ids, ...options })
+  const result = plan.add({ type: 'claim', ...consumer, ids, ...options })
   return () => entriesOf(plan, succeeded(result(), missing(args[1], args[2])).runs, !options.delivers)
 }
 
 function claimIdle(plan: Plan, args: Args): Answer {
-  const holder = holderOf(plan, args)
+  const consumer = consumerOf(plan, args)
   const from = idText(rangeEnd(args[5]!, 'start'))
   const badCount = error('COUNT must be > 0')
   let [count, delivers] = [100, true]
@@ -181,7 +181,7 @@ function claimIdle(plan: Plan, args: Args): Answer {
   }
   const result = plan.add({
     type: 'claimIdle',
-    ...holder,
+    ...consumer,
     from,
     max: Math.min(count, limits.returnedMessagesMax),
     delivers,

@@ -1,6 +1,6 @@
 /** Commands that describe streams, their groups and their pending entries. */
 import { ID_MAX, idText } from '../../../../wire/keyspace/entry-id.ts'
-import type { GroupRow, HolderRow, Results } from '../../../../wire/keyspace/results.ts'
+import type { ConsumerRow, GroupRow, Results } from '../../../../wire/keyspace/results.ts'
 import { type Args, integer, rangeEnd, word } from '../arguments.ts'
 import { mapOf, NO_ARRAY, type Reply } from '../codec/replies.ts'
 import type { Answer, Commands, Plan } from '../command.ts'
@@ -25,9 +25,12 @@ function pending(plan: Plan, args: Args): Answer {
   if (args.length === 3) {
     const result = plan.add({ type: 'inspect', name, group, depth: 2 })
     return () => {
-      const { pending, firstPending, lastPending, holders } = succeeded(result(), errors).groups[0]!
+      const { pending, firstPending, lastPending, consumers } = succeeded(result(), errors).groups[0]!
       if (pending === 0) return [0, null, null, NO_ARRAY]
-      const counts = sorted(holders.filter((each) => each.pending > 0)).map((each) => [each.name, String(each.pending)])
+      const counts = sorted(consumers.filter((each) => each.pending > 0)).map((each) => [
+        each.name,
+        String(each.pending),
+      ])
       return [pending, idText(firstPending!), idText(lastPending!), counts]
     }
   }
@@ -35,12 +38,12 @@ function pending(plan: Plan, args: Args): Answer {
   if (args.length < at + 3 || args.length > at + 4) throw syntaxError
   const [minIdleMs, max] = [at === 5 ? Math.max(0, integer(args[4])) : 0, Math.max(0, integer(args[at + 2]))]
   const [from, to] = [idText(rangeEnd(args[at]!, 'start')), idText(rangeEnd(args[at + 1]!, 'end'))]
-  const holder = args[at + 3] && labelOf(args[at + 3]!)
-  const result = plan.add({ type: 'listPending', name, group, from, to, max, minIdleMs, holder })
+  const consumer = args[at + 3] && labelOf(args[at + 3]!)
+  const result = plan.add({ type: 'listPending', name, group, from, to, max, minIdleMs, consumer })
   return () =>
-    succeeded(result(), errors).entries.map(({ id, holder, idleMs, deliveries }) => [
+    succeeded(result(), errors).entries.map(({ id, consumer, idleMs, deliveries }) => [
       idText(id),
-      bytesOfName(holder),
+      bytesOfName(consumer),
       Math.round(idleMs),
       deliveries,
     ])
@@ -91,7 +94,7 @@ function fullStream(plan: Plan, args: Args): Answer {
   const name = plan.name(args[2])
   const result = plan.add({ type: 'inspect', name, depth: 2, max: count })
   const read = planRange(plan, name, { from: 0n, to: ID_MAX, count })
-  const holderOf = ({ name, idleMs, inactiveMs, pending, entries }: Omit<HolderRow, 'name'> & { name: Buffer }) =>
+  const consumerOf = ({ name, idleMs, inactiveMs, pending, entries }: Omit<ConsumerRow, 'name'> & { name: Buffer }) =>
     mapOf({
       name,
       'seen-time': timeOf(idleMs),
@@ -109,11 +112,11 @@ function fullStream(plan: Plan, args: Args): Answer {
         'pel-count': group.pending,
         pending: group.entries.map((each) => [
           idText(each.id),
-          bytesOfName(each.holder),
+          bytesOfName(each.consumer),
           timeOf(each.idleMs),
           each.deliveries,
         ]),
-        consumers: sorted(group.holders).map(holderOf),
+        consumers: sorted(group.consumers).map(consumerOf),
       }),
     )
     return mapOf({ ...streamFields(info, entries[0]?.id), entries: entries.map(replyOfEntry), groups })
@@ -124,14 +127,14 @@ function groups(plan: Plan, args: Args): Answer {
   const result = plan.add({ type: 'inspect', name: plan.name(args[2]), depth: 1 })
   return () =>
     sorted(succeeded(result()).groups).map((group) =>
-      mapOf({ name: group.name, consumers: group.holderCount, pending: group.pending, ...progressFields(group) }),
+      mapOf({ name: group.name, consumers: group.consumerCount, pending: group.pending, ...progressFields(group) }),
     )
 }
 
 function consumers(plan: Plan, args: Args): Answer {
   const result = plan.add({ type: 'inspect', name: plan.name(args[2]), group: labelOf(args[3]!), depth: 2 })
   return () =>
-    sorted(succeeded(result(), { noGroup: noGroup(args) }).groups[0]!.holders).map(
+    sorted(succeeded(result(), { noGroup: noGroup(args) }).groups[0]!.consumers).map(
       ({ name, pending, idleMs, inactiveMs }) =>
         mapOf({ name, pending, idle: Math.round(idleMs), inactive: Math.round(inactiveMs ?? -1) }),
     )

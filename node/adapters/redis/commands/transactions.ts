@@ -11,9 +11,9 @@ import { nameOf } from '../names.ts'
 const QUEUED = new Status('QUEUED')
 const WATCHED_MAX = 4_096
 
-/** Returns the reply to a command after MULTI. A refusal aborts the transaction. */
-export function enqueue(queued: QueuedCommands, request: Request, refusal: ErrorReply | undefined): Reply {
-  const problem = refusal ?? problemOf(queued, request)
+/** Returns the reply to a command after MULTI. A rejection aborts the transaction. */
+export function enqueue(queued: QueuedCommands, request: Request, rejection: ErrorReply | undefined): Reply {
+  const problem = rejection ?? problemOf(queued, request)
   queued.isAborted ||= problem !== undefined
   if (queued.isAborted) queued.requests.length = 0
   else {

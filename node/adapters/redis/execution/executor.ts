@@ -98,7 +98,7 @@ export class Executor {
     }
   }
 
-  /** Plans and sends requests until one has been applied or refused, or a watched key has changed. */
+  /** Plans and sends requests until one has been applied or rejected, or a watched key has changed. */
   async #apply(raw: RawClient, all: readonly Request[], watched?: readonly Condition[]): Promise<Outcome> {
     const { host, locks } = this.#connection.services
     const reads = new Reads(host, raw.session)
@@ -107,14 +107,14 @@ export class Executor {
       for (let isLocked = false; ; ) {
         const plan = new Planner(this.#connection, reads, requests, watched !== undefined)
         const outcome = await this.#attempt(raw, plan, watched).catch((thrown: unknown): Outcome => {
-          const isRefused = thrown instanceof MeshError && thrown.code !== 'SessionLost'
-          if (!isRefused && !(thrown instanceof ErrorReply)) throw thrown
+          const isRejected = thrown instanceof MeshError && thrown.code !== 'SessionLost'
+          if (!isRejected && !(thrown instanceof ErrorReply)) throw thrown
           // Any of the commands may be the cause, so the first one is tried alone.
           if (watched === undefined && requests.length > 1) return { applied: [] }
           return {
             applied: [],
             stopped: plan.steps[0] ?? ALONE,
-            stop: isRefused ? errorOf(thrown) : (thrown as ErrorReply),
+            stop: isRejected ? errorOf(thrown) : (thrown as ErrorReply),
           }
         })
         const { applied, stopped, stop } = outcome

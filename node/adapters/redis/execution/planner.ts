@@ -78,7 +78,7 @@ export class Planner implements Plan {
 
   /** Plans the leading requests, as many as fit into one frame of the usual size. A blocking command is the last one. */
   async pipeline(): Promise<void> {
-    while (this.#hasRoomFor(this.#requests[this.#next])) {
+    while (this.#hasCapacityFor(this.#requests[this.#next])) {
       const isLast = this.#requests[this.#next]!.command!.flags?.includes('blocking')
       try {
         const planning = this.#planNext()
@@ -109,7 +109,7 @@ export class Planner implements Plan {
     this.steps.push(this.#step)
   }
 
-  #hasRoomFor(request: Request | undefined): boolean {
+  #hasCapacityFor(request: Request | undefined): boolean {
     if (request === undefined) return false
     const isSmall = this.#bytes + request.bytes <= limits.frameBytesTarget
     return this.#next === 0 || (isSmall && this.#messages + request.args.length <= limits.frameMessagesMax)
@@ -146,7 +146,7 @@ export class Planner implements Plan {
     const taken: Args[] = []
     for (;;) {
       const request = this.#requests[this.#next]
-      const fits = this.isTransaction || this.#hasRoomFor(request)
+      const fits = this.isTransaction || this.#hasCapacityFor(request)
       if (request === undefined || request.command !== command || !fits || !test(request.args)) return taken
       taken.push(request.args)
       this.#bytes += request.bytes
