@@ -108,12 +108,13 @@ export function largeState(size: number) {
     client.sequence += frame.topics.length
     return frame
   }
-  // The stream of the keyspace has the name of a topic, so an append to it reaches all the other streams.
-  client.control({ type: 'deleteStream', stream: 'streams.0' })
+  // The keyspace gets their partitions for its store and its stream, whose name is the topic of the other streams.
+  for (const stream of ['streams.0', 'streams.1']) client.control({ type: 'deleteStream', stream })
   const reading = { group: 'g', consumer: 'ann' }
   const ids = each((i) => `1-${i}`)
   world.apply(
     pipeline([
+      { type: 'put', name: 'value', count: 1 },
       { type: 'push', name: 'list', end: 'left', count: size },
       { type: 'createGroup', name: 'streamed', group: 'g', creates: true },
     ]),
@@ -222,9 +223,9 @@ export function largeState(size: number) {
     put: { name: 'value', count: 1 },
     expire: { name: 'value', ttlMs: DAY_MS, when: [] },
     push: { name: 'list', end: 'left', count: 20 },
+    peek: { name: 'list', start: 0, stop: -1 },
+    remove: { name: 'list', messages: handles('list', 'ready') },
     pop: { name: 'list', end: 'right', max: size, to: { name: 'list', end: 'left' } },
-    peek: { name: 'priorities', start: 0, stop: -1 },
-    remove: { name: 'keys', messages: handles('keys', 'ready') },
     append: { count: 1, creates: true },
     range: all,
     inspect: { depth: 2, max: size },
