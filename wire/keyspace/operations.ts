@@ -26,8 +26,8 @@ export interface OfGroup {
   readonly group: string
 }
 
-export interface OfHolder extends OfGroup {
-  readonly holder: string
+export interface OfConsumer extends OfGroup {
+  readonly consumer: string
 }
 
 /** The fields of each operation, beside its type and the name of its key. */
@@ -35,13 +35,16 @@ export interface OperationFields {
   describe: object
   /** Replaces a value. `ttlMs`: how long it lives, or `kept` for as long as the one before. */
   put: { readonly ttlMs?: number | 'kept' | undefined; readonly count: 1 }
-  /** A TTL of 0 deletes the value. */
-  expire: { readonly ttlMs: number; readonly when: readonly (typeof ttlConditions)[number][] }
+  /** A TTL of 0 deletes the value. Without one, it does not expire any more. */
+  expire: { readonly ttlMs?: number | undefined; readonly when: readonly (typeof ttlConditions)[number][] }
   /** A queue that no push has created, or that is in use, is only purged. */
   delete: object
 
   push: { readonly end: ListEnd; readonly count: number }
-  /** Takes from the first of `name` and `others` that has a message. With `to`, the messages go to that list. */
+  /**
+   * Takes from the first of `name` and `others` that has a message, and counts as use of all. With `to`, the messages go to
+   * that list.
+   */
   pop: {
     readonly others?: readonly string[] | undefined
     readonly end: ListEnd
@@ -70,30 +73,30 @@ export interface OperationFields {
     readonly isReversed?: boolean | undefined
     readonly rest?: RangeRest | undefined
   }
-  /** Describes a stream, and with `depth` 1 its groups or one of them, and with 2 their holders. Each lists `max` entries. */
+  /** Describes a stream, and with `depth` 1 its groups or one of them, and with 2 their consumers. Each lists `max` entries. */
   inspect: { readonly depth: number; readonly group?: string | undefined; readonly max?: number | undefined }
 
   /** The group goes on after the id `after`, or after the last message. */
   createGroup: OfGroup & { readonly after?: string | undefined; readonly creates: boolean }
   moveGroup: OfGroup & { readonly after?: string | undefined }
   deleteGroup: OfGroup
-  addHolder: OfHolder
+  addConsumer: OfConsumer
   /** Its pending entries go with it. */
-  deleteHolder: OfHolder
+  deleteConsumer: OfConsumer
   /** Reads the group's next messages. With `holds`, they are pending until they are acknowledged. */
-  take: OfHolder & { readonly max: number; readonly holds: boolean }
-  /** Delivers the holder's pending entries from this id on again. */
-  retake: OfHolder & { readonly from: string; readonly max: number }
+  take: OfConsumer & { readonly max: number; readonly holds: boolean }
+  /** Delivers the consumer's pending entries from this id on again. */
+  retake: OfConsumer & { readonly from: string; readonly max: number }
   acknowledge: OfGroup & { readonly ids: readonly string[] }
   listPending: OfGroup & {
     readonly from: string
     readonly to: string
     readonly max: number
     readonly minIdleMs: number
-    readonly holder?: string | undefined
+    readonly consumer?: string | undefined
   }
-  /** Gives pending entries to the holder. Those whose messages are gone are dropped. */
-  claim: OfHolder & {
+  /** Gives pending entries to the consumer. Those whose messages are gone are dropped. */
+  claim: OfConsumer & {
     readonly ids: readonly string[]
     readonly minIdleMs: number
     /** The claim counts as a delivery, and ends when its messages have too many bytes for one result. */
@@ -107,7 +110,7 @@ export interface OperationFields {
     readonly after?: string | undefined
   }
   /** The same for the first `max` idle entries from an id on, among ten times as many. */
-  claimIdle: OfHolder & {
+  claimIdle: OfConsumer & {
     readonly from: string
     readonly max: number
     readonly minIdleMs: number
@@ -148,7 +151,7 @@ export interface Condition {
 /** Consecutive messages with consecutive ids. The id is empty for the marker of a transaction. */
 export type IdRun = readonly [offset: number, count: number, id: string]
 
-/** The machine reads no segment, so the sender tells it those ids of sealed messages that a transaction needs. */
+/** The machine reads no segment, so the sender provides those ids of sealed messages that a transaction needs. */
 export interface SealedIds {
   readonly streamId: number
   /** For each id, the offset of the first message that has it or a higher one. */

@@ -36,16 +36,18 @@ export interface KeyDescription {
   /** Of a value. Infinity: it does not expire. */
   readonly ttlMs?: number
   readonly place?: LogRange
+  /** Of a list: it is deleted when it has not been used for so long. */
+  readonly expiresMs?: number | undefined
 }
 
 export interface PendingRow {
   readonly id: bigint
-  readonly holder: string
+  readonly consumer: string
   readonly idleMs: number
   readonly deliveries: number
 }
 
-export interface HolderRow {
+export interface ConsumerRow {
   readonly name: string
   readonly pending: number
   /** The times since its last attempt, and since it last got a message. */
@@ -63,8 +65,8 @@ export interface GroupRow {
   readonly pending: number
   readonly firstPending: bigint | undefined
   readonly lastPending: bigint | undefined
-  readonly holderCount: number
-  readonly holders: readonly HolderRow[]
+  readonly consumerCount: number
+  readonly consumers: readonly ConsumerRow[]
   readonly entries: readonly PendingRow[]
 }
 
@@ -104,9 +106,9 @@ export interface Results extends Record<OperationType, object> {
   createGroup: object
   moveGroup: object
   deleteGroup: Counted
-  addHolder: Counted
+  addConsumer: Counted
   /** The number of its pending entries. */
-  deleteHolder: Counted
+  deleteConsumer: Counted
   take: Entries
   retake: Entries
   acknowledge: Counted
@@ -149,4 +151,6 @@ export type Stop =
 export interface PipelineResult {
   readonly results: readonly (readonly Result[])[]
   readonly stop?: Stop | undefined
+  /** Of a read from a replica: it has seen a value whose TTL is over by the node's clock, but not yet in machine time. */
+  readonly mayBeExpired?: boolean | undefined
 }

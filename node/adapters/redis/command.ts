@@ -48,7 +48,7 @@ export interface Connection {
 export interface QueuedCommands {
   readonly requests: Request[]
   bytes: number
-  /** A command was refused, so EXEC fails. */
+  /** A command was rejected, so EXEC fails. */
   isAborted: boolean
 }
 
@@ -91,6 +91,9 @@ interface CommandInfo {
   readonly keys?: readonly [first: number, last: number]
   readonly flags?: readonly ('write' | 'readonly' | 'blocking' | 'movablekeys' | 'pubsub' | 'no_auth' | 'no_multi')[]
 }
+
+/** For a command that writes one key, which is its first argument. */
+export const writing = { keys: [1, 1], flags: ['write'] } as const
 
 /** Adds operations on the keyspace to a plan. It may be planned again and again, so it must change nothing else. */
 export interface PlannedCommand extends CommandInfo {

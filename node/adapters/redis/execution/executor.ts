@@ -7,6 +7,7 @@ import type { RawClient } from '../../../../client/raw/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
 import type { Condition, Transaction } from '../../../../wire/keyspace/operations.ts'
 import type { Need, PipelineResult, Stop } from '../../../../wire/keyspace/results.ts'
+import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { Aggregate, ErrorReply, NO_ARRAY, type Reply } from '../codec/replies.ts'
 import type { Connection, Request } from '../command.ts'
@@ -17,8 +18,6 @@ import { Blocked } from './waiters.ts'
 
 /** The most commands of one pipeline. */
 const WINDOW_MAX = 4_096
-/** A longer delay would make a timer run at once. */
-const TIMER_MS_MAX = 2 ** 31 - 1
 /** How often a transaction is sent, while other consumers take the sealed entries whose ids it has. */
 const ATTEMPTS_MAX = 100
 /** How often the ids of sealed entries are added to a transaction before it is sent. */
@@ -99,7 +98,7 @@ export class Executor {
     }
   }
 
-  /** Plans and sends requests until one has been applied or refused, or a watched key has changed. */
+  /** Plans and sends requests until one has been applied or rejected, or a watched key has changed. */
   async #apply(raw: RawClient, all: readonly Request[], watched?: readonly Condition[]): Promise<Outcome> {
     const { host, locks } = this.#connection.services
     const reads = new Reads(host, raw.session)
@@ -108,14 +107,14 @@ export class Executor {
       for (let isLocked = false; ; ) {
         const plan = new Planner(this.#connection, reads, requests, watched !== undefined)
         const outcome = await this.#attempt(raw, plan, watched).catch((thrown: unknown): Outcome => {
-          const isRefused = thrown instanceof MeshError && thrown.code !== 'SessionLost'
-          if (!isRefused && !(thrown instanceof ErrorReply)) throw thrown
+          const isRejected = thrown instanceof MeshError && thrown.code !== 'SessionLost'
+          if (!isRejected && !(thrown instanceof ErrorReply)) throw thrown
           // Any of the commands may be the cause, so the first one is tried alone.
           if (watched === undefined && requests.length > 1) return { applied: [] }
           return {
             applied: [],
             stopped: plan.steps[0] ?? ALONE,
-            stop: isRefused ? errorOf(thrown) : (thrown as ErrorReply),
+            stop: isRejected ? errorOf(thrown) : (thrown as ErrorReply),
           }
         })
         const { applied, stopped, stop } = outcome
@@ -143,7 +142,7 @@ export class Executor {
         if (needs.length > 0) await this.#addIds(step, needs, attempt)
       }
       const transactions: Transaction[] = steps.map(({ transaction }) => transaction)
-      const { results, stop } = writes ? await this.#send(raw, plan) : reads.run(transactions)
+      const { results, stop } = writes ? await this.#send(raw, plan) : await this.#read(raw, plan, transactions)
       const needsIds = stop !== undefined && 'needs' in stop
       if (needsIds && results.length === 0) {
         this.#output.signal.throwIfAborted()
@@ -175,6 +174,16 @@ export class Executor {
       step.transaction = await keyspace.withIds(step.transaction, needs, attempt + round)
       needs = keyspace.view.needsOf(step.transaction)
     }
+  }
+
+  /** Only an entry of the log can tell that a TTL is over. A node that went by its own clock might contradict another. */
+  async #read(raw: RawClient, plan: Planner, transactions: readonly Transaction[]): Promise<PipelineResult> {
+    const result = plan.reads.run(transactions)
+    if (!result.mayBeExpired) return result
+    return this.#send(raw, plan).catch((thrown: unknown) => {
+      if (thrown instanceof MeshError && thrown.code === 'DiskFull') return result
+      throw thrown
+    })
   }
 
   async #send(raw: RawClient, plan: Planner): Promise<PipelineResult> {
