@@ -45,6 +45,7 @@ const settings: { readonly [Name in QueueSettingName]: Setting<NonNullable<Queue
     field: 'duration',
   },
   ttlMs: { label: 'Message TTL', unset: 'none', text: duration, field: 'duration' },
+  deleteExpired: { label: 'Delete expired messages', text: yesOrNo },
   deadLetter: { label: 'Dead letters go to', unset: DEFAULT_DEAD_LETTERS, text: deadLetterText, field: 'text' },
   overflow: { label: 'Overflow', unset: 'none', text: String, field: ['reject', 'drop-oldest', 'reject-dead-letter'] },
   maxLength: { label: 'Maximum length', unset: 'no limit', text: count, field: 'number' },

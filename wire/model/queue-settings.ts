@@ -48,6 +48,11 @@ export interface QueueSettings {
    */
   readonly ttlMs?: number | undefined
   /**
+   * True: a message that expires, by `ttlMs` or by its own TTL, is deleted and not dead-lettered. Other dead letters
+   * still go where `deadLetter` says. Default false.
+   */
+  readonly deleteExpired?: boolean | undefined
+  /**
    * The most ready messages in the queue. Messages in flight and delayed ones do not count. From 0 to 20,000,000;
    * default: no limit.
    */
@@ -208,6 +213,7 @@ export const queueSettings = {
   amqp: { type: 'opaque map', isFixed: true, machineVersion: 4 },
   protocol: { type: 'protocol settings', isFixed: false, machineVersion: 5 },
   results: { type: 'result rule', isFixed: false, machineVersion: 5 },
+  deleteExpired: { type: 'boolean', isFixed: false, machineVersion: 5 },
 } as const satisfies Record<keyof QueueSettings, QueueSetting>
 
 export type QueueSettingName = keyof QueueSettings

@@ -179,11 +179,11 @@ export function routeDeferred(context: ApplyContext, fallback: Queue, run: Messa
   enqueueDead(context, fallback, targets, run, run.metadata!)
 }
 
-/** Dead-letters expired messages, which must not be in flight. Returns their number. */
+/** Dead-letters or deletes expired messages, which must not be in flight. Returns their number. */
 export function expire(context: ApplyContext, queue: Queue, run: MessageRun): number {
   queue.settled += run.count
   context.state.totals.died += run.count
-  makeDeadLetters(context, queue, run, 'expired', undefined)
+  if (!settingOf(context.state, queue, 'deleteExpired')) makeDeadLetters(context, queue, run, 'expired', undefined)
   return run.count
 }
 

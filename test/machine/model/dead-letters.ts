@@ -63,6 +63,7 @@ export function deadLetterTargetOf(model: ModelState, message: Dying, reason: De
   const keepers = model.queues.filter(canGetDeadLetters)
   const common = keepers.filter(({ name }) => name === DEAD_LETTERS)
   if (model.machineVersion < 4 || queue.name === DEAD_LETTERS) return { queues: [] }
+  if (reason === 'expired' && model.settingOf(queue, 'deleteExpired')) return { queues: [] }
   const setting = model.settingOf(queue, 'deadLetter')
   if (typeof setting === 'object')
     return 'drop' in setting ? { queues: [] } : published(model, message, reason, setting, common)

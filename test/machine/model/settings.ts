@@ -62,6 +62,7 @@ const checks: Readonly<Record<keyof QueueSettings, Check>> = {
     map({ drop: oneOf(true) }, 'drop'),
   ),
   ttlMs: integer(0, DECADE_MS),
+  deleteExpired: isBoolean,
   maxLength: integer(0, 20_000_000),
   maxBytes: integer(0, 20_000_000 * 2 ** 20),
   overflow: oneOf('reject', 'drop-oldest', 'reject-dead-letter'),
@@ -82,7 +83,7 @@ export const FIXED_SETTINGS: readonly string[] = ['durable', 'exclusive', 'maxPr
 export function areSettings(changes: object, machineVersion: number): boolean {
   return Object.entries(changes).every(([setting, value]) => {
     if (!Object.hasOwn(checks, setting)) return false
-    if (machineVersion < 5 && ['protocol', 'results'].includes(setting)) return false
+    if (machineVersion < 5 && ['protocol', 'results', 'deleteExpired'].includes(setting)) return false
     if (machineVersion < 5 && ['ttlMs', 'expiresMs'].includes(setting) && value > YEAR_MS) return false
     return value === null ? !FIXED_SETTINGS.includes(setting) : checks[setting as keyof QueueSettings](value)
   })

@@ -36,6 +36,7 @@ export const settingValues: Values<QueueSettings> = {
     { exchange: 'b.amq.topic' },
   ],
   ttlMs: [0, 40, 50, 90, 120, 200, 200, 2 ** 27 * 1000],
+  deleteExpired: [true, true, false],
   maxLength: [0, 1, 2, 2, 4],
   maxBytes: [100, 200, 300, 1500],
   overflow: ['reject', 'drop-oldest', 'reject-dead-letter'],

@@ -57,7 +57,7 @@ async function create(
   addTags(stored, tags)
   const settings = {
     ttlMs: DEFAULT_RETENTION_MS,
-    ...NO_REDRIVE,
+    deleteExpired: true,
     ...(!isFifo(name) && UNORDERED),
     ...writeAttributes(call, name, parsed, stored),
     protocol: protocolOf(stored),

@@ -9,8 +9,8 @@ const RECEIVE_COUNT_MAX = 1_000
 const DEFAULT_RECEIVE_COUNT = 10
 const ALLOWED_SOURCES_MAX = 10
 
-/** Without a policy, messages come again at once and without limit, and expired ones are deleted. */
-export const NO_REDRIVE: SettingChanges = { deadLetter: false, maxAttempts: null, retry: null }
+/** Without a policy, messages come again at once and without limit, and rejected ones go to the default dead-letter queue. */
+export const NO_REDRIVE: SettingChanges = { deadLetter: null, maxAttempts: null, retry: null }
 
 interface AllowPolicy {
   readonly redrivePermission?: unknown
@@ -28,8 +28,8 @@ export function redriveChanges(policy: string, queue: string, call: Call): Setti
   if (Object.keys(fields).length === 0) {
     const settings = call.host.replica.queueBrief(queue)
     if (settings === undefined || storedValue(settings, 'CreatedTimestamp') !== undefined) return NO_REDRIVE
-    // A queue that another client has declared keeps its dead letters.
-    return redrivePolicyOf({ name: queue, settings }, call) === undefined ? {} : { ...NO_REDRIVE, deadLetter: null }
+    // A queue that another client has declared keeps its settings, unless they amount to a policy.
+    return redrivePolicyOf({ name: queue, settings }, call) === undefined ? {} : NO_REDRIVE
   }
   const { deadLetterTargetArn: arn, maxReceiveCount = DEFAULT_RECEIVE_COUNT } = fields
   const maxAttempts = ['string', 'number'].includes(typeof maxReceiveCount) ? Number(maxReceiveCount) : 0
