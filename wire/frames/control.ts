@@ -83,9 +83,16 @@ export type ControlCommand =
     }
   /**
    * With `ifUnused` the command fails while the queue has consumers, and with `ifEmpty` while messages wait in it. Both
-   * exist since machine version 4.
+   * exist since machine version 4. Since 5, those of the queues `sources` that have declared it as their `deadLetter`
+   * do not prevent the deletion: they lose that setting, `maxAttempts` and `retry` if it succeeds.
    */
-  | { readonly type: 'deleteQueue'; readonly queue: string; readonly ifUnused?: boolean; readonly ifEmpty?: boolean }
+  | {
+      readonly type: 'deleteQueue'
+      readonly queue: string
+      readonly ifUnused?: boolean
+      readonly ifEmpty?: boolean
+      readonly sources?: readonly string[]
+    }
   /**
    * Counts the ready messages and the consumers of the queue, after everything that the session has sent before.
    * Result: { ready, consumers }. Since machine version 4.
@@ -132,6 +139,8 @@ export type ControlCommand =
       readonly perSecond?: number
       /** As for `move`. */
       readonly mayStop?: boolean
+      /** As for `move`. */
+      readonly inOrder?: boolean
     }
   /**
    * Moves the messages that wait in the queue now to the queue `to`, `max` at most. Result: { redrive }, the number of
@@ -148,6 +157,11 @@ export type ControlCommand =
        * clients would mistake such an end for a success.
        */
       readonly mayStop?: boolean
+      /**
+       * True: nothing moves while messages of the queue are in flight or wait for a retry, so none is overtaken. Since
+       * machine version 5.
+       */
+      readonly inOrder?: boolean
     }
   /** Cancels a redrive or a move. Since machine version 4. */
   | { readonly type: 'endRedrive'; readonly queue: string; readonly redrive: number }

@@ -275,6 +275,11 @@ export class Backlog {
     if (hasKey(metadata)) this.#keyed!.release(metadata!, count)
   }
 
+  /** Whether an earlier message with the key of this one, which is in flight, is ready. */
+  hasReadyBefore(run: MessageRun): boolean {
+    return this.#keyed!.hasReadyBefore(run)
+  }
+
   /** Whether `release` must be called for each message. */
   get hasKeys(): boolean {
     return this.#keyed !== undefined

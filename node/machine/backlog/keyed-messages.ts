@@ -208,6 +208,11 @@ export class KeyedMessages {
     return group !== undefined && group.length > 0 && group.limiter?.isThrottled !== true ? group : undefined
   }
 
+  hasReadyBefore(run: MessageRun): boolean {
+    const group = this.#known(run.metadata)
+    return group.length > 0 && byOrder(group.head, run) < 0
+  }
+
   /** Takes the first message of the key, which is busy from then on and has its next turn at `turn`. */
   take(group: KeyGroup, turn: number, nowMs: number): MessageRun {
     const { head } = group

@@ -75,7 +75,7 @@ export interface MessageMetadata {
   readonly sent: string | undefined
   /** Undefined if it was published into its queue, and before machine version 5. */
   readonly transfer: Transfer | undefined
-  /** The wall-clock time at which a take first got it from this queue. 0: none has. */
+  /** The wall-clock time at which a take first got it from this queue or, for a dead letter, from its source. 0: none has. */
   readonly firstTakenMs: number
 }
 
@@ -122,7 +122,8 @@ export function withTake(metadata = none, wallMs: number): MessageMetadata {
 
 /** The metadata of a message that is dead-lettered. Its counters and TTL are reset for the new queue. */
 export function withDeadLetterRecord(metadata = none, record: DeadLetterRecord): MessageMetadata {
-  return { ...none, ...keptFields(metadata), deaths: withRecord(record, metadata), isDead: true }
+  const { firstTakenMs } = metadata
+  return { ...none, ...keptFields(metadata), deaths: withRecord(record, metadata), isDead: true, firstTakenMs }
 }
 
 /** The fields that a message keeps when it moves to another queue. */

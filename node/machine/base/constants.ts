@@ -188,3 +188,6 @@ export const PRODUCER_KEPT_MS_MIN = 15 * 60_000
 
 /** At this epoch a producer gets a new id, so that epochs fit into a signed number of 16 bits. */
 export const PRODUCER_EPOCH_MAX = 32_766
+
+/** The most queues whose `deadLetter` one deletion unsets. */
+export const RELEASED_SOURCES_MAX = 10_000

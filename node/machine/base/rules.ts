@@ -116,6 +116,8 @@ const firstVersions = {
   hasResults: 5,
   /** A purge may include detached deliveries, and a change of settings may depend on the former `protocol`. */
   hasDetachedDeliveries: 5,
+  /** A deletion of a dead-letter queue may also unset the settings that name it. */
+  releasesDeadLetterSources: 5,
   /** A publish that a full queue dead-letters is enqueued after the other messages of its frame, as its order key says. */
   ordersRefusedPublishes: 5,
 } as const satisfies Record<string, number>

@@ -294,6 +294,7 @@ export const storedRedrives = stored<Redrive>()(
     max: real,
     isTargetDeleted: since(5, flag, false),
     mayStop: since(5, flag, false),
+    inOrder: since(5, flag, false),
   },
   [],
 )

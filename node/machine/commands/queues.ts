@@ -10,6 +10,7 @@ import {
   queueSettings,
   type SettingChanges,
 } from '../../../wire/model/queue-settings.ts'
+import { RELEASED_SOURCES_MAX } from '../base/constants.ts'
 import { limitOf } from '../base/rules.ts'
 import { settingText } from '../base/setting-text.ts'
 import { markDirty } from '../delivery/dispatch.ts'
@@ -48,7 +49,7 @@ import {
   onQueue,
   precondition,
 } from './result.ts'
-import { changedSettings, changeProblem, changeRejection, deletionRejection } from './settings.ts'
+import { changedSettings, changeProblem, changeRejection, deletionRejection, sourceNames } from './settings.ts'
 
 export function declareQueue(context: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { queue: name, durable = true, exclusive = false } = fields
@@ -193,12 +194,27 @@ function settingsProblem(state: State, settings: Fields): string | undefined {
   return undefined
 }
 
-export const removeQueue = onQueue(({ state }, queue, _session, { ifUnused, ifEmpty }) => {
+export const removeQueue = onQueue(({ state }, queue, session, { ifUnused, ifEmpty, sources }) => {
+  const names = sourceNames(state, sources)
+  if (names === undefined) return invalid(`sources is not a list of up to ${RELEASED_SOURCES_MAX} names`)
+  state.walked += names.length
+  const released = [...new Set(names)]
+    .flatMap((name) => state.queues.get(name) ?? [])
+    .filter((each) => each !== queue && each.settings.deadLetter === queue.name && (each.owner ?? session) === session)
   const rejection =
-    deletionRejection(state, queue) ??
+    deletionRejection(state, queue, released.length) ??
     (state.rules.hasQueueConditions ? useRejection(state, queue, ifUnused, ifEmpty) : undefined)
-  if (rejection === undefined) deleteQueue(state, queue)
-  return rejection
+  if (rejection !== undefined) return rejection
+  for (const source of released) {
+    countProtocolWork(state, source.settings.protocol)
+    changeSettings(
+      state,
+      source,
+      changedSettings(source.settings, { deadLetter: null, maxAttempts: null, retry: null }),
+    )
+  }
+  deleteQueue(state, queue)
+  return undefined
 })
 
 function useRejection(state: State, queue: Queue, ifUnused: Value, ifEmpty: Value): Rejection | undefined {

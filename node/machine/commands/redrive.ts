@@ -18,14 +18,14 @@ const PER_SECOND_MAX = 1_000_000
 /** The maximum `max` of a move. */
 const MOVED_MAX = 1_000_000_000
 
-export const redrive = onQueue((context, queue, session, { to, origin, reason, perSecond, mayStop }) => {
-  return begin(context, queue, session, { to, origin, reason, perSecond, mayStop }, false)
+export const redrive = onQueue((context, queue, session, { to, origin, reason, perSecond, mayStop, inOrder }) => {
+  return begin(context, queue, session, { to, origin, reason, perSecond, mayStop, inOrder }, false)
 })
 
-export const move = onQueue((context, queue, session, { to, perSecond, max, mayStop }) => {
+export const move = onQueue((context, queue, session, { to, perSecond, max, mayStop, inOrder }) => {
   if (to === undefined) return invalid('a move has no queue to go to')
   if (max !== undefined && !isIn(max, MOVED_MAX)) return invalid(`max is not from 1 to ${MOVED_MAX}`)
-  return begin(context, queue, session, { to, perSecond, max, mayStop }, true)
+  return begin(context, queue, session, { to, perSecond, max, mayStop, inOrder }, true)
 })
 
 function begin(context: ApplyContext, queue: Queue, session: Session, fields: Fields, isMove: boolean): CommandResult {
@@ -53,6 +53,7 @@ function begin(context: ApplyContext, queue: Queue, session: Session, fields: Fi
     queue,
     isMove,
     mayStop: state.rules.movesByQueueRules && fields.mayStop === true,
+    inOrder: state.rules.movesByQueueRules && fields.inOrder === true,
     to,
     origin: (origin as string | undefined) ?? '',
     user: isMove ? '' : redriveUser(state, session, { ...fields, queue: queue.name }),

@@ -23,6 +23,7 @@ import {
 } from '../routing/authorize.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Session, State } from '../state/state.ts'
+import { sourceNames } from './settings.ts'
 
 type Need = (state: State, session: Session, fields: Fields) => Rejection | undefined
 
@@ -60,7 +61,11 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
     lack(state, session, 'manage') ??
     lackOfDeadLetterTarget(state, session, fields) ??
     lackOfOrigins(state, session, fields),
-  deleteQueue: manageQueue,
+  deleteQueue: (state, session, fields) =>
+    (sourceNames(state, fields.sources) ?? []).reduce(
+      (rejection, name) => rejection ?? useOf(state, session, name),
+      manageQueue(state, session, fields),
+    ),
   countQueue: useQueue,
   purgeQueue: (state, session, fields) => {
     const rejection = manageQueue(state, session, fields)

@@ -9,8 +9,10 @@ import {
   type SettingChanges,
   type StoredQueueSettings,
 } from '../../../wire/model/queue-settings.ts'
+import { RELEASED_SOURCES_MAX } from '../base/constants.ts'
 import { ttlMsMaxOf } from '../base/rules.ts'
 import { canKeepDeadLetters, DEAD_LETTERS, deadLetterQueue } from '../delivery/dead-letters.ts'
+import type { Value } from '../entry/msgpack-reader.ts'
 import { changeSettings, isWanted } from '../lifecycle/queues.ts'
 import { namedGroupRejection } from '../routing/exchanges.ts'
 import { onlyFromStream } from '../routing/streams.ts'
@@ -90,12 +92,19 @@ export function cycleRejection(state: State, first: string): Rejection | undefin
   return undefined
 }
 
-/** Says why the queue cannot be deleted. */
-export function deletionRejection(state: State, queue: Queue): Rejection | undefined {
+/** The `sources` of a deletion. Undefined if they are invalid. */
+export function sourceNames({ rules }: State, sources: Value): readonly string[] | undefined {
+  if (sources === undefined || !rules.releasesDeadLetterSources) return []
+  if (!Array.isArray(sources) || sources.length > RELEASED_SOURCES_MAX) return undefined
+  return sources.every((name) => typeof name === 'string') ? sources : undefined
+}
+
+/** Says why the queue cannot be deleted, even if `released` of the queues that name it no longer do. */
+export function deletionRejection(state: State, queue: Queue, released = 0): Rejection | undefined {
   const { name } = queue
   if (!state.rules.countsFailures) return undefined
   if (name === DEAD_LETTERS) return precondition(`the queue '${name}' belongs to the cluster and cannot be deleted`)
-  return isWanted(state, queue)
+  return isWanted(state, { name, deadLetterOf: queue.deadLetterOf - released })
     ? precondition(`the queue '${name}' gets the dead letters of others, whose deadLetter names it`)
     : undefined
 }

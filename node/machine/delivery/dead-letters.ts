@@ -137,7 +137,7 @@ function enqueueDead(
   const dead =
     transfer === undefined ? died : withTransfer(died, { ...transfer, copies: transfer.copies * targets.length })
   // A republished message is an ordinary message again, except in the default dead-letter queue.
-  const elsewhere = deaths[0]!.to === undefined ? dead : { ...dead, isDead: false }
+  const elsewhere = deaths[0]!.to === undefined ? dead : { ...dead, isDead: false, firstTakenMs: 0 }
   for (const to of targets) {
     const metadata = reordered(context.state, from, to, to.name === DEAD_LETTERS ? dead : elsewhere)
     enqueue(context, to, { index, position, count, attempts: 0, ...context.nextOrderKey(count), metadata })

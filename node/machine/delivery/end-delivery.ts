@@ -6,6 +6,7 @@
  */
 
 import type { RetryRule } from '../../../wire/model/queue-settings.ts'
+import { hasKey } from '../backlog/keyed-messages.ts'
 import { type ErrorLocation, isSuspect, withCrash, withFailure } from '../backlog/message-metadata.ts'
 import { type MessageRun, partOf, withMetadata } from '../backlog/order-key.ts'
 import type { UnackedDeliveries } from '../backlog/unacked.ts'
@@ -53,7 +54,7 @@ export function requeueDelivered(
     const run = open.runAt(row, handedOver === undefined ? endRow : sameGroupEnd(open, handedOver, row, endRow))
     if (!isHandedOver) requeue(context, queue, { ...run, attempts: run.attempts - 1 }, how.dueMs, true)
     else if (!context.state.rules.countsFailures) requeue(context, queue, run, how.dueMs)
-    else applyFault(context, consumer, row, run, how)
+    else applyFault(context, consumer, row, run, how, firstRow)
     row += run.count
   }
   end(context, consumer, firstRow, endRow, how.why)
@@ -94,16 +95,26 @@ function sameGroupEnd(open: UnackedDeliveries, handedOver: Runs, firstRow: numbe
   return row
 }
 
-/** Counts a failure or a crash against the messages from `row` on. Then requeues or dead-letters them. */
-function applyFault(context: ApplyContext, consumer: Consumer, row: number, run: MessageRun, how: Return): void {
+/**
+ * Counts a failure or a crash against the messages from `row` on. Then requeues or dead-letters them. The
+ * deliveries from `firstRow` on end together.
+ */
+function applyFault(
+  context: ApplyContext,
+  consumer: Consumer,
+  row: number,
+  run: MessageRun,
+  how: Return,
+  firstRow: number,
+): void {
   const { queue } = consumer
   const { fault, dueMs } = how
   // A dead letter counts no crashes, so it never becomes a suspect and stays where redrives and statistics find it.
   if (fault === 'none' || (fault === 'crash' && run.metadata?.isDead)) requeue(context, queue, run, dueMs, true)
   else if (fault === 'failure')
-    fail(context, consumer, row, run, how, how.isByRule ? ruleOf(context.state, queue) : undefined)
+    fail(context, consumer, row, run, how, firstRow, how.isByRule ? ruleOf(context.state, queue) : undefined)
   // A suspect was the only message of its consumer, so it caused the crash.
-  else if (isSuspect(run.metadata)) fail(context, consumer, row, run, how, ruleOf(context.state, queue) ?? {})
+  else if (isSuspect(run.metadata)) fail(context, consumer, row, run, how, firstRow, ruleOf(context.state, queue) ?? {})
   else requeue(context, queue, withMetadata(run, withCrash(run.metadata)), dueMs, true)
 }
 
@@ -113,6 +124,7 @@ function fail(
   row: number,
   run: MessageRun,
   how: Return,
+  firstRow: number,
   rule: RetryRule | undefined,
 ): void {
   const { queue } = consumer
@@ -121,6 +133,10 @@ function fail(
   const { failures } = metadata
   state.totals.failed += run.count
   if (failures >= maxAttemptsOf(state, queue)) {
+    if (wouldOvertake(consumer, firstRow, run)) {
+      requeue(context, queue, withMetadata(run, metadata), 0)
+      return
+    }
     queue.settled += run.count
     state.totals.died += run.count
     queue.backlog.release(run.metadata, run.count)
@@ -142,6 +158,18 @@ function fail(
     const delayMs = retryBackoffMs(rule, failures, one.index, one.position)
     requeue(context, queue, one, delayMs === 0 ? 0 : state.timeMs + delayMs)
   }
+}
+
+/**
+ * Whether messages of a take with `batchesKeys` would reach the dead-letter queue before an earlier one of their key,
+ * which is ready or which the take still holds. A take's messages of one key are in adjacent rows.
+ */
+function wouldOvertake({ batchesKeys, open, queue }: Consumer, firstRow: number, run: MessageRun): boolean {
+  if (!batchesKeys || !hasKey(run.metadata)) return false
+  let row = firstRow - 1
+  while (row >= open.startRow && !open.isOpen(row)) row--
+  const before = row < open.startRow ? undefined : open.metadataAt(row)
+  return (hasKey(before) && before!.key === run.metadata!.key) || queue.backlog.hasReadyBefore(run)
 }
 
 /** The queue's retry rule. `maxAttempts` implies the default rule, so that the attempts outlast a short outage. */

@@ -27,6 +27,8 @@ import { capacityOf } from './overflow.ts'
 
 /** A redrive with a limit moves messages this often in a second, or less often if its limit is lower. */
 const MOVES_PER_SECOND = 10
+/** A redrive with `inOrder` checks this often whether the messages that it waits for are back. */
+const IN_ORDER_CHECK_MS = 500
 
 /** Moves the next messages. Returns how many steps it took. */
 export function continueRedrive(context: ApplyContext, redrive: Redrive, most: number): number {
@@ -35,6 +37,10 @@ export function continueRedrive(context: ApplyContext, redrive: Redrive, most: n
   const { isMove, max, perSecond, queue } = redrive
   // Expired messages are removed first. Their timer is due, too.
   if (isMove && queue.backlog.expiresMs <= timeMs) return 1
+  if (redrive.inOrder && (queue.unsettled > 0 || queue.backlog.returnsMs !== Number.POSITIVE_INFINITY)) {
+    timers.set(redrive.next, timeMs + IN_ORDER_CHECK_MS)
+    return 1
+  }
   const batchMax = perSecond === 0 ? most : Math.min(most, Math.max(1, Math.floor(perSecond / MOVES_PER_SECOND)))
   const limit = Math.min(batchMax, max - redrive.moved)
   let moved = 0

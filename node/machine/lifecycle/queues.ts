@@ -52,7 +52,7 @@ export function countSettings(state: State, queue: Queue, change: 1 | -1): void 
 }
 
 /** Whether other queues name this one for their dead letters. */
-export function isWanted({ overrides }: State, { name, deadLetterOf }: Queue): boolean {
+export function isWanted({ overrides }: State, { name, deadLetterOf }: Pick<Queue, 'name' | 'deadLetterOf'>): boolean {
   return deadLetterOf > 0 || overrides.namesDeadLetterQueue(name)
 }
 

@@ -415,6 +415,8 @@ export class Redrive {
    * True: it stops at a full target, and skips the messages of busy keys. Its client can distinguish that from success.
    */
   readonly mayStop: boolean
+  /** True: it waits while messages of the queue are in flight or wait for a retry. */
+  readonly inOrder: boolean
   /** Undefined: each goes to the queue that it came from, or the target was deleted. */
   to: Queue | undefined
   /** Only those that came from the queue of this name; empty: all. */
@@ -448,6 +450,7 @@ export class Redrive {
     this.queue = fields.queue
     this.isMove = fields.isMove
     this.mayStop = fields.mayStop
+    this.inOrder = fields.inOrder
     this.to = fields.to
     this.origin = fields.origin
     this.user = fields.user

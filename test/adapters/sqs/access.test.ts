@@ -108,3 +108,28 @@ it('A node that does not know the users yet calls no key invalid, unless its acc
   await own.ready()
   expect(await list()).toBe('InvalidClientTokenId')
 })
+
+it('A user who may not use a source queue neither moves its dead letters nor removes its policy, and is told', async () => {
+  const owner = sqsAt(endpointOf(mesh()), (await addUser('gil', { queues: ['#'] })).credentials)
+  const dead = await newQueue(owner)
+  const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: dead.arn, maxReceiveCount: 1 })
+  const [own, foreign] = [await newQueue(owner, { RedrivePolicy }), await newQueue(owner, { RedrivePolicy })]
+  for (const queue of [own, foreign]) {
+    await queue.send('job')
+    await queue.receive({ VisibilityTimeout: 0 })
+  }
+  const user = sqsAt(endpointOf(mesh()), (await addUser('hal', { queues: [dead.name, own.name] })).credentials)
+  const SourceArn = dead.arn
+  const task = async () => (await user.listMessageMoveTasks({ SourceArn })).Results![0]!
+  await user.startMessageMoveTask({ SourceArn })
+  await eventually(async () => (await task()).Status !== 'RUNNING')
+  const FailureReason = expect.stringContaining(foreign.name)
+  expect(await task()).toMatchObject({ Status: 'FAILED', FailureReason, ApproximateNumberOfMessagesMoved: 1 })
+  expect(await errorOf(user.startMessageMoveTask({ SourceArn }))).toBe('AccessDenied')
+
+  const manager = await addUser('ida', { queues: [dead.name, own.name], manage: true })
+  const remove = (sqs: typeof owner) => errorOf(sqs.deleteQueue({ QueueUrl: dead.QueueUrl }))
+  const errors = [await remove(owner), await remove(sqsAt(endpointOf(mesh()), manager.credentials))]
+  expect(errors).toEqual(['AccessDenied', 'InvalidParameterValue'])
+  for (const queue of [own, foreign]) expect(await queue.attributes()).toMatchObject({ RedrivePolicy })
+})

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
-import { endpointOf, newQueue, sqsAt, useCluster } from './cluster.ts'
+import { endpointOf, errorOf, FIFO, newQueue, sqsAt, useCluster } from './cluster.ts'
 
 const mesh = useCluster()
 const newSqs = () => sqsAt(endpointOf(mesh()))
@@ -32,4 +32,72 @@ it('The end of its retention deletes a message, with a policy and without one', 
     expect(await dead.counts()).toEqual([0, 0, 0])
     expect(await client.queue('meshmq.dead-letters').redrive({ origin: queue.name })).toBe(0)
   }
+})
+
+/** A FIFO queue with the messages a, b and c of one group, which are in flight for their last time. */
+async function lastReceive() {
+  const sqs = newSqs()
+  const dead = await newQueue(sqs, FIFO)
+  const queue = await newQueue(sqs, { ...FIFO, ...policyFor(dead) })
+  for (const body of 'abc') await queue.send(body, { MessageGroupId: 'g' })
+  return { sqs, dead, queue, messages: await queue.receive() }
+}
+
+it.each(['cba', 'bac', 'acb'])('A group reaches its dead-letter queue in order when released as %s', async (order) => {
+  const { dead, queue, messages } = await lastReceive()
+  for (const body of order) await queue.hide(messages['abc'.indexOf(body)], 0)
+  expect([await queue.bodies(), await dead.bodies()]).toEqual([[], ['a', 'b', 'c']])
+})
+
+it.each([false, true])('A FIFO move task waits for messages in flight (destination: %s)', async (hasDestination) => {
+  const { sqs, dead, queue, messages } = await lastReceive()
+  for (const message of messages) await queue.hide(message, 0)
+  const [first] = await dead.receive({ MaxNumberOfMessages: 1 })
+  await sqs.startMessageMoveTask({ SourceArn: dead.arn, ...(hasDestination && { DestinationArn: queue.arn }) })
+  expect(await queue.bodies({ WaitTimeSeconds: 1 })).toEqual([])
+  await dead.hide(first, 0)
+  await eventually(async () => (await queue.counts())[0] === 3)
+  expect(await queue.bodies()).toEqual(['a', 'b', 'c'])
+})
+
+it('A new policy moves a message that was received too often at the next receive', async () => {
+  const sqs = newSqs()
+  const [dead, queue] = [await newQueue(sqs), await newQueue(sqs)]
+  await queue.send('old')
+  for (const _ of [1, 2]) await queue.receive({ VisibilityTimeout: 0 })
+  await queue.send('new')
+  await sqs.setQueueAttributes({ QueueUrl: queue.QueueUrl, Attributes: policyFor(dead, 2) })
+  expect(await queue.receive()).toMatchObject([{ Body: 'new', Attributes: { ApproximateReceiveCount: '1' } }])
+  expect(await dead.bodies()).toEqual(['old'])
+})
+
+it('A dead letter keeps the time of its first receive', async () => {
+  const { dead, queue, messages } = await lastReceive()
+  const { ApproximateFirstReceiveTimestamp } = messages[0]!.Attributes!
+  await queue.hide(messages[0], 0)
+  await eventually(() => Date.now() > Number(ApproximateFirstReceiveTimestamp) + 50)
+  expect(await dead.receive()).toMatchObject([{ Attributes: { ApproximateFirstReceiveTimestamp } }])
+})
+
+it('A refused DeleteQueue of a dead-letter queue removes no policy', async () => {
+  const { sqs, dead, queue } = await lastReceive()
+  await (await sdk()).admin.setQueues('future.*', { deadLetter: dead.name })
+  expect(await errorOf(sqs.deleteQueue({ QueueUrl: dead.QueueUrl }))).toBe('InvalidParameterValue')
+  expect(await queue.attributes()).toMatchObject(policyFor(dead))
+})
+
+it.each([
+  ['gone', /no longer exists/],
+  ['unknown', /no source queue/],
+])('A move task fails if the source of a message is %s', async (source, reason) => {
+  const { sqs, dead, queue, messages } = await lastReceive()
+  await queue.hide(messages[0], 0)
+  if (source === 'gone') {
+    await newQueue(sqs, { ...FIFO, ...policyFor(dead) })
+    await sqs.deleteQueue({ QueueUrl: queue.QueueUrl })
+  } else await dead.send('direct', { MessageGroupId: 'h' })
+  await sqs.startMessageMoveTask({ SourceArn: dead.arn })
+  const task = async () => (await sqs.listMessageMoveTasks({ SourceArn: dead.arn })).Results![0]!
+  await eventually(async () => (await task()).Status !== 'RUNNING')
+  expect(await task()).toMatchObject({ Status: 'FAILED', FailureReason: expect.stringMatching(reason) })
 })

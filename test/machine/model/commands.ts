@@ -165,8 +165,16 @@ function applyOnQueue(
       const { ready, consumers } = countsOf(model, queue)
       const delayed = model.machineVersion >= 5 ? model.waitingIn(queue, 'delayed').length : 0
       const isInUse = (command.ifUnused && consumers > 0) || (command.ifEmpty && ready + delayed > 0)
-      if (isTarget(model, queue) || (isInUse && model.machineVersion >= 4))
+      const released = model.queues.filter(({ name, settings, owner = session }) => {
+        const isNamed = model.machineVersion >= 5 && command.sources?.includes(name)
+        return isNamed && settings.deadLetter === queue.name && owner === session
+      })
+      if (isTarget(model, queue, released) || (isInUse && model.machineVersion >= 4))
         return { code: 'Precondition', message: ANY_TEXT }
+      for (const source of released) {
+        const { deadLetter: _to, maxAttempts: _most, retry: _rule, ...others } = source.settings
+        source.settings = others
+      }
       deleteQueue(model, queue)
       return undefined
     }
@@ -270,7 +278,8 @@ function redrive(
   })
   const user = isMove || mayRedriveAll(model, session, command) ? undefined : session.user
   const mayStop = model.machineVersion >= 5 && command.mayStop === true
-  const choice = { queue, user, isMove, mayStop, max, to, origin, reason, perSecond, letters }
+  const inOrder = model.machineVersion >= 5 && command.inOrder === true
+  const choice = { queue, user, isMove, mayStop, inOrder, max, to, origin, reason, perSecond, letters }
   model.redrives.push({
     id: model.generatedId(),
     ...choice,

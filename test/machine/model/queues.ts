@@ -283,9 +283,9 @@ function hasCycle(model: ModelState, first: string): boolean {
 }
 
 /** Whether dead letters of other queues can come to this one. Then it cannot be deleted. */
-export function isTarget(model: ModelState, { name }: ModelQueue): boolean {
+export function isTarget(model: ModelState, { name }: ModelQueue, except: readonly ModelQueue[] = []): boolean {
   if (name === DEAD_LETTERS && model.machineVersion >= 4) return true
-  const all = [...model.queues.filter((each) => each.name !== name), ...model.overrides]
+  const all = [...model.queues.filter((each) => each.name !== name && !except.includes(each)), ...model.overrides]
   return all.some((each) => each.settings.deadLetter === name && !('pattern' in each && each.pattern === name))
 }
 

@@ -119,10 +119,23 @@ export function requeue(model: ModelState, message: ModelMessage, why: Return, m
     model.totals.failedOften++
     model.failing.add(message.queue.name)
   }
-  if (isLast && message.queue.name !== DEAD_LETTERS) deadLetter(model, message, 'failed', error)
-  else if (why === 'released') wait(model, message, ms)
+  if (isLast && message.queue.name !== DEAD_LETTERS) {
+    if (wouldOvertake(model, message)) wait(model, message, 0)
+    else deadLetter(model, message, 'failed', error)
+  } else if (why === 'released') wait(model, message, ms)
   else if (hasKilledAgain || maxAttempts !== undefined || retry !== undefined) pause(model, message)
   else wait(model, message, ms)
+}
+
+/** In a take with `batchesKeys`, a message becomes no dead letter before the earlier ones of its key. */
+function wouldOvertake(model: ModelState, message: ModelMessage): boolean {
+  const { state, queue, key, isDead } = message
+  if (state.is !== 'open' || !state.consumer.take?.batchesKeys || key === undefined || isDead) return false
+  return model.messages.slice(0, model.messages.indexOf(message)).some((each) => {
+    if (each.queue !== queue || each.key !== key || each.isDead) return false
+    if (each.state.is !== 'open') return each.state.is === 'ready' && !isSuspect(each)
+    return each.state.consumer === state.consumer
+  })
 }
 
 function wait(model: ModelState, message: ModelMessage, ms: number): void {
@@ -179,7 +192,9 @@ export function sendDeadLetter(
   const before = trailAfter(model, message, reason)
   const trail = before && { ...before, copies: before.copies * queues.length }
   for (const target of queues) {
-    move(model, message, target, { deaths, trail, isDead: to === undefined || target.name === DEAD_LETTERS })
+    const isDead = to === undefined || target.name === DEAD_LETTERS
+    move(model, message, target, { deaths, trail, isDead })
+    if (isDead && message.firstTakenMs !== undefined) model.messages.at(-1)!.firstTakenMs = message.firstTakenMs
   }
 }
 
@@ -198,7 +213,7 @@ function move(
   model.totals.joined++
 }
 
-type DeadMessage = Portable & Pick<ModelMessage, 'queue'> & Partial<Pick<ModelMessage, 'attempts'>>
+type DeadMessage = Portable & Pick<ModelMessage, 'queue'> & Partial<Pick<ModelMessage, 'attempts' | 'firstTakenMs'>>
 
 /** The fields that a message keeps in every queue. */
 type Portable = Pick<
@@ -261,6 +276,11 @@ export function deadLettersIn(model: ModelState, queue: ModelQueue): ModelMessag
  */
 export function continueRedrive(model: ModelState, redrive: ModelRedrive): void {
   const { perSecond, isMove, max = Number.POSITIVE_INFINITY } = redrive
+  const isAway = ({ queue, state }: ModelMessage) => queue === redrive.queue && ['open', 'delayed'].includes(state.is)
+  if (redrive.inOrder && model.messages.some(isAway)) {
+    redrive.nextMs = model.timeMs + 500
+    return
+  }
   const batchMax = perSecond === undefined ? Number.POSITIVE_INFINITY : Math.max(1, Math.floor(perSecond / 10))
   const most = Math.min(batchMax, max - redrive.moved)
   let moved = 0

@@ -277,6 +277,7 @@ export interface ModelRedrive {
   /** True: it takes all messages, and not only dead letters. */
   readonly isMove: boolean
   readonly mayStop: boolean
+  readonly inOrder: boolean
   readonly max: number | undefined
   readonly queue: ModelQueue
   /** Undefined: each dead letter goes back to the queue that it came from. */

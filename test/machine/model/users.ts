@@ -143,6 +143,8 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Mo
     case 'purgeQueue':
     case 'pauseQueue':
     case 'resumeQueue':
+      if (command.type === 'deleteQueue' && model.machineVersion >= 5 && command.sources?.every(uses) === false)
+        return false
       if (command.type === 'purgeQueue' && model.machineVersion >= 5 && uses(command.queue)) return true
       return owns(model, session, command.queue) || isFree(command.queue) || has(model, session, 'manage')
     case 'redrive':

@@ -49,6 +49,11 @@ export const commandRows: Rows<ModelCommand> = {
     queue: queueOf(draw),
     ifUnused: draw.random.maybe(0.6, true, false),
     ifEmpty: draw.random.maybe(0.6, true, false),
+    sources: draw.random.maybe(
+      0.4,
+      [queueOf(draw), queueOf(draw)],
+      draw.model.queues.map(({ name }) => name),
+    ),
   }),
   countQueue: (draw) => ({ queue: queueOf(draw) }),
   purgeQueue: (draw) => ({
@@ -68,6 +73,7 @@ export const commandRows: Rows<ModelCommand> = {
       queue: letter?.queue.name ?? queueOf(draw),
       to: random.maybe(0.4, queueOf(draw)),
       mayStop: random.maybe(0.8, true),
+      inOrder: random.maybe(0.2, true),
       origin: random.maybe(0.3, latest?.queue ?? 'b.c'),
       reason: random.maybe(0.3, latest?.reason ?? random.pick(deathReasons)),
       perSecond: random.maybe(0.5, 3, 40),
@@ -81,6 +87,7 @@ export const commandRows: Rows<ModelCommand> = {
       perSecond: random.maybe(0.5, 3, 40),
       max: random.maybe(0.4, 1, 3),
       mayStop: random.maybe(0.8, true),
+      inOrder: random.maybe(0.2, true),
     }
   },
   endRedrive: (draw) => {

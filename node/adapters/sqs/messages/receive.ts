@@ -14,6 +14,10 @@ import { receiptHandleOf } from './receipt-handle.ts'
 import { messageAttributeMap } from './send.ts'
 
 const MESSAGES_MAX = 10
+/** A receive that finds only messages for the dead-letter queue in so many takes returns none. */
+const TAKES_MAX = 100
+/** Messages that are given back must not time out first, which would count as a receive. */
+const HELD_MS_MIN = 1_000
 
 const message = structure({
   MessageId: text,
@@ -53,8 +57,10 @@ export const receiveMessage = operation({
         requestId: checkedId('ReceiveRequestAttemptId', input.ReceiveRequestAttemptId) ?? '',
       }),
     }
-    const all = await call.client.take(options, call.signal).catch((error) => explain(call, queue.name, error))
-    if (options.visibilityTimeoutMs === 0 && all.length > 0) await release(call, queue.name, all)
+    const all = await takeDeliverable(call, options).catch((error) => explain(call, queue.name, error))
+    // If this fails, the messages return after `HELD_MS_MIN`.
+    if (options.visibilityTimeoutMs === 0 && all.length > 0)
+      await giveBack(call, queue.name, all, () => 'release').catch(() => {})
     const system = [...AttributeNames, ...MessageSystemAttributeNames]
     const Messages = all.map((taken) => messageOf(call, queue.name, taken, system, MessageAttributeNames))
     return { Messages: Messages.length > 0 ? Messages : undefined }
@@ -67,13 +73,37 @@ async function explain(call: Call, queue: string, error: unknown): Promise<never
   throw error
 }
 
-/** Otherwise the messages would count as in flight until the cluster's next timer. That timer also covers a failure. */
-async function release({ client }: Call, queue: string, all: readonly Taken[]): Promise<void> {
-  const settlements = all.map(({ receipt: { firstTakenMs, ...receipt } }) => ({
-    ...receipt,
-    action: 'release' as const,
-  }))
-  await client.command({ type: 'settleDetached', queue, settlements }).catch(() => {})
+/**
+ * Messages may be ready although they have used up their receives: the policy is newer, or they had to wait for earlier
+ * ones of their group. A release makes them dead letters. The others go back too, so that the take which the caller gets
+ * is whole, and can be repeated.
+ */
+async function takeDeliverable(call: Call, options: Parameters<Call['client']['take']>[0]): Promise<Taken[]> {
+  const { queue } = options
+  const visibilityTimeoutMs = options.visibilityTimeoutMs || HELD_MS_MIN
+  const endMs = performance.now() + options.waitMs
+  for (let takes = 0, { waitMs } = options; takes < TAKES_MAX && !(takes > 0 && call.signal.aborted); takes++) {
+    const all = await call.client.take({ ...options, waitMs, visibilityTimeoutMs }, call.signal)
+    const { deadLetter, maxAttempts = Number.POSITIVE_INFINITY } = call.host.replica.queueBrief(queue) ?? {}
+    const isUsedUp = ({ receipt }: Taken) => receipt.attempt > maxAttempts
+    if (typeof deadLetter !== 'string' || !all.some(isUsedUp)) return all
+    await giveBack(call, queue, all, (taken) => (isUsedUp(taken) ? 'release' : 'return'))
+    waitMs = Math.max(0, Math.ceil(endMs - performance.now()))
+  }
+  return []
+}
+
+async function giveBack(
+  { client }: Call,
+  queue: string,
+  all: readonly Taken[],
+  actionOf: (taken: Taken) => 'release' | 'return',
+): Promise<void> {
+  const settlements = all.map((taken) => {
+    const { firstTakenMs: _, ...receipt } = taken.receipt
+    return { ...receipt, action: actionOf(taken) }
+  })
+  await client.command({ type: 'settleDetached', queue, settlements })
 }
 
 function messageOf(

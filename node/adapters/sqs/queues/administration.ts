@@ -7,7 +7,6 @@ import { integer, list, map, text } from '../codec/shapes.ts'
 import { type Call, inRange, operation, pageOf, required } from '../operation.ts'
 import { checkDelayChange, firstDifference, parseAttributes, readAttributes, writeAttributes } from './attributes.ts'
 import { checkNewName, checkPermission, isFifo, mayUse, nameInUrl, queueAt, queueNamed, queueUrl } from './names.ts'
-import { NO_REDRIVE } from './redrive-policy.ts'
 import { protocolOf, type Stored, storedValue, updateQueue } from './stored.ts'
 import { addTags, tagMap } from './tags.ts'
 
@@ -98,20 +97,12 @@ export const deleteQueue = operation({
   input: { QueueUrl: text },
   async handle(call, { QueueUrl }) {
     const { name } = await queueAt(call, QueueUrl)
-    const remove = () => call.client.command({ type: 'deleteQueue', queue: name })
-    try {
-      await remove()
-    } catch (error) {
-      if (!(error instanceof MeshError && error.code === 'Precondition')) throw error
-      // SQS deletes a dead-letter queue that others name. Here their policies go first, unless other clients made them.
-      const { replica } = call.host
-      const sources = replica.deadLetterSources(name)
-      const isOurs = (source: string) =>
-        mayUse(call, source) && storedValue(replica.queueBrief(source)!, 'CreatedTimestamp')
-      if (sources.length === 0 || !sources.every(isOurs)) throw error
-      await Promise.all(sources.map((source) => updateQueue(call, source, () => NO_REDRIVE)))
-      await remove()
-    }
+    const { replica } = call.host
+    // SQS deletes a dead-letter queue that others name. Here their policies go with it, unless other clients made them.
+    const sources = (replica.keepsDeadLetters(name) ? replica.deadLetterSources(name) : []).filter(
+      (source) => mayUse(call, source) && storedValue(replica.queueBrief(source)!, 'CreatedTimestamp'),
+    )
+    await call.client.command({ type: 'deleteQueue', queue: name, sources })
   },
 })
 

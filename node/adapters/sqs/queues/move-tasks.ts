@@ -5,7 +5,7 @@
 import { AwsError, invalidParameter, quoted } from '../codec/errors.ts'
 import { integer, list, structure, text } from '../codec/shapes.ts'
 import { type Call, inRange, operation, required } from '../operation.ts'
-import { checkPermission, isFifo, nameInArn, queueArn } from './names.ts'
+import { checkPermission, isFifo, mayUse, nameInArn, queueArn } from './names.ts'
 import { storedValue, updateQueue } from './stored.ts'
 
 const TASKS_MAX = 10
@@ -17,6 +17,8 @@ interface Task {
   readonly startedMs: number
   readonly total: number
   readonly isCancelled?: true
+  /** Why it leaves messages behind. */
+  readonly failure?: string | undefined
 }
 
 function queueOf(call: Call, parameter: string, arn: string | undefined) {
@@ -48,23 +50,47 @@ async function updateTasks(call: Call, queue: string, change: (tasks: Task[]) =>
   }).catch(() => {})
 }
 
+/**
+ * Says why a task without a destination will leave some of the ready messages behind, since a redrive skips them
+ * silently. Throws if the caller may move none of the dead letters.
+ */
+async function failureOfRedrive(call: Call, queue: string, ready: number): Promise<string | undefined> {
+  const { host, client } = call
+  const counts = (await client.query('deadLetters', { name: queue })) as { queue: string; messages: number }[]
+  const origins = counts.map((count) => count.queue)
+  const forbidden = host.may(client.session, 'manage') ? [] : origins.filter((origin) => !mayUse(call, origin))
+  if (forbidden.length > 0) {
+    const reason = `The user ${quoted(call.user)} lacks the right queues for the source queue ${quoted(forbidden[0]!)}.`
+    if (forbidden.length === origins.length) throw new AwsError('AccessDenied', reason, 403)
+    return reason
+  }
+  const gone = origins.find((origin) => host.replica.kindOf(origin) !== 'queue')
+  if (gone !== undefined) return `The source queue ${quoted(gone)} no longer exists.`
+  // Messages may have come or gone during the query.
+  const all = Math.min(ready, host.replica.queueBrief(queue)?.ready ?? 0)
+  const dead = counts.reduce((sum, { messages }) => sum + messages, 0)
+  return all > dead ? 'Some messages have no source queue, since they are no dead letters.' : undefined
+}
+
 export const startMoveTask = operation({
   input: { SourceArn: text, DestinationArn: text, MaxNumberOfMessagesPerSecond: integer },
   output: { TaskHandle: text },
   async handle(call, { SourceArn, DestinationArn, MaxNumberOfMessagesPerSecond: perSecond }) {
-    const { queue, ready: total, redrives = [] } = queueOf(call, 'SourceArn', SourceArn)
+    const { queue, ready: total } = queueOf(call, 'SourceArn', SourceArn)
     const to = DestinationArn ? queueOf(call, 'DestinationArn', DestinationArn).queue : undefined
     inRange('MaxNumberOfMessagesPerSecond', perSecond, 1, PER_SECOND_MAX)
     if (!call.host.replica.keepsDeadLetters(queue)) throw invalidParameter('The source must be a dead-letter queue.')
     if (to !== undefined && isFifo(to) !== isFifo(queue))
       throw invalidParameter('Both queues must be FIFO queues, or neither.')
+    const failure = to === undefined ? await failureOfRedrive(call, queue, total) : undefined
+    const { redrives = [] } = figuresOf(call, queue)
     if (redrives.some(({ isDone }) => !isDone)) throw invalidParameter('A task for this queue is running already.')
-    const shared = { queue, mayStop: true, ...(perSecond !== undefined && { perSecond }) }
+    const shared = { queue, mayStop: true, inOrder: isFifo(queue), ...(perSecond !== undefined && { perSecond }) }
     const result = await call.client.command(
       to === undefined ? { type: 'redrive', ...shared } : { type: 'move', to, ...shared },
     )
     const redrive = result.redrive as number
-    await updateTasks(call, queue, (tasks) => [...tasks, { redrive, startedMs: Date.now(), total }])
+    await updateTasks(call, queue, (tasks) => [...tasks, { redrive, startedMs: Date.now(), total, failure }])
     return { TaskHandle: handleOf(queue, redrive) }
   },
 })
@@ -107,8 +133,10 @@ export const listMoveTasks = operation({
     const tasks: Task[] = JSON.parse(storedValue(figures, STORED_AS) ?? '[]')
     const latest = (figures.redrives ?? []).slice(-inRange('MaxResults', MaxResults, 1, TASKS_MAX)).reverse()
     const Results = latest.map(({ redrive, to, perSecond, moved, isDone, stoppedBy }) => {
-      const { startedMs, total, isCancelled } = tasks.find((task) => task.redrive === redrive) ?? {}
-      const ended = stoppedBy !== undefined ? 'FAILED' : isCancelled ? 'CANCELLED' : 'COMPLETED'
+      const { startedMs, total, isCancelled, failure } = tasks.find((task) => task.redrive === redrive) ?? {}
+      const skipped = isDone && !isCancelled ? failure : undefined
+      const FailureReason = stoppedBy ? `The queue '${stoppedBy.queue}' is ${stoppedBy.reason}.` : skipped
+      const ended = FailureReason !== undefined ? 'FAILED' : isCancelled ? 'CANCELLED' : 'COMPLETED'
       return {
         TaskHandle: isDone ? undefined : handleOf(figures.queue, redrive),
         Status: isDone ? ended : isCancelled ? 'CANCELLING' : 'RUNNING',
@@ -117,7 +145,7 @@ export const listMoveTasks = operation({
         MaxNumberOfMessagesPerSecond: perSecond,
         ApproximateNumberOfMessagesMoved: moved,
         ApproximateNumberOfMessagesToMove: total,
-        FailureReason: stoppedBy && `The queue '${stoppedBy.queue}' is ${stoppedBy.reason}.`,
+        FailureReason,
         StartedTimestamp: startedMs,
       }
     })

@@ -10,7 +10,7 @@ const DEFAULT_RECEIVE_COUNT = 10
 const ALLOWED_SOURCES_MAX = 10
 
 /** Without a policy, messages come again at once and without limit, and rejected ones go to the default dead-letter queue. */
-export const NO_REDRIVE: SettingChanges = { deadLetter: null, maxAttempts: null, retry: null }
+const NO_REDRIVE: SettingChanges = { deadLetter: null, maxAttempts: null, retry: null }
 
 interface AllowPolicy {
   readonly redrivePermission?: unknown
