@@ -80,7 +80,7 @@ describe('a detached delivery', () => {
     world.advance(100)
     expect(take({ visibilityTimeoutMs: 0 })).toMatchObject([{ attempt: 2, firstTakenMs }])
     world.advance(0)
-    expect(take({ queue: DEAD_LETTERS })).toMatchObject([{ attempt: 1, firstTakenMs: firstTakenMs + 100 }])
+    expect(take({ queue: DEAD_LETTERS })).toMatchObject([{ attempt: 1, firstTakenMs }])
   })
 
   it('is listed, found and removed like any other', () => {
