@@ -137,7 +137,7 @@ function enqueueDead(
   const dead =
     transfer === undefined ? died : withTransfer(died, { ...transfer, copies: transfer.copies * targets.length })
   // A republished message is an ordinary message again, except in the default dead-letter queue.
-  const elsewhere = deaths[0]!.to === undefined ? dead : { ...dead, isDead: false }
+  const elsewhere = deaths[0]!.to === undefined ? dead : { ...dead, isDead: false, firstTakenMs: 0 }
   for (const to of targets) {
     const metadata = reordered(context.state, from, to, to.name === DEAD_LETTERS ? dead : elsewhere)
     enqueue(context, to, { index, position, count, attempts: 0, ...context.nextOrderKey(count), metadata })
@@ -179,11 +179,11 @@ export function routeDeferred(context: ApplyContext, fallback: Queue, run: Messa
   enqueueDead(context, fallback, targets, run, run.metadata!)
 }
 
-/** Dead-letters expired messages, which must not be in flight. Returns their number. */
+/** Dead-letters or deletes expired messages, which must not be in flight. Returns their number. */
 export function expire(context: ApplyContext, queue: Queue, run: MessageRun): number {
   queue.settled += run.count
   context.state.totals.died += run.count
-  makeDeadLetters(context, queue, run, 'expired', undefined)
+  if (!settingOf(context.state, queue, 'deleteExpired')) makeDeadLetters(context, queue, run, 'expired', undefined)
   return run.count
 }
 
