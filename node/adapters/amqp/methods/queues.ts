@@ -142,7 +142,8 @@ export class Queues {
     await this.#raw.command(command).catch(async (error: unknown) => {
       if (!hasCode(error, 'Precondition')) throw error
       await this.#compare(queue, settings)
-      const isGone = this.#replica.version >= STREAMS_VERSION && !(await keepQueue(this.#raw, command.queue))
+      const isGone =
+        this.#replica.version >= STREAMS_VERSION && !(await keepQueue(this.#raw, this.#replica, command.queue))
       if (isGone) await this.#raw.command(command)
     })
   }

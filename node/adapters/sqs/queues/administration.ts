@@ -35,7 +35,7 @@ export const createQueue = operation({
     if (!exists()) checkNewName(name, Attributes.get('FifoQueue')?.toLowerCase() === 'true')
     const parsed = parseAttributes(name, Attributes)
     try {
-      if (!exists() || !(await keepQueue(call.client, name))) await create(call, name, parsed, tags)
+      if (!exists() || !(await keepQueue(call.client, call.host.replica, name))) await create(call, name, parsed, tags)
     } catch (error) {
       // Another call has made the queue first.
       if (!(error instanceof MeshError && error.code === 'Precondition' && exists())) throw error
