@@ -674,7 +674,7 @@ export const invariants: readonly Invariant[] = [
   },
   {
     number: 39,
-    sentence: 'each pending entry belongs to one holder, and deleted messages lie apart within their stream',
+    sentence: 'each pending entry belongs to one consumer, and deleted messages lie apart within their stream',
     violations: keyspaceViolations,
   },
   {

@@ -239,10 +239,10 @@ export class RedisConnection implements Connection {
     const request = this.#requests.first!
     const { command, args } = request
     try {
-      const refusal = this.#refusalOf(request)
-      if (this.queued !== undefined && (refusal !== undefined || !('isImmediate' in command!))) {
-        this.send(enqueue(this.queued, request, refusal))
-      } else if (refusal !== undefined) this.send(refusal)
+      const rejection = this.#rejectionOf(request)
+      if (this.queued !== undefined && (rejection !== undefined || !('isImmediate' in command!))) {
+        this.send(enqueue(this.queued, request, rejection))
+      } else if (rejection !== undefined) this.send(rejection)
       else if ('plan' in command!) return await this.#executor.pipeline(await this.client(), this.#nextPlanned())
       else if ('run' in command!) this.send(await command.run(this, args))
       else {
@@ -250,15 +250,16 @@ export class RedisConnection implements Connection {
         await this.#withoutPushes(async () => this.#executor.transaction(await this.client(), requests, watched))
       }
     } catch (thrown) {
-      const isRefused = thrown instanceof MeshError && thrown.outcome === 'not-applied' && thrown.code !== 'SessionLost'
-      if (!isRefused && !(thrown instanceof ErrorReply)) throw thrown
-      this.send(isRefused ? errorOf(thrown) : (thrown as ErrorReply))
+      const isRejected =
+        thrown instanceof MeshError && thrown.outcome === 'not-applied' && thrown.code !== 'SessionLost'
+      if (!isRejected && !(thrown instanceof ErrorReply)) throw thrown
+      this.send(isRejected ? errorOf(thrown) : (thrown as ErrorReply))
     }
     await this.#untilWritable()
     return 1
   }
 
-  #refusalOf({ command, args }: Request): ErrorReply | undefined {
+  #rejectionOf({ command, args }: Request): ErrorReply | undefined {
     if (command === undefined) return unknownCommand(args)
     const { arity, flags } = command
     if (!hasArity(args, arity)) return wrongArity(word(args[0]))
@@ -273,7 +274,7 @@ export class RedisConnection implements Connection {
   #nextPlanned(): Request[] {
     const isGone = this.#stop.signal.aborted
     const requests = this.#requests.leading(this.#executor.window, (request) => {
-      const isPlanned = this.#refusalOf(request) === undefined && 'plan' in request.command!
+      const isPlanned = this.#rejectionOf(request) === undefined && 'plan' in request.command!
       return isPlanned && !(isGone && request.command!.flags?.includes('blocking'))
     })
     if (requests.length === 0) this.#stop.signal.throwIfAborted()

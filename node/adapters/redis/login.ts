@@ -86,7 +86,7 @@ export class ConnectionLogin {
     await client?.close().catch(() => {})
   }
 
-  async #connect(login: Login, name: string, refusal: ErrorReply): Promise<RawClient> {
+  async #connect(login: Login, name: string, rejection: ErrorReply): Promise<RawClient> {
     let client: Client | undefined
     try {
       client = await this.#host.logIn(this.#socket, login, `redis ${name}`.trim().slice(0, 60))
@@ -94,7 +94,7 @@ export class ConnectionLogin {
     } catch (error) {
       void client?.close().catch(() => {})
       if (!(error instanceof MeshError)) throw error
-      if (error.code === 'Unauthorized') throw refusal
+      if (error.code === 'Unauthorized') throw rejection
       throw errorOf({ code: error.code, message: error.message.replace(URL_PREFIX, '') })
     }
     void this.#closeClient()

@@ -118,7 +118,7 @@ export const Section = {
   streamIds: 151,
   deletedSpans: 152,
   readerGroups: 153,
-  holders: 154,
+  readerConsumers: 154,
   pendingEntries: 155,
   /** The last section. It has the number of chunks, this one included, and the number of rows before it. */
   end: 19,

@@ -2,7 +2,7 @@
 import { idText, isIdText, readId } from '../../../wire/keyspace/entry-id.ts'
 import { listEnds } from '../../../wire/keyspace/operations.ts'
 import type { State, Stream } from '../state/state.ts'
-import { type Holder, type PendingEntry, ReaderGroup } from '../stream/reader-group.ts'
+import { type GroupConsumer, type PendingEntry, ReaderGroup } from '../stream/reader-group.ts'
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter, Section } from './format.ts'
 import { type Rows, TABLE_WORK, TableRows } from './rows.ts'
 
@@ -11,7 +11,7 @@ export function captureKeyspace({ queues, streams }: State): Rows[] {
   const ids = new TableRows(Section.streamIds, 0, 0, 3)
   const deleted = new TableRows(Section.deletedSpans, 2, 0, 1)
   const groups = new TableRows(Section.readerGroups, 1, 0, 3)
-  const consumers = new TableRows(Section.holders, 2, 0, 3)
+  const consumers = new TableRows(Section.readerConsumers, 2, 0, 3)
   const pending: Rows[] = []
   for (const { name, pushedAt, isTransient } of queues.values()) {
     if (pushedAt !== undefined) lists.add([name], [listEnds.indexOf(pushedAt), Number(isTransient)])
@@ -22,7 +22,7 @@ export function captureKeyspace({ queues, streams }: State): Rows[] {
     for (const span of first.deleted?.spans ?? []) deleted.add([name], span)
     for (const group of readerGroups.values()) {
       groups.add([name, group.name, idText(group.lastId)], [group.offset ?? Number.POSITIVE_INFINITY])
-      for (const consumer of group.holders.values()) {
+      for (const consumer of group.consumers.values()) {
         consumers.add([name, group.name, consumer.name], [consumer.seenMs, consumer.activeMs])
       }
       if (group.pending.size > 0) pending.push(new PendingRows(name, group))
@@ -37,7 +37,7 @@ class PendingRows implements Rows {
   readonly #head: readonly string[]
   readonly #entries: readonly PendingEntry[]
   #row = 0
-  #consumer: Holder | undefined
+  #consumer: GroupConsumer | undefined
 
   constructor(stream: string, { name, pending }: ReaderGroup) {
     this.#head = [stream, name]
@@ -54,7 +54,7 @@ class PendingRows implements Rows {
   }
 
   write(out: ChunkWriter): void {
-    const { id, offset, holder: consumer, deliveredMs, deliveries } = this.#entries[this.#row++]!
+    const { id, offset, consumer, deliveredMs, deliveries } = this.#entries[this.#row++]!
     out.text(consumer === this.#consumer ? '' : consumer.name)
     out.text(idText(id))
     for (const value of [offset, deliveredMs, deliveries]) out.number(value)
@@ -65,14 +65,14 @@ class PendingRows implements Rows {
 
 export function restorePendingEntries(state: State, rows: number, from: ChunkReader): void {
   const group = groupAt(state, from)
-  let consumer: Holder | undefined
+  let consumer: GroupConsumer | undefined
   for (let row = 0; row < rows; row++) {
     const name = from.text()
-    consumer = present(name === '' ? consumer : group.holders.get(name))
+    consumer = present(name === '' ? consumer : group.consumers.get(name))
     group.hold({
       id: idAt(from),
       offset: from.integer(),
-      holder: consumer,
+      consumer,
       deliveredMs: from.number(),
       deliveries: from.integer(),
     })
@@ -110,10 +110,10 @@ export const keyspaceSections: Partial<Record<number, (state: State, from: Chunk
     group.offset = Number.isFinite(offset) ? offset : undefined
     readerGroups.set(name, group)
   },
-  [Section.holders](state, from) {
+  [Section.readerConsumers](state, from) {
     const [group, name] = [groupAt(state, from), from.text()]
-    if (group.holders.has(name)) throw new CheckpointFormatError('a consumer is there twice')
-    group.addHolder(name, from.number(), from.number())
+    if (group.consumers.has(name)) throw new CheckpointFormatError('a consumer is there twice')
+    group.addConsumer(name, from.number(), from.number())
   },
 }
 

@@ -3,7 +3,7 @@ import { readId } from '../../../wire/keyspace/entry-id.ts'
 import type { Operation, OperationType } from '../../../wire/keyspace/operations.ts'
 import type { EntryRun, Failure, Result } from '../../../wire/keyspace/results.ts'
 import type { Stream } from '../state/state.ts'
-import { type Holder, type PendingEntry, ReaderGroup } from '../stream/reader-group.ts'
+import { type GroupConsumer, type PendingEntry, ReaderGroup } from '../stream/reader-group.ts'
 import { type ByteBudget, Entries } from './entries.ts'
 import { type ReadScope, streamAt, type WriteScope } from './keys.ts'
 import { streamFor } from './streams.ts'
@@ -67,20 +67,20 @@ export const deleteGroup = onGroup<'deleteGroup'>(({ state, context }, { stream,
 })
 
 export const addConsumer = onGroup<'addConsumer'>(({ nowMs }, { group }, { consumer }) => {
-  if (group.holders.has(consumer)) return { count: 0 }
-  group.addHolder(consumer, nowMs)
+  if (group.consumers.has(consumer)) return { count: 0 }
+  group.addConsumer(consumer, nowMs)
   return { count: 1 }
 })
 
 export const deleteConsumer = onGroup<'deleteConsumer'>((_scope, { group }, operation) => {
-  const consumer = group.holders.get(operation.consumer)
+  const consumer = group.consumers.get(operation.consumer)
   const count = consumer?.pending.size ?? 0
-  if (consumer !== undefined) group.deleteHolder(consumer)
+  if (consumer !== undefined) group.deleteConsumer(consumer)
   return { count }
 })
 
-function see(group: ReaderGroup, name: string, nowMs: number): Holder {
-  const consumer = group.holders.get(name) ?? group.addHolder(name, nowMs)
+function see(group: ReaderGroup, name: string, nowMs: number): GroupConsumer {
+  const consumer = group.consumers.get(name) ?? group.addConsumer(name, nowMs)
   consumer.seenMs = nowMs
   return consumer
 }
@@ -94,7 +94,7 @@ export const take = onGroup<'take'>(({ nowMs, budget }, { group, entries }, { co
   for (const { offset, count, id } of runs) {
     group.lastId = id! + BigInt(count - 1)
     for (let i = 0; holds && i < count; i++) {
-      group.hold({ id: id! + BigInt(i), offset: offset + i, holder: consumer, deliveredMs: nowMs, deliveries: 1 })
+      group.hold({ id: id! + BigInt(i), offset: offset + i, consumer, deliveredMs: nowMs, deliveries: 1 })
     }
   }
   if (holds && runs.length > 0) consumer.activeMs = nowMs
@@ -141,7 +141,7 @@ export const claim = onGroup<'claim'>((scope, found, operation) => {
     if (offset === undefined) continue
     if (!entries.exists(offset)) group.release(id)
     else if (pending === undefined || nowMs - pending.deliveredMs >= minIdleMs) {
-      const entry = { id, offset, holder: consumer, deliveredMs: nowMs - idleMs, deliveries: pending?.deliveries ?? 1 }
+      const entry = { id, offset, consumer, deliveredMs: nowMs - idleMs, deliveries: pending?.deliveries ?? 1 }
       group.hold({ ...entry, deliveries: deliveries ?? (delivers ? oneMore(entry) : entry.deliveries) })
       consumer.activeMs = nowMs
       runs.push(entries.runAt(offset, id, budget))
@@ -168,7 +168,7 @@ export const claimIdle = onGroup<'claimIdle'>((scope, { group, entries }, operat
       group.hold({
         id,
         offset,
-        holder: consumer,
+        consumer,
         deliveredMs: nowMs,
         deliveries: delivers ? oneMore(entry) : entry.deliveries,
       })

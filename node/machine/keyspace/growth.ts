@@ -45,7 +45,7 @@ export class Growth {
       }
       if ((operation.type === 'append' || operation.type === 'createGroup') && operation.creates) plan(name, 'stream')
       if (operation.type === 'createGroup' && group === undefined) this.#groups++
-      if (addsConsumer(operation) && !group?.holders.has(operation.consumer)) this.#consumers++
+      if (addsConsumer(operation) && !group?.consumers.has(operation.consumer)) this.#consumers++
       earlier.add(operation)
     }
   }
@@ -58,7 +58,7 @@ export class Growth {
   rejection(): Rejection | undefined {
     const { state, session } = this.#scope
     const { queues, streams } = this
-    const { groups, holders: consumers, pending } = state.readerTotals
+    const { groups, consumers, pending } = state.readerTotals
     return (
       excess(0, this.ids, limits.createdKeysMax, 'new lists and streams in one transaction') ??
       excess(state.queues.size, queues, limits.queuesMax, 'queues') ??
@@ -74,7 +74,7 @@ export class Growth {
       excess(
         consumers,
         this.#consumers,
-        limits.holdersMax,
+        limits.readerConsumersMax,
         'consumers in reader groups; delete those that have ended',
       ) ??
       excess(pending, this.#pending, limits.pendingEntriesMax, 'pending entries; acknowledge them') ??

@@ -17,7 +17,7 @@ export function inspect({ state, nowMs }: ReadScope, operation: Operation<'inspe
   const partition = stream.partitions[0]!
   const listed = (pending: PendingList) => pending.slice(0n, max).map((entry) => rowOf(entry, nowMs))
   const groupRow = (group: ReaderGroup): GroupRow => {
-    const { name, lastId, pending, holders: consumers } = group
+    const { name, lastId, pending, consumers } = group
     return {
       name,
       lastId,
@@ -57,7 +57,7 @@ export function listPending(scope: ReadScope, operation: Operation<'listPending'
   const { name, from, max, minIdleMs, consumer } = operation
   const found = groupAt(scope, name, operation.group)
   if ('failure' in found) return found
-  const pending = (consumer === undefined ? found.group : found.group.holders.get(consumer))?.pending
+  const pending = (consumer === undefined ? found.group : found.group.consumers.get(consumer))?.pending
   const to = readId(operation.to)
   const entries: PendingRow[] = []
   for (const entry of pending?.from(readId(from)) ?? []) {
@@ -67,6 +67,6 @@ export function listPending(scope: ReadScope, operation: Operation<'listPending'
   return { entries }
 }
 
-function rowOf({ id, holder: consumer, deliveredMs, deliveries }: PendingEntry, nowMs: number): PendingRow {
+function rowOf({ id, consumer, deliveredMs, deliveries }: PendingEntry, nowMs: number): PendingRow {
   return { id, consumer: consumer.name, idleMs: nowMs - deliveredMs, deliveries }
 }

@@ -13,10 +13,10 @@ export function* keyspaceViolations({ streams, queues, readerTotals }: State): I
     for (const group of readerGroups.values()) {
       totals.count(group, 1)
       const entries = group.pending.toArray()
-      const held = [...group.holders.values()].reduce((sum, { pending }) => sum + pending.size, 0)
+      const held = [...group.consumers.values()].reduce((sum, { pending }) => sum + pending.size, 0)
       const isRight = entries.every((entry, i) => {
-        const { id, holder: consumer } = entry
-        return id > (entries[i - 1]?.id ?? -1n) && group.holders.get(consumer.name)?.pending.get(id) === entry
+        const { id, consumer } = entry
+        return id > (entries[i - 1]?.id ?? -1n) && group.consumers.get(consumer.name)?.pending.get(id) === entry
       })
       if (!isRight || held !== entries.length || (group.offset ?? 0) > next)
         yield `the group '${group.name}' of '${name}'`

@@ -68,12 +68,12 @@ function workOfOperation(state: State, operation: Operation, earlier: EarlierOpe
     case 'inspect': {
       const { depth, max = 0 } = operation
       const groups = depth === 0 ? [] : group ? [group] : [...(stream?.readerGroups.values() ?? [])]
-      const rows = groups.reduce((sum, each) => sum + 1 + (depth > 1 ? each.holders.size : 0), 0)
+      const rows = groups.reduce((sum, each) => sum + 1 + (depth > 1 ? each.consumers.size : 0), 0)
       const entries = groups.reduce((sum, each) => sum + each.pending.size, 0)
       return ROW_WORK * (rows + Math.min(rows * max, 2 * entries)) + groups.length * (spans >> 4)
     }
     case 'deleteConsumer':
-      return group?.holders.get(operation.consumer)?.pending.size ?? 0
+      return group?.consumers.get(operation.consumer)?.pending.size ?? 0
     case 'retake':
       return ROW_WORK * Math.min(operation.max, pending)
     case 'acknowledge':

@@ -27,14 +27,14 @@ export function* consumerGroupStats(state: State, after: string, only?: string):
   }
 }
 
-function readerStatsOf({ name, offset, holders }: ReaderGroup, stream: Stream): ConsumerGroupStats {
+function readerStatsOf({ name, offset, consumers }: ReaderGroup, stream: Stream): ConsumerGroupStats {
   const partition = stream.partitions[0]!
   const from = Math.max(partition.first, offset ?? partition.next)
   return {
     group: name,
     stream: stream.name,
-    state: holders.size > 0 ? 'stable' : 'empty',
-    members: holders.size,
+    state: consumers.size > 0 ? 'stable' : 'empty',
+    members: consumers.size,
     lag: partition.next - from,
     ...(from < partition.next && { oldestMs: partition.wallMsAt(from) }),
     offsets: [{ partition: 0, offset: from }],

@@ -1,6 +1,6 @@
 /**
  * A reader group: a position in a stream, and the messages that were read and not acknowledged. Such a pending entry
- * belongs to a holder, which is only a name. It has no deadline, moves only by a claim, and keeps no body in the log.
+ * belongs to a consumer, which is only a name. It has no deadline, moves only by a claim, and keeps no body in the log.
  */
 import { partitionPoint } from '../base/binary-search.ts'
 
@@ -8,12 +8,12 @@ import { partitionPoint } from '../base/binary-search.ts'
 export interface PendingEntry {
   readonly id: bigint
   readonly offset: number
-  readonly holder: Holder
+  readonly consumer: GroupConsumer
   readonly deliveredMs: number
   readonly deliveries: number
 }
 
-export interface Holder {
+export interface GroupConsumer {
   readonly name: string
   readonly pending: PendingList
   /** When it last tried to get a message, and when it last got one. Infinity: never. */
@@ -24,13 +24,13 @@ export interface Holder {
 /** What all groups have together. */
 export class ReaderTotals {
   groups = 0
-  holders = 0
+  consumers = 0
   pending = 0
 
   /** Call it with 1 for a new group, and with -1 for one that is deleted. */
-  count({ holders, pending }: ReaderGroup, change: 1 | -1): void {
+  count({ consumers, pending }: ReaderGroup, change: 1 | -1): void {
     this.groups += change
-    this.holders += change * holders.size
+    this.consumers += change * consumers.size
     this.pending += change * pending.size
   }
 }
@@ -41,7 +41,7 @@ export class ReaderGroup {
   lastId = 0n
   /** The first offset with a higher id. Undefined: the stream had not reached the id when it was set. */
   offset: number | undefined = 0
-  readonly holders = new Map<string, Holder>()
+  readonly consumers = new Map<string, GroupConsumer>()
   readonly pending = new PendingList()
   readonly #totals: ReaderTotals
 
@@ -51,32 +51,32 @@ export class ReaderGroup {
     totals.count(this, 1)
   }
 
-  addHolder(name: string, seenMs: number, activeMs = Number.POSITIVE_INFINITY): Holder {
-    const holder = { name, pending: new PendingList(), seenMs, activeMs }
-    this.holders.set(name, holder)
-    this.#totals.holders++
-    return holder
+  addConsumer(name: string, seenMs: number, activeMs = Number.POSITIVE_INFINITY): GroupConsumer {
+    const consumer = { name, pending: new PendingList(), seenMs, activeMs }
+    this.consumers.set(name, consumer)
+    this.#totals.consumers++
+    return consumer
   }
 
-  deleteHolder({ name, pending }: Holder): void {
+  deleteConsumer({ name, pending }: GroupConsumer): void {
     for (const { id } of pending.toArray()) this.release(id)
-    this.holders.delete(name)
-    this.#totals.holders--
+    this.consumers.delete(name)
+    this.#totals.consumers--
   }
 
   /** Replaces the entry with the same id, if there is one. */
   hold(entry: PendingEntry): void {
     const former = this.pending.put(entry)
     if (former === undefined) this.#totals.pending++
-    else if (former.holder !== entry.holder) former.holder.pending.remove(entry.id)
-    entry.holder.pending.put(entry)
+    else if (former.consumer !== entry.consumer) former.consumer.pending.remove(entry.id)
+    entry.consumer.pending.put(entry)
   }
 
   /** Returns false if the entry is not pending. */
   release(id: bigint): boolean {
     const entry = this.pending.remove(id)
     if (entry === undefined) return false
-    entry.holder.pending.remove(id)
+    entry.consumer.pending.remove(id)
     this.#totals.pending--
     return true
   }

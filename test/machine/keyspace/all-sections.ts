@@ -10,7 +10,7 @@ import { pipelineFrame } from './client.ts'
 
 export const KEYSPACE_SECTIONS = [
   ...[Section.lists, Section.streamIds, Section.deletedSpans],
-  ...[Section.readerGroups, Section.holders, Section.pendingEntries],
+  ...[Section.readerGroups, Section.readerConsumers, Section.pendingEntries],
 ]
 
 /** The checkpoint must be of version 5 or later. */

@@ -16,7 +16,7 @@ import { messageAttributeMap } from './send.ts'
 const MESSAGES_MAX = 10
 /** A receive that finds only messages for the dead-letter queue in so many takes returns none. */
 const TAKES_MAX = 100
-/** Messages that are given back must not time out first, which would count as a receive. */
+/** Messages that are released must not time out first, which would count as a receive. */
 const HELD_MS_MIN = 1_000
 
 const message = structure({
@@ -60,7 +60,7 @@ export const receiveMessage = operation({
     const all = await takeDeliverable(call, options).catch((error) => explain(call, queue.name, error))
     // If this fails, the messages return after `HELD_MS_MIN`.
     if (options.visibilityTimeoutMs === 0 && all.length > 0)
-      await giveBack(call, queue.name, all, () => 'release').catch(() => {})
+      await settleAll(call, queue.name, all, () => 'release').catch(() => {})
     const system = [...AttributeNames, ...MessageSystemAttributeNames]
     const Messages = all.map((taken) => messageOf(call, queue.name, taken, system, MessageAttributeNames))
     return { Messages: Messages.length > 0 ? Messages : undefined }
@@ -87,13 +87,13 @@ async function takeDeliverable(call: Call, options: Parameters<Call['client']['t
     const { deadLetter, maxAttempts = Number.POSITIVE_INFINITY } = call.host.replica.queueBrief(queue) ?? {}
     const isUsedUp = ({ receipt }: Taken) => receipt.attempt > maxAttempts
     if (typeof deadLetter !== 'string' || !all.some(isUsedUp)) return all
-    await giveBack(call, queue, all, (taken) => (isUsedUp(taken) ? 'release' : 'return'))
+    await settleAll(call, queue, all, (taken) => (isUsedUp(taken) ? 'release' : 'return'))
     waitMs = Math.max(0, Math.ceil(endMs - performance.now()))
   }
   return []
 }
 
-async function giveBack(
+async function settleAll(
   { client }: Call,
   queue: string,
   all: readonly Taken[],

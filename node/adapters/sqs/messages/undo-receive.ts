@@ -3,7 +3,7 @@ import type { Call } from '../operation.ts'
 import { isFifo, queueAt } from '../queues/names.ts'
 import { receiptOf } from './receipt-handle.ts'
 
-export async function giveBack(
+export async function undoReceive(
   call: Call,
   input: { readonly QueueUrl?: string; readonly ReceiveRequestAttemptId?: string },
   { Messages = [] }: { readonly Messages?: readonly { readonly ReceiptHandle: string }[] },
