@@ -17,8 +17,12 @@ export interface Receipt {
 
 /** What a `take` learns about each of its messages, beside the delivery itself. */
 export interface TakenRow extends Receipt {
-  /** When a `take` first got the message from this queue. Wall clock, milliseconds. */
+  /** When a `take` first got the message from this queue or, for a dead letter, from its source. Wall clock, milliseconds. */
   readonly firstTakenMs: number
+  /** Its earlier deliveries that count for `maxAttempts`. */
+  readonly failures: number
+  /** Only for a dead letter: its deliveries in its source queue, and in the sources of that queue. */
+  readonly sourceAttempts?: number
 }
 
 export const detachedActions = ['ack', 'ackLate', 'release', 'return', 'extend'] as const

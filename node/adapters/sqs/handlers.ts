@@ -4,7 +4,6 @@ import { awsErrorOf } from './errors.ts'
 import { receiveMessage } from './messages/receive.ts'
 import { sendMessage, sendMessageBatch } from './messages/send.ts'
 import * as settle from './messages/settle.ts'
-import { undoReceive } from './messages/undo-receive.ts'
 import { type Operation, unsupported } from './operation.ts'
 import * as queues from './queues/administration.ts'
 import * as moveTasks from './queues/move-tasks.ts'
@@ -30,7 +29,7 @@ export const services: Readonly<Record<ServiceName, Service>> = {
     operations: {
       SendMessage: sendMessage,
       SendMessageBatch: sendMessageBatch,
-      ReceiveMessage: { ...receiveMessage, undo: undoReceive },
+      ReceiveMessage: receiveMessage,
       DeleteMessage: settle.deleteMessage,
       DeleteMessageBatch: settle.deleteMessageBatch,
       ChangeMessageVisibility: settle.changeVisibility,

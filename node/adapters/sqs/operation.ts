@@ -23,6 +23,8 @@ export interface Call {
   readonly path: string
   /** Aborts when the caller is gone, or the node stops. */
   readonly signal: AbortSignal
+  /** The handler may set it. It runs when it is known whether the node has the memory to send the response. */
+  beforeResponse?: (isSent: boolean) => Promise<void>
 }
 
 export interface Operation {
@@ -32,8 +34,6 @@ export interface Operation {
   /** The operation needs no current replica: its command is judged by the cluster. All others wait for one. */
   readonly skipsCatchUp?: true
   handle(call: Call, input: never): Promise<unknown> | unknown
-  /** Is called if the node has no memory for the response. An operation with effects and a large result needs it. */
-  undo?(call: Call, input: never, result: never): Promise<void>
 }
 
 /** Infers the types of the handler from the shapes. */

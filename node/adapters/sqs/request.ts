@@ -102,8 +102,9 @@ export class PendingRequest {
     const call: Call = { host, client, user, region, path, baseUrl: this.#baseUrl, signal: this.#signal }
     const result = ((await operation.handle(call, input as never)) as object | undefined) ?? {}
     const body = encode(result)
-    if (responses.reserve(this.#outgoing, user, Buffer.byteLength(body))) return body
-    await operation.undo?.(call, input as never, result as never)
+    const isSent = responses.reserve(this.#outgoing, user, Buffer.byteLength(body))
+    if (call.beforeResponse !== undefined) await call.beforeResponse(isSent)
+    if (isSent) return body
     throw new MeshError('Overloaded', "the node holds too many responses that this user's clients have not read yet")
   }
 

@@ -50,8 +50,10 @@ export class ResponseBudget {
 
   #closeOverdue(user: string, bytes: number): void {
     const { timeoutMs, onClosing } = this.#options
-    for (const [response, { sinceMs }] of this.#unread) {
+    for (const [response, { sinceMs, user: owner }] of this.#unread) {
       if (systemClock.now() - sinceMs < timeoutMs || this.#fits(user, bytes)) return
+      // The memory of others is of no use to a user who has its half.
+      if (owner !== user && 2 * (this.#bytesByUser.get(user)! + bytes) > this.#options.bytesMax) continue
       onClosing(response.req.socket.remoteAddress)
       response.destroy()
       this.#release(response)

@@ -197,7 +197,6 @@ function settingsProblem(state: State, settings: Fields): string | undefined {
 export const removeQueue = onQueue(({ state }, queue, session, { ifUnused, ifEmpty, sources }) => {
   const names = sourceNames(state, sources)
   if (names === undefined) return invalid(`sources is not a list of up to ${RELEASED_SOURCES_MAX} names`)
-  state.walked += names.length
   const released = [...new Set(names)]
     .flatMap((name) => state.queues.get(name) ?? [])
     .filter((each) => each !== queue && each.settings.deadLetter === queue.name && (each.owner ?? session) === session)

@@ -92,10 +92,11 @@ export function cycleRejection(state: State, first: string): Rejection | undefin
   return undefined
 }
 
-/** The `sources` of a deletion. Undefined if they are invalid. */
-export function sourceNames({ rules }: State, sources: Value): readonly string[] | undefined {
-  if (sources === undefined || !rules.releasesDeadLetterSources) return []
+/** The `sources` of a deletion. Undefined if they are invalid. Counts the work of the caller's pass over them. */
+export function sourceNames(state: State, sources: Value): readonly string[] | undefined {
+  if (sources === undefined || !state.rules.releasesDeadLetterSources) return []
   if (!Array.isArray(sources) || sources.length > RELEASED_SOURCES_MAX) return undefined
+  state.walked += sources.length
   return sources.every((name) => typeof name === 'string') ? sources : undefined
 }
 

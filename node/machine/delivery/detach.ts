@@ -6,6 +6,7 @@
 import { limits } from '../../../wire/limits.ts'
 import type { TakenRow } from '../../../wire/model/detached.ts'
 import { handleOf } from '../backlog/backlog.ts'
+import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
 import type { Consumer, Queue, State } from '../state/state.ts'
 
 export function detach(state: State, consumer: Consumer): void {
@@ -32,9 +33,23 @@ export function takenRows({ id, queue, open }: Consumer): TakenRow[] {
       attempt: run.attempts,
       message: handleOf(run),
       firstTakenMs: run.metadata!.firstTakenMs,
+      failures: run.metadata!.failures,
+      ...(run.metadata!.isDead && { sourceAttempts: sourceAttemptsOf(run.metadata!.deaths) }),
     })
   }
   return rows
+}
+
+/** The records are newest first. Each one names the queue in which the message had failed before, if any. */
+function sourceAttemptsOf(deaths: readonly DeadLetterRecord[]): number {
+  let attempts = 0
+  let source = deaths[0]?.queue
+  for (const record of deaths) {
+    if (record.queue !== source) continue
+    attempts += record.attempts
+    source = record.origin
+  }
+  return attempts
 }
 
 /** The take that a new one with this id repeats. Undefined: there is none, or its deliveries have changed. */

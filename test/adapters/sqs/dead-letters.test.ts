@@ -71,6 +71,77 @@ it('A new policy moves a message that was received too often at the next receive
   expect(await dead.bodies()).toEqual(['old'])
 })
 
+it('A long poll gets past more used-up messages than a receive without a wait', async () => {
+  const sqs = newSqs()
+  const [dead, queue] = [await newQueue(sqs), await newQueue(sqs)]
+  await (await sdk()).queue(queue.name).sendBatch(Array.from({ length: 110 }, () => ({ body: 'old' })))
+  const held = await Promise.all(Array.from({ length: 11 }, () => queue.receive({ VisibilityTimeout: 600 })))
+  await Promise.all(held.flat().map((message) => queue.hide(message, 0)))
+  await queue.send('new')
+  await sqs.setQueueAttributes({ QueueUrl: queue.QueueUrl, Attributes: policyFor(dead) })
+  expect(await queue.bodies({ MaxNumberOfMessages: 1, WaitTimeSeconds: 20 })).toEqual(['new'])
+  expect(await dead.counts()).toEqual([110, 0, 0])
+})
+
+it('Deliveries that did not fail use up no receives', async () => {
+  const sqs = newSqs()
+  const queue = await newQueue(sqs, policyFor(await newQueue(sqs)))
+  await queue.send('a')
+  const [message] = await (await sdk()).queue(queue.name).receive()
+  await message!.nack({ delayMs: 1, failed: false })
+  expect(await queue.bodies({ WaitTimeSeconds: 5 })).toEqual(['a'])
+})
+
+it('A used-up message behind one of its group that has receives left is delivered with it', async () => {
+  const sqs = newSqs()
+  const queue = await newQueue(sqs, { ...FIFO, ...policyFor(await newQueue(sqs, FIFO), 2) })
+  await (await sdk()).queue(queue.name).declare({ perKey: { concurrency: 2 } })
+  for (const body of 'ab') await queue.send(body, { MessageGroupId: 'g' })
+  const next = async () => (await queue.receive({ MaxNumberOfMessages: 1 }))[0]
+  const a = await next()
+  await queue.hide(await next(), 0)
+  for (const message of [a, await next()]) await queue.hide(message, 0)
+  expect(await queue.bodies()).toEqual(['a', 'b'])
+})
+
+it('A dead letter of a FIFO queue is deduplicated by its id, so a program can send it back', async () => {
+  const { dead, queue, messages } = await lastReceive()
+  await queue.hide(messages[0], 0)
+  const [letter] = await dead.receive()
+  const { MessageGroupId, MessageDeduplicationId } = letter!.Attributes!
+  expect(MessageDeduplicationId).toBe(letter!.MessageId)
+  await queue.send(letter!.Body!, { MessageGroupId, MessageDeduplicationId })
+  expect(await queue.counts()).toEqual([1, 2, 0])
+})
+
+it('Receives are counted across a chain of dead-letter queues', async () => {
+  const sqs = newSqs()
+  const last = await newQueue(sqs)
+  const middle = await newQueue(sqs, policyFor(last, 2))
+  const first = await newQueue(sqs, policyFor(middle, 2))
+  await first.send('a')
+  const counts = []
+  for (const queue of [first, first, middle, middle, last]) {
+    counts.push((await queue.receive({ VisibilityTimeout: 0 }))[0]!.Attributes!.ApproximateReceiveCount)
+  }
+  expect(counts.join()).toBe('1,2,3,4,5')
+})
+
+it('A moved message is new in its destination, and the task counts those that were in flight', async () => {
+  const { sqs, dead, queue, messages } = await lastReceive()
+  const other = await newQueue(sqs, FIFO)
+  for (const message of messages) await queue.hide(message, 0)
+  const [held] = await dead.receive({ MaxNumberOfMessages: 1 })
+  await sqs.startMessageMoveTask({ SourceArn: dead.arn, DestinationArn: other.arn })
+  await dead.hide(held, 0)
+  await eventually(async () => (await other.counts())[0] === 3)
+  const all = (await other.receive()).map(({ Attributes }) => Attributes!)
+  const origins = all.map((each) => [each.ApproximateReceiveCount, each.DeadLetterQueueSourceArn])
+  expect(origins).toEqual(new Array(3).fill(['1', undefined]))
+  const { Results } = await sqs.listMessageMoveTasks({ SourceArn: dead.arn })
+  expect(Results).toMatchObject([{ ApproximateNumberOfMessagesMoved: 3, ApproximateNumberOfMessagesToMove: 3 }])
+})
+
 it('A dead letter keeps the time of its first receive', async () => {
   const { dead, queue, messages } = await lastReceive()
   const { ApproximateFirstReceiveTimestamp } = messages[0]!.Attributes!

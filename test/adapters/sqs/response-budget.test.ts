@@ -51,8 +51,10 @@ it('A user with unread responses is throttled and loses no message, and other us
   const [ofAnn, ofBob] = [await newQueue(ann), await newQueue(bob)]
   const socket = await stall(ann)
   for (const queue of [ofAnn, ofBob]) await queue.send('x'.repeat(MIB))
-  expect(await errorOf(ofAnn.receive())).toBe('RequestThrottled')
-  await eventually(async () => `${await ofAnn.counts()}` === '1,0,0')
+  for (const VisibilityTimeout of [600, 0]) {
+    expect(await errorOf(ofAnn.receive({ VisibilityTimeout }))).toBe('RequestThrottled')
+    await eventually(async () => `${await ofAnn.counts()}` === '1,0,0')
+  }
   expect(await ofBob.receive()).toHaveLength(1)
   socket.resume()
   const [message] = await eventually(() => ofAnn.receive())

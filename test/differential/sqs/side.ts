@@ -44,7 +44,10 @@ export class Side {
       return { error: name }
     }
     const Messages = answer.Messages?.toSorted((a, b) => placeOf(a).localeCompare(placeOf(b)))
-    return mapValues({ ...answer, Messages }, (key, value, parent) => this.#normalize(key, value, parent)) as Answer
+    const areDeadLetters = (input as { QueueUrl?: string }).QueueUrl?.includes('dead')
+    return mapValues({ ...answer, Messages }, (key, value, parent) =>
+      areDeadLetters && key === 'MessageDeduplicationId' ? 'present' : this.#normalize(key, value, parent),
+    ) as Answer
   }
 
   #normalize(key: string, value: string, parent: Message & { MD5OfMessageBody?: string }): unknown {

@@ -7,6 +7,7 @@ import {
   ANY_TEXT,
   isOpen,
   type ModelConsumer,
+  type ModelMessage,
   type ModelQueue,
   type ModelSession,
   type ModelState,
@@ -91,7 +92,8 @@ export function detach(model: ModelState, consumer: ModelConsumer, handles: read
     model.named.set(message, each)
     each.firstTakenMs ??= model.wallMs
     const receipt = { queue: queue.id, consumer: consumer.id, delivery: state.delivery, attempt: attempts + 1 }
-    return { ...receipt, message, firstTakenMs: each.firstTakenMs }
+    const ofSources = each.isDead && { sourceAttempts: attemptsFrom(each.deaths, each.deaths[0]!.queue) }
+    return { ...receipt, message, firstTakenMs: each.firstTakenMs, failures: each.failures, ...ofSources }
   })
   model.receipts.push(...rows)
   return rows
@@ -137,4 +139,9 @@ export function dropDetached(model: ModelState, queue: ModelQueue): void {
     remove(model, message)
     model.totals.dropped++
   }
+}
+
+function attemptsFrom(deaths: ModelMessage['deaths'], source: string | undefined): number {
+  const i = deaths.findIndex(({ queue }) => queue === source)
+  return i < 0 ? 0 : deaths[i]!.attempts + attemptsFrom(deaths.slice(i + 1), deaths[i]!.origin)
 }

@@ -14,10 +14,12 @@ import { receiptHandleOf } from './receipt-handle.ts'
 import { messageAttributeMap } from './send.ts'
 
 const MESSAGES_MAX = 10
-/** A receive that finds only messages for the dead-letter queue in so many takes returns none. */
+/** A receive that finds only messages for the dead-letter queue in so many takes returns none, once its wait is over. */
 const TAKES_MAX = 100
 /** Messages that are released must not time out first, which would count as a receive. */
 const HELD_MS_MIN = 1_000
+
+type TakeOptions = Parameters<Call['client']['take']>[0]
 
 const message = structure({
   MessageId: text,
@@ -58,9 +60,7 @@ export const receiveMessage = operation({
       }),
     }
     const all = await takeDeliverable(call, options).catch((error) => explain(call, queue.name, error))
-    // If this fails, the messages return after `HELD_MS_MIN`.
-    if (options.visibilityTimeoutMs === 0 && all.length > 0)
-      await settleAll(call, queue.name, all, () => 'release').catch(() => {})
+    if (all.length > 0) call.beforeResponse = (isSent) => finish(call, options, all, isSent)
     const system = [...AttributeNames, ...MessageSystemAttributeNames]
     const Messages = all.map((taken) => messageOf(call, queue.name, taken, system, MessageAttributeNames))
     return { Messages: Messages.length > 0 ? Messages : undefined }
@@ -78,19 +78,41 @@ async function explain(call: Call, queue: string, error: unknown): Promise<never
  * ones of their group. A release makes them dead letters. The others go back too, so that the take which the caller gets
  * is whole, and can be repeated.
  */
-async function takeDeliverable(call: Call, options: Parameters<Call['client']['take']>[0]): Promise<Taken[]> {
+async function takeDeliverable(call: Call, options: TakeOptions): Promise<Taken[]> {
   const { queue } = options
   const visibilityTimeoutMs = options.visibilityTimeoutMs || HELD_MS_MIN
   const endMs = performance.now() + options.waitMs
-  for (let takes = 0, { waitMs } = options; takes < TAKES_MAX && !(takes > 0 && call.signal.aborted); takes++) {
+  for (let takes = 1, { waitMs } = options; ; takes++) {
     const all = await call.client.take({ ...options, waitMs, visibilityTimeoutMs }, call.signal)
-    const { deadLetter, maxAttempts = Number.POSITIVE_INFINITY } = call.host.replica.queueBrief(queue) ?? {}
-    const isUsedUp = ({ receipt }: Taken) => receipt.attempt > maxAttempts
-    if (typeof deadLetter !== 'string' || !all.some(isUsedUp)) return all
-    await settleAll(call, queue, all, (taken) => (isUsedUp(taken) ? 'release' : 'return'))
+    const usedUp = usedUpAmong(call, options, all)
+    if (usedUp.size === 0) return all
+    await settleAll(call, queue, all, (taken) => (usedUp.has(taken) ? 'release' : 'return'))
     waitMs = Math.max(0, Math.ceil(endMs - performance.now()))
+    if (call.signal.aborted || (takes >= TAKES_MAX && waitMs === 0)) return []
   }
-  return []
+}
+
+/** In a FIFO queue, a message stays behind an earlier one of its group that has receives left, and is delivered with it. */
+function usedUpAmong({ host }: Call, { queue, batchesKeys }: TakeOptions, all: readonly Taken[]): Set<Taken> {
+  const { deadLetter, maxAttempts } = host.replica.queueBrief(queue) ?? {}
+  const usedUp = new Set<Taken>()
+  if (typeof deadLetter !== 'string' || maxAttempts === undefined) return usedUp
+  const liveGroups = new Set<string | undefined>()
+  for (const taken of all) {
+    const { key } = taken.delivery
+    if (taken.receipt.failures >= maxAttempts && !liveGroups.has(key)) usedUp.add(taken)
+    else if (batchesKeys && key !== undefined) liveGroups.add(key)
+  }
+  return usedUp
+}
+
+/** Undoes a receive whose response is not sent, and ends a visibility timeout of 0. After a failure, the timeout does. */
+async function finish(call: Call, options: TakeOptions, all: readonly Taken[], isSent: boolean): Promise<void> {
+  const end = (action: 'release' | 'return') => settleAll(call, options.queue, all, () => action).catch(() => {})
+  if (isSent && options.visibilityTimeoutMs === 0) await end('release')
+  // Another call with the same id may have got these deliveries, and the caller's retry will get them. Without a wait
+  // for the result, the memory of the response is freed at once.
+  else if (!isSent && !options.requestId) void end('return')
 }
 
 async function settleAll(
@@ -100,7 +122,7 @@ async function settleAll(
   actionOf: (taken: Taken) => 'release' | 'return',
 ): Promise<void> {
   const settlements = all.map((taken) => {
-    const { firstTakenMs: _, ...receipt } = taken.receipt
+    const { firstTakenMs, failures, sourceAttempts, ...receipt } = taken.receipt
     return { ...receipt, action: actionOf(taken) }
   })
   await client.command({ type: 'settleDetached', queue, settlements })
@@ -123,7 +145,7 @@ function messageOf(
     if (value !== undefined && (systemNames.includes('All') || systemNames.includes(name))) system.set(name, `${value}`)
   }
   return {
-    MessageId: messageUuid(call.client.idPrefix, delivery.session, delivery.sequence),
+    MessageId: idOf(call, delivery),
     ReceiptHandle: receiptHandleOf(receipt),
     MD5OfBody: md5Of(decoded.body),
     Body: decoded.body,
@@ -133,22 +155,28 @@ function messageOf(
   }
 }
 
+function idOf({ client }: Call, { session, sequence }: Taken['delivery']): string {
+  return messageUuid(client.idPrefix, session, sequence)
+}
+
 function matches(pattern: string, name: string): boolean {
   if (pattern === name || pattern === 'All' || pattern === '*') return true
   return pattern.endsWith('.*') && name.startsWith(pattern.slice(0, -2))
 }
 
 function systemAttributesOf(call: Call, queue: string, { delivery, receipt }: Taken, decoded: SqsMessage) {
+  const { sourceAttempts } = receipt
   const [death] = delivery.deaths ?? []
-  // A dead letter that has gone back to its queue counts from 1 again.
-  const source = death?.queue === queue ? undefined : death
+  const source = sourceAttempts === undefined ? undefined : death
+  // As in SQS, so that a program can send a dead letter back within the interval of deduplication.
+  const deduplicationId = death === undefined ? decoded.deduplicationId : idOf(call, delivery)
   return {
     SenderId: decoded.sender ?? ACCOUNT,
     SentTimestamp: Math.floor(delivery.wallMs),
-    ApproximateReceiveCount: delivery.attempt + (source?.attempts ?? 0),
+    ApproximateReceiveCount: delivery.attempt + (sourceAttempts ?? 0),
     ApproximateFirstReceiveTimestamp: Math.floor(receipt.firstTakenMs),
     MessageGroupId: delivery.key,
-    MessageDeduplicationId: isFifo(queue) ? decoded.deduplicationId : undefined,
+    MessageDeduplicationId: isFifo(queue) ? deduplicationId : undefined,
     SequenceNumber: isFifo(queue) ? sequenceNumberOf(receipt.message) : undefined,
     AWSTraceHeader: decoded.traceHeader,
     DeadLetterQueueSourceArn: source && queueArn(call, source.queue),

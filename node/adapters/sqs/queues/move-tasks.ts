@@ -76,13 +76,15 @@ export const startMoveTask = operation({
   input: { SourceArn: text, DestinationArn: text, MaxNumberOfMessagesPerSecond: integer },
   output: { TaskHandle: text },
   async handle(call, { SourceArn, DestinationArn, MaxNumberOfMessagesPerSecond: perSecond }) {
-    const { queue, ready: total } = queueOf(call, 'SourceArn', SourceArn)
+    const { queue, ready, inFlight } = queueOf(call, 'SourceArn', SourceArn)
+    // The task of a FIFO queue waits for the messages in flight.
+    const total = isFifo(queue) ? ready + inFlight : ready
     const to = DestinationArn ? queueOf(call, 'DestinationArn', DestinationArn).queue : undefined
     inRange('MaxNumberOfMessagesPerSecond', perSecond, 1, PER_SECOND_MAX)
     if (!call.host.replica.keepsDeadLetters(queue)) throw invalidParameter('The source must be a dead-letter queue.')
     if (to !== undefined && isFifo(to) !== isFifo(queue))
       throw invalidParameter('Both queues must be FIFO queues, or neither.')
-    const failure = to === undefined ? await failureOfRedrive(call, queue, total) : undefined
+    const failure = to === undefined ? await failureOfRedrive(call, queue, ready) : undefined
     const { redrives = [] } = figuresOf(call, queue)
     if (redrives.some(({ isDone }) => !isDone)) throw invalidParameter('A task for this queue is running already.')
     const shared = { queue, mayStop: true, inOrder: isFifo(queue), ...(perSecond !== undefined && { perSecond }) }
@@ -144,7 +146,7 @@ export const listMoveTasks = operation({
         DestinationArn: to && queueArn(call, to),
         MaxNumberOfMessagesPerSecond: perSecond,
         ApproximateNumberOfMessagesMoved: moved,
-        ApproximateNumberOfMessagesToMove: total,
+        ApproximateNumberOfMessagesToMove: total === undefined ? undefined : Math.max(total, moved),
         FailureReason,
         StartedTimestamp: startedMs,
       }
