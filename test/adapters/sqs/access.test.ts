@@ -5,7 +5,7 @@ import type { UserRights } from '../../../wire/model/rights.ts'
 import { TestMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
-import { endpointOf, errorOf, newQueue, queueAt, SQS_PORT, sqsAt, useCluster } from './cluster.ts'
+import { endpointOf, errorOf, FIFO, newQueue, queueAt, SQS_PORT, sqsAt, useCluster } from './cluster.ts'
 
 const accessKeySecret = 'the value that all nodes share, 0123456789'
 const mesh = useCluster(3, { tokens: ['master'], accessKeySecret })
@@ -51,6 +51,16 @@ it('A user neither uses nor sees the queues of others, even with a receipt handl
   expect(await Promise.all(calls.map(errorOf))).toEqual(calls.map(() => 'AccessDenied'))
   expect(await errorOf(queueAt(other, 'own').delete(message))).toBe('ReceiptHandleIsInvalid')
   expect([(await other.listQueues({})).QueueUrls, await queue.counts()]).toEqual([[QueueUrl], [0, 1, 0]])
+})
+
+it("An entry of a batch beyond a quota is not the sender's fault, so clients send it again", async () => {
+  const { admin, credentials } = await addUser('quinn', { queues: ['#'] })
+  await admin.setUser('quinn', { quotas: { dedupIds: 1 } })
+  const sqs = sqsAt(endpointOf(mesh()), credentials)
+  const { QueueUrl } = await newQueue(sqs, FIFO)
+  const Entries = ['a', 'b'].map((Id) => ({ Id, MessageBody: Id, MessageGroupId: 'g' }))
+  const { Failed } = await sqs.sendMessageBatch({ QueueUrl, Entries })
+  expect(Failed).toMatchObject([{ Id: 'b', Code: 'OverLimit', SenderFault: false }])
 })
 
 it('A long poll ends with AccessDenied when its user loses the queue', async () => {

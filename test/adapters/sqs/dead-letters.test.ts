@@ -172,3 +172,16 @@ it.each([
   await eventually(async () => (await task()).Status !== 'RUNNING')
   expect(await task()).toMatchObject({ Status: 'FAILED', FailureReason: expect.stringMatching(reason) })
 })
+
+it('A move task fails if the source of its messages is deleted while it runs', async () => {
+  const { sqs, dead, queue, messages } = await lastReceive()
+  for (const message of messages) await queue.hide(message, 0)
+  // The task waits for this message.
+  const [held] = await dead.receive({ MaxNumberOfMessages: 1 })
+  await sqs.startMessageMoveTask({ SourceArn: dead.arn })
+  await sqs.deleteQueue({ QueueUrl: queue.QueueUrl })
+  await dead.hide(held, 0)
+  const task = async () => (await sqs.listMessageMoveTasks({ SourceArn: dead.arn })).Results![0]!
+  await eventually(async () => (await task()).Status !== 'RUNNING')
+  expect(await task()).toMatchObject({ Status: 'FAILED', FailureReason: expect.stringMatching(/no longer exists/) })
+})

@@ -50,13 +50,24 @@ async function updateTasks(call: Call, queue: string, change: (tasks: Task[]) =>
   }).catch(() => {})
 }
 
+type DeadLetterCounts = readonly { readonly queue: string; readonly messages: number }[]
+
+async function deadLettersIn({ client }: Call, queue: string): Promise<DeadLetterCounts> {
+  return (await client.query('deadLetters', { name: queue })) as DeadLetterCounts
+}
+
+function missingSource({ host }: Call, counts: DeadLetterCounts): string | undefined {
+  const gone = counts.find(({ queue }) => host.replica.kindOf(queue) !== 'queue')
+  return gone && `The source queue ${quoted(gone.queue)} no longer exists.`
+}
+
 /**
  * Says why a task without a destination will leave some of the ready messages behind, since a redrive skips them
  * silently. Throws if the caller may move none of the dead letters.
  */
 async function failureOfRedrive(call: Call, queue: string, ready: number): Promise<string | undefined> {
   const { host, client } = call
-  const counts = (await client.query('deadLetters', { name: queue })) as { queue: string; messages: number }[]
+  const counts = await deadLettersIn(call, queue)
   const origins = counts.map((count) => count.queue)
   const forbidden = host.may(client.session, 'manage') ? [] : origins.filter((origin) => !mayUse(call, origin))
   if (forbidden.length > 0) {
@@ -64,8 +75,8 @@ async function failureOfRedrive(call: Call, queue: string, ready: number): Promi
     if (forbidden.length === origins.length) throw new AwsError('AccessDenied', reason, 403)
     return reason
   }
-  const gone = origins.find((origin) => host.replica.kindOf(origin) !== 'queue')
-  if (gone !== undefined) return `The source queue ${quoted(gone)} no longer exists.`
+  const gone = missingSource(call, counts)
+  if (gone !== undefined) return gone
   // Messages may have come or gone during the query.
   const all = Math.min(ready, host.replica.queueBrief(queue)?.ready ?? 0)
   const dead = counts.reduce((sum, { messages }) => sum + messages, 0)
@@ -76,15 +87,13 @@ export const startMoveTask = operation({
   input: { SourceArn: text, DestinationArn: text, MaxNumberOfMessagesPerSecond: integer },
   output: { TaskHandle: text },
   async handle(call, { SourceArn, DestinationArn, MaxNumberOfMessagesPerSecond: perSecond }) {
-    const { queue, ready, inFlight } = queueOf(call, 'SourceArn', SourceArn)
-    // The task of a FIFO queue waits for the messages in flight.
-    const total = isFifo(queue) ? ready + inFlight : ready
+    const { queue, ready: total } = queueOf(call, 'SourceArn', SourceArn)
     const to = DestinationArn ? queueOf(call, 'DestinationArn', DestinationArn).queue : undefined
     inRange('MaxNumberOfMessagesPerSecond', perSecond, 1, PER_SECOND_MAX)
     if (!call.host.replica.keepsDeadLetters(queue)) throw invalidParameter('The source must be a dead-letter queue.')
     if (to !== undefined && isFifo(to) !== isFifo(queue))
       throw invalidParameter('Both queues must be FIFO queues, or neither.')
-    const failure = to === undefined ? await failureOfRedrive(call, queue, ready) : undefined
+    const failure = to === undefined ? await failureOfRedrive(call, queue, total) : undefined
     const { redrives = [] } = figuresOf(call, queue)
     if (redrives.some(({ isDone }) => !isDone)) throw invalidParameter('A task for this queue is running already.')
     const shared = { queue, mayStop: true, inOrder: isFifo(queue), ...(perSecond !== undefined && { perSecond }) }
@@ -130,13 +139,16 @@ const taskShape = structure({
 export const listMoveTasks = operation({
   input: { SourceArn: text, MaxResults: integer },
   output: { Results: list(taskShape, 'ListMessageMoveTasksResultEntry') },
-  handle(call, { SourceArn, MaxResults = 1 }) {
+  async handle(call, { SourceArn, MaxResults = 1 }) {
     const figures = queueOf(call, 'SourceArn', SourceArn)
     const tasks: Task[] = JSON.parse(storedValue(figures, STORED_AS) ?? '[]')
     const latest = (figures.redrives ?? []).slice(-inRange('MaxResults', MaxResults, 1, TASKS_MAX)).reverse()
+    // A source may have been deleted while a task ran.
+    const gone = missingSource(call, await deadLettersIn(call, figures.queue))
     const Results = latest.map(({ redrive, to, perSecond, moved, isDone, stoppedBy }) => {
       const { startedMs, total, isCancelled, failure } = tasks.find((task) => task.redrive === redrive) ?? {}
-      const skipped = isDone && !isCancelled ? failure : undefined
+      const isShort = to === undefined && moved < (total ?? 0)
+      const skipped = isDone && !isCancelled ? (failure ?? (isShort ? gone : undefined)) : undefined
       const FailureReason = stoppedBy ? `The queue '${stoppedBy.queue}' is ${stoppedBy.reason}.` : skipped
       const ended = FailureReason !== undefined ? 'FAILED' : isCancelled ? 'CANCELLED' : 'COMPLETED'
       return {
@@ -146,6 +158,7 @@ export const listMoveTasks = operation({
         DestinationArn: to && queueArn(call, to),
         MaxNumberOfMessagesPerSecond: perSecond,
         ApproximateNumberOfMessagesMoved: moved,
+        // Messages that were in flight at its start may have come back.
         ApproximateNumberOfMessagesToMove: total === undefined ? undefined : Math.max(total, moved),
         FailureReason,
         StartedTimestamp: startedMs,
