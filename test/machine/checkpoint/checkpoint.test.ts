@@ -6,6 +6,7 @@ import { limits } from '../../../wire/limits.ts'
 import { expectEqual } from '../../support/equal.ts'
 import { fc, runs } from '../../support/property.ts'
 import type { Model } from '../model/model.ts'
+import { isStore, lastsOf } from '../model/stream-keys.ts'
 import { logAndUpgrades } from '../random/restarts.ts'
 import { applyToBoth } from '../support/beside-model.ts'
 import { bytesOf, hexOf, MirroredWorld, restoredFrom } from '../support/checkpoints.ts'
@@ -240,11 +241,14 @@ describe('the references of a checkpoint', () => {
         lastError?.index,
         ...deaths.map(({ error }) => error?.index),
       ])
-      for (const { name, partitions, delayed } of model.streams) {
+      for (const stream of model.streams) {
+        const { name, partitions, delayed } = stream
         // The machine chooses when a message that has reached its age is removed.
         const stats = machine.stream(name)!.partitions
         const held = partitions.flatMap(({ messages, sealed }, number) =>
-          messages.slice(Math.max(sealed, stats[number]!.first)),
+          isStore(stream)
+            ? [...lastsOf(stream).values()].map(({ offset }) => messages[offset]!)
+            : messages.slice(Math.max(sealed, stats[number]!.first)),
         )
         needed.push(...held.map(({ index }) => index), ...delayed.map(({ message }) => message.index))
       }

@@ -133,11 +133,13 @@ function take(
     const position = effect.positions[i]
     const deaths = effect.deaths?.[i] ?? []
     // Two copies of a message that two queues dead-lettered can be in one queue. Their records distinguish them.
-    const message = ready.find((each) => {
+    const copies = ready.filter((each) => {
       return (
         each.index === index && each.position === position && isDeepStrictEqual(each.deaths, deaths) && !got.has(each)
       )
     })
+    // After a move, copies have no records, and may go to several consumers in any order of their effects.
+    const message = copies.find((each) => each.attempts + 1 === effect.attempts[i]) ?? copies[0]
     if (message === undefined) {
       problems.push(`message ${index}/${position} with ${deaths.length} deaths was not due`)
       continue
