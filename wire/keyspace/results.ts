@@ -38,6 +38,8 @@ export interface KeyDescription {
   readonly place?: LogRange
   /** Of a list: it is deleted when it has not been used for so long. */
   readonly expiresMs?: number | undefined
+  /** Of a list: it stays when it is empty, so a deletion only purges it. */
+  readonly isDeclared?: boolean | undefined
 }
 
 export interface PendingRow {

@@ -96,5 +96,6 @@ export function describe({ state, nowMs }: Pick<ReadScope, 'state' | 'nowMs'>, n
   const queue = kind === 'list' ? state.queues.get(name)! : undefined
   const length = queue === undefined ? 0 : listLength(queue)
   const version = length === 0 ? '' : `list ${queue!.id} ${queue!.published} ${length}`
-  return { kind, version, length, expiresMs: queue && settingOf(state, queue, 'expiresMs') }
+  if (queue === undefined) return { kind, version, length }
+  return { kind, version, length, expiresMs: settingOf(state, queue, 'expiresMs'), isDeclared: !queue.isTransient }
 }

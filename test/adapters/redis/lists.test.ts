@@ -94,6 +94,13 @@ it.for(['LPOP', 'LREM', 'DEL'])('A declared queue that %s has emptied has no dir
   expect(await redis.rpop(key)).toBe('b')
 })
 
+it('A declared queue stays a list after its DEL in a transaction', async () => {
+  const [redis, key] = [redisAt(mesh()), newKey()]
+  await (await sdk()).queue(key).declare()
+  const replies = await redis.multi().del(key).set(key, 'a').call('SET', key, 'b', 'NX', 'GET').exec()
+  expect(replies!.map(([error, reply]) => error?.message.split(' ')[0] ?? reply)).toEqual([0, 'WRONGTYPE', 'WRONGTYPE'])
+})
+
 it('A queue does not expire while a pop is blocked on it, but afterwards', async () => {
   const [worker, observer, client] = [redisAt(mesh()), redisAt(mesh()), await sdk()]
   const [key, unused] = [newKey(), newKey()]

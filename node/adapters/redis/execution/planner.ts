@@ -216,7 +216,8 @@ export class Planner implements Plan {
       return MISSING
     }
     this.require({ name, version: key.version, kinds: [key.kind] })
-    return { kind: key.kind, current: await this.reads.current(key), hasTtl: Number.isFinite(key.ttlMs) }
+    const { kind, ttlMs, isDeclared } = key
+    return { kind, current: await this.reads.current(key), hasTtl: Number.isFinite(ttlMs), isDeclared }
   }
 
   expectUnchanged(name: string): void {

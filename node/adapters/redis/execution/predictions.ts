@@ -9,6 +9,7 @@ export interface Prediction {
   readonly hasTtl?: boolean | undefined
   /** No condition ensures the kind. */
   readonly isAssumed?: boolean | undefined
+  readonly isDeclared?: boolean | undefined
 }
 
 /** `other` is an operation that may create or empty a list or a stream. */
@@ -25,8 +26,8 @@ export const UNREAD: Prediction = { ...MISSING, hasTtl: undefined, isAssumed: tr
 /** Undefined, also for `before`: it depends on the results of the operations. */
 export function predict(before: Prediction | undefined, change: Change): Prediction | undefined {
   if (change.type === 'delete') {
-    if (before?.kind === 'other') return before
-    // A declared queue stays, and so does a stream that may not be deleted.
+    if (before?.kind === 'other' || before?.isDeclared) return before
+    // A queue may have been declared meanwhile, and a stream may not be deletable.
     return { ...MISSING, isAssumed: before === undefined || !takesValue(before.kind) || before.isAssumed }
   }
   if (before === undefined) return undefined
