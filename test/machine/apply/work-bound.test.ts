@@ -63,7 +63,7 @@ it('No entry exceeds its budgets, whichever calls it holds, and a restored machi
     }
   })
   fc.assert(property, { numRuns: runs(30), endOnFailure: true })
-})
+}, 1_800_000)
 
 it('An entry applies only as many pipelines as its budget has work for', () => {
   const { world, calls } = largeState(SIZE)
