@@ -11,8 +11,8 @@ import { type Call, checkedId, inRange, operation, required } from '../operation
 import { attributeOf, DELAY_SECONDS_MAX, MESSAGE_BYTES_MAX } from '../queues/attributes.ts'
 import { isFifo, type NamedQueue, queueAt } from '../queues/names.ts'
 import { type Attributes, attributeValue, checkedAttributes, md5Of, md5OfAttributes, sizeOf } from './attributes.ts'
-import { type PreparedEntry, type StoredMessage, sendFifoBatch } from './fifo-batch.ts'
 import { encodeSqsMessage, sequenceNumberOf } from './mapping.ts'
+import { type PreparedEntry, type StoredMessage, sendBatch } from './send-batch.ts'
 
 export const DEDUPLICATION_MS = 5 * 60 * 1000
 const TRACE_HEADER = 'AWSTraceHeader'
@@ -57,8 +57,7 @@ export const sendMessageBatch = operation({
     if (size > MESSAGE_BYTES_MAX) {
       throw new AwsError('BatchRequestTooLong', `The batch has ${size} bytes, and may have ${MESSAGE_BYTES_MAX}.`)
     }
-    if (!isFifo(queue.name)) return await runBatch(entries, (entry) => prepare(call, queue, entry).sendAlone())
-    const outcomes = sendFifoBatch(call.client, entries, (entry) => prepare(call, queue, entry))
+    const outcomes = sendBatch(call.client, queue, entries, (entry) => prepare(call, queue, entry))
     return await runBatch(entries, (_, i) => outcomes[i]!)
   },
 })

@@ -10,17 +10,11 @@ import { checkDestination } from '../../../../wire/model/name-checks.ts'
 import { checkedEntries, failedEntry, runBatch } from '../batch.ts'
 import { AwsError, invalidParameter } from '../codec/errors.ts'
 import { list, structure, text, type Values } from '../codec/shapes.ts'
-import {
-  DESTINATIONS_BYTES_MAX,
-  type PreparedEntry,
-  type StoredMessage,
-  sendFifoBatch,
-} from '../messages/fifo-batch.ts'
 import { headerOf, sequenceNumberOf } from '../messages/mapping.ts'
 import { DEDUPLICATION_MS, sha256, sizeOfEntry } from '../messages/send.ts'
+import { DESTINATIONS_BYTES_MAX, type PreparedEntry, type StoredMessage, sendBatch } from '../messages/send-batch.ts'
 import { type Call, operation } from '../operation.ts'
 import { attributeOf } from '../queues/attributes.ts'
-import { isFifo } from '../queues/names.ts'
 import { INCARNATION } from './administration.ts'
 import { Budget } from './conditions.ts'
 import { snsErrorOf } from './errors.ts'
@@ -63,9 +57,7 @@ export const publishBatch = operation({
       throw new AwsError('BatchRequestTooLong', `The batch has ${size} bytes, and may have ${NOTIFICATION_BYTES_MAX}.`)
     }
     const budget = new Budget()
-    const prepared = (entry: NotificationInput) => prepare(call, topic, entry, budget)
-    if (!isFifo(topic.name)) return await runBatch(entries, (entry) => prepared(entry).sendAlone(), inSns)
-    const outcomes = sendFifoBatch(call.client, entries, prepared)
+    const outcomes = sendBatch(call.client, topic, entries, (entry) => prepare(call, topic, entry, budget))
     return await runBatch(entries, (_, i) => outcomes[i]!, inSns)
   },
 })

@@ -1,10 +1,11 @@
 /**
- * Stores a batch for a FIFO queue or topic. No entry may be stored behind a refused one of its message group, since the
- * sender's retry would reorder the group. So the valid entries are one transaction. If the cluster refuses that, they
+ * Stores a batch for a queue or topic. With FIFO, no entry may be stored behind a refused one of its message group, since
+ * the sender's retry would reorder the group. So the valid entries are one transaction. If the cluster refuses that, they
  * are sent one at a time.
  */
 import type { Packed, PositionAck, RawClient } from '../../../../client/raw/index.ts'
 import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
+import { isFifo } from '../queues/names.ts'
 
 /** Below the size of a frame's table of destinations. */
 export const DESTINATIONS_BYTES_MAX = 1024 * 1024
@@ -25,11 +26,13 @@ export interface PreparedEntry<Result> {
 }
 
 /** Returns the outcome of each entry. An entry for which `prepare` throws fails alone. */
-export function sendFifoBatch<Entry, Result>(
+export function sendBatch<Entry, Result>(
   client: RawClient,
+  destination: { readonly name: string },
   entries: readonly Entry[],
   prepare: (entry: Entry) => PreparedEntry<Result>,
 ): Promise<Result>[] {
+  if (!isFifo(destination.name)) return entries.map(async (entry) => await prepare(entry).sendAlone())
   const valid: PreparedEntry<Result>[] = []
   // Runs when all entries are prepared.
   const outcomes = Promise.resolve().then(async () => (await together(client, valid)) ?? (await inTurn(valid)))
