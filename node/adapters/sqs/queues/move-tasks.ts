@@ -143,12 +143,14 @@ export const listMoveTasks = operation({
     const figures = queueOf(call, 'SourceArn', SourceArn)
     const tasks: Task[] = JSON.parse(storedValue(figures, STORED_AS) ?? '[]')
     const latest = (figures.redrives ?? []).slice(-inRange('MaxResults', MaxResults, 1, TASKS_MAX)).reverse()
+    const listed = latest.map((each) => ({ ...tasks.find((task) => task.redrive === each.redrive), ...each }))
+    const isShort = ({ isDone, to, moved, total = 0 }: (typeof listed)[number]) =>
+      isDone && to === undefined && moved < total
     // A source may have been deleted while a task ran.
-    const gone = missingSource(call, await deadLettersIn(call, figures.queue))
-    const Results = latest.map(({ redrive, to, perSecond, moved, isDone, stoppedBy }) => {
-      const { startedMs, total, isCancelled, failure } = tasks.find((task) => task.redrive === redrive) ?? {}
-      const isShort = to === undefined && moved < (total ?? 0)
-      const skipped = isDone && !isCancelled ? (failure ?? (isShort ? gone : undefined)) : undefined
+    const gone = listed.some(isShort) ? missingSource(call, await deadLettersIn(call, figures.queue)) : undefined
+    const Results = listed.map((task) => {
+      const { redrive, to, perSecond, moved, isDone, stoppedBy, startedMs, total, isCancelled, failure } = task
+      const skipped = isDone && !isCancelled ? (failure ?? (isShort(task) ? gone : undefined)) : undefined
       const FailureReason = stoppedBy ? `The queue '${stoppedBy.queue}' is ${stoppedBy.reason}.` : skipped
       const ended = FailureReason !== undefined ? 'FAILED' : isCancelled ? 'CANCELLED' : 'COMPLETED'
       return {
