@@ -63,8 +63,8 @@ export async function runBatch<T extends Entry, Result extends object>(
     if (reason instanceof MeshError && (ofCluster?.outcome ?? 'not-applied') === 'not-applied') ofCluster = reason
     const { error, code } = translated
     // Clients send an entry again only if it is not their fault.
-    const mayPass = reason instanceof MeshError && (reason.retryable || reason.code === 'LimitExceeded')
-    const SenderFault = error.isSendersFault && !mayPass
+    const isTemporary = reason instanceof MeshError && (reason.retryable || reason.code === 'LimitExceeded')
+    const SenderFault = error.isSendersFault && !isTemporary
     batch.Failed.push({ Id, SenderFault, Code: code, Message: error.message })
   }
   if (batch.Successful.length === 0 && ofCluster !== undefined) throw ofCluster

@@ -53,11 +53,11 @@ export class Listeners {
     const named = this.#byName[kind]
     const isNewPattern = kind === 'pattern' && !named.has(name)
     const usage = this.#usages.get(user) ?? { listeners: 0, patterns: new Map<string, number>() }
-    checkRoom('listeners', this.#since.size, limits.broadcastListenersMax, user, usage.listeners)
+    checkCapacity('listeners', this.#since.size, limits.broadcastListenersMax, user, usage.listeners)
     if (kind === 'pattern' && !usage.patterns.has(name)) {
       // A pattern that others have counts too, since this listener keeps it when they have gone.
       const others = named.size - Number(!isNewPattern)
-      checkRoom('patterns', others, limits.broadcastPatternsMax, user, usage.patterns.size)
+      checkCapacity('patterns', others, limits.broadcastPatternsMax, user, usage.patterns.size)
     }
     this.#count(listener, usage, 1)
     if (isNewPattern) this.#matching.clear()
@@ -124,8 +124,8 @@ export class Listeners {
   }
 }
 
-/** A user may have only as many as are free, so that it leaves room for the others. */
-function checkRoom(what: string, used: number, most: number, user: string, own: number): void {
+/** A user may have only as many as are free, so that it leaves capacity for the others. */
+function checkCapacity(what: string, used: number, most: number, user: string, own: number): void {
   if (used >= most) throw new MeshError('LimitExceeded', `this node has ${most} ${what} for broadcasts already`)
   if (user === '' || own < most - used) return
   const problem = `the user '${user}' has ${own} ${what} for broadcasts at this node, and the rest is kept for other users`

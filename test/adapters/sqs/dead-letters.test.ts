@@ -71,7 +71,7 @@ it('A new policy moves a message that was received too often at the next receive
   expect(await dead.bodies()).toEqual(['old'])
 })
 
-it('A long poll gets past more used-up messages than a receive without a wait', async () => {
+it('A long poll gets past more exhausted messages than a receive without a wait', async () => {
   const sqs = newSqs()
   const [dead, queue] = [await newQueue(sqs), await newQueue(sqs)]
   await (await sdk()).queue(queue.name).sendBatch(Array.from({ length: 110 }, () => ({ body: 'old' })))
@@ -92,7 +92,7 @@ it('Deliveries that did not fail use up no receives', async () => {
   expect(await queue.bodies({ WaitTimeSeconds: 5 })).toEqual(['a'])
 })
 
-it('A used-up message behind one of its group that has receives left is delivered with it', async () => {
+it('An exhausted message behind one of its group that has receives left is delivered with it', async () => {
   const sqs = newSqs()
   const queue = await newQueue(sqs, { ...FIFO, ...policyFor(await newQueue(sqs, FIFO), 2) })
   await (await sdk()).queue(queue.name).declare({ perKey: { concurrency: 2 } })

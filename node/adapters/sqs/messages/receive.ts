@@ -74,7 +74,7 @@ async function explain(call: Call, queue: string, error: unknown): Promise<never
 }
 
 /**
- * Messages may be ready although they have used up their receives: the policy is newer, or they had to wait for earlier
+ * Messages may be ready although they have reached `maxReceiveCount`: the policy is newer, or they had to wait for earlier
  * ones of their group. A release makes them dead letters. The others go back too, so that the take which the caller gets
  * is whole, and can be repeated.
  */
@@ -84,26 +84,26 @@ async function takeDeliverable(call: Call, options: TakeOptions): Promise<Taken[
   const endMs = performance.now() + options.waitMs
   for (let takes = 1, { waitMs } = options; ; takes++) {
     const all = await call.client.take({ ...options, waitMs, visibilityTimeoutMs }, call.signal)
-    const usedUp = usedUpAmong(call, options, all)
-    if (usedUp.size === 0) return all
-    await settleAll(call, queue, all, (taken) => (usedUp.has(taken) ? 'release' : 'return'))
+    const exhausted = exhaustedAmong(call, options, all)
+    if (exhausted.size === 0) return all
+    await settleAll(call, queue, all, (taken) => (exhausted.has(taken) ? 'release' : 'return'))
     waitMs = Math.max(0, Math.ceil(endMs - performance.now()))
     if (call.signal.aborted || (takes >= TAKES_MAX && waitMs === 0)) return []
   }
 }
 
 /** In a FIFO queue, a message stays behind an earlier one of its group that has receives left, and is delivered with it. */
-function usedUpAmong({ host }: Call, { queue, batchesKeys }: TakeOptions, all: readonly Taken[]): Set<Taken> {
+function exhaustedAmong({ host }: Call, { queue, batchesKeys }: TakeOptions, all: readonly Taken[]): Set<Taken> {
   const { deadLetter, maxAttempts } = host.replica.queueBrief(queue) ?? {}
-  const usedUp = new Set<Taken>()
-  if (typeof deadLetter !== 'string' || maxAttempts === undefined) return usedUp
+  const exhausted = new Set<Taken>()
+  if (typeof deadLetter !== 'string' || maxAttempts === undefined) return exhausted
   const liveGroups = new Set<string | undefined>()
   for (const taken of all) {
     const { key } = taken.delivery
-    if (taken.receipt.failures >= maxAttempts && !liveGroups.has(key)) usedUp.add(taken)
+    if (taken.receipt.failures >= maxAttempts && !liveGroups.has(key)) exhausted.add(taken)
     else if (batchesKeys && key !== undefined) liveGroups.add(key)
   }
-  return usedUp
+  return exhausted
 }
 
 /** Undoes a receive whose response is not sent, and ends a visibility timeout of 0. After a failure, the timeout does. */

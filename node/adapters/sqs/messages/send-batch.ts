@@ -35,7 +35,9 @@ export function sendBatch<Entry, Result>(
   if (!isFifo(destination.name)) return entries.map(async (entry) => await prepare(entry).sendAlone())
   const valid: PreparedEntry<Result>[] = []
   // Runs when all entries are prepared.
-  const outcomes = Promise.resolve().then(async () => (await together(client, valid)) ?? (await inTurn(valid)))
+  const outcomes = Promise.resolve().then(
+    async () => (await sendAtomically(client, valid)) ?? (await sendSequentially(valid)),
+  )
   return entries.map(async (entry) => {
     const count = valid.push(prepare(entry))
     const outcome = (await outcomes)[count - 1]!
@@ -45,7 +47,7 @@ export function sendBatch<Entry, Result>(
 }
 
 /** Undefined: nothing was stored, and the entries need their own outcomes. */
-async function together<Result>(
+async function sendAtomically<Result>(
   client: RawClient,
   entries: readonly PreparedEntry<Result>[],
 ): Promise<PromiseSettledResult<Result>[] | undefined> {
@@ -66,7 +68,9 @@ async function together<Result>(
   }
 }
 
-async function inTurn<Result>(entries: readonly PreparedEntry<Result>[]): Promise<PromiseSettledResult<Result>[]> {
+async function sendSequentially<Result>(
+  entries: readonly PreparedEntry<Result>[],
+): Promise<PromiseSettledResult<Result>[]> {
   const outcomes: PromiseSettledResult<Result>[] = []
   const ofGroups = new Map<string | undefined, PromiseRejectedResult>()
   let ofAll: PromiseRejectedResult | undefined
