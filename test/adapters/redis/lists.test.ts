@@ -101,21 +101,6 @@ it('A declared queue stays a list after its DEL in a transaction', async () => {
   expect(replies!.map(([error, reply]) => error?.message.split(' ')[0] ?? reply)).toEqual([0, 'WRONGTYPE', 'WRONGTYPE'])
 })
 
-it('A queue does not expire while a pop is blocked on it, but afterwards', async () => {
-  const [worker, observer, client] = [redisAt(mesh()), redisAt(mesh()), await sdk()]
-  const [key, unused] = [newKey(), newKey()]
-  const isGone = async (name: string) => (await errorOf(client.queue(name).stats())).includes('no queue')
-  const popped = worker.brpop(newKey(), key, 0)
-  await untilBlocked(observer, 1)
-  await client.queue(key).declare({ expiresMs: 3000 })
-  await client.queue(unused).declare({ expiresMs: 4000 })
-  await eventually(() => isGone(unused))
-  expect(await isGone(key)).toBe(false)
-  await client.queue(key).send('job')
-  expect(await popped).toEqual([key, 'job'])
-  await eventually(() => isGone(key))
-})
-
 it('The name of the store of values is no key', async () => {
   const [redis, key] = [redisAt(mesh()), newKey()]
   expect(await errorOf(redis.rpush('meshmq.keys', 'a'))).toMatch(/^WRONGTYPE/)

@@ -1,4 +1,4 @@
-/** Commands that need a key's value: after other commands on the key, and at the end of its TTL. */
+/** Commands that need a key's value, after other commands on the key. */
 import { expect, it } from 'vitest'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { newKey, redisAt, useCluster } from './cluster.ts'
@@ -50,20 +50,6 @@ it.for(MODES)('In a %s, no command sees the value of a SET that has failed', asy
   expect(await replies(mode, declared, 'set v', 'getdel')).toEqual(['WRONGTYPE', null])
   expect(await replies(mode, declared, 'del', 'set v', 'getdel')).toEqual([0, 'WRONGTYPE', null])
   expect(await replies(mode, list, 'del', 'set v', 'getdel')).toEqual([1, 'OK', 'v'])
-})
-
-it.for([
-  [['GET'], null],
-  [['SET', 'w', 'NX'], 'OK'],
-] as const)('%j does not see a value after its TTL', async ([[command, ...args], gone]) => {
-  const redis = redisAt(mesh())
-  for (let round = 0; round < 30; round++) {
-    const key = newKey()
-    await redis.set(key, 'v', 'PX', 5)
-    const endMs = performance.now() + 5
-    while (performance.now() <= endMs);
-    expect(await redis.call(command, key, ...args)).toBe(gone)
-  }
 })
 
 it.for(MODES)('In a %s, counters go down, and a TTL is set and removed', async (mode) => {

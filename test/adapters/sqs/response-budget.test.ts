@@ -1,7 +1,9 @@
 /** Clients that do not read their responses hold a bounded amount of memory. */
 import { once } from 'node:events'
-import { connect } from 'node:net'
+import { IncomingMessage, ServerResponse } from 'node:http'
+import { connect, Socket } from 'node:net'
 import { expect, it } from 'vitest'
+import { ResponseBudget } from '../../../node/adapters/sqs/response-budget.ts'
 import { type MeshNodeOptions, TestMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
@@ -70,4 +72,19 @@ it('A connection with an unread response is closed when its memory is needed', a
   expect(await eventually(() => queue.receive())).toHaveLength(1)
   await eventually(() => socket.resume().destroyed)
   expect(socket.bytesRead).toBeLessThan(12 * MIB)
+})
+
+it.for([
+  ['its own if it would have more than half of the budget', { bob: 1, ann: 3 }, 3, ['ann']],
+  ['the oldest of any user otherwise', { bob: 6, ann: 1 }, 2, ['bob']],
+] as const)('To make room for a user, overdue responses are closed: %s', ([, heldMib, neededMib, closed]) => {
+  const budget = new ResponseBudget({ bytesMax: 10 * MIB, timeoutMs: 0, onClosing() {} })
+  const reserve = (user: string, mib: number) => {
+    const response = new ServerResponse(new IncomingMessage(new Socket()))
+    expect(budget.reserve(response, user, mib * MIB)).toBe(true)
+    return { user, response }
+  }
+  const held = Object.entries(heldMib).map(([user, mib]) => reserve(user, mib))
+  reserve('ann', neededMib)
+  expect(held.filter(({ response }) => response.destroyed).map(({ user }) => user)).toEqual(closed)
 })

@@ -128,3 +128,13 @@ it('Dead letters that one entry cannot route arrive later and in order, despite 
   const { indexes } = deliveriesOf(client.consume('q7', count).effects)[0]!
   expect(indexes).toEqual(Array.from({ length: count }, (_, i) => first + Math.min(i, alone)))
 })
+
+it('The sources that a deletion names count as work of its entry, also those that do not exist', () => {
+  const { world, client, configure } = scene(new World())
+  const workWith = (sources: string[]) => {
+    configure('dead')
+    client.control({ type: 'deleteQueue', queue: 'dead', sources })
+    return world.machine.lastWork!.commands
+  }
+  expect(workWith(names(500)) - workWith([])).toBeGreaterThanOrEqual(500)
+})
