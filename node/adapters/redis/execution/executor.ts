@@ -179,11 +179,7 @@ export class Executor {
   /** Only an entry of the log can tell that a TTL is over. A node that went by its own clock might contradict another. */
   async #read(raw: RawClient, plan: Planner, transactions: readonly Transaction[]): Promise<PipelineResult> {
     const result = plan.reads.run(transactions)
-    if (!result.mayBeExpired) return result
-    return this.#send(raw, plan).catch((thrown: unknown) => {
-      if (thrown instanceof MeshError && thrown.code === 'DiskFull') return result
-      throw thrown
-    })
+    return result.mayBeExpired ? this.#send(raw, plan) : result
   }
 
   async #send(raw: RawClient, plan: Planner): Promise<PipelineResult> {
