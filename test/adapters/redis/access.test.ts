@@ -1,4 +1,5 @@
 /** Logins, permissions and TLS. */
+import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { expect, it } from 'vitest'
 import type { UserRights } from '../../../wire/model/rights.ts'
@@ -55,6 +56,27 @@ it('A user neither uses nor sees the keys of others, and a transaction with one 
   expect(await redis.scan(0)).toEqual(['0', ['ann.mark']])
 })
 
+it('A user publishes to, subscribes to and sees only the channels of its permissions, also by a pattern', async () => {
+  const { redis } = await addUser('cat', { publish: ['cat.#'], subscribe: ['cat.#'] })
+  const listener = redisAt(mesh(), 'n1', { username: 'cat', password })
+  const operator = redisAt(mesh(), 'n1', { password: token })
+  await redisAt(mesh(), 'n1', { password: token }).subscribe('other.news', 'cat.news')
+  const calls = [
+    redis.publish('other.news', 'a'),
+    redis.spublish('other.news', 'a'),
+    redis.subscribe('cat.news', 'other.news'),
+    redis.ssubscribe('other.news'),
+  ]
+  for (const error of await Promise.all(calls.map(errorOf))) expect(error).toMatch(/^NOPERM/)
+  expect(await redis.pubsub('CHANNELS')).toEqual(['cat.news'])
+  expect(await redis.pubsub('NUMSUB', 'other.news', 'cat.news')).toEqual(['other.news', 0, 'cat.news', 1])
+
+  await listener.psubscribe('*.news')
+  const first = once(listener, 'pmessage')
+  expect([await operator.publish('other.news', 'private'), await redis.publish('cat.news', 'own')]).toEqual([1, 2])
+  expect(await first).toEqual(['*.news', 'cat.news', 'own'])
+})
+
 it('A user deletes its own streams only, and loses its connection when it is removed', async () => {
   const { admin, redis } = await addUser('bob', { queues: ['#'], publish: ['#'] })
   await redisAt(mesh(), 'n1', { password: token }).xadd('shared', '*', 'f', 'v')
@@ -63,6 +85,16 @@ it('A user deletes its own streams only, and loses its connection when it is rem
   const blocked = errorOf(redis.blpop('never', 0))
   await admin.removeUser('bob')
   expect(await blocked).toMatch(/closed|NOPERM/)
+})
+
+it('An idle connection is closed when its user is removed, but not when it has logged in as another since', async () => {
+  const { admin } = await addUser('dan', { subscribe: ['#'] })
+  const [subscriber, changed] = [await socketAt(mesh()), await socketAt(mesh())]
+  await changed.exchange(`AUTH dan "${password}"\r\nAUTH ${token}\r\n`)
+  expect(await subscriber.exchange(`HELLO 3 AUTH dan "${password}"\r\nSUBSCRIBE news\r\n`)).toMatch(/:1\r\n$/)
+  await admin.removeUser('dan')
+  await subscriber.closed
+  expect(await changed.exchange('EXISTS none\r\n')).toBe(':0\r\n')
 })
 
 it('A node with TLS serves clients over TLS, and tells the others so', async () => {

@@ -43,6 +43,11 @@ export function errorOf(call: Promise<unknown>): Promise<string> {
   )
 }
 
+/** The replies of a pipeline or a transaction. An error is its first word. */
+export function repliesOf(results: [Error | null, unknown][] | null): unknown[] | undefined {
+  return results?.map(([error, reply]) => error?.message.split(' ')[0] ?? reply)
+}
+
 /** Resolves when so many commands are blocked at the client's node. */
 export async function untilBlocked(redis: Redis, count: number): Promise<void> {
   await eventually(async () => (await redis.info('clients')).includes(`blocked_clients:${count}\r`))

@@ -2,10 +2,11 @@
 
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { ProtocolError, RequestReader } from '../../../node/adapters/redis/codec/reader.ts'
 import { commands } from '../../../node/adapters/redis/handlers.ts'
 import { keyOf, nameOf } from '../../../node/adapters/redis/names.ts'
+import { MemoryBudget } from '../../../node/adapters/shared/memory-budget.ts'
 import { silentLogger } from '../../../node/logging/logger.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
 import { type MeshNodeOptions, TestMesh } from '../../integration/mesh.ts'
@@ -48,6 +49,11 @@ it('A command that is missing is named with what to use, and the connection goes
 
 it.each([
   ['above the size limit', '*2\r\n$3\r\nGET\r\n$99999999\r\n', 'invalid bulk length'],
+  ['with a negative length', '*2\r\n$3\r\nGET\r\n$-2\r\n', 'invalid bulk length'],
+  ['with a length that is no number', '*1x\r\n', 'invalid multibulk length'],
+  ['with an argument that is longer than its length', '*1\r\n$4\r\nPINGS\r\n', 'a bulk string is longer'],
+  ['with an argument that is no string', '*1\r\n:4\r\n', "expected '$', got ':'"],
+  ['with an open quote', 'ECHO "a\r\n', 'unbalanced quotes'],
   ['with too many arguments', '*99999999\r\n', 'a request may have'],
   ['with an endless line', 'x'.repeat(70_000), 'a line of the request is too long'],
   ['of HTTP', 'POST / HTTP/1.1\r\nSET from-a-page 1\r\n', 'this port speaks the protocol of Redis'],
@@ -190,6 +196,17 @@ it('Clients that do not read the replies to their large requests keep no other l
     await new Promise((resolve) => socket.pause().write(encodeRequest('ECHO', Buffer.alloc(15 * MIB)), resolve))
   }
   expect(await redisAt(mesh()).echo('x'.repeat(3 * MIB))).toHaveLength(3 * MIB)
+})
+
+it('A large request waits while others have the budget of large bodies, and is read when they have arrived', async () => {
+  const waits = vi.spyOn(MemoryBudget.prototype, 'onFreed')
+  onTestFinished(() => waits.mockRestore())
+  const request = encodeRequest('ECHO', Buffer.alloc(3 * MIB))
+  const clients = await Promise.all([1, 2, 3].map(() => socketAt(mesh())))
+  for (const { socket } of clients) socket.write(request.subarray(0, 100))
+  await eventually(() => waits.mock.calls.length > 0)
+  const replies = await Promise.all(clients.map(({ exchange }) => exchange(request.subarray(100))))
+  expect(replies.map((reply) => Math.floor(reply.length / MIB))).toEqual([3, 3, 3])
 })
 
 function requestsIn(chunks: readonly Uint8Array[]): string[][] {

@@ -2,13 +2,11 @@
 import { expect, it } from 'vitest'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
-import { errorOf, newKey, redisAt, useCluster } from './cluster.ts'
+import { errorOf, newKey, redisAt, repliesOf, socketAt, useCluster } from './cluster.ts'
 
 const mesh = useCluster(3)
 const upTo = (count: number) => Array.from({ length: count }, (_, n) => n + 1)
 const atAll = () => mesh().ids.flatMap((id) => [redisAt(mesh(), id), redisAt(mesh(), id)])
-const repliesOf = (results: [Error | null, unknown][] | null) =>
-  results?.map(([error, reply]) => error?.message.split(' ')[0] ?? reply)
 
 it('Clients of all nodes count together, and one of them gets a lock', async () => {
   const [count, lock, clients] = [newKey(), newKey(), atAll()]
@@ -68,6 +66,33 @@ it('A transaction is one log entry, and may create several lists and streams', a
   await mesh().agreedState()
 })
 
+it.for([
+  ['is unknown', 'NONE\r\n', 'unknown command'],
+  ['lacks an argument', 'GET\r\n', 'wrong number of arguments'],
+  ['is not allowed there', 'SELECT 1\r\n', 'not allowed inside a transaction'],
+  ['is one too many', 'PING\r\n'.repeat(65_535), 'a transaction may have 65535 commands'],
+])('A queued command that %s discards its transaction, and not the next one', async ([, commands, problem]) => {
+  const [key, { exchange }] = [newKey(), await socketAt(mesh())]
+  const replies = await exchange(`MULTI\r\nINCR ${key}\r\n${commands}INCR ${key}\r\nEXEC\r\n`)
+  expect(replies.match(/^-.*/gm)).toEqual([expect.stringContaining(problem!), expect.stringMatching(/^-EXECABORT/)])
+  expect(await exchange(`MULTI\r\nINCR ${key}\r\nEXEC\r\n`)).toBe('+OK\r\n+QUEUED\r\n*1\r\n:1\r\n')
+})
+
+it('MULTI and WATCH within a transaction are refused, and leave it as it is', async () => {
+  const [key, { exchange }] = [newKey(), await socketAt(mesh())]
+  expect(await exchange(`EXEC\r\nMULTI\r\nINCR ${key}\r\nMULTI\r\nWATCH ${key}\r\nEXEC\r\n`)).toMatch(
+    /^-ERR EXEC without MULTI\r\n\+OK\r\n\+QUEUED\r\n-ERR MULTI .*\r\n-ERR WATCH .*\r\n\*1\r\n:1\r\n$/,
+  )
+})
+
+it('A connection watches up to 4,096 keys, and a key that it names again counts once', async () => {
+  const [redis, keys] = [redisAt(mesh()), upTo(4096).map(newKey)]
+  expect([await redis.watch(keys), await redis.watch(keys[0]!)]).toEqual(['OK', 'OK'])
+  expect(await errorOf(redis.watch(newKey()))).toBe('ERR a connection may watch 4096 keys')
+  await redisAt(mesh(), 'n2').set(keys.at(-1)!, 1)
+  expect(await redis.multi().ping().exec()).toBe(null)
+})
+
 it('A full queue stops the whole transaction, but only its own command of a pipeline', async () => {
   const [redis, full, mark] = [redisAt(mesh()), newKey(), newKey()]
   await closeAfterTest(await mesh().client('n1'))
@@ -125,6 +150,21 @@ it('A command or a subcommand with too few or too many arguments is refused', as
   for (const [name, ...args] of [['GET'], ['GET', key, key], ['MGET'], ['CLIENT', 'ID', key], ['XINFO', 'STREAM']]) {
     expect(await errorOf(redis.call(name!, ...args))).toMatch(/^ERR wrong number of arguments/)
   }
+})
+
+it('A command with more elements than a log entry takes is refused whole, and its neighbors are applied', async () => {
+  const [redis, key] = [redisAt(mesh()), newKey()]
+  const replies = await redis
+    .pipeline()
+    .rpush(key, 'a')
+    .call('RPUSH', [key, ...upTo(65_536)])
+    .rpush(key, 'b')
+    .exec()
+  expect(replies!.map(([error, reply]) => error?.message ?? reply)).toEqual([
+    1,
+    expect.stringContaining('may have 65535 keys or messages'),
+    2,
+  ])
 })
 
 it('A transaction writes a hash once for consecutive commands, and stops planning at its size limit', async () => {

@@ -40,6 +40,14 @@ it('A subscriber may run other commands only in RESP3, and its messages do not s
   )
 })
 
+it('A channel that is subscribed to twice delivers once, and one UNSUBSCRIBE ends it', async () => {
+  const [channel, redis, subscriber] = [newKey(), redisAt(mesh()), redisAt(mesh())]
+  expect([await subscriber.subscribe(channel), await subscriber.subscribe(channel)]).toEqual([1, 1])
+  expect(await redis.publish(channel, 'a')).toBe(1)
+  await subscriber.unsubscribe(channel)
+  expect(await redis.publish(channel, 'b')).toBe(0)
+})
+
 it('A subscriber that does not read is disconnected, and holds no publisher up', async () => {
   const [channel, publisher, { socket }] = [newKey(), redisAt(mesh()), await socketAt(mesh())]
   socket.write(`SUBSCRIBE ${channel}\r\n`)
@@ -56,6 +64,25 @@ it('One connection cannot take all patterns of its node', async () => {
   expect([await redis.psubscribe(...patterns, patterns[0]!), await redis.psubscribe(patterns[1]!)]).toEqual([128, 128])
   expect(await errorOf(redis.psubscribe('more*'))).toBe('ERR a connection may have 128 patterns')
   expect(await redisAt(mesh()).psubscribe('more*')).toBe(1)
+})
+
+it('Subscriptions, and the channels and patterns of a command, have limits', async () => {
+  const [redis, other, long] = [redisAt(mesh()), redisAt(mesh()), '*'.repeat(256)]
+  const channels = Array.from({ length: 10_000 }, newKey)
+  const calls = [
+    other.psubscribe(long),
+    other.pubsub('CHANNELS', long),
+    other.call('PUBSUB', 'CHANNELS', 'a', 'b'),
+    other.pubsub('NUMSUB', ...channels, 'more'),
+  ]
+  expect(await Promise.all(calls.map(errorOf))).toEqual([
+    'ERR a pattern may have 255 bytes',
+    'ERR a pattern may have 255 bytes',
+    "ERR wrong number of arguments for 'pubsub|channels' command",
+    'ERR a command may name 10000 channels',
+  ])
+  expect(await redis.subscribe(...channels)).toBe(10_000)
+  expect(await errorOf(redis.ssubscribe('more'))).toBe('ERR a connection may have 10000 subscriptions')
 })
 
 it('A message of the size that the error names reaches another node', async () => {

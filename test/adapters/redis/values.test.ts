@@ -1,14 +1,14 @@
 /** Commands that need a key's value, after other commands on the key. */
 import { expect, it } from 'vitest'
 import { closeAfterTest } from '../../support/close-after-test.ts'
-import { newKey, redisAt, useCluster } from './cluster.ts'
+import { errorOf, newKey, redisAt, repliesOf, useCluster } from './cluster.ts'
 
 const mesh = useCluster()
 
 /** Sends commands on one key together, each as words without the key. An error is its first word. */
 async function replies(mode: 'multi' | 'pipeline', key: string, ...commands: string[]): Promise<unknown[]> {
   const batch = redisAt(mesh())[mode](commands.map((each) => each.split(' ').toSpliced(1, 0, key)))
-  return (await batch.exec())!.map(([error, reply]) => error?.message.split(' ')[0] ?? reply)
+  return repliesOf(await batch.exec())!
 }
 
 const MODES = ['multi', 'pipeline'] as const
@@ -74,4 +74,16 @@ it.for(MODES)('In a %s, several fields of a hash are set and read, and one count
     ...['OK', 'OK', 5, -2, 'ERR', 1, 0],
     ['5', null, '3'],
   ])
+})
+
+it('A command that needs the value of a key after a change of its list waits in a pipeline, and fails a transaction', async () => {
+  const key = newKey()
+  expect(await replies('pipeline', key, 'rpush a b', 'lrem 0 a', 'lpop', 'incr')).toEqual([2, 1, 'b', 1])
+  for (const command of ['lrem 0 a', 'incr']) {
+    const list = newKey()
+    expect(await errorOf(replies('multi', list, 'rpush a', command))).toMatch(
+      /^EXECABORT.*cannot follow another change/,
+    )
+    expect(await redisAt(mesh()).exists(list)).toBe(0)
+  }
 })
