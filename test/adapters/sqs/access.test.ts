@@ -37,14 +37,18 @@ it('A user neither uses nor sees the queues of others, even with a receipt handl
   expect(message!.Attributes!.SenderId).toBe('bob')
   const { QueueUrl } = await other.createQueue({ QueueName: 'own' })
   const foreign = queueAt(other, queue.name)
-  const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: queue.arn })
+  const redriveTo = (deadLetterTargetArn: string) =>
+    other.setQueueAttributes({ QueueUrl, Attributes: { RedrivePolicy: JSON.stringify({ deadLetterTargetArn }) } })
   const calls = [
     foreign.send('x'),
     foreign.receive(),
     foreign.delete(message),
     foreign.attributes(),
+    redriveTo(queue.arn),
+    // Another error would tell the user that these queues do not exist.
     other.getQueueUrl({ QueueName: 'missing' }),
-    other.setQueueAttributes({ QueueUrl, Attributes: { RedrivePolicy } }),
+    other.createQueue({ QueueName: 'missing.of.the.sdk' }),
+    redriveTo(`${queue.arn}-missing`),
     other.listMessageMoveTasks({ SourceArn: queue.arn }),
     other.deleteQueue({ QueueUrl }),
   ]
