@@ -50,9 +50,9 @@ it('A command that is missing is named with what to use, and the connection goes
 it.each([
   ['above the size limit', '*2\r\n$3\r\nGET\r\n$99999999\r\n', 'invalid bulk length'],
   ['with a negative length', '*2\r\n$3\r\nGET\r\n$-2\r\n', 'invalid bulk length'],
-  ['with a length that is no number', '*1x\r\n', 'invalid multibulk length'],
+  ['with a non-numeric length', '*1x\r\n', 'invalid multibulk length'],
   ['with an argument that is longer than its length', '*1\r\n$4\r\nPINGS\r\n', 'a bulk string is longer'],
-  ['with an argument that is no string', '*1\r\n:4\r\n', "expected '$', got ':'"],
+  ['with an argument that is not a bulk string', '*1\r\n:4\r\n', "expected '$', got ':'"],
   ['with an open quote', 'ECHO "a\r\n', 'unbalanced quotes'],
   ['with too many arguments', '*99999999\r\n', 'a request may have'],
   ['with an endless line', 'x'.repeat(70_000), 'a line of the request is too long'],
@@ -198,7 +198,7 @@ it('Clients that do not read the replies to their large requests keep no other l
   expect(await redisAt(mesh()).echo('x'.repeat(3 * MIB))).toHaveLength(3 * MIB)
 })
 
-it('A large request waits while others have the budget of large bodies, and is read when they have arrived', async () => {
+it('A large request waits while the memory budget is exhausted, and is read once memory is freed', async () => {
   const waits = vi.spyOn(MemoryBudget.prototype, 'onFreed')
   onTestFinished(() => waits.mockRestore())
   const request = encodeRequest('ECHO', Buffer.alloc(3 * MIB))

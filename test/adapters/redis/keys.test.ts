@@ -152,7 +152,7 @@ it('A command or a subcommand with too few or too many arguments is refused', as
   }
 })
 
-it('A command with more elements than a log entry takes is refused whole, and its neighbors are applied', async () => {
+it('A command with too many elements is rejected atomically, and the rest of its pipeline is applied', async () => {
   const [redis, key] = [redisAt(mesh()), newKey()]
   const replies = await redis
     .pipeline()

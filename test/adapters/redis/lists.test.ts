@@ -4,7 +4,7 @@ import { expect, it } from 'vitest'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { endpointOf, sqsAt } from '../sqs/cluster.ts'
-import { errorOf, newKey, redisAt, untilBlocked, useCluster } from './cluster.ts'
+import { errorOf, newKey, redisAt, repliesOf, untilBlocked, useCluster } from './cluster.ts'
 
 const mesh = useCluster(3, { amqp: { listen: '127.0.0.1:0' }, sqs: { listen: '127.0.0.1:0' } })
 const sdk = async () => closeAfterTest(await mesh().client('n2'))
@@ -98,7 +98,7 @@ it('A declared queue stays a list after its DEL in a transaction', async () => {
   const [redis, key] = [redisAt(mesh()), newKey()]
   await (await sdk()).queue(key).declare()
   const replies = await redis.multi().del(key).set(key, 'a').call('SET', key, 'b', 'NX', 'GET').exec()
-  expect(replies!.map(([error, reply]) => error?.message.split(' ')[0] ?? reply)).toEqual([0, 'WRONGTYPE', 'WRONGTYPE'])
+  expect(repliesOf(replies)).toEqual([0, 'WRONGTYPE', 'WRONGTYPE'])
 })
 
 it('The name of the store of values is no key', async () => {
