@@ -6,14 +6,19 @@ import { writeFileSync } from 'node:fs'
 import process from 'node:process'
 import { gzipSync } from 'node:zlib'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { withRandomPipelines } from '../machine/keyspace/mixed-log.ts'
+import { withRandomProducers } from '../machine/producers/mixed-log.ts'
 import { type LogEntry, randomLog } from '../machine/random/log.ts'
 import { applyToBoth } from '../machine/support/beside-model.ts'
 import { fc } from '../support/property.ts'
 import { combinedLog } from './combined-log.ts'
 import { type MachineRecord, machineOf, replay } from './machine-record.ts'
 
-const RANDOM_LOGS = 90
-const COMBINED_LOGS = 40
+const RANDOM_LOGS = 36
+const PIPELINE_LOGS = 18
+const PRODUCER_LOGS = 12
+const COMBINED_LOGS = 20
+const FROM_THE_START = { index: 1, version: MACHINE_VERSION }
 
 const [file] = process.argv.slice(2)
 if (file === undefined) throw new Error('usage: tsx test/releases/record-machine.ts FILE')
@@ -22,7 +27,13 @@ const records = [
   ...fc
     .sample(randomLog, { numRuns: RANDOM_LOGS, seed: 41 })
     .map((log, i) => recordRandom(log, i % 6 === 5 ? 17 + (i % 31) : 1)),
-  ...Array.from({ length: COMBINED_LOGS }, (_, i) => recordOf(combinedLog(i), { index: 1, version: MACHINE_VERSION })),
+  ...Array.from({ length: COMBINED_LOGS }, (_, i) => recordOf(combinedLog(i), FROM_THE_START)),
+  ...fc
+    .sample(fc.noBias(randomLog), { numRuns: PIPELINE_LOGS, seed: 42 })
+    .map((log) => recordOf(withRandomPipelines(log).entries, FROM_THE_START)),
+  ...fc
+    .sample(randomLog, { numRuns: PRODUCER_LOGS, seed: 43 })
+    .map((log) => recordOf(withRandomProducers(log, new Set()).entries, FROM_THE_START)),
 ]
 writeFileSync(file, gzipSync(JSON.stringify(records), { level: 9 }))
 

@@ -2,33 +2,22 @@
 import { expect, it } from 'vitest'
 import { MessageReader } from '../../../node/group/body-reader.ts'
 import { compactEntry } from '../../../node/machine/entry/compact-entry.ts'
-import {
-  encodeEntry,
-  frameCount,
-  frameEnd,
-  frameStart,
-  generateId,
-  messagePosition,
-  readStamp,
-} from '../../../node/machine/entry/entry.ts'
-import { type Effect, idAt, Machine, type Segment } from '../../../node/machine/index.ts'
-import { viewOf } from '../../../wire/frame.ts'
+import { messagePosition } from '../../../node/machine/entry/entry.ts'
+import { idAt, type Segment } from '../../../node/machine/index.ts'
 import type { Operation } from '../../../wire/keyspace/operations.ts'
 import type { EntryRun, LogRange, Result } from '../../../wire/keyspace/results.ts'
 import { limits } from '../../../wire/limits.ts'
-import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { expectEqual } from '../../support/equal.ts'
 import { fc, runs } from '../../support/property.ts'
-import { opening } from '../producers/client.ts'
 import { Chooser } from '../random/draws.ts'
-import { type LogEntry, randomLog, randomOf } from '../random/log.ts'
+import { randomLog, randomOf } from '../random/log.ts'
 import { applyWithRestarts } from '../random/restarts.ts'
-import { type Applied, entriesOf } from '../support/beside-model.ts'
 import { encodeFrame, entryOf, WALL_AHEAD_MS } from '../support/frames.ts'
 import { scene } from '../support/scene.ts'
 import { World } from '../support/world.ts'
 import { KEYSPACE_SECTIONS } from './all-sections.ts'
 import { countOf, KeyspaceClient, pipelineFrame, pipelineResultOf } from './client.ts'
+import { withRandomPipelines } from './mixed-log.ts'
 import { type Expected, KeyspaceModel } from './model.ts'
 
 const NAMES = { values: ['v', 'w'], lists: ['l', 'm'], streams: ['s', 's', 's', 't'] }
@@ -138,43 +127,6 @@ it('Pipelines among all other features break no invariant, and restarts change n
   fc.assert(property, { numRuns: Math.max(6, runs(50)), endOnFailure: true })
   expect([...seen]).toEqual(expect.arrayContaining(KEYSPACE_SECTIONS))
 })
-
-/** Adds pipelines at the ends of the log's entries, so that its ids stay the same. They use its queues, streams and topics. */
-function withRandomPipelines(log: readonly LogEntry[]): Applied {
-  const machine = new Machine()
-  machine.raise(MACHINE_VERSION)
-  const random = randomOf(log)
-  const names = {
-    values: ['v', 'a'],
-    lists: ['a', 'b.c', 'e', 'f', 'g', 'meshmq.dead-letters', 'l'],
-    streams: ['s', 'b.s', 'x.y'],
-  }
-  const client = new KeyspaceClient(random, machine, names)
-  const [entries, effects]: [Uint8Array[], Effect[][]] = [[], []]
-  let session = 0
-  for (const entry of entriesOf(log, 1)) {
-    const view = viewOf(entry)
-    const frames = Array.from({ length: frameCount(view) }, (_, i) =>
-      entry.subarray(frameStart(view, i), frameEnd(view, i)),
-    )
-    const known = machine.session(session)
-    const transactions = [client.withIds(client.transaction()), client.transaction()]
-    if (known?.attachment === undefined) session = generateId(entries.length + 1, frames.length)
-    const sender = { session, epoch: session, sequence: (known?.lastSequence ?? 0) + 1 }
-    frames.push(
-      encodeFrame(
-        known?.attachment === undefined ? opening(entries.length + 1) : pipelineFrame(sender, transactions, 900),
-      ),
-    )
-    entries.push(encodeEntry(readStamp(view), frames))
-    effects.push(machine.apply(entries.length, 1, entries.at(-1)!))
-    expectEqual(machine.brokenInvariants(), [])
-    client.learn(effects.at(-1)!)
-    for (const [i, results] of pipelineResultOf(effects.at(-1)!)?.results.entries() ?? [])
-      client.note(transactions[i]!, results)
-  }
-  return { entries, effects, versions: entries.map(() => MACHINE_VERSION), frames: [], machine }
-}
 
 it('No damaged byte of a pipeline makes the machine throw, or breaks an invariant', () => {
   const property = fc.property(fc.noBias(fc.nat()), (seed) => {
