@@ -5,7 +5,7 @@
 
 import { customAlphabet, nanoid } from 'nanoid'
 import { type Client, type ConnectOptions, connectWith } from '../client/index.ts'
-import { MeshError } from '../wire/errors.ts'
+import { adapterContextOf } from './adapter-context.ts'
 import { adapters as builtInAdapters } from './adapters/list.ts'
 import type { AdapterList, OptionsOfAdapters } from './adapters/shared/adapter.ts'
 import { createAdapterServers } from './adapters/shared/host.ts'
@@ -286,40 +286,11 @@ export class Node {
   }
 
   #makeAdapterServers(adapters: AdapterList): ReadonlyMap<string, TcpServer> {
-    const { access, readiness, gateway, group, space } = this.#core
     return createAdapterServers(adapters, {
+      ...adapterContextOf(this.#core, () => this.url),
       config: this.config,
       certificates: this.#certificates,
-      access,
-      replica: group.machine,
-      partitions: gateway.partitions,
-      keyspace: gateway.keyspace,
-      broadcasts: this.#core.broadcasts,
-      coordinator: group.coordinator,
-      cluster: {
-        get id() {
-          return group.membership?.clusterId ?? ''
-        },
-        get isReady() {
-          return group.ready
-        },
-        catchUp: () =>
-          group.barrier().then(
-            () => {},
-            (failure: unknown) => Promise.reject(new MeshError('NoQuorum', String(failure))),
-          ),
-        endpoints: (protocol) => this.#core.endpoints(protocol),
-        advertise: (protocol, address) => this.#core.advertise(protocol, address),
-      },
-      may: (session, right, subject) => gateway.session(session)?.may(right, subject) === true,
-      userOf: (session) => gateway.session(session)?.user.name,
-      isAttached: (session) => gateway.session(session) !== undefined,
-      connect: (options, remote) => {
-        return connectWith(inProcessSockets(gateway, systemClock.defer, remote), { servers: this.url, ...options })
-      },
-      ready: () => readiness.ready(),
       hasCapacity: () => this.#hasCapacity(),
-      isDiskFull: () => space.isShort,
     })
   }
 

@@ -49,6 +49,18 @@ export interface NodeContext
 
 /** Returns the servers by adapter name. They are not started yet. */
 export function createAdapterServers(adapters: AdapterList, node: NodeContext): ReadonlyMap<string, TcpServer> {
+  const { certificates, config, hasCapacity } = node
+  const services = adapterServicesOf(node)
+  const servers = new Map<string, TcpServer>()
+  for (const [name, { listen, ...options }] of Object.entries(config.adapters)) {
+    const host = { ...services, options }
+    servers.set(name, new TcpServer({ name, adapter: adapters[name]!, host, listen, certificates, hasCapacity }))
+  }
+  return servers
+}
+
+/** The part of `AdapterHost` that all adapters of a node share. */
+export function adapterServicesOf(node: NodeContext): Omit<AdapterHost, 'options'> {
   const { certificates, connect, ready, hasCapacity, ...shared } = node
   const { config, access } = shared
   const largeBodies = new MemoryBudget(LARGE_BODIES_SHARE * config.gatewayPendingBytesMax)
@@ -59,13 +71,7 @@ export function createAdapterServers(adapters: AdapterList, node: NodeContext): 
     accessKey: access.accessKey.bind(access),
     rejectLogin: access.rejectAccessKey.bind(access),
   }
-  const services = { ...shared, origins, largeBodies, ...logins }
-  const servers = new Map<string, TcpServer>()
-  for (const [name, { listen, ...options }] of Object.entries(config.adapters)) {
-    const host = { ...services, options }
-    servers.set(name, new TcpServer({ name, adapter: adapters[name]!, host, listen, certificates, hasCapacity }))
-  }
-  return servers
+  return { ...shared, origins, largeBodies, ...logins }
 }
 
 async function logIn(node: NodeContext, socket: Socket, login: Login, name: string): Promise<Client> {

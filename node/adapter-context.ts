@@ -1,0 +1,45 @@
+/** The services of a node's core for its protocol adapters. They need no port, so simulated nodes use them too. */
+import { connectWith } from '../client/index.ts'
+import { MeshError } from '../wire/errors.ts'
+import type { NodeContext } from './adapters/shared/host.ts'
+import { systemClock } from './base/clock.ts'
+import type { NodeCore } from './core/core.ts'
+import { inProcessSockets } from './listeners/in-process-socket.ts'
+
+type CoreContext = Omit<NodeContext, 'config' | 'certificates' | 'hasCapacity'>
+
+/** `url` returns the node's URL, which is known only once the node listens. */
+export function adapterContextOf(core: NodeCore, url: () => string): CoreContext {
+  const { access, readiness, gateway, group, space } = core
+  return {
+    access,
+    replica: group.machine,
+    partitions: gateway.partitions,
+    keyspace: gateway.keyspace,
+    broadcasts: core.broadcasts,
+    coordinator: group.coordinator,
+    cluster: {
+      get id() {
+        return group.membership?.clusterId ?? ''
+      },
+      get isReady() {
+        return group.ready
+      },
+      catchUp: () =>
+        group.barrier().then(
+          () => {},
+          (failure: unknown) => Promise.reject(new MeshError('NoQuorum', String(failure))),
+        ),
+      endpoints: (protocol) => core.endpoints(protocol),
+      advertise: (protocol, address) => core.advertise(protocol, address),
+    },
+    may: (session, right, subject) => gateway.session(session)?.may(right, subject) === true,
+    userOf: (session) => gateway.session(session)?.user.name,
+    isAttached: (session) => gateway.session(session) !== undefined,
+    connect: (options, remote) => {
+      return connectWith(inProcessSockets(gateway, systemClock.defer, remote), { servers: url(), ...options })
+    },
+    ready: () => readiness.ready(),
+    isDiskFull: () => space.isShort,
+  }
+}
