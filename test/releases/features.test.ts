@@ -13,15 +13,20 @@ import { TestMesh } from '../integration/mesh.ts'
 import { requestUpgrade } from '../support/admin.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
 import { eventually } from '../support/eventually.ts'
+import { ACCESS_KEY_SECRET, adapterOptions, TOKEN } from './protocol-clients.ts'
+import { expectProtocolsContinue } from './protocol-rules.ts'
+import { type Issued, readProtocolState } from './protocol-state.ts'
 import { unpack } from './released.ts'
 
 /** What the release reported about its data. */
 interface Report {
   readonly definitions: { readonly queues: readonly { readonly queue: string }[] }
   readonly messages: Readonly<Record<string, readonly { readonly id: string }[]>>
+  /** From release 0.3.0 on. */
+  readonly protocols?: { readonly issued: Issued; readonly state: object }
 }
 
-const TOKEN = 'the-token-of-the-operators'
+const OPTIONS = { tokens: [TOKEN], accessKeySecret: ACCESS_KEY_SECRET, segmentBytes: 2 * 1024 * 1024 }
 const MOVED = 600
 
 const releases = readdirSync(import.meta.dirname)
@@ -30,8 +35,7 @@ const releases = readdirSync(import.meta.dirname)
 
 describe.each(releases)('all features of release $release', ({ folder }) => {
   const report = JSON.parse(readFileSync(path.join(folder, 'told.json'), 'utf8')) as Report
-  const prepare = async (count: number) =>
-    closeAfterTest(await TestMesh.prepare({ tokens: [TOKEN], segmentBytes: 2 * 1024 * 1024 }, count))
+  const prepare = async (count: number) => closeAfterTest(await TestMesh.prepare(OPTIONS, count))
   const restore = (mesh: TestMesh, file: AsyncIterable<Uint8Array>) =>
     restoreNode({ file, id: 'n1', cluster: { n1: mesh.url('n1') }, dataDir: mesh.dataDir('n1') })
 
@@ -59,13 +63,17 @@ describe.each(releases)('all features of release $release', ({ folder }) => {
 })
 
 async function check(mesh: TestMesh, report: Report, late: readonly string[]): Promise<void> {
+  const { protocols } = report
+  const ports = () => mesh.node('n1').adapterPorts
   const start = async () => {
-    await Promise.all(mesh.ids.map((id) => mesh.startNode(id)))
+    await Promise.all(mesh.ids.map((id) => mesh.startNode(id, protocols && id === 'n1' ? adapterOptions() : {})))
     await mesh.ready()
-    return mesh.clientOf(undefined, { token: TOKEN, logger: false })
+    const client = await mesh.clientOf(undefined, { token: TOKEN, logger: false })
+    await expectState(client, report)
+    if (protocols) expect(await readProtocolState(client, ports(), protocols.issued)).toMatchObject(protocols.state)
+    return client
   }
   const before = await start()
-  await expectState(before, report)
   await before.close()
   const statuses = () => mesh.ids.map((id) => mesh.node(id).status({ stateHash: true }))
   await eventually(async () => {
@@ -75,11 +83,11 @@ async function check(mesh: TestMesh, report: Report, late: readonly string[]): P
   })
   await Promise.all(mesh.ids.map((id) => mesh.stopNode(id)))
   const client = await start()
-  await expectState(client, report)
   expect(await take(client, 'late')).toEqual(late)
   await expectRules(client)
   await expectUsers(mesh)
   await expectMove(client)
+  if (protocols) await expectProtocolsContinue(client, ports(), protocols.issued)
   await eventually(() => new Set(statuses().map(({ stateHash }) => stateHash)).size === 1, { what: 'the states agree' })
 }
 

@@ -53,6 +53,7 @@ export function machineOf(chunks: readonly Uint8Array[]): Machine {
 
 /** Hashes effects regardless of the order of their fields. */
 function sorted(_key: string, value: unknown): unknown {
+  if (typeof value === 'bigint') return `${value}n`
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value
   return Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
 }

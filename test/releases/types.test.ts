@@ -1,6 +1,6 @@
 /**
- * Checks the package's declarations as a user's compiler sees them. a87c527/declarations.tar.gz holds those of release
- * 0.2.0: the output of `tsc -p tsconfig.build.json --emitDeclarationOnly --removeComments` for that commit.
+ * Checks the package's declarations as a user's compiler sees them. NAME/declarations.tar.gz holds those of a
+ * release: the output of `tsc -p tsconfig.build.json --emitDeclarationOnly --removeComments` for that commit.
  */
 import { spawnSync } from 'node:child_process'
 import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
@@ -19,6 +19,7 @@ const entryPoints = {
   'meshmq/opentelemetry': 'client/opentelemetry',
 }
 const modules = Object.keys(entryPoints)
+const releases = ['a87c527', '56ef0fa7']
 let folder: string
 /** The declarations that the API reference lists, for each entry point. */
 let documented: Declaration[][]
@@ -30,7 +31,7 @@ function tsc(...args: string[]): string {
 }
 
 /** Compiles a file against the declarations in this subfolder. Returns the errors. */
-function compile(file: string, against: 'present' | 'released', exactOptionalPropertyTypes = true): string {
+function compile(file: string, against: string, exactOptionalPropertyTypes = true): string {
   const paths = Object.fromEntries(Object.entries(entryPoints).map(([name, to]) => [name, [`./${against}/${to}.d.ts`]]))
   const language = { target: 'es2023', lib: ['es2023', 'esnext.disposable'], module: 'nodenext', types: ['node'] }
   const checks = { strict: true, exactOptionalPropertyTypes, skipLibCheck: true, noEmit: true }
@@ -53,9 +54,11 @@ beforeAll(() => {
   // Inside the repository, where the compiler finds the types of dependencies.
   mkdirSync(path.join(root, 'data'), { recursive: true })
   folder = mkdtempSync(path.join(root, 'data/types-'))
-  mkdirSync(path.join(folder, 'released'))
-  const archive = path.join(import.meta.dirname, 'a87c527/declarations.tar.gz')
-  expect(spawnSync('tar', ['-xzf', archive, '-C', path.join(folder, 'released')]).status).toBe(0)
+  for (const release of releases) {
+    mkdirSync(path.join(folder, release))
+    const archive = path.join(import.meta.dirname, release, 'declarations.tar.gz')
+    expect(spawnSync('tar', ['-xzf', archive, '-C', path.join(folder, release)]).status).toBe(0)
+  }
   const build = path.join(root, 'tsconfig.build.json')
   expect(tsc('-p', build, '--emitDeclarationOnly', '--noCheck', '--outDir', 'present')).toBe('')
   copyFileSync(path.join(import.meta.dirname, 'a87c527/program.ts'), path.join(folder, 'program.ts'))
@@ -64,13 +67,13 @@ beforeAll(() => {
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }))
 
-describe('a program of release 0.2.0', () => {
-  it.each(['released', 'present'] as const)('compiles against the %s declarations', (against) => {
+describe('a program of an earlier release', () => {
+  it.each([...releases, 'present'])('compiles against the %s declarations', (against) => {
     expect(compile('program.ts', against)).toBe('')
   })
 
-  it('finds every name that it could import', () => {
-    const imports = declarationsIn(path.join(folder, 'released'), '.d.ts').map((declarations, i) => {
+  it.each(releases)('finds every name that it could import from %s', (release) => {
+    const imports = declarationsIn(path.join(folder, release), '.d.ts').map((declarations, i) => {
       const names = declarations.filter(({ isExported }) => isExported).map(({ name }) => `${name} as ${name}${i}`)
       return `import { ${names.join(', ')} } from '${modules[i]}'`
     })

@@ -1,6 +1,6 @@
 /**
- * Writes the directories of three nodes and a backup with a release from 0.2.0 on, in which every feature has left its
- * state: `node test/releases/write-features.js PROJECT NAME`, as for write.js. The result is the folder
+ * Writes the directories of three nodes and a backup with a release from 0.3.0 on, in which every feature has left its
+ * state: `npx tsx test/releases/write-features.js PROJECT NAME`, as for write.js. The result is the folder
  * test/releases/NAME/features, which features.test.ts opens.
  *
  * The checkpoints have an exchange and an idle queue that expires. Release 0.2.0 cannot read such a checkpoint itself.
@@ -11,12 +11,13 @@ import path from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { gzipSync } from 'node:zlib'
 import amqp from 'amqplib'
+import { ACCESS_KEY_SECRET, adapterOptions, TOKEN } from './protocol-clients.ts'
+import { readProtocolState, writeProtocolState } from './protocol-state.ts'
 import { connect, end, pack, ready, startNode, target } from './writing.js'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
-const TOKEN = 'the-token-of-the-operators'
-const AMQP_ADDRESS = '127.0.0.1:7390'
+const PORTS = { amqp: 7390, kafka: 7391, sqs: 7392, redis: 7393 }
 /** A marker in the bodies of messages that compaction must remove. */
 const NEIGHBOUR = 'a settled neighbour'
 const ROUNDS_MAX = 60
@@ -29,7 +30,8 @@ const nodes = ids.map((id) =>
   startNode(scratch, id, cluster, {
     tokens: [TOKEN],
     trailingLogBytesMax: 1024 * 1024,
-    ...(id === 'n1' && { amqp: { listen: AMQP_ADDRESS } }),
+    accessKeySecret: ACCESS_KEY_SECRET,
+    ...(id === 'n1' && adapterOptions(PORTS)),
   }),
 )
 try {
@@ -38,9 +40,10 @@ try {
   await cutEntries(client)
   await declareOverAmqp()
   await fill(client)
+  const issued = await writeProtocolState(client, PORTS)
   await leaveWorkUnderWay(client)
   rmSync(folder, { recursive: true, force: true })
-  const told = await tell(client)
+  const told = { ...(await tell(client)), protocols: { issued, state: await readProtocolState(client, PORTS, issued) } }
   // A backup makes a checkpoint on its node.
   let backup
   for (const url of Object.values(cluster)) backup = await backupAt(url)
@@ -63,7 +66,9 @@ async function cutEntries(client) {
   await Promise.all([neighbour(), kept.send('between settled messages'), neighbour()])
   const hasNeighbours = (id) => {
     const wal = path.join(scratch, id, 'wal')
-    return readdirSync(wal).some((name) => readOrEmpty(path.join(wal, name)).includes(NEIGHBOUR))
+    // A spare file keeps its old bytes until it is reused.
+    const segments = readdirSync(wal).filter((name) => name.endsWith('.wal'))
+    return segments.some((name) => readOrEmpty(path.join(wal, name)).includes(NEIGHBOUR))
   }
   for (let round = 0; ids.some(hasNeighbours); round++) {
     if (round === ROUNDS_MAX) throw new Error('no compaction has cut the entry')
@@ -83,7 +88,7 @@ function readOrEmpty(file) {
 }
 
 async function declareOverAmqp() {
-  const connection = await amqp.connect(`amqp://any:${TOKEN}@${AMQP_ADDRESS}`)
+  const connection = await amqp.connect(`amqp://any:${TOKEN}@127.0.0.1:${PORTS.amqp}`)
   const channel = await connection.createConfirmChannel()
   await channel.assertExchange('unrouted', 'fanout')
   await channel.assertExchange('events', 'topic', { alternateExchange: 'unrouted' })
