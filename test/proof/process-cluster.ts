@@ -7,7 +7,8 @@ import { once } from 'node:events'
 import { rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import type { NodeOptions } from '../../node/index.ts'
-import { agreedLeader, agreedState, isReady } from '../support/admin.ts'
+import { MACHINE_VERSION } from '../../wire/machine-version.ts'
+import { agreedLeader, agreedState, isReady, requestUpgrade, statusOf } from '../support/admin.ts'
 import { eventually } from '../support/eventually.ts'
 import { freePorts, realDiskFolder } from '../support/place.ts'
 import { packedBin } from './packed.ts'
@@ -123,9 +124,10 @@ export class ProcessCluster {
   readonly nodes: readonly NodeProcess[]
   readonly #folder: string
 
-  /** Resolves when all nodes are ready. */
-  static async start(options: SharedOptions = {}, count = 3, bin?: string): Promise<ProcessCluster> {
-    const cluster = new ProcessCluster(realDiskFolder(), await freePorts(count), options)
+  /** Resolves when all nodes are ready. An array has the options of each node. */
+  static async start(options: SharedOptions | SharedOptions[] = {}, count = 3, bin?: string): Promise<ProcessCluster> {
+    const byNode = Array.isArray(options) ? options : Array.from({ length: count }, () => options)
+    const cluster = new ProcessCluster(realDiskFolder(), await freePorts(count), byNode)
     for (const node of cluster.nodes) {
       node.bin = bin
       node.start()
@@ -139,11 +141,11 @@ export class ProcessCluster {
     return cluster
   }
 
-  private constructor(folder: string, ports: readonly number[], options: SharedOptions) {
+  private constructor(folder: string, ports: readonly number[], options: readonly SharedOptions[]) {
     this.#folder = folder
-    const scheme = options.tls === undefined ? 'ws' : 'wss'
+    const scheme = options[0]!.tls === undefined ? 'ws' : 'wss'
     const members = ports.map((port, i) => [`n${i + 1}`, `${scheme}://127.0.0.1:${port}`] as const)
-    this.nodes = members.map(([id, url]) => {
+    this.nodes = members.map(([id, url], i) => {
       const config = path.join(folder, `${id}.json`)
       const own = {
         id,
@@ -151,7 +153,7 @@ export class ProcessCluster {
         dataDir: path.join(folder, id),
         cluster: Object.fromEntries(members),
       }
-      writeFileSync(config, JSON.stringify({ logger: 'info', ...options, ...own }))
+      writeFileSync(config, JSON.stringify({ logger: 'info', ...options[i], ...own }))
       return new NodeProcess(id, url, config)
     })
   }
@@ -179,6 +181,25 @@ export class ProcessCluster {
     }
     await eventually(isSettled, { withinMs: READY_MS, what })
     this.#throwUnexpectedExit()
+  }
+
+  /** Stops the node gracefully, and starts it with the program of a release, or else with the packed package. */
+  async restart(node: NodeProcess, bin?: string): Promise<void> {
+    const code = await node.stop()
+    if (code !== 0) throw new Error(`${node.id} did not stop gracefully (${code})`)
+    node.bin = bin
+    node.start()
+    await this.ready()
+  }
+
+  /** Finalizes an upgrade. Resolves when the newest machine version is in force on all nodes. */
+  async upgrade(): Promise<void> {
+    await eventually(async () => (await requestUpgrade((await this.leader()).url)).ok, { what: 'the cluster upgrades' })
+    for (const { id, url } of this.nodes) {
+      await eventually(async () => (await statusOf(url)).machine.version === MACHINE_VERSION, {
+        what: `the new rules hold on ${id}`,
+      })
+    }
   }
 
   /** The node that all running nodes follow. */

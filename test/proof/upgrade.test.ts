@@ -8,9 +8,8 @@ import { pathToFileURL } from 'node:url'
 import { beforeAll, expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
 import type { MeshError } from '../../wire/errors.ts'
-import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { releasedBin, releasedPackage } from '../releases/released.ts'
-import { get, requestUpgrade, statusOf, trusted } from '../support/admin.ts'
+import { get, requestUpgrade, trusted } from '../support/admin.ts'
 import { CallTracker } from '../support/call-tracker.ts'
 import { TestAuthority } from '../support/certificates.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
@@ -32,17 +31,6 @@ beforeAll(packMeshmq, 200_000)
 async function clientOf(sdk: { connect: typeof connect }, servers: string[]): Promise<Client> {
   const tls = servers[0]!.startsWith('wss:') && { tls: { ca: readFileSync(authority.ca, 'utf8') } }
   return closeAfterTest(await sdk.connect({ servers, ...tls }))
-}
-
-async function upgrade(running: ProcessCluster): Promise<void> {
-  await eventually(async () => (await requestUpgrade((await running.leader()).url)).ok, {
-    what: 'the cluster upgrades',
-  })
-  for (const { id, url } of running.nodes) {
-    await eventually(async () => (await statusOf(url)).machine.version === MACHINE_VERSION, {
-      what: `the new rules hold on ${id}`,
-    })
-  }
 }
 
 /** Calls of streams and stores fail at this node, and say what is missing. */
@@ -114,6 +102,7 @@ it.each([
   { release: 'dd7a707', hasTls: false },
   { release: 'a87c527', hasTls: false },
   { release: 'a87c527', hasTls: true },
+  { release: '56ef0fa7', hasTls: false },
 ])(
   'fails no call and loses nothing while nodes go from $release to this build, and back (TLS: $hasTls)',
   async ({ release, hasTls }) => {
@@ -147,20 +136,14 @@ it.each([
       setTimeout(tick, 10)
     }
     tick()
-    const restart = async (node: NodeProcess, bin: string | undefined) => {
-      expect(await node.stop(), `exit code of ${node.id}`).toBe(0)
-      node.bin = bin
-      node.start()
-      await running.ready()
-    }
     const [n1, n2, n3] = running.nodes as [NodeProcess, NodeProcess, NodeProcess]
-    await restart(n1, undefined)
-    await restart(n2, undefined)
+    await running.restart(n1)
+    await running.restart(n2)
     // A node may go back to the release as long as the cluster follows the release's rules.
-    await restart(n1, released)
-    await restart(n1, undefined)
-    await restart(n3, undefined)
-    await upgrade(running)
+    await running.restart(n1, released)
+    await running.restart(n1)
+    await running.restart(n3)
+    await running.upgrade()
     const sentBefore = sent
     await eventually(() => sent > sentBefore + 20, { what: 'the load goes on under the new rules' })
     isOver = true
@@ -186,10 +169,7 @@ it.each(releases)(
     await client.queue('jobs').declare()
     await client.queue('jobs').bind('jobs.*')
     for (const node of [n1, n2]) {
-      await node.stop()
-      node.bin = undefined
-      node.start()
-      await running.ready()
+      await running.restart(node)
       await Promise.all(Array.from({ length: 100 }, (_, i) => client.publish('jobs.made', i)))
       for (const message of await client.queue('jobs').receive({ max: 50 })) await message.ack()
       await running.agreedState()
@@ -202,11 +182,8 @@ it.each(releases)(
     expect(refused.status).toBe(409)
     expect(await refused.text()).toContain(n3.id)
     await Promise.all([n1, n3].map(expectNoStreamsAt))
-    await n3.stop()
-    n3.bin = undefined
-    n3.start()
-    await running.ready()
-    await upgrade(running)
+    await running.restart(n3)
+    await running.upgrade()
     await expectStreamsWork(running, client)
     await running.agreedState()
     // If an operator starts the release again, it ends with an error and does no harm.
