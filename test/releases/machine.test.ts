@@ -38,7 +38,9 @@ test.each(parts.filter(({ logs }) => logs.some(({ checkpoint }) => checkpoint)))
   'a checkpoint of release $release leads to the same last state, from log $first',
   ({ first, logs }) => {
     for (const [i, log] of logs.entries()) {
-      const machine = machineOf(log.checkpoint!.chunks.map((chunk) => Buffer.from(chunk, 'base64')))
+      // A very short log has no checkpoint in its first half.
+      if (log.checkpoint === undefined) continue
+      const machine = machineOf(log.checkpoint.chunks.map((chunk) => Buffer.from(chunk, 'base64')))
       const isLast = (index: number) => index === log.entries.length && isHashedIn(log)(index)
       expect(replay(log, isLast, machine).at(-1), `log ${first + i}`).toBe(log.told.at(-1))
     }
