@@ -23,8 +23,6 @@ import {
 import { createRequire } from 'node:module'
 import path from 'node:path'
 import process from 'node:process'
-import { bundleCommand } from './bundle-command.js'
-import { bundleDashboard } from './bundle-dashboard.js'
 import { addNotices } from './bundle-notices.js'
 
 const root = path.resolve(import.meta.dirname, '..')
@@ -56,8 +54,13 @@ const sources = hashOfInputs()
 if (isBuiltFrom(sources)) {
   console.log('dist/ is up to date')
 } else {
+  requireBuildTools()
+  // These import esbuild, so a static import would fail before the check.
+  const { bundleCommand } = await import('./bundle-command.js')
+  const { bundleDashboard } = await import('./bundle-dashboard.js')
   rmSync(staging, { recursive: true, force: true })
   compile()
+  makeClientTypesStructural()
   // npm links `bin` files as they are.
   chmodSync(await bundleCommand(path.join(staging, path.dirname(command))), 0o755)
   await bundleForBrowsers(path.join(staging, 'client/browser.js'))
@@ -65,6 +68,32 @@ if (isBuiltFrom(sources)) {
   replaceDist()
 }
 linkCommand()
+
+/** The tools are missing in a fresh checkout, and after `npm ci --omit=dev`. */
+function requireBuildTools() {
+  for (const name of ['esbuild', 'typescript-native']) {
+    try {
+      createRequire(import.meta.url).resolve(`${name}/package.json`)
+    } catch {
+      console.error(
+        `meshmq cannot be built, because '${name}' is not installed: run 'npm ci --include=dev' in ${root} first`,
+      )
+      process.exit(1)
+    }
+  }
+}
+
+/**
+ * TypeScript compares classes with private fields by their declaration, so it would reject a `Client` of `meshmq` where
+ * one of `meshmq-client` is expected. Without the marker of those fields, it compares the public members.
+ */
+function makeClientTypesStructural() {
+  const folder = path.join(staging, 'client')
+  for (const name of readdirSync(folder, { recursive: true }).filter((each) => each.endsWith('.d.ts'))) {
+    const file = path.join(folder, name)
+    writeFileSync(file, readFileSync(file, 'utf8').replace(/^\s*#private;\r?\n/gm, ''))
+  }
+}
 
 function hashOfInputs() {
   const hash = createHash('sha256')

@@ -45,6 +45,7 @@ try {
     ['meshmq-client: npm install gets the SDK and its three dependencies', installClient],
     ["meshmq-client: the README's program", runWithClient],
     ['meshmq-client: TypeScript, strict, without Node types', checkClientTypes],
+    ['meshmq-client: its types mix with those of meshmq', checkMixedTypes],
   ])
 } finally {
   rmSync(scratch, { recursive: true, force: true })
@@ -156,6 +157,29 @@ async function runWithClient() {
     await node.stop()
     rmSync(dataDir, { recursive: true, force: true })
   }
+}
+
+async function checkMixedTypes() {
+  const client = 'node_modules/meshmq-client'
+  cpSync(path.join(service, client), path.join(project, client), { recursive: true })
+  const declarations = readFileSync(path.join(installed, 'dist/client/public-api.d.ts'), 'utf8')
+  const names = [...declarations.matchAll(/^export (?:type )?\{(.*?)\}/gm)].flatMap(
+    ([, list]) => list.match(/\b[A-Z]\w+/g) ?? [],
+  )
+  expect(names.includes('Client'), 'the exported types were not found')
+  // These need a type argument.
+  const types = names.map((name) => (['BodyFor', 'Exactly', 'SchemaResult'].includes(name) ? `${name}<string>` : name))
+  const lines = [
+    "import type * as full from 'meshmq'",
+    "import type * as client from 'meshmq-client'",
+    "import type { TestMesh } from 'meshmq/testing'",
+    'export const connect = (mesh: TestMesh): Promise<client.Client> => mesh.connect()',
+    ...types.map((type, i) => `export const mix${i} = (value: full.${type}): client.${type} => value`),
+  ]
+  writeFileSync(path.join(project, 'mixed.ts'), lines.join('\n'))
+  const config = { extends: './tsconfig.nodenext.json', files: ['mixed.ts'], include: [] }
+  writeFileSync(path.join(project, 'tsconfig.mixed.json'), JSON.stringify(config))
+  await typeScript('tsconfig.mixed.json')
 }
 
 async function checkClientTypes() {

@@ -30,6 +30,7 @@ await client.close()
 \`\`\`
 
 It has the same API as the package \`meshmq\`, whose guide applies. \`meshmq/node\` and \`meshmq/testing\` are only in that package.
+The values and types of both packages mix, so tests can install \`meshmq\` of the same version as a development dependency.
 `
 
 const folderOption = { type: 'string', default: root }

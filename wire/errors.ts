@@ -4,6 +4,7 @@
  *
  * A code never changes its meaning, but a text may change. Never match an error by its text.
  */
+import { shareClass } from './shared-class.ts'
 
 /** Whether the operation took effect. `unknown`: a request was sent, and no outcome came back. */
 export type Outcome = 'not-applied' | 'applied' | 'unknown'
@@ -120,6 +121,10 @@ export function isErrorCode(code: unknown): code is ErrorCode {
 
 /** The error with which every failed operation of the SDK, the CLI and the node's API rejects. */
 export class MeshError extends Error {
+  static {
+    shareClass(MeshError, 'MeshError')
+  }
+
   /** Always `MeshError`. */
   override readonly name = 'MeshError'
   /** The kind of the failure. */

@@ -6,6 +6,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { HandlerError } from '../../wire/frames/error-table.ts'
 import { SettleOutcome } from '../../wire/frames/settle.ts'
+import { shareClass } from '../../wire/shared-class.ts'
 import { truncate } from '../../wire/values/truncate.ts'
 import { delay, isOptions, rejectUnknown } from '../base/options.ts'
 import { nameAndStackOf, textOf } from '../base/serialize-error.ts'
@@ -17,6 +18,10 @@ const ERROR_CHARS_MAX = 1_000
  * Throw this from a handler when a retry cannot succeed. The message is rejected, and becomes a dead letter at once.
  */
 export class PermanentError extends Error {
+  static {
+    shareClass(PermanentError, 'PermanentError')
+  }
+
   /** Always `PermanentError`. */
   override readonly name = 'PermanentError'
 }
@@ -26,6 +31,10 @@ export class PermanentError extends Error {
  * redelivered after `ms`, and the attempt does not count as a failure.
  */
 export class RetryAfterError extends Error {
+  static {
+    shareClass(RetryAfterError, 'RetryAfterError')
+  }
+
   /** Always `RetryAfterError`. */
   override readonly name = 'RetryAfterError'
   /** The delay before the redelivery, in milliseconds. */

@@ -1,5 +1,6 @@
 /** Replies with headers or a content type. */
 import type { Headers } from '../../wire/message/message.ts'
+import { shareClass } from '../../wire/shared-class.ts'
 import { rejectUnknown } from '../base/options.ts'
 import type { Message } from '../message/message.ts'
 
@@ -14,6 +15,10 @@ export interface ReplyOptions {
 
 /** A reply with its options. Create it with `reply`. */
 export class Reply<T = unknown> {
+  static {
+    shareClass(Reply, 'Reply')
+  }
+
   /** The body of the reply. */
   readonly body: T
   /** See `ReplyOptions`. */

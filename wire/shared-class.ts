@@ -1,0 +1,16 @@
+/**
+ * Makes `instanceof` work across copies of the SDK. A process has two copies when a service imports `meshmq-client`, and
+ * its test gets a client from `meshmq/testing`.
+ */
+
+/** Lets the class recognize the instances of every class that is shared under this name. Subclasses stay distinct. */
+export function shareClass(shared: abstract new (...args: never[]) => object, name: string): void {
+  const brand = Symbol.for(`meshmq.${name}`)
+  Object.defineProperty(shared.prototype, brand, { value: true })
+  Object.defineProperty(shared, Symbol.hasInstance, {
+    value(this: unknown, value: unknown): boolean {
+      if (this !== shared) return Function.prototype[Symbol.hasInstance].call(this, value)
+      return typeof value === 'object' && value !== null && brand in (Object.getPrototypeOf(value) ?? {})
+    },
+  })
+}
