@@ -49,7 +49,8 @@ export interface MeshNode {
    */
   connect(options?: Omit<ConnectOptions, 'servers'>): Promise<Client>
   /**
-   * Returns the node's status, as `/status` does. `stateHash` adds the hash, which reads the whole replicated state.
+   * Returns the node's status, as `/status` does. `stateHash` adds the hash, which blocks the node while it reads
+   * the whole replicated state. `GET /status` computes the hash without blocking.
    */
   status(wants?: { readonly stateHash?: boolean }): NodeStatus
   /**

@@ -25,6 +25,7 @@ import { send, sendError, sendJson, sendMeshError } from './answers.ts'
 import { callerOf, rejectionFor, setChallenge } from './caller.ts'
 import { type ClusterControl, changeCluster, isClusterPath } from './cluster.ts'
 import type { Dashboard } from './dashboard.ts'
+import { hashedStatusOf } from './hashed-status.ts'
 import { isManagementPath, ManagementApi } from './management/api.ts'
 import type { ManagementSource } from './management/source.ts'
 import { NodeMetrics } from './metrics.ts'
@@ -173,9 +174,10 @@ function openRoutes(source: AdminSource, access: Access, dashboard: Dashboard | 
 }
 
 function guardedRoutes(source: AdminSource, metrics: NodeMetrics): Record<string, Route> {
+  const hashedStatus = hashedStatusOf(source)
   return {
-    '/status': ({ url, response }) => {
-      sendJson(response, 200, source.status({ stateHash: url.searchParams.get('stateHash') !== '0' }))
+    '/status': async ({ url, response }) => {
+      sendJson(response, 200, url.searchParams.get('stateHash') === '0' ? source.status() : await hashedStatus())
     },
     // A rejection would be a bug. It ends the process, like every unhandled rejection.
     '/metrics': async ({ response }) =>

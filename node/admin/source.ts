@@ -21,8 +21,10 @@ export interface AdminSource {
   ready(): ProbeResult
   /** Whether the node has been ready since it started. Until then its users and permissions may be incomplete. */
   knowsUsers(): ProbeResult
-  /** The state hash is computed only on request, because it reads the whole state. */
-  status(wants?: { readonly stateHash?: boolean }): NodeStatus
+  /** The status without `stateHash`. */
+  status(): NodeStatus
+  /** Hashes the whole replicated state in short steps, as of the first call of `next`. */
+  stateHashInSteps(): Generator<undefined, string>
   metrics(): MetricsSnapshot
 }
 

@@ -33,6 +33,21 @@ export async function runInSlices<T>(clock: Pick<Clock, 'defer'>, work: Generato
   }
 }
 
+/** Like `runInSlices`, for steps that are much shorter than a time slice. */
+export async function runInTimeSlices<T>(
+  clock: Pick<Clock, 'defer' | 'now'>,
+  work: Generator<undefined, T>,
+): Promise<T> {
+  const slice = new TimeSlice(clock)
+  for (;;) {
+    const step = work.next()
+    if (step.done) return step.value
+    if (!slice.isOver) continue
+    await nextTurn(clock)
+    slice.begin()
+  }
+}
+
 /** How long background work may block the event loop at a time, milliseconds. */
 export const SLICE_MS = 3
 

@@ -213,6 +213,10 @@ export class StatusReporter implements AdminSource, StatusReport {
     }
   }
 
+  stateHashInSteps(): Generator<undefined, string> {
+    return this.#options.group.machine.stateHashInSteps()
+  }
+
   #alarms(): string[] {
     const { reason, warnings = [] } = this.ready()
     return reason === undefined ? [...warnings] : [reason, ...warnings]

@@ -39,7 +39,7 @@ import type { Segment } from './base/segment.ts'
 import { MachineCheckpoint } from './checkpoint/checkpoint.ts'
 import { CheckpointFormatError } from './checkpoint/format.ts'
 import type { RestoredState } from './checkpoint/reader.ts'
-import { hashState } from './checkpoint/state-hash.ts'
+import { hashState, hashStateInSteps } from './checkpoint/state-hash.ts'
 import { keepsDeadLetters } from './commands/rights.ts'
 import { removeAllMembers } from './coordinator/rebalance.ts'
 import { createDeadLetterQueue } from './delivery/dead-letters.ts'
@@ -719,6 +719,11 @@ export class Machine {
    */
   stateHash(): string {
     return hashState(this.#state)
+  }
+
+  /** The same hash in short steps, as of the first call of `next`. */
+  stateHashInSteps(): Generator<undefined, string> {
+    return hashStateInSteps(this.#state)
   }
 
   /** The violated invariants (invariants.ts), normally none. Scans the whole state, like `stateHash`. */

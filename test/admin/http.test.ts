@@ -89,10 +89,14 @@ class HandMadeSource implements AdminSource {
     return this.serving
   }
 
-  status(wants: { stateHash?: boolean } = {}) {
-    if (wants.stateHash !== true) return status
+  status() {
+    return status
+  }
+
+  *stateHashInSteps(): Generator<undefined, string> {
     this.hashesTaken += 1
-    return { ...status, stateHash: 'abc' }
+    yield
+    return 'abc'
   }
 
   metrics() {

@@ -13,10 +13,27 @@ import { ringMembers } from '../state/consumer-ring.ts'
 import { type Consumer, type Queue, type Session, type State, totalNames, type Work } from '../state/state.ts'
 import { MachineCheckpoint } from './checkpoint.ts'
 
+/** The bytes that are hashed in one step: a fraction of a millisecond. */
+const STEP_BYTES = 16 * 1024
+
 export function hashState(state: State): string {
+  const steps = hashStateInSteps(state)
+  for (;;) {
+    const step = steps.next()
+    if (step.done) return step.value
+  }
+}
+
+/** Hashes the state as of the first call of `next`. Entries may be applied between the steps. Version 3 takes one step. */
+export function* hashStateInSteps(state: State): Generator<undefined, string> {
   const hash = new Hash()
   if (!state.rules.extendsCheckpoints) hashFirstVersion(hash, state)
-  else for (const chunk of new MachineCheckpoint(state, 0).chunks()) hash.bytes(chunk)
+  else {
+    for (const chunk of new MachineCheckpoint(state, 0).steps()) {
+      yield
+      if (chunk !== undefined) yield* hash.bytes(chunk)
+    }
+  }
   return hash.digest()
 }
 
@@ -139,9 +156,12 @@ class Hash {
     for (let i = 0; i < text.length; i++) this.#word(text.charCodeAt(i))
   }
 
-  bytes(bytes: Uint8Array): void {
+  *bytes(bytes: Uint8Array): Generator<undefined> {
     this.#word(bytes.length)
-    for (const byte of bytes) this.#word(byte)
+    for (let at = 0; at < bytes.length; at += STEP_BYTES) {
+      for (const byte of bytes.subarray(at, at + STEP_BYTES)) this.#word(byte)
+      yield
+    }
   }
 
   /** 16 hexadecimal digits. */
