@@ -28,6 +28,7 @@ import {
   type Welcome,
 } from '../wire/frames/session.ts'
 import type { Clock } from './base/clock.ts'
+import { HandleKinds } from './base/handle-kinds.ts'
 import type { Settings } from './base/options.ts'
 import { StatusFeed } from './base/status.ts'
 import { UnawaitedPromises } from './base/unawaited-promises.ts'
@@ -46,6 +47,7 @@ import { Watchdog } from './consume/watchdog.ts'
 import { Publisher } from './publish/publisher.ts'
 import type { SessionContext } from './publish/session-context.ts'
 import { Broadcaster } from './request/broadcaster.ts'
+import { PermissionWatch } from './request/permission-watch.ts'
 import { Requester } from './request/requester.ts'
 import { Responders } from './request/responders.ts'
 import { Dispatcher } from './subscribe/dispatcher.ts'
@@ -61,6 +63,7 @@ export class Session implements ConnectionCallbacks {
   readonly broadcaster: Broadcaster
   readonly receives: Receives
   readonly takes: Takes
+  readonly handleKinds = new HandleKinds()
   readonly subscriptions = new Set<BaseSubscription>()
   readonly #dispatchers = new Map<string, Dispatcher>()
   readonly ownBindings = new OwnBindings((queue) => this.#dispatchers.get(queue)?.bindingsChanged())
@@ -71,6 +74,7 @@ export class Session implements ConnectionCallbacks {
   readonly #identity = new SessionIdentity()
   readonly #consumers = new Map<number, Consumer>()
   readonly #watchdog: Watchdog
+  readonly #permissions: PermissionWatch
   readonly #unawaited: UnawaitedPromises
   /** True while nothing may be sent, during a handover between two nodes. */
   #isSendingPaused = false
@@ -118,8 +122,10 @@ export class Session implements ConnectionCallbacks {
     }
     this.publisher = new Publisher(context, settings)
     this.requests = new Requester(context, settings.requestTimeoutMs)
-    this.responders = new Responders(context)
-    this.broadcaster = new Broadcaster(context)
+    const hasLogin = (settings.token ?? settings.user) !== undefined
+    this.#permissions = new PermissionWatch(clock, hasLogin ? status : undefined)
+    this.responders = new Responders(context, this.#permissions)
+    this.broadcaster = new Broadcaster(context, this.#permissions)
     this.settles = new SettleSender(context, {
       seen: () => this.publisher.sequencer.reportSeen(),
       stale: (consumer, first, count) => this.#consumers.get(consumer)?.stale(first, count),
@@ -307,7 +313,19 @@ export class Session implements ConnectionCallbacks {
     this.requests.sessionLost(error)
   }
 
+  /**
+   * Fails what the application waits for. A handler whose end nobody observes stays, and resumes if the login is accepted
+   * again. Publishes and requests keep their deadlines.
+   */
+  loginRevoked(error: MeshError): void {
+    for (const subscription of [...this.subscriptions]) subscription.loginRevoked(error)
+    this.#permissions.failAll(error)
+    this.receives.failAll(error)
+    this.requests.failQueries(error)
+  }
+
   gaveUp(error: MeshError): void {
+    if (error.code === 'Unauthorized') this.loginRevoked(error)
     this.#onStart(error)
     this.end(error)
   }
@@ -345,10 +363,10 @@ export class Session implements ConnectionCallbacks {
       case FrameKind.heard:
         return this.broadcaster.heard(decodeRowFrame(frame) as BroadcastNotice[], isFormer)
       case FrameKind.outcome:
-        this.publisher.sequencer.outcome(decodeSessionFrame(frame) as OutcomeNotice)
+        this.publisher.sequencer.outcome(this.handleKinds.reword(decodeSessionFrame(frame) as OutcomeNotice))
         return this.#flushIfNeeded()
       case FrameKind.answer:
-        return this.requests.answered(decodeSessionFrame(frame) as Answer)
+        return this.requests.answered(this.handleKinds.reword(decodeSessionFrame(frame) as Answer))
       case FrameKind.resumed: {
         const { lastSequence, outcomes, consumers } = decodeSessionFrame(frame) as Resumed
         return this.#resync(lastSequence, outcomes, consumers)

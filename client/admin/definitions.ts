@@ -8,7 +8,13 @@ import {
   type ExchangeSource,
   exchangeKinds,
 } from '../../wire/model/exchange.ts'
-import { checkExchangeName, checkPattern, checkQueueName, checkStreamName } from '../../wire/model/name-checks.ts'
+import {
+  checkExchangeName,
+  checkPattern,
+  checkQueueName,
+  checkStreamName,
+  rejectProblem,
+} from '../../wire/model/name-checks.ts'
 import {
   type AmqpDeclaration,
   type ChangeableSettings,
@@ -246,7 +252,7 @@ export function readDefinitions(value: unknown): Definitions {
   for (const each of listOf('schedules', schedules)) {
     const fields = fieldsOf('a schedule', each, SCHEDULE_FIELDS)
     const problem = scheduleDefinitionProblem(fields)
-    if (problem !== undefined) throw new MeshError('Validation', `the schedule '${fields.schedule}': ${problem}`)
+    if (problem !== undefined) rejectProblem(`the schedule '${fields.schedule}': ${problem}`)
   }
   return value as Definitions
 }
@@ -300,7 +306,7 @@ function checkUser(fields: Readonly<Record<string, unknown>>): void {
     }),
   ]
   const problem = problems.find((each) => each !== undefined)
-  if (problem !== undefined) throw new MeshError('Validation', problem)
+  rejectProblem(problem)
   checkPermissions({
     accessKeys: fieldsOf('accessKeys', accessKeys) as AccessKeyChanges,
     rights: fieldsOf('rights', rights),

@@ -3,6 +3,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { UserInfo } from '../../wire/frames/session.ts'
+import { rejectProblem } from '../../wire/model/name-checks.ts'
 import { QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
 import {
   type AccessKey,
@@ -69,8 +70,7 @@ export function checkPermissions({ accessKeys, rights, denied, quotas }: Limits)
   ] as const
   for (const [part, problemOf] of parts) {
     for (const [name, value] of Object.entries(defined(part ?? {}))) {
-      const problem = problemOf(name, value)
-      if (problem !== undefined) throw new MeshError('Validation', problem)
+      rejectProblem(problemOf(name, value))
     }
   }
 }
@@ -190,5 +190,5 @@ async function untilAccessKeysApply(
 
 function checkName(noun: 'user' | 'token', name: unknown): void {
   const problem = typeof name === 'string' ? loginNameProblem(noun, name) : `the name of the ${noun} must be a string`
-  if (problem !== undefined) throw new MeshError('Validation', problem)
+  rejectProblem(problem)
 }

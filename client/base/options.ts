@@ -284,7 +284,8 @@ function tagOf(value: unknown): string {
 }
 
 /** Describes an invalid value for an error text. */
-function shown(value: unknown): string {
+export function shown(value: unknown): string {
+  if (value === undefined || value === null) return String(value)
   return typeof value === 'number' || typeof value === 'bigint' ? String(value) : kindOf(value)
 }
 

@@ -18,6 +18,7 @@ import { Dialer } from './dialer.ts'
 import { DrainingSocket } from './draining-socket.ts'
 import { Handover } from './handover.ts'
 import { Heartbeat } from './heartbeat.ts'
+import { LoginRefusals } from './login-refusals.ts'
 import { ServerErrors } from './server-errors.ts'
 import { ServerSocket, type SocketCallbacks } from './server-socket.ts'
 import { shownServer } from './server-url.ts'
@@ -65,6 +66,8 @@ export interface ConnectionCallbacks {
   detached(): void
   /** The session of the last hello no longer exists. The next hello opens a new one. */
   sessionLost(): void
+  /** Called at each refusal of a login that the cluster no longer accepts. The connection keeps trying. */
+  loginRevoked(error: MeshError): void
   /** The connection has given up, and makes no further attempt. */
   gaveUp(error: MeshError): void
 }
@@ -97,6 +100,7 @@ export class Connection {
   readonly #serverErrors = new ServerErrors()
   #cancelTimer = () => {}
   readonly #heartbeat: Heartbeat
+  readonly #refusals: LoginRefusals
   /** Whether the last hello named a session. */
   #resuming = false
 
@@ -113,6 +117,7 @@ export class Connection {
     this.#feed = feed
     this.#callbacks = callbacks
     this.#heartbeat = new Heartbeat(clock)
+    this.#refusals = new LoginRefusals(settings.servers.length)
     this.#former = new DrainingSocket(
       clock,
       (frame) => callbacks.receive(frame, true),
@@ -263,6 +268,7 @@ export class Connection {
     this.#everAttached = true
     this.#attachedMs = this.#clock.now()
     this.#serverErrors.clear()
+    this.#refusals.clear()
     const { url } = this.#socket!
     this.#heartbeat.watch(
       welcome.heartbeatMs,
@@ -292,6 +298,7 @@ export class Connection {
     } else {
       if (this.#state === 'attached' && REJECTIONS.includes(error.code)) this.#callbacks.rejected(error)
       this.#lost(error, 'close')
+      if (error.code === 'Unauthorized' && this.#refusals.add(this.#clock.now())) this.#callbacks.loginRevoked(error)
     }
   }
 
@@ -367,7 +374,8 @@ export class Connection {
       if (this.#clock.now() - this.#attachedMs >= STABLE_MS) this.#attempts = 0
       const server = shownServer(this.#settings.servers[this.#server]!)
       this.#feed.emit({ type: 'disconnected', server, error })
-      this.#settings.logger.warn('the connection was lost', { server, reason: error.message })
+      const what = error.code === 'Unauthorized' ? 'the login is no longer accepted' : 'the connection was lost'
+      this.#settings.logger.warn(what, { server, reason: error.message })
       this.#lostMs = this.#clock.now()
       this.#callbacks.detached()
     }

@@ -87,6 +87,11 @@ export class Receives {
   /** Ends all receives locally, because the client is closed. */
   abandon(error: MeshError): void {
     this.#closed ??= error
+    this.failAll(error)
+  }
+
+  /** Ends the present calls locally. Later ones are allowed. */
+  failAll(error: MeshError): void {
     for (const receive of [...this.#all]) receive.abandon(error)
   }
 }

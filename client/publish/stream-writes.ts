@@ -1,6 +1,6 @@
 /** Encodes the messages that name their stream: appends, and writes to stores. All calls throw MeshError Validation. */
 import { MeshError } from '../../wire/errors.ts'
-import { checkStreamName, checkText } from '../../wire/model/name-checks.ts'
+import { checkStoreName, checkText } from '../../wire/model/name-checks.ts'
 import { EXPECTED_OFFSET_MAX, type KeyWrite, keyWriteOf, storeDestination } from '../../wire/model/stream.ts'
 import { callersTrace } from '../base/handler-context.ts'
 import { wholeNumber } from '../base/options.ts'
@@ -30,7 +30,7 @@ export function storeWrite(
   value: unknown,
   options?: SetOptions,
 ): Packed {
-  checkStreamName(store)
+  checkStoreName(store)
   const keyWrite = keyWriteOf({ expected: expectedOf('ifRevision', options?.ifRevision), kind })
   const attributes = {
     ...attributesOf({ ttlMs: options?.ttlMs }, false),

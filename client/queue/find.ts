@@ -3,6 +3,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { FoundMessage } from '../../wire/frames/session.ts'
 import { idOfUuid } from '../../wire/model/message-uuid.ts'
+import { shown } from '../base/options.ts'
 import { type DeadLetter, deadLettersOf } from '../message/message.ts'
 import type { Session } from '../session.ts'
 
@@ -74,11 +75,26 @@ export function readId(id: unknown, prefix: string): { session: number; sequence
   const ofUuid = idOfUuid(String(id), prefix)
   if (ofUuid !== undefined) return ofUuid
   const [, before, session, sequence] = /^(.*?)(\d{1,16})-(\d{1,16})$/.exec(String(id)) ?? []
-  if (before === undefined) throw new MeshError('Validation', `'${id}' is not the id of a message`)
+  if (before === undefined)
+    throw new MeshError(
+      'Validation',
+      typeof id === 'string'
+        ? `'${id}' is not the id of a message`
+        : `the id of a message must be a string, ${insteadOfId(id)}`,
+    )
   if (before !== prefix) {
     throw new MeshError('Validation', `the id '${id}' is of another cluster: here, ids begin with '${prefix}'`)
   }
   return { session: Number(session), sequence: Number(sequence) }
+}
+
+/** Says what was given in place of an id, with advice for the usual mistakes. */
+export function insteadOfId(given: unknown): string {
+  const { id, then, dedupId } = Object(given) as Readonly<Record<string, unknown>>
+  if (typeof then === 'function') return "not a Promise: await it, and pass the result's 'id'"
+  if (typeof id === 'string') return "not the whole object: pass its 'id'"
+  if (dedupId !== undefined) return "not { dedupId }: pass the 'id' with which the publish has resolved"
+  return `not ${shown(given)}`
 }
 
 function resultOf({ copies, published, isKnown }: FoundMessage): MessageWhereabouts {

@@ -1,12 +1,12 @@
 /** Validates the settings of a queue declaration, and explains how they differ from those of an existing queue. */
 import { MeshError } from '../../wire/errors.ts'
+import { rejectProblem } from '../../wire/model/name-checks.ts'
 import { type QueueSettingName, queueSettingProblem, queueSettings } from '../../wire/model/queue-settings.ts'
 
 /** Throws MeshError Validation. Null is valid for a setting that can change, and unsets it. */
 export function checkSetting(name: string, value: unknown): void {
   if (value === null && !queueSettings[name as QueueSettingName].isFixed) return
-  const problem = queueSettingProblem(name as QueueSettingName, value)
-  if (problem !== undefined) throw new MeshError('Validation', problem)
+  rejectProblem(queueSettingProblem(name as QueueSettingName, value))
 }
 
 interface Declaration {

@@ -12,7 +12,7 @@ import type { MessagePage, MessageRef, QueuedMessage } from '../../wire/model/qu
 import { defined, isOptions, rejectUnknown } from '../base/options.ts'
 import type { Result } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
-import { readId } from './find.ts'
+import { insteadOfId, readId } from './find.ts'
 import { Listed, type ListOptions, readListOptions } from './list.ts'
 import { type DeadLetterFilter, readFilter } from './peek.ts'
 
@@ -148,7 +148,7 @@ export class SingleMessageCall {
     if (typeof selector === 'string') return readId(selector, this.#session.settles.idPrefix)
     if (isOptions(selector) && selector.dedupId !== undefined)
       return { dedupId: checkText('dedupId', selector.dedupId) }
-    throw new MeshError('Validation', `${call} takes the id of a message, or { dedupId }`)
+    throw new MeshError('Validation', `${call} takes the id of a message, or { dedupId }, ${insteadOfId(selector)}`)
   }
 
   /** Throws Precondition if a dedupId, which must be the only reference, names several messages in the queue. */

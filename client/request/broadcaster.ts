@@ -15,9 +15,11 @@ import { encodeRowFrame } from '../../wire/frames/rows.ts'
 import { splitIntoFrames } from '../../wire/frames/split.ts'
 import { checkPattern, checkTopic } from '../../wire/model/name-checks.ts'
 import { onAbort } from '../base/abort.ts'
+import { ClosedPromise } from '../base/closed-promise.ts'
 import { encodeRequestOrReply } from '../message/encode.ts'
 import { type Message, RequestReplyMessage } from '../message/message.ts'
 import type { SessionContext } from '../publish/session-context.ts'
+import type { PermissionWatch } from './permission-watch.ts'
 
 /** The messages that wait for one listener's handler, and the broadcasts that wait for their counts. Bytes. */
 const WAITING_BYTES_MAX = 16 * 1024 * 1024
@@ -45,7 +47,7 @@ export interface ListenOptions {
 export interface Listener extends AsyncDisposable {
   /** The pattern of its topics. */
   readonly pattern: string
-  /** Resolves when it is closed. Rejects if it could not be registered again after a reconnect. */
+  /** Resolves when it is closed. Rejects if it could not be registered again after a reconnect, or if its login or permission is revoked. */
   readonly closed: Promise<void>
   /** Its handler gets no more messages. Resolves when its node has forgotten it. Never rejects. */
   close(): Promise<void>
@@ -65,8 +67,10 @@ export class Broadcaster {
   #lastNumber = 0
   readonly #listeners = new Map<number, ActiveListener>()
   #closed: MeshError | undefined
+  readonly #permissions: PermissionWatch
 
-  constructor(context: SessionContext) {
+  constructor(context: SessionContext, permissions: PermissionWatch) {
+    this.#permissions = permissions
     this.#context = context
   }
 
@@ -94,10 +98,16 @@ export class Broadcaster {
       throw error
     })
     listener.isRegistered = true
+    this.#permissions.add({
+      right: 'subscribe',
+      pattern,
+      outcome: listener.outcome,
+      fail: (error) => void listener.close(error),
+    })
     if (signal?.aborted) await listener.close()
     else if (signal !== undefined) {
       const unwatch = onAbort(signal, () => void listener.close())
-      listener.closed.then(unwatch, unwatch)
+      listener.outcome.promise.then(unwatch, unwatch)
     }
     return listener
   }
@@ -191,7 +201,7 @@ function failure(code: 'Timeout' | 'Connection', text: string, { row, isSent }: 
 /** Calls the handler with one message at a time. */
 class ActiveListener implements Listener {
   readonly pattern: string
-  readonly closed: Promise<void>
+  readonly outcome = new ClosedPromise()
   isRegistered = false
   readonly #handler: (message: Message) => unknown
   readonly #onMissed: NonNullable<ListenOptions['onMissed']>
@@ -203,7 +213,6 @@ class ActiveListener implements Listener {
   #bytes = 0
   #isRunning = false
   #isClosed = false
-  #end!: (error: MeshError | undefined) => void
 
   constructor(
     pattern: string,
@@ -218,10 +227,11 @@ class ActiveListener implements Listener {
       onMissed ?? ((count) => context.logger.warn('a listener has missed broadcasts', { pattern, count }))
     this.#context = context
     this.#unregister = unregister
-    this.closed = new Promise((resolve, reject) => {
-      this.#end = (error) => (error === undefined ? resolve() : reject(error))
-    })
-    this.closed.catch((error: unknown) => context.logger.error('a listener has ended', { pattern, error }))
+    this.outcome.promise.catch((error: unknown) => context.logger.error('a listener has ended', { pattern, error }))
+  }
+
+  get closed(): Promise<void> {
+    return this.outcome.observe()
   }
 
   take(topic: string, bytes: Uint8Array): void {
@@ -261,8 +271,10 @@ class ActiveListener implements Listener {
 
   async close(error?: MeshError): Promise<void> {
     this.#isClosed = true
+    // After a failure there may be no connection to wait for.
+    if (error !== undefined) this.outcome.settle(error)
     await this.#unregister()
-    this.#end(error)
+    this.outcome.settle(undefined)
   }
 
   [Symbol.asyncDispose](): Promise<void> {

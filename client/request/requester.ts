@@ -254,6 +254,11 @@ export class Requester {
     }
   }
 
+  failQueries(error: MeshError): void {
+    this.#unsentQueries = []
+    for (const number of [...this.#queries.keys()]) this.#take(number)?.reject(error)
+  }
+
   close(error: (isSent: boolean) => MeshError): void {
     this.#closed ??= error(false)
     this.#deadlines.stop()

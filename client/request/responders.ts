@@ -13,6 +13,7 @@ import { rowBytes, splitIntoFrames } from '../../wire/frames/split.ts'
 import { checkPattern } from '../../wire/model/name-checks.ts'
 import { topicMatches } from '../../wire/model/topic-match.ts'
 import { onAbort } from '../base/abort.ts'
+import { ClosedPromise } from '../base/closed-promise.ts'
 import { closedFor, runFor, type Task, Tasks } from '../base/handler-context.ts'
 import { readThrown } from '../base/serialize-error.ts'
 import { isThenable, within } from '../base/timeouts.ts'
@@ -26,6 +27,7 @@ import type { SessionContext } from '../publish/session-context.ts'
 import type { CloseOptions, Handler, Subscription } from '../subscribe/subscription.ts'
 import { traceOf } from '../tracing/trace-context.ts'
 import { withValidAnswer } from './answer-schema.ts'
+import type { PermissionWatch } from './permission-watch.ts'
 import { Reply } from './reply.ts'
 
 /**
@@ -60,8 +62,10 @@ export class Responders {
   /** The responders of each topic. Topics without a responder are not remembered. */
   readonly #byTopic = new Map<string, ShuffledRoundRobin<Responder>>()
   #onDrained: (() => void)[] = []
+  readonly #permissions: PermissionWatch
 
-  constructor(context: SessionContext) {
+  constructor(context: SessionContext, permissions: PermissionWatch) {
+    this.#permissions = permissions
     this.#context = context
     this.tasks = new Tasks(context.client)
   }
@@ -85,9 +89,14 @@ export class Responders {
       throw error
     }
     responder.signal = undefined
+    const fail = (error: MeshError) => {
+      this.lost(responder, error)
+      void this.#unlisten(responder, Number.POSITIVE_INFINITY)
+    }
+    this.#permissions.add({ right: 'respond', pattern: responder.pattern, outcome: responder.outcome, fail })
     if (signal !== undefined) {
       const unwatch = onAbort(signal, () => void responder.close())
-      responder.closed.then(unwatch, unwatch)
+      responder.outcome.promise.then(unwatch, unwatch)
     }
     return responder
   }
@@ -167,14 +176,16 @@ export class Responders {
   }
 
   async close(responder: Responder, timeoutMs: number): Promise<void> {
-    if (responder.listener !== undefined) {
-      const command = { type: 'unlisten', listener: responder.listener } as const
-      responder.listener = undefined
-      await this.#context.command(command, Math.min(timeoutMs, UNLISTEN_TIMEOUT_MS)).catch(() => {})
-    }
+    if (responder.listener !== undefined) await this.#unlisten(responder, Math.min(timeoutMs, UNLISTEN_TIMEOUT_MS))
     this.#remove(responder)
     await within(this.#context.clock, timeoutMs, this.drained())
     responder.end(undefined)
+  }
+
+  async #unlisten(responder: Responder, timeoutMs: number): Promise<void> {
+    const { listener } = responder
+    responder.listener = undefined
+    if (listener !== undefined) await this.#context.command({ type: 'unlisten', listener }, timeoutMs).catch(() => {})
   }
 
   async listen(responder: Responder): Promise<void> {
@@ -187,7 +198,7 @@ export class Responders {
     await this.#context.command({ type: 'listen', pattern }, this.#context.commandTimeoutMs, begin, signal)
   }
 
-  /** Ends a responder that could not be registered again after a lost session. */
+  /** Ends a responder that could not be registered again after a lost session, or whose access was revoked. */
   lost(responder: Responder, error: MeshError): void {
     this.#remove(responder)
     this.#context.feed.emit({ type: 'responderEnded', pattern: responder.pattern, error })
@@ -270,7 +281,7 @@ function validating(schema: StandardSchema, handler: Handler): Handler {
 class Responder implements Subscription {
   readonly pattern: string
   readonly handler: Handler
-  readonly closed: Promise<void>
+  readonly outcome = new ClosedPromise()
   readonly #responders: Responders
   /** The number that the cluster gave the listener; undefined while the cluster has no such listener. */
   listener: number | undefined
@@ -278,7 +289,6 @@ class Responder implements Subscription {
   /** Aborts the first `listen`. */
   signal: AbortSignal | undefined
   #closing: Promise<void> | undefined
-  #end!: (error: MeshError | undefined) => void
 
   constructor(pattern: string, handler: Handler, responders: Responders) {
     this.pattern = pattern
@@ -288,11 +298,10 @@ class Responder implements Subscription {
       () => responders.listen(this),
       (error) => responders.lost(this, error),
     )
-    this.closed = new Promise((resolve, reject) => {
-      this.#end = (error) => (error === undefined ? resolve() : reject(error))
-    })
-    // The rejection must not end the process if the application ignores `closed`.
-    this.closed.catch(() => {})
+  }
+
+  get closed(): Promise<void> {
+    return this.outcome.observe()
   }
 
   close({ timeoutMs = CLOSE_TIMEOUT_MS }: CloseOptions = {}): Promise<void> {
@@ -307,7 +316,7 @@ class Responder implements Subscription {
 
   end(error: MeshError | undefined): void {
     this.resource.end()
-    this.#end(error)
+    this.outcome.settle(error)
   }
 }
 

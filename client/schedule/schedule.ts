@@ -1,7 +1,6 @@
-/** The arguments and results of the calls for schedules, and their conversion from and to the wire. */
-import { MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import type { Headers } from '../../wire/message/message.ts'
+import { rejectProblem } from '../../wire/model/name-checks.ts'
 import {
   fromBase64,
   type MissedPolicy,
@@ -132,8 +131,7 @@ export function readSchedule(
     message: toBase64(bytes),
     ...defined({ cron, timeZone, everyMs, topic: topic?.name, queue: queue?.name, missed, priority, ttlMs }),
   }
-  const problem = scheduleDefinitionProblem(definition)
-  if (problem !== undefined) throw new MeshError('Validation', problem)
+  rejectProblem(scheduleDefinitionProblem(definition))
   const { schema } = (topic ?? queue)!
   return { definition, validation: schema && validateOutgoing(schema, body, `the message of the schedule '${id}'`) }
 }

@@ -1,6 +1,5 @@
-/** Sends the commands and queries of schedules. Only nodes evaluate cron expressions. */
-import { MeshError } from '../../wire/errors.ts'
 import type { Query } from '../../wire/frames/session.ts'
+import { rejectProblem } from '../../wire/model/name-checks.ts'
 import { type SchedulePage, scheduleIdProblem } from '../../wire/model/schedule.ts'
 import { defined } from '../base/options.ts'
 import { awaitValidation } from '../message/schema.ts'
@@ -78,6 +77,5 @@ export class Schedules {
 }
 
 function checkId(id: string): void {
-  const problem = scheduleIdProblem(id)
-  if (problem !== undefined) throw new MeshError('Validation', problem)
+  rejectProblem(scheduleIdProblem(id))
 }

@@ -59,6 +59,7 @@ export class Group<T = Body> extends Queue<T> {
     super(`${stream}.${name}`, undefined, session, settings)
     this.#calls = new StreamCalls(stream, session, settings)
     this.#session = session
+    session.handleKinds.addGroup(stream, name)
   }
 
   /**

@@ -1,7 +1,7 @@
 /** The handle of a store: a stream with the retention 'latest', used by key. The handle itself has no state. */
 
 import { MeshError } from '../../wire/errors.ts'
-import { checkText } from '../../wire/model/name-checks.ts'
+import { checkStoreName, checkText } from '../../wire/model/name-checks.ts'
 import { notAStoreText, type StoredValue, type StoreKeys } from '../../wire/model/stream.ts'
 import { type CallOptions, signalOf } from '../base/abort.ts'
 import { flag, isOptions, rejectUnknown, type Settings } from '../base/options.ts'
@@ -82,7 +82,8 @@ export class Store<T = Body> {
     this.name = name
     this.#session = session
     this.#settings = settings
-    this.#calls = new StreamCalls(name, session, settings)
+    this.#calls = new StreamCalls(name, session, settings, checkStoreName)
+    session.handleKinds.addStore(name)
   }
 
   /** Creates the store, or raises its limits. Rejects with `Precondition` if a queue or a stream has this name. */

@@ -11,8 +11,10 @@ export class StreamCalls {
   readonly name: string
   readonly #session: Session
   readonly #settings: Settings
+  readonly #checkName: (name: string) => void
 
-  constructor(name: string, session: Session, settings: Settings) {
+  constructor(name: string, session: Session, settings: Settings, checkName = checkStreamName) {
+    this.#checkName = checkName
     this.name = name
     this.#session = session
     this.#settings = settings
@@ -21,7 +23,7 @@ export class StreamCalls {
   /** Without a wait, the command keeps its place among the client's publishes. */
   async command(command: ControlCommand, signal: AbortSignal | undefined): Promise<Result> {
     const { machineVersion, publisher } = this.#session
-    checkStreamName(this.name)
+    this.#checkName(this.name)
     const isSupported = machineVersion.isInForce(STREAMS_VERSION)
     const leftMs = isSupported ? this.#settings.publishTimeoutMs : await this.#untilSupported(signal)
     return await publisher.command(command, leftMs, undefined, signal)
@@ -41,7 +43,7 @@ export class StreamCalls {
   }
 
   #untilSupported(signal: AbortSignal | undefined): Promise<number> {
-    checkStreamName(this.name)
+    this.#checkName(this.name)
     return this.#session.machineVersion.until(STREAMS_VERSION, 'streams', this.#settings.publishTimeoutMs, signal)
   }
 }

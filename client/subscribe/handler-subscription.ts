@@ -17,7 +17,7 @@ export class HandlerSubscription extends BaseSubscription {
   private constructor(settings: SubscribeSettings, handler: Handler, context: SubscriptionContext) {
     super(settings, context)
     this.#handler =
-      settings.timeoutMs === 0 ? handler : withTimeout(handler, settings.timeoutMs, context.clock, this.closed)
+      settings.timeoutMs === 0 ? handler : withTimeout(handler, settings.timeoutMs, context.clock, this.outcome.promise)
   }
 
   /** Resolves when the consumer is set up. Rejects if the cluster rejects the subscription. */

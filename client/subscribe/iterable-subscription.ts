@@ -68,6 +68,10 @@ export class IterableSubscription extends BaseSubscription implements MessageIte
     return this.#loop !== undefined
   }
 
+  protected override get isAwaited(): boolean {
+    return true
+  }
+
   get hasCapacity(): boolean {
     return this.#waiting.length > this.validating && !this.isFull
   }

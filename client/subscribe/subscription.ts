@@ -6,6 +6,7 @@
 
 import { MeshError } from '../../wire/errors.ts'
 import { onAbort } from '../base/abort.ts'
+import { ClosedPromise } from '../base/closed-promise.ts'
 import { closedFor, Tasks } from '../base/handler-context.ts'
 import { within } from '../base/timeouts.ts'
 import { Consumer } from '../consume/consumer.ts'
@@ -83,7 +84,7 @@ const CANCEL_TIMEOUT_MS = 2_000
 
 export abstract class BaseSubscription implements Subscription, Subscriber {
   readonly pattern: string
-  readonly closed: Promise<void>
+  readonly outcome = new ClosedPromise()
   /** The messages that application code is handling. */
   readonly tasks: Tasks
   protected readonly settings: SubscribeSettings
@@ -100,7 +101,6 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
   #closing: Promise<number> | undefined
   /** Stops waiting for the messages that are handed out. */
   #stopWaiting = () => {}
-  #end!: (error: MeshError | undefined) => void
 
   constructor(settings: SubscribeSettings, context: SubscriptionContext) {
     this.pattern = settings.pattern
@@ -116,11 +116,15 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
       cancelled: (error) => this.cancelled(error),
     })
     this.setup = new ConsumerSetup(this.settings, this.#consumer, context, (error) => this.fail(error))
-    this.closed = new Promise((resolve, reject) => {
-      this.#end = (error) => (error === undefined ? resolve() : reject(error))
-    })
-    // The rejection must not end the process if the application ignores `closed`.
-    this.closed.catch(() => {})
+  }
+
+  get closed(): Promise<void> {
+    return this.outcome.observe()
+  }
+
+  /** Whether the application would notice the end of the subscription. */
+  protected get isAwaited(): boolean {
+    return this.outcome.isObserved
   }
 
   get lease(): SubscribeSettings {
@@ -203,7 +207,7 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
     if (signal !== undefined) {
       const close = () => void this.finish(CLOSE_TIMEOUT_MS)
       const unwatch = onAbort(signal, close)
-      this.closed.then(unwatch, unwatch)
+      this.outcome.promise.then(unwatch, unwatch)
       if (signal.aborted) close()
     }
     return this.setup.create(signal)
@@ -212,6 +216,12 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
   sessionLost(error: MeshError): void {
     if (this.#closing === undefined) this.setup.sessionLost(error)
     else this.#abandonSetup(error)
+  }
+
+  loginRevoked(error: MeshError): void {
+    if (!this.isAwaited || this.#closing !== undefined) return
+    this.setup.abandon(error)
+    this.fail(error)
   }
 
   /** Stops dispatching messages to this subscription. */
@@ -247,7 +257,7 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
     this.setup.abandon(error)
     this.#unregister()
     this.ended(undefined)
-    this.#end(undefined)
+    this.outcome.settle(undefined)
   }
 
   /** Makes a running `close` stop waiting for the messages that are being handled. */
@@ -280,7 +290,7 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
       await this.setup.drop(error, CANCEL_TIMEOUT_MS)
       this.#unregister()
     })
-    this.#end(undefined)
+    this.outcome.settle(undefined)
     return unfinished
   }
 
@@ -298,7 +308,7 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
       // The application's logger may throw.
       this.context.feed.emit({ type: 'subscriptionEnded', pattern, error })
       this.ended(error)
-      this.#end(error)
+      this.outcome.settle(error)
     }
   }
 

@@ -43,6 +43,11 @@ export function checkStreamName(name: unknown): void {
   check('stream name', name, streamNameProblem)
 }
 
+/** Throws MeshError Validation unless this is a store name. It has the same form as a topic. */
+export function checkStoreName(name: unknown): void {
+  check('store name', name, streamNameProblem)
+}
+
 /** Throws MeshError Validation unless this is the name of an exchange. It has the same form as a topic. */
 export function checkExchangeName(name: unknown): void {
   check('exchange name', name, exchangeNameProblem)
@@ -110,6 +115,19 @@ export function hasLoneSurrogate(text: string): boolean {
   // Most strings have no surrogates. For short ones the loop is faster than the regular expression.
   for (let i = 0; i < text.length; i++) if (text.charCodeAt(i) >= 0xd800) return loneSurrogate.test(text)
   return false
+}
+
+/** Throws MeshError Validation if one of the checks that the SDK shares with the cluster has found a problem. */
+export function rejectProblem(problem: string | undefined): void {
+  if (problem !== undefined) fail(explainProblem(problem))
+}
+
+/** Replaces the "forbidden word" of names.ts by its cause. That text is replicated state, so it cannot change there. */
+export function explainProblem(problem: string): string {
+  return problem.replace(
+    /the (topic|pattern|\w+ name|schedule id) '(.{1,255})' has the forbidden word '.*'/s,
+    (text, noun: string, name: string) => explain(noun, name) ?? text,
+  )
 }
 
 function check(noun: string, name: unknown, problemOf: (name: string) => string | undefined): void {

@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { type Command, InvalidArgumentError } from 'commander'
 import type { AccessKey, Client, UserChanges, UserInfo, UserRights } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
+import { rejectProblem } from '../../../wire/model/name-checks.ts'
 import { QUOTAS, type Quota, type QuotaChanges, quotaNouns } from '../../../wire/model/quotas.ts'
 import {
   type PatternRight,
@@ -237,8 +238,7 @@ async function changeRights(name: string, options: RightOptions & SessionOptions
     throw new MeshError('Validation', `name a permission: ${all.join(', ')}`)
   }
   for (const [right, value] of Object.entries(requested)) {
-    const problem = rightProblem(right, value)
-    if (problem !== undefined) throw new MeshError('Validation', problem)
+    rejectProblem(rightProblem(right, value))
   }
   await withClient(options, async (client) => {
     const { changes, notes } = (isGrant ? allow : deny)(await userNamed(client, name), requested)

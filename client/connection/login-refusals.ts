@@ -1,0 +1,27 @@
+/**
+ * Tells a revoked login from a passing refusal. One node may be behind the others or have another configuration, and an
+ * operator may remove a user only to add it again.
+ */
+
+/** How long the login must have been refused, milliseconds. */
+const GRACE_MS = 10_000
+
+export class LoginRefusals {
+  readonly #servers: number
+  #count = 0
+  #firstMs = 0
+
+  constructor(servers: number) {
+    this.#servers = servers
+  }
+
+  /** Counts a refusal. Returns true if the grace period is over, and every server has been tried since it began. */
+  add(nowMs: number): boolean {
+    if (this.#count++ === 0) this.#firstMs = nowMs
+    return this.#count > this.#servers && nowMs - this.#firstMs >= GRACE_MS
+  }
+
+  clear(): void {
+    this.#count = 0
+  }
+}

@@ -1,0 +1,73 @@
+/**
+ * Ends the responders and listeners whose user may no longer get any of their topics. The cluster checks each message, and
+ * silently passes them over. So the client polls its permissions while the application waits for such a `closed`.
+ */
+import { MeshError } from '../../wire/errors.ts'
+import { covers, overlaps, type PatternRight, type Permissions } from '../../wire/model/rights.ts'
+import type { Clock } from '../base/clock.ts'
+import type { ClosedPromise } from '../base/closed-promise.ts'
+
+const POLL_MS = 10_000
+
+interface Watched {
+  readonly right: PatternRight
+  readonly pattern: string
+  readonly outcome: ClosedPromise
+  readonly fail: (error: MeshError) => void
+}
+
+type StatusQuery = (timeoutMs: number) => Promise<unknown>
+
+export class PermissionWatch {
+  readonly #clock: Clock
+  readonly #status: StatusQuery | undefined
+  readonly #watched = new Set<Watched>()
+  #cancelTimer = () => {}
+
+  /** `status` is undefined for a client without credentials, which has no permissions to lose. */
+  constructor(clock: Clock, status: StatusQuery | undefined) {
+    this.#clock = clock
+    this.#status = status
+  }
+
+  /** Watches it until its outcome is settled. */
+  add(watched: Watched): void {
+    if (this.#watched.add(watched).size === 1) this.#schedule()
+    const remove = () => {
+      this.#watched.delete(watched)
+      if (this.#watched.size === 0) this.#cancelTimer()
+    }
+    watched.outcome.promise.then(remove, remove)
+  }
+
+  /** Fails all that the application observes. */
+  failAll(error: MeshError): void {
+    for (const { fail } of this.#observed()) fail(error)
+  }
+
+  #observed(): Watched[] {
+    return [...this.#watched].filter(({ outcome }) => outcome.isObserved)
+  }
+
+  #schedule(): void {
+    const status = this.#status
+    if (status !== undefined) this.#cancelTimer = this.#clock.setTimer(POLL_MS, () => void this.#poll(status))
+  }
+
+  async #poll(status: StatusQuery): Promise<void> {
+    this.#schedule()
+    const observed = this.#observed()
+    if (observed.length === 0) return
+    const { permissions } = (await status(POLL_MS).catch(() => ({}))) as { permissions?: Permissions }
+    for (const watched of observed) {
+      const { right, pattern, fail } = watched
+      if (permissions === undefined || !this.#watched.has(watched) || allowsAny(permissions, watched)) continue
+      fail(new MeshError('Forbidden', `the user has lost the right '${right}' for '${pattern}'`))
+    }
+  }
+}
+
+function allowsAny({ rights, denied }: Permissions, { right, pattern }: Watched): boolean {
+  if (denied?.[right]?.some((each) => covers(each, pattern))) return false
+  return rights[right]?.some((each) => overlaps(each, pattern)) === true
+}
