@@ -21,7 +21,8 @@ import {
   whyNot,
 } from './options.ts'
 import { runReal } from './real-run.ts'
-import type { RunResult, Verdict } from './run/result.ts'
+import { recoveryTimesOf } from './run/recovery.ts'
+import type { RunResult } from './run/result.ts'
 import { ownBin } from './run/versions.ts'
 import { workloads } from './workloads/index.ts'
 
@@ -206,7 +207,7 @@ async function runOne(options: RunOptions, { results, keepData }: CliOptions): P
     if (result.verdict.valid === true && keepData !== true) {
       rmSync(path.join(folder, 'data'), { recursive: true, force: true })
     }
-    process.stdout.write(`${verdictText(result.verdict)}\n`)
+    process.stdout.write(`${verdictText(result)}\n`)
     return result
   } finally {
     forget()
@@ -227,11 +228,17 @@ function onInterrupt(): { readonly stopped: AbortSignal; readonly forget: () => 
   return { stopped: stopped.signal, forget: () => process.off('SIGINT', interrupt) }
 }
 
-function verdictText({ valid, reasons, counts, bite }: Verdict): string {
+function verdictText(result: RunResult): string {
+  const { valid, reasons, counts, bite } = result.verdict
   const lines = [valid === true ? 'VALID' : valid === false ? 'INVALID' : 'UNKNOWN']
   for (const reason of reasons.slice(0, REASONS_SHOWN)) lines.push(`  ${reason}`)
   if (reasons.length > REASONS_SHOWN) lines.push(`  and ${reasons.length - REASONS_SHOWN} more`)
   for (const { nemesis, faults, done } of bite) lines.push(`  ${nemesis}: ${faults} faults, ${formatCounts(done)}`)
+  const recovery = recoveryTimesOf(result.faults)
+  if (recovery !== undefined) {
+    const { count, medianMs, longestMs, longestAfter } = recovery
+    lines.push(`  recoveries: ${count}, median ${medianMs} ms, longest ${longestMs} ms (after ${longestAfter})`)
+  }
   lines.push(`  ${formatCounts(counts)}`)
   return lines.join('\n')
 }

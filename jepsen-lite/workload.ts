@@ -22,8 +22,8 @@ export interface Workload {
    */
   readonly minSuccesses: Readonly<Record<string, number>>
   /**
-   * An operation that succeeds only if the cluster works. It must succeed at least once in each quiet period between
-   * faults that is long enough.
+   * An operation that succeeds only if the cluster works. The quiet period after an episode of faults lasts until
+   * this operation has begun and succeeded.
    */
   readonly livenessOperation: string
   /** Nemeses that cannot have any effect on this workload. A mix does not include them. */

@@ -58,6 +58,7 @@ export function stagesOf(isFull) {
     { name: 'packaging', command: 'npm run packaging', budgetSeconds: 45 },
     faults('faults-lost-writes', 'queue', 'lost-writes', MIXED_ON_SMALL_LOG),
     faults('faults-partition', 'linearizable', 'partition'),
+    faults('faults-adapters', 'adapters', 'kill,partition', '', 20),
     ...onlyFull(
       faults('faults-kill', 'queue', 'kill', MIXED),
       faults('faults-amqp', 'amqp', 'kill', MIXED),

@@ -5,6 +5,7 @@
  */
 import { writeFile } from 'node:fs/promises'
 import path from 'node:path'
+import { recoveryTimesOf } from '../run/recovery.ts'
 import type { RunResult } from '../run/result.ts'
 import { commandOf } from './command.ts'
 import { eventToEdn } from './edn.ts'
@@ -45,6 +46,7 @@ function summaryOf(result: RunResult) {
     leaders: leadershipsOf(watch),
     /** For each node: when it was not ready. */
     unready: Object.fromEntries(nodes.map((node) => [node, unreadyOf(watch, node)])),
+    recovery: recoveryTimesOf(faults),
     faults,
     schedule,
   }

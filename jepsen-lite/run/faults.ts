@@ -1,17 +1,32 @@
 /**
  * Runs the schedule: begins each fault at its time, and ends it after its hold time or when the run stops. Both are
  * recorded in the history. A fault that fails does not end the run, but makes it inconclusive, so the error goes into
- * the verdict.
+ * the verdict. An episode begins only when the cluster has recovered from the previous one.
  */
 import { setMaxListeners } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { FaultReport, FaultTarget, Totals } from '../nemesis.ts'
 import type { Recorder } from './recorder.ts'
+import type { Recovery } from './recovery.ts'
 import type { FaultWindow } from './result.ts'
-import type { ScheduledFault } from './schedule.ts'
+import { episodesOf, type ScheduledFault } from './schedule.ts'
 
 /** Time limit for a fault to begin or to end. Rolling restarts and membership changes are slow. */
 const STEP_MS_MAX = 120_000
+
+export interface Timing {
+  /** The planned length of the schedule. Slow recoveries extend it. */
+  readonly durationMs: number
+  readonly recover: (stopped: AbortSignal) => Promise<Recovery>
+}
+
+/** A quiet period in which the cluster did not recover. */
+export interface Outage {
+  /** The name of the last fault. */
+  readonly after: string
+  /** How often the liveness operation was tried. */
+  readonly attempts: number
+}
 
 export class Faults {
   readonly #schedule: readonly ScheduledFault[]
@@ -39,13 +54,39 @@ export class Faults {
     return [...this.#windows].sort((a, b) => a.from - b.from)
   }
 
-  /** Resolves when all faults have ended. If `stopped` aborts, they end at once. */
-  async run(stopped: AbortSignal): Promise<void> {
+  /**
+   * Resolves when all faults have ended, and the cluster has recovered or has failed to. If `stopped` aborts, the faults
+   * end at once.
+   */
+  async run(stopped: AbortSignal, { durationMs, recover }: Timing): Promise<Outage | undefined> {
     setMaxListeners(0, stopped)
-    const beganNs = this.#now()
+    // The time 0 of the schedule. It moves when an episode begins late.
+    let originNs = this.#now()
+    let endNs = originNs + durationMs * 1e6
+    for (const episode of episodesOf(this.#schedule)) {
+      // Faults such as rolling restarts take longer than planned. Each nemesis still gets its turn.
+      if (this.#now() > endNs && episode.every(({ nemesis }) => this.#hasRun(nemesis))) continue
+      originNs = Math.max(originNs, this.#now() - episode[0]!.atMs * 1e6)
+      await this.#performAll(episode, originNs, stopped)
+      const recovery = await recover(stopped)
+      if (stopped.aborted) break
+      const last = this.#windows.at(-1)!
+      if (recovery.ms === undefined) return { after: last.name, attempts: recovery.attempts }
+      this.#windows.splice(-1, 1, { ...last, recoveryMs: recovery.ms })
+      endNs += recovery.ms * 1e6
+    }
+    await this.#until(Math.min(endNs, originNs + durationMs * 1e6), stopped)
+    return undefined
+  }
+
+  #hasRun(nemesis: string): boolean {
+    return this.#windows.some((window) => window.nemesis === nemesis)
+  }
+
+  async #performAll(episode: readonly ScheduledFault[], originNs: number, stopped: AbortSignal): Promise<void> {
     const begun: Promise<void>[] = []
-    for (const scheduled of this.#schedule) {
-      await this.#until(beganNs + scheduled.atMs * 1e6, stopped)
+    for (const scheduled of episode) {
+      await this.#until(originNs + scheduled.atMs * 1e6, stopped)
       if (stopped.aborted) break
       begun.push(this.#perform(scheduled, stopped))
     }

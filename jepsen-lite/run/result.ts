@@ -65,6 +65,8 @@ export interface FaultWindow {
   /** The effects, as reported at the begin and the end. */
   readonly what: string
   readonly done: Totals
+  /** Only for the fault of an episode that ended last: the time from `to` until the cluster had recovered. */
+  readonly recoveryMs?: number
   /** Why the fault could not begin or end. */
   readonly error?: string
 }

@@ -3,7 +3,6 @@
  * check. If a step fails, the recorded history is still checked, and the verdict names the steps that were not reached.
  */
 import path from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../../client/index.ts'
 import { undecodables } from '../check/deliveries.ts'
 import type { LaunchNeeds } from '../nemesis.ts'
@@ -13,12 +12,13 @@ import { WorkerPool } from '../workers/pool.ts'
 import type { Anomaly, CheckResult } from '../workload.ts'
 import { closeClients } from './closing.ts'
 import { countsOf, shortfallsOf } from './coverage.ts'
-import { Faults } from './faults.ts'
+import { Faults, type Outage } from './faults.ts'
 import { HistoryFile } from './history-file.ts'
 import { largeBodiesOf, MixedSizes } from './mixed-sizes.ts'
 import { Pacing } from './pacing.ts'
 import { Progress, type Terminal } from './progress.ts'
 import { Recorder } from './recorder.ts'
+import { awaitRecovery, RECOVERY_MS_MAX, type RecoveryOptions } from './recovery.ts'
 import type { PhaseName, PhaseWindow, RunResult, WatchSample } from './result.ts'
 import type { ClusterNeeds, ClusterSeen, RunCluster } from './run-cluster.ts'
 import { planSchedule, type ScheduledFault } from './schedule.ts'
@@ -77,6 +77,7 @@ class Run {
   #faultsEndedNs = 0
   #schedule: readonly ScheduledFault[] = []
   #faults: Faults | undefined
+  #outage: Outage | undefined
   #cluster: RunCluster | undefined
 
   constructor(options: RunOptions, hooks: RunHooks) {
@@ -211,21 +212,22 @@ class Run {
     }
   }
 
-  /** Runs until the time is up and all faults are over. */
+  /** Runs until the time is up, all faults are over, and the cluster has recovered. */
   async #underFaults(faults: Faults): Promise<void> {
-    const { seconds } = this.#options.settings
+    const { settings, workload } = this.#options
     const { stopped } = this.#hooks
+    const recovery: RecoveryOptions = {
+      history: this.#recorder.events,
+      operation: workload.livenessOperation,
+      timeoutMs: RECOVERY_MS_MAX,
+      now: () => this.#nowNs(),
+    }
     this.#faultsBeganNs = this.#nowNs()
-    const over = new AbortController()
-    const early = () => over.abort()
-    stopped.addEventListener('abort', early, { once: true })
-    const performed = faults.run(over.signal)
-    await sleep(seconds * 1000, undefined, { signal: over.signal }).catch(() => {
-      this.#shortcomings.push('the run was ended early')
+    this.#outage = await faults.run(stopped, {
+      durationMs: settings.seconds * 1000,
+      recover: (signal) => awaitRecovery(recovery, signal),
     })
-    over.abort()
-    stopped.removeEventListener('abort', early)
-    await performed
+    if (stopped.aborted) this.#shortcomings.push('the run was ended early')
     this.#faultsEndedNs = this.#nowNs()
   }
 
@@ -257,6 +259,7 @@ class Run {
       counts: { ...countsOf(history), ...large },
       bite: effectsOf(nemeses, faults),
       faults,
+      outage: this.#outage && { ...this.#outage, operation: workload.livenessOperation },
       shortcomings: [...this.#shortcomings, ...shortfallsOf(operated)],
     })
   }

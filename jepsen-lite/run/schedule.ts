@@ -15,7 +15,7 @@ export interface ScheduledFault extends PlannedFault {
 /** The part of the run without faults at the start and at the end. QUIET_EDGE_MS_MAX limits each, in milliseconds. */
 const QUIET_SHARE = 0.12
 const QUIET_EDGE_MS_MAX = 5_000
-/** The quiet period between two episodes. */
+/** The planned quiet period between two episodes. It lasts longer if the cluster has not recovered by then. */
 const QUIET_MS_MIN = 700
 const QUIET_MS_MAX = 4_000
 /** The chance that an episode has one more fault. It is drawn again after each one. */
@@ -57,6 +57,18 @@ export function planSchedule(
     atMs = episodeEndMs + rng.between(QUIET_MS_MIN, QUIET_MS_MAX)
   }
   return planned
+}
+
+/** Groups the faults whose planned times overlap. */
+export function episodesOf(schedule: readonly ScheduledFault[]): ScheduledFault[][] {
+  const episodes: ScheduledFault[][] = []
+  let endMs = Number.NEGATIVE_INFINITY
+  for (const fault of schedule) {
+    if (fault.atMs > endMs) episodes.push([])
+    episodes.at(-1)!.push(fault)
+    endMs = Math.max(endMs, fault.atMs + fault.holdMs)
+  }
+  return episodes
 }
 
 function sizeOf(rng: Random, nemeses: number): number {

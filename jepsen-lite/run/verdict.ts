@@ -5,7 +5,8 @@
  */
 import type { Nemesis } from '../nemesis.ts'
 import type { Anomaly, CheckResult } from '../workload.ts'
-import { sumOf } from './faults.ts'
+import { type Outage, sumOf } from './faults.ts'
+import { RECOVERY_MS_MAX } from './recovery.ts'
 import type { FaultWindow, NemesisEffect, Verdict } from './result.ts'
 
 export interface Evidence {
@@ -19,6 +20,7 @@ export interface Evidence {
   readonly counts: Readonly<Record<string, number>>
   readonly bite: readonly NemesisEffect[]
   readonly faults: readonly FaultWindow[]
+  readonly outage?: (Outage & { readonly operation: string }) | undefined
   /**
    * What was missing, as sentences: the run was not healed, drained or agreed, it ended early, or too few operations
    * succeeded.
@@ -26,7 +28,8 @@ export interface Evidence {
   readonly shortcomings: readonly string[]
 }
 
-export function verdictOf(evidence: Evidence): Verdict {
+export function verdictOf(given: Evidence): Verdict {
+  const evidence = withOutage(given)
   const { check, bite } = evidence
   const anomalies = [...check.anomalies, ...evidence.anomalies]
   const counts = { ...evidence.counts, ...check.counts }
@@ -35,6 +38,17 @@ export function verdictOf(evidence: Evidence): Verdict {
   if (wrong.length > 0) return { valid: false, reasons: wrong, anomalies, counts, bite }
   const reasons = unknownReasonsOf(evidence)
   return { valid: reasons.length === 0 ? true : 'unknown', reasons, anomalies, counts, bite }
+}
+
+/** An outage is an anomaly, unless the run may have caused it: no client tried, or a fault could not begin or end. */
+function withOutage(evidence: Evidence): Evidence {
+  const { outage, faults, anomalies, shortcomings } = evidence
+  if (outage === undefined) return evidence
+  const { operation, after, attempts } = outage
+  const message = `no ${operation} began and succeeded within ${RECOVERY_MS_MAX / 1000} s after ${after} (${attempts} attempts)`
+  return attempts === 0 || faults.some(({ error }) => error !== undefined)
+    ? { ...evidence, shortcomings: [...shortcomings, message] }
+    : { ...evidence, anomalies: [...anomalies, { type: 'unrecovered', message, events: [] }] }
 }
 
 function unknownReasonsOf({ check, bite, faults, shortcomings }: Evidence): string[] {

@@ -1,5 +1,6 @@
 /** All workloads. Workers load this file too, and find their workload by name. */
 import type { Workload } from '../workload.ts'
+import { adapters } from './adapters.ts'
 import { amqp } from './amqp.ts'
 import { consumers } from './consumers.ts'
 import { deadLetters } from './dead-letters.ts'
@@ -34,4 +35,5 @@ export const workloads: readonly Workload[] = [
   kafka,
   sqs,
   redis,
+  adapters,
 ]

@@ -53,18 +53,19 @@ export function operationTable(stats: readonly OperationStats[], from: number): 
 
 export function faultTable(result: RunResult, from: number): Markup {
   const shown = result.faults.slice(0, FAULTS_MAX)
-  const rows = shown.map(({ number, nemesis, name, from: begin, to, what, done, error }) => [
+  const rows = shown.map(({ number, nemesis, name, from: begin, to, what, done, error, recoveryMs }) => [
     count(number + 1),
     nemesis,
     shorten(name, WHAT_MAX),
     moment(begin - from),
     duration((to - begin) / 1e6),
+    recoveryMs === undefined ? '–' : duration(recoveryMs),
     html`${shorten(what, WHAT_MAX)}${error === undefined ? '' : html` <span class="error">${shorten(error, WHAT_MAX)}</span>`}`,
     totals(done),
   ])
   const left = result.faults.length - shown.length
   const note = left > 0 && html`<p class="note">results.json has ${plural(left, 'more fault')}.</p>`
-  return html`${table('Faults, in the order of their start', ['no.', 'nemesis', 'fault', 'at', 'for', 'effect', 'counters'], rows)}${note}`
+  return html`${table('Faults, in the order of their start', ['no.', 'nemesis', 'fault', 'at', 'for', 'recovery', 'effect', 'counters'], rows)}${note}`
 }
 
 export function effectTable({ verdict }: RunResult): Markup {

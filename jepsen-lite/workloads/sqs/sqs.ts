@@ -18,7 +18,7 @@ import { slotsOf } from '../slots.ts'
 import { Endpoints, urlOf } from './endpoints.ts'
 import { type ReceivePlan, Receiver } from './receiver.ts'
 
-const STANDARD = 'jobs'
+const STANDARD = 'tasks'
 const FIFO = 'orders.fifo'
 const QUEUES = [STANDARD, FIFO]
 const GROUPS = 6

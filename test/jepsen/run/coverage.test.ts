@@ -34,7 +34,7 @@ const faults = [
   fault('kill d', 20, 22),
   fault('kill e', 34, 65),
 ]
-const workload = { minSuccesses: { publish: 60 }, livenessOperation: 'publish' }
+const workload = { minSuccesses: { publish: 60 } }
 
 function input(change: Partial<CoverageInput> = {}): CoverageInput {
   return { history: publishes(2, () => true), workload, from: 0, to: END * S, faults, ...change }
@@ -43,7 +43,7 @@ function input(change: Partial<CoverageInput> = {}): CoverageInput {
 const within = (from: number, to: number) => (second: number) => second >= from && second < to
 
 describe('the shortfall of a run', () => {
-  it('is empty if enough operations succeeded under faults and in every quiet period', () => {
+  it('is empty if enough operations succeeded under faults', () => {
     expect(shortfallsOf(input())).toEqual([])
   })
 
@@ -76,42 +76,10 @@ describe('the shortfall of a run', () => {
     }
   })
 
-  it.each([
-    ['before the first fault', 0, 5],
-    ['after kill a', 10, 14],
-    ['after kill c', 30, 34],
-    ['after kill e', 65, 70],
-  ])('includes a quiet period %s without a success', (when, from, to) => {
-    const history = publishes(2, (second) => !within(from, to)(second))
-    expect(shortfallsOf(input({ history }))).toEqual([
-      `no publish began and succeeded in the quiet period ${when}, from ${from}.0 s to ${to}.0 s`,
-    ])
-  })
-
-  it('does not include a quiet period that is too short for the cluster to recover', () => {
-    const history = publishes(2, (second) => !within(16, 18)(second))
-    expect(shortfallsOf(input({ history }))).toEqual([])
-  })
-
-  it.each([
-    ['was begun under the fault before', 9.95, 12],
-    ['ended under the fault after', 12, 14.5],
-  ])('includes a quiet period whose only success %s', (_, from, to) => {
-    const rest = publishes(2, (second) => !within(9.9, 14)(second))
-    const other = { process: 1, f: 'publish', value: null, index: 0 }
-    const history: Event[] = [
-      ...rest,
-      { ...other, type: 'invoke', time: from * S },
-      { ...other, type: 'ok', time: to * S },
-    ]
-    expect(shortfallsOf(input({ history }))).toEqual([expect.stringContaining('quiet period after kill a')])
-  })
-
-  it('includes a quiet period in which only operations succeeded that need no leader', () => {
-    const history = publishes(2, (second) => !within(10, 14)(second)).concat(
-      publishes(2, within(10, 14)).map((event) => ({ ...event, process: 1, f: 'away' })),
-    )
-    expect(shortfallsOf(input({ history }))).toEqual([expect.stringContaining('quiet period after kill a')])
+  it('asks for no successes during the recoveries between the faults', () => {
+    const history = publishes(1, (second) => !within(10, 14)(second))
+    expect(shortfallsOf(input({ history }))).toHaveLength(1)
+    expect(shortfallsOf(input({ history, faults: faults.with(0, { ...faults[0]!, recoveryMs: 4_000 }) }))).toEqual([])
   })
 })
 
