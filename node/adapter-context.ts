@@ -36,6 +36,8 @@ export function adapterContextOf(core: NodeCore, url: () => string): CoreContext
     may: (session, right, subject) => gateway.session(session)?.may(right, subject) === true,
     userOf: (session) => gateway.session(session)?.user.name,
     isAttached: (session) => gateway.session(session) !== undefined,
+    auditOf: (session) => gateway.session(session)?.audit,
+    countRefused: (code, count) => gateway.traffic.countRefused(code, count),
     connect: (options, remote) => {
       return connectWith(inProcessSockets(gateway, systemClock.defer, remote), { servers: url(), ...options })
     },

@@ -333,6 +333,7 @@ export class Node {
     return {
       publish: (...message) => this.#httpPublisher.publish(...message),
       accepts: (origin) => origins.accepts(origin),
+      countRefused: (code) => this.#core.gateway.traffic.countRefused(code, 1),
     }
   }
 

@@ -33,7 +33,16 @@ const publishBuckets = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5,
 const deliveryBuckets = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 900, 3_600]
 
 /** These error codes have a series from the start, so that the first rejection shows as an increase. */
-const usualRejections = ['DiskFull', 'LimitExceeded', 'QueueFull', 'Unroutable', 'Validation']
+const usualRejections = [
+  'DiskFull',
+  'Forbidden',
+  'LimitExceeded',
+  'NotFound',
+  'PayloadTooLarge',
+  'QueueFull',
+  'Unroutable',
+  'Validation',
+]
 
 export interface NodeMetricsOptions {
   readonly descriptors?: DescriptorStats
@@ -179,7 +188,7 @@ function addTraffic(registry: Registry, traffic: TrafficMetrics): void {
   addCounters(
     registry,
     'meshmq_messages_refused_total',
-    'Messages from clients of this node that the cluster rejected, by error code',
+    'Messages from clients of this node that were rejected, by error code',
     codes.map((code) => [{ code }, refused.get(code) ?? 0]),
   )
   addCounters(

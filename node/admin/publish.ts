@@ -17,7 +17,7 @@
  * Any web page can send such a request to loopback, so the page's origin must be allowed, as for WebSockets.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { MeshError } from '../../wire/errors.ts'
+import { type ErrorCode, MeshError } from '../../wire/errors.ts'
 import { limits } from '../../wire/limits.ts'
 import { JsonEncoder } from '../../wire/values/json-encoder.ts'
 import { systemClock } from '../base/clock.ts'
@@ -38,6 +38,8 @@ export interface MessagePublisher {
   ): Promise<{ readonly id: string }>
   /** Whether pages of this origin may connect. */
   accepts(origin: string): boolean
+  /** Counts a message that was rejected before it was sent to the cluster. */
+  countRefused(code: ErrorCode): void
 }
 
 const PATH = '/publish/'
@@ -60,6 +62,7 @@ export async function publishMessage(
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
+  let isSent = false
   try {
     const { origin } = request.headers
     if (origin !== undefined && !publisher.accepts(origin)) {
@@ -72,11 +75,16 @@ export async function publishMessage(
       const type = request.headers['content-type']
       const contentType = body instanceof Uint8Array && type ? { contentType: type } : {}
       const options = { headers: readHeaders(request.headers), ...contentType }
-      return await publisher.publish(topic, body, options, () => check(topic))
+      return await publisher.publish(topic, body, options, () => {
+        check(topic)
+        isSent = true
+      })
     })
     sendJson(response, 200, { id })
   } catch (error) {
     if (!(error instanceof MeshError)) throw error
+    // The SDK checks names and sizes before it sends a message.
+    if (!isSent || error.code === 'Validation' || error.code === 'PayloadTooLarge') publisher.countRefused(error.code)
     sendMeshError(response, error)
   }
 }

@@ -9,6 +9,7 @@ import { type Clock, isInvariantError } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { FrameKind, LOG_FRAME_VERSION, LOG_HEADER_BYTES, logHeader, viewOf } from '../../wire/frame.ts'
 import type { BroadcastCall } from '../../wire/frames/broadcast.ts'
+import { onlyAcknowledges } from '../../wire/frames/publish.ts'
 import { encodeRowFrame } from '../../wire/frames/rows.ts'
 import {
   encodeConfirmFrame,
@@ -30,6 +31,7 @@ import type { Right } from '../../wire/model/rights.ts'
 import type { Access, User } from '../auth/access.ts'
 import type { BodyReader } from '../group/body-reader.ts'
 import type { Router } from '../group/router.ts'
+import { logAudit } from '../logging/audit.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { Attachment, Effect } from '../machine/index.ts'
 import type { FrameSocket } from '../net/frame-socket.ts'
@@ -37,6 +39,7 @@ import { readBroadcastCalls, readLeave, readQuery, readReplies, readRequests } f
 import { DeliveryPump } from './delivery-pump.ts'
 import type { Bindings } from './dispatch-topic.ts'
 import { LONG_POLLS_OPEN_MAX, QueryScheduler } from './query-scheduler.ts'
+import { SessionAudit } from './session-audit.ts'
 import { type Traffic, UnconfirmedFrames } from './traffic.ts'
 
 /** Size limit of all frames but publishes: a full request with its envelope. */
@@ -99,6 +102,7 @@ export class ClientSession {
   #requested: RequestedItem[] = []
   #replied: RepliedItem[] = []
   #onBroadcast: ((call: BroadcastCall) => void) | undefined
+  #audit: SessionAudit | undefined
   #scheduled = false
   /** The client has no other node to move to, and will be disconnected for a while. It accepts no more requests. */
   #isLeaving = false
@@ -113,6 +117,16 @@ export class ClientSession {
     this.longPollScheduler = new QueryScheduler(options.clock, LONG_POLLS_OPEN_MAX)
     this.#pump = new DeliveryPump(socket, options)
     this.#unconfirmed = new UnconfirmedFrames(options.traffic, () => options.clock.now())
+  }
+
+  get audit(): SessionAudit {
+    const { clock, logger } = this.#options
+    this.#audit ??= new SessionAudit(
+      this.socket.address,
+      () => clock.now(),
+      (line) => logAudit(logger, { by: this.user.name || this.user.kind, ...line }),
+    )
+    return this.#audit
   }
 
   /** Whether the user has the right now (node/auth/access.ts). */
@@ -181,7 +195,9 @@ export class ClientSession {
     // A frame after a gap is never applied, so the router would resend it forever.
     if (sequence > this.#lastSequence + 1) throw new MeshError('Protocol', 'the frame skips a sequence')
     const last = sequence + count - 1
-    if (frame[0] === FrameKind.publish && sequence > this.#lastSequence) this.#unconfirmed.add(sequence, count)
+    if (frame[0] === FrameKind.publish && sequence > this.#lastSequence) {
+      this.#unconfirmed.add(sequence, count, onlyAcknowledges(view, 0) ? 'empty' : mayBeBatch ? 'atomic' : 'plain')
+    }
     this.#lastSequence = Math.max(this.#lastSequence, last)
     this.#options.router.submitSequenced(session, last, frame)
   }
@@ -203,6 +219,8 @@ export class ClientSession {
         if (code !== undefined) this.#unconfirmed.refuse(sequence, code)
         return this.send(encodeSessionFrame(FrameKind.outcome, effect.outcome))
       }
+      case 'pipelineCounts':
+        return this.#unconfirmed.countPipeline(effect)
       case 'settled':
         if (effect.heldMs !== undefined) this.#options.traffic.durations.acknowledged(effect.heldMs / 1_000)
         return this.send(encodeSessionFrame(FrameKind.settled, effect.notice))

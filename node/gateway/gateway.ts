@@ -335,12 +335,13 @@ export class Gateway implements ClientEffects {
   }
 
   /** Writes the audit log line of an applied command. */
-  #audit({ to, user, action, subject, detail, code }: Extract<Effect, { type: 'audited' }>): void {
+  #audit(effect: Extract<Effect, { type: 'audited' }>): void {
+    const { to, user, action, subject, detail, code } = effect
     const session = this.#sessions.get(to.session)
-    const by = user || (session?.user.kind ?? 'tokenHolder')
+    if (session !== undefined) return session.audit.applied(effect)
     logAudit(this.#options.config.logger, {
-      by,
-      from: session?.socket.address,
+      by: user || 'tokenHolder',
+      from: 'a closed connection',
       action,
       subject,
       ...(detail !== undefined && { detail }),

@@ -6,6 +6,7 @@
 import type { ErrorCode } from '../../wire/errors.ts'
 import type { DeathReason } from '../../wire/frames/deliver.ts'
 import type { Omission } from '../../wire/model/job.ts'
+import type { Effect } from '../machine/index.ts'
 
 /** Takes durations in seconds, one for each frame. */
 export interface DurationObserver {
@@ -19,11 +20,11 @@ const noObserver: DurationObserver = { published: () => {}, acknowledged: () => 
 
 export class Traffic {
   readonly durations: DurationObserver
-  /** Messages that clients of this node have published. */
+  /** Messages that clients of this node have published. They count when they are accepted or rejected. */
   received = 0
   /** Those of them that the cluster has accepted. */
   confirmed = 0
-  /** Those of them that the cluster has rejected, by the code of the error. */
+  /** Those of them that the cluster or an adapter has rejected, by the code of the error. */
   readonly refused = new Map<ErrorCode, number>()
   /** Messages that became dead letters while this node ran, in the whole cluster. */
   readonly deadLettered = new Map<DeathReason, number>()
@@ -34,8 +35,16 @@ export class Traffic {
     this.durations = durations
   }
 
-  countRefused(code: ErrorCode): void {
-    this.refused.set(code, (this.refused.get(code) ?? 0) + 1)
+  countConfirmed(count: number): void {
+    this.received += count
+    this.confirmed += count
+  }
+
+  countRefused(code: ErrorCode, count: number): void {
+    // The AMQP adapter sends such a message again with its headers, and its client sees no error.
+    if (count === 0 || code === 'HeadersNeeded') return
+    this.received += count
+    this.refused.set(code, (this.refused.get(code) ?? 0) + count)
   }
 
   countResult(omitted: Omission | undefined, evicted: number): void {
@@ -54,7 +63,13 @@ interface Frame {
   readonly first: number
   readonly last: number
   readonly sinceMs: number
-  refused: number
+  /** A transaction, a batch or a pipeline has one rejection for all its messages. */
+  readonly isAtomic: boolean
+  readonly hasMessages: boolean
+  /** The messages that will count as accepted when the frame is confirmed. */
+  accepted: number
+  /** The router may send a frame again, and the machine then repeats its rejections. */
+  lastRefused: number
 }
 
 /** The publish frames of one connection that the cluster has not applied yet, in the order of their sequences. */
@@ -68,27 +83,38 @@ export class UnconfirmedFrames {
     this.#now = now
   }
 
-  /** Records a frame from the client. */
-  add(first: number, count: number): void {
-    this.#traffic.received += count
-    this.#frames.push({ first, last: first + count - 1, sinceMs: this.#now(), refused: 0 })
+  /** Records a frame from the client. An `empty` frame has only the placeholder for a message. */
+  add(first: number, count: number, kind: 'plain' | 'atomic' | 'empty' = 'plain'): void {
+    const hasMessages = kind !== 'empty'
+    const [last, accepted, isAtomic] = [first + count - 1, hasMessages ? count : 0, kind !== 'plain']
+    this.#frames.push({ first, last, sinceMs: this.#now(), isAtomic, hasMessages, accepted, lastRefused: 0 })
   }
 
   /** Records that the cluster rejected this message. Ignores the sequences of control commands. */
   refuse(sequence: number, code: ErrorCode): void {
     const frame = this.#frames.find(({ last }) => last >= sequence)
-    if (frame === undefined || frame.first > sequence) return
-    frame.refused++
-    this.#traffic.countRefused(code)
+    if (frame === undefined || frame.first > sequence || sequence <= frame.lastRefused) return
+    const count = frame.isAtomic ? frame.accepted : 1
+    frame.accepted -= count
+    frame.lastRefused = sequence
+    this.#traffic.countRefused(code, count)
+  }
+
+  /** Records the result of a pipeline. */
+  countPipeline({ sequence, accepted, refused }: Extract<Effect, { type: 'pipelineCounts' }>): void {
+    const frame = this.#frames.find(({ first }) => first === sequence)
+    if (frame === undefined) return
+    frame.accepted = accepted
+    for (const [code, count] of Object.entries(refused)) this.#traffic.countRefused(code as ErrorCode, count)
   }
 
   /** Records that the cluster has accepted or rejected all messages up to this sequence. */
   confirm(upTo: number): void {
     let applied = 0
     while (applied < this.#frames.length && this.#frames[applied]!.last <= upTo) {
-      const { first, last, refused, sinceMs } = this.#frames[applied++]!
-      this.#traffic.confirmed += last - first + 1 - refused
-      this.#traffic.durations.published((this.#now() - sinceMs) / 1_000)
+      const { accepted, hasMessages, sinceMs } = this.#frames[applied++]!
+      this.#traffic.countConfirmed(accepted)
+      if (hasMessages) this.#traffic.durations.published((this.#now() - sinceMs) / 1_000)
     }
     if (applied > 0) this.#frames.splice(0, applied)
   }

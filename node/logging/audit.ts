@@ -11,10 +11,29 @@ export interface AuditEntry {
   readonly subject: string
   /** Which binding or access keys of the subject. */
   readonly detail?: string
-  /** Number of failed logins before this one that were not logged. */
+  /** Number of lines of the same kind before this one that were not logged. */
   readonly omitted?: number
   /** `done`, or the code of the error. */
   readonly result: string
+}
+
+/** A call of an adapter's client. */
+export interface AdapterCall extends Pick<AuditEntry, 'action' | 'subject'> {
+  /** Needed if several connections share the session. */
+  readonly from?: string | undefined
+  /** Clients repeat the call for each message or poll, so a session logs it once. */
+  readonly isRoutine?: boolean
+}
+
+/** The audit log of a session, for an adapter. The node itself logs the commands that reach the cluster. */
+export interface AdapterAudit {
+  /** Logs a call that the adapter has rejected. */
+  rejected(call: AdapterCall, code: string): void
+  /**
+   * For a session that several connections share: the lines of the call's commands get its address. Returns the function
+   * that ends the call. With a code, that function logs a rejection, unless the cluster has rejected one of the commands.
+   */
+  begin(call: AdapterCall): (code?: string) => void
 }
 
 let last = 0
@@ -31,28 +50,46 @@ export function logAudit(logger: Logger, entry: AuditEntry): void {
 const FAILED_LOGIN_LINES_MAX = 120
 const MINUTE_MS = 60_000
 
-export class FailedLoginLog {
-  readonly #logger: Logger
+/** Limits the lines of one kind per minute, and counts the rest. */
+export class LineLimit {
+  readonly #linesMax: number
   readonly #now: () => number
   #minuteEndMs = Number.NEGATIVE_INFINITY
   #lines = 0
   #omitted = 0
 
+  constructor(linesMax: number, now: () => number) {
+    this.#linesMax = linesMax
+    this.#now = now
+  }
+
+  /** Returns the fields to add to the next line, or undefined if that line must be omitted. */
+  take(): Pick<AuditEntry, 'omitted'> | undefined {
+    const nowMs = this.#now()
+    if (nowMs >= this.#minuteEndMs) [this.#minuteEndMs, this.#lines] = [nowMs + MINUTE_MS, 0]
+    if (++this.#lines > this.#linesMax) {
+      this.#omitted++
+      return undefined
+    }
+    const omitted = this.#omitted
+    this.#omitted = 0
+    return omitted > 0 ? { omitted } : {}
+  }
+}
+
+export class FailedLoginLog {
+  readonly #logger: Logger
+  readonly #limit: LineLimit
+
   constructor(logger: Logger, now: () => number) {
     this.#logger = logger
-    this.#now = now
+    this.#limit = new LineLimit(FAILED_LOGIN_LINES_MAX, now)
   }
 
   /** `by` is the user name that the caller claimed. */
   add(by: string, from: string | undefined, subject: 'password' | 'token' | 'accessKey'): void {
-    const nowMs = this.#now()
-    if (nowMs >= this.#minuteEndMs) [this.#minuteEndMs, this.#lines] = [nowMs + MINUTE_MS, 0]
-    if (++this.#lines > FAILED_LOGIN_LINES_MAX) {
-      this.#omitted++
-      return
-    }
-    const omitted = this.#omitted > 0 && { omitted: this.#omitted }
-    this.#omitted = 0
-    logAudit(this.#logger, { by, from, action: 'login', subject, result: 'Unauthorized', ...omitted })
+    const omission = this.#limit.take()
+    if (omission === undefined) return
+    logAudit(this.#logger, { by, from, action: 'login', subject, result: 'Unauthorized', ...omission })
   }
 }

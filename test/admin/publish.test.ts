@@ -25,6 +25,7 @@ async function serve({ error, tokens = [] }: { error?: MeshError; tokens?: strin
       seen.push({ topic, body, ...options })
       return { id: 'm-1' }
     },
+    countRefused: () => {},
     accepts: (origin) => origin === 'http://localhost:3000',
   }
   const server = createServer(

@@ -144,7 +144,7 @@ export const areas: readonly Area[] = [
     ...adapterArea,
     folder: 'node/adapters/kafka',
     layers: words(
-      'codec errors.ts options.ts repeats.ts brokers.ts request-context.ts records topics partitions groups .',
+      'codec errors.ts options.ts repeats.ts brokers.ts request-context.ts reporting.ts records topics partitions groups .',
     ),
     packages: {
       node: ['node'],

@@ -4,6 +4,7 @@ import type { Socket } from 'node:net'
 import { limits } from '../../../wire/limits.ts'
 import { every, systemClock } from '../../base/clock.ts'
 import { packageVersion } from '../../base/version.ts'
+import { logAudit } from '../../logging/audit.ts'
 import type { AdapterHost, ConnectionRejection, ProtocolHandler } from '../shared/adapter.ts'
 import { refuseWith } from '../shared/tcp-server.ts'
 import { Channel } from './channel.ts'
@@ -35,14 +36,15 @@ class AmqpHandler implements ProtocolHandler {
   #stopPolling = () => {}
 
   constructor(host: AdapterHost) {
-    const { access, config, replica } = host
+    const { access, auditOf, config, countRefused, replica } = host
     this.#host = host
     this.#serverProperties = serverProperties(packageVersion(), config.clusterName)
     const unknown = new UnknownArguments(config.logger)
     const localReplies = new LocalReplies((name, address) => {
       return !access.hasUsers || access.may({ name, kind: 'user' }, 'queues', address)
     })
-    this.#openChannel = (context, number) => new Channel(context, number, { replica, unknown, localReplies })
+    const services = { replica, unknown, localReplies, auditOf, countRefused }
+    this.#openChannel = (context, number) => new Channel(context, number, services)
   }
 
   serve(socket: Socket): void {
@@ -75,7 +77,10 @@ class AmqpHandler implements ProtocolHandler {
       largeBodies,
       handshakeTimeoutMs: config.handshakeTimeoutMs,
       isDiskFull,
-      openVirtualHost: (name, user) => openVirtualHost(replica, name, user),
+      openVirtualHost: (name, user) => {
+        const line = { by: user, from: socket.remoteAddress, action: 'openVirtualHost', subject: name }
+        return openVirtualHost(replica, name, user, () => logAudit(config.logger, { ...line, result: 'Forbidden' }))
+      },
       connect: (login, name) => logIn(socket, login, name),
     })
     if (this.#connections.size === 0) this.#stopPolling = every(systemClock, POLL_MS, () => this.#poll())

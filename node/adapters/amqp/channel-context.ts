@@ -46,6 +46,8 @@ export interface ReceivingChannel {
    * promise, but pauses reading while too many bytes are pending.
    */
   receive(method: Method, content?: Content): void | Promise<void>
+  /** Counts a message that the connection has rejected for its size, and so never passes to `receive`. */
+  countOversized?(): void
   /**
    * Called when all promises of `receive` have settled. Requeues unacknowledged messages, and resolves when the cluster
    * has applied that and all settlements. Rejects if an earlier method of the client may have had no effect.

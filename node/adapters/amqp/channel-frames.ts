@@ -74,6 +74,8 @@ export class ChannelFrames {
     try {
       this.#reader.read(type, payload)
     } catch (error) {
+      // All other errors of the reader are violations of the protocol.
+      if (error instanceof AmqpError && error.code === 406) this.#channel?.countOversized?.()
       this.#context.fail(
         error,
         this.#reader.unfinished?.name ?? (type === FrameType.method ? nameOf(payload) : undefined),

@@ -6,11 +6,11 @@
 
 import { RawClient } from '../../../client/raw/index.ts'
 import { Deque } from '../../../wire/collections/deque.ts'
-import type { Replica } from '../shared/adapter.ts'
+import type { AdapterHost, Replica } from '../shared/adapter.ts'
 import type { ChannelContext, ReceivingChannel } from './channel-context.ts'
 import { AmqpError } from './codec/errors.ts'
 import type { Content, Method, Methods } from './codec/types.ts'
-import { asAmqpError } from './errors.ts'
+import { asAmqpError, errorCodeOf } from './errors.ts'
 import type { UnknownArguments } from './mapping/unknown-arguments.ts'
 import { Consumers } from './methods/consumers.ts'
 import { Exchanges } from './methods/exchanges.ts'
@@ -24,7 +24,7 @@ import { hostRemoved } from './virtual-host.ts'
 type Publish = Methods['basic.publish']
 
 /** What all channels of a node share. */
-export interface ChannelServices {
+export interface ChannelServices extends Pick<AdapterHost, 'auditOf' | 'countRefused'> {
   readonly replica: Replica
   readonly unknown: UnknownArguments
   readonly localReplies: LocalReplies
@@ -43,6 +43,7 @@ const changingRoutes: ReadonlySet<Method['name']> = new Set([
 
 export class Channel implements ReceivingChannel {
   readonly #context: ChannelContext
+  readonly #countRefused: ChannelServices['countRefused']
   readonly #raw: RawClient
   readonly #replies: ReplyAddress
   readonly #queues: Queues
@@ -57,13 +58,15 @@ export class Channel implements ReceivingChannel {
   /** The channel is closed, or its connection is about to close it because of an error. */
   #isClosed = false
 
-  constructor(context: ChannelContext, number: number, { replica, unknown, localReplies }: ChannelServices) {
+  constructor(context: ChannelContext, number: number, services: ChannelServices) {
+    const { replica, unknown, localReplies, auditOf } = services
+    this.#countRefused = services.countRefused
     const { host } = context
     this.#context = context
     this.#raw = RawClient.of(context.client)
     this.#replies = new ReplyAddress(host, this.#raw, localReplies)
     this.#queues = new Queues(host, this.#raw, replica, unknown)
-    this.#exchanges = new Exchanges(host, this.#raw, replica)
+    this.#exchanges = new Exchanges(host, this.#raw, replica, auditOf)
     this.#consumers = new Consumers(context, this.#raw, replica, number, this.#replies)
     this.#publisher = new Publisher(context, this.#raw, replica, this.#replies, localReplies)
   }
@@ -79,6 +82,10 @@ export class Channel implements ReceivingChannel {
         }
       })
     })
+  }
+
+  countOversized(): void {
+    this.#countRefused('PayloadTooLarge', 1)
   }
 
   async close(): Promise<void> {
@@ -137,16 +144,29 @@ export class Channel implements ReceivingChannel {
     // effect. The replica must have the exchange first, since its type decides how the message is encoded.
     const sent = this.#exchanges.isPublishable(method.exchange)
       ? this.#send(method, content)
-      : this.#exchanges.checkPublishable(method.exchange).then(() => this.#send(method, content))
+      : this.#exchanges.checkPublishable(method.exchange).then(
+          () => this.#send(method, content),
+          (error: unknown) => this.#refuse(error),
+        )
     return sent && this.#synchronously(sent)
   }
 
   #send(method: Publish, content: Content): undefined | Promise<void> {
-    const publication = this.#publisher.prepare(method, content)
-    if (this.#transaction !== undefined) return void this.#transaction.publish(publication)
-    return this.#publisher.send(publication).catch((error: unknown) => {
-      throw this.#failed(error)
-    })
+    try {
+      const publication = this.#publisher.prepare(method, content)
+      if (this.#transaction !== undefined) return void this.#transaction.publish(publication)
+      return this.#publisher.send(publication).catch((error: unknown) => {
+        throw this.#failed(error)
+      })
+    } catch (error) {
+      return this.#refuse(error)
+    }
+  }
+
+  /** For a message that is rejected before it reaches the cluster. */
+  #refuse(error: unknown): never {
+    this.#countRefused(errorCodeOf(error), 1)
+    throw error
   }
 
   #settle(tag: number, multiple: boolean, settlement: 'ack' | 'requeue' | 'reject'): void {

@@ -64,6 +64,13 @@ export function asAmqpError(error: unknown): unknown {
   return new AmqpError(codes[error.code] ?? 541, error.message, { cause: error })
 }
 
+/** The code under which the metrics count a message that the adapter has rejected. */
+export function errorCodeOf(error: unknown): MeshError['code'] {
+  if (error instanceof MeshError) return error.code
+  const code = error instanceof AmqpError && error.code
+  return code === 403 ? 'Forbidden' : code === 404 ? 'NotFound' : 'Validation'
+}
+
 export function hasCode(error: unknown, code: MeshError['code']): error is MeshError {
   return error instanceof MeshError && error.code === code
 }

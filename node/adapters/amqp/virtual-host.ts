@@ -4,7 +4,7 @@ import type { Replica } from '../shared/adapter.ts'
 import { AmqpError } from './codec/errors.ts'
 
 /** Throws AmqpError 530 if there is no such virtual host, or the user has no permission in it. */
-export function openVirtualHost(replica: Replica, name: string, user: string): Namespace {
+export function openVirtualHost(replica: Replica, name: string, user: string, onForbidden?: () => void): Namespace {
   // The replica replaces its set when it installs a checkpoint.
   const prefixes = { has: (prefix: string) => replica.prefixes.has(prefix) }
   // Some clients parse a URL that ends in `/` as the empty virtual host.
@@ -14,8 +14,9 @@ export function openVirtualHost(replica: Replica, name: string, user: string): N
   if (permissions === undefined) return host
   const isRefused =
     host.prefix === undefined ? isConfinedToHosts(permissions, prefixes) : !mayUseHost(permissions, host.prefix)
-  if (isRefused) throw new AmqpError(530, `access to vhost '${host.name}' refused for user '${user}'`)
-  return host
+  if (!isRefused) return host
+  onForbidden?.()
+  throw new AmqpError(530, `access to vhost '${host.name}' refused for user '${user}'`)
 }
 
 /** The error that closes the connections of a removed virtual host. */

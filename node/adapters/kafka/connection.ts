@@ -203,6 +203,7 @@ export class KafkaConnection {
     let catchingUp: Promise<void> | undefined
     const context: RequestContext = {
       ...this.#services,
+      api: name,
       version,
       clientId,
       isLarge,

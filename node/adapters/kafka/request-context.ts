@@ -15,6 +15,7 @@ export interface Services {
 }
 
 export interface RequestContext extends Services {
+  readonly api: ApiName
   readonly version: number
   readonly clientId: string
   /** The request takes a part of the node's budget of large bodies, so it must not wait for other clients. */

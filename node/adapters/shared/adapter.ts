@@ -6,6 +6,7 @@
 
 import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'
+import type { ErrorCode } from '../../../wire/errors.ts'
 import type { PartitionPage, PartitionRead } from '../../../wire/frames/partition-page.ts'
 import type { ConsumerGroupView } from '../../../wire/model/consumer-group.ts'
 import type { Endpoint } from '../../../wire/model/endpoint.ts'
@@ -17,6 +18,7 @@ import type { PartitionOffsets, StreamBrief, StreamOutline } from '../../../wire
 import type { Access } from '../../auth/access.ts'
 import type { HostPort } from '../../config/address.ts'
 import type { AdapterOptions, NodeConfig, OptionChecks } from '../../config/config.ts'
+import type { AdapterAudit } from '../../logging/audit.ts'
 import type { Broadcasts } from './broadcasts.ts'
 import type { Keyspace } from './keyspace.ts'
 import type { Login } from './login.ts'
@@ -167,6 +169,10 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   /** The name of that user. Empty for other clients, and undefined once the session is no longer attached here. */
   readonly userOf: (session: number) => string | undefined
   readonly isAttached: (session: number) => boolean
+  /** Undefined once the session is no longer attached here. */
+  readonly auditOf: (session: number) => AdapterAudit | undefined
+  /** Counts messages that the adapter has rejected. The node itself counts those that reach the cluster. */
+  readonly countRefused: (code: ErrorCode, count: number) => void
   readonly cluster: Cluster
   readonly coordinator: Coordinator
   readonly replica: Replica

@@ -32,7 +32,16 @@ const CLIENT_SETTINGS = { logger: false, reconnect: false } as const
 export interface NodeContext
   extends Pick<
     AdapterHost,
-    'cluster' | 'coordinator' | 'partitions' | 'keyspace' | 'broadcasts' | 'may' | 'userOf' | 'isAttached'
+    | 'cluster'
+    | 'coordinator'
+    | 'partitions'
+    | 'keyspace'
+    | 'broadcasts'
+    | 'may'
+    | 'userOf'
+    | 'isAttached'
+    | 'auditOf'
+    | 'countRefused'
   > {
   readonly config: NodeConfig
   readonly certificates: Certificates | undefined

@@ -15,6 +15,7 @@ import { type ServiceName, serviceOf, services } from './handlers.ts'
 import { type Caller, callerOf } from './login.ts'
 import type { Call, Operation } from './operation.ts'
 import type { SqsOptions } from './options.ts'
+import { reported } from './reporting.ts'
 import type { ResponseBudget } from './response-budget.ts'
 
 const TARGET_PREFIX = 'AmazonSQS.'
@@ -40,6 +41,7 @@ export class PendingRequest {
   /** The header that names the operation in the JSON protocol. Undefined in the query protocol. */
   readonly #target: string | undefined
   #service: ServiceName = 'sqs'
+  #action = ''
   readonly #signal: AbortSignal
 
   constructor(context: RequestContext, request: IncomingMessage, outgoing: ServerResponse, signal: AbortSignal) {
@@ -84,6 +86,7 @@ export class PendingRequest {
   }
 
   #operation(action: string): Operation {
+    this.#action = action
     const { operations } = services[this.#service]
     if (Object.hasOwn(operations, action)) return operations[action]!
     throw new AwsError('InvalidAction', `meshmq does not support the action ${quoted(action)}.`)
@@ -100,7 +103,8 @@ export class PendingRequest {
     const client = await clients.get(accessKeyId)
     if (!operation.skipsCatchUp) await host.cluster.catchUp()
     const call: Call = { host, client, user, region, path, baseUrl: this.#baseUrl, signal: this.#signal }
-    const result = ((await operation.handle(call, input as never)) as object | undefined) ?? {}
+    const request = { action: this.#action, input, from: this.#request.socket.remoteAddress }
+    const result = (await reported(call, request, () => operation.handle(call, input as never))) ?? {}
     const body = encode(result)
     const isSent = responses.reserve(this.#outgoing, user, Buffer.byteLength(body))
     if (call.beforeResponse !== undefined) await call.beforeResponse(isSent)

@@ -31,7 +31,9 @@ export class QueryAudit {
   /** Dashboards repeat their queries every few seconds, so a connection gets one line for each kind. */
   forbidden(session: ClientSession, { what, name }: Query): void {
     const isCopy = Object.hasOwn(actions, what)
-    const readsMessages = ['peek', 'list', 'locate', 'job', 'jobs'].includes(what)
+    const readsMessages = ['peek', 'list', 'locate', 'job', 'jobs', 'readStream', 'storeValue', 'storeKeys'].includes(
+      what,
+    )
     if (!isCopy && !readsMessages && what !== 'users' && what !== 'generateAccessKey') return
     const subject = readsMessages ? (name ?? '') : 'cluster'
     if (isCopy || this.#isNew(session, what)) this.#write(session, what, subject, 'Forbidden')

@@ -5,7 +5,9 @@
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { invalid } from '../commands/result.ts'
 import { readValue } from '../entry/msgpack-reader.ts'
+import { auditRejection } from '../keyspace/audit.ts'
 import { applyTransactions } from '../keyspace/run.ts'
+import { countMessages } from '../keyspace/traffic.ts'
 import { transactionsOf } from '../keyspace/validate.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
@@ -29,6 +31,13 @@ export function applyPipeline(
   }
   const result = applyTransactions(context, session, frame, transactions)
   context.effects.push({ type: 'pipelineResult', to, result })
+  if (context.state.rules.reportsAllProtocols) {
+    const { results, stop } = result
+    if (stop && 'code' in stop)
+      auditRejection({ context, session }, transactions[results.length]!.operations, stop.code)
+    const sequence = session.lastSequence + 1
+    context.effects.push({ type: 'pipelineCounts', to, sequence, ...countMessages(transactions, result) })
+  }
   session.lastSequence += count
   return count
 }

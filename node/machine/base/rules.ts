@@ -37,6 +37,8 @@ const firstVersions = {
   releasesDedupIds: 5,
   /** The audit log also has removed bindings and exchanges, rejected settings, and every missing right. */
   auditsRemovals: 5,
+  /** The audit log and the counters cover pipelines and detached deliveries, and consumer groups count missed messages. */
+  reportsAllProtocols: 6,
   /** Consumers have options such as a priority and a channel, and a session may have more of them. */
   hasConsumerOptions: 4,
   /** A deletion may have conditions, and a session may take over the exclusive queue of a lost one. */

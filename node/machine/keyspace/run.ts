@@ -14,6 +14,7 @@ import { limitExceeded } from '../commands/result.ts'
 import { sealIfDue } from '../delivery/sealing.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Session, State } from '../state/state.ts'
+import { audited } from './audit.ts'
 import { capacityRejection } from './capacity.ts'
 import { stopOf } from './check.ts'
 import { ByteBudget } from './entries.ts'
@@ -101,7 +102,8 @@ function applyOperations(scope: groups.GroupScope, operations: readonly Operatio
   const results = inTurn(
     operations,
     (operation) => {
-      return (handlers[operation.type] as (scope: groups.GroupScope, operation: Operation) => Result)(scope, operation)
+      const handler = handlers[operation.type] as (scope: groups.GroupScope, operation: Operation) => Result
+      return audited(scope, operation, () => handler(scope, operation))
     },
     (operation) => {
       scope.message += messagesOf(operation)

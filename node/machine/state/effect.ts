@@ -7,6 +7,7 @@
  * Effects hold no functions, no bodies, and no references to anything that changes.
  */
 
+import type { ErrorCode } from '../../../wire/errors.ts'
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice, SettledNotice } from '../../../wire/frames/session.ts'
 import type { PipelineResult } from '../../../wire/keyspace/results.ts'
@@ -32,6 +33,11 @@ export interface Attachment {
   readonly epoch: number
 }
 
+export interface MessageCounts {
+  readonly accepted: number
+  readonly refused: Readonly<Partial<Record<ErrorCode, number>>>
+}
+
 export type Effect =
   /** Every publish of the session up to `upTo` is processed. The outcomes of those that failed precede this effect. */
   | { readonly type: 'confirm'; readonly to: Attachment; readonly upTo: number }
@@ -42,6 +48,8 @@ export type Effect =
   | { readonly type: 'outcome'; readonly to: Attachment; readonly outcome: OutcomeNotice }
   /** What a pipeline has done and read. It precedes the `confirm` of its frame, and is not repeated. */
   | { readonly type: 'pipelineResult'; readonly to: Attachment; readonly result: PipelineResult }
+  /** For the metrics: the messages of the pipeline that begins with this sequence. It precedes the `confirm` too. */
+  | ({ readonly type: 'pipelineCounts'; readonly to: Attachment; readonly sequence: number } & MessageCounts)
   /** A frame was not applied, since frames before it are missing. The gateway sends again from `expected` on. */
   | { readonly type: 'gap'; readonly to: Attachment; readonly expected: number }
   /** A frame was not applied, since its epoch is not current: the session is no longer attached to the sender. */
@@ -158,6 +166,8 @@ export type Effect =
       /** Names the binding that the command refers to. */
       readonly detail?: string
       readonly code?: string
+      /** Clients can cause very many such lines, so the node limits them (node/gateway/session-audit.ts). */
+      readonly limit?: 'routine' | 'rejection'
     }
   /** Messages in this queue have failed so often that they may be poison messages. */
   | { readonly type: 'failsOften'; readonly queue: string; readonly failures: number }

@@ -56,6 +56,7 @@ export class ClientBroadcasts {
   #listen(number: number, pattern: string): void {
     const session = this.#session
     checkPattern(pattern)
+    if (!session.may('subscribe', pattern)) session.audit.rejected({ action: 'listen', subject: pattern }, 'Forbidden')
     session.require('subscribe', pattern)
     if (this.#unlisten.size >= limits.listenersPerSessionMax) {
       throw new MeshError('LimitExceeded', `the client has ${limits.listenersPerSessionMax} listeners already`)

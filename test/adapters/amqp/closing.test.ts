@@ -179,6 +179,8 @@ it('a close fails if a publish without a confirm was lost', async () => {
     replica: new Machine(),
     unknown: new UnknownArguments(silentLogger),
     localReplies: new LocalReplies(() => true),
+    auditOf: () => undefined,
+    countRefused: () => {},
   })
   await Promise.all(['a', 'b'].map((body) => channel.receive(publish('', newName()), message(body))))
   await expect(channel.close()).rejects.toMatchObject({ code: 320, message: expect.stringContaining('may be lost') })

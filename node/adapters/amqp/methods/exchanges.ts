@@ -4,7 +4,7 @@ import type { RawClient } from '../../../../client/raw/index.ts'
 import type { ExchangeSettings } from '../../../../wire/model/exchange.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import { VIRTUAL_HOSTS_VERSION } from '../../../../wire/model/virtual-host.ts'
-import type { Replica } from '../../shared/adapter.ts'
+import type { AdapterHost, Replica } from '../../shared/adapter.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
 import { hasCode, named, notFound, reserved } from '../errors.ts'
@@ -15,8 +15,10 @@ export class Exchanges {
   readonly #host: Namespace
   readonly #raw: RawClient
   readonly #replica: Replica
+  readonly #auditOf: AdapterHost['auditOf']
 
-  constructor(host: Namespace, raw: RawClient, replica: Replica) {
+  constructor(host: Namespace, raw: RawClient, replica: Replica, auditOf: AdapterHost['auditOf']) {
+    this.#auditOf = auditOf
     this.#host = host
     this.#raw = raw
     this.#replica = replica
@@ -43,8 +45,10 @@ export class Exchanges {
   }
 
   async delete({ exchange, ifUnused }: Methods['exchange.delete']): Promise<Method> {
-    checkNotDefault(exchange)
-    if (exchange.startsWith('amq.')) {
+    if (exchange === '' || exchange.startsWith('amq.')) {
+      const subject = this.#host.fullExchange(exchange)
+      this.#auditOf(this.#raw.session)?.rejected({ action: 'deleteExchange', subject }, 'Forbidden')
+      checkNotDefault(exchange)
       throw new AmqpError(403, `deletion of system ${named(this.#host, 'exchange', exchange)} not allowed`)
     }
     const deleting = this.#raw.command({ type: 'deleteExchange', exchange: this.#host.fullName(exchange), ifUnused })

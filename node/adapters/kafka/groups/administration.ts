@@ -2,6 +2,7 @@
 import type { ConsumerGroupState, ConsumerGroupView } from '../../../../wire/model/consumer-group.ts'
 import { decodeName } from '../../../../wire/model/name-escape.ts'
 import { attempt, Code, KafkaError } from '../errors.ts'
+import { audited } from '../reporting.ts'
 import type { Handler } from '../request-context.ts'
 import { bitsOf, Operation } from '../topics/metadata.ts'
 import { codeOf, groupErrors, groupNameOf, permittedGroup, send } from './commands.ts'
@@ -59,7 +60,7 @@ export const deleteGroups: Handler<'DeleteGroups'> = async ({ groupsNames }, con
     await send(context, { type: 'deleteConsumerGroup', group })
   }
   const results = [...new Set(groupsNames)].map(async (groupId) => {
-    return { groupId, errorCode: await codeOf(() => remove(groupId), errors) }
+    return { groupId, errorCode: await codeOf(() => audited(context, groupId, remove(groupId)), errors) }
   })
   return { results: await Promise.all(results) }
 }

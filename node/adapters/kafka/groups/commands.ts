@@ -7,6 +7,7 @@ import type { MemberIdentity } from '../../../../wire/model/consumer-group.ts'
 import { encodeName } from '../../../../wire/model/name-escape.ts'
 import { queueNameProblem } from '../../../../wire/model/names.ts'
 import { attempt, Code, KafkaError, type Translation } from '../errors.ts'
+import { auditRejection } from '../reporting.ts'
 import type { RequestContext } from '../request-context.ts'
 
 /** A command that is no larger as JSON fits into a frame. A frame that is too large would end the session. */
@@ -33,10 +34,11 @@ export function groupNameOf(id: string): string | undefined {
 }
 
 /** Returns the name of the group. Throws KafkaError unless the id is valid, and the user may use it. */
-export function permittedGroup({ may }: RequestContext, id: string, invalid: Code = Code.invalidGroupId): string {
+export function permittedGroup(context: RequestContext, id: string, invalid: Code = Code.invalidGroupId): string {
   const name = groupNameOf(id)
   if (name === undefined) throw new KafkaError(invalid, `the id of a group has 1 to ${limits.nameBytesMax} bytes`)
-  if (may('queues', name)) return name
+  if (context.may('queues', name)) return name
+  auditRejection(context, name, 'Forbidden')
   throw new KafkaError(Code.groupAuthorizationFailed, `the user lacks the permission 'queues' for '${name}'`)
 }
 

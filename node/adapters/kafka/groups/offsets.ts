@@ -4,6 +4,7 @@ import type { ConsumerGroupView, MemberIdentity, PartitionOffset } from '../../.
 import { ByteReader, DecodeError } from '../codec/bytes.ts'
 import type { Request } from '../codec/types.ts'
 import { attempt, Code, KafkaError, type Translation } from '../errors.ts'
+import { auditRejection } from '../reporting.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { findStream, streamNameOf, topicOf } from '../topics/names.ts'
 import { codeOf, groupErrors, groupNameOf, identityOf, permittedGroup, send } from './commands.ts'
@@ -110,7 +111,10 @@ export const offsetDelete: Handler<'OffsetDelete'> = (request, context) =>
       await context.catchUp()
       const found = await findAll(context, request.topics)
       const group = context.host.replica.consumerGroup(name)
-      if (group === undefined) throw new KafkaError(Code.groupIdNotFound, 'there is no such group')
+      if (group === undefined) {
+        auditRejection(context, name, 'NotFound')
+        throw new KafkaError(Code.groupIdNotFound, 'there is no such group')
+      }
       const subscribed = subscriptionsOf(group)
       const deleted = new Map<string, Pick<PartitionOffset, 'stream' | 'partition'>>()
       const topics = found.map(({ name: topic, partitions }) => ({

@@ -6,9 +6,10 @@ import { nextTurn } from '../../../base/time-slice.ts'
 import { ByteWriter, DecodeError } from '../codec/bytes.ts'
 import type { Request } from '../codec/types.ts'
 import { attempt, Code, KafkaError, ProtocolError, type Translation } from '../errors.ts'
-import { BatchReader } from '../records/batch-reader.ts'
+import { BatchReader, recordsIn } from '../records/batch-reader.ts'
 import { INFLATED_BYTES_MAX, ZSTD } from '../records/compression.ts'
 import { isTimestamp, type ProducedRecord, writeMessage } from '../records/message.ts'
+import { errorCodeOf } from '../reporting.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { knownStream, streamNameOf } from '../topics/names.ts'
 import { type Configs, configOf, storedConfigs } from '../topics/settings.ts'
@@ -68,8 +69,13 @@ export const produce: Handler<'Produce'> = async (request, context) => {
         progress.items = 0
         await nextTurn(systemClock)
       }
+      const count = recordsIn(records)
+      const refuse = (error: unknown) => {
+        if (error instanceof KafkaError) context.host.countRefused(errorCodeOf(error), count)
+        throw error
+      }
       const stored = attempt(
-        () => store(context, request, progress, name, index, records),
+        () => store(context, request, progress, name, index, records).catch(refuse),
         errorsOf(context, request, name),
       )
       const answer = stored.then((result) => ({ index, baseOffset: -1, ...result }))

@@ -23,6 +23,12 @@ export const Attribute = { codec: 7, appendTime: 8, transactional: 16, control: 
 /** The headers of all records of a batch. They compress well, and each one is converted. */
 export const HEADERS_MAX = 262_144
 
+/** The number of records that the header names. A batch without a plausible number counts as one record. */
+export function recordsIn(bytes: Buffer | null): number {
+  const count = bytes !== null && bytes.length >= BATCH_HEADER_BYTES ? bytes.readInt32BE(BATCH_HEADER_BYTES - 4) : 1
+  return count >= 1 && count <= limits.batchMessagesMax ? count : 1
+}
+
 export class BatchReader {
   readonly codec: number
   readonly count: number

@@ -3,6 +3,7 @@ import { limits } from '../../../../wire/limits.ts'
 import { NO_UUID, type Request } from '../codec/types.ts'
 import { attempt, Code, type Failure, KafkaError, type Translation } from '../errors.ts'
 import { distinctPartitions, withRepeats } from '../repeats.ts'
+import { audited } from '../reporting.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { checkedConfigs, describedConfigs } from './configs.ts'
 import { findStream, permittedName, topicFinder, topicIdOf } from './names.ts'
@@ -116,7 +117,8 @@ export const deleteTopics: Handler<'DeleteTopics'> = async ({ topics, topicNames
   const requested = [...topics, ...topicNames.map((name) => ({ name, topicId: NO_UUID }))]
   const answers = withRepeats(requested, ({ name, topicId }) => `${topicId} ${name}`).map(
     async ([each, isRepeated]) => {
-      return { ...each, ...(isRepeated ? NAMED_TWICE : await attempt(() => remove(each), translation)) }
+      const work = () => audited(context, each.name ?? each.topicId, remove(each))
+      return { ...each, ...(isRepeated ? NAMED_TWICE : await attempt(work, translation)) }
     },
   )
   return { responses: await Promise.all(answers) }
@@ -135,7 +137,7 @@ export const deleteRecords: Handler<'DeleteRecords'> = async ({ topics }, contex
   const requested = topics.map(({ name, partitions }) => [name, partitions] as const)
   const answers = distinctPartitions(requested, (each) => each.partitionIndex).map(async ([name, partitions]) => {
     const trimming = partitions.map(async ({ partitionIndex, offset }) => {
-      const result = await attempt(() => trim(name, partitionIndex, offset), {
+      const result = await attempt(() => audited(context, name, trim(name, partitionIndex, offset)), {
         ...translation,
         OffsetGone: Code.offsetOutOfRange,
       })

@@ -2,6 +2,7 @@
 import { MeshError } from '../../../../wire/errors.ts'
 import { attempt, Code, KafkaError, type Translation } from '../errors.ts'
 import { withRepeats } from '../repeats.ts'
+import { audited } from '../reporting.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { findStream, permittedName } from './names.ts'
 import {
@@ -76,7 +77,7 @@ export const describeConfigs: Handler<'DescribeConfigs'> = async ({ resources, i
 
 /** The configs that are not named get their defaults. */
 export const alterConfigs: Handler<'AlterConfigs'> = async ({ resources, validateOnly }, context) => ({
-  responses: await forEachAltered(resources, (each) =>
+  responses: await forEachAltered(context, resources, (each) =>
     alter(context, each, validateOnly, () => checkedConfigs(each.configs)),
   ),
 })
@@ -85,7 +86,7 @@ export const incrementalAlterConfigs: Handler<'IncrementalAlterConfigs'> = async
   { resources, validateOnly },
   context,
 ) => ({
-  responses: await forEachAltered(resources, (each) =>
+  responses: await forEachAltered(context, resources, (each) =>
     alter(context, each, validateOnly, (configs) => consistent(each.configs.reduce(changed, configs))),
   ),
 })
@@ -152,13 +153,17 @@ function keyOf({ resourceType, resourceName }: Named): string {
 }
 
 /** A resource that comes twice is not changed, and each mention gets the error. */
-function forEachAltered<Item extends Named>(resources: readonly Item[], work: (resource: Item) => Promise<object>) {
+function forEachAltered<Item extends Named>(
+  context: RequestContext,
+  resources: readonly Item[],
+  work: (resource: Item) => Promise<object>,
+) {
   const repeated = new Set(
     withRepeats(resources, keyOf).flatMap(([each, isRepeated]) => (isRepeated ? keyOf(each) : [])),
   )
   return forEachResource(resources, (resource) => {
     if (repeated.has(keyOf(resource))) throw new KafkaError(Code.invalidRequest, 'the request names the resource twice')
-    return work(resource)
+    return audited(context, resource.resourceName, work(resource))
   })
 }
 

@@ -4,6 +4,7 @@ import { decodeName, encodeName } from '../../../../wire/model/name-escape.ts'
 import { streamNameProblem } from '../../../../wire/model/names.ts'
 import type { StreamOutline } from '../../../../wire/model/stream.ts'
 import { Code, KafkaError } from '../errors.ts'
+import { auditRejection } from '../reporting.ts'
 import type { RequestContext } from '../request-context.ts'
 
 const TOPIC = /^(?!\.\.?$)[\w.-]{1,249}$/
@@ -26,7 +27,7 @@ export function topicIdOf({ host }: RequestContext, { id }: StreamOutline): stri
 
 /** Returns the name of the stream. Throws KafkaError unless the name is valid, and the user may use it. */
 export function permittedName(
-  { may }: RequestContext,
+  context: RequestContext,
   topic: string,
   invalid: Code = Code.unknownTopicOrPartition,
 ): string {
@@ -34,7 +35,8 @@ export function permittedName(
   if (name === undefined) {
     throw new KafkaError(invalid, "the name of a topic has 1 to 249 of the characters a-z, A-Z, 0-9, '.', '_' and '-'")
   }
-  if (may('queues', name)) return name
+  if (context.may('queues', name)) return name
+  auditRejection(context, name, 'Forbidden')
   throw new KafkaError(Code.topicAuthorizationFailed, `the user lacks the permission 'queues' for '${name}'`)
 }
 

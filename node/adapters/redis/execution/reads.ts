@@ -69,7 +69,16 @@ export class Reads {
   run(transactions: readonly Transaction[]): PipelineResult {
     const result = this.#host.keyspace.read(this.#session, transactions)
     if (result === undefined) throw new MeshError('SessionLost', 'the session of the connection has ended')
+    const { results, stop } = result
+    if (stop !== undefined && 'code' in stop && stop.code === 'Forbidden') this.#audit(transactions[results.length]!)
     return result
+  }
+
+  /** A read has no log entry, so the cluster does not report its rejection. */
+  #audit({ operations }: Transaction): void {
+    const subject = operations.find(({ name }) => !this.#host.may(this.#session, 'queues', name))?.name
+    if (subject === undefined) return
+    this.#host.auditOf(this.#session)?.rejected({ action: 'peek', subject, isRoutine: true }, 'Forbidden')
   }
 
   /** Runs an operation that needs no ids of sealed messages. Throws an error reply if it is not allowed. */

@@ -40,7 +40,10 @@ function subscribe(kind: ListenerKind): Command {
       }
       for (const name of names) {
         if (kind === 'pattern') checkPattern(name)
-        else if (!services.host.may(session, 'subscribe', channelOf(name))) throw forbidden(name)
+        else if (!services.host.may(session, 'subscribe', channelOf(name))) {
+          services.host.auditOf(session)?.rejected({ action: 'listen', subject: channelOf(name) }, 'Forbidden')
+          throw forbidden(name)
+        }
       }
       if (kind === 'pattern' && subscriptions.countWith(kind, names) > PATTERNS_MAX) {
         throw error(`a connection may have ${PATTERNS_MAX} patterns`)

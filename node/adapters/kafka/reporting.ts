@@ -1,0 +1,51 @@
+/** Reports the adapter's own rejections to the metrics and the audit log. The node reports those of the cluster. */
+import type { ErrorCode } from '../../../wire/errors.ts'
+import type { ApiName } from './codec/types.ts'
+import { Code, KafkaError } from './errors.ts'
+import type { RequestContext } from './request-context.ts'
+
+const errorCodes: Partial<Record<Code, ErrorCode>> = {
+  [Code.topicAuthorizationFailed]: 'Forbidden',
+  [Code.groupAuthorizationFailed]: 'Forbidden',
+  [Code.unknownTopicOrPartition]: 'NotFound',
+  [Code.unknownTopicId]: 'NotFound',
+  [Code.groupIdNotFound]: 'NotFound',
+  [Code.messageTooLarge]: 'PayloadTooLarge',
+  [Code.notLeaderOrFollower]: 'NoQuorum',
+  [Code.notEnoughReplicas]: 'Overloaded',
+  [Code.policyViolation]: 'Precondition',
+  [Code.nonEmptyGroup]: 'Precondition',
+}
+
+/** The commands of the administrative requests. Clients retry the other requests without end. */
+const actions: Partial<Record<ApiName, string>> = {
+  CreateTopics: 'declareStream',
+  CreatePartitions: 'growStream',
+  DeleteTopics: 'deleteStream',
+  DeleteRecords: 'trimStream',
+  AlterConfigs: 'configureStream',
+  IncrementalAlterConfigs: 'configureStream',
+  DeleteGroups: 'deleteConsumerGroup',
+  OffsetDelete: 'deleteOffsets',
+}
+
+export function errorCodeOf({ code }: KafkaError): ErrorCode {
+  return errorCodes[code] ?? 'Validation'
+}
+
+/** Rejected publishes are only counted. */
+export function auditRejection({ host, raw, api }: RequestContext, subject: string, code: ErrorCode): void {
+  if (api === 'Produce') return
+  host.auditOf(raw.session)?.rejected({ action: actions[api] ?? api, subject, isRoutine: !(api in actions) }, code)
+}
+
+/** Logs the KafkaError of a change. A missing permission was already logged by its check. */
+export async function audited<T>(context: RequestContext, subject: string, change: Promise<T>): Promise<T> {
+  try {
+    return await change
+  } catch (error) {
+    const code = error instanceof KafkaError ? errorCodeOf(error) : undefined
+    if (code !== undefined && code !== 'Forbidden') auditRejection(context, subject, code)
+    throw error
+  }
+}

@@ -1,0 +1,69 @@
+/**
+ * Writes the audit lines of one session: those of its applied commands, and those of the calls that an adapter rejects
+ * before they become commands.
+ */
+import { limits } from '../../wire/limits.ts'
+import { type AdapterCall, type AuditEntry, LineLimit } from '../logging/audit.ts'
+import type { Effect } from '../machine/index.ts'
+
+/** Lines per minute. One request of an adapter may name thousands of objects that do not exist. */
+const REJECTION_LINES_MAX = 120
+/** Lines per minute for the calls that clients repeat for each message or poll. */
+const ROUTINE_LINES_MAX = 10
+/** The routine calls that a session remembers, to log each only once. */
+const ROUTINE_CALLS_MAX = 256
+
+type Line = Omit<AuditEntry, 'by'>
+type Audited = Extract<Effect, { type: 'audited' }>
+
+export class SessionAudit {
+  readonly #address: string | undefined
+  readonly #write: (line: Line) => void
+  readonly #limits: Readonly<Record<'rejection' | 'routine', LineLimit>>
+  readonly #loggedRoutines = new Set<string>()
+  /** The calls that are under way, and whether the cluster has rejected one of their commands. */
+  readonly #calls = new Map<AdapterCall, boolean>()
+
+  constructor(address: string | undefined, now: () => number, write: (line: Line) => void) {
+    this.#address = address
+    this.#write = write
+    this.#limits = {
+      rejection: new LineLimit(REJECTION_LINES_MAX, now),
+      routine: new LineLimit(ROUTINE_LINES_MAX, now),
+    }
+  }
+
+  applied({ action, subject, detail, code, limit }: Audited): void {
+    const all = [...this.#calls.keys()]
+    const matching = all.filter((call) => call.subject === subject)
+    const calls = matching.length > 0 ? matching : all
+    if (code !== undefined) for (const call of calls) this.#calls.set(call, true)
+    const from = this.#address ?? ([...new Set(calls.map((call) => call.from))].join(' or ') || undefined)
+    this.#log({ from, action, subject, ...(detail !== undefined && { detail }), result: code ?? 'done' }, limit)
+  }
+
+  rejected({ from = this.#address, action, subject, isRoutine }: AdapterCall, result: string): void {
+    // Invalid input may be longer than any name.
+    const line = { from, action, subject: subject.slice(0, limits.nameBytesMax), result }
+    this.#log(line, isRoutine ? 'routine' : 'rejection')
+  }
+
+  begin(call: AdapterCall): (code?: string) => void {
+    this.#calls.set(call, false)
+    return (code) => {
+      if (code !== undefined && !this.#calls.get(call)) this.rejected(call, code)
+      this.#calls.delete(call)
+    }
+  }
+
+  #log(line: Line, limit: Audited['limit']): void {
+    if (limit === undefined) return this.#write(line)
+    const key = limit === 'routine' ? `${line.from} ${line.action} ${line.result} ${line.subject}` : undefined
+    if (key !== undefined && this.#loggedRoutines.has(key)) return
+    const omission = this.#limits[limit].take()
+    if (omission === undefined) return
+    if (this.#loggedRoutines.size >= ROUTINE_CALLS_MAX) this.#loggedRoutines.clear()
+    if (key !== undefined) this.#loggedRoutines.add(key)
+    this.#write({ ...line, ...omission })
+  }
+}

@@ -1,0 +1,191 @@
+/** The audit lines that docs/SECURITY.md promises, for each protocol. */
+import { describe, expect, it } from 'vitest'
+import { SessionAudit } from '../../node/gateway/session-audit.ts'
+import { type Scene, setUps, type UserName, useProtocols } from './protocols.ts'
+
+const { sceneOf, auditLines, changesOf } = useProtocols()
+
+type Call = (scene: Scene) => Promise<unknown>
+type SetUp = keyof typeof setUps
+type Row = readonly [title: string, setUp: SetUp, action: string, call: Call]
+
+/** `NAME` stands for the name of the scene. */
+function redis(command: string, setUp: SetUp, action: string): Row {
+  const call: Call = (s) => s.redis().call(...(command.replaceAll('NAME', s.name).split(' ') as [string]))
+  return [`Redis ${command} on a ${setUp}`, setUp, action, call]
+}
+
+function kafka(api: string, action: string, request: (name: string) => object): Row {
+  return [`Kafka ${api}`, 'stream', action, async (s) => (await s.kafka()).call(api as 'Metadata', request(s.name))]
+}
+
+function sqs(method: string, action: string, input = {}): Row {
+  return [`SQS ${method}`, 'queue', action, (s) => s.sqs()[method as 'purgeQueue']({ QueueUrl: s.QueueUrl, ...input })]
+}
+
+function sns(method: string, action: string, input = {}): Row {
+  const inputOf = ({ TopicArn, name }: Scene) => ({ TopicArn, ResourceArn: TopicArn, Name: name, ...input })
+  return [`SNS ${method}`, 'topic', action, (s) => s.sns()[method as 'deleteTopic'](inputOf(s))]
+}
+
+const configs = (resourceName: string) => ({
+  resources: [{ resourceType: 2, resourceName, configs: [{ name: 'retention.ms', value: '5000' }] }],
+})
+
+/** These fail if their object is missing. */
+const strictChanges: Row[] = [
+  ['SDK purge', 'queue', 'purgeQueue', async (s) => (await s.sdk()).queue(s.name).purge()],
+  ['SDK pause', 'queue', 'pauseQueue', async (s) => (await s.sdk()).queue(s.name).pause()],
+  ['AMQP queue.purge', 'queue', 'purgeQueue', async (s) => (await s.amqp()).purgeQueue(s.name)],
+  kafka('DeleteTopics', 'deleteStream', (name) => ({ topics: [{ name }] })),
+  kafka('DeleteRecords', 'trimStream', (name) => ({ topics: [{ name, partitions: [{ offset: 1 }] }] })),
+  kafka('AlterConfigs', 'configureStream', configs),
+  kafka('IncrementalAlterConfigs', 'configureStream', configs),
+  sqs('purgeQueue', 'purgeQueue'),
+  sqs('deleteQueue', 'deleteQueue'),
+  sqs('setQueueAttributes', 'configureQueue', { Attributes: { VisibilityTimeout: '5' } }),
+  sqs('tagQueue', 'configureQueue', { Tags: { team: 'shop' } }),
+  sns('setTopicAttributes', 'configureExchange', { AttributeName: 'DisplayName', AttributeValue: 'Shop' }),
+  sns('tagResource', 'configureExchange', { Tags: [{ Key: 'team', Value: 'shop' }] }),
+  redis('XGROUP SETID NAME NAME $', 'stream', 'seekGroup'),
+  redis('XGROUP DESTROY NAME NAME', 'stream', 'deleteConsumerGroup'),
+  redis('XGROUP DELCONSUMER NAME NAME ann', 'stream', 'deleteConsumer'),
+]
+
+const changes: Row[] = [
+  ...strictChanges,
+  ['SDK delete', 'stream', 'deleteStream', async (s) => (await s.sdk()).stream(s.name).delete()],
+  ['AMQP exchange.delete', 'topic', 'deleteExchange', async (s) => (await s.amqp()).deleteExchange(s.name)],
+  sns('deleteTopic', 'deleteExchange'),
+  redis('DEL NAME', 'stream', 'deleteStream'),
+  redis('UNLINK NAME', 'queue', 'purgeQueue'),
+  redis('XTRIM NAME MAXLEN 0', 'stream', 'trimStream'),
+  redis('XDEL NAME 1-2', 'stream', 'removeMessages'),
+]
+
+const groupChanges: Row[] = [
+  kafka('DeleteGroups', 'deleteConsumerGroup', (name) => ({ groupsNames: [name] })),
+  kafka('OffsetDelete', 'deleteOffsets', (groupId) => ({ groupId })),
+]
+
+/** These are audited only if they lack a permission. */
+const uses: Row[] = [
+  ['SDK peek', 'queue', 'peek', async (s) => (await s.sdk()).queue(s.name).peek()],
+  ['SDK listen', 'nothing', 'listen', async (s) => (await s.sdk()).listen(s.name, () => {})],
+  ['SDK get', 'nothing', 'storeValue', async (s) => (await s.sdk()).store(s.name).get('key')],
+  ['AMQP basic.consume', 'queue', 'consume', async (s) => (await s.amqp()).consume(s.name, () => {})],
+  kafka('Metadata', 'Metadata', (name) => ({ topics: [{ name }] })),
+  kafka('OffsetCommit', 'OffsetCommit', (groupId) => ({ groupId })),
+  kafka('CreateTopics', 'declareStream', (name) => ({ topics: [{ name }] })),
+  sqs('receiveMessage', 'ReceiveMessage'),
+  sns('createTopic', 'declareExchange'),
+  redis('LPOP NAME', 'queue', 'pop'),
+  redis('XRANGE NAME - +', 'stream', 'peek'),
+  redis('GET NAME', 'value', 'peek'),
+  redis('DEL NAME', 'value', 'delete'),
+  redis('subscribe NAME', 'nothing', 'listen'),
+]
+
+const publishes: Row[] = [
+  ['SDK', 'queue', '', async (s) => (await s.sdk()).publish(s.name, 1)],
+  ['HTTP', 'queue', '', (s) => s.post(`/publish/${s.name}`)],
+  ['Kafka', 'stream', '', async (s) => (await s.kafka()).produce(s.name, ['a'])],
+  sqs('sendMessage', '', { MessageBody: 'a' }),
+  sns('publish', '', { Message: 'a' }),
+  redis('XADD NAME MAXLEN 1 * n 1', 'stream', ''),
+]
+
+/** Also checks the user and the address of each line. */
+async function linesOf(user: UserName, setUp: SetUp, call: Call): Promise<string[]> {
+  const scene = sceneOf(user)
+  await setUps[setUp](scene)
+  auditLines.length = 0
+  await call(scene).catch(() => {})
+  for (const line of auditLines) expect(line).toMatchObject({ by: user, from: '127.0.0.1' })
+  return auditLines.map(({ action, subject, result }) => `${action} ${subject} ${result}`.replace(scene.name, 'NAME'))
+}
+
+describe('one audit line', () => {
+  it.each<Row>([
+    ...changes,
+    ['AMQP queue.delete', 'queue', 'deleteQueue', async (s) => (await s.amqp()).deleteQueue(s.name)],
+    redis('LREM NAME 0 job', 'queue', 'removeMessages'),
+    redis('XADD NAME MAXLEN 1 * n 1', 'stream', 'trimStream'),
+  ])('for %s', async (_, setUp, action, call) => {
+    expect(await linesOf('owner', setUp, call)).toEqual([`${action} NAME done`])
+  })
+
+  it.each([...changes, ...groupChanges, ...uses])('for %s without the permission', async (_, setUp, action, call) => {
+    expect(await linesOf('stranger', setUp, call)).toEqual([`${action} NAME Forbidden`])
+  })
+
+  it.each([...strictChanges, ...groupChanges])('for %s without the object', async (_, _setUp, action, call) => {
+    expect(await linesOf('owner', 'nothing', call)).toEqual([`${action} NAME NotFound`])
+  })
+
+  it('for what only the AMQP adapter forbids', async () => {
+    expect(await linesOf('owner', 'nothing', async (s) => (await s.amqp()).deleteExchange('amq.topic'))).toEqual([
+      'deleteExchange amq.topic Forbidden',
+    ])
+    await sceneOf('owner').root.admin.addVirtualHost('shop')
+    expect(await linesOf('stranger', 'nothing', (s) => s.amqp('shop'))).toEqual(['openVirtualHost shop Forbidden'])
+  })
+
+  it('for all trims of a producer, and another for a deletion in the same transaction', async () => {
+    const lines = await linesOf('owner', 'nothing', (s) => {
+      const transaction = s.redis().multi()
+      for (let i = 1; i < 9; i++) transaction.xadd(s.name, 'MAXLEN', 1, `1-${i}`, 'n', i)
+      return transaction.del(s.name).exec()
+    })
+    expect(lines).toEqual(['trimStream NAME done', 'deleteStream NAME done'])
+  })
+
+  it.each<Row>([...publishes, ['AMQP', 'queue', '', (s) => s.amqp()]])('for a failed login: %s', async (...row) => {
+    const counted = await changesOf(/^(failed_logins)/, async () => {
+      expect(await linesOf('unknown', 'nothing', row[3])).toEqual([expect.stringMatching(/^login \w+ Unauthorized$/)])
+    })
+    expect(counted).toEqual({ failed_logins: 1 })
+  })
+})
+
+describe('no audit line', () => {
+  it.each(uses)('for %s', async (_, setUp, _action, call) => {
+    expect(await linesOf('owner', setUp, call)).toEqual([])
+  })
+
+  it.each(publishes)('for a rejected publish: %s', async (_, setUp, _action, call) => {
+    expect(await linesOf('stranger', setUp, call)).toEqual([])
+  })
+})
+
+describe('a session', () => {
+  function session() {
+    const [lines, clock] = [[] as object[], { ms: 0 }]
+    return { lines, clock, audit: new SessionAudit(undefined, () => clock.ms, lines.push.bind(lines)) }
+  }
+  const to = { session: 1, node: 'n1', bootId: 1, epoch: 1 }
+  const purge = (subject: string) => ({ type: 'audited', to, user: 'ann', action: 'purgeQueue', subject }) as const
+
+  it.each([
+    [true, 10],
+    [false, 120],
+  ])('limits its rejections (routine: %s), counts the rest, and never omits a change', (isRoutine, most) => {
+    const { audit, lines, clock } = session()
+    for (let i = 0; i < 200; i++) audit.rejected({ action: 'any', subject: `q${i}`, isRoutine }, 'Forbidden')
+    audit.applied(purge('q'))
+    clock.ms += 60_000
+    audit.rejected({ action: 'any', subject: 'q199', isRoutine }, 'Forbidden')
+    expect(lines.slice(most)).toMatchObject([{ result: 'done' }, { subject: 'q199', omitted: 200 - most }])
+  })
+
+  it('that several connections share names the address of each call, and logs a rejection once', () => {
+    const { audit, lines } = session()
+    const ends = ['a', 'b'].map((subject) => audit.begin({ action: 'purgeQueue', subject, from: `host-${subject}` }))
+    audit.applied({ ...purge('b'), code: 'Precondition' })
+    for (const end of ends) end('Validation')
+    expect(lines).toMatchObject([
+      { from: 'host-b', result: 'Precondition' },
+      { from: 'host-a', result: 'Validation' },
+    ])
+  })
+})
