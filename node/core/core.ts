@@ -338,7 +338,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
   }
 
   /**
-   * The endpoints of the members that run. The state has a killed node for `nodeGraceMs` more, which is longer than some
+   * The endpoints of the members. In the state a killed node runs for `nodeGraceMs` more, which is longer than some
    * consumers may stay unheard.
    */
   endpoints(protocol: string): Endpoint[] {
@@ -347,7 +347,8 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       membership === undefined ? [] : [...membership.voters, ...membership.votersOutgoing, ...membership.learners]
     return machine
       .endpoints(protocol)
-      .filter(({ node }) => members.some(({ id }) => id === node) && !this.mesh.down(node))
+      .filter(({ node }) => members.some(({ id }) => id === node))
+      .map((each) => ({ ...each, isRunning: each.isRunning && !this.mesh.down(each.node) }))
   }
 
   /** Proposes the address of one of this node's adapters, once. */

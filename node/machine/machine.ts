@@ -583,13 +583,15 @@ export class Machine {
     return id !== undefined && this.#state.producers.isCommitting(group, stream, id, partition)
   }
 
-  /** The endpoints of the nodes that run, as far as the leader knows. */
+  /** In the order in which they were first advertised. `isRunning` is as far as the leader knows. */
   endpoints(protocol: string): Endpoint[] {
     const { endpoints, boots } = this.#state
-    return [...endpoints].filter((each) => {
-      const boot = boots.get(each.node)
-      return each.protocol === protocol && each.address !== '' && boot?.bootId === each.bootId && !boot.lost
-    })
+    return [...endpoints]
+      .filter((each) => each.protocol === protocol)
+      .map((each) => {
+        const boot = boots.get(each.node)
+        return { ...each, isRunning: each.address !== '' && boot?.bootId === each.bootId && !boot.lost }
+      })
   }
 
   /** The ids of the queues of all groups. */

@@ -13,6 +13,11 @@ import type { AdapterHost } from '../shared/adapter.ts'
 const PROTOCOL = 'kafka'
 /** How often a node checks that the cluster has its address, milliseconds. */
 const POLL_MS = 100
+/**
+ * A node that stops appends this to its address, so that the cluster still knows which broker it belongs to. Nodes of
+ * release 0.3.0 cannot parse such an address, and leave it out.
+ */
+const STOPPED = ' stopped'
 
 export interface Broker {
   readonly nodeId: number
@@ -20,21 +25,42 @@ export interface Broker {
   readonly port: number
 }
 
+/** A member of the cluster that has had a port for Kafka. It is a replica of every partition. */
+export interface ReplicaNode {
+  readonly node: string
+  readonly nodeId: number
+  readonly isLive: boolean
+  readonly broker: Broker | undefined
+}
+
 export class Brokers {
   readonly #host: Pick<AdapterHost, 'cluster' | 'config' | 'replica'>
+  #address = ''
   #stopPolling = () => {}
 
   constructor(host: Pick<AdapterHost, 'cluster' | 'config' | 'replica'>) {
     this.#host = host
   }
 
-  /** The brokers that run, by their numbers. It may be empty while this node starts. */
-  get live(): Broker[] {
-    const brokers = this.#host.cluster.endpoints(PROTOCOL).flatMap(({ number, address }) => {
-      const parsed = parseHostPort(address)
-      return parsed === undefined ? [] : [{ nodeId: number, ...parsed }]
+  /**
+   * Nodes with the same address are one broker: KafkaJS merges brokers that share an address, and then silently drops
+   * the records for all but one. The broker has the number of the node that was advertised first, also while that is
+   * down, so a rolling restart changes no id.
+   */
+  get replicas(): ReplicaNode[] {
+    const brokers = new Map<string, Broker>()
+    const replicas = this.#host.cluster.endpoints(PROTOCOL).map(({ node, number: nodeId, address, isRunning }) => {
+      const hostPort = address.replace(STOPPED, '')
+      const [key, parsed] = [hostPort.toLowerCase(), parseHostPort(hostPort)]
+      if (parsed !== undefined && !brokers.has(key)) brokers.set(key, { nodeId, ...parsed })
+      return { node, nodeId, isLive: isRunning && address === hostPort, broker: brokers.get(key) }
     })
-    return brokers.sort((a, b) => a.nodeId - b.nodeId)
+    return replicas.sort((a, b) => a.nodeId - b.nodeId)
+  }
+
+  /** The brokers of the nodes that run. It may be empty while this node starts. */
+  get live(): Broker[] {
+    return [...new Set(this.replicas.flatMap(({ isLive, broker }) => (isLive && broker) || []))]
   }
 
   /**
@@ -42,14 +68,9 @@ export class Brokers {
    * That holds for all subjects while this node is not advertised.
    */
   ownSubjects(): (subject: string) => boolean {
-    const { cluster, config } = this.#host
-    const endpoints = cluster.endpoints(PROTOCOL)
-    const own = endpoints.find(({ node }) => node === config.id)?.address
-    const alike = new Set<number | undefined>(
-      endpoints.flatMap(({ address, number }) => (address === own ? number : [])),
-    )
-    const { live } = this
-    return (subject) => own === undefined || alike.has(brokerFor(live, subject)?.nodeId)
+    const { live, replicas } = this
+    const own = replicas.find(({ node, isLive }) => isLive && node === this.#host.config.id)?.broker
+    return (subject) => own === undefined || own.nodeId === brokerFor(live, subject)?.nodeId
   }
 
   /** Resolves when there is a live broker. Rejects after an abort. */
@@ -63,8 +84,11 @@ export class Brokers {
   /** Advertises the address, and again whenever the cluster has taken this node for lost. */
   start(address: string): void {
     const { cluster, config, replica } = this.#host
+    this.#address = address
     this.#stopPolling = every(systemClock, POLL_MS, () => {
-      const isKnown = cluster.endpoints(PROTOCOL).some((each) => each.node === config.id && each.address === address)
+      const isKnown = cluster
+        .endpoints(PROTOCOL)
+        .some((each) => each.isRunning && each.node === config.id && each.address === address)
       if (!isKnown && replica.version >= STREAMS_VERSION) cluster.advertise(PROTOCOL, address)
     })
   }
@@ -72,7 +96,7 @@ export class Brokers {
   /** Makes the other nodes name other leaders. */
   stop(): void {
     this.#stopPolling()
-    if (this.#host.replica.version >= STREAMS_VERSION) this.#host.cluster.advertise(PROTOCOL, '')
+    if (this.#host.replica.version >= STREAMS_VERSION) this.#host.cluster.advertise(PROTOCOL, this.#address + STOPPED)
   }
 }
 

@@ -143,7 +143,7 @@ export interface Cluster {
   readonly isReady: boolean
   /** Resolves when the replica has all that was confirmed at the call (ReadIndex). Rejects with MeshError NoQuorum. */
   catchUp(): Promise<void>
-  /** The addresses that the members which run have advertised. */
+  /** The last address of each member, in the order in which they were first advertised. */
   endpoints(protocol: string): Endpoint[]
   /** Proposes this node's address once, and so it may be lost. An empty one withdraws it. Needs machine version 5. */
   advertise(protocol: string, address: string): void

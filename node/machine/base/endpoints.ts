@@ -2,7 +2,7 @@
 import type { Endpoint } from '../../../wire/model/endpoint.ts'
 import { NODES_MAX } from './constants.ts'
 
-export interface StoredEndpoint extends Endpoint {
+export interface StoredEndpoint extends Omit<Endpoint, 'isRunning'> {
   readonly protocol: string
   readonly bootId: number
 }

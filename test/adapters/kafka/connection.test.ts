@@ -252,7 +252,9 @@ describe('a cluster', () => {
     const two = closeAfterTest(await TestMesh.start({ kafka: { ...KAFKA.kafka, advertise: '127.0.0.1:9092' } }, 2))
     const client = await wireClientOf(two)
     await client.createTopic('t')
-    await eventually(async () => (await client.call('Metadata', { topics: [] })).brokers.length === 2)
+    await eventually(
+      async () => (await client.call('Metadata', { topics: null })).topics[0]!.partitions[0]!.isrNodes.length === 2,
+    )
     for (let i = 0; i < 12; i++) await new TestMember(client, `g${i}`).commit('t', [0])
     expect((await client.call('ListGroups', {})).groups).toHaveLength(12)
   })

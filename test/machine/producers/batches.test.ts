@@ -308,7 +308,11 @@ it('A node keeps its number, and its endpoint counts only while that boot runs',
     world.node({ type: 'nodeStarted', node, bootId })
     world.node({ type: 'advertise', protocol: 'kafka', node, bootId, address })
   }
-  const listed = () => world.machine.endpoints('kafka').map(({ number, address }) => `${number} ${address}`)
+  const listed = () =>
+    world.machine
+      .endpoints('kafka')
+      .filter(({ isRunning }) => isRunning)
+      .map(({ number, address }) => `${number} ${address}`)
   for (const node of ['a2', 'b2', 'c']) advertise(node, 1)
   expect(listed()).toEqual(['2 a2:9092', '3 b2:9092', '1 c:9092'])
   world.node({ type: 'nodeLost', node: 'a2', bootId: 1 })

@@ -52,7 +52,7 @@ export const createTopics: Handler<'CreateTopics'> = async ({ topics, validateOn
     const stream = host.replica.streamOutline(name)
     const described = {
       numPartitions: partitions,
-      replicationFactor: brokers.live.length,
+      replicationFactor: brokers.replicas.length,
       configs: describedConfigs(configs),
     }
     return { ...described, topicId: stream && topicIdOf(context, stream) }

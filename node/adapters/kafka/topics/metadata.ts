@@ -1,7 +1,7 @@
 /** Metadata, DescribeCluster and FindCoordinator: the brokers, the topics, and where clients should send their requests. */
 import { MeshError } from '../../../../wire/errors.ts'
 import type { StreamOutline } from '../../../../wire/model/stream.ts'
-import { type Broker, brokerFor } from '../brokers.ts'
+import { type Broker, brokerFor, type ReplicaNode } from '../brokers.ts'
 import { NO_UUID } from '../codec/types.ts'
 import { attempt, Code, KafkaError } from '../errors.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
@@ -36,11 +36,12 @@ export const metadata: Handler<'Metadata'> = async (request, context) => {
     ? visibleTopics(context)
     : await Promise.all(requested.map((each) => findTopic(context, each, findById, create)))
   const brokers = await liveBrokers(context)
+  const { replicas } = context.brokers
   const topics = found.map((each) => {
     if ('errorCode' in each) return each
     const [name, stream] = each
     const operations = request.includeTopicAuthorizedOperations ? topicOperations(context, stream) : undefined
-    const partitions = partitionsOf(stream, brokers)
+    const partitions = partitionsOf(stream, brokers, replicas)
     return { name, topicId: topicIdOf(context, stream), partitions, topicAuthorizedOperations: operations }
   })
   const clusterAuthorizedOperations = request.includeClusterAuthorizedOperations
@@ -127,13 +128,22 @@ function clusterOf({ host }: RequestContext, brokers: readonly Broker[]) {
   return { clusterId: host.cluster.id, controllerId: brokerFor(brokers, '')?.nodeId }
 }
 
-/** Every node has every partition. */
-function partitionsOf({ name, partitions }: StreamOutline, brokers: readonly Broker[]) {
+/** Every node has every partition. A node that is down stays a replica, so that monitoring sees it missing. */
+function partitionsOf(
+  { name, partitions }: StreamOutline,
+  brokers: readonly Broker[],
+  replicas: readonly ReplicaNode[],
+) {
+  const all = replicas.map(({ nodeId }) => nodeId)
+  const inSync = replicas.flatMap(({ nodeId, isLive }) => (isLive ? nodeId : []))
+  // Clients avoid offline replicas, and a broker behind a load balancer outlives the node whose number it has.
+  const offlineReplicas = all.filter((id) => !inSync.includes(id) && !brokers.some(({ nodeId }) => nodeId === id))
   return Array.from({ length: partitions }, (_, partitionIndex) => {
     const leaderId = brokerFor(brokers, `${name} ${partitionIndex}`)?.nodeId
     if (leaderId === undefined) return { partitionIndex, errorCode: Code.leaderNotAvailable, leaderId: -1 }
-    const nodes = [leaderId, ...brokers.flatMap(({ nodeId }) => (nodeId === leaderId ? [] : nodeId))]
-    return { partitionIndex, leaderId, replicaNodes: nodes, isrNodes: nodes }
+    // The first replica is the preferred leader.
+    const leaderFirst = (ids: number[]) => ids.toSorted((a, b) => Number(b === leaderId) - Number(a === leaderId))
+    return { partitionIndex, leaderId, replicaNodes: leaderFirst(all), isrNodes: leaderFirst(inSync), offlineReplicas }
   })
 }
 
