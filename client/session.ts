@@ -27,6 +27,7 @@ import {
   type SuspendedNotice,
   type Welcome,
 } from '../wire/frames/session.ts'
+import { unreadOf } from '../wire/model/queue-stats.ts'
 import type { Clock } from './base/clock.ts'
 import { HandleKinds } from './base/handle-kinds.ts'
 import type { Settings } from './base/options.ts'
@@ -149,7 +150,8 @@ export class Session implements ConnectionCallbacks {
     this.takes = new Takes(context)
     this.#watchdog = new Watchdog(clock, {
       consumers: () => this.#consumers.values(),
-      ready: async (name) => (await this.#context.queueInfo(name)).ready,
+      // A group's unread messages may wait for an open transaction, which a new connection would not change.
+      ready: (name) => this.#context.queueInfo(name).then((info) => info.ready - unreadOf(info)),
       stalled: (queue) => this.#stalled(queue),
     })
   }

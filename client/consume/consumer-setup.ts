@@ -10,6 +10,7 @@
 import { nanoid } from 'nanoid'
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
+import type { GroupStats } from '../../wire/model/stream.ts'
 import type { OnResult } from '../publish/pending-items.ts'
 import type { SessionContext } from '../publish/session-context.ts'
 import type { Consumer } from './consumer.ts'
@@ -40,6 +41,7 @@ export interface QueueInfo {
   readonly durable: boolean
   readonly exclusive: boolean
   readonly ready: number
+  readonly group?: GroupStats
   readonly consumers: number
   readonly bindings: readonly string[]
 }

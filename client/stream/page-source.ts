@@ -3,6 +3,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { Query } from '../../wire/frames/session.ts'
 import {
+  endsOf,
   OLDEST_OFFSET,
   STREAMS_VERSION,
   type StreamCursor,
@@ -57,7 +58,7 @@ export class PageSource {
       throw new MeshError('Precondition', `a read by key needs keys, which the stream '${this.#name}' does not keep`)
     }
     const isSnapshot = start.kind === 'first' && (info.maxBytes !== undefined || info.isCompacted === true)
-    const ends = partitions.map(({ stable, next }) => stable ?? next)
+    const ends = partitions.map(endsOf)
     const resolved = isSnapshot ? ends.map(() => 0) : startOffsets(info, start, source)
     // Retention may remove the oldest messages before the first read. That is no gap, unless they came after this call.
     const isOldest = (number: number) =>
@@ -69,8 +70,8 @@ export class PageSource {
       source,
       offsets,
       resolved,
-      ...(isSnapshot && { snapshotAt: ends }),
-      ...(!follow && { ends }),
+      ...(isSnapshot && { snapshotAt: ends.map(({ stable }) => stable) }),
+      ...(!follow && { ends: ends.map(({ confirmedEnd }) => confirmedEnd) }),
     }
   }
 
@@ -126,7 +127,7 @@ export function startOffsets(
   if (start.kind === 'time') return [...offsetsAtTime!]
   if (start.kind !== 'after' && start.kind !== 'offset') {
     // The messages of an open transaction are new at its commit.
-    return partitions.map(({ first, stable, next }) => (start.kind === 'first' ? first : (stable ?? next)))
+    return partitions.map((each) => (start.kind === 'first' ? each.first : endsOf(each).stable))
   }
   if (start.kind === 'after' && start.position.source !== source) {
     const why = 'it is from another stream, or the stream was created again or restored since'

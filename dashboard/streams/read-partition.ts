@@ -1,5 +1,6 @@
 /** Reads a page of one partition of a stream, counted back from an offset. */
 import type { Client, StreamMessage, StreamStats } from '../../client/browser.ts'
+import { endsOf } from '../../wire/model/stream.ts'
 
 export interface PartitionPage {
   /** The newest message comes first. */
@@ -16,8 +17,9 @@ export async function readPartition(
   before: number,
   max: number,
 ): Promise<PartitionPage> {
-  const { first, next } = partitions[partition]!
-  const end = Math.min(before, next)
+  const { first } = partitions[partition]!
+  // The loop must find its last message, or it would wait for an open transaction.
+  const end = Math.min(before, endsOf(partitions[partition]!).readableEnd)
   const start = Math.max(first, end - max)
   if (start >= end) return { messages: [], older: undefined }
   // A reader covers all partitions, so it begins at the end of the other ones.

@@ -96,7 +96,12 @@ export interface Results extends Record<OperationType, object> {
   trim: Counted
   erase: Counted
   /** `rest`: the range has more offsets. `lastId` and `version` are those of the stream. */
-  range: Entries & { readonly rest: RangeRest | undefined; readonly lastId: bigint; readonly version: string }
+  range: Entries & {
+    readonly rest: RangeRest | undefined
+    readonly lastId: bigint
+    readonly version: string
+    readonly hasOpenTransaction?: boolean
+  }
   inspect: {
     readonly length: number
     readonly added: number

@@ -1,6 +1,11 @@
 /** The statistics of a queue that the state machine produces and the SDK returns. */
 import type { GroupStats } from './stream.ts'
 
+/** The part of `ready` that a group has not taken from its stream yet. Peeks, lists and moves do not see it. */
+export function unreadOf({ group }: Pick<BaseQueueStats, 'group'>): number {
+  return group?.unread?.reduce((sum, count) => sum + count, 0) ?? 0
+}
+
 export interface BaseQueueStats {
   /** The name of the queue. */
   readonly queue: string
@@ -8,7 +13,7 @@ export interface BaseQueueStats {
   readonly durable: boolean
   /** True if the queue belongs to one client. */
   readonly exclusive: boolean
-  /** The number of ready messages, which wait for a consumer. */
+  /** The number of ready messages, which wait for a consumer. For a group it includes the unread messages of its stream. */
   readonly ready: number
   /** The number of messages in flight: delivered, and not yet settled. */
   readonly unsettled: number
@@ -20,7 +25,7 @@ export interface BaseQueueStats {
   readonly paused?: boolean
   /** When a pause ends by itself, in milliseconds since 1970. */
   readonly resumesAtMs?: number
-  /** Only if the queue is a group of a stream. `ready` then counts only the messages that it has taken from the stream. */
+  /** Only if the queue is a group of a stream. */
   readonly group?: GroupStats
   /** The number of results that the queue keeps. Undefined unless it has the setting `results`. */
   readonly storedResults?: number

@@ -52,10 +52,22 @@ export interface PartitionStats {
   readonly next: number
   /** Only while a transaction of a Kafka producer is open: its first offset, before which readers and groups wait. */
   readonly stable?: number
+  /** Only if markers, aborted or deleted messages follow the newest message that can be read: the offset after it. */
+  readonly readableEnd?: number
+  /** Only if confirmed messages wait behind an open transaction: the offset after the newest of them. */
+  readonly confirmedEnd?: number
   /** The size of the stored messages. It may include removed messages that share a segment or a batch with `first`. */
   readonly bytes: number
   /** Only with the retention `'latest'`, whose offsets have gaps: the number of keys that have a message. */
   readonly count?: number
+}
+
+/** The ends of a partition, including those that its statistics leave out because they equal another one. */
+export function endsOf(
+  partition: PartitionStats,
+): Required<Pick<PartitionStats, 'stable' | 'readableEnd' | 'confirmedEnd'>> {
+  const { next, stable = next, readableEnd = stable, confirmedEnd = stable } = partition
+  return { stable, readableEnd, confirmedEnd }
 }
 
 /** The number of messages that can be read. */
@@ -105,6 +117,8 @@ export interface GroupStats {
   readonly match: readonly string[]
   /** The messages that the group has still to deliver, without those in flight. With `match` it is an upper bound. */
   readonly lag: number
+  /** For each partition, the messages that the group has not taken into its queue yet. Undefined if the node is of release 0.3.0. */
+  readonly unread?: readonly number[]
   /** About when the oldest of them was stored, in milliseconds since 1970. Undefined if there is none but retries. */
   readonly oldestMs?: number
   /** The messages that were removed or lost before the group took them. With `match` it is an upper bound. */

@@ -1,5 +1,6 @@
 /** `meshmq queue move`, and the parts that it shares with `meshmq dlq redrive`: the progress line and Ctrl-C. */
 import type { Command } from 'commander'
+import { unreadOf } from '../../../wire/model/queue-stats.ts'
 import { addSessionOptions, type SessionOptions, withStoppableClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
 import { example, printJson, printLine, printNote } from '../io/output.ts'
@@ -41,7 +42,10 @@ async function moveMessages(from: string, to: string, options: MoveCommandOption
   const { max, rate, yes } = options
   await withStoppableClient(options, async (client, stop) => {
     const queue = client.queue(from)
-    const { ready } = await queue.stats({ consistent: true, signal: stop })
+    const stats = await queue.stats({ consistent: true, signal: stop })
+    const unread = unreadOf(stats)
+    if (unread > 0) printNote(`${unread} unread messages of the group '${from}' stay in its stream, and do not move`)
+    const ready = stats.ready - unread
     const count = Math.min(ready, max ?? ready)
     if (!yes && count > 0) await confirm(`Move ${count} messages of the queue '${from}' to '${to}'?`)
     const choice = { to, ...(max !== undefined && { max }), ...(rate !== undefined && { perSecond: rate }) }

@@ -2,28 +2,21 @@
  * Lists of queues and of connections, one page at a time. There may be a hundred thousand of either. So the node
  * filters, sorts and paginates them in time slices.
  */
-import type { Clock } from '../../../raft/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import type { ConnectionRow, Query, QueueActivity } from '../../../wire/frames/session.ts'
 import { inSlices } from '../../base/time-slice.ts'
 import type { BodyReader } from '../../group/body-reader.ts'
-import type { Group } from '../../group/group.ts'
 import type { Machine, QueueFigures, QueueSummary, SessionSummary } from '../../machine/index.ts'
 import { EntryTimes } from './entry-times.ts'
-import { RateHistory } from './rate-history.ts'
+import { RateHistory, type RateHistoryOptions } from './rate-history.ts'
 import { TopK } from './top-k.ts'
 
 /** The maximum number of rows of one answer. */
 const ROWS_MAX = 500
 const ROWS_BY_DEFAULT = 50
 
-export interface ListingsOptions {
-  readonly clock: Clock
-  readonly wallNow: () => number
-  readonly group: Pick<Group, 'machine' | 'registered'>
+export interface ListingsOptions extends RateHistoryOptions {
   readonly bodies: BodyReader
-  /** Sockets of clients on this node. */
-  readonly connections: () => number
 }
 
 type QueueRow = QueueFigures & QueueActivity
@@ -99,14 +92,37 @@ export class Listings {
     const { machine } = group
     const keyOf = keyFor(this.#queueKeys, query.sort ?? 'name')
     const fits = searching(query.search)
-    const selection = topKOf<QueueSummary>(query, (a, b) => a.name < b.name)
+    const { offset = 0 } = query
+    const byName = (a: QueueSummary, b: QueueSummary) => a.name < b.name
+    const [selection, groups] = [topKOf(query, byName), topKOf(query, byName)]
     const only = query.name ? machine.queueSummary(query.name) : undefined
     const all = query.name ? (only === undefined ? [] : [only]) : machine.queueSummaries()
     await inSlices(clock, all, (queue) => {
-      if (fits(queue.name) && isVisible(queue.name)) selection.offer({ row: queue, key: keyOf(queue) })
+      if (!fits(queue.name) || !isVisible(queue.name)) return
+      // The messages in a stream have no log index by which their age could be compared.
+      const oldestMs = query.sort === 'age' ? queue.oldestInStreamMs : undefined
+      if (oldestMs === undefined) selection.offer({ row: queue, key: keyOf(queue) })
+      else groups.offer({ row: queue, key: -oldestMs })
     })
-    const chosen = selection.take().map(({ row }) => row)
-    return { total: selection.total, queues: await this.#queueRows(machine, chosen) }
+    // At most all groups come before the page, so the queues before these cannot be on it.
+    const skipped = Math.min(selection.total, Math.max(0, offset - groups.total))
+    const [queueRows, groupRows] = [selection.take(skipped), groups.take(0)].map((rows) => rows.map(({ row }) => row))
+    const merged = await this.#mergeByAge(queueRows!, groupRows!, query.descending)
+    const chosen = merged.slice(offset - skipped).slice(0, pageSizeOf(query))
+    return { total: selection.total + groups.total, queues: await this.#queueRows(machine, chosen) }
+  }
+
+  /** Both lists are sorted by age, and keep their order. */
+  async #mergeByAge(queues: QueueSummary[], groups: QueueSummary[], isDescending = false): Promise<QueueSummary[]> {
+    if (groups.length === 0) return queues
+    const keys = (await this.agesOf([...queues, ...groups])).map((age = -1) => (isDescending ? -age : age))
+    const merged: QueueSummary[] = []
+    let next = 0
+    for (const [i, queue] of queues.entries()) {
+      while (next < groups.length && keys[queues.length + next]! < keys[i]!) merged.push(groups[next++]!)
+      merged.push(queue)
+    }
+    return [...merged, ...groups.slice(next)]
   }
 
   /**
@@ -116,7 +132,7 @@ export class Listings {
    * The wall clock gives too low an age for a message that was stamped while the clock was ahead. The machine's time
    * gives too low an age after an outage, during which it stands still. So the age is the higher of the two.
    */
-  async agesOf(queues: readonly Pick<QueueSummary, 'oldest'>[]): Promise<(number | undefined)[]> {
+  async agesOf(queues: readonly Pick<QueueSummary, 'oldest' | 'oldestInStreamMs'>[]): Promise<(number | undefined)[]> {
     const oldest = queues.map((queue) => queue.oldest)
     const unknown = oldest.flatMap((message) => (message === undefined || message.wallMs ? [] : [message.index]))
     const times = await this.#times.of(unknown)
@@ -126,12 +142,15 @@ export class Listings {
     if (timeMs !== this.#seen.timeMs) this.#seen = { timeMs, atMs: clock.now() }
     // The machine's time advances only with entries, and an idle cluster has none.
     const idleMs = clock.now() - this.#seen.atMs
-    return oldest.map((message) => {
-      if (message === undefined) return undefined
+    return oldest.map((message, i) => {
+      const storedMs = queues[i]!.oldestInStreamMs
+      const inStream = storedMs === undefined ? undefined : Math.max(0, Math.floor(nowMs - storedMs))
+      if (message === undefined) return inStream
       const { index, wallMs } = message
       // A dead letter stores only a wall-clock time. Its machine time is that of the first query that saw it.
       const since = wallMs ? { ...this.#times.knownOr(index, { wallMs, timeMs }), wallMs } : times.get(index)
-      return since && Math.max(0, nowMs - since.wallMs, Math.floor(timeMs + idleMs - since.timeMs))
+      if (since === undefined) return inStream
+      return Math.max(inStream ?? 0, nowMs - since.wallMs, Math.floor(timeMs + idleMs - since.timeMs))
     })
   }
 
@@ -188,13 +207,15 @@ function searching(search = ''): (name: string) => boolean {
   return (name) => name.toLowerCase().includes(wanted)
 }
 
+function pageSizeOf({ max = ROWS_BY_DEFAULT }: Query): number {
+  return Math.min(max, ROWS_MAX)
+}
+
 /** `descending` reverses the order of the keys. Rows with equal keys stay in name order, unless the name is the key. */
-function topKOf<T>(
-  { sort, descending = false, offset = 0, max = ROWS_BY_DEFAULT }: Query,
-  isBefore: (a: T, b: T) => boolean,
-): TopK<Sortable<T>> {
+function topKOf<T>(query: Query, isBefore: (a: T, b: T) => boolean): TopK<Sortable<T>> {
+  const { sort, descending = false, offset = 0 } = query
   const isByName = sort === undefined || sort === 'name' || sort === 'client' || sort === 'node'
-  return new TopK(offset, Math.min(max, ROWS_MAX), (a, b) => {
+  return new TopK(offset, pageSizeOf(query), (a, b) => {
     if (a.key !== b.key) return descending ? a.key > b.key : a.key < b.key
     return isByName && descending ? isBefore(b.row, a.row) : isBefore(a.row, b.row)
   })

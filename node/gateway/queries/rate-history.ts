@@ -7,6 +7,7 @@ import type { HistoryRow, QueueRates } from '../../../wire/frames/session.ts'
 import { inSlices } from '../../base/time-slice.ts'
 import type { Group } from '../../group/group.ts'
 import type { Machine, QueueSummary } from '../../machine/index.ts'
+import type { Traffic } from '../traffic.ts'
 import { type Counters, keepRow, perSecond, ratesBetween, SAMPLE_MS } from './history-rows.ts'
 import { QueueHistories } from './queue-histories.ts'
 
@@ -14,6 +15,7 @@ export interface RateHistoryOptions {
   readonly clock: Clock
   readonly wallNow: () => number
   readonly group: Pick<Group, 'machine' | 'registered'>
+  readonly traffic: Pick<Traffic, 'deadLettered'>
   /** Sockets of clients on this node. */
   readonly connections: () => number
 }
@@ -111,7 +113,7 @@ export class RateHistory {
       this.#isIdle = true
       this.#cancel()
     } else {
-      const { sample, rates } = await takeSample(machine, clock, last)
+      const { sample, rates } = await takeSample(machine, this.#options, last)
       this.#last = sample
       this.#rates = rates
     }
@@ -143,10 +145,10 @@ export class RateHistory {
 
 const zeroRates: QueueRates = { published: 0, delivered: 0, settled: 0 }
 
-async function takeSample(machine: Machine, clock: Clock, last: Sample | undefined) {
+async function takeSample(machine: Machine, { clock, traffic }: RateHistoryOptions, last: Sample | undefined) {
   const atMs = clock.now()
   const { appliedIndex } = machine
-  const totals = countersOf(machine)
+  const totals = countersOf(machine, traffic)
   const seconds = last === undefined ? 0 : (atMs - last.atMs) / 1000
   const rates = last === undefined ? undefined : new Map<number, QueueRates>()
   const ids: number[] = []
@@ -179,7 +181,9 @@ async function takeSample(machine: Machine, clock: Clock, last: Sample | undefin
   return { sample: { atMs, appliedIndex, totals, waiting, ids, counters }, rates }
 }
 
-function countersOf({ totals }: Machine): Counters {
-  const { published, delivered, acked, rejected, joined, redriven, moved } = totals
-  return { published, delivered, settled: acked + rejected, deadLettered: joined - redriven - moved }
+/** The machine's totals do not tell dead letters from other messages that join a queue. */
+function countersOf({ totals }: Machine, traffic: RateHistoryOptions['traffic']): Counters {
+  const { published, delivered, acked, rejected } = totals
+  const deadLettered = [...traffic.deadLettered.values()].reduce((sum, count) => sum + count, 0)
+  return { published, delivered, settled: acked + rejected, deadLettered }
 }

@@ -32,10 +32,10 @@ export class TopK<T> {
     }
   }
 
-  /** Returns the rows of the page in their order. Can be called only once. */
-  take(): T[] {
+  /** Returns the rows up to the end of the page in their order, by default from its start. Can be called only once. */
+  take(from = this.#offset): T[] {
     const page: T[] = []
-    while (this.#heap.length > this.#offset) {
+    while (this.#heap.length > from) {
       page.push(this.#heap[0]!)
       const last = this.#heap.pop()!
       if (this.#heap.length === 0) break

@@ -25,7 +25,8 @@ export function applyFeed(context: ApplyContext, bytes: Uint8Array, view: DataVi
   if (next <= from || next - from < missed + count || next > (stream.partitions[partition]?.next ?? 0)) return
   cursor.moveTo(partition, next)
   const kept = Math.max(0, next - stream.partitions[partition]!.first)
-  cursor.missed += Math.max(missed, next - from - kept)
+  const gone = Math.max(missed, next - from - kept)
+  cursor.missed += gone - stream.partitions[partition]!.gapsBetween(from, from + gone)
   cursor.fedMs = context.state.timeMs
   cursor.turn = (partition + 1) % stream.partitions.length
   context.markDispatched(group)

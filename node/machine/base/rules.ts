@@ -112,6 +112,11 @@ const firstVersions = {
   hasSchedules: 5,
   /** The cluster may have streams, and a message may name one. */
   hasStreams: 5,
+  /**
+   * A partition records the offsets of markers and aborted messages, and lag counts only confirmed messages. The purge
+   * of a group, and a reader group that starts at the end, stop at an open transaction.
+   */
+  countsConfirmedMessages: 6,
   /** The cluster may have consumer groups, and nodes may report which members they have heard. */
   hasConsumerGroups: 5,
   /** A queue may keep the results of its messages, and settle frames may have reports. */

@@ -13,8 +13,9 @@ import { type Rows, TABLE_WORK, TableRows } from './rows.ts'
 const CLOCKS = ['machine', 'wall'] as const
 const SEGMENT_INTEGERS = ['epoch', 'index', 'first', 'next', 'pages', 'bytes'] as const
 const SEGMENT_TIMES = ['firstMs', 'lastMs', 'firstWallMs', 'lastWallMs', 'timestampMs'] as const
-/** In place of a producer: the span is aborted. */
+/** In place of a producer: the span is aborted, or is one of the gaps that lag does not count. */
 const ABORTED = -1
+const GAP = -2
 
 /** The bits of the number that precedes an envelope. 0: it is that of the row before. */
 const HAS_TOPIC = 1
@@ -54,9 +55,9 @@ export function captureStreams({ streams }: State, references: LiveMessages): Ro
         for (const field of [...SEGMENT_INTEGERS, ...SEGMENT_TIMES]) segments.put(segment[field])
         references.segments.push(segment)
       }
-      if (partition.openSpans + partition.abortedSpans > 0) {
-        const { open, aborted } = partition.transactions
-        for (const [producer, all] of [...open, [ABORTED, aborted] as const]) {
+      if (partition.openSpans + partition.abortedSpans + partition.gapSpans > 0) {
+        const { open, aborted, gaps } = partition.transactions
+        for (const [producer, all] of [...open, [ABORTED, aborted] as const, [GAP, gaps.spans] as const]) {
           for (const [first, end] of all) spans.add([], [id, number, producer, first, end])
         }
       }
@@ -237,6 +238,7 @@ export class StreamRestoration {
     const [producer, first, end] = [from.number(), from.integer(), from.integer()]
     if (first >= end || end > next) throw new CheckpointFormatError('a transaction is not in its partition')
     if (producer === ABORTED) transactions.aborted.push([first, end])
+    else if (producer === GAP) transactions.gaps.add(first, end)
     else transactions.add(producer, first, end)
   }
 

@@ -7,7 +7,7 @@ import { moveCursor } from '../delivery/groups.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { purgeQueue } from '../lifecycle/queues.ts'
 import { removeInFlight } from '../lifecycle/single-messages.ts'
-import { lagOf, unreadFrom } from '../queries/groups.ts'
+import { unreadBy } from '../queries/groups.ts'
 import { identityOf } from '../queries/streams.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { addGroup, type State, type Stream } from '../state/state.ts'
@@ -51,7 +51,7 @@ export const seekGroup = onQueue((context, queue, _session, fields) => {
   if (group === undefined) return precondition(`the queue '${name}' is not a group of a stream`)
   const offsets = offsetsOf(state, group.stream, fields)
   if ('code' in offsets) return offsets
-  const result = { before: lagOf(group), after: unreadFrom(group.stream, offsets) }
+  const result = { before: queue.backlog.length + unreadBy(state, group), after: unreadBy(state, group, offsets) }
   if (fields.dryRun === true) return { result }
   if (queue.returning > 0) return { code: 'Overloaded', message: `the group '${name}' is still requeuing messages` }
   if (queue.unsettled > SEEK_IN_FLIGHT_MAX) {

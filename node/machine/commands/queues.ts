@@ -234,7 +234,7 @@ function countsWithUnread(state: State, queue: Queue): ReturnType<typeof countsO
   const { group } = queue
   state.walked += queue.consumers.size + (group?.stream.partitions.length ?? 0)
   const { ready, consumers } = countsOf(queue)
-  return { ready: ready + (group === undefined ? 0 : unreadBy(group)), consumers }
+  return { ready: ready + (group === undefined ? 0 : unreadBy(state, group)), consumers }
 }
 
 /** A group also passes over the messages that it has not taken yet. They count as ready ones. */
@@ -244,12 +244,12 @@ export const dropMessages = onQueue((context, queue, _session, { detached }) => 
   const more = detached === true && state.rules.hasDetachedDeliveries && !dropDetached(context, queue) && { more: 1 }
   const { ready, delayed } = purgeQueue(state, queue)
   if (group === undefined) return { result: { ready, delayed, ...more } }
-  const unread = unreadBy(group)
-  moveCursor(
-    state,
-    group,
-    group.stream.partitions.map(({ next }) => next),
+  // The messages of an open transaction are confirmed after the purge, so the group must still get them.
+  const ends = group.stream.partitions.map(({ stable, next }, number) =>
+    state.rules.countsConfirmedMessages ? Math.max(stable, group.cursor.offsetOf(number)) : next,
   )
+  const unread = unreadBy(state, group) - unreadBy(state, group, ends)
+  moveCursor(state, group, ends)
   return { result: { ready: ready + unread, delayed, ...more } }
 })
 

@@ -116,8 +116,8 @@ export function sealedPartitionOf({ stream: { partitions }, cursor }: Group): nu
 /** Makes the group continue at these offsets. Feeds that are under way take no effect. */
 export function moveCursor(state: State, { stream, cursor }: Group, offsets: number[]): void {
   state.walked += stream.partitions.length
-  for (const [number, { first }] of stream.partitions.entries()) {
-    cursor.missed += Math.max(0, first - cursor.offsetOf(number))
+  for (const [number, partition] of stream.partitions.entries()) {
+    cursor.missed += partition.missedFrom(cursor.offsetOf(number))
   }
   cursor.offsets = offsets
   cursor.revision++
@@ -151,7 +151,7 @@ function refill(context: ApplyContext, group: Group): void {
     let offset = Math.max(first, cursor.offsetOf(number))
     cursor.turn = (number + 1) % partitions.length
     if (offset < tail.first || offset >= stable) continue
-    cursor.missed += offset - cursor.offsetOf(number)
+    cursor.missed += partition.missedFrom(cursor.offsetOf(number))
     for (let row = tail.numberAt(offset); offset < stable && !isDone(); ) {
       const run = tail.run(row)
       const { topic } = run.envelope

@@ -144,6 +144,8 @@ export function appendMarker(
   const partition = stream.partitions[number]!
   const { latest } = partition
   streamTotals.count(partition, -1)
+  if (context.state.rules.countsConfirmedMessages)
+    partition.transactions.recordGaps(producer, isCommitted, partition.next, streamTotals.gapSpans)
   const work = partition.transactions.end(producer, isCommitted)
   partition.forgetAborted(latest === undefined ? partition.first : (latest.oldestPending?.offset ?? partition.next))
   streamTotals.count(partition, 1)

@@ -3,6 +3,7 @@ import { readId } from '../../../wire/keyspace/entry-id.ts'
 import type { Operation, OperationType } from '../../../wire/keyspace/operations.ts'
 import type { EntryRun, Failure, Result } from '../../../wire/keyspace/results.ts'
 import type { Stream } from '../state/state.ts'
+import { idAt } from '../stream/envelope.ts'
 import { type GroupConsumer, type PendingEntry, ReaderGroup } from '../stream/reader-group.ts'
 import { type ByteBudget, Entries } from './entries.ts'
 import { type ReadScope, streamAt, type WriteScope } from './keys.ts'
@@ -53,9 +54,15 @@ export const moveGroup = onGroup<'moveGroup'>((scope, found, { after }) => {
 })
 
 function moveTo({ context }: WriteScope, { stream, group, entries }: Found, after: string | undefined): void {
-  const { highestId } = entries.partition
-  group.lastId = after === undefined ? highestId : readId(after)
-  group.offset = group.lastId > highestId ? undefined : entries.offsetOf(group.lastId + 1n)
+  const { highestId, stable, next, tail } = entries.partition
+  if (after === undefined && stable < next && context.state.rules.countsConfirmedMessages) {
+    // The messages of an open transaction are new at its commit. The offset decides, so a sealed id is not needed.
+    group.lastId = stable > tail.first ? idAt(tail.run(tail.numberAt(stable - 1)), stable - 1) : 0n
+    group.offset = stable
+  } else {
+    group.lastId = after === undefined ? highestId : readId(after)
+    group.offset = group.lastId > highestId ? undefined : entries.offsetOf(group.lastId + 1n)
+  }
   context.markChanged(stream)
 }
 

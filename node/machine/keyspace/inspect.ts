@@ -21,7 +21,7 @@ export function inspect({ state, nowMs }: ReadScope, operation: Operation<'inspe
     return {
       name,
       lastId,
-      ...progressOf(partition, group),
+      ...progressOf(state, partition, group),
       pending: pending.size,
       firstPending: pending.first?.id,
       lastPending: pending.last?.id,
@@ -46,8 +46,13 @@ export function inspect({ state, nowMs }: ReadScope, operation: Operation<'inspe
   }
 }
 
-function progressOf(partition: Partition, { offset, lastId }: ReaderGroup): Pick<GroupRow, 'read' | 'lag'> {
+function progressOf(
+  { rules }: ReadScope['state'],
+  partition: Partition,
+  { offset, lastId }: ReaderGroup,
+): Pick<GroupRow, 'read' | 'lag'> {
   if (offset === undefined) return { read: undefined, lag: lastId >= partition.highestId ? 0 : undefined }
+  if (rules.countsConfirmedMessages) return { read: offset, lag: partition.countFrom(offset) }
   const { first, deleted } = partition
   const passed = Math.max(0, offset - first) - (deleted?.countBelow(offset) ?? 0)
   return { read: offset, lag: streamLength(partition) - passed }

@@ -138,6 +138,7 @@ export function range({ state, sealed }: ReadScope, operation: Operation<'range'
     runs,
     rest: left[1] < left[2] ? left : undefined,
     lastId: partition.highestId,
+    ...(partition.stable < partition.next && state.rules.countsConfirmedMessages && { hasOpenTransaction: true }),
     version: streamVersion(stream),
   }
 }

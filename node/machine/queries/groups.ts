@@ -2,38 +2,48 @@
 import type { GroupStats } from '../../../wire/model/stream.ts'
 import { feedSizeOf, roomIn, sealedPartitionOf } from '../delivery/groups.ts'
 import type { Feed } from '../entry/feed-frame.ts'
-import type { Group, State, Stream } from '../state/state.ts'
+import type { Group, Queue, State } from '../state/state.ts'
 import { type SealedRange, sealedRange } from './streams.ts'
 
-/** The messages of the stream from these offsets on. */
-export function unreadFrom({ partitions }: Stream, offsets: readonly number[]): number {
-  return partitions.reduce((sum, { first, next }, number) => sum + next - Math.max(first, offsets[number] ?? 0), 0)
+/** The backlog that every tool shows: the ready messages, and for a group also the unread ones. */
+export function readyIn({ backlog, group }: Queue): number {
+  return backlog.ready + backlog.suspects + (group === undefined ? 0 : sumOf(unreadByPartition(group)))
 }
 
-/** The messages of its stream that the group has not taken yet. */
-export function unreadBy({ stream, cursor }: Group): number {
-  return unreadFrom(stream, cursor.offsets)
+/** The messages that the group has not taken yet. Those that its `match` will leave out count too. */
+function unreadByPartition({ stream, cursor }: Group, offsets: readonly number[] = cursor.offsets): number[] {
+  return stream.partitions.map((partition, number) => partition.countFrom(offsets[number] ?? 0))
 }
 
-/** The messages that the group has still to deliver. Those that its `match` will leave out count too. */
-export function lagOf(group: Group): number {
-  return group.queue.backlog.length + unreadBy(group)
+/** Their sum for the outcome of a command, which depends on the machine version. */
+export function unreadBy({ rules }: State, group: Group, offsets: readonly number[] = group.cursor.offsets): number {
+  if (rules.countsConfirmedMessages) return sumOf(unreadByPartition(group, offsets))
+  return sumOf(group.stream.partitions.map(({ first, next }, number) => next - Math.max(first, offsets[number] ?? 0)))
+}
+
+function sumOf(counts: readonly number[]): number {
+  return counts.reduce((sum, count) => sum + count, 0)
+}
+
+/** About when the oldest message of the group's backlog was stored in the stream. Infinity: there is none. */
+export function oldestMsOf({ queue, stream, cursor }: Group): number {
+  return stream.partitions.reduce(
+    (oldestMs, partition, number) => Math.min(oldestMs, partition.oldestMsFrom(cursor.offsetOf(number))),
+    queue.backlog.ready > 0 ? cursor.takenMs : Number.POSITIVE_INFINITY,
+  )
 }
 
 export function groupStatsOf(state: State, group: Group): GroupStats {
   const { queue, stream, cursor } = group
-  let { missed } = cursor
-  let oldestMs = queue.backlog.ready > 0 ? cursor.takenMs : Number.POSITIVE_INFINITY
-  const offsets = stream.partitions.map((partition, number) => {
-    const offset = Math.max(partition.first, cursor.offsetOf(number))
-    missed += offset - cursor.offsetOf(number)
-    if (offset < partition.next) oldestMs = Math.min(oldestMs, partition.wallMsAt(offset))
-    return offset
-  })
+  const [unread, oldestMs] = [unreadByPartition(group), oldestMsOf(group)]
+  const missed =
+    cursor.missed + sumOf(stream.partitions.map((each, number) => each.missedFrom(cursor.offsetOf(number))))
+  const offsets = stream.partitions.map(({ first }, number) => Math.max(first, cursor.offsetOf(number)))
   return {
     stream: stream.name,
     match: cursor.match,
-    lag: lagOf(group),
+    lag: queue.backlog.length + sumOf(unread),
+    unread,
     ...(Number.isFinite(oldestMs) && { oldestMs }),
     missed,
     offsets,

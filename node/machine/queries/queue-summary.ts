@@ -1,6 +1,7 @@
 /** The summary of a queue, for listings of all queues. */
 import type { MessageRun } from '../backlog/order-key.ts'
 import type { Queue } from '../state/state.ts'
+import { oldestMsOf, readyIn } from './groups.ts'
 import { countPresent } from './stats.ts'
 
 /** A live view of a queue's statistics, so a listing of many queues computes only the values that it needs. */
@@ -20,8 +21,7 @@ export class QueueSummary {
   }
 
   get ready(): number {
-    const { backlog } = this.#queue
-    return backlog.ready + backlog.suspects
+    return readyIn(this.#queue)
   }
 
   get unsettled(): number {
@@ -72,7 +72,14 @@ export class QueueSummary {
     return this.#queue.deleted
   }
 
-  /** The oldest ready message. Undefined if none is ready. */
+  /** Only for a group with a backlog: about when its oldest message was stored in the stream, by the wall clock. */
+  get oldestInStreamMs(): number | undefined {
+    const { group } = this.#queue
+    const oldestMs = group && oldestMsOf(group)
+    return Number.isFinite(oldestMs) ? oldestMs : undefined
+  }
+
+  /** The oldest ready message that the queue itself holds. */
   get oldest(): OldestMessage | undefined {
     const { oldest, firstSuspect } = this.#queue.backlog
     const [first, second] = [oldest, firstSuspect].map((run) => (run === undefined ? undefined : beginningOf(run)))

@@ -7,7 +7,7 @@ import type { BaseQueueStats } from '../../../wire/model/queue-stats.ts'
 import type { Attachment } from '../state/effect.ts'
 import { type Consumer, currentAttachment, type Queue, type Redrive, type Session, type State } from '../state/state.ts'
 import { boundTo } from './exchanges.ts'
-import { groupStatsOf } from './groups.ts'
+import { groupStatsOf, readyIn } from './groups.ts'
 
 /** Includes the effective settings, whether declared or overridden. */
 export interface QueueStats extends QueueFigures {
@@ -79,10 +79,10 @@ export function statsOf(state: State, queue: Queue): QueueStats {
   return { ...figuresOf(state, queue), bindings, ...(sources.length > 0 && { boundTo: sources }) }
 }
 
-/** The effective settings and the number of ready messages. Unlike `figuresOf`, it takes constant time. */
+/** The effective settings and the number of ready messages. Unlike `figuresOf`, it does not count the consumers. */
 export function briefOf(state: State, queue: Queue): QueueSettings & { readonly ready: number } {
-  const { durable, owner, settings, backlog } = queue
-  const ready = backlog.ready + backlog.suspects
+  const { durable, owner, settings } = queue
+  const ready = readyIn(queue)
   return { durable, exclusive: owner !== undefined, ready, ...settings, ...state.overrides.of(queue) }
 }
 
@@ -94,7 +94,8 @@ export function figuresOf(state: State, queue: Queue): QueueFigures {
     queue: queue.name,
     durable: queue.durable,
     exclusive: queue.owner !== undefined,
-    ...countsOf(queue),
+    ready: readyIn(queue),
+    consumers: countPresent(queue),
     unsettled: queue.unsettled,
     delayed: queue.backlog.delayed,
     paused: queue.isPaused,
@@ -147,7 +148,7 @@ function redriveStats({
   }
 }
 
-/** The numbers of ready messages and of consumers. */
+/** The numbers of consumers and of ready messages, without the unread ones of a group. */
 export function countsOf(queue: Queue): { readonly ready: number; readonly consumers: number } {
   return { ready: queue.backlog.ready + queue.backlog.suspects, consumers: countPresent(queue) }
 }

@@ -23,11 +23,13 @@ export function identityOf({ id, epoch }: Stream): string {
 }
 
 export function partitionStatsOf({ partitions }: Stream): PartitionStats[] {
-  return partitions.map(({ first, stable, next, bytes, latest, deleted }) => ({
+  return partitions.map(({ first, stable, next, readableEnd, confirmedEnd, bytes, latest, deleted }) => ({
     ...(latest === undefined
       ? { first, next, bytes, ...(deleted?.count && { count: next - first - deleted.count }) }
       : { first: latest.rows.first?.offset ?? next, next, bytes: latest.valueBytes, count: latest.values }),
     ...(stable < next && { stable }),
+    ...(readableEnd < stable && { readableEnd }),
+    ...(confirmedEnd > stable && { confirmedEnd }),
   }))
 }
 
@@ -138,7 +140,9 @@ export function planRead(stream: Stream, cursor: StreamCursor, bytesMax: number,
   const length = ends?.length ?? Math.max(cursor.offsets.length, partitions.length)
   const offsets = Array.from({ length }, (_, number) => {
     const offset = cursor.offsets[number] ?? 0
-    return offset === OLDEST_OFFSET ? Math.min(partitions[number]?.first ?? 0, ends?.[number] ?? Infinity) : offset
+    const oldest = Math.min(partitions[number]?.first ?? 0, ends?.[number] ?? Infinity)
+    const hasMissedNothing = offset < oldest && partitions[number]?.missedFrom(offset) === 0
+    return offset === OLDEST_OFFSET || hasMissedNothing ? oldest : offset
   })
   const wanted: Wanted[] = []
   for (const [number, partition] of partitions.slice(0, length).entries()) {

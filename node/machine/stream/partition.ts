@@ -1,12 +1,15 @@
 /**
  * One partition of a stream: the offsets from `first` to `next`. The older ones are in its segments, the newer ones in
  * its tail. A segment or a run stays whole until `first` has passed its end.
+ *
+ * Transactions give a partition several ends. All protocols take them from here: `stable`, `readableEnd`, `confirmedEnd`,
+ * and `countFrom` for lag.
  */
 import { ID_MAX, idAtTime } from '../../../wire/keyspace/entry-id.ts'
 import { partitionPoint } from '../base/binary-search.ts'
 import type { Segment } from '../base/segment.ts'
 import type { Latest } from './latest.ts'
-import { DeletedOffsets, isInSpans, type Span, spanAfter, spanAround } from './spans.ts'
+import { isInSpans, OffsetSet, type Span, spanAfter, spanAround } from './spans.ts'
 import { type LoggedRun, Tail } from './tail.ts'
 import { PartitionTransactions } from './transactions.ts'
 
@@ -24,7 +27,7 @@ export class Partition {
   lastId: bigint | undefined
   maxDeletedId = 0n
   /** Undefined until a single message is deleted. No span begins at `first`. */
-  deleted: DeletedOffsets | undefined
+  deleted: OffsetSet | undefined
   /** Undefined until a transaction writes to the partition. */
   #transactions: PartitionTransactions | undefined
   #first: number
@@ -46,10 +49,62 @@ export class Partition {
     return this.tail.next
   }
 
-  /** The first offset that may belong to an open transaction, or `next`. Readers and groups wait before it. */
+  /** The first offset that may belong to an open transaction, or `next`. Readers wait here, and those of new messages start here. */
   get stable(): number {
     const firstOpen = this.#transactions?.firstOpen ?? this.next
     return Math.min(this.next, Math.max(this.latest?.first ?? this.#first, firstOpen))
+  }
+
+  /** The offset after the newest message that can be read now. Without one, the oldest offset. */
+  get readableEnd(): number {
+    return this.#offsetLeaving(this.countFrom(this.stable))
+  }
+
+  /** The offset after the newest confirmed message. It is above `stable` if that waits behind an open transaction. */
+  get confirmedEnd(): number {
+    return this.#offsetLeaving(0)
+  }
+
+  /**
+   * The confirmed messages from this offset on, also those behind an open transaction. It is an upper bound if the
+   * partition is compacted, or has forgotten gaps after the offset.
+   */
+  countFrom(offset: number): number {
+    const from = Math.max(offset, this.#oldestOffset)
+    if (from >= this.next) return 0
+    return this.next - from - (this.deleted?.countFrom(from) ?? 0) - (this.#transactions?.unconfirmedFrom(from) ?? 0)
+  }
+
+  /** About when the first of these messages was stored. Infinity if there is none, or with the retention 'latest'. */
+  oldestMsFrom(offset: number): number {
+    const count = this.latest === undefined ? this.countFrom(offset) : 0
+    return count === 0 ? Number.POSITIVE_INFINITY : this.wallMsAt(this.#offsetLeaving(count - 1) - 1)
+  }
+
+  /** The messages from this offset on that have been removed. */
+  missedFrom(offset: number): number {
+    return offset < this.#first ? this.#first - offset - this.gapsBetween(offset, this.#first) : 0
+  }
+
+  /** The known markers and aborted messages from `first` on and below `end`. */
+  gapsBetween(first: number, end: number): number {
+    const gaps = this.#transactions?.gaps
+    return gaps === undefined ? 0 : gaps.countFrom(first) - gaps.countFrom(end)
+  }
+
+  get #oldestOffset(): number {
+    return this.latest === undefined ? this.#first : (this.latest.rows.first?.offset ?? this.next)
+  }
+
+  /** The lowest offset from which at most this many confirmed messages are left. */
+  #offsetLeaving(count: number): number {
+    let [low, high] = [this.#oldestOffset, this.next - count]
+    // Without transactions the first probe is the last. Offsets may exceed the 32 bits of `partitionPoint`.
+    for (let probe = high - 1; low < high; probe = Math.floor((low + high) / 2)) {
+      if (this.countFrom(probe) > count) low = probe + 1
+      else high = probe
+    }
+    return low
   }
 
   get transactions(): PartitionTransactions {
@@ -59,6 +114,10 @@ export class Partition {
 
   get openSpans(): number {
     return this.#transactions?.openSpans ?? 0
+  }
+
+  get gapSpans(): number {
+    return this.#transactions?.gaps.spans.length ?? 0
   }
 
   get abortedSpans(): number {
@@ -101,7 +160,7 @@ export class Partition {
 
   /** Deletes messages that are neither deleted nor aborted yet. Their bytes stay until `first` passes them. */
   delete(first: number, end: number): void {
-    this.deleted ??= new DeletedOffsets()
+    this.deleted ??= new OffsetSet()
     this.deleted.add(first, end)
     if (first === this.#first) this.trim(end)
   }

@@ -22,10 +22,12 @@ export function spanAround(spans: readonly Span[], offset: number): Span {
   return [spans[number - 1]?.[1] ?? 0, span?.[0] ?? Number.POSITIVE_INFINITY]
 }
 
-/** The offsets of deleted messages. Neighbours share a span. */
-export class DeletedOffsets {
+/** A set of offsets. Neighbours share a span. */
+export class OffsetSet {
   readonly spans: Span[] = []
   count = 0
+  /** For each span, the number of offsets before it. It is filled on demand, and cut where the spans change. */
+  readonly #countsBefore = [0]
 
   /** None of the offsets may be in a span yet. */
   add(first: number, end: number): void {
@@ -36,6 +38,7 @@ export class DeletedOffsets {
     const joined: Span = [joinsBefore ? before![0] : first, joinsAfter ? after![1] : end]
     spans.splice(number - Number(joinsBefore), Number(joinsBefore) + Number(joinsAfter), joined)
     this.count += end - first
+    this.#countsBefore.splice(Math.max(1, number))
   }
 
   /** Forgets the spans that begin at this offset or before it. Returns the first offset from it on that is in none. */
@@ -46,16 +49,20 @@ export class DeletedOffsets {
       partitionPoint(spans.length, (each) => spans[each]![0] <= offset),
     )
     for (const [first, end] of passed) this.count -= end - first
+    if (passed.length > 0) this.#countsBefore.length = 1
     return Math.max(offset, passed.at(-1)?.[1] ?? 0)
   }
 
   countBelow(offset: number): number {
-    let count = 0
-    for (const [first, end] of this.spans) {
-      if (first >= offset) break
-      count += Math.min(end, offset) - first
-    }
-    return count
+    const [spans, counts] = [this.spans, this.#countsBefore]
+    const number = spanAfter(spans, offset)
+    if (number === spans.length) return this.count
+    for (let i = counts.length - 1; i < number; i++) counts.push(counts[i]! + spans[i]![1] - spans[i]![0])
+    return counts[number]! + Math.max(0, offset - spans[number]![0])
+  }
+
+  countFrom(offset: number): number {
+    return this.count - this.countBelow(offset)
   }
 
   /** The offset after `count` offsets from `from` on that are in no span. No span may begin before `from`. */

@@ -13,6 +13,7 @@ export class StreamTotals {
   /** The spans of offsets that open and aborted transactions have. */
   openSpans = 0
   abortedSpans = 0
+  gapSpans = 0
   deletedSpans = 0
   /** All rows of compacted streams and their size, and the replaced ones among them. */
   compactedRows = 0
@@ -23,13 +24,14 @@ export class StreamTotals {
   compactedValueBytes = 0
 
   /** Call it with -1 before a partition changes, and with 1 afterwards. */
-  count({ tail, segments, pages, openSpans, abortedSpans, deleted }: Partition, change: 1 | -1): void {
+  count({ tail, segments, pages, openSpans, abortedSpans, gapSpans, deleted }: Partition, change: 1 | -1): void {
     this.tailRuns += change * tail.runs
     this.tailBytes += change * tail.recordBytes
     this.segments += change * segments.length
     this.pages += change * pages
     this.openSpans += change * openSpans
     this.abortedSpans += change * abortedSpans
+    this.gapSpans += change * gapSpans
     this.deletedSpans += change * (deleted?.spans.length ?? 0)
   }
 

@@ -1,41 +1,11 @@
 import { describe, expect, it } from 'vitest'
-import type { TestRecord, WireClient } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
 import { Code } from '../../../node/adapters/kafka/errors.ts'
 import { eventually } from '../../support/eventually.ts'
 import { newName, useCluster, wireClientOf } from './cluster.ts'
+import { producerOf } from './producer.ts'
 
 const mesh = useCluster()
 const COMMITTED = { isolationLevel: 1 }
-
-async function producerOf(client: WireClient, transactionalId = newName(), transactionTimeoutMs = 600_000) {
-  const { producerId, producerEpoch } = await client.call('InitProducerId', { transactionalId, transactionTimeoutMs })
-  const producer = { transactionalId, producerId, producerEpoch }
-  const sequences = new Map<string, number>()
-  const add = async (name: string) => {
-    const { resultsByTopicV3AndBelow } = await client.call('AddPartitionsToTxn', {
-      v3AndBelowTransactionalId: transactionalId,
-      v3AndBelowProducerId: producerId,
-      v3AndBelowProducerEpoch: producerEpoch,
-      v3AndBelowTopics: [{ name, partitions: [0] }],
-    })
-    return resultsByTopicV3AndBelow[0]!.resultsByPartition[0]!.partitionErrorCode
-  }
-  const produce = async (topic: string, records: TestRecord[]) => {
-    const sequence = sequences.get(topic) ?? 0
-    const { errorCode } = await client.produce(topic, records, { producer, sequence })
-    if (errorCode === 0) sequences.set(topic, sequence + records.length)
-    return errorCode
-  }
-  return {
-    ...producer,
-    add,
-    produce,
-    async send(topic: string, ...records: TestRecord[]) {
-      expect([await add(topic), await produce(topic, records)]).toEqual([0, 0])
-    },
-    end: async (committed: boolean) => (await client.call('EndTxn', { ...producer, committed })).errorCode,
-  }
-}
 
 async function setUp(configs: Record<string, string> = {}) {
   const [client, topic] = [await wireClientOf(mesh()), newName()]

@@ -10,6 +10,7 @@ import { type Effect, isInSpans, isMarker, type StreamRun } from '../../../node/
 import { viewOf } from '../../../wire/frame.ts'
 import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
+import { endsOf } from '../../../wire/model/stream.ts'
 import { expectEqual, expectFields } from '../../support/equal.ts'
 import type { Chooser } from '../random/draws.ts'
 import { consumerGroupsOf } from '../support/consumer-groups.ts'
@@ -170,6 +171,7 @@ export class ProducersBesideModel {
           stable: stableOf(partition),
           next: messages.length,
         })
+        if (!isCompacted) this.#compareEnds(number, partition)
         const lasts = lastsOf(readable(partition))
         const mayBeGone = (each: Message) =>
           isCompacted && !lasts.includes(each) && !read[number]!.some(([offset]) => offset === each.offset)
@@ -178,6 +180,20 @@ export class ProducersBesideModel {
     }
     expectEqual(this.#read('copy'), [routed.map((each, offset) => [offset, textOf(each)])])
     expectEqual(consumerGroupsOf(machine)[0]?.offsets ?? [], [...offsets.values()].sort())
+  }
+
+  #compareEnds(number: number, partition: Partition): void {
+    const { machine } = this.#scene.world
+    const confirmed = partition.messages.slice(partition.first).filter(({ state }) => state === 'committed')
+    const after = (messages: Message[]) => (messages.at(-1)?.offset ?? partition.first - 1) + 1
+    expectFields(endsOf(machine.stream('p')!.partitions[number]!), {
+      readableEnd: after(readable(partition)),
+      confirmedEnd: Math.max(stableOf(partition), after(confirmed)),
+    })
+    for (const queue of ['p.early', 'p.late']) {
+      const { offsets, unread } = machine.queueStats(queue)!.group!
+      expectEqual(unread![number], confirmed.filter(({ offset }) => offset >= offsets[number]!).length)
+    }
   }
 
   /** What a reader of committed messages gets: offsets and places. */

@@ -10,7 +10,7 @@ import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { type ChangeableSettings, type QueueSettingName, queueSettings } from '../../../wire/model/queue-settings.ts'
 import { expectEqual, expectFields } from '../../support/equal.ts'
 import { followTies } from '../model/deliveries.ts'
-import type { CursorOf } from '../model/groups.ts'
+import { type CursorOf, unreadFrom } from '../model/groups.ts'
 import { Model } from '../model/model.ts'
 import { usageOf } from '../model/quotas.ts'
 import { deadLettersIn } from '../model/settlement.ts'
@@ -299,7 +299,9 @@ function compareQueues(machine: Machine, model: Model): void {
     expectFields(machine.queueStats(queue.name)!, {
       durable: queue.durable,
       exclusive: queue.owner !== undefined,
-      ready: model.waitingIn(queue, 'ready').length,
+      ready:
+        model.waitingIn(queue, 'ready').length +
+        (queue.group ? unreadFrom(queue.group.stream, queue.group.offsets) : 0),
       unsettled: model.messages.filter((each) => each.queue === queue && each.state.is === 'open').length,
       delayed: model.waitingIn(queue, 'delayed').length,
       consumers: model.presentIn(queue).length,

@@ -2,6 +2,7 @@
 import type { RawClient } from '../../../../client/raw/index.ts'
 import { decodeDeliverFrame, type IncomingDelivery } from '../../../../wire/frames/deliver.ts'
 import {
+  endsOf,
   type OffsetRange,
   OLDEST_OFFSET,
   type StreamBrief,
@@ -94,8 +95,8 @@ export class StreamReader {
 
   #offsetsOf(start: StreamStart, { partitions, offsetsAtTime }: StreamInfo): readonly number[] {
     if (start === 'first') return partitions.map(() => OLDEST_OFFSET)
-    if (start === 'last') return partitions.map(({ first, next }) => Math.max(first, next - 1))
-    if (start === 'next') return partitions.map(({ next }) => next)
+    if (start === 'last') return partitions.map((each) => Math.max(each.first, endsOf(each).readableEnd - 1))
+    if (start === 'next') return partitions.map((each) => endsOf(each).stable)
     if ('timeMs' in start) return offsetsAtTime!
     if (partitions.length === 1) return [start.offset]
     const why = `it has ${partitions.length} partitions, each with its own offsets`

@@ -29,6 +29,8 @@ interface Range {
   readonly isReversed?: boolean
   /** The reply may have fewer entries, rather than be too large. */
   readonly mayEndEarly?: boolean
+  /** The range is reversed, and `lastId` must be the id after which the new entries begin. */
+  readonly findsEnd?: boolean
 }
 
 /** Returns the function that reads the entries. It reads those beyond the first result from the replica. */
@@ -46,15 +48,18 @@ export function planRange(plan: Plan, name: string, range: Range, streams = 1) {
   const first = plan.add({ ...operation, max: Math.min(maxOf(count), shareOf(streams)) })
   return async (size = new ReplySize()) => {
     if (hasFailed(first(), 'noKey')) return { entries: [], lastId: 0n, version: '' }
-    const { lastId, version } = succeeded(first())
+    const { lastId, version, hasOpenTransaction } = succeeded(first())
+    // The entries of an open transaction have their ids already, and are new at its commit.
+    const needsLastEntry = range.findsEnd && hasOpenTransaction
     const entries: Entry[] = []
     for (let page = first(); !('failure' in page); ) {
       for (const run of await reads.entries(page.runs, size))
         for (const entry of isReversed ? run.reverse() : run) entries.push(entry)
-      const max = maxOf(count - entries.length)
+      const max = maxOf((needsLastEntry ? 1 : count) - entries.length)
       if (page.rest === undefined || max === 0 || (mayEndEarly && size.bytes > REPLY_BYTES_MAX / 4)) break
       page = reads.one({ ...operation, max, rest: page.rest })
     }
+    if (needsLastEntry) return { entries: entries.slice(0, count), lastId: entries[0]?.id ?? 0n, version }
     return { entries, lastId, version }
   }
 }
@@ -134,7 +139,8 @@ function read(plan: Plan, args: Args): Answer {
     if (mark === '>') {
       throw error('The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.')
     }
-    if (mark === '$' || mark === '+') return { from: 0n, to: ID_MAX, count: Number(mark === '+'), isReversed: true }
+    if (mark === '$' || mark === '+')
+      return { from: 0n, to: ID_MAX, count: Number(mark === '+'), isReversed: true, findsEnd: true }
     return { from: entryId(id) + 1n, to: ID_MAX, count, mayEndEarly: true }
   })
   const readers = ranges.map((each, i) => planRange(plan, names[i]!, each, names.length))
