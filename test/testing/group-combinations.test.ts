@@ -124,7 +124,7 @@ describe.each(['the tail', 'segments'])('a group that reads from %s', (source) =
     const seen: unknown[] = []
     await group.consume(({ body }) => void seen.push(body))
     expect(await group.receive()).toEqual([])
-    expect(await group.stats()).toMatchObject({ ready: 0, group: { offsets: [0] } })
+    expect(await group.stats()).toMatchObject({ ready: 3, group: { offsets: [0], unread: [3] } })
     await mesh.advance(500)
     expect(seen).toEqual([0, 1])
   })

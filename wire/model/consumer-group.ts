@@ -26,8 +26,10 @@ export interface ConsumerGroupStats {
   readonly state: ConsumerGroupState
   /** The number of its members, whichever streams they read. */
   readonly members: number
-  /** The offsets from the committed ones to the ends of their partitions. Partitions without a commit do not count. */
+  /** The confirmed messages from the committed offsets on. Partitions without a commit do not count. */
   readonly lag: number
+  /** The lag for each of the `offsets`. Undefined if the node is of release 0.3.0. */
+  readonly unread?: readonly number[]
   /** About when the oldest unread message was stored, in milliseconds since 1970. Undefined without lag, and if the stream is compacted. */
   readonly oldestMs?: number
   /** The committed offsets, in the order of their partitions. */

@@ -65,8 +65,8 @@ function rowOf({ queue, group, unsettled, consumers }: QueueStats & { readonly g
 }
 
 /** The row of a consumer group has a `state` in place of a `queue`. */
-function consumerGroupRowOf({ stream, group, state, lag, offsets, oldestMs, members }: ConsumerGroupStats) {
-  return { stream, group, state, lag, offsets, lagMs: ageOf(oldestMs), consumers: members }
+function consumerGroupRowOf({ stream, group, state, lag, unread, offsets, oldestMs, members }: ConsumerGroupStats) {
+  return { stream, group, state, lag, unread, offsets, lagMs: ageOf(oldestMs), consumers: members }
 }
 
 function ageOf(oldestMs: number | undefined): number {
@@ -139,26 +139,28 @@ async function showLag(stream: string, name: string, options: Flags): Promise<vo
   await printOffsets(
     offsets.map((offset, partition) => ({ partition, offset })),
     partitions,
+    row.unread,
   )
 }
 
 async function printConsumerGroup(
-  { group, state, consumers, lag, lagMs, offsets }: ReturnType<typeof consumerGroupRowOf>,
+  { group, state, consumers, lag, lagMs, offsets, unread }: ReturnType<typeof consumerGroupRowOf>,
   partitions: StreamStats['partitions'],
 ): Promise<void> {
   const fields = { state, consumers, lag, seconds: Math.floor(lagMs / 1000) }
   await printTable(['GROUP', group], Object.entries(fields), ['GROUP'])
-  await printOffsets(offsets, partitions)
+  await printOffsets(offsets, partitions, unread)
 }
 
 async function printOffsets(
   offsets: ConsumerGroupStats['offsets'],
   partitions: StreamStats['partitions'],
+  unread: readonly number[] = [],
 ): Promise<void> {
   await printLine('')
-  const rows = offsets.map(({ partition, offset }) => {
+  const rows = offsets.map(({ partition, offset }, i) => {
     const { first = offset, next = offset } = partitions[partition] ?? {}
-    return [partition, offset, next, offset < 0 ? '-' : Math.max(0, next - Math.max(first, offset))]
+    return [partition, offset, next, offset < 0 ? '-' : (unread[i] ?? Math.max(0, next - Math.max(first, offset)))]
   })
   await printTable(['PARTITION', 'OFFSET', 'NEXT', 'UNREAD'], rows)
 }

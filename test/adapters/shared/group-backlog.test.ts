@@ -10,7 +10,7 @@ const mesh = useCluster(1, { amqp: { listen: '127.0.0.1:0' } })
 async function groupWithBacklog(name: string): Promise<string> {
   const stream = (await mesh().client('n1')).stream(name)
   await stream.declare({ retention: 'forever', partitions: 3 })
-  await stream.group('billing').declare({ maxLength: 5 })
+  await stream.group('billing').declare({ maxLength: 5, overflow: 'reject' })
   await Promise.all(Array.from({ length: 50 }, (_, i) => stream.append(name, i, { key: `k${i}` })))
   return `${name}.billing`
 }
@@ -45,6 +45,6 @@ it('The checks, listings and warnings of the CLI count them', async () => {
   expect(await output('check', 'queue', name, '--warning', '10', '--critical', '20')).toMatch(/CRITICAL.* 50 messages/)
   expect(await output('check', 'lag', name)).toContain(`a message has waited in '${name}'`)
   expect(await output('queue', 'ls')).toMatch(/payments\.billing.* 50 /)
-  expect(await output('peek', name)).toContain("50 messages wait unread in the stream 'payments'")
-  expect(await output('queue', 'purge', name)).toContain('50 messages')
+  expect(await output('queue', 'peek', name)).toContain("50 messages wait unread in the stream 'payments'")
+  expect(await output('queue', 'purge', name, '--yes')).toContain('deleted 50 waiting')
 })

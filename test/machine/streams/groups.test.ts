@@ -4,9 +4,12 @@ import * as constants from '../../../node/machine/base/constants.ts'
 import type { Effect } from '../../../node/machine/index.ts'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { limits } from '../../../wire/limits.ts'
+import { type BaseQueueStats, unreadOf } from '../../../wire/model/queue-stats.ts'
 import { encodeFrame, entryOf, type FeedFrame } from '../support/frames.ts'
 import { small, streamScene } from '../support/stream-scene.ts'
 import { codeOf, deliveriesOf, messagesOf, receivedOf, resultOf, typesOf, World } from '../support/world.ts'
+
+const takenOf = (stats: BaseQueueStats) => stats.ready - unreadOf(stats)
 
 type GroupFields = Partial<Extract<ControlCommand, { type: 'declareGroup' }>>
 
@@ -131,7 +134,7 @@ describe('a feed', () => {
     const { world, client, id, nextFeed, stats } = sealedScene()
     expect(client.consume('s.g').effects).toContainEqual({ type: 'feedable', queue: id })
     expect(world.apply({ ...nextFeed(4)!, fed: undefined })).toEqual([{ type: 'feedable', queue: id }])
-    expect(stats()).toMatchObject({ ready: 0, group: { offsets: [4], missed: 0 } })
+    expect(stats()).toMatchObject({ ready: 7, group: { unread: [7], offsets: [4], missed: 0 } })
   })
 
   it('that is cut short has no effect', () => {
@@ -212,9 +215,9 @@ describe('a feed', () => {
     group({ settings: { ttlMs: 100, singleActive: true } })
     const { consumer } = client.consume('s.g', 1)
     world.apply(nextFeed(8_000)!)
-    expect(stats().ready).toBe(constants.REFILL_MESSAGES - 1)
+    expect(takenOf(stats())).toBe(constants.REFILL_MESSAGES - 1)
     world.advance(100)
-    expect([stats().ready, nextFeed()]).toEqual([0, undefined])
+    expect([takenOf(stats()), nextFeed()]).toEqual([0, undefined])
     const other = client.receive('s.g', 1, 0)
     expect(receivedOf(other.effects)).toEqual([[other.consumer, 0]])
     expect(client.settle(consumer, 1, 1)).toContainEqual({ type: 'feedable', queue: id })
@@ -225,7 +228,7 @@ describe('a feed', () => {
     for (const _ of upTo(4)) publish(small(8_000))
     client.consume('s.g', 1)
     for (let feed = nextFeed(); feed !== undefined; feed = nextFeed()) world.apply(feed)
-    expect(stats().ready).toBe(constants.FEED_AHEAD_MESSAGES + 999)
+    expect(takenOf(stats())).toBe(constants.FEED_AHEAD_MESSAGES + 999)
   })
 })
 
@@ -380,10 +383,11 @@ describe('the limits', () => {
       expect(codeOf(publish(Array(count).fill(bytes), { key: 'k' }))).toBe('none')
       world.entries.fill(new Uint8Array(0))
     }
-    expect(stats()).toMatchObject({ ready, unsettled: 1, group: { isBlocked: true, lag: count * batches - 1 } })
+    expect(takenOf(stats())).toBe(ready)
+    expect(stats()).toMatchObject({ unsettled: 1, group: { isBlocked: true, lag: count * batches - 1 } })
     expect(nextFeed()).toBeUndefined()
     expect(messagesOf(client.settle(consumer, 1, 1))).toHaveLength(1)
-    expect(stats().ready).toBe(ready)
+    expect(takenOf(stats())).toBe(ready)
   })
 
   it('A seek ends a limited number of deliveries', () => {
