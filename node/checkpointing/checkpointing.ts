@@ -78,7 +78,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   readonly #installer: Installer
   readonly #repair: BodyRepair
   /** Returns the entries that backups need. */
-  #pinnedByBackups: () => readonly References[] = () => []
+  #pinnedByReaders: () => readonly References[] = () => []
 
   constructor(options: CheckpointingOptions) {
     const { clock, logger, onFatal, checkpoints, driver, log, mesh, segments } = options
@@ -152,8 +152,8 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   }
 
   /** Makes compactions keep the entries that `pinned` returns, too. */
-  keepForBackups(pinned: () => readonly References[]): void {
-    this.#pinnedByBackups = pinned
+  keepForReaders(pinned: () => readonly References[]): void {
+    this.#pinnedByReaders = pinned
   }
 
   /** Asks the other members which of these missing entries of a checkpoint are lost. */
@@ -275,11 +275,11 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
 
   /**
    * Entries that a compaction must keep besides the live ones: those that peers install from here, those that backups
-   * need, and those that this node installs.
+   * and replies need, and those that this node installs.
    */
   #pinned(): References[] {
     const { staged } = this.#installer
-    const given = [...this.#source.pinned(), ...this.#pinnedByBackups()]
+    const given = [...this.#source.pinned(), ...this.#pinnedByReaders()]
     return staged === undefined ? given : [...given, staged]
   }
 

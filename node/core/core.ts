@@ -237,7 +237,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       appliedIndex: () => this.group.driver.status().appliedIndex,
       machine: this.group.machine,
     })
-    this.checkpointing.keepForBackups(() => backups.pinned())
+    this.checkpointing.keepForReaders(() => [...backups.pinned(), ...this.gateway.keyspace.pins.references()])
     return backups
   }
 

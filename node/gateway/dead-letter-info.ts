@@ -6,7 +6,7 @@ import type { DeadLetterRecord } from '../machine/index.ts'
 
 /** `error` is the error of the record. `published`: the message as its publisher sent it, if known. */
 export function deadLetterInfo(
-  { error: _error, from, to: _to, origin: _origin, owner: _owner, ...death }: DeadLetterRecord,
+  { error: _error, from, to: _to, origin: _origin, owner: _owner, pushedAt: _pushedAt, ...death }: DeadLetterRecord,
   error: HandlerError | undefined,
   published?: Pick<OutgoingDelivery, 'topic' | 'exchange'>,
 ): ToldDeath {

@@ -9,7 +9,7 @@
 import { defaults, limits } from '../../wire/limits.ts'
 import { hasKey } from './backlog/keyed-messages.ts'
 import { isSuspect } from './backlog/message-metadata.ts'
-import { byOrder, isBehind, type MessageRun } from './backlog/order-key.ts'
+import { byOrder, isAtFront, isBehind, type MessageRun } from './backlog/order-key.ts'
 import { AGE_CHECK_MS_MIN, TOMBSTONES_EXTRA } from './base/constants.ts'
 import type { Timer } from './base/timers.ts'
 import { phaseViolations, totalViolations } from './coordinator/invariants.ts'
@@ -179,6 +179,8 @@ export const invariants: readonly Invariant[] = [
         }
         while (keyed !== undefined && keyed.left > 0) {
           const run = keyed.next()
+          // It was never delivered, and yet precedes those that were.
+          if (isAtFront(run)) continue
           // A message that a take has returned unhandled has no attempt.
           if (run.attempts > 0 || run.metadata!.firstTakenMs > 0) runs.push(run)
           else waiting.push(run)
@@ -297,6 +299,8 @@ export const invariants: readonly Invariant[] = [
       for (const { release, expiry, overflow, resumption, throttle, idleExpiry } of queues.values()) {
         running.push(release, expiry, overflow, resumption, throttle, idleExpiry)
       }
+      for (const { asKey } of [...queues.values(), ...streams.values()]) if (asKey) running.push(asKey.expiry)
+      for (const { timeout } of state.blockedPops.bySession.values()) running.push(timeout)
       const scheduled = Array.from(queues.values(), ({ schedule }) => schedule)
       for (const { ageCheck, delays } of streams.values()) {
         running.push(ageCheck, delays.machine.timer)

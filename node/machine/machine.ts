@@ -94,6 +94,7 @@ import { isStored } from './routing/streams.ts'
 import { ApplyContext, type EntryWork } from './state/apply-context.ts'
 import type { FirstMessage } from './state/dedup-ids.ts'
 import type { Attachment, Effect } from './state/effect.ts'
+import { markSharedNames } from './state/keyspace.ts'
 import { rejectFrame } from './state/outcomes.ts'
 import type { Override } from './state/overrides.ts'
 import { usageOf } from './state/quotas.ts'
@@ -177,8 +178,10 @@ export class Machine {
     }
     const state = this.#state
     if (version <= state.machineVersion) return
+    const sharedKeyNames = state.rules.sharesKeyNames
     state.machineVersion = version
     createDeadLetterQueue(state)
+    if (!sharedKeyNames) markSharedNames(state)
     for (const queue of state.queues.values()) applyTtl(state, queue)
   }
 

@@ -4,7 +4,7 @@
  * Invariants:
  * 1. A checkpoint becomes durable only when every page that it names is synced here, or was left to the repair.
  * 2. A file is removed only if neither the machine nor a checkpoint names it: a durable one, one that is being made or
- *    installed, or one that a peer or a backup has pinned.
+ *    installed, or one that a peer or a backup has pinned. A reply that is being made pins its files too.
  * 3. No file is removed before this process has made or installed a checkpoint. Until then the node may have lost the
  *    state that names it. A disk that lacks space is an exception to this and to invariant 2 (`#reclaim`).
  * 4. No checkpoint is made while a segment has a run of another size than the machine has counted. That is a bug, which

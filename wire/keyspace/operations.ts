@@ -15,7 +15,7 @@ export const VALUE_STORE = 'meshmq.keys'
 export const keyKinds = ['none', 'value', 'list', 'stream', 'other'] as const
 export type KeyKind = (typeof keyKinds)[number]
 
-/** A list is a queue that is pushed at one end, and popped at the other. */
+/** A list is a queue. Either of its ends may be the front. */
 export const listEnds = ['left', 'right'] as const
 export type ListEnd = (typeof listEnds)[number]
 
@@ -35,7 +35,7 @@ export interface OperationFields {
   describe: object
   /** Replaces a value. `ttlMs`: how long it lives, or `kept` for as long as the one before. */
   put: { readonly ttlMs?: number | 'kept' | undefined; readonly count: 1 }
-  /** A TTL of 0 deletes the value. Without one, it does not expire any more. */
+  /** A TTL of 0 deletes the key. Without one, it does not expire any more. */
   expire: { readonly ttlMs?: number | undefined; readonly when: readonly (typeof ttlConditions)[number][] }
   /** A queue that no push has created, or that is in use, is only purged. */
   delete: object
@@ -50,6 +50,8 @@ export interface OperationFields {
     readonly end: ListEnd
     readonly max: number
     readonly to?: { readonly name: string; readonly end: ListEnd } | undefined
+    /** If it finds nothing, its sender waits so long for a message. Until then the lists are in use. */
+    readonly waitMs?: number | undefined
   }
   /** `start` and `stop` are inclusive. They count from the left, or from the right if they are negative. */
   peek: { readonly start: number; readonly stop: number }
@@ -139,6 +141,12 @@ export function isRead(operation: Operation): operation is Operation<ReadType> {
   return (READS as readonly string[]).includes(operation.type)
 }
 
+/** Whether the operation changes its key as a list or as a stream, and not as a value or a key of any kind. */
+export function changesListOrStream(operation: Operation): boolean {
+  const { type } = operation
+  return type !== 'put' && type !== 'expire' && type !== 'delete' && !isRead(operation)
+}
+
 /** What must hold for a key before a transaction. */
 export interface Condition {
   readonly name: string
@@ -166,6 +174,8 @@ export interface Transaction {
   readonly operations: readonly Operation[]
   readonly conditions?: readonly Condition[] | undefined
   readonly sealed?: readonly SealedIds[] | undefined
+  /** It is not applied if one of its writes would fail only because keys are queues and streams. */
+  readonly isStrict?: boolean | undefined
 }
 
 /** The names of all keys that the operation may use. */

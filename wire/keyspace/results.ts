@@ -33,12 +33,14 @@ export interface KeyDescription {
   readonly version: string
   /** The number of messages of a list or a stream. */
   readonly length: number
-  /** Of a value. Infinity: it does not expire. */
+  /** Infinity: it does not expire. */
   readonly ttlMs?: number
   readonly place?: LogRange
-  /** Of a list: it is deleted when it has not been used for so long. */
+  /** Of a missing value: the list or stream that has shared its name, for the operations that ask for that kind. */
+  readonly namesake?: KeyDescription | undefined
+  /** Of a list: it is deleted when it has not been used for so long. Undefined while a blocked pop keeps it. */
   readonly expiresMs?: number | undefined
-  /** Of a list: it stays when it is empty, so a deletion only purges it. */
+  /** Of a list, in machine version 5: it still has that kind after its deletion. */
   readonly isDeclared?: boolean | undefined
 }
 
@@ -158,6 +160,6 @@ export type Stop =
 export interface PipelineResult {
   readonly results: readonly (readonly Result[])[]
   readonly stop?: Stop | undefined
-  /** Of a read from a replica: it has seen a value whose TTL is over by the node's clock, but not yet in machine time. */
+  /** Of a read from a replica: it has seen a key whose TTL is over by the node's clock, but not yet in machine time. */
   readonly mayBeExpired?: boolean | undefined
 }

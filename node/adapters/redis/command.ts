@@ -57,6 +57,8 @@ export interface Request {
   readonly command: Command | undefined
   readonly args: Args
   readonly bytes: number
+  /** For how long it has been blocked. */
+  readonly waitedMs?: number
 }
 
 /** Makes the reply from the results. It may throw an error reply. */
@@ -68,6 +70,8 @@ export interface Plan {
   readonly reads: Reads
   /** Blocking commands do not wait in a transaction. */
   readonly isTransaction: boolean
+  /** For how long the command has been blocked before this attempt. */
+  readonly waitedMs: number
   name(key: Buffer | undefined): string
   /** Returns the function that gives the operation's result to the answer. */
   add<Type extends OperationType>(

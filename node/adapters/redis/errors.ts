@@ -7,6 +7,13 @@ export function error(text: string): ErrorReply {
   return new ErrorReply(`ERR ${text}`)
 }
 
+/** An error that Redis would not answer. It discards a whole transaction, whose sender expects all commands to succeed. */
+export class Refusal extends ErrorReply {}
+
+export function refusal(text: string): Refusal {
+  return new Refusal(`ERR ${text}`)
+}
+
 export const syntaxError = error('syntax error')
 export const notAnInteger = error('value is not an integer or out of range')
 export const wrongType = new ErrorReply('WRONGTYPE Operation against a key holding the wrong kind of value')
@@ -33,13 +40,13 @@ const codes: Partial<Record<ErrorCode, string>> = {
 
 /** For an error of the cluster that has changed nothing. */
 export function errorOf({ code, message }: { readonly code: ErrorCode; readonly message: string }): ErrorReply {
-  return new ErrorReply(`${codes[code] ?? 'ERR'} ${message}`)
+  return new Refusal(`${codes[code] ?? 'ERR'} ${message}`)
 }
 
 const failures: Record<Exclude<Failure['failure'], 'rejected'>, ErrorReply> = {
   skipped: error('an earlier part of the command has failed'),
   wrongKind: wrongType,
-  wrongEnd: error('a list of meshmq is a queue, not a stack: push at one end, and pop at the other'),
+  wrongEnd: error('until all nodes are upgraded, a list is not a stack: push at one end, and pop at the other'),
   noKey: error('no such key'),
   noGroup: new ErrorReply('NOGROUP No such consumer group'),
   groupExists: new ErrorReply('BUSYGROUP Consumer Group name already exists'),

@@ -5,7 +5,7 @@
 import { isUtf8 } from 'node:buffer'
 import { limits } from '../../../wire/limits.ts'
 import { encodeName } from '../../../wire/model/name-escape.ts'
-import { error, quoted } from './errors.ts'
+import { quoted, refusal } from './errors.ts'
 
 export const DATABASES = 16
 const PREFIX = /^db([1-9]|1[0-5])\./
@@ -18,7 +18,7 @@ export function nameOf(key: Buffer, database: number): string {
   const escaped = key.length > limits.nameBytesMax ? undefined : escapeBytes(key, Math.sign(database))
   const name = database > 0 ? `db${database}.${escaped}` : escaped?.replace(PREFIX, 'db$1%2E')
   if (escaped !== undefined && Buffer.byteLength(name!) <= limits.nameBytesMax) return name!
-  throw error(
+  throw refusal(
     `${quoted(key)} is too long: a name may have ${limits.nameBytesMax} bytes, and a special byte counts as three`,
   )
 }

@@ -16,7 +16,6 @@ const reasons: readonly (readonly [commands: RegExp, reason: string])[] = [
   [/^FLUSH/, 'use SCAN and DEL'],
   [/^INCRBYFLOAT$/, 'use INCRBY with a smaller unit'],
   [/^(MSET|GETSET|GETEX)/, 'use SET with its options, and MULTI for several keys'],
-  [/^P?EXPIRE/, 'use PEXPIRE and PTTL'],
   [/^H/, 'use HSET, HGET, HGETALL, HINCRBY and HDEL'],
   [/^(XACKDEL|XDELEX)$/, 'use XACK and XDEL in a MULTI'],
   [/^WAIT/, 'every write that has a reply is on the disks of a majority already'],

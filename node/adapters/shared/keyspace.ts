@@ -18,6 +18,8 @@ interface KeyspaceReplica {
 
 export interface Keyspace {
   readonly view: KeyspaceReplica
+  /** From `begin` to `end` or the next `begin`, the messages of the session's results stay on disk even if they are removed. */
+  readonly pins: { begin(session: number): void; end(session: number): void }
   /** Runs transactions that only read, with the session's permissions. Undefined: the session has ended. */
   read(session: number, transactions: readonly Transaction[]): PipelineResult | undefined
   /**
@@ -28,7 +30,7 @@ export interface Keyspace {
   /** Adds the ids of sealed messages that the transaction needs. `attempt` counts the earlier calls for it. */
   withIds(transaction: Transaction, needs: readonly Need[], attempt: number): Promise<Transaction>
   /**
-   * Reads the messages of a result. Call it soon: the log may drop those that were removed. `onBytes` is told the size of
+   * Reads the messages of a result. Unless it is pinned, the log may drop removed ones. `onBytes` is told the size of
    * each, and may throw to end the read. Rejects with MeshError.
    */
   messagesAt(places: readonly LogRange[], onBytes?: (bytes: number) => void): Promise<Uint8Array[]>

@@ -5,17 +5,19 @@ import type { Entry, EntryRun, LogRange, Need, PipelineResult } from '../../../w
 import type { KeyspaceView, Machine, Segment } from '../../machine/index.ts'
 import { StreamBodies, type StreamBodiesOptions } from '../queries/stream-bodies.ts'
 import type { StreamReads } from '../queries/stream-reads.ts'
+import { Pins } from './pins.ts'
 import { SealedReads } from './sealed-ids.ts'
 
 export interface KeyspaceOptions extends StreamBodiesOptions {
   readonly group: {
-    readonly machine: Pick<Machine, 'keyspace' | 'watchQueues'>
+    readonly machine: Pick<Machine, 'keyspace' | 'watchQueues' | 'segments'>
     readonly isAlone: boolean
     readonly wallNow: () => number
   }
 }
 
 export class Keyspace {
+  readonly pins = new Pins()
   readonly #group: KeyspaceOptions['group']
   readonly #streams: StreamReads
   readonly #bodies: StreamBodies
@@ -27,7 +29,10 @@ export class Keyspace {
     this.#group = options.group
     this.#streams = streams
     this.#bodies = new StreamBodies(options)
-    this.#sealed = new SealedReads(options.segments)
+    this.#sealed = new SealedReads(
+      options.segments,
+      ({ name }) => !options.group.machine.segments().some((each) => each.name === name),
+    )
   }
 
   get view(): KeyspaceView {
@@ -35,7 +40,9 @@ export class Keyspace {
   }
 
   read(session: number, transactions: readonly Transaction[]): PipelineResult | undefined {
-    return this.view.read(session, transactions, this.#group.wallNow())
+    const result = this.view.read(session, transactions, this.#group.wallNow())
+    if (result !== undefined) this.pins.add(session, result)
+    return result
   }
 
   async resultOf(session: number, send: () => Promise<void>): Promise<PipelineResult | undefined> {
@@ -50,6 +57,7 @@ export class Keyspace {
 
   /** The session's pipeline has been applied. */
   deliver(session: number, result: PipelineResult): void {
+    this.pins.add(session, result)
     if (this.#expected.has(session)) this.#expected.set(session, result)
   }
 
@@ -106,7 +114,7 @@ export class Keyspace {
       const { name, streamId } = need
       const segments = this.view.segmentsOf(name, streamId) ?? []
       const known = sealed.get(streamId) ?? { streamId, offsets: [], runs: [] }
-      sealed.set(streamId, await this.#sealed.meet(need, segments, known, attempt))
+      sealed.set(streamId, await this.pins.during(segments, () => this.#sealed.meet(need, segments, known, attempt)))
     }
     return { ...transaction, sealed: [...sealed.values()] }
   }

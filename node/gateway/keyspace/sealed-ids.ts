@@ -21,12 +21,14 @@ const BYTES_MAX = 2 * limits.returnedBytesMax
 
 export class SealedReads {
   readonly #reader: () => SegmentReader
+  readonly #isRemoved: (segment: Segment) => boolean
   /** Offsets by segment and id. Oldest first. */
   readonly #offsets = new Map<string, number>()
   /** The bytes of the messages of each run that a transaction has. */
   readonly #bytes = new WeakMap<IdRun, number>()
 
-  constructor(reader: () => SegmentReader) {
+  constructor(reader: () => SegmentReader, isRemoved: (segment: Segment) => boolean) {
+    this.#isRemoved = isRemoved
     this.#reader = reader
   }
 
@@ -127,6 +129,8 @@ export class SealedReads {
       const bytes = Math.min(READ_BYTES_MAX, Math.ceil((end - offset) * (size + 128)))
       const read = await this.#reader().read(segment, offset, bytes, end - offset)
       if (!('runs' in read)) {
+        // A disk that lacks space does not keep pinned files.
+        if (this.#isRemoved(segment)) throw new MeshError('Overloaded', 'the entries were trimmed while they were read')
         throw new MeshError('OffsetGone', `the offsets ${offset} to ${read.lostUntil - 1} are damaged on all nodes`)
       }
       for (const run of read.runs) {

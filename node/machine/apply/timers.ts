@@ -23,9 +23,12 @@ import { continueRedrive } from '../delivery/redrive.ts'
 import { expireResults } from '../delivery/results.ts'
 import { appendDue, applyRetention } from '../delivery/streams.ts'
 import { raiseEpoch, releaseCommitted } from '../delivery/transactions.ts'
+import { expireKey } from '../keyspace/deletion.ts'
+import { unblockPop } from '../lifecycle/blocked-pops.ts'
 import { endConsumer, expireDeliveries } from '../lifecycle/consumers.ts'
 import { countUse } from '../lifecycle/queue-expiry.ts'
 import { deleteQueue, isIdleList, isWanted } from '../lifecycle/queues.ts'
+import { recreateList } from '../lifecycle/recreate-list.ts'
 import { closeSession, endGrace, keptUntilMs } from '../lifecycle/sessions.ts'
 import { endRetryDelay } from '../lifecycle/single-messages.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -53,7 +56,8 @@ const rules: { readonly [T in Due['type']]: (context: ApplyContext, due: DueOf<T
   visibility: (context, { consumer }) => expireDeliveries(context, consumer),
   release: (context, { queue }, most) => releaseDelayed(context, queue, most),
   expiry: (context, { queue }, most) => expireMessages(context, queue, most),
-  redrive: (context, { redrive }, most) => continueRedrive(context, redrive, most),
+  redrive: (context, { redrive }, most) =>
+    continueRedrive(context, redrive, most, (letter) => recreateList(context, letter, redrive.user)),
   overflow(context, { queue }, most) {
     const dropped = dropFrom(context, queue, most)
     if (!isOverLimit(context.state, queue)) context.state.timers.stop(queue.overflow)
@@ -75,11 +79,15 @@ const rules: { readonly [T in Due['type']]: (context: ApplyContext, due: DueOf<T
   idleExpiry({ state }, { queue }) {
     const mustBeIdle = queue.isTransient && settingOf(state, queue, 'expiresMs') === undefined
     // A queue that gets the dead letters of others stays.
-    if (mustBeIdle ? isIdleList(state, queue) : !isWanted(state, queue)) deleteQueue(state, queue)
+    const isUnused = mustBeIdle ? isIdleList(state, queue) : !isWanted(state, queue)
+    if (isUnused && state.blockedPops.countOn(queue.name) === 0) deleteQueue(state, queue)
     else if (state.rules.suspendsDeadLetterQueueExpiry) state.timers.stop(queue.idleExpiry)
     else countUse(state, queue)
     return 1
   },
+  listExpiry: (context, { object }) => expireKey(context, object),
+  streamExpiry: (context, { object }) => expireKey(context, object),
+  popTimeout: ({ state }, { session }) => unblockPop(state, session),
   streamDelay: (context, { stream, clock }, most) => appendDue(context, stream, clock, most),
   streamAge: (context, { stream }, most) =>
     stream.latest === undefined ? applyRetention(context.state, stream) : expireLatest(context, stream, most),

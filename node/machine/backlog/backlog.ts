@@ -232,6 +232,20 @@ export class Backlog {
     if (this.#turns > 0) this.#count(level, run, 1)
   }
 
+  /** Adds one message whose order key is from `frontKey`. It precedes the others of its priority or key. */
+  prepend(run: MessageRun): void {
+    if (!hasKey(run.metadata)) return this.requeue(run)
+    this.#countBytes(run, 1)
+    this.#keys().prepend(run, ++this.#turns)
+  }
+
+  /** Takes the last ready message. Undefined if any has a key, a priority or a TTL, or is a dead letter or a suspect. */
+  takeLast(): MessageRun | undefined {
+    const level = this.#defaultLevel
+    const run = level.length === this.ready + this.suspects ? level.takeLast() : undefined
+    return run && this.#countBytes(this.#count(level, run, -1), -1)
+  }
+
   /** Holds messages that were published with a delay until they are due. */
   postpone(run: MessageRun, dueMs: number): void {
     this.#pending.push(dueMs, run)

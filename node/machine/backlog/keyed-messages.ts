@@ -179,6 +179,12 @@ export class KeyedMessages {
     this.#append(known ?? this.addKey(key!, turn), run)
   }
 
+  /** Like `append`, for a message whose order key precedes all others. */
+  prepend(run: MessageRun, turn: number): void {
+    if ((this.#keys.get(run.metadata!.key!)?.length ?? 0) > 0) this.requeue(run)
+    else this.append(run, turn)
+  }
+
   /** Adds messages from a checkpoint, in their order. */
   restore(run: MessageRun): void {
     this.#append(this.#known(run.metadata), run)

@@ -15,7 +15,7 @@
 import { partitionPoint } from '../base/binary-search.ts'
 import { isSameButForTimes, isSameMetadata, type MessageMetadata, withTimes } from './message-metadata.ts'
 import { needsOptionalColumns, OptionalColumns } from './optional-columns.ts'
-import { isBehind, type MessageRun } from './order-key.ts'
+import { isBehind, type MessageRun, partOf } from './order-key.ts'
 import { type Found, messageIn, runsAround } from './single-message.ts'
 
 /**
@@ -90,6 +90,23 @@ export class MessageFifo {
     this.#taken += run.count
     if (this.#taken === block.counts[this.#head]) this.#nextRow(block)
     return run
+  }
+
+  /** Takes the last message. The list must not be empty. */
+  takeLast(): MessageRun {
+    const block = this.#last!
+    const row = block.tail - 1
+    const run = this.#runAt(block, row)
+    const message = partOf(run, run.count - 1, 1)
+    const emptiesBlock = run.count === 1 && row === (block === this.#first ? this.#head : 0)
+    if (block.captured || emptiesBlock) {
+      this.#remove(this.#blocks().at(-2), block, row, message)
+      return message
+    }
+    if (run.count === 1) block.tail--
+    else block.counts[row] = block.counts[row]! - 1
+    this.#length--
+    return message
   }
 
   /** Finds the message by its order key. */

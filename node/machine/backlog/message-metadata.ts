@@ -5,6 +5,7 @@
  */
 
 import type { DeadLetterNotice as ToldDeath } from '../../../wire/frames/deliver.ts'
+import type { ListEnd } from '../../../wire/keyspace/operations.ts'
 import { defaults } from '../../../wire/limits.ts'
 import { DEAD_LETTER_RECORDS_MAX } from '../base/constants.ts'
 
@@ -28,6 +29,8 @@ export interface DeadLetterRecord extends Omit<ToldDeath, 'error' | 'errorName' 
   readonly origin?: string
   /** The queue was exclusive to a session of this user. Empty: of a session without a user. */
   readonly owner?: string
+  /** The queue was a list that is deleted when it is empty, and had this direction. */
+  readonly pushedAt?: ListEnd
 }
 
 /** How a message came from another queue. Both numbers count from when it was last published, rejected or moved. */
@@ -350,7 +353,7 @@ export function isSameRecord(a: DeadLetterRecord, b: DeadLetterRecord): boolean 
   if (a.queue !== b.queue || a.reason !== b.reason || a.attempts !== b.attempts || a.wallMs !== b.wallMs) return false
   if (a.count !== b.count || a.firstWallMs !== b.firstWallMs || a.isFirst !== b.isFirst) return false
   if (a.from !== b.from || a.to !== b.to || a.origin !== b.origin || a.owner !== b.owner) return false
-  return isSameError(a.error, b.error)
+  return a.pushedAt === b.pushedAt && isSameError(a.error, b.error)
 }
 
 function isSameError(a: ErrorLocation | undefined, b: ErrorLocation | undefined): boolean {

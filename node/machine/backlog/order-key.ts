@@ -44,6 +44,21 @@ export function enqueuedNumber(frame: number, enqueued: number): number {
   return (frame + 1) * NUMBERS_PER_FRAME + POSITIONS_PER_FRAME + enqueued
 }
 
+export type OrderKey = Pick<MessageRun, 'orderIndex' | 'orderNumber'>
+
+/** The first entry of a log has the membership and no messages, so keys with its index precede all others. */
+export const FRONT_INDEX = 1
+const FRONT_NUMBER_MAX = 2 ** 52
+
+/** The key of a message that goes to the front of its queue, ahead of the `earlier` ones that went there. */
+export function frontKey(earlier: number): OrderKey {
+  return { orderIndex: FRONT_INDEX, orderNumber: FRONT_NUMBER_MAX - earlier }
+}
+
+export function isAtFront({ orderIndex, orderNumber }: OrderKey): boolean {
+  return orderIndex === FRONT_INDEX && orderNumber > FRONT_NUMBER_MAX / 2
+}
+
 /**
  * Returns `count` messages of the run, from its message `from` on. Field by field, since a spread takes several times
  * as long.

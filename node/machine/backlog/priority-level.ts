@@ -55,6 +55,11 @@ export class PriorityLevel {
     return this.#isListFirst ? this.#list.take(most) : this.#lists!.take(most)
   }
 
+  /** Takes the last message. There must be one. Undefined unless all are ordinary messages without a TTL. */
+  takeLast(): MessageRun | undefined {
+    return this.#list.length === this.length ? this.#list.takeLast() : undefined
+  }
+
   /** Takes messages that expire next. There must be some. */
   takeExpiring(most: number): MessageRun {
     return this.#lists!.takeExpiring(most)

@@ -41,6 +41,11 @@ export class ReadyList {
     return this.#returned.length > 0 ? this.#returned.take() : this.#ready.take(most)
   }
 
+  /** The list must not be empty. */
+  takeLast(): MessageRun {
+    return (this.#ready.length > 0 ? this.#ready : this.#returned).takeLast()
+  }
+
   find(wanted: MessageRun): Found | undefined {
     return this.#returned.find(wanted, 0) ?? this.#ready.find(wanted)
   }

@@ -13,11 +13,13 @@
  */
 import { partitionPoint } from '../base/binary-search.ts'
 import { MessageHeap } from './message-heap.ts'
-import type { MessageRun } from './order-key.ts'
+import { type MessageRun, partOf } from './order-key.ts'
 import { type Found, messageIn, runsAround } from './single-message.ts'
 
 /** With the spare row of a heap, this is a power of two. The columns then take 24 KiB. */
 const HEAP_ROWS_MAX = 1023
+/** Only a scan finds the last row of a heap, so `takeLast` first halves the heap until it has no more rows than this. */
+const SCANNED_ROWS_MAX = 16
 
 export class SortedMessages {
   readonly #heapRowsMax: number
@@ -70,6 +72,22 @@ export class SortedMessages {
       this.#beginnings.shift()
     }
     return run
+  }
+
+  /** Takes the last message. The list must not be empty. */
+  takeLast(): MessageRun {
+    const heap = this.#heaps.at(-1)!
+    while (heap.rowCount > SCANNED_ROWS_MAX) {
+      this.#heaps.splice(-1, 0, heap.splitOff(heap.rowCount >> 1))
+      this.#beginnings.push(heap.dueAt(0))
+    }
+    let last = 0
+    for (let row = 1; row < heap.rowCount; row++)
+      if (heap.comesBefore(last, heap.dueAt(row), heap.runAt(row))) last = row
+    const run = heap.runAt(last)
+    const message = partOf(run, run.count - 1, 1)
+    this.#remove(this.#heaps.length - 1, last, message)
+    return message
   }
 
   /** Finds the message if it has this due time. Without a due time the whole list is scanned. */

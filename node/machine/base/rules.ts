@@ -117,6 +117,18 @@ const firstVersions = {
    * of a group, and a reader group that starts at the end, stop at an open transaction.
    */
   countsConfirmedMessages: 6,
+  /** A value keeps its name when a queue or a stream gets it too, and deleting the key spares that queue or stream. */
+  sharesKeyNames: 6,
+  /** A list may be pushed and popped at both ends. */
+  usesBothListEnds: 6,
+  /** Lists and streams of the keyspace may have a TTL. */
+  expiresAllKeys: 6,
+  /** A strict transaction is not applied if a queue or a stream would make one of its writes fail. */
+  hasStrictTransactions: 6,
+  /** A pop that waits for a message is part of the state, and counts as use of its lists. */
+  recordsBlockedPops: 6,
+  /** A list that a push has created stays after a publish to it, and a redrive of its dead letters creates it again. */
+  keepsSharedLists: 6,
   /** The cluster may have consumer groups, and nodes may report which members they have heard. */
   hasConsumerGroups: 5,
   /** A queue may keep the results of its messages, and settle frames may have reports. */

@@ -229,6 +229,7 @@ export const storedQueues = stored<Queue>()(
     'exclusiveConsumers',
     'results',
     'idleExpiry',
+    'asKey',
     'pushedAt',
     'isTransient',
   ],

@@ -120,6 +120,8 @@ export const Section = {
   readerGroups: 153,
   readerConsumers: 154,
   pendingEntries: 155,
+  keyStates: 160,
+  blockedPops: 161,
   /** The last section. It has the number of chunks, this one included, and the number of rows before it. */
   end: 19,
 } as const

@@ -1,12 +1,15 @@
 /** The keyspace in a checkpoint: the ends of lists, the ids and deleted messages of streams, and their reader groups. */
 import { idText, isIdText, readId } from '../../../wire/keyspace/entry-id.ts'
 import { listEnds } from '../../../wire/keyspace/operations.ts'
+import { blockPop } from '../lifecycle/blocked-pops.ts'
+import { keyStateOf, objectAt } from '../state/keyspace.ts'
 import type { State, Stream } from '../state/state.ts'
 import { type GroupConsumer, type PendingEntry, ReaderGroup } from '../stream/reader-group.ts'
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter, Section } from './format.ts'
 import { type Rows, TABLE_WORK, TableRows } from './rows.ts'
 
-export function captureKeyspace({ queues, streams }: State): Rows[] {
+export function captureKeyspace(state: State): Rows[] {
+  const { queues, streams } = state
   const lists = new TableRows(Section.lists, 2, 0, 1)
   const ids = new TableRows(Section.streamIds, 0, 0, 3)
   const deleted = new TableRows(Section.deletedSpans, 2, 0, 1)
@@ -28,7 +31,27 @@ export function captureKeyspace({ queues, streams }: State): Rows[] {
       if (group.pending.size > 0) pending.push(new PendingRows(name, group))
     }
   }
-  return [lists, ids, deleted, groups, consumers, ...pending]
+  return [lists, ids, deleted, groups, consumers, ...pending, keyStateRows(state), blockedPopRows(state)]
+}
+
+function keyStateRows({ queues, streams }: State): Rows {
+  const rows = new TableRows(Section.keyStates, 5, 0, 1)
+  const objects = [...queues.values(), ...streams.values()].filter(({ asKey }) => asKey !== undefined)
+  // The default dead-letter queue has another position in the table after a restore.
+  for (const { name, asKey } of objects.sort((a, b) => a.id - b.id)) {
+    const { sharesName, expiry, expiresInUse, poppedAt, frontPushes } = asKey!
+    const end = poppedAt === undefined ? 0 : 1 + listEnds.indexOf(poppedAt)
+    rows.add([name], [Number(sharesName), expiry.atMs, Number(expiresInUse), end, frontPushes])
+  }
+  return rows
+}
+
+function blockedPopRows({ blockedPops }: State): Rows {
+  const rows = new TableRows(Section.blockedPops, 2, 0, 1)
+  for (const [session, { names, timeout }] of blockedPops.bySession) {
+    for (const name of names) rows.add([name], [session, timeout.atMs])
+  }
+  return rows
 }
 
 /** The pending entries of one group. An empty text stands for the consumer of the row before. */
@@ -85,6 +108,19 @@ export const keyspaceSections: Partial<Record<number, (state: State, from: Chunk
     const queue = present(queues.get(from.text()))
     queue.pushedAt = present(listEnds[from.integer()])
     queue.isTransient = from.flag()
+  },
+  [Section.keyStates](state, from) {
+    const key = keyStateOf(present(objectAt(state, from.text())))
+    key.sharesName = from.flag()
+    const expiresMs = from.number()
+    if (Number.isFinite(expiresMs)) state.timers.set(key.expiry, expiresMs)
+    key.expiresInUse = from.flag()
+    key.poppedAt = listEnds[from.integer() - 1]
+    key.frontPushes = from.integer()
+  },
+  [Section.blockedPops](state, from) {
+    const name = from.text()
+    blockPop(state, present(state.sessions.get(from.integer())), [name], from.number())
   },
   [Section.streamIds](state, from) {
     const partition = present(streamAt(state, from).partitions[0])

@@ -19,7 +19,7 @@
  *     from | to | origin | owner
  *
  * An error index of 0 stands for no error, and has no position. The last ones are there if the flags say so: 8, 16, 32,
- * 128 and 256. Flag 64 is for the first record.
+ * 128 and 256. Flag 64 is for the first record. Flags 512 and 1024 are for a list that was pushed at the left or right.
  *
  * Machine version 3 has neither order keys nor metadata, so its rows hold the plain position. In its rows of messages
  * that were never delivered, the difference of the log index has no sign.
@@ -33,7 +33,7 @@ import {
   isSameMetadata,
   type MessageMetadata,
 } from '../backlog/message-metadata.ts'
-import type { MessageRun } from '../backlog/order-key.ts'
+import { FRONT_INDEX, type MessageRun } from '../backlog/order-key.ts'
 import { DEAD_LETTER_RECORDS_MAX } from '../base/constants.ts'
 import type { IndexSet } from '../base/index-set.ts'
 import { InvariantError } from '../base/invariant-error.ts'
@@ -47,7 +47,7 @@ export type MessageColumns = Pick<MessageRun, 'index' | 'position' | 'orderIndex
 /** Flags of metadata, beside 1 for a dead letter and 2 for an order. */
 const [SENT, GIVEN, JOINED, TRANSFER, LAST_ERROR, TAKEN] = [16, 32, 64, 128, 256, 512]
 /** Flags of a dead-letter record. */
-const [AGAIN, FROM, TO, FIRST, ORIGIN, OWNER] = [8, 16, 32, 64, 128, 256]
+const [AGAIN, FROM, TO, FIRST, ORIGIN, OWNER, LEFT, RIGHT] = [8, 16, 32, 64, 128, 256, 512, 1024]
 
 function flag(isSet: boolean, value: number): number {
   return isSet ? value : 0
@@ -170,6 +170,7 @@ function writeRecord(out: ChunkWriter, record: DeadLetterRecord): void {
     deathReasons.indexOf(reason) +
       flags +
       flag(isFirst === true, FIRST) +
+      flag(record.pushedAt !== undefined, record.pushedAt === 'left' ? LEFT : RIGHT) +
       flag(origin !== undefined, ORIGIN) +
       flag(owner !== undefined, OWNER),
   )
@@ -209,7 +210,10 @@ export class MessageColumnReader {
     const position = Math.floor(mixed / 4)
     if (position >>> 0 !== position) throw new CheckpointFormatError(`${position} has more than 32 bits`)
     const hasKey = mixed % 2 === 1
-    const orderIndex = hasKey ? index + from.integer() : 0
+    const orderIndex = hasKey ? index + from.number() : 0
+    if (hasKey && orderIndex !== FRONT_INDEX && !(Number.isSafeInteger(orderIndex) && orderIndex >= index)) {
+      throw new CheckpointFormatError(`${orderIndex} is no index of an order key`)
+    }
     const orderNumber = hasKey ? from.integer() : 0
     const metadata = mixed % 4 >= 2 ? this.#readMetadata(from) : undefined
     return { index, position, orderIndex, orderNumber, metadata }
@@ -267,7 +271,7 @@ export class MessageColumnReader {
     const queue = from.text()
     const mixed = from.integer()
     const reason = deathReasons[mixed % AGAIN]
-    if (reason === undefined || mixed >= 2 * OWNER) {
+    if (reason === undefined || mixed >= LEFT + RIGHT) {
       throw new CheckpointFormatError('a dead-letter record has an unknown reason')
     }
     const attempts = from.integer()
@@ -286,6 +290,7 @@ export class MessageColumnReader {
       ...(hasFlag(mixed, ORIGIN) && { origin: from.text() }),
       ...(hasFlag(mixed, OWNER) && { owner: from.text() }),
       ...(hasFlag(mixed, FIRST) && { isFirst: true }),
+      ...(hasFlag(mixed, LEFT + RIGHT) && { pushedAt: hasFlag(mixed, LEFT) ? 'left' : 'right' }),
     }
   }
 }

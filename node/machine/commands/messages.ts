@@ -8,6 +8,7 @@ import { watchRemoval } from '../delivery/dispatch.ts'
 import { capacityOf } from '../delivery/overflow.ts'
 import { transfer } from '../delivery/redrive.ts'
 import { isFields, type Value } from '../entry/msgpack-reader.ts'
+import { recreateList } from '../lifecycle/recreate-list.ts'
 import { type Located, locate, promoteMessage, removeMessage } from '../lifecycle/single-messages.ts'
 import { lackOfQueue, mayHaveDeadLettersOf } from '../routing/authorize.ts'
 import { onlyFromStream } from '../routing/streams.ts'
@@ -57,7 +58,7 @@ export const redriveMessages = onQueue((context, queue, session, { messages, to:
     const { metadata } = each.run
     if (each.is !== 'ready' || !metadata?.isDead || queue.backlog.expiresMsOf(metadata) <= state.timeMs) return
     const origin = metadata.deaths[0]!.queue
-    const target = to ?? state.queues.get(origin)
+    const target = to ?? state.queues.get(origin) ?? recreateList(context, each.run, user)
     if (target === undefined || target === queue) result.orphaned++
     else if (capacityOf(state, target, withEstimatedSize(queue, metadata)!.bytes) <= 0) result.full++
     else {

@@ -13,6 +13,7 @@ import { limitsOf, partitionStatsOf } from '../queries/streams.ts'
 import { lack } from '../routing/authorize.ts'
 import { noSuchStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { clearKeyTtl, markSharedName } from '../state/keyspace.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { quotaRejection, reservationRejection } from '../state/quotas.ts'
 import { keepKeys, type Retention, type Session, type State, Stream, setCompacted } from '../state/state.ts'
@@ -193,6 +194,7 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   state.streamTotals.delayedRuns -= stream.delays.machine.runs.size + stream.delays.wall.runs.size
   state.streamTotals.delayedBytes -= stream.delayedSums.keyed.bytes + stream.delayedSums.keyless.bytes
   state.timers.stop(stream.ageCheck)
+  clearKeyTtl(state, stream)
   state.timers.stop(stream.delays.machine.timer)
   state.clockTimers.stop(stream.delays.wall.timer)
   releaseDedupIds(state, stream)
@@ -262,6 +264,7 @@ function problemOfPattern(pattern: Value): string | undefined {
 
 function addStream(state: State, stream: Stream): Stream {
   state.streams.set(stream.name, stream)
+  markSharedName(state, stream)
   state.users.queues.add(stream.creator, 1)
   return stream
 }

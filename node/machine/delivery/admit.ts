@@ -13,7 +13,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { orderedIn } from '../state/priorities.ts'
 import { countSizes } from '../state/size-estimate.ts'
-import { type Queue, queuedCopies, type Route, type State } from '../state/state.ts'
+import { type Queue, queuedCopies, type Route, type State, settingOf } from '../state/state.ts'
 import { makeDeadLetters } from './dead-letters.ts'
 import { schedule, scheduleRejection } from './deliver-at.ts'
 import { afterEnqueue, enqueue, overflowOf, postpone, ttlOf } from './enqueue.ts'
@@ -183,12 +183,16 @@ export function finishAppend(
   for (const queue of queues) afterEnqueue(context, queue, count)
 }
 
-function countPublished(
-  { totals }: State,
-  queues: readonly Queue[],
-  count: number,
-  isRouted = queues.length > 0,
-): void {
+function countPublished(state: State, queues: readonly Queue[], count: number, isRouted = queues.length > 0): void {
+  const { totals } = state
+  if (state.rules.keepsSharedLists) {
+    // A publish does not create its queue, as a push does. So the next one would be lost if the list were deleted.
+    for (const queue of queues) {
+      if (!queue.isTransient) continue
+      queue.isTransient = false
+      if (settingOf(state, queue, 'expiresMs') === undefined) state.timers.stop(queue.idleExpiry)
+    }
+  }
   totals.published += count
   if (!isRouted) totals.unroutable += count
   totals.routedCopies += count * queues.length

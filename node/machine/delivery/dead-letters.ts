@@ -90,6 +90,7 @@ export function makeDeadLetters(
     ...(to !== undefined && { to }),
     ...(origin !== undefined && { origin }),
     ...(queue.owner !== undefined && state.rules.hasSelfService && { owner: queue.owner.user }),
+    ...(queue.isTransient && state.rules.keepsSharedLists && { pushedAt: queue.pushedAt! }),
   })
   const died = withDeadLetterRecord(withEstimatedSize(queue, run.metadata), record)
   const metadata = state.rules.boundsDeadLetters ? withTransfer(died, nextHop(run.metadata, reason)) : died

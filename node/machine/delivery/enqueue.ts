@@ -5,8 +5,10 @@
 
 import type { Overflow } from '../../../wire/model/queue-settings.ts'
 import { freshMetadata, type MessageMetadata, withEnqueueTime, withTtl } from '../backlog/message-metadata.ts'
-import { type MessageRun, withMetadata } from '../backlog/order-key.ts'
+import { afterFirst, isAtFront, type MessageRun, partOf, withMetadata } from '../backlog/order-key.ts'
+import { POP_GRACE_MS } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { clearKeyTtl } from '../state/keyspace.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 import { markDirty } from './dispatch.ts'
 import { forgetFailures } from './results.ts'
@@ -18,10 +20,16 @@ export function enqueue(context: ApplyContext, queue: Queue, run: MessageRun, tt
   const queueTtlMs = ttlOf(state, queue)
   const shortestMs = Math.min(ttlMs, queueTtlMs)
   if (shortestMs === Number.POSITIVE_INFINITY) {
-    queue.backlog.append(run)
+    addToBacklog(queue, run)
   } else {
-    const metadata = timedMetadata(state, run.metadata, ttlMs, queueTtlMs)
-    queue.backlog.append(withMetadata(run, metadata))
+    const awaited = shortestMs < POP_GRACE_MS ? unservedPops(state, queue) : 0
+    if (awaited > 0 && awaited < run.count) {
+      for (const part of [partOf(run, 0, awaited), afterFirst(run, awaited)]) enqueue(context, queue, part, ttlMs)
+      return
+    }
+    const startMs = state.timeMs + (awaited > 0 ? POP_GRACE_MS - shortestMs : 0)
+    const metadata = timedMetadata(state, startMs, run.metadata, ttlMs, queueTtlMs)
+    addToBacklog(queue, withMetadata(run, metadata))
     state.timers.setNoLater(queue.expiry, queue.backlog.expiresMsOf(metadata))
     if (shortestMs === 0) {
       context.zeroTtlQueues ??= new Set()
@@ -31,9 +39,20 @@ export function enqueue(context: ApplyContext, queue: Queue, run: MessageRun, tt
   afterEnqueue(context, queue, run.count)
 }
 
+function addToBacklog({ backlog }: Queue, run: MessageRun): void {
+  if (isAtFront(run)) backlog.prepend(run)
+  else backlog.append(run)
+}
+
+/** The number of blocked pops for which the queue has no message yet. It may be negative. */
+function unservedPops({ blockedPops }: State, { name, isPaused, backlog }: Queue): number {
+  return isPaused ? 0 : blockedPops.countOn(name) - backlog.ready
+}
+
 /** The queue's TTL may change, so the message stores when it was enqueued, and not when that TTL ends. */
 function timedMetadata(
-  { rules, timeMs }: State,
+  { rules }: State,
+  timeMs: number,
   metadata: MessageMetadata | undefined,
   ttlMs: number,
   queueTtlMs: number,
@@ -47,6 +66,8 @@ function timedMetadata(
 export function afterEnqueue(context: ApplyContext, queue: Queue, count: number): void {
   const { state } = context
   queue.published += count
+  // The TTL of a list ends with its last message, which a consumer of any protocol may have taken.
+  if (queue.asKey !== undefined && queue.backlog.ready + queue.backlog.suspects <= count) clearKeyTtl(state, queue)
   if (overflowOf(state, queue) === 'drop-oldest') context.overLimit.add(queue)
   markDirty(state, queue)
 }

@@ -182,7 +182,12 @@ export function take(context: ApplyContext, { queue, cursor }: Group, run: Logge
 }
 
 /** Enqueues messages of an earlier frame. Their places in the log do not rise, so they get order keys. */
-export function enqueueLogged(context: ApplyContext, queue: Queue, run: LoggedRun): void {
+export function enqueueLogged(
+  context: ApplyContext,
+  queue: Queue,
+  run: LoggedRun,
+  { orderIndex, orderNumber } = context.nextOrderKey(run.count),
+): void {
   const { state } = context
   const { index, position, count, bytes, envelope } = run
   const ordered = orderedIn(state, queue.settings.maxPriority, envelope.key, envelope.priority)
@@ -190,7 +195,6 @@ export function enqueueLogged(context: ApplyContext, queue: Queue, run: LoggedRu
   const sized = isSized ? withSize(ordered, roundedSize(Math.ceil(bytes / count))) : ordered
   const metadata =
     storedDestinationOf(state, queue) === 'nothing' ? sized : withDestination(sized, envelopeDestination(envelope))
-  const { orderIndex, orderNumber } = context.nextOrderKey(count)
   state.totals.joined += count
   enqueue(context, queue, { index, position, count, attempts: 0, orderIndex, orderNumber, metadata })
   if (!isSized) addSizes(queue, count, bytes)

@@ -30,8 +30,13 @@ const MOVES_PER_SECOND = 10
 /** A redrive with `inOrder` checks this often whether the messages that it waits for are back. */
 const IN_ORDER_CHECK_MS = 500
 
-/** Moves the next messages. Returns how many steps it took. */
-export function continueRedrive(context: ApplyContext, redrive: Redrive, most: number): number {
+/** Moves the next messages. Returns how many steps it took. `recreate` may create the missing queue of a dead letter. */
+export function continueRedrive(
+  context: ApplyContext,
+  redrive: Redrive,
+  most: number,
+  recreate: (letter: MessageRun | undefined) => Queue | undefined,
+): number {
   const { state } = context
   const { timers, timeMs } = state
   const { isMove, max, perSecond, queue } = redrive
@@ -48,7 +53,12 @@ export function continueRedrive(context: ApplyContext, redrive: Redrive, most: n
   let isDone = false
   let mustWait = false
   while (moved < limit && steps < most && !isDone && !mustWait && !hasExpired(state, queue)) {
-    const target = redrive.to ?? state.queues.get(redrive.at)
+    let target = redrive.to ?? state.queues.get(redrive.at)
+    if (target === undefined && redrive.at !== '' && state.rules.keepsSharedLists) {
+      mustWait = context.spareIds <= 0
+      if (mustWait) break
+      target = recreate(firstOf(state, redrive))
+    }
     const first = target === undefined || target === queue ? undefined : firstOf(state, redrive)
     const count = first === undefined ? 0 : moveNext(context, redrive, target!, first, limit - moved)
     moved += count
@@ -128,7 +138,13 @@ function moveNext(context: ApplyContext, redrive: Redrive, target: Queue, first:
 type Source = Pick<Redrive, 'queue' | 'isMove' | 'at'>
 
 /** Enqueues messages that were taken from their queue in the target. */
-export function transfer(context: ApplyContext, source: Source, target: Queue, run: MessageRun): void {
+export function transfer(
+  context: ApplyContext,
+  source: Source,
+  target: Queue,
+  run: MessageRun,
+  orderKey = context.nextOrderKey(run.count),
+): void {
   const { state } = context
   const { isMove, queue } = source
   const { index, position, count } = run
@@ -136,7 +152,7 @@ export function transfer(context: ApplyContext, source: Source, target: Queue, r
   state.totals.joined += count
   const moved = movedMetadata(state, source, target, withEstimatedSize(queue, run.metadata))
   const metadata = moved && reordered(state, queue, target, moved)
-  enqueue(context, target, { index, position, count, attempts: 0, ...context.nextOrderKey(count), metadata })
+  enqueue(context, target, { index, position, count, attempts: 0, ...orderKey, metadata })
 }
 
 function movedMetadata(

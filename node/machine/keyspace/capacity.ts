@@ -3,10 +3,11 @@ import type { Operation } from '../../../wire/keyspace/operations.ts'
 import { Capacity } from '../commands/capacity.ts'
 import { KeyWrites } from '../delivery/key-writes.ts'
 import { isStored } from '../routing/streams.ts'
+import { storeOf } from '../state/keyspace.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
 import { Queue, type Route } from '../state/state.ts'
-import { kindOf, listLength, storeOf, type WriteScope } from './keys.ts'
+import { listLength, objectKindOf, type WriteScope } from './keys.ts'
 import { othersOf } from './streams.ts'
 import { messagesOf } from './validate.ts'
 import { ensureStore } from './values.ts'
@@ -70,7 +71,7 @@ class ListCapacity {
     let [count, bytes] = [0, 0]
     for (const name of [first, ...others]) {
       if (name === to) continue
-      const source = kindOf(state, name) === 'list' ? state.queues.get(name)! : undefined
+      const source = objectKindOf(state, name) === 'list' ? state.queues.get(name)! : undefined
       const added = this.#added?.get(name)
       const oldest = source && withEstimatedSize(source, source.backlog.oldest?.metadata)
       count = Math.max(count, (source === undefined ? 0 : listLength(source)) + (added?.count ?? 0))

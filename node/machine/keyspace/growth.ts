@@ -3,10 +3,11 @@ import type { Operation } from '../../../wire/keyspace/operations.ts'
 import { limits } from '../../../wire/limits.ts'
 import { limitExceeded } from '../commands/result.ts'
 import { partitionCount } from '../commands/streams.ts'
+import { storeOf } from '../state/keyspace.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import { EarlierOperations } from './earlier-operations.ts'
-import { storeOf, type WriteScope } from './keys.ts'
+import type { WriteScope } from './keys.ts'
 
 /** The most that a transaction may add to the state. It counts operations that will fail, too. */
 export class Growth {
@@ -34,7 +35,8 @@ export class Growth {
       const { name } = operation
       const stream = state.streams.get(name)
       const group = 'group' in operation ? stream?.readerGroups.get(operation.group as string) : undefined
-      if (operation.type === 'delete') planned.set(name, undefined)
+      const expiresNow = operation.type === 'expire' && operation.ttlMs === 0 && state.rules.expiresAllKeys
+      if (operation.type === 'delete' || expiresNow) planned.set(name, undefined)
       else if (operation.type === 'put') this.needsStore = storeOf(state) === undefined
       else if (operation.type === 'push') plan(name, 'queue')
       else if (operation.type === 'pop' && operation.to !== undefined) plan(operation.to.name, 'queue')

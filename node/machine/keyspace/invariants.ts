@@ -2,7 +2,17 @@
 import type { State } from '../state/state.ts'
 import { ReaderTotals } from '../stream/reader-group.ts'
 
-export function* keyspaceViolations({ streams, queues, readerTotals }: State): Iterable<string> {
+export function* keyspaceViolations(state: State): Iterable<string> {
+  const { streams, queues, readerTotals, blockedPops, sessions } = state
+  for (const { name, asKey } of [...queues.values(), ...streams.values()]) {
+    if (asKey?.sharesName && asKey.expiry.slot >= 0) yield `the TTL of '${name}', whose key is a value`
+  }
+  let blockedNames = 0
+  for (const [session, { names, timeout }] of blockedPops.bySession) {
+    blockedNames += names.size
+    if (!sessions.has(session) || timeout.slot < 0) yield `the blocked pop of session ${session}`
+  }
+  if (blockedNames !== blockedPops.names) yield 'the count of the names of blocked pops'
   const totals = new ReaderTotals()
   for (const { name, partitions, readerGroups } of streams.values()) {
     const { first, next, deleted } = partitions[0]!

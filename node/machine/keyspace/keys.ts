@@ -2,11 +2,12 @@
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { type KeyKind, type SealedIds, VALUE_STORE } from '../../../wire/keyspace/operations.ts'
 import type { Failure, KeyDescription } from '../../../wire/keyspace/results.ts'
+import { IDLE_LIST_KEPT_MS } from '../base/constants.ts'
 import { isIdleList } from '../lifecycle/queues.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { clearKeyTtl, keyExpiresMs, objectAt, storeOf, valueAt } from '../state/keyspace.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { type Queue, type Session, type State, type Stream, settingOf } from '../state/state.ts'
-import type { LatestRow } from '../stream/latest.ts'
 import type { Partition } from '../stream/partition.ts'
 
 export interface ReadScope {
@@ -31,25 +32,37 @@ export function rejected({ code, message }: Rejection): Failure {
   return { failure: 'rejected', code, message }
 }
 
-/** A queue or a stream that a client of another protocol has declared hides a value of the same name. */
+/** Whether the key is a value, present or not, although a queue or a stream has its name. */
+export function isSharedName(state: State, name: string): boolean {
+  return objectAt(state, name)?.asKey?.sharesName === true
+}
+
+/** An operation has used the queue or stream as such, so it is the key from now on. */
+export function endSharedName(state: State, name: string): void {
+  const key = objectAt(state, name)?.asKey
+  if (key !== undefined) key.sharesName = false
+}
+
 export function kindOf(state: State, name: string): KeyKind {
+  const kind = objectKindOf(state, name)
+  return (kind === 'none' || isSharedName(state, name)) && valueAt(state, name) !== undefined ? 'value' : kind
+}
+
+/** The kind of the queue or stream of this name, whether or not a value has the name too. */
+export function objectKindOf(state: State, name: string): KeyKind {
   if (name === VALUE_STORE) return 'other'
   const stream = state.streams.get(name)
   if (stream !== undefined) return stream.partitions.length === 1 && stream.latest === undefined ? 'stream' : 'other'
   const queue = state.queues.get(name)
-  if (queue === undefined || isIdleList(state, queue)) return valueAt(state, name) === undefined ? 'none' : 'value'
+  if (queue === undefined || isIdleList(state, queue)) return 'none'
   return queue.group === undefined && queue.owner === undefined ? 'list' : 'other'
 }
 
-export function storeOf({ streams }: State): Stream | undefined {
-  const store = streams.get(VALUE_STORE)
-  return store !== undefined && store.maxBytes > 0 ? store : undefined
-}
-
-/** The timer of the store may be behind, if many values expire together. */
-export function valueAt(state: State, name: string): LatestRow | undefined {
-  const row = storeOf(state)?.latest?.get(name)
-  return row !== undefined && row.expiresMs > state.timeMs ? row : undefined
+/** The kind for operations on values and on keys of any kind. They see neither an empty list nor a value's namesake. */
+export function visibleKindOf(state: State, name: string): KeyKind {
+  const kind = kindOf(state, name)
+  if (kind === 'value' || !state.rules.sharesKeyNames) return kind
+  return isSharedName(state, name) || (kind === 'list' && listLength(state.queues.get(name)!) === 0) ? 'none' : kind
 }
 
 export function streamAt(state: State, name: string): Stream | Failure {
@@ -63,21 +76,45 @@ export function listLength({ backlog }: Queue): number {
 }
 
 /** Call it after a removal. Other clients may fill a declared queue next, and then a pop may use either end. */
-export function releaseDirection(queue: Queue): void {
-  if (!queue.isTransient && listLength(queue) === 0) queue.pushedAt = undefined
+export function resetIfEmpty(state: State, queue: Queue): void {
+  if (listLength(queue) > 0) return
+  if (!queue.isTransient) queue.pushedAt = undefined
+  clearKeyTtl(state, queue)
 }
 
 export function streamLength({ first, next, deleted }: Partition): number {
   return next - first - (deleted?.count ?? 0)
 }
 
-export function streamVersion({ id, partitions }: Stream): string {
-  const partition = partitions[0]!
-  return `stream ${id} ${partition.next} ${partition.stable} ${streamLength(partition)}`
+export function streamVersion(stream: Stream): string {
+  const partition = stream.partitions[0]!
+  return `stream ${stream.id} ${partition.next} ${partition.stable} ${streamLength(partition)}${ttlVersion(stream)}`
 }
 
-export function describe({ state, nowMs }: Pick<ReadScope, 'state' | 'nowMs'>, name: string): KeyDescription {
-  const kind = kindOf(state, name)
+function ttlVersion(object: Queue | Stream): string {
+  return Number.isFinite(keyExpiresMs(object)) ? ` ${keyExpiresMs(object)}` : ''
+}
+
+export function describe(scope: Pick<ReadScope, 'state' | 'nowMs'>, name: string): KeyDescription {
+  const { state } = scope
+  const key = describeKind(scope, name, kindOf(state, name))
+  if (key.kind !== 'none' && key.kind === visibleKindOf(state, name)) return key
+  if (!state.rules.sharesKeyNames) return key
+  const queue = state.queues.get(name)
+  const namesake = isSharedName(state, name) ? key : undefined
+  return { kind: 'none', version: '', length: 0, namesake, expiresMs: queue && unusedMsMax(state, queue) }
+}
+
+function unusedMsMax(state: State, queue: Queue): number | undefined {
+  if (state.blockedPops.countOn(queue.name) > 0) return undefined
+  return settingOf(state, queue, 'expiresMs') ?? (isIdleList(state, queue) ? IDLE_LIST_KEPT_MS : undefined)
+}
+
+function describeKind(
+  { state, nowMs }: Pick<ReadScope, 'state' | 'nowMs'>,
+  name: string,
+  kind: KeyKind,
+): KeyDescription {
   if (kind === 'value') {
     const { offset, index, position, expiresMs } = valueAt(state, name)!
     const place = { index, position, count: 1 }
@@ -89,13 +126,15 @@ export function describe({ state, nowMs }: Pick<ReadScope, 'state' | 'nowMs'>, n
       place,
     }
   }
+  const ttl = state.rules.expiresAllKeys && { ttlMs: Math.max(0, keyExpiresMs(objectAt(state, name)) - nowMs) }
   if (kind === 'stream') {
     const stream = state.streams.get(name)!
-    return { kind, version: streamVersion(stream), length: streamLength(stream.partitions[0]!) }
+    return { kind, version: streamVersion(stream), length: streamLength(stream.partitions[0]!), ...ttl }
   }
   const queue = kind === 'list' ? state.queues.get(name)! : undefined
   const length = queue === undefined ? 0 : listLength(queue)
-  const version = length === 0 ? '' : `list ${queue!.id} ${queue!.published} ${length}`
+  const version = length === 0 ? '' : `list ${queue!.id} ${queue!.published} ${length}${ttlVersion(queue!)}`
   if (queue === undefined) return { kind, version, length }
-  return { kind, version, length, expiresMs: settingOf(state, queue, 'expiresMs'), isDeclared: !queue.isTransient }
+  const isDeclared = !queue.isTransient && !state.rules.sharesKeyNames
+  return { kind, version, length, ...ttl, expiresMs: unusedMsMax(state, queue), isDeclared }
 }

@@ -1,51 +1,83 @@
 /** Operations on lists. A pop is a delivery that is acknowledged at once, so the settings of the queue apply to it. */
 import type { ListEnd, Operation } from '../../../wire/keyspace/operations.ts'
-import type { Failure, LogRange, Result } from '../../../wire/keyspace/results.ts'
+import type { Failure, Result } from '../../../wire/keyspace/results.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import { handleOf } from '../backlog/backlog.ts'
-import { type MessageRun, partOf } from '../backlog/order-key.ts'
+import { frontKey, type MessageRun, type OrderKey, partOf } from '../backlog/order-key.ts'
+import { BLOCKED_NAMES_MAX } from '../base/constants.ts'
 import { declareQueue } from '../commands/queues.ts'
-import { limitExceeded } from '../commands/result.ts'
+import { isIn, limitExceeded } from '../commands/result.ts'
 import { endReservation, hasExpired, watchRemoval } from '../delivery/dispatch.ts'
 import { enqueueLogged } from '../delivery/groups.ts'
 import { countsBytes } from '../delivery/overflow.ts'
 import { transfer } from '../delivery/redrive.ts'
 import { runsOf } from '../delivery/streams.ts'
+import { blockPop } from '../lifecycle/blocked-pops.ts'
 import { countUse } from '../lifecycle/queue-expiry.ts'
 import { locate, removeWaiting } from '../lifecycle/single-messages.ts'
 import { oldestRuns } from '../queries/peek.ts'
 import { countDelivered, rateCapacityOf, setThrottleTimer } from '../state/dispatch-policy.ts'
+import { keyExpiresMs, keyStateOf } from '../state/keyspace.ts'
 import type { Queue, State } from '../state/state.ts'
-import { kindOf, listLength, type ReadScope, rejected, releaseDirection, type WriteScope, wrongKind } from './keys.ts'
+import {
+  endSharedName,
+  kindOf,
+  listLength,
+  type ReadScope,
+  rejected,
+  resetIfEmpty,
+  type WriteScope,
+  wrongKind,
+} from './keys.ts'
 
 const wrongEnd: Failure = { failure: 'wrongEnd' }
+/** Each message at the front is a row of its own in a heap. */
+const FRONT_PUSH_WORK = 8
 
 export function push(scope: WriteScope, { name, end, count }: Operation<'push'>): Result<'push'> {
   const { state, context, frame, message } = scope
   const queue = pushFailure(state, name, end) ?? queueFor(scope, name, end)
   if ('failure' in queue) return queue
   // A move may have reached the queue earlier in this frame, so the messages need order keys.
-  for (const run of runsOf(context, frame, message, count, countsBytes(state, queue)))
-    enqueueLogged(context, queue, run)
+  const isToFront = end !== queue.pushedAt
+  for (const run of runsOf(context, frame, message, count, isToFront || countsBytes(state, queue)))
+    enqueueLogged(context, queue, run, isToFront ? nextFrontKey(scope, queue) : undefined)
   state.totals.published += count
   return { length: listLength(queue) }
+}
+
+function nextFrontKey({ context }: WriteScope, queue: Queue): OrderKey {
+  context.routing -= FRONT_PUSH_WORK
+  return frontKey(keyStateOf(queue).frontPushes++)
 }
 
 function pushFailure(state: State, name: string, end: ListEnd): Failure | undefined {
   const kind = kindOf(state, name)
   if (kind !== 'list') return kind === 'none' ? undefined : wrongKind
+  if (state.rules.usesBothListEnds) return undefined
   const queue = state.queues.get(name)!
   return listLength(queue) > 0 && (queue.pushedAt ?? end) !== end ? wrongEnd : undefined
 }
 
-/** The first push into an empty list fixes its direction. */
+/**
+ * The first push into an empty list shows which end is the back of the queue. But a push at the end of the last pop
+ * returns a message to the front.
+ */
+function chooseDirection(queue: Queue, end: ListEnd): void {
+  const { asKey, pushedAt } = queue
+  if (pushedAt !== undefined && listLength(queue) > 0) return
+  queue.pushedAt = asKey?.poppedAt !== end ? end : end === 'left' ? 'right' : 'left'
+  if (asKey !== undefined) asKey.poppedAt = undefined
+}
+
 function queueFor({ state, context, session }: WriteScope, name: string, end: ListEnd): Queue | Failure {
   const isNew = !state.queues.has(name)
   const result = isNew ? declareQueue(context, session, { queue: name }) : undefined
   if (result !== undefined && 'code' in result) return rejected(result)
   const queue = state.queues.get(name)!
-  queue.pushedAt = end
+  chooseDirection(queue, end)
+  endSharedName(state, name)
   if (isNew) {
     queue.isTransient = true
     countUse(state, queue)
@@ -64,51 +96,89 @@ export function poppable(state: State, queue: Queue): number {
   return Math.min(backlog.suspects + (backlog.hasNext ? backlog.ready : 0), rateCapacityOf(queue, state.timeMs))
 }
 
-export function pop(scope: WriteScope, { name: first, others = [], end, max, to }: Operation<'pop'>): Result<'pop'> {
-  const { state } = scope
+export function pop(scope: WriteScope, operation: Operation<'pop'>): Result<'pop'> {
+  const { state, session } = scope
+  const { rules, blockedPops } = state
+  const { name: first, others = [], end, max, to, waitMs } = operation
   const names = [first, ...others]
-  for (const name of names) if (kindOf(state, name) === 'list') countUse(state, state.queues.get(name)!)
+  for (const name of names) {
+    const kind = kindOf(state, name)
+    const queue = kind === 'list' || (kind === 'none' && rules.recordsBlockedPops) ? state.queues.get(name) : undefined
+    if (queue !== undefined) countUse(state, queue)
+  }
   for (const name of names) {
     const kind = kindOf(state, name)
     if (kind === 'none') continue
     if (kind !== 'list') return wrongKind
     const queue = state.queues.get(name)!
-    if (listLength(queue) > 0 && queue.pushedAt === end) return wrongEnd
+    const isFromBack = queue.pushedAt === end
+    if (listLength(queue) > 0 && isFromBack && !rules.usesBothListEnds) return wrongEnd
     if (max === 0 && listLength(queue) > 0) return { name, places: [] }
     if (poppable(state, queue) === 0) continue
+    if (!isFromBack && rules.usesBothListEnds) keyStateOf(queue).poppedAt = end
     const target = to && (pushFailure(state, to.name, to.end) ?? queueFor(scope, to.name, to.end))
     if (target !== undefined && 'failure' in target) return target
-    return { name, places: takeFrom(scope, queue, max, target) }
+    endSharedName(state, name)
+    const runs = takeFrom(state, queue, max, isFromBack)
+    if (target === undefined) countAcknowledged(state, runs)
+    else moveTo(scope, queue, target, to!.end, runs)
+    afterPop(scope, queue)
+    return { name, places: runs.map(({ index, position, count }) => ({ index, position, count })) }
+  }
+  if (
+    rules.recordsBlockedPops &&
+    isIn(waitMs, limits.ttlMsMax) &&
+    blockedPops.names + names.length <= BLOCKED_NAMES_MAX
+  ) {
+    blockPop(state, session, names, state.timeMs + waitMs)
   }
   return { name: undefined, places: [] }
 }
 
-function takeFrom({ state, context }: WriteScope, queue: Queue, max: number, target: Queue | undefined): LogRange[] {
+/** Where priorities or keys decide the order, a pop from the back gets the queue's next message too. */
+function takeFrom(state: State, queue: Queue, max: number, isFromBack: boolean): MessageRun[] {
   const { backlog } = queue
   const places: MessageRun[] = []
   for (let left = Math.min(max, countThatFits(queue)); left > 0 && poppable(state, queue) > 0; ) {
     const most = Math.min(left, rateCapacityOf(queue, state.timeMs))
-    const run = backlog.suspects > 0 ? backlog.takeSuspect() : backlog.take(most, state.timeMs)
+    const last = isFromBack ? backlog.takeLast() : undefined
+    const run = last ?? (backlog.suspects > 0 ? backlog.takeSuspect() : backlog.take(most, state.timeMs))
     backlog.release(run.metadata, run.count)
     countDelivered(state, queue, run.count)
     left -= run.count
-    places.push(run)
-  }
-  for (const run of places) {
     queue.delivered += run.count
     queue.settled += run.count
-    if (target !== undefined) transfer(context, { queue, isMove: true, at: '' }, target, run)
-    else {
-      state.totals.delivered += run.count
-      state.totals.acked += run.count
-    }
+    places.push(run)
   }
-  if (backlog.suspects === 0) endReservation(state, queue)
+  return places
+}
+
+function countAcknowledged({ totals }: State, runs: readonly MessageRun[]): void {
+  for (const { count } of runs) {
+    totals.delivered += count
+    totals.acked += count
+  }
+}
+
+function moveTo(scope: WriteScope, queue: Queue, target: Queue, end: ListEnd, runs: readonly MessageRun[]): void {
+  const { state, context } = scope
+  const [source, expiresMs] = [{ queue, isMove: true, at: '' }, keyExpiresMs(queue)]
+  for (const run of runs) {
+    if (end === target.pushedAt) transfer(context, source, target, run)
+    else
+      for (let i = 0; i < run.count; i++)
+        transfer(context, source, target, partOf(run, i, 1), nextFrontKey(scope, target))
+  }
+  // A list whose only message was rotated has never been empty.
+  if (target === queue && Number.isFinite(expiresMs)) state.timers.set(queue.asKey!.expiry, expiresMs)
+}
+
+function afterPop({ state }: WriteScope, queue: Queue): void {
+  if (queue.backlog.suspects === 0) endReservation(state, queue)
   if (queue.policy !== undefined) setThrottleTimer(state, queue)
   watchRemoval(state, queue)
   countUse(state, queue)
-  releaseDirection(queue)
-  return places.map(({ index, position, count }) => ({ index, position, count }))
+  resetIfEmpty(state, queue)
 }
 
 /** The number of messages of the average size that one result may have. */
@@ -165,6 +235,6 @@ export function remove({ state }: WriteScope, { name, messages }: Operation<'rem
   }
   state.totals.dropped += count
   countUse(state, queue)
-  releaseDirection(queue)
+  resetIfEmpty(state, queue)
   return { count }
 }

@@ -6,7 +6,7 @@ import type { Need } from '../../../wire/keyspace/results.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { State, Stream } from '../state/state.ts'
 import { ByteBudget, Entries } from './entries.ts'
-import { kindOf } from './keys.ts'
+import { objectKindOf } from './keys.ts'
 import { trimmedPart } from './streams.ts'
 
 export function needsOf(state: State, { operations, sealed = [] }: Transaction): Need[] {
@@ -15,7 +15,7 @@ export function needsOf(state: State, { operations, sealed = [] }: Transaction):
   for (const operation of operations) {
     const { name } = operation
     const stream = state.streams.get(name)
-    if (stream === undefined || stream.partitions[0]!.segments.length === 0 || kindOf(state, name) !== 'stream')
+    if (stream === undefined || stream.partitions[0]!.segments.length === 0 || objectKindOf(state, name) !== 'stream')
       continue
     if (!streams.has(stream)) streams.set(stream, new StreamNeeds(stream, sealed))
     streams.get(stream)!.add(operation)

@@ -1,8 +1,9 @@
 /** The rights that a transaction needs. */
-import { type Condition, namesOf, type Operation } from '../../../wire/keyspace/operations.ts'
+import { type Condition, changesListOrStream, namesOf, type Operation } from '../../../wire/keyspace/operations.ts'
 import { lack, publishAuthorizer } from '../routing/authorize.ts'
 import type { Rejection } from '../state/outcomes.ts'
-import type { ReadScope } from './keys.ts'
+import type { State, Stream } from '../state/state.ts'
+import { isSharedName, type ReadScope } from './keys.ts'
 
 export function lackOfRights(
   scope: ReadScope,
@@ -15,8 +16,14 @@ export function lackOfRights(
     if (forbidden !== undefined) return forbidden
   }
   const authorize = publishAuthorizer(state, session)!
-  for (const { type, name } of operations) {
-    const forbidden = type === 'append' ? authorize(name) : type === 'delete' ? lackOfDeletion(scope, name) : undefined
+  /** The names that may have become those of streams again. */
+  const used = new Set<string>()
+  for (const operation of operations) {
+    const { type, name } = operation
+    if (changesListOrStream(operation)) used.add(name)
+    const expires = type === 'expire' && operation.ttlMs !== undefined && state.rules.expiresAllKeys
+    const deletes = (type === 'delete' || expires) && (used.has(name) || !isSharedName(state, name))
+    const forbidden = type === 'append' ? authorize(name) : deletes ? lackOfDeletion(scope, name) : undefined
     if (forbidden !== undefined) return forbidden
   }
   return undefined
@@ -26,6 +33,9 @@ export function lackOfRights(
 function lackOfDeletion({ state, session }: ReadScope, name: string): Rejection | undefined {
   const stream = state.streams.get(name)
   if (stream === undefined) return undefined
-  const isUsed = stream.groups.size + stream.bindings.size + state.exchanges.countTo(stream) > 0
-  return stream.creator === session.user && !isUsed ? undefined : lack(state, session, 'manage')
+  return stream.creator === session.user && !hasDependents(state, stream) ? undefined : lack(state, session, 'manage')
+}
+
+export function hasDependents(state: State, stream: Stream): boolean {
+  return stream.groups.size + stream.bindings.size + state.exchanges.countTo(stream) > 0
 }

@@ -2,7 +2,9 @@
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import {
+  changesListOrStream,
   isRead,
+  namesOf,
   type Operation,
   type OperationType,
   type ReadType,
@@ -12,20 +14,23 @@ import type { PipelineResult, Result, Stop } from '../../../wire/keyspace/result
 import { TRANSACTION_WORK_MAX } from '../base/constants.ts'
 import { limitExceeded } from '../commands/result.ts'
 import { sealIfDue } from '../delivery/sealing.ts'
+import { unblockPop } from '../lifecycle/blocked-pops.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Session, State } from '../state/state.ts'
 import { audited } from './audit.ts'
 import { capacityRejection } from './capacity.ts'
 import { stopOf } from './check.ts'
+import { deleteKey, expire, expireIfDue } from './deletion.ts'
 import { ByteBudget } from './entries.ts'
 import * as groups from './groups.ts'
 import { Growth } from './growth.ts'
 import { inspect, listPending } from './inspect.ts'
-import { describe, type ReadScope } from './keys.ts'
+import { describe, endSharedName, type ReadScope } from './keys.ts'
 import { peek, pop, push, remove } from './lists.ts'
+import { obstacleOf } from './obstacles.ts'
 import { append, erase, range, trim } from './streams.ts'
 import { messagesOf } from './validate.ts'
-import { deleteKey, expire, put } from './values.ts'
+import { put } from './values.ts'
 import { workOf } from './work.ts'
 
 type Handlers<Scope, Types extends OperationType> = {
@@ -74,16 +79,20 @@ export function applyTransactions(
   const { state } = context
   const results: Result[][] = []
   let message = 0
+  state.walked += unblockPop(state, session)
   for (const transaction of transactions) {
     if (context.routing <= 0 || context.commandWork <= 0) break
     const { operations, sealed = [] } = transaction
+    for (const operation of operations) for (const name of namesOf(operation)) expireIfDue(context, name)
     const budget = new ByteBudget()
     const scope: groups.GroupScope = { state, session, nowMs: state.timeMs, sealed, context, frame, message, budget }
     const work = workOf(state, transaction)
     context.routing -= Math.min(work, TRANSACTION_WORK_MAX)
     const growth = new Growth(scope, operations)
     const stop: Stop | undefined =
-      work > TRANSACTION_WORK_MAX ? tooLarge : (stopOf(scope, transaction) ?? growth.rejection())
+      work > TRANSACTION_WORK_MAX
+        ? tooLarge
+        : (stopOf(scope, transaction) ?? obstacleOf(state, transaction) ?? growth.rejection())
     if (stop !== undefined) return { results, stop }
     if (growth.ids > context.spareIds) break
     const full = capacityRejection(scope, operations)
@@ -103,7 +112,9 @@ function applyOperations(scope: groups.GroupScope, operations: readonly Operatio
     operations,
     (operation) => {
       const handler = handlers[operation.type] as (scope: groups.GroupScope, operation: Operation) => Result
-      return audited(scope, operation, () => handler(scope, operation))
+      const result = audited(scope, operation, () => handler(scope, operation))
+      if (changesListOrStream(operation) && !('failure' in result)) endSharedName(state, operation.name)
+      return result
     },
     (operation) => {
       scope.message += messagesOf(operation)

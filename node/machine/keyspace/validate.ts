@@ -57,6 +57,8 @@ const id: Check = isIdText
 const ids = listOf(id, ITEMS_MAX)
 const max = upTo(limits.returnedMessagesMax)
 const messages = listOf(isHandle, limits.removedMessagesMax)
+/** For a field that machine version 5 ignores, whatever its value. */
+const checkedOnUse: Check = () => true
 const [group, consumer] = [label, label]
 
 const operationChecks: { readonly [Type in OperationType]: Checks<OperationFields[Type]> } = {
@@ -65,7 +67,13 @@ const operationChecks: { readonly [Type in OperationType]: Checks<OperationField
   expire: { ttlMs: optional(ttlMs), when: listOf(oneOf(ttlConditions), ttlConditions.length) },
   delete: {},
   push: { end, count },
-  pop: { others: optional(listOf(name, ITEMS_MAX)), end, max, to: optional(fields({ name, end })) },
+  pop: {
+    others: optional(listOf(name, ITEMS_MAX)),
+    end,
+    max,
+    to: optional(fields({ name, end })),
+    waitMs: checkedOnUse,
+  },
   peek: { start: Number.isSafeInteger, stop: Number.isSafeInteger },
   remove: { messages },
   append: { count, creates: flag, id: optional(id), isLowest: optional(flag) },

@@ -2,8 +2,9 @@
 import type { Transaction } from '../../../wire/keyspace/operations.ts'
 import type { KeyDescription, Need, PipelineResult } from '../../../wire/keyspace/results.ts'
 import type { Segment } from '../base/segment.ts'
+import { keyExpiresMs, objectAt, storeOf, valueAt } from '../state/keyspace.ts'
 import type { State } from '../state/state.ts'
-import { describe, kindOf, listLength, storeOf, valueAt } from './keys.ts'
+import { describe, kindOf, listLength, visibleKindOf } from './keys.ts'
 import { poppable } from './lists.ts'
 import { needsOf } from './needs.ts'
 import { readTransactions } from './run.ts'
@@ -23,7 +24,8 @@ export class KeyspaceView {
     const nowMs = state.timeMs + Math.max(0, wallMs - state.wallMs)
     const result = readTransactions(state, session, nowMs, transactions)
     // Wall times are whole milliseconds, so up to one more may have passed.
-    const isDue = ({ name }: { readonly name: string }) => (valueAt(state, name)?.expiresMs ?? Infinity) <= nowMs + 1
+    const isDue = ({ name }: { readonly name: string }) =>
+      Math.min(valueAt(state, name)?.expiresMs ?? Infinity, keyExpiresMs(objectAt(state, name))) <= nowMs + 1
     const mayBeExpired = transactions.some(
       ({ operations, conditions }) => operations.some(isDue) || conditions?.some(isDue),
     )
@@ -73,7 +75,7 @@ export class KeyspaceView {
       for (const name of all) if (test(name)) names.add(name)
     for (const { key } of storeOf(state)?.latest?.rows.from(0) ?? []) if (test(key)) names.add(key)
     return [...names].filter((name) => {
-      const kind = kindOf(state, name)
+      const kind = visibleKindOf(state, name)
       return kind === 'list' ? listLength(state.queues.get(name)!) > 0 : kind === 'value' || kind === 'stream'
     })
   }

@@ -1,7 +1,7 @@
 /**
  * A queue with `expiresMs` is deleted after it has been unused for that long. A queue is in use while it has a
- * consumer, including receives. Declaring it, changing its settings and counting its messages also count as use. A queue
- * that a push has created is checked in the same way, and deleted only if it is empty.
+ * consumer, including receives, or a blocked pop. Declaring it, changing its settings and counting its messages also count
+ * as use. A queue that a push has created is checked in the same way, and deleted only if it is empty.
  */
 import { IDLE_LIST_KEPT_MS } from '../base/constants.ts'
 import { DEAD_LETTERS } from '../delivery/dead-letters.ts'

@@ -12,6 +12,7 @@ import { endRedrivesOf } from '../delivery/redrive.ts'
 import { dropResults } from '../delivery/results.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
+import { clearKeyTtl, markSharedName } from '../state/keyspace.ts'
 import { countedBytesOf } from '../state/protocol-settings.ts'
 import { Queue, type QueueBinding, type Session, type State, type Stream } from '../state/state.ts'
 import { countUse } from './queue-expiry.ts'
@@ -22,9 +23,11 @@ export function createQueue(
   durable: boolean,
   owner: Session | undefined,
   user: string,
+  id = context.generateId(),
 ): Queue {
-  const queue = new Queue(context.generateId(), name, durable, owner)
+  const queue = new Queue(id, name, durable, owner)
   context.state.queues.set(name, queue)
+  markSharedName(context.state, queue)
   owner?.exclusiveQueues.add(queue)
   if (context.state.rules.hasQuotas) queue.creator = user
   context.state.users.queues.add(queue.creator, 1)
@@ -103,6 +106,7 @@ export function deleteQueue(state: State, queue: Queue): void {
   state.timers.stop(queue.resumption)
   state.timers.stop(queue.throttle)
   state.timers.stop(queue.idleExpiry)
+  clearKeyTtl(state, queue)
   state.clockTimers.stop(queue.schedule)
   if (queue.consumers.size > 0) state.work.push({ type: 'cancelConsumers', about: queue })
 }

@@ -18,6 +18,7 @@ import { leaveRing } from '../state/consumer-ring.ts'
 import type { Effect } from '../state/effect.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import { BootState, currentAttachment, Session, type State } from '../state/state.ts'
+import { unblockPop } from './blocked-pops.ts'
 import { endConsumer, type Loss, startReturn } from './consumers.ts'
 import { deleteQueue } from './queues.ts'
 import { resumeStateOf } from './resume.ts'
@@ -192,7 +193,7 @@ export function keptUntilMs({ timeMs }: State, session: Session): number {
  */
 export function closeSession(context: ApplyContext, session: Session, reason: DetachReason): number {
   const { state } = context
-  const work = 1 + session.consumers.size + session.listeners.size
+  const work = 1 + session.consumers.size + session.listeners.size + unblockPop(state, session)
   state.walked += work
   detachSession(context, session, reason)
   state.timers.stop(session.lease)

@@ -141,6 +141,13 @@ export class ApplyContext {
     this.#extraIds++
   }
 
+  /** Returns the id for an object that a timer creates, or for one of several in a frame. There must be a spare id. */
+  takeSpareId(): number {
+    const id = generateId(this.index, Math.max(0, this.frame) + this.#extraIds)
+    this.nextId()
+    return id
+  }
+
   /** The partition has grown while nothing may be sealed. */
   markUnsealed(stream: Stream, partition: number): void {
     this.#unsealed ??= new Map()

@@ -34,9 +34,11 @@ import type { Partition } from '../stream/partition.ts'
 import { type Producer, Producers } from '../stream/producers.ts'
 import { type ReaderGroup, ReaderTotals } from '../stream/reader-group.ts'
 import { StreamTotals } from '../stream/totals.ts'
+import { BlockedPops } from './blocked-pops.ts'
 import { DedupIds } from './dedup-ids.ts'
 import type { Attachment } from './effect.ts'
 import { type Binding, type Exchange, Exchanges } from './exchanges.ts'
+import type { KeyState } from './key-state.ts'
 import { Overrides } from './overrides.ts'
 import { type QueueResults, Results, type RunningJob } from './results.ts'
 import { Schedules } from './schedules.ts'
@@ -62,6 +64,9 @@ export type Due =
   | { readonly type: 'idleExpiry'; readonly queue: Queue }
   | { readonly type: 'streamDelay'; readonly stream: Stream; readonly clock: keyof Stream['delays'] }
   | { readonly type: 'streamAge'; readonly stream: Stream }
+  | { readonly type: 'listExpiry'; readonly object: Queue | Stream }
+  | { readonly type: 'streamExpiry'; readonly object: Queue | Stream }
+  | { readonly type: 'popTimeout'; readonly session: Session }
   | { readonly type: 'producerExpiry' }
   | { readonly type: 'transactionTimeout'; readonly producer: Producer<Due> }
   | { readonly type: 'committedRelease' }
@@ -87,6 +92,9 @@ const TIMER_ORDER: readonly Due['type'][] = [
   'transactionTimeout',
   'committedRelease',
   'consumerGroup',
+  'listExpiry',
+  'streamExpiry',
+  'popTimeout',
 ]
 
 export function timerFor(due: Due, id: number): Timer<Due> {
@@ -308,8 +316,9 @@ export class Queue {
   owner: Session | undefined
   /** The user for whose quota it counts. Empty: none. */
   creator = ''
-  /** As a list of the keyspace, the end at which it was last pushed. */
+  /** As a list of the keyspace, the end that is the back of the queue. */
   pushedAt: ListEnd | undefined
+  asKey: KeyState<Due> | undefined
   /** A push has created it and nobody has declared it, so it is deleted when it is empty and unused. */
   isTransient = false
   /** Undefined unless it takes its messages from a stream. */
@@ -492,6 +501,7 @@ export class Stream {
   readonly groups = new Set<Group>()
   /** In the order in which they were made. They read its first partition. */
   readonly readerGroups = new Map<string, ReaderGroup>()
+  asKey: KeyState<Due> | undefined
   /** The limit of its keys. 0: it keeps none. Otherwise it has one partition, and `keys` or `latest`. */
   maxKeys = 0
   keys: KeyOffsets | undefined
@@ -669,6 +679,7 @@ export class State {
   readonly groups = new Map<number, Group>()
   readonly streamTotals = new StreamTotals()
   readonly readerTotals = new ReaderTotals()
+  readonly blockedPops = new BlockedPops<Due>()
   /** Is told the name of each queue that may have a message to deliver. It is not part of the state. */
   onReady: ((queue: string) => void) | undefined
   readonly producers = new Producers<Due>()

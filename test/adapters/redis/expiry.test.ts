@@ -1,7 +1,6 @@
 /** Keys and queues that expire, on clocks that only the test advances. */
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import { systemClock } from '../../../node/base/clock.ts'
-import { Keyspace } from '../../../node/gateway/keyspace/keyspace.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { errorOf, newKey, redisAt, untilBlocked, useCluster } from './cluster.ts'
@@ -29,6 +28,38 @@ it.for([
   expect(await redis.call(command, key, ...args)).toBe(gone)
 })
 
+it.for([['RPUSH'], ['XADD', '*', 'f']])(
+  'The key of %s is there until the end of its TTL',
+  async ([command, ...args]) => {
+    const [redis, key] = [redisAt(mesh()), newKey()]
+    const endMs = Date.now() + 3_600_000
+    await redis.call(command!, key, ...args, 'v')
+    expect([await redis.ttl(key), await redis.pexpireat(key, endMs), await redis.pexpiretime(key)]).toEqual([
+      -1,
+      1,
+      endMs,
+    ])
+    expect([await redis.persist(key), await redis.ttl(key), await redis.expire(key, 1)]).toEqual([1, -1, 1])
+    advance(999)
+    expect(await redis.pttl(key)).toBe(1)
+    advance(1)
+    expect(await redis.exists(key)).toBe(0)
+  },
+)
+
+it('A blocked pop gets a message with a TTL of 0, and the next one expires', async () => {
+  const [worker, redis, key] = [redisAt(mesh()), redisAt(mesh()), newKey()]
+  await closeAfterTest(await mesh().client('n1'))
+    .queue(key)
+    .declare({ ttlMs: 0 })
+  const popped = worker.blmove(key, newKey(), 'RIGHT', 'LEFT', 0)
+  await untilBlocked(redis, 1)
+  await redis.lpush(key, 'first', 'second')
+  expect(await popped).toBe('first')
+  advance(1)
+  expect(await redis.rpop(key)).toBe(null)
+})
+
 it('A queue does not expire while a pop is blocked on it, but afterwards', async () => {
   const [worker, observer, client] = [redisAt(mesh()), redisAt(mesh()), closeAfterTest(await mesh().client('n1'))]
   const [key, unused] = [newKey(), newKey()]
@@ -36,12 +67,7 @@ it('A queue does not expire while a pop is blocked on it, but afterwards', async
   const popped = worker.brpop(newKey(), key, 0)
   await untilBlocked(observer, 1)
   for (const name of [key, unused]) await client.queue(name).declare({ expiresMs: 300 })
-  const pops = vi.spyOn(Keyspace.prototype, 'resultOf')
-  for (let round = 0; round < 3; round++) {
-    advance(200)
-    pops.mockClear()
-    await eventually(() => pops.mock.settledResults[0]?.type === 'fulfilled')
-  }
+  advance(600)
   await eventually(() => isGone(unused))
   expect(await isGone(key)).toBe(false)
   await client.queue(key).send('job')

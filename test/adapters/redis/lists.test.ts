@@ -9,14 +9,57 @@ import { errorOf, newKey, redisAt, repliesOf, untilBlocked, useCluster } from '.
 const mesh = useCluster(3, { amqp: { listen: '127.0.0.1:0' }, sqs: { listen: '127.0.0.1:0' } })
 const sdk = async () => closeAfterTest(await mesh().client('n2'))
 
-it('The first push fixes the direction of a list until it is empty', async () => {
+it.for([[[]], [['b', 'c']]])('A worker gives its job back to the front of %j', async ([others]) => {
+  const [redis, jobs, atWork] = [redisAt(mesh()), newKey(), newKey()]
+  await redis.lpush(jobs, 'a', ...others!)
+  const take = () => redis.blmove(jobs, atWork, 'RIGHT', 'LEFT', 0)
+  expect(await take()).toBe('a')
+  expect(repliesOf(await redis.multi().lrem(atWork, 1, 'a').rpush(jobs, 'a').exec())).toEqual([1, 1 + others!.length])
+  await redis.lpush(jobs, 'd')
+  expect([await take(), await redis.lmove(atWork, jobs, 'LEFT', 'RIGHT')]).toEqual(['a', 'a'])
+  expect(await redis.rpop(jobs, 5)).toEqual(['a', ...others!, 'd'])
+})
+
+it('Other clients get a job that was given back first, also if they have sent it', async () => {
   const [redis, key] = [redisAt(mesh()), newKey()]
-  await redis.lpush(key, 'a', 'b', 'c')
-  expect([await redis.lrange(key, 0, -1), await redis.lindex(key, -1)]).toEqual([['c', 'b', 'a'], 'a'])
-  for (const call of [redis.lpop(key), redis.rpush(key, 'd')].map(errorOf)) expect(await call).toMatch(/not a stack/)
-  expect(await redis.rpop(key, 5)).toEqual(['a', 'b', 'c'])
-  await redis.rpush(key, 'd', 'e')
-  expect(await redis.lpop(key)).toBe('d')
+  const queue = (await sdk()).queue(key)
+  await queue.declare()
+  for (const body of ['a', 'b', 'c']) await queue.send(body)
+  await redis.rpush(key, (await redis.rpop(key))!)
+  expect((await queue.receive({ max: 3 })).map(({ body }) => body)).toEqual(['a', 'b', 'c'])
+})
+
+it('A transaction removes nothing if its write would fail for a reason that Redis does not have', async () => {
+  const [redis, client, jobs, topic, queue, list] = [
+    redisAt(mesh()),
+    await sdk(),
+    newKey(),
+    newKey(),
+    newKey(),
+    newKey(),
+  ]
+  await client.stream(topic).declare({ retention: 'forever', partitions: 2 })
+  await client.queue(queue).declare()
+  for (const key of [jobs, list]) await redis.rpush(key, 'job')
+  for (const [command, ...args] of [
+    ['RPUSH', topic],
+    ['RPUSH', 'k'.repeat(300)],
+    ['HSET', topic, 'f'],
+    ['XADD', queue, '*', 'f'],
+    ['SET', list],
+    ['SETEX', newKey(), '999999999'],
+  ]) {
+    const exec = redis
+      .multi()
+      .lrem(jobs, 1, 'job')
+      .call(command!, ...args, 'job')
+      .exec()
+    expect([command, await errorOf(exec), await redis.llen(jobs)]).toEqual([
+      command,
+      expect.stringMatching(/^EXECABORT/),
+      1,
+    ])
+  }
 })
 
 it('Blocked clients are served in turn, and one that has left takes nothing', async () => {
@@ -94,11 +137,27 @@ it.for(['LPOP', 'LREM', 'DEL'])('A declared queue that %s has emptied has no dir
   expect(await redis.rpop(key)).toBe('b')
 })
 
-it('A declared queue stays a list after its DEL in a transaction', async () => {
+it('An empty queue is no key, also after its DEL in a transaction', async () => {
   const [redis, key] = [redisAt(mesh()), newKey()]
   await (await sdk()).queue(key).declare()
   const replies = await redis.multi().del(key).set(key, 'a').call('SET', key, 'b', 'NX', 'GET').exec()
-  expect(repliesOf(replies)).toEqual([0, 'WRONGTYPE', 'WRONGTYPE'])
+  expect(repliesOf(replies)).toEqual([0, 'OK', 'a'])
+})
+
+it.for(['queue', 'stream', 'topic'])('A program goes on using its hash when a %s gets the same name', async (kind) => {
+  const [redis, client, key] = [redisAt(mesh()), await sdk(), newKey()]
+  await redis.hset(key, 'order', 'paid')
+  const [queue, stream] = [client.queue(key), client.stream(key)]
+  await (kind === 'queue'
+    ? queue.declare()
+    : stream.declare({ retention: 'forever', partitions: kind === 'topic' ? 2 : 1 }))
+  await (kind === 'queue' ? queue.send('job') : stream.append(key, 'job'))
+  const reads = redis.pipeline().hget(key, 'order').type(key).del(key).del(key).expire(key, 0).exists(key).get(key)
+  expect(repliesOf(await reads.exec())).toEqual(['paid', 'hash', 1, 0, 0, 0, null])
+  const writes = redis.multi().hset(key, 'order', 'new').hdel(key, 'order').incr(key).getdel(key).del(key)
+  expect(repliesOf(await writes.exec())).toEqual([1, 1, 1, '1', 0])
+  if (kind === 'topic') expect((await stream.stats({ consistent: true })).messages).toBe(1)
+  else expect(await redis.call(kind === 'queue' ? 'LLEN' : 'XLEN', key)).toBe(1)
 })
 
 it('The name of the store of values is no key', async () => {

@@ -29,12 +29,13 @@ it('All kinds of keys outlast compaction, an install, a restart of all nodes and
   }
   await writer.xreadgroup('GROUP', 'g', 'ann', 'COUNT', 5, 'STREAMS', 'events', '>')
   await writer.pipeline().xdel('events', '3-1', '40-1').rpoplpush('jobs', 'at-work').expire('steps', 86_400).exec()
+  await writer.pipeline().rpush('jobs', 'at', 'the front').expire('jobs', 86_400).exec()
   const contentsAt = async (redis: Redis) => [
     await redis.xrange('events', '2', '+'),
     await redis.xinfo('GROUPS', 'events'),
     await redis.xpending('events', 'g'),
     await errorOf(redis.xadd('events', '40-1', 'f', 'again')),
-    await Promise.all([redis.lrange('jobs', 0, -1), redis.lrange('at-work', 0, -1), errorOf(redis.lpop('jobs'))]),
+    await Promise.all([redis.lrange('jobs', 0, -1), redis.lrange('at-work', 0, -1), redis.ttl('jobs').then(Math.sign)]),
     [await redis.hgetall('steps'), (await redis.ttl('steps')) > 0],
   ]
   const expected = await contentsAt(writer)

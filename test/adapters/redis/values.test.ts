@@ -42,13 +42,16 @@ it.for(MODES)('In a %s, a command sees whether EXPIRE 0 has deleted the key', as
 it.for(MODES)('In a %s, no command sees the value of a SET that has failed', async (mode) => {
   const [list, declared] = [newKey(), newKey()]
   await replies(mode, list, 'rpush a')
-  for (const command of ['getdel', 'set w NX GET', 'incr'])
-    expect(await replies(mode, list, 'set v', command)).toEqual(['WRONGTYPE', 'WRONGTYPE'])
+  for (const command of ['getdel', 'set w NX GET', 'incr']) {
+    const replied = replies(mode, list, 'set v', command)
+    if (mode === 'multi') await expect(replied).rejects.toThrow(/^EXECABORT/)
+    else expect(await replied).toEqual(['WRONGTYPE', 'WRONGTYPE'])
+  }
   await closeAfterTest(await mesh().client('n1'))
     .queue(declared)
     .declare()
-  expect(await replies(mode, declared, 'set v', 'getdel')).toEqual(['WRONGTYPE', null])
-  expect(await replies(mode, declared, 'del', 'set v', 'getdel')).toEqual([0, 'WRONGTYPE', null])
+  expect(await replies(mode, declared, 'set v', 'getdel')).toEqual(['OK', 'v'])
+  expect(await replies(mode, declared, 'del', 'set v', 'getdel')).toEqual([0, 'OK', 'v'])
   expect(await replies(mode, list, 'del', 'set v', 'getdel')).toEqual([1, 'OK', 'v'])
 })
 

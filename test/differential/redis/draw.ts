@@ -5,7 +5,7 @@ import { HOUR_MS, TTL_STEP_SECONDS } from './side.ts'
 
 const VALUES = ['a', 'b', '7', '-3', '', '007', '1.5', '9223372036854775807', '\xff\x00\r\n', '\xc3\xa4 b']
 const BAD_WORDS = ['x', '', '-1', '1-x', '99999999999999999999999']
-/** Each list is pushed at one end, and popped at the other. */
+/** The end at which each list is mostly pushed. It is mostly popped at the other. */
 const LISTS = { 'to left': 'LEFT', to_right: 'RIGHT', 'jobs:*': 'LEFT' } as const
 /** The stream whose ids the servers generate. */
 const GENERATING = 'events.auto'
@@ -208,8 +208,11 @@ export class Draw {
       [this.#pick('TYPE', 'TTL', 'PTTL'), key()],
       [this.#pick('TTL', 'PTTL'), this.#valueKey()],
       ['PERSIST', this.#pick(key(), this.#valueKey())],
-      ['EXPIRE', this.#valueKey(), ttl, ...condition],
-      ['PEXPIRE', this.#valueKey(), `${1000 * Number(ttl)}`, ...condition],
+      ['EXPIRE', key(), ttl, ...condition],
+      ['EXPIREAT', key(), `${Math.floor(Date.now() / 1000) - 1 + Number(ttl)}`, ...condition],
+      ['PEXPIREAT', key(), `${Date.now() - 1000 + 1000 * Number(ttl)}`, ...condition],
+      [this.#pick('EXPIRETIME', 'PEXPIRETIME'), key()],
+      ['PEXPIRE', key(), `${1000 * Number(ttl)}`, ...condition],
     )
   }
 
@@ -240,6 +243,7 @@ export class Draw {
 
   #list(): [key: string, pushEnd: string, popEnd: string] {
     const [name, end] = this.#pick(...Object.entries(LISTS))
+    if (this.#random.chance(0.3)) return [this.#prefix + name, this.#pick('LEFT', 'RIGHT'), this.#pick('LEFT', 'RIGHT')]
     return end === 'LEFT' ? [this.#orAny(this.#prefix + name), 'LEFT', 'RIGHT'] : [this.#prefix + name, 'RIGHT', 'LEFT']
   }
 

@@ -70,8 +70,9 @@ export class Side {
   #normalize([name, subcommand]: Command, reply: Value): Value {
     const value = mapLeaves(reply, (leaf) => (GENERATED_ID.test(leaf) ? this.#numberOf(leaf.slice(1)) : leaf))
     if (typeof value === 'string') {
-      const step = TTL_STEP_SECONDS * (name === 'PTTL' ? 1000 : 1)
-      return /^P?TTL$/.test(name!) && /^:\d/.test(value) ? `:${Math.round(Number(value.slice(1)) / step)}` : value
+      if (!/^P?(TTL|EXPIRETIME)$/.test(name!) || !/^:\d/.test(value)) return value
+      const ms = Number(value.slice(1)) * (name!.startsWith('P') ? 1 : 1000) - (name!.endsWith('TIME') ? Date.now() : 0)
+      return `:${Math.round(ms / 1000 / TTL_STEP_SECONDS)}`
     }
     if (name === 'XINFO') return withoutTimes(value)
     if (name === 'XPENDING') return value.map((row) => (row.length === 5 && row[4]![0] === ':' ? withAge(row) : row))

@@ -11,6 +11,7 @@ import { pipelineFrame } from './client.ts'
 export const KEYSPACE_SECTIONS = [
   ...[Section.lists, Section.streamIds, Section.deletedSpans],
   ...[Section.readerGroups, Section.readerConsumers, Section.pendingEntries],
+  ...[Section.keyStates, Section.blockedPops],
 ]
 
 /** The checkpoint must be of version 5 or later. */
@@ -24,6 +25,8 @@ export function withKeyspace({ chunks }: Restart): Restart {
     { type: 'createGroup', name: 'entries', group: 'g', after: '0-0', creates: false },
     { type: 'take', name: 'entries', group: 'g', consumer: 'ann', max: 2, holds: true },
     { type: 'erase', name: 'entries', ids: ['1-2'] },
+    { type: 'expire', name: 'entries', ttlMs: 60_000, when: [] },
+    { type: 'pop', name: 'awaited', end: 'right', max: 1, waitMs: 60_000 },
   ]
   const frames = [opening(3), pipelineFrame({ session, epoch: session, sequence: 1 }, [{ operations }])]
   machine.apply(

@@ -89,13 +89,24 @@ export class KeyspaceClient {
   }
 
   transaction(): Transaction {
-    return { operations: Array.from({ length: this.#random.oneOf(1, 1, 2, 6) }, () => this.#operation()) }
+    const operations = Array.from({ length: this.#random.oneOf(1, 1, 2, 6) }, () => this.#operation())
+    return { operations, isStrict: this.#random.chance(0.1) }
   }
 
   #operation(): Operation {
     const random = this.#random
     const { values, lists, streams } = this.#names
-    const weights = { append: 8, take: 4, push: 3, createGroup: 2, erase: 2, claim: 2, delete: 0.5, deleteGroup: 0.3 }
+    const weights = {
+      append: 8,
+      take: 4,
+      push: 4,
+      pop: 3,
+      createGroup: 2,
+      erase: 2,
+      claim: 2,
+      delete: 0.5,
+      deleteGroup: 0.3,
+    }
     const [stream, list] = [random.pick(streams), random.pick(lists)]
     const rows = this.#rows(stream, list)
     const type = random.rowOf(rows, weights)
@@ -104,7 +115,10 @@ export class KeyspaceClient {
       : /push|pop|peek|remove/.test(type)
         ? list
         : stream
-    const name = type === 'delete' || random.chance(0.1) ? random.pick([...values, ...lists, ...streams]) : own
+    const name =
+      type === 'delete' || random.chance(type === 'expire' ? 0.6 : 0.1)
+        ? random.pick([...values, ...lists, ...streams])
+        : own
     return { type, name, ...rows[type](), isChained: random.maybe(0.1, true) } as Operation
   }
 
@@ -134,12 +148,13 @@ export class KeyspaceClient {
         when: random.oneOf([], [], ['none'], ['some', 'longer'], ['shorter']),
       }),
       delete: () => ({}),
-      push: () => ({ end: random.chance(0.9) ? 'left' : 'right', count: random.oneOf(1, 3) }),
+      push: () => ({ end: random.chance(0.7) ? 'left' : 'right', count: random.oneOf(1, 3) }),
       pop: () => ({
         others: random.maybe(0.3, this.#names.lists),
-        end: random.chance(0.9) ? 'right' : 'left',
+        end: random.chance(0.7) ? 'right' : 'left',
         max: random.oneOf(0, 1, 1, 3),
-        to: random.maybe(0.4, { name: random.pick(this.#names.lists), end: 'left' }),
+        to: random.maybe(0.4, { name: random.pick(this.#names.lists), end: random.oneOf('left', 'right') }),
+        waitMs: random.maybe(0.5, 30, 5000),
       }),
       peek: () => ({ start: random.oneOf(0, 1, -2), stop: random.oneOf(-1, -1, 0, 2) }),
       remove: () => ({ messages: (this.handles.get(list) ?? []).filter(() => random.chance(0.5)) }),

@@ -108,11 +108,7 @@ it('A pop counts as use of all its queues, also if it takes nothing from them', 
   world.advance(4000)
   world.apply(frameOf(client, [push('a'), { type: 'pop', name: 'a', others: ['b'], end: 'right', max: 1 }]))
   world.advance(4000)
-  expect(['a', 'b', 'unused'].map((name) => world.machine.keyspace.describe(name).kind)).toEqual([
-    'list',
-    'list',
-    'none',
-  ])
+  expect(['a', 'b', 'unused'].filter((name) => world.machine.queueStats(name))).toEqual(['a', 'b'])
 })
 
 it('A transaction with too much work is refused, and an entry takes only so many of those below that', () => {

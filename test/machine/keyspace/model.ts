@@ -16,6 +16,7 @@ interface Group {
 }
 
 interface Stream {
+  untilMs?: number
   kind: 'stream'
   entries: { id: bigint; message: string }[]
   lastId: bigint
@@ -23,7 +24,8 @@ interface Stream {
 }
 
 type Value = { kind: 'value'; message: string; untilMs: number }
-type List = { kind: 'list'; messages: string[]; end: ListEnd }
+/** From left to right. */
+type List = { kind: 'list'; messages: string[]; untilMs?: number }
 type Key = Value | List | Stream
 
 /** A text is a failure. */
@@ -37,7 +39,7 @@ export class KeyspaceModel {
   begin(nowMs: number, wallMs: number): void {
     this.#nowMs = nowMs
     this.#wallMs = wallMs
-    for (const [name, key] of this.keys) if (key.kind === 'value' && key.untilMs <= nowMs) this.keys.delete(name)
+    for (const [name, key] of this.keys) if ((key.untilMs ?? Infinity) <= nowMs) this.keys.delete(name)
   }
 
   apply(operation: Operation, messages: string[]): Expected {
@@ -52,11 +54,16 @@ export class KeyspaceModel {
     switch (operation.type) {
       case 'describe':
         if (key?.kind === 'value') return { kind: 'value', place: [key.message], ttlMs: key.untilMs - this.#nowMs }
-        return { kind: key?.kind ?? 'none', length: (key?.kind === 'list' ? key.messages : key?.entries)?.length ?? 0 }
+        return {
+          kind: key?.kind ?? 'none',
+          length: (key?.kind === 'list' ? key.messages : key?.entries)?.length ?? 0,
+          ttlMs: key && (key.untilMs ?? Infinity) - this.#nowMs,
+        }
       case 'delete':
         return { count: Number(this.keys.delete(name)) }
-      case 'put':
       case 'expire':
+        return this.#onValue(operation, key, '')
+      case 'put':
         return key && key.kind !== 'value' ? 'wrongKind' : this.#onValue(operation, key, messages[0]!)
       case 'push':
         return this.#push(name, operation.end, messages)
@@ -74,11 +81,12 @@ export class KeyspaceModel {
     }
   }
 
-  #onValue(operation: Operation<'put' | 'expire'>, value: Value | undefined, message: string): Expected {
+  #onValue(operation: Operation<'put' | 'expire'>, value: Key | undefined, message: string): Expected {
     const { name, ttlMs = Infinity } = operation
     const untilMs = ttlMs === 'kept' ? (value?.untilMs ?? Infinity) : this.#nowMs + ttlMs
     if (operation.type === 'put') return this.keys.set(name, { kind: 'value', message, untilMs }) && {}
     if (value === undefined) return { count: 0 }
+    value.untilMs ??= Infinity
     const isEndless = value.untilMs === Infinity
     const holds = {
       none: isEndless,
@@ -93,22 +101,23 @@ export class KeyspaceModel {
   }
 
   #push(name: string, end: ListEnd, messages: string[]): Expected {
-    const list = this.keys.get(name) ?? { kind: 'list', messages: [], end }
+    const list = this.keys.get(name) ?? { kind: 'list', messages: [] }
     if (list.kind !== 'list') return 'wrongKind'
-    if (list.end !== end) return 'wrongEnd'
     this.keys.set(name, list)
-    return { length: list.messages.push(...messages) }
+    return {
+      length: end === 'right' ? list.messages.push(...messages) : list.messages.unshift(...messages.toReversed()),
+    }
   }
 
   #pop({ name: first, others = [], end, max, to }: Operation<'pop'>): Expected {
     const name = [first, ...others].find((each) => this.keys.has(each))
     const list = this.keys.get(name!)
     if (list === undefined) return { name: undefined, places: [] }
-    if (list.kind !== 'list' || list.end === end) return list.kind === 'list' ? 'wrongEnd' : 'wrongKind'
-    const places = list.messages.slice(0, max)
-    const pushed = to && max > 0 ? this.#push(to.name, to.end, places) : {}
-    if (typeof pushed === 'string') return pushed
-    list.messages.splice(0, places.length)
+    if (list.kind !== 'list' || (to && max > 0 && (this.keys.get(to.name) ?? list).kind !== 'list')) return 'wrongKind'
+    const { messages } = list
+    const places =
+      end === 'left' ? messages.splice(0, max) : messages.splice(Math.max(0, messages.length - max)).reverse()
+    if (to && max > 0) this.#push(to.name, to.end, places)
     return { name, places }
   }
 
@@ -155,14 +164,14 @@ export class KeyspaceModel {
 }
 
 function onList(operation: Operation<'peek' | 'remove'>, list: List | undefined): Expected {
-  const { messages = [], end } = list ?? {}
+  const { messages = [] } = list ?? {}
   if (operation.type === 'remove') {
     const named = operation.messages.map(({ index, position }) => `${index} ${position}`)
     return { removable: messages.filter((each) => named.includes(each)) }
   }
   const { start, stop } = operation
   return {
-    messages: (end === 'left' ? messages.toReversed() : messages).slice(start, stop === -1 ? undefined : stop + 1),
+    messages: messages.slice(start, stop === -1 ? undefined : stop + 1),
   }
 }
 

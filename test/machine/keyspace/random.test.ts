@@ -65,6 +65,12 @@ it('Operations give the results of the model, through checkpoints, seals and com
       const effects = world.apply(frame)
       const [results] = pipelineResultOf(effects)!.results
       model.begin(world.timeMs, world.timeMs + WALL_AHEAD_MS)
+      if (results === undefined) {
+        const isOnOtherKind = ({ type, name }: Operation) =>
+          type === 'put' && /list|stream/.test(`${model.keys.get(name)?.kind}`)
+        expectEqual([transaction.isStrict, transaction.operations.some(isOnOtherKind)], [true, true])
+        continue
+      }
       let [used, hasFailed] = [0, false]
       for (const [i, operation] of transaction.operations.entries()) {
         const messages = textsOf({
@@ -89,7 +95,7 @@ it('Operations give the results of the model, through checkpoints, seals and com
   })
   fc.assert(property, { numRuns: Math.max(8, runs(60)), endOnFailure: true })
   const sealed = ['range', 'take', 'retake', 'claim', 'claimIdle'].map((type) => `${type} from a segment`)
-  const failures = ['skipped', 'wrongKind', 'wrongEnd', 'noKey', 'noGroup', 'groupExists', 'idTooLow']
+  const failures = ['skipped', 'wrongKind', 'noKey', 'noGroup', 'groupExists', 'idTooLow']
   expect([...seen]).toEqual(expect.arrayContaining([...sealed, ...failures, 'remove', 'erase', 'trim', 'expire']))
 })
 

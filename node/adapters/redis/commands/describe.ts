@@ -40,5 +40,8 @@ export function describingAll(reply: (keys: KeyDescription[], reads: Reads) => R
 }
 
 export function lengthOf(expected: 'list' | 'stream'): PlannedCommand {
-  return describing(({ kind, length }) => (kind === expected || kind === 'none' ? length : wrongType))
+  return describing((key) => {
+    const { kind, length } = key.namesake ?? key
+    return kind === expected || kind === 'none' ? length : wrongType
+  })
 }

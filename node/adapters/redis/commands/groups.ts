@@ -7,7 +7,7 @@ import { limits } from '../../../../wire/limits.ts'
 import { type Args, entryId, integer, looseId, rangeEnd, word } from '../arguments.ts'
 import { Aggregate, ErrorReply, NO_ARRAY, OK, type Reply } from '../codec/replies.ts'
 import { type Answer, type Commands, type Plan, writing } from '../command.ts'
-import { error, hasFailed, quoted, succeeded, syntaxError } from '../errors.ts'
+import { error, hasFailed, quoted, refusal, succeeded, syntaxError } from '../errors.ts'
 import { ReplySize, WRITE_REPLY_BYTES_MAX } from '../execution/reads.ts'
 import { Blocked } from '../execution/waiters.ts'
 import { labelOf } from '../names.ts'
@@ -146,7 +146,7 @@ function claim(plan: Plan, args: Args): Answer {
   const ids: string[] = []
   let i = 5
   for (; /^\d/.test(word(args[i])); i++) ids.push(idText(entryId(args[i]!)))
-  if (ids.length > limits.returnedMessagesMax) throw error(`XCLAIM takes up to ${limits.returnedMessagesMax} IDs`)
+  if (ids.length > limits.returnedMessagesMax) throw refusal(`XCLAIM takes up to ${limits.returnedMessagesMax} IDs`)
   let options: Pick<Operation<'claim'>, 'delivers' | 'idleMs' | 'deliveries' | 'isForced' | 'after'> = {
     delivers: true,
   }

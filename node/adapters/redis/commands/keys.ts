@@ -6,7 +6,7 @@ import { limits } from '../../../../wire/limits.ts'
 import { type Args, integer, word } from '../arguments.ts'
 import { type Reply, Status } from '../codec/replies.ts'
 import { type Commands, type Connection, type PlannedCommand, writing } from '../command.ts'
-import { error, hasFailed, quoted, succeeded, syntaxError } from '../errors.ts'
+import { error, hasFailed, quoted, refusal, succeeded, syntaxError } from '../errors.ts'
 import { Reads } from '../execution/reads.ts'
 import { matchesGlob } from '../glob.ts'
 import { hashOf } from '../mapping.ts'
@@ -18,13 +18,15 @@ const PAGE_KEYS_MIN = 1_000
 const PAGE_KEYS_MAX = 10_000
 const HASH_END = 2 ** 32
 
-const notAValue = error('meshmq expires only strings and hashes; give a queue expiresMs, and trim a stream with XTRIM')
+const cannotExpire = error(
+  'the key is a queue or a stream that Redis commands cannot use, or one that cannot expire until all nodes are upgraded',
+)
 const conditions = new Map(Object.entries({ NX: 'none', XX: 'some', GT: 'longer', LT: 'shorter' } as const))
 
 /** Throws an error reply if the TTL is above the limit. */
 export function checkedTtl(ms: number, command: Buffer): number {
   if (ms <= limits.ttlMsMax) return ms
-  throw error(`invalid expire time in '${word(command).toLowerCase()}' command: the limit is ten years`)
+  throw refusal(`invalid expire time in '${word(command).toLowerCase()}' command: the limit is ten years`)
 }
 
 function exists({ kind, length }: KeyDescription): boolean {
@@ -37,7 +39,8 @@ async function typeOf(reads: Reads, key: KeyDescription): Promise<string> {
   return hashOf(message!) === undefined ? 'string' : 'hash'
 }
 
-function expire(unitMs: number): PlannedCommand {
+/** `isTime`: the argument is a Unix time, and not a duration. */
+function expire(unitMs: number, isTime = false): PlannedCommand {
   return {
     arity: -3,
     ...writing,
@@ -52,15 +55,18 @@ function expire(unitMs: number): PlannedCommand {
         throw error('NX and XX, GT or LT options at the same time are not compatible')
       if (when.has('longer') && when.has('shorter'))
         throw error('GT and LT options at the same time are not compatible')
-      const ttlMs = checkedTtl(Math.max(0, unitMs * integer(args[2])), args[0]!)
+      const ttlMs = checkedTtl(Math.max(0, unitMs * integer(args[2]) - (isTime ? Date.now() : 0)), args[0]!)
       const result = plan.add({ type: 'expire', name: plan.name(args[1]), ttlMs, when: [...when] })
-      return () => succeeded(result(), { wrongKind: notAValue }).count
+      return () => succeeded(result(), { wrongKind: cannotExpire }).count
     },
   }
 }
 
-function ttl(unitMs: number): PlannedCommand {
-  return describing((key) => (!exists(key) ? -2 : Number.isFinite(key.ttlMs) ? Math.round(key.ttlMs! / unitMs) : -1))
+function ttl(unitMs: number, isTime = false): PlannedCommand {
+  return describing((key) => {
+    if (!exists(key)) return -2
+    return Number.isFinite(key.ttlMs) ? Math.round((key.ttlMs! + (isTime ? Date.now() : 0)) / unitMs) : -1
+  })
 }
 
 /** The cursor is a hash, and a page has the names whose hashes follow it. So it is valid at every node, whatever changes. */
@@ -128,12 +134,16 @@ export const keyCommands: Commands = {
   PTTL: ttl(1),
   EXPIRE: expire(1000),
   PEXPIRE: expire(1),
+  EXPIREAT: expire(1000, true),
+  PEXPIREAT: expire(1, true),
+  EXPIRETIME: ttl(1000, true),
+  PEXPIRETIME: ttl(1, true),
   PERSIST: {
     arity: 2,
     ...writing,
     plan(plan, args) {
       const result = plan.add({ type: 'expire', name: plan.name(args[1]), when: ['some'] })
-      // A list or a stream has no TTL.
+      // A key that cannot expire has no TTL.
       return () => (hasFailed(result(), 'wrongKind') ? 0 : succeeded(result()).count)
     },
   },

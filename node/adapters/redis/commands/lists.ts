@@ -6,7 +6,7 @@ import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
 import { type Args, integer, timeoutMs, word } from '../arguments.ts'
 import { NO_ARRAY } from '../codec/replies.ts'
 import type { Answer, Commands, Plan, PlannedCommand } from '../command.ts'
-import { error, succeeded, syntaxError, wrongArity } from '../errors.ts'
+import { error, refusal, succeeded, syntaxError, wrongArity } from '../errors.ts'
 import type { Reads } from '../execution/reads.ts'
 import { Blocked, POP } from '../execution/waiters.ts'
 import { messageOfString, stringOf } from '../mapping.ts'
@@ -72,6 +72,12 @@ function waitFor({ reads }: Plan, names: readonly string[], timeoutMs: number, a
   return new Blocked({ names, timeoutMs, args, competition: POP, available: (name) => reads.view.poppable(name) })
 }
 
+/** What is left of the command's timeout. Undefined: it does not block. */
+function waitMsOf({ isTransaction, waitedMs }: Plan, timeoutMs: number | undefined): number | undefined {
+  if (isTransaction || timeoutMs === undefined) return undefined
+  return Math.min(limits.ttlMsMax, Math.max(1, Math.ceil((timeoutMs || Number.POSITIVE_INFINITY) - waitedMs)))
+}
+
 function blockingPop(end: ListEnd): PlannedCommand {
   return {
     arity: -3,
@@ -79,9 +85,9 @@ function blockingPop(end: ListEnd): PlannedCommand {
     flags: ['write', 'blocking'],
     plan(plan, args) {
       const [keys, ms] = [args.slice(1, -1), timeoutMs(args.at(-1)!)]
-      if (keys.length > BLOCKING_KEYS_MAX) throw error(`a command may wait for ${BLOCKING_KEYS_MAX} keys`)
+      if (keys.length > BLOCKING_KEYS_MAX) throw refusal(`a command may wait for ${BLOCKING_KEYS_MAX} keys`)
       const names = keys.map((key) => plan.name(key))
-      const taken = take(plan, { name: names[0]!, others: names.slice(1), end, max: 1 })
+      const taken = take(plan, { name: names[0]!, others: names.slice(1), end, max: 1, waitMs: waitMsOf(plan, ms) })
       return async () => {
         const { name, values } = await taken()
         if (name !== undefined) return [keys[names.indexOf(name)]!, values[0]!]
@@ -101,7 +107,13 @@ function move(arity: number, isBlocking: boolean, ends: (args: Args) => readonly
       const [end, toEnd] = ends(args)
       const ms = isBlocking ? timeoutMs(args.at(-1)!) : undefined
       const name = plan.name(args[1])
-      const taken = take(plan, { name, end, max: 1, to: { name: plan.name(args[2]), end: toEnd } })
+      const taken = take(plan, {
+        name,
+        end,
+        max: 1,
+        to: { name: plan.name(args[2]), end: toEnd },
+        waitMs: waitMsOf(plan, ms),
+      })
       return async () =>
         (await taken()).values[0] ?? (ms === undefined || plan.isTransaction ? null : waitFor(plan, [name], ms, args))
     },
@@ -124,7 +136,7 @@ async function remove(plan: Plan, args: Args): Promise<Answer> {
     const values = await stringsOf(reads, part)
     equal.push(...part.filter((_, i) => args[3]!.equals(values[i]!)).slice(0, most - equal.length))
     if (equal.length > limits.removedMessagesMax) {
-      throw error(`LREM removes up to ${limits.removedMessagesMax} elements at once: give a count`)
+      throw refusal(`LREM removes up to ${limits.removedMessagesMax} elements at once: give a count`)
     }
   }
   // Alone, it can take effect as of the read. In a transaction no other equal message may have come since.

@@ -5,7 +5,7 @@ import { limits } from '../../../../wire/limits.ts'
 import { type Args, entryId, integer, rangeEnd, word } from '../arguments.ts'
 import { Aggregate, NO_ARRAY, type Reply } from '../codec/replies.ts'
 import type { Answer, Commands, Plan, PlannedCommand } from '../command.ts'
-import { error, hasFailed, succeeded, syntaxError } from '../errors.ts'
+import { error, hasFailed, refusal, succeeded, syntaxError } from '../errors.ts'
 import { REPLY_BYTES_MAX, ReplySize } from '../execution/reads.ts'
 import { Blocked } from '../execution/waiters.ts'
 import { fieldsOf } from '../mapping.ts'
@@ -115,7 +115,7 @@ export function readOptions(plan: Plan, args: Args, hasGroup: boolean): ReadOpti
       const command = word(args[0]).toLowerCase()
       if (left % 2 === 1)
         throw error(`Unbalanced '${command}' list of streams: for each stream key an ID must be specified.`)
-      if (left > 2 * STREAMS_MAX) throw error(`a command may read ${STREAMS_MAX} streams`)
+      if (left > 2 * STREAMS_MAX) throw refusal(`a command may read ${STREAMS_MAX} streams`)
       if (hasGroup && group === undefined) throw error('Missing GROUP option for XREADGROUP')
       const [keys, ids] = [args.slice(i + 1, -left / 2), args.slice(-left / 2)]
       return {
@@ -157,7 +157,8 @@ function read(plan: Plan, args: Args): Answer {
     if (rows.length > 0) return new Aggregate('rows', rows)
     if (timeoutMs === undefined) return NO_ARRAY
     const available = (name: string) => {
-      const { kind, version } = plan.reads.describe(name)
+      const key = plan.reads.describe(name)
+      const { kind, version } = key.namesake ?? key
       return Number(kind === 'stream' && version !== versions.get(name))
     }
     return new Blocked({

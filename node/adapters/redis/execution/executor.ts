@@ -66,7 +66,20 @@ export class Executor {
   }
 
   /** Runs the leading requests, at least one, and replies to them. Returns their number. */
-  async pipeline(raw: RawClient, requests: readonly Request[]): Promise<number> {
+  pipeline(raw: RawClient, requests: readonly Request[]): Promise<number> {
+    return this.#pipeline(raw, requests).finally(() => this.#unpin(raw))
+  }
+
+  /** Runs the requests as one transaction, and replies to its EXEC. */
+  transaction(raw: RawClient, requests: readonly Request[], watched: readonly Condition[]): Promise<void> {
+    return this.#transaction(raw, requests, watched).finally(() => this.#unpin(raw))
+  }
+
+  #unpin({ session }: RawClient): void {
+    this.#connection.services.host.keyspace.pins.end(session)
+  }
+
+  async #pipeline(raw: RawClient, requests: readonly Request[]): Promise<number> {
     const { applied, stopped, stop } = await this.#apply(raw, requests)
     let count = 0
     for (const step of applied) {
@@ -84,8 +97,7 @@ export class Executor {
     return count
   }
 
-  /** Runs the requests as one transaction, and replies to its EXEC. */
-  async transaction(raw: RawClient, requests: readonly Request[], watched: readonly Condition[]): Promise<void> {
+  async #transaction(raw: RawClient, requests: readonly Request[], watched: readonly Condition[]): Promise<void> {
     const { applied, stop } = await this.#apply(raw, requests, watched)
     if (stop instanceof ErrorReply) {
       return this.#output.send(new ErrorReply(`EXECABORT Transaction discarded because of: ${stop.text}`))
@@ -105,6 +117,7 @@ export class Executor {
     let [requests, release] = [all, () => {}]
     try {
       for (let isLocked = false; ; ) {
+        host.keyspace.pins.begin(raw.session)
         const plan = new Planner(this.#connection, reads, requests, watched !== undefined)
         const outcome = await this.#attempt(raw, plan, watched).catch((thrown: unknown): Outcome => {
           const isRejected = thrown instanceof MeshError && thrown.code !== 'SessionLost'
@@ -213,6 +226,7 @@ export class Executor {
   async #wait(raw: RawClient, request: Request, first: Blocked): Promise<Reply> {
     const { signal } = this.#output
     const waiter = this.#connection.services.waiters.add(first)
+    const startMs = systemClock.now()
     let isOver = false
     const timeOut = () => {
       isOver = true
@@ -224,10 +238,12 @@ export class Executor {
     try {
       this.#output.onBlocked()
       for (let blocked = first; ; ) {
+        this.#unpin(raw)
         if (!isOver && !signal.aborted) await waiter.next(blocked)
         signal.throwIfAborted()
         if (isOver) return NO_ARRAY
-        const { applied, stop } = await this.#apply(raw, [{ ...request, args: blocked.args }])
+        const again = { ...request, args: blocked.args, waitedMs: systemClock.now() - startMs }
+        const { applied, stop } = await this.#apply(raw, [again])
         const reply = applied.length === 0 ? (stop as ErrorReply) : await this.#replyOf(applied[0]!.answers[0]!)
         if (!(reply instanceof Blocked)) return reply
         blocked = reply

@@ -20,7 +20,7 @@ import { limits } from '../../../../wire/limits.ts'
 import type { Args } from '../arguments.ts'
 import { ErrorReply } from '../codec/replies.ts'
 import type { Answer, Connection, Plan, Request } from '../command.ts'
-import { error, errorOf, quoted } from '../errors.ts'
+import { error, errorOf, quoted, Refusal, refusal } from '../errors.ts'
 import { nameOf } from '../names.ts'
 import { type Change, MISSING, OTHER_CHANGE, type Prediction, predict, takesValue, UNREAD } from './predictions.ts'
 import type { Current, Reads } from './reads.ts'
@@ -95,6 +95,7 @@ export class Planner implements Plan {
 
   /** Plans all requests as one step. Throws an error reply if they cannot be one. */
   async transaction(watched: Iterable<Condition>): Promise<void> {
+    this.#step.transaction = { ...this.#step.transaction, isStrict: true }
     for (const condition of watched) this.#step.conditions.push(condition)
     while (this.#next < this.#requests.length) {
       const { args } = this.#requests[this.#next]!
@@ -127,7 +128,7 @@ export class Planner implements Plan {
     }
     // A command checks its arguments before it adds operations. Its conditions stay, since the error may depend on them.
     const failed = (thrown: unknown) => {
-      if (!(thrown instanceof ErrorReply)) throw thrown
+      if (!(thrown instanceof ErrorReply) || (thrown instanceof Refusal && this.isTransaction)) throw thrown
       done(() => thrown)
     }
     try {
@@ -152,6 +153,10 @@ export class Planner implements Plan {
       this.#bytes += request.bytes
       this.#next++
     }
+  }
+
+  get waitedMs(): number {
+    return this.#requests[this.#next - 1]!.waitedMs ?? 0
   }
 
   name(key: Buffer | undefined): string {
@@ -210,6 +215,11 @@ export class Planner implements Plan {
     if (first !== undefined && !this.isTransaction) return UNREAD
     if (changes.includes(OTHER_CHANGE)) return undefined
     const key = this.reads.describe(name)
+    if (key.kind === 'other' && this.isTransaction) {
+      // This throws first if the user may not know of the name.
+      this.reads.one({ type: 'describe', name })
+      throw refusal(`'${name}' is the name of a queue or a stream that Redis commands cannot use`)
+    }
     const isReplaced = first?.type === 'delete' || (first?.type === 'put' && first.ttlMs !== 'kept')
     if (isReplaced && takesValue(key.kind)) {
       this.require({ name, kinds: ['none', 'value'] })

@@ -32,7 +32,10 @@ export function predict(before: Prediction | undefined, change: Change): Predict
   }
   if (before === undefined) return undefined
   if (change.type === 'other') return before.kind === 'value' && !before.isAssumed ? before : undefined
-  if (change.type === 'expire') return before.kind === 'value' ? afterExpire(before, change) : before
+  if (change.type === 'expire') {
+    if (before.kind === 'value') return afterExpire(before, change)
+    return change.ttlMs === 0 && (before.kind === 'list' || before.kind === 'stream') ? undefined : before
+  }
   if (!takesValue(before.kind)) return before
   const hasTtl = change.ttlMs === 'kept' ? before.hasTtl : change.ttlMs !== undefined
   return { kind: 'value', current: { is: 'value', message: change.message }, hasTtl, isAssumed: before.isAssumed }

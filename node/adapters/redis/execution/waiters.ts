@@ -1,7 +1,8 @@
 /**
  * The blocked commands of a node. A waiter is woken when the replica shows something for it, and then runs its command
  * again. Those that compete for the same messages are woken in the order in which they have blocked, and only as many as
- * there are messages. On a queue that expires, one pop also runs again at intervals, since that counts as use.
+ * there are messages. The machine keeps the list of a blocked pop. Where it has no record of the pop, as in machine version
+ * 5, one pop runs again at intervals, since that counts as use too.
  */
 import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import { backgroundClock, nextTick } from '../../../base/clock.ts'

@@ -1,0 +1,51 @@
+/** Accessors for the state of the keyspace. The rules for queues and streams need them too. */
+import { VALUE_STORE } from '../../../wire/keyspace/operations.ts'
+import type { LatestRow } from '../stream/latest.ts'
+import { KeyState } from './key-state.ts'
+import { type Due, Queue, type State, type Stream, timerFor } from './state.ts'
+
+export function storeOf({ streams }: State): Stream | undefined {
+  const store = streams.get(VALUE_STORE)
+  return store !== undefined && store.maxBytes > 0 ? store : undefined
+}
+
+/** The timer of the store may be behind, if many values expire together. */
+export function valueAt(state: State, name: string): LatestRow | undefined {
+  const row = storeOf(state)?.latest?.get(name)
+  return row !== undefined && row.expiresMs > state.timeMs ? row : undefined
+}
+
+export function objectAt({ queues, streams }: State, name: string): Queue | Stream | undefined {
+  return streams.get(name) ?? queues.get(name)
+}
+
+/** Creates it if necessary. */
+export function keyStateOf(object: Queue | Stream): KeyState<Due> {
+  const type = object instanceof Queue ? 'listExpiry' : 'streamExpiry'
+  object.asKey ??= new KeyState(timerFor({ type, object }, object.id))
+  return object.asKey
+}
+
+/** The machine time at which the TTL of a list or a stream ends. Infinity: it has none. */
+export function keyExpiresMs(object: Queue | Stream | undefined): number {
+  return object?.asKey?.expiry.atMs ?? Number.POSITIVE_INFINITY
+}
+
+export function clearKeyTtl({ timers }: State, { asKey }: Queue | Stream): void {
+  if (asKey !== undefined) timers.stop(asKey.expiry)
+}
+
+/** Call it when the queue or stream is new, or a value of its name is. */
+export function markSharedName(state: State, object: Queue | Stream): void {
+  if (!state.rules.sharesKeyNames || valueAt(state, object.name) === undefined) return
+  keyStateOf(object).sharesName = true
+  clearKeyTtl(state, object)
+}
+
+/** For the upgrade. The values that queues and streams have hidden reappear, unless operations have used these since. */
+export function markSharedNames(state: State): void {
+  for (const queue of state.queues.values()) if (queue.pushedAt === undefined) markSharedName(state, queue)
+  for (const stream of state.streams.values()) {
+    if (stream.partitions[0]!.lastId === undefined && stream.readerGroups.size === 0) markSharedName(state, stream)
+  }
+}

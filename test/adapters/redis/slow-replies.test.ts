@@ -1,0 +1,42 @@
+/** A reply that is made long after its messages were removed. */
+import { expect, it } from 'vitest'
+import { limits } from '../../../wire/limits.ts'
+import { statusOf } from '../../support/admin.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
+import { eventually } from '../../support/eventually.ts'
+import { redisAt, repliesOf, useCluster } from './cluster.ts'
+
+const MIB = 1024 * 1024
+const mesh = useCluster(1, {
+  segmentBytes: 2 * MIB,
+  checkpointBytes: MIB,
+  trailingLogBytesMax: MIB,
+  entryCacheBytes: MIB,
+})
+
+it('Reads and pops have their messages although a trim and checkpoints come before the reply', async () => {
+  const [reader, other, client] = [redisAt(mesh()), redisAt(mesh()), closeAfterTest(await mesh().client('n1'))]
+  await client.stream('events').declare({ retention: 'forever', segmentBytes: limits.segmentBytesMin })
+  for (let n = 1; n <= 40; n++) await other.xadd('events', `${n}-0`, 'f', 'x'.repeat(2000))
+  await other.pipeline().xgroup('CREATE', 'events', 'g', '0').lpush('jobs', 'job').set('large', 'x'.repeat(MIB)).exec()
+  const entries = await reader.xrange('events', '-', '+')
+
+  // The node makes the later replies only when the client has read the first one.
+  reader.stream.pause()
+  const replies = reader
+    .multi()
+    .mget(Array(16).fill('large'))
+    .xrange('events', '-', '+')
+    .xreadgroup('GROUP', 'g', 'ann', 'STREAMS', 'events', '>')
+    .rpop('jobs')
+    .xtrim('events', 'MAXLEN', 0)
+    .exec()
+  await eventually(async () => (await other.xlen('events')) === 0)
+  const checkpoints = new Set<unknown>()
+  await eventually(async () => {
+    await other.set('filler', 'x'.repeat(MIB))
+    return checkpoints.add((await statusOf(mesh().url('n1'))).checkpointIndex).size > 4
+  })
+  reader.stream.resume()
+  expect(repliesOf(await replies)!.slice(1)).toEqual([entries, [['events', entries]], 'job', 40])
+})
