@@ -8,6 +8,7 @@ import { expect } from 'vitest'
 import { type Effect, Machine } from '../../../node/machine/index.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { type ChangeableSettings, type QueueSettingName, queueSettings } from '../../../wire/model/queue-settings.ts'
+import { unreadOf } from '../../../wire/model/queue-stats.ts'
 import { expectEqual, expectFields } from '../../support/equal.ts'
 import { followTies } from '../model/deliveries.ts'
 import { type CursorOf, unreadFrom } from '../model/groups.ts'
@@ -394,8 +395,8 @@ function expectConservation(machine: Machine, model: Model): void {
   const { routedCopies, joined, acked, rejected, died, redriven, moved, dropped, failed, failedOften } = machine.totals
   let held = 0
   for (const name of machine.queueNames()) {
-    const { ready, unsettled, delayed } = machine.queueStats(name)!
-    held += ready + unsettled + delayed
+    const stats = machine.queueStats(name)!
+    held += stats.ready - unreadOf(stats) + stats.unsettled + stats.delayed
   }
   expectEqual(held, routedCopies + joined - acked - rejected - died - redriven - moved - dropped)
   expectEqual(
