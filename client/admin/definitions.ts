@@ -6,6 +6,7 @@ import {
   type ExchangeKind,
   type ExchangeSettings,
   type ExchangeSource,
+  type ExchangeTarget,
   exchangeKinds,
 } from '../../wire/model/exchange.ts'
 import {
@@ -96,6 +97,8 @@ export interface Definitions {
     readonly exchange: string
     /** The settings that the adapter of another protocol keeps with the exchange. */
     readonly protocol?: ProtocolSettings
+    /** The SNS subscriptions whose queues do not exist. */
+    readonly suspended?: readonly Pick<ExchangeTarget, 'queue' | 'key' | 'arguments'>[]
     /** The bindings from other exchanges to this one. */
     readonly boundTo?: readonly ExchangeSource[]
   })[]
@@ -136,6 +139,7 @@ const EXCHANGE_FIELDS = [
   'delayed',
   'deduplicates',
   'protocol',
+  'suspended',
   'boundTo',
 ]
 
@@ -230,7 +234,7 @@ export function readDefinitions(value: unknown): Definitions {
   }
   for (const each of listOf('streams', streams)) checkStream(fieldsOf('a stream', each, STREAM_FIELDS))
   for (const each of listOf('exchanges', exchanges)) {
-    const { exchange, kind, boundTo } = fieldsOf('an exchange', each, EXCHANGE_FIELDS)
+    const { exchange, kind, boundTo, suspended } = fieldsOf('an exchange', each, EXCHANGE_FIELDS)
     checkExchangeName(exchange)
     if (!exchangeKinds.includes(kind as ExchangeKind)) {
       throw new MeshError(
@@ -239,6 +243,9 @@ export function readDefinitions(value: unknown): Definitions {
       )
     }
     checkSources(`'${exchange}'`, boundTo)
+    for (const binding of listOf(`suspended of '${exchange}'`, suspended)) {
+      checkQueueName(fieldsOf(`a suspended binding of '${exchange}'`, binding, ['queue', 'key', 'arguments']).queue)
+    }
   }
   for (const each of listOf('settings', settings)) {
     const { queues: pattern, settings: set } = fieldsOf('a row of settings', each, ['queues', 'settings'])

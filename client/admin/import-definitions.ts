@@ -175,7 +175,7 @@ function setupParts({
   const add = (noun: string, name: string, command: ControlCommand) =>
     parts.push({ about: `the ${noun} '${name}'`, command })
   for (const virtualHost of virtualHosts) add('virtual host', virtualHost, { type: 'addVirtualHost', virtualHost })
-  for (const { boundTo, kind, protocol, ...rest } of exchanges) {
+  for (const { boundTo, suspended, kind, protocol, ...rest } of exchanges) {
     if (Object.hasOwn(builtInExchanges, rest.exchange)) continue
     add('exchange', rest.exchange, { type: 'declareExchange', ...rest, kind: kind! })
     if (protocol !== undefined)
@@ -205,6 +205,9 @@ function setupParts({
   }
   for (const { exchange: toExchange, boundTo = [] } of exchanges) {
     for (const source of boundTo) add('exchange', toExchange, { type: 'bindExchange', toExchange, ...source })
+  }
+  for (const { exchange, suspended = [] } of exchanges) {
+    for (const binding of suspended) add('exchange', exchange, { type: 'bindExchange', exchange, ...binding })
   }
   for (const { queue, bindings = [], boundTo = [] } of queues) {
     for (const pattern of bindings) add('queue', queue, { type: 'bind', queue, pattern })

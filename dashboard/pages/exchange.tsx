@@ -122,7 +122,8 @@ function DeleteExchange({ exchange: { exchange, bindings } }: { readonly exchang
   )
 }
 
-function Destination({ binding: { queue, stream, toExchange } }: { readonly binding: ExchangeTarget }) {
+function Destination({ binding: { queue, stream, toExchange, suspended } }: { readonly binding: ExchangeTarget }) {
+  if (suspended) return <>Queue {queue} (suspended)</>
   const name = queue ?? stream ?? toExchange
   const [label, page] =
     queue !== undefined
@@ -138,6 +139,6 @@ function Destination({ binding: { queue, stream, toExchange } }: { readonly bind
 }
 
 /** Commands name a stream in the field `queue`. */
-function commandOf(exchange: string, { stream, ...binding }: ExchangeTarget): ExchangeBinding {
+function commandOf(exchange: string, { stream, suspended, ...binding }: ExchangeTarget): ExchangeBinding {
   return { ...binding, exchange, ...(stream !== undefined && { queue: stream }) }
 }

@@ -13,7 +13,7 @@ import { commandOf } from './commands/table.ts'
 import { readFields } from './entry/msgpack-reader.ts'
 import { bind, changeSettings } from './lifecycle/queues.ts'
 import { ApplyContext } from './state/apply-context.ts'
-import { Exchange } from './state/exchanges.ts'
+import { AbsentQueue, Exchange } from './state/exchanges.ts'
 import type { Rejection } from './state/outcomes.ts'
 import { addGroup, keepKeys, Queue, Session, State } from './state/state.ts'
 
@@ -137,7 +137,7 @@ function* copyExchanges(state: State, { exchanges: copies, queues, streams }: St
   for (const { name, bindings } of exchanges) {
     for (const binding of [...bindings]) {
       const table = binding.to instanceof Exchange ? copies : binding.to instanceof Queue ? queues : streams
-      const to = table.get(binding.to.name)
+      const to = binding.to instanceof AbsentQueue ? copies.absentQueue(binding.to.name) : table.get(binding.to.name)
       if (to !== undefined) copies.bind({ ...binding, from: copies.get(name)!, to })
       yield
     }

@@ -537,13 +537,19 @@ export const invariants: readonly Invariant[] = [
       for (const exchange of exchanges) {
         for (const binding of exchange.bindings) {
           const { from, to } = binding
-          const isThere = [queues, streams, exchanges].some((table) => table.get(to.name) === to)
+          const isThere =
+            exchanges.absentQueue(to.name) === to ||
+            [queues, streams, exchanges].some((table) => table.get(to.name) === to)
           if (from !== exchange || !isThere || !exchanges.has(binding)) yield `the exchange '${exchange.name}'`
           listed++
         }
       }
       let leading = 0
       for (const target of [...queues.values(), ...streams.values(), ...exchanges]) leading += exchanges.countTo(target)
+      for (const absent of exchanges.absentQueues) {
+        if (exchanges.countTo(absent) === 0) yield `the absent queue '${absent.name}'`
+        leading += exchanges.countTo(absent)
+      }
       if (listed !== exchanges.bindings || leading !== listed) yield `${exchanges.bindings} bindings, not ${listed}`
     },
   },

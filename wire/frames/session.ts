@@ -342,6 +342,7 @@ export interface ExchangeRow extends ExchangeInfo {
 
 /** An exchange, with its bindings from other exchanges. */
 export interface DefinedExchange extends ExchangeInfo {
+  readonly suspended?: readonly Pick<ExchangeTarget, 'queue' | 'key' | 'arguments'>[]
   readonly protocol?: ProtocolSettings
   readonly boundTo: readonly ExchangeSource[]
 }

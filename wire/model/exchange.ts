@@ -22,6 +22,12 @@ export function isWeight(key: string): boolean {
   return /^\d+$/.test(key) && Number(key) >= 1 && Number(key) <= WEIGHT_MAX
 }
 
+/** The length of the keys that an adapter generates for subscriptions, in hexadecimal digits. */
+export const SUBSCRIPTION_KEY_CHARS = 16
+
+/** The first machine version in which the binding of a subscription outlives its queue. */
+export const SUSPENDED_BINDINGS_VERSION = 6
+
 /** The default exchange, which is not stored: the routing key is the name of the queue that gets the message. */
 export const DEFAULT_EXCHANGE = ''
 
@@ -54,6 +60,8 @@ export interface ExchangeTarget {
   readonly key: string
   /** A string from `headersText`. Absent: none. */
   readonly arguments?: string
+  /** The binding is an SNS subscription that routes nothing: its queue is absent, or its creator may not use the topic. */
+  readonly suspended?: true
 }
 
 /** A binding, as its destination queue, stream or exchange lists it. */

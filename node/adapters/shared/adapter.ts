@@ -71,8 +71,8 @@ interface ReplicaQueue extends BaseQueueStats, Pick<QueueSettings, 'protocol'> {
 export interface ReplicaBinding {
   readonly key: string
   readonly arguments: string
-  /** A queue, a stream or an exchange. */
-  readonly to: { readonly name: string }
+  /** A queue, a stream or an exchange. With `isAbsent` the binding is suspended, and routes nothing. */
+  readonly to: { readonly name: string; readonly isAbsent?: boolean }
 }
 
 /**

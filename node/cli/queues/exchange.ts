@@ -19,7 +19,8 @@ async function listExchanges(options: SessionOptions & { readonly json?: boolean
   if (options.json) return printJson(exchanges)
   const rows = exchanges.map(({ exchange, kind, alternate = '', bindings, ...flags }) => {
     const set = (['autoDelete', 'internal', 'delayed', 'deduplicates'] as const).filter((flag) => flags[flag])
-    const targets = bindings.map(({ queue, stream, toExchange, ...source }) => {
+    const targets = bindings.map(({ queue, stream, toExchange, suspended, ...source }) => {
+      if (suspended) return `${formatBinding(source)}->suspended:${queue}`
       return `${formatBinding(source)}->${queue ?? (stream === undefined ? `exchange:${toExchange}` : `stream:${stream}`)}`
     })
     return [

@@ -96,6 +96,8 @@ const firstVersions = {
    * A binding may replace others.
    */
   hasExchangeOptions: 5,
+  /** The binding of a subscription is suspended while its queue does not exist, and resumes when the queue is created. */
+  suspendsBindings: 6,
   /** The key of a dead letter is converted between the full name of a queue and its name in its virtual host. */
   convertsDeadLetterKeys: 5,
   /** A session may have more consumers and exclusive queues, a queue more bindings, and a consumer a larger prefetch. */

@@ -3,9 +3,9 @@
  * use no exchange have none of these sections.
  */
 import { exchangeKinds } from '../../../wire/model/exchange.ts'
-import { Exchange } from '../state/exchanges.ts'
+import { AbsentQueue, Exchange } from '../state/exchanges.ts'
 import { countedBytesOf } from '../state/protocol-settings.ts'
-import { Queue, type State } from '../state/state.ts'
+import { Queue, type QueueBinding, type State } from '../state/state.ts'
 import { CheckpointFormatError, type ChunkReader, Section } from './format.ts'
 import { type Rows, TableRows } from './rows.ts'
 import { readSettings, settingsText } from './settings.ts'
@@ -21,6 +21,7 @@ export function captureExchanges({ exchanges }: State): Rows[] {
   const all = new TableRows(Section.exchanges, 4, exchanges.size, 2)
   // Checkpoints store the index in `exchangeKinds`, so new kinds go to the end.
   const bindings = new TableRows(Section.exchangeBindings, 1, exchanges.bindings, 4)
+  const suspended = new TableRows(Section.suspendedBindings, 0, 0, 4)
   // A restore adds the built-in exchanges first. Taking them first here too gives a restored state the same rows.
   for (const exchange of [...exchanges].sort((a, b) => Number(b.isBuiltIn) - Number(a.isBuiltIn))) {
     if (exchange.hashHeader !== '' || exchange.delayed || exchange.deduplicates || exchange.protocol !== undefined) {
@@ -39,13 +40,18 @@ export function captureExchanges({ exchanges }: State): Rows[] {
       for (const flag of ['durable', 'autoDelete', 'internal'] as const) all.put(Number(exchange[flag]))
     }
     for (const { to, key, arguments: values } of exchange.bindings) {
+      if (to instanceof AbsentQueue) {
+        suspended.row()
+        for (const text of [exchange.name, to.name, key, values]) suspended.text(text)
+        continue
+      }
       // A queue is stored by its id, an exchange by its name, and a stream by both.
       bindings.row()
       for (const text of [exchange.name, to instanceof Queue ? '' : to.name, key, values]) bindings.text(text)
       bindings.put(to instanceof Exchange ? 0 : to.id)
     }
   }
-  return [hosts, all, options, bindings]
+  return [hosts, all, options, bindings, suspended]
 }
 
 export function restoreVirtualHost({ exchanges }: State, from: ChunkReader): void {
@@ -81,8 +87,23 @@ export function restoreBinding(
 ): void {
   const [source, target, key, values] = [from.text(), from.text(), from.text(), from.text()]
   const id = from.integer()
-  const exchange = exchanges.get(source)
   const to = id === 0 ? exchanges.get(target) : target === '' ? queues.get(id) : streams.get(target)
+  addBinding(exchanges, source, to, key, values)
+}
+
+export function restoreSuspendedBinding({ exchanges }: State, from: ChunkReader): void {
+  const [source, queue, key, values] = [from.text(), from.text(), from.text(), from.text()]
+  addBinding(exchanges, source, exchanges.absentQueue(queue), key, values)
+}
+
+function addBinding(
+  exchanges: State['exchanges'],
+  source: string,
+  to: QueueBinding['to'] | undefined,
+  key: string,
+  values: string,
+): void {
+  const exchange = exchanges.get(source)
   if (exchange === undefined || to === undefined) {
     throw new CheckpointFormatError(`a binding of the exchange '${source}' leads from or to nothing`)
   }

@@ -50,6 +50,7 @@ export const Section = {
   /** Exchanges that have `hashHeader`, `delayed`, `deduplicates` or `protocol`. */
   exchangeOptions: 72,
   exchangeBindings: 40,
+  suspendedBindings: 175,
   /** The times at which unused queues are deleted. */
   idleExpiry: 52,
   keys: 32,

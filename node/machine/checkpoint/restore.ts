@@ -51,7 +51,13 @@ import {
   restoreMemberProtocol,
 } from './consumer-groups.ts'
 import { restoreDedupIds } from './dedup-ids.ts'
-import { restoreBinding, restoreExchange, restoreExchangeOptions, restoreVirtualHost } from './exchanges.ts'
+import {
+  restoreBinding,
+  restoreExchange,
+  restoreExchangeOptions,
+  restoreSuspendedBinding,
+  restoreVirtualHost,
+} from './exchanges.ts'
 import { CHECKPOINT_VERSION, CheckpointFormatError, type ChunkReader, Section } from './format.ts'
 import { restoreGroup, restoreGroupOffset } from './groups.ts'
 import { keyspaceSections, restorePendingEntries } from './keyspace.ts'
@@ -160,6 +166,8 @@ export class Restoration {
         return restoreVirtualHost(this.state, from)
       case Section.exchangeOptions:
         return restoreExchangeOptions(this.state, from)
+      case Section.suspendedBindings:
+        return restoreSuspendedBinding(this.state, from)
       case Section.exchangeBindings:
         return restoreBinding(this.state, this.#queues, from)
       case Section.idleExpiry:

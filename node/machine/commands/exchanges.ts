@@ -9,7 +9,7 @@ import {
   RESERVED_EXCHANGES,
   TOPICS_EXCHANGE,
 } from '../../../wire/model/exchange.ts'
-import { exchangeNameProblem, patternProblem, routingKeyProblem } from '../../../wire/model/names.ts'
+import { exchangeNameProblem, patternProblem, queueNameProblem, routingKeyProblem } from '../../../wire/model/names.ts'
 import { type ProtocolSettings, protocolProblem } from '../../../wire/model/queue-settings.ts'
 import { Namespace } from '../../../wire/model/virtual-host.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
@@ -17,7 +17,7 @@ import { bind, lackOfBindings, unbindExchange as removeBinding, unbind } from '.
 import { noSuchExchange } from '../routing/exchanges.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { weightProblem } from '../state/consistent-hash.ts'
-import { Exchange } from '../state/exchanges.ts'
+import { AbsentQueue, Exchange } from '../state/exchanges.ts'
 import { argumentsProblem, matchProblem } from '../state/header-matcher.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { countedBytesOf, countProtocolWork, protocolConflict, protocolExcess } from '../state/protocol-settings.ts'
@@ -158,16 +158,24 @@ export function bindExchange(context: ApplyContext, session: Session, fields: Fi
   }
   // Afterwards, since an auto-delete exchange goes with its last binding.
   for (const each of replaced) if (each.arguments !== binding.arguments) removeBinding(state, each)
+  if (!(to instanceof AbsentQueue)) removeSuspended(state, binding)
   return undefined
 }
 
-/** The bindings that differ from this one at most in their arguments, if they meet the condition. */
+function removeSuspended(state: State, binding: QueueBinding): void {
+  if (binding.to instanceof Exchange) return
+  state.exchanges.unbind({ ...binding, to: state.exchanges.absentQueue(binding.to.name) })
+}
+
+/** The bindings, active or suspended, that differ from this one at most in their arguments, if they meet the condition. */
 function replacedBy(state: State, { from, to, key }: QueueBinding, ifArguments: Value): QueueBinding[] | Rejection {
   if (typeof (ifArguments ?? '') !== 'string') return invalid('ifArguments is neither a text nor null')
   if (from.name === TOPICS_EXCHANGE && ifArguments !== undefined)
     return invalid(`a binding from ${TOPICS_EXCHANGE} cannot replace others`)
-  state.walked += state.exchanges.countTo(to)
-  const alike = [...state.exchanges.leadingTo(to)].filter((each) => each.from === from && each.key === key)
+  const targets = to instanceof Exchange ? [to] : [...new Set([to, state.exchanges.absentQueue(to.name)])]
+  const all = targets.flatMap((target) => [...state.exchanges.leadingTo(target)])
+  state.walked += all.length
+  const alike = all.filter((each) => each.from === from && each.key === key)
   const isMet = ifArguments === null ? alike.length === 0 : alike.some((each) => each.arguments === ifArguments)
   return isMet || ifArguments === undefined ? alike : { code: 'Conflict', message: 'the binding has changed meanwhile' }
 }
@@ -182,6 +190,7 @@ export function unbindExchange(context: ApplyContext, session: Session, fields: 
   const binding = bindingOf(state, session, fields)
   if ('code' in binding) return binding
   const { to, key } = binding
+  removeSuspended(state, binding)
   if (!isOfTopics(binding)) removeBinding(state, binding)
   else if (to instanceof Stream) return removeStreamBinding(context, session, { stream: to.name, pattern: key })
   else unbind(state, to as Queue, key)
@@ -204,8 +213,16 @@ function bindingOf(state: State, session: Session, fields: Fields): QueueBinding
   if (problem !== undefined) return invalid(problem)
   const from = state.exchanges.get(name)
   if (from === undefined) return noSuchExchange(name)
-  const to = targetOf(state, session, fields)
+  const to = absentTargetOf(state, from, key, fields) ?? targetOf(state, session, fields)
   return 'code' in to ? to : { from, to, key, arguments: values }
+}
+
+/** A subscription may name a queue that does not exist. */
+function absentTargetOf(state: State, from: QueueExchange, key: string, fields: Fields): AbsentQueue | undefined {
+  const { queue: name, toExchange } = fields
+  if (!state.rules.suspendsBindings || !from.isSubscriptionKey(key)) return undefined
+  if (typeof name !== 'string' || toExchange !== undefined || queueNameProblem(name) !== undefined) return undefined
+  return state.queues.has(name) || state.streams.has(name) ? undefined : state.exchanges.absentQueue(name)
 }
 
 function targetOf(state: State, session: Session, { queue: name, toExchange }: Fields): QueueBinding['to'] | Rejection {

@@ -7,6 +7,7 @@ import { moveCursor } from '../delivery/groups.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { purgeQueue } from '../lifecycle/queues.ts'
 import { removeInFlight } from '../lifecycle/single-messages.ts'
+import { suspendBindings } from '../lifecycle/suspended-bindings.ts'
 import { unreadBy } from '../queries/groups.ts'
 import { identityOf } from '../queries/streams.ts'
 import type { Rejection } from '../state/outcomes.ts'
@@ -37,6 +38,7 @@ export const declareGroup = onStream((context, stream, session, fields) => {
   // Taking over an exclusive group that is not durable deletes it, and makes a new queue.
   const queue = state.queues.get(name)!
   const { cursor } = queue.group ?? addGroup(state, queue, stream)
+  suspendBindings(state, queue)
   if (queue !== known) cursor.offsets = 'code' in start ? known!.group!.cursor.offsets : start
   const patterns = match === undefined ? cursor.match : [...new Set(match as string[])].sort()
   if (patterns.join('\0') !== cursor.match.join('\0')) cursor.revision++

@@ -12,10 +12,12 @@ import { endRedrivesOf } from '../delivery/redrive.ts'
 import { dropResults } from '../delivery/results.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
+import { AbsentQueue } from '../state/exchanges.ts'
 import { clearKeyTtl, markSharedName } from '../state/keyspace.ts'
 import { countedBytesOf } from '../state/protocol-settings.ts'
-import { Queue, type QueueBinding, type Session, type State, type Stream } from '../state/state.ts'
+import { Queue, type QueueBinding, type Session, type State, Stream } from '../state/state.ts'
 import { countUse } from './queue-expiry.ts'
+import { resumeBindings, suspendBindings } from './suspended-bindings.ts'
 
 export function createQueue(
   context: ApplyContext,
@@ -32,6 +34,7 @@ export function createQueue(
   if (context.state.rules.hasQuotas) queue.creator = user
   context.state.users.queues.add(queue.creator, 1)
   applyPolicy(context.state, queue)
+  resumeBindings(context.state, queue)
   return queue
 }
 
@@ -95,6 +98,7 @@ export function deleteQueue(state: State, queue: Queue): void {
   for (const pattern of queue.bindings) state.bindings.remove(pattern, queue)
   if (queue.bindings.size + state.exchanges.countTo(queue) > 0) state.routes.clear()
   queue.bindings.clear()
+  suspendBindings(state, queue)
   state.exchanges.forget(queue)
   queue.owner?.exclusiveQueues.delete(queue)
   state.totals.dropped += queue.length
@@ -148,11 +152,14 @@ export function unbindExchange(state: State, binding: QueueBinding): void {
 /** Returns an error message if one more binding to the queue or stream, or to an exchange, would exceed a limit. */
 export function lackOfBindings(
   { bindings, exchanges, rules }: State,
-  queue: Queue | Stream | undefined,
+  queue: Queue | Stream | AbsentQueue | undefined,
 ): string | undefined {
   const most = limitOf(rules, 'bindingsPerQueueMax')
-  if (queue !== undefined && queue.bindings.size + exchanges.countTo(queue) >= most) {
-    return `the ${queue instanceof Queue ? 'queue' : 'stream'} '${queue.name}' has ${most} bindings already`
+  if (queue !== undefined) {
+    const active = queue instanceof AbsentQueue ? 0 : queue.bindings.size + exchanges.countTo(queue)
+    if (active + exchanges.countTo(exchanges.absentQueue(queue.name)) >= most) {
+      return `the ${queue instanceof Stream ? 'stream' : 'queue'} '${queue.name}' has ${most} bindings already`
+    }
   }
   return bindings.size + exchanges.bindings >= limits.bindingsMax
     ? `there are ${limits.bindingsMax} bindings already`

@@ -3,7 +3,7 @@
 import type { DefinedExchange, ExchangeInfo, ExchangeRow, ExchangeState } from '../../../wire/frames/session.ts'
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 import type { ExchangeSource, ExchangeTarget } from '../../../wire/model/exchange.ts'
-import { Exchange } from '../state/exchanges.ts'
+import { AbsentQueue, Exchange } from '../state/exchanges.ts'
 import { Queue, type QueueBinding, type QueueExchange, type State, Stream } from '../state/state.ts'
 
 /** Undefined: there is no such exchange. */
@@ -29,8 +29,18 @@ export function definedExchanges(state: State): DefinedExchange[] {
     ...infoOf(exchange),
     ...(exchange.protocol && { protocol: exchange.protocol }),
     boundTo: boundTo(state, exchange),
+    ...suspendedFrom(state, exchange),
   }))
   return all.filter(({ exchange, boundTo }) => boundTo.length > 0 || !state.exchanges.get(exchange)!.isBuiltIn)
+}
+
+/** Leaves out those whose name is in use, since an import would resume them. */
+function suspendedFrom({ queues, streams }: State, exchange: QueueExchange): Pick<DefinedExchange, 'suspended'> {
+  const suspended = exchange.listed
+    .filter(({ to, key }) => to instanceof AbsentQueue && exchange.isSubscriptionKey(key))
+    .filter(({ to }) => !queues.has(to.name) && !streams.has(to.name))
+    .map((binding) => ({ queue: binding.to.name, ...conditionOf(binding) }))
+  return suspended.length > 0 ? { suspended: suspended.sort(byTexts) } : {}
 }
 
 /** The bindings that lead from exchanges to the queue, stream or exchange, sorted. */
@@ -57,7 +67,8 @@ export function infoOf(exchange: QueueExchange): ExchangeInfo {
   }
 }
 
-function targetOf({ to }: QueueBinding): Pick<ExchangeTarget, 'queue' | 'stream' | 'toExchange'> {
+function targetOf({ to }: QueueBinding): Pick<ExchangeTarget, 'queue' | 'stream' | 'toExchange' | 'suspended'> {
+  if (to instanceof AbsentQueue) return { queue: to.name, suspended: true }
   if (to instanceof Stream) return { stream: to.name }
   return to instanceof Queue ? { queue: to.name } : { toExchange: to.name }
 }

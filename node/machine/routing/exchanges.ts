@@ -11,6 +11,7 @@ import { NO_HEADERS } from '../../../wire/message/header-text.ts'
 import type { ExchangeDestination } from '../../../wire/model/destination.ts'
 import { DEFAULT_EXCHANGE, TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { exchangeNameProblem, routingKeyProblem } from '../../../wire/model/names.ts'
+import { AbsentQueue } from '../state/exchanges.ts'
 import { Headers } from '../state/header-matcher.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { Queue, type QueueExchange, type Route, type State, Stream } from '../state/state.ts'
@@ -131,6 +132,7 @@ export function spread(
     cost += match.cost
     let isPassedOn = false
     for (const { to } of match.bindings) {
+      if (to instanceof AbsentQueue) continue
       isPassedOn = true
       if (to instanceof Queue) queues.add(to)
       else if (to instanceof Stream) streams.add(to)

@@ -6,7 +6,12 @@
  */
 
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
-import { builtInExchanges, type ExchangeKind, type ExchangeSettings } from '../../../wire/model/exchange.ts'
+import {
+  builtInExchanges,
+  type ExchangeKind,
+  type ExchangeSettings,
+  SUBSCRIPTION_KEY_CHARS,
+} from '../../../wire/model/exchange.ts'
 import type { ProtocolSettings } from '../../../wire/model/queue-settings.ts'
 import { DEFAULT_EXCHANGE_NAME, Namespace } from '../../../wire/model/virtual-host.ts'
 import { Tally } from '../base/tally.ts'
@@ -21,10 +26,22 @@ interface Named {
 /** The most exchanges and bindings that `mayReachHeaders` visits. */
 const SEARCH_VISITS_MAX = 10_000
 
+/** Stands in for the queue of suspended bindings, which route nothing. */
+export class AbsentQueue {
+  readonly name: string
+  readonly isAbsent = true
+
+  constructor(name: string) {
+    this.name = name
+  }
+}
+
+type Target<Q extends Named> = Q | Exchange<Q> | AbsentQueue
+
 /** A binding that leads from an exchange to a queue, a stream or another exchange. */
 export interface Binding<Q extends Named> {
   readonly from: Exchange<Q>
-  readonly to: Q | Exchange<Q>
+  readonly to: Target<Q>
   /** The routing key, or a pattern of them. */
   readonly key: string
   readonly arguments: string
@@ -94,6 +111,15 @@ export class Exchange<Q extends Named> {
     return this.readsHeaders && this.bindings.size > 0
   }
 
+  /**
+   * Whether a binding with this key is a subscription that an adapter has made. The form of the key decides, since
+   * stored bindings and exported definitions have no other mark.
+   */
+  isSubscriptionKey(key: string): boolean {
+    const isOfAdapter = this.protocol !== undefined && this.kind === 'direct' && !this.autoDelete
+    return isOfAdapter && key.length === SUBSCRIPTION_KEY_CHARS && /^[\da-f]+$/.test(key)
+  }
+
   /** Returns the bindings that a message with one of the keys and with these headers matches. Some may come twice. */
   match(keys: readonly string[], headers: Headers): Match<Q> {
     if (this.kind === 'fanout') return { bindings: this.bindings, cost: this.bindings.size }
@@ -160,7 +186,9 @@ export class Exchanges<Q extends Named> {
   protocolBytes = 0
   readonly #byName = new Map<string, Exchange<Q>>()
   /** The bindings that lead to each queue and exchange, by their identities. Those without one are absent. */
-  readonly #leadingTo = new Map<Q | Exchange<Q>, Map<string, Binding<Q>>>()
+  readonly #leadingTo = new Map<Target<Q>, Map<string, Binding<Q>>>()
+  /** The targets of the suspended bindings, by name. */
+  readonly #absentQueues = new Map<string, AbsentQueue>()
   #bindings = 0
   /** Number of declared exchanges that read headers, and of bindings that lead from any that does. */
   #headersUses = 0
@@ -244,13 +272,28 @@ export class Exchanges<Q extends Named> {
   }
 
   /** The bindings that lead to the queue or exchange, in the order in which they were made. */
-  leadingTo(target: Q | Exchange<Q>): Iterable<Binding<Q>> {
+  leadingTo(target: Target<Q>): Iterable<Binding<Q>> {
     return this.#leadingTo.get(target)?.values() ?? []
   }
 
   /** How many bindings lead to the queue or exchange. */
-  countTo(target: Q | Exchange<Q>): number {
+  countTo(target: Target<Q>): number {
     return this.#leadingTo.get(target)?.size ?? 0
+  }
+
+  /** The target of the suspended bindings for this name. It is stored only while it has some. */
+  absentQueue(name: string): AbsentQueue {
+    return this.#absentQueues.get(name) ?? new AbsentQueue(name)
+  }
+
+  get absentQueues(): Iterable<AbsentQueue> {
+    return this.#absentQueues.values()
+  }
+
+  /** Gives the binding another target, which must not have such a binding. */
+  redirect(binding: Binding<Q>, to: Target<Q>): void {
+    this.#remove(binding)
+    this.bind({ ...binding, to })
   }
 
   /** Whether there is such a binding. */
@@ -263,6 +306,7 @@ export class Exchanges<Q extends Named> {
     const known = this.#leadingTo.get(binding.to) ?? new Map<string, Binding<Q>>()
     this.#leadingTo.set(binding.to, known.set(identityOf(binding), binding))
     binding.from.add(binding)
+    if (binding.to instanceof AbsentQueue) this.#absentQueues.set(binding.to.name, binding.to)
     this.#bindings++
     if (binding.from.readsHeaders) this.#headersUses++
   }
@@ -309,6 +353,7 @@ export class Exchanges<Q extends Named> {
     if (known === undefined || found === undefined) return false
     known.delete(identity)
     if (known.size === 0) this.#leadingTo.delete(binding.to)
+    if (known.size === 0 && binding.to instanceof AbsentQueue) this.#absentQueues.delete(binding.to.name)
     found.from.remove(found)
     this.#bindings--
     if (found.from.readsHeaders) this.#headersUses--

@@ -7,6 +7,7 @@ import type { ExchangeDestination } from '../../../wire/model/destination.ts'
 import { hashedBinding, isWeight } from './consistent-hash.ts'
 import { patternProblem, queueNameProblem } from './names.ts'
 import { isBuiltIn, namedQueues } from './namespaces.ts'
+import { has } from './rights.ts'
 import { areSettings } from './settings.ts'
 import {
   ANY_TEXT,
@@ -119,7 +120,13 @@ function applyBindingCommand(
 ): CommandResult | undefined {
   const queue = name === undefined ? undefined : model.queueNamed(name)
   const target = queue ?? model.streamNamed(name)
-  if (target === undefined && (toExchange === undefined || exchangeNamed(model, toExchange) === undefined)) {
+  const isSuspended =
+    target === undefined && name !== undefined && !queueNameProblem(name) && isSubscription(model, { from, key })
+  if (
+    target === undefined &&
+    !isSuspended &&
+    (toExchange === undefined || exchangeNamed(model, toExchange) === undefined)
+  ) {
     return rejected(name !== undefined && queueNameProblem(name) ? 'Validation' : 'NotFound')
   }
   if (queue?.owner !== undefined && queue.owner !== session) return rejected('Precondition')
@@ -131,8 +138,9 @@ function applyBindingCommand(
     else target.patterns.delete(key)
     return undefined
   }
-  const way = { from, to: target === undefined ? `*${toExchange}` : `#${name}`, key, values }
-  const isAlike = (each: ModelBinding) => each.from === from && each.to === way.to && each.key === key
+  const way = { from, to: name === undefined ? `*${toExchange}` : `${isSuspended ? '?' : '#'}${name}`, key, values }
+  const isAlike = (each: ModelBinding) =>
+    each.from === from && [way.to, `?${name}`].includes(each.to) && each.key === key
   const isThere = (each: ModelBinding) => isAlike(each) && each.values === values
   const present = model.bindings.filter(isAlike).map((each) => each.values)
   if (replaces && (ifArguments === null ? present.length > 0 : !present.includes(ifArguments)))
@@ -141,10 +149,36 @@ function applyBindingCommand(
   else if (exchangeNamed(model, from)!.kind === 'consistent-hash' && !isWeight(key)) return rejected('Validation')
   else {
     if (!model.bindings.some(isThere)) model.bindings.push(way)
+    model.bindings = model.bindings.map((each) => (isThere(each) ? way : each))
     if (replaces || exchangeNamed(model, from)!.protocol !== undefined)
       removeBindings(model, (each) => isAlike(each) && !isThere(each))
   }
   return undefined
+}
+
+function isSubscription(model: ModelState, { from, key }: Pick<ModelBinding, 'from' | 'key'>): boolean {
+  const { protocol, kind, autoDelete } = exchangeNamed(model, from)!
+  return (
+    model.machineVersion >= 6 &&
+    protocol !== undefined &&
+    kind === 'direct' &&
+    !autoDelete &&
+    /^[0-9a-f]{16}$/.test(key)
+  )
+}
+
+/** A suspended binding leads to `?` and the name of its queue. */
+export function suspendBindings(model: ModelState, { name }: ModelQueue): void {
+  model.bindings = model.bindings.map((way) =>
+    way.to === `#${name}` && isSubscription(model, way) ? { ...way, to: `?${name}` } : way,
+  )
+}
+
+export function resumeBindings(model: ModelState, { name, creator: user = '' }: ModelQueue): void {
+  model.bindings = model.bindings.map((way) => {
+    const resumes = way.to === `?${name}` && isSubscription(model, way) && has(model, { user }, 'queues', way.from)
+    return resumes ? { ...way, to: `#${name}` } : way
+  })
 }
 
 /** Removes bindings. An auto-delete exchange is deleted with its last outgoing binding. */
@@ -257,8 +291,8 @@ function matchingBindings(model: ModelState, name: string, keys: readonly string
       value,
     )
   }
-  return model.bindings.filter(({ from, key: bound, values }) => {
-    if (from !== name) return false
+  return model.bindings.filter(({ from, to, key: bound, values }) => {
+    if (from !== name || to.startsWith('?')) return false
     if (kind === 'headers') return matchesHeaders(JSON.parse(values), JSON.parse(headers))
     return kind === 'fanout' || keys.some((key) => (kind === 'direct' ? key === bound : matchesKey(bound, key)))
   })

@@ -8,6 +8,7 @@ import type { GroupStart } from '../../../wire/model/stream.ts'
 import type { FeedFrame } from '../support/frames.ts'
 import { sumOf } from './capacity.ts'
 import { rememberedBy } from './dead-letters.ts'
+import { suspendBindings } from './exchanges.ts'
 import { exchangeDestination, patternProblem, queueNameProblem } from './names.ts'
 import { hostOf } from './namespaces.ts'
 import { type CommandResult, configure, purge } from './queues.ts'
@@ -64,6 +65,7 @@ export function declareGroup(
   if (rejection !== undefined) return rejection
   const queue = model.queueNamed(name)!
   queue.group ??= { queue, stream, offsets, match: [], revision: 0, missed: 0, turn: 0, held: [0, 0] }
+  suspendBindings(model, queue)
   const patterns = [...new Set(match ?? queue.group.match)].sort()
   if (patterns.join() !== queue.group.match.join()) queue.group.revision++
   queue.group.match = patterns

@@ -11,7 +11,7 @@ import type {
   StoredQueueSettings,
 } from '../../../wire/model/queue-settings.ts'
 import { canGetDeadLetters } from './dead-letters.ts'
-import { namesGroup, removeBindings } from './exchanges.ts'
+import { namesGroup, removeBindings, resumeBindings, suspendBindings } from './exchanges.ts'
 import { queueNameProblem } from './names.ts'
 import { excessOf } from './quotas.ts'
 import { has } from './rights.ts'
@@ -86,6 +86,7 @@ export function deleteQueue(model: ModelState, queue: ModelQueue): void {
     if (to !== undefined) model.last.push({ type: 'cancelled', to, consumer: consumer.id, reason })
   }
   model.consumers = model.consumers.filter((each) => each.queue !== queue)
+  suspendBindings(model, queue)
   removeBindings(model, ({ to }) => to === `#${queue.name}`)
 }
 
@@ -143,6 +144,7 @@ export function create(model: ModelState, name: string, durable = true, owner?: 
     ...unused,
   }
   model.queues.push(queue)
+  resumeBindings(model, queue)
   model.noteChange(queue)
   return queue
 }

@@ -6,7 +6,11 @@ import { type ExchangeSettings, exchangeKinds } from '../../../wire/model/exchan
 import { type Chooser, type Draw, type Fields, queueOf, type Rows } from './draws.ts'
 import { settingValues } from './settings.ts'
 
+/** The opening declares this exchange as the adapter of SNS would, and subscribes queues to it. */
+export const SUBSCRIPTION = { exchange: 'sns', key: '0123456789abcdef' }
+
 const EXCHANGES = [
+  SUBSCRIPTION.exchange,
   'x',
   'x',
   'x',
@@ -68,7 +72,7 @@ export const exchangeRows: Rows<
 function drawKnownBinding({ random, model }: Draw, chance: number): Fields<ExchangeBinding> | undefined {
   const way = random.maybe(chance, ...model.bindings)
   if (way === undefined) return undefined
-  const [queue, toExchange] = ['#', '*'].map((mark) => (way.to[0] === mark ? way.to.slice(1) : undefined))
+  const [queue, toExchange] = ['#?', '*'].map((marks) => (marks.includes(way.to[0]!) ? way.to.slice(1) : undefined))
   return { exchange: way.from, queue, toExchange, key: way.key, arguments: way.values }
 }
 
@@ -90,7 +94,9 @@ function drawBinding(draw: Draw): Fields<ExchangeBinding> {
     exchange,
     queue: toExchange === undefined ? queueOrStreamOf(draw) : undefined,
     toExchange,
-    key: random.pick(isHashed && random.chance(0.9) ? WEIGHTS : KEYS),
+    key:
+      random.maybe(exchange === SUBSCRIPTION.exchange ? 0.8 : 0.05, SUBSCRIPTION.key) ??
+      random.pick(isHashed && random.chance(0.9) ? WEIGHTS : KEYS),
     arguments: random.maybe(0.4, ...ARGUMENTS),
   }
 }
@@ -99,6 +105,7 @@ export function drawExchangeDestination(draw: Draw): string {
   const { random } = draw
   if (random.chance(0.1))
     return exchangeDestination({ exchange: '', keys: [queueOrStreamOf(draw), queueOrStreamOf(draw)] })
+  if (random.chance(0.05)) return exchangeDestination({ exchange: SUBSCRIPTION.exchange, keys: [SUBSCRIPTION.key] })
   const keys = random.chance(0.15) ? [random.pick(KEYS), random.pick(KEYS)] : [random.pick(KEYS)]
   return exchangeDestination({
     exchange: random.chance(0.1) ? 'b.amq.default' : random.pick(EXCHANGES),

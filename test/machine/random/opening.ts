@@ -11,6 +11,7 @@ import type { ModelSession } from '../model/state.ts'
 import type { TestFrame } from '../support/frames.ts'
 import { firstConsumerGroups } from './consumer-groups.ts'
 import type { Chooser } from './draws.ts'
+import { SUBSCRIPTION } from './exchanges.ts'
 import { drawMatch } from './groups.ts'
 import { MESSAGES } from './schedules.ts'
 import { drawSettings } from './settings.ts'
@@ -85,6 +86,16 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
       ...['a', 'b.c'].map(
         (queue) => ({ type: 'bindExchange', exchange: 'y', queue, key: random.oneOf('1', '3') }) as const,
       ),
+    ),
+    ...mostly(
+      {
+        type: 'declareExchange',
+        exchange: SUBSCRIPTION.exchange,
+        kind: 'direct',
+        protocol: { name: 'sns', values: {} },
+      },
+      // The last three do not exist yet: a queue for takes, a group, and a queue of bob.
+      ...['b.c', 'f', 'g', 's.g', 'sub.2'].map((queue) => ({ type: 'bindExchange', ...SUBSCRIPTION, queue }) as const),
     ),
     ...mostly({ type: 'overrideSettings', queues: 'b.*', settings: { visibilityTimeoutMs: 230 } }),
     ...mostly({ type: 'overrideSettings', queues: random.oneOf('b.c', 'd', 'f'), settings: drawSettings(random, 0) }),

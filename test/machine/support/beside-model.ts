@@ -19,6 +19,7 @@ import { ANY_TEXT, type ModelMessage, type ModelQueue, matches } from '../model/
 import { mayRespond } from '../model/users.ts'
 import { frameOf, type LogEntry, type Operation, randomOf } from '../random/log.ts'
 import { opening, openingOfVersion4 } from '../random/opening.ts'
+import { compareBindings } from './bindings.ts'
 import { compareConsumerGroups } from './consumer-groups.ts'
 import { encodeFrame, entryOf, partsOf, type TestFrame, WALL_AHEAD_MS } from './frames.ts'
 import { compareFeedable, compareGroups } from './groups.ts'
@@ -263,6 +264,7 @@ function compareStates(machine: Machine, model: Model): void {
   expectEqual(machine.brokenInvariants(), [])
   compareQueues(machine, model)
   compareStreams(machine, model)
+  compareBindings(machine, model)
   compareGroups(machine, model)
   compareResults(machine, model)
   compareUsers(machine, model)
