@@ -13,6 +13,7 @@ export const sqs: Adapter<SqsOptions> = {
       typeof value === 'string' && /^https?:\/\/[^/?#\s]+$/.test(value)
         ? undefined
         : 'must be http://host:port or https://host:port, without a path',
+    signEnvelopes: (value) => (typeof value === 'boolean' ? undefined : 'must be true or false'),
   },
   load: () => import('./adapter.ts'),
 }

@@ -1,6 +1,7 @@
 /** The services on the adapter's port, with their operations by name. */
 import type { AwsError } from './codec/errors.ts'
 import { awsErrorOf } from './errors.ts'
+import { getCallerIdentity } from './identity.ts'
 import { receiveMessage } from './messages/receive.ts'
 import { sendMessage, sendMessageBatch } from './messages/send.ts'
 import * as settle from './messages/settle.ts'
@@ -13,7 +14,7 @@ import { snsErrorOf } from './topics/errors.ts'
 import { publish, publishBatch } from './topics/publish.ts'
 import * as subscriptions from './topics/subscriptions.ts'
 
-export type ServiceName = 'sqs' | 'sns'
+export type ServiceName = 'sqs' | 'sns' | 'sts'
 
 interface Service {
   readonly operations: Readonly<Record<string, Operation>>
@@ -22,6 +23,7 @@ interface Service {
 }
 
 const SNS_VERSION = '2010-03-31'
+const STS_VERSION = '2011-06-15'
 const PERMISSIONS = "the permissions of meshmq's users decide who may use a queue or topic"
 
 export const services: Readonly<Record<ServiceName, Service>> = {
@@ -77,10 +79,12 @@ export const services: Readonly<Record<ServiceName, Service>> = {
     },
     errorOf: snsErrorOf,
   },
+  sts: { operations: { GetCallerIdentity: getCallerIdentity }, errorOf: awsErrorOf },
 }
 
 /** The service of a request of the query protocol. */
 export function serviceOf(action: string, version: string | undefined): ServiceName {
+  if (version === STS_VERSION || Object.hasOwn(services.sts.operations, action)) return 'sts'
   const isOfSns = version === undefined ? !Object.hasOwn(services.sqs.operations, action) : version === SNS_VERSION
   return isOfSns ? 'sns' : 'sqs'
 }

@@ -21,6 +21,8 @@ export interface Call {
   readonly baseUrl: string
   /** The path of the request. */
   readonly path: string
+  /** The header `X-Amzn-Trace-Id`. */
+  readonly traceHeader: string | undefined
   /** Aborts when the caller is gone, or the node stops. */
   readonly signal: AbortSignal
   /** The handler may set it. It runs when it is known whether the node has the memory to send the response. */

@@ -8,4 +8,9 @@ export interface SqsOptions extends AdapterOptions {
    * changes the scheme or the `Host` header. Default: the scheme and host of each request.
    */
   readonly url?: string | undefined
+  /**
+   * Whether the envelopes of standard SNS topics are signed, which costs one RSA signature for each published message.
+   * Default: true.
+   */
+  readonly signEnvelopes?: boolean | undefined
 }

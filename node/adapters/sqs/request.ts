@@ -17,6 +17,7 @@ import type { Call, Operation } from './operation.ts'
 import type { SqsOptions } from './options.ts'
 import { reported } from './reporting.ts'
 import type { ResponseBudget } from './response-budget.ts'
+import { certificateAt, isCertificatePath } from './topics/signer.ts'
 
 const TARGET_PREFIX = 'AmazonSQS.'
 
@@ -56,6 +57,10 @@ export class PendingRequest {
   async respond(): Promise<Response> {
     const { host } = this.#context
     try {
+      if (this.#request.method === 'GET' && isCertificatePath(this.#request.url!)) {
+        const certificate = await certificateAt(host, this.#request.url!)
+        return this.#response(200, certificate, { 'content-type': 'application/x-pem-file' })
+      }
       const caller = await callerOf(host, this.#request)
       return this.#response(200, await withBody(this.#request, host.largeBodies, (body) => this.#run(caller, body)))
     } catch (thrown) {
@@ -102,7 +107,8 @@ export class PendingRequest {
     const { host, clients, responses } = this.#context
     const client = await clients.get(accessKeyId)
     if (!operation.skipsCatchUp) await host.cluster.catchUp()
-    const call: Call = { host, client, user, region, path, baseUrl: this.#baseUrl, signal: this.#signal }
+    const traceHeader = this.#request.headers['x-amzn-trace-id'] as string | undefined
+    const call: Call = { host, client, user, region, path, traceHeader, baseUrl: this.#baseUrl, signal: this.#signal }
     const request = { action: this.#action, input, from: this.#request.socket.remoteAddress }
     const result = (await reported(call, request, () => operation.handle(call, input as never))) ?? {}
     const body = encode(result)

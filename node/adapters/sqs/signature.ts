@@ -8,7 +8,7 @@ import { createHmac, hash, timingSafeEqual } from 'node:crypto'
 
 const ALGORITHM = 'AWS4-HMAC-SHA256'
 const TERMINATOR = 'aws4_request'
-const SERVICES: readonly string[] = ['sqs', 'sns']
+const SERVICES: readonly string[] = ['sqs', 'sns', 'sts']
 /** How far the clocks of a client and the node may differ. */
 const SKEW_MINUTES_MAX = 15
 /** A presigned URL is valid for a week at most. */

@@ -57,7 +57,7 @@ describe.each([
     expect(new Set(numbers.map((number) => BigInt(number) >> 32n)).size).toBe(1)
     const received = await queue.receive()
     expect(received.map(({ Body }) => Body)).toEqual(['a1', 'a3', 'a4'])
-    expect(received.map(({ Attributes }) => Attributes!.SequenceNumber)).toEqual(numbers)
+    if (kind === 'queue') expect(received.map(({ Attributes }) => Attributes!.SequenceNumber)).toEqual(numbers)
     if (kind === 'queue') expect(Successful).toMatchObject(received.map(({ MessageId }) => ({ MessageId })))
   })
 

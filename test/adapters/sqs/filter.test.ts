@@ -66,6 +66,23 @@ describe('A policy', () => {
     expect(passes({ a: { b: [{ exists: false }] } }, { c: 1 })).toBe(true)
   })
 
+  it('takes a dot in a key of the policy or of the body for nesting', () => {
+    const spellings = (c: unknown) => [{ 'a.b.c': c }, { a: { 'b.c': c } }, { 'a.b': { c } }, { a: { b: { c } } }]
+    const bodies = [...spellings(1), ...spellings(2), { a: { c: 1 } }]
+    for (const policy of spellings([1])) expect(bodies.filter((body) => passes(policy, body))).toEqual(spellings(1))
+    for (const policy of spellings([{ exists: false }]))
+      expect(bodies.filter((body) => passes(policy, body))).toEqual([{ a: { c: 1 } }])
+  })
+
+  it('combines dotted keys with nested ones, with arrays and with $or', () => {
+    expect(passes({ a: { b: [1], c: [2] } }, { 'a.b': 1, a: { c: 2 } })).toBe(true)
+    expect(passes({ $or: [{ 'a.b': [1] }, { c: [1] }] }, { a: [{ b: 0 }, { b: 1 }] })).toBe(true)
+    expect(passes({ 'a.b': [1], 'a.c': [2] }, { a: [{ b: 1 }, { c: 2 }] })).toBe(false)
+    expect(passes({ ['.'.repeat(4000)]: [1] }, { ['.'.repeat(4000)]: 1 })).toBe(true)
+    const attributes = new Map([['a.b', { type: 'String', value: 'x' }]])
+    expect(parseFilter('{"a.b":["x"]}', false)(new Candidate('', attributes), new Budget())).toBe(true)
+  })
+
   it('sees no inherited key, and passes no body without keys', () => {
     expect(passes({ constructor: { name: ['Object'] } }, { a: 1 })).toBe(false)
     expect(passes({ toString: [{ exists: false }] }, { a: 1 })).toBe(true)

@@ -132,7 +132,7 @@ describe('a request of the SDK', () => {
 
   it('may have any region, but no other service', async () => {
     expect(outcomeOf(await signed({}, { signingRegion: 'elasticmq' }))).toBe('ok')
-    expect(outcomeOf(await signed({}, { signingService: 's3' }))).toMatch(/service sqs or sns$/)
+    expect(outcomeOf(await signed({}, { signingService: 's3' }))).toMatch(/service sqs or sns or sts$/)
   })
 
   it('is valid for 15 minutes around its time, also across midnight', async () => {

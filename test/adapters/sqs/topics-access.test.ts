@@ -20,6 +20,50 @@ async function expectDenied(...calls: Promise<unknown>[]): Promise<void> {
   expect(refusals.map((each) => each.split(':')[0])).toEqual(calls.map(() => '403 AuthorizationError'))
 }
 
+it('A subscription resumes only for a creator who may use the topic, or by another Subscribe', async () => {
+  const [sns, sqs] = await clientsOf('operator', { queues: ['#'], publish: ['#'], manage: true })
+  const topic = await newTopic(sns, sqs)
+  const { name, arn, QueueUrl, SubscriptionArn, bodies } = await topic.subscriber(RAW)
+  for (const [user, queues] of Object.entries({ member: [name, topic.name], stranger: [name] })) {
+    await sqs.deleteQueue({ QueueUrl })
+    await (await clientsOf(user, { queues }))[1].createQueue({ QueueName: name })
+    await topic.publish('x')
+    expect(await bodies()).toEqual(user === 'member' ? ['x'] : [])
+  }
+  await topic.subscribe(arn)
+  await topic.publish('resumed')
+  expect(await bodies()).toEqual(['resumed'])
+  const [member] = await clientsOf('member', { queues: [name, topic.name] })
+  const { Attributes } = await member.getSubscriptionAttributes({ SubscriptionArn })
+  expect(Attributes!.SubscriptionPrincipal).toBe('arn:aws:iam::000000000000:user/operator')
+  const AttributeValue = JSON.stringify({ deadLetterTargetArn: `${arn}-foreign` })
+  await expectDenied(
+    member.setSubscriptionAttributes({ SubscriptionArn, AttributeName: 'RedrivePolicy', AttributeValue }),
+  )
+})
+
+it('STS tells a user without permissions its account and name, if the signature is right', async () => {
+  const credentials = await (await clientsOf('nobody', {}))[0].config.credentials()
+  const ask = async (Action: string, change = {}) => {
+    const { host, hostname, protocol, href } = new URL(endpointOf(mesh()))
+    const request = {
+      method: 'POST',
+      protocol,
+      hostname,
+      path: '/',
+      headers: { host },
+      body: `Action=${Action}&Version=2011-06-15`,
+    }
+    const signer = await snsAt(href, { ...credentials, ...change }).config.signer()
+    return (await fetch(href, await signer.sign(request, { signingService: 'sts' }))).text()
+  }
+  expect(await ask('GetCallerIdentity')).toContain(
+    '<Account>000000000000</Account><Arn>arn:aws:iam::000000000000:user/nobody</Arn>',
+  )
+  expect(await ask('GetCallerIdentity', { secretAccessKey: 'wrong' })).toContain('SignatureDoesNotMatch')
+  expect(await ask('AssumeRole')).toMatch(/InvalidAction.*AssumeRole/)
+})
+
 it('Publishing needs its own right, and a subscription those to its topic and its queue', async () => {
   const [owner, sqs] = await clientsOf('owner', { queues: ['#'] })
   const [topic, hidden] = [await newTopic(owner, sqs), await newTopic(owner, sqs)]

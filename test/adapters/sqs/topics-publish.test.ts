@@ -1,4 +1,5 @@
 /** Publishing to topics of SNS. */
+import { verify, X509Certificate } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
 import { RawClient } from '../../../client/raw/index.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -44,6 +45,10 @@ describe('A message', () => {
       Subject: 'An order',
       Message,
       Timestamp: expect.stringMatching(/^\d{4}-.*\.\d{3}Z$/),
+      SignatureVersion: '1',
+      Signature: expect.any(String),
+      SigningCertURL: expect.any(String),
+      UnsubscribeURL: `${endpointOf(mesh())}/?Action=Unsubscribe&SubscriptionArn=${wrapped.SubscriptionArn}`,
       MessageAttributes: {
         total: { Type: 'Number', Value: '21' },
         tags: { Type: 'String.Array', Value: '["gift"]' },
@@ -62,6 +67,70 @@ describe('A message', () => {
     const others = ['\0\uffff', '"'.repeat(256 * 1024)]
     for (const text of others) await topic.publish(text)
     expect((await queue.bodies()).map(textOf)).toEqual(['b', 'a', ...others])
+  })
+
+  it('may have the MaximumMessageSize of its topic, alone or as a batch', async () => {
+    const { sns, topic, TopicArn } = await setUp({ MaximumMessageSize: `${2 ** 20}` })
+    const queues = [await topic.subscriber(RAW), await topic.subscriber()]
+    const batch = (Message: string) =>
+      sns.publishBatch({ TopicArn, PublishBatchRequestEntries: ['a', 'b'].map((Id) => ({ Id, Message })) })
+    await topic.publish('"'.repeat(2 ** 20))
+    await batch('x'.repeat(2 ** 19))
+    for (const queue of queues)
+      expect((await queue.bodies()).map((body) => textOf(body).length)).toEqual([2 ** 20, 2 ** 19, 2 ** 19])
+    await sns.setTopicAttributes({ TopicArn, AttributeName: 'MaximumMessageSize', AttributeValue: '1024' })
+    expect(await refusalOf(topic.publish('x'.repeat(1025)))).toMatch(
+      /^400 InvalidParameter.*MaximumMessageSize is 1024/,
+    )
+    expect(await refusalOf(batch('x'.repeat(513)))).toMatch(/^400 BatchRequestTooLong/)
+  })
+
+  it('has the trace header of its request, in both forms and from a batch', async () => {
+    const { sns, topic, TopicArn } = await setUp()
+    const queues = [await topic.subscriber(RAW), await topic.subscriber()]
+    const AWSTraceHeader = 'Root=1-00000001-000000000000000000000002;Sampled=1'
+    sns.middlewareStack.add(
+      (next) => (call) => {
+        Object.assign((call.request as { headers: object }).headers, { 'X-Amzn-Trace-Id': AWSTraceHeader })
+        return next(call)
+      },
+      { step: 'build' },
+    )
+    await topic.publish('alone')
+    await sns.publishBatch({ TopicArn, PublishBatchRequestEntries: [{ Id: 'a', Message: 'batched' }] })
+    for (const queue of queues)
+      expect(await queue.receive()).toMatchObject(Array(2).fill({ Attributes: { AWSTraceHeader } }))
+  })
+
+  it.each([
+    ['1', 'sha1', undefined],
+    ['2', 'sha256', 'Zürich'],
+  ])(
+    'has a signature of version %s, whose certificate every node serves',
+    async (SignatureVersion, digest, Subject) => {
+      const { topic, TopicArn } = await setUp({ SignatureVersion })
+      const queue = await topic.subscriber()
+      const { MessageId } = await topic.publish('ü', { Subject })
+      const { Signature, SigningCertURL, Timestamp } = JSON.parse((await queue.bodies())[0]!)
+      const url = endpointOf(mesh(), 'n2') + new URL(SigningCertURL).pathname
+      const certificate = new X509Certificate(await (await fetch(url)).text())
+      const fields = { Message: 'ü', MessageId, ...(Subject && { Subject }), Timestamp, TopicArn, Type: 'Notification' }
+      const text = Buffer.from(`${Object.entries(fields).flat().join('\n')}\n`)
+      expect(verify(digest, text, certificate.publicKey, Buffer.from(Signature, 'base64'))).toBe(true)
+      expect(certificate.verify(certificate.publicKey)).toBe(true)
+      expect((await fetch(url.replace('.pem', '0.pem'))).status).toBe(404)
+    },
+  )
+
+  it('keeps its envelope when it becomes a dead letter', async () => {
+    const { sqs, topic } = await setUp()
+    const dead = await newQueue(sqs)
+    const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: dead.arn, maxReceiveCount: 1 })
+    const queue = await topic.subscriber({}, { RedrivePolicy })
+    await topic.publish('x')
+    const [body] = await queue.bodies({ VisibilityTimeout: 0 })
+    expect(body).toContain(queue.SubscriptionArn)
+    expect(await dead.bodies({ WaitTimeSeconds: 20 })).toEqual([body])
   })
 
   it('waits for the delay of each queue', async () => {
@@ -144,7 +213,7 @@ describe('A message', () => {
   })
 })
 
-it('A bad entry of a batch fails alone, and a bad batch whole', async () => {
+it('A bad entry fails alone, but one with bad attributes or a bad structure fails its batch', async () => {
   const { sns, topic, TopicArn } = await setUp()
   const queue = await topic.subscriber(RAW)
   const batch = (...entries: object[]) =>
@@ -153,12 +222,12 @@ it('A bad entry of a batch fails alone, and a bad batch whole', async () => {
       PublishBatchRequestEntries: entries.map((each, i) => ({ Id: `e${i}`, Message: `${i}`, ...each })),
     })
   const MessageAttributes = { n: { DataType: 'Number', StringValue: 'x' } }
-  expect(await batch({}, { Message: '' }, { MessageAttributes }, {})).toMatchObject({
-    Successful: [{ Id: 'e0' }, { Id: 'e3' }],
-    Failed: [
-      { Id: 'e1', Code: 'InvalidParameter', SenderFault: true },
-      { Id: 'e2', Code: 'ParameterValueInvalid' },
-    ],
+  expect(await refusalOf(batch({}, { MessageStructure: 'json' }))).toMatch(/^400 InvalidParameter/)
+  expect(await refusalOf(batch({}, { MessageAttributes }))).toMatch(/^400 ParameterValueInvalid/)
+  expect(await refusalOf(batch({ MessageAttributes: { a: { StringValue: 'x' } } }))).toMatch(/^400 ValidationError/)
+  expect(await batch({}, {}, { Message: '' })).toMatchObject({
+    Failed: [{ Id: 'e2', Code: 'InvalidParameter', SenderFault: true }],
+    Successful: [{ Id: 'e0' }, { Id: 'e1' }],
   })
   const large = { Message: 'x'.repeat(128 * 1024 + 1) }
   expect(await refusalOf(batch(large, large))).toMatch(/^400 BatchRequestTooLong/)
@@ -166,7 +235,7 @@ it('A bad entry of a batch fails alone, and a bad batch whole', async () => {
   expect(await refusalOf(batch(heavy, heavy))).toMatch(/^400 BatchRequestTooLong/)
   expect(await refusalOf(batch({}, { Id: 'e0' }))).toMatch(/^400 BatchEntryIdsNotDistinct/)
   expect(await refusalOf(batch())).toMatch(/^400 EmptyBatchRequest/)
-  expect(await queue.bodies()).toEqual(['0', '3'])
+  expect(await queue.bodies()).toEqual(['0', '1'])
 })
 
 describe('A FIFO topic', () => {
@@ -183,6 +252,25 @@ describe('A FIFO topic', () => {
     for (const queue of queues) {
       const got = (await queue.receive()).map(({ Body, Attributes }) => ({ text: textOf(Body), ...Attributes }))
       expect(got).toMatchObject(['0', '1', '2', '3'].map((text) => ({ text, ...ids(text) })))
+    }
+  })
+
+  it('puts the sequence number of the publish and the subscription into each envelope', async () => {
+    const { sns, topic, TopicArn } = await setUp(FIFO_TOPIC)
+    const raw = await topic.subscriber(RAW, FIFO)
+    const queues = [await topic.subscriber({}, FIFO), await topic.subscriber()]
+    const PublishBatchRequestEntries = ['1', '2'].map((Id) => ({ Id, Message: Id, ...ids(Id) }))
+    const first = await topic.publish('0', ids('0'))
+    const { Successful } = await sns.publishBatch({ TopicArn, PublishBatchRequestEntries })
+    expect((await raw.receive())[0]!.Attributes!.SequenceNumber).not.toBe(first.SequenceNumber)
+    for (const { name, receive, SubscriptionArn } of queues) {
+      const messages = await receive()
+      const UnsubscribeURL = expect.stringContaining(SubscriptionArn)
+      expect(messages.map(({ Body }) => JSON.parse(Body!))).toMatchObject(
+        [first, ...Successful!].map(({ SequenceNumber }) => ({ SequenceNumber, UnsubscribeURL })),
+      )
+      expect(messages[0]!.Body).not.toContain('Signature')
+      expect(messages[0]!.Attributes!.MessageGroupId).toBe(name.endsWith('.fifo') ? 'g' : undefined)
     }
   })
 

@@ -3,10 +3,12 @@ import { paginateListSubscriptions, paginateListTopics } from '@aws-sdk/client-s
 import { describe, expect, it } from 'vitest'
 import { RawClient } from '../../../client/raw/index.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
-import { endpointOf, FIFO, newName, newQueue, sqsAt, useCluster } from './cluster.ts'
+import { endpointOf, FIFO, newName, newQueue, queueAt, sqsAt, useCluster } from './cluster.ts'
 import { FIFO_TOPIC, newTopic, RAW, refusalOf, snsAt } from './topics.ts'
 
-const mesh = useCluster()
+const mesh = useCluster(1, { sqs: { listen: '127.0.0.1:0', signEnvelopes: false } })
+
+const redriveTo = (deadLetterTargetArn: string) => JSON.stringify({ deadLetterTargetArn })
 
 async function setUp(attributes: Record<string, string> = {}) {
   const [sns, sqs] = [snsAt(endpointOf(mesh())), sqsAt(endpointOf(mesh()))]
@@ -24,6 +26,28 @@ describe('A topic', () => {
     }
     expect(await refusalOf(create({ Attributes: { DisplayName: 'x' } }))).toMatch(/^400 InvalidParameter.*DisplayName/)
     expect(await refusalOf(create({ Tags: [{ Key: 'a', Value: 'b' }] }))).toMatch(/^400 InvalidParameter.*tag:a/)
+  })
+
+  it('reports the default policies, and optional attributes only once they are set', async () => {
+    const { sns, topic, TopicArn } = await setUp({
+      TracingConfig: 'PassThrough',
+      DeliveryPolicy: '{"http":{"defaultHealthyRetryPolicy":{"numRetries":9}}}',
+    })
+    await sns.createTopic({ Name: topic.name, Attributes: { SignatureVersion: '1' } })
+    const values = (await sns.getTopicAttributes({ TopicArn })).Attributes!
+    expect([values.TracingConfig, values.SignatureVersion]).toEqual(['PassThrough', undefined])
+    expect(JSON.parse(values.Policy!).Statement).toMatchObject([{ Resource: TopicArn }])
+    expect(JSON.parse(values.EffectiveDeliveryPolicy!).http.defaultHealthyRetryPolicy).toMatchObject({
+      numRetries: 9,
+      minDelayTarget: 20,
+    })
+  })
+
+  it('signs no envelope if the node option says so', async () => {
+    const { topic } = await setUp()
+    const queue = await topic.subscriber()
+    await topic.publish('x')
+    expect(JSON.parse((await queue.bodies())[0]!)).not.toHaveProperty('Signature')
   })
 
   it('keeps all of many concurrent changes of its attributes and tags', async () => {
@@ -108,6 +132,51 @@ describe('A subscription', () => {
     })
   })
 
+  it('outlives its queue, and can be changed, exported or removed meanwhile', async () => {
+    const { sns, sqs, topic, TopicArn } = await setUp()
+    const { admin } = closeAfterTest(await mesh().client('n1'))
+    const [kept, removed] = [await topic.subscriber(), await topic.subscriber()]
+    for (const { QueueUrl } of [kept, removed]) await sqs.deleteQueue({ QueueUrl })
+    await kept.set('RawMessageDelivery', 'true')
+    await sns.unsubscribe({ SubscriptionArn: removed.SubscriptionArn })
+    await topic.publish('meanwhile')
+    const definitions = await admin.exportDefinitions()
+    await sns.deleteTopic({ TopicArn })
+    for (const _ of [1, 2]) await admin.importDefinitions(definitions)
+    const { bindings } = (await admin.exchanges()).find(({ exchange }) => exchange === topic.name)!
+    expect(bindings).toMatchObject([{ queue: kept.name, suspended: true }])
+    for (const { name } of [kept, removed]) await sqs.createQueue({ QueueName: name })
+    await topic.publish('afterwards')
+    expect([await kept.bodies(), await removed.bodies()]).toEqual([['afterwards'], []])
+  })
+
+  it('may precede its queue, which a client of another protocol then declares', async () => {
+    const { sqs, topic } = await setUp()
+    const queue = queueAt(sqs, newName())
+    await topic.subscribe(queue.arn, RAW)
+    await RawClient.of(closeAfterTest(await mesh().client('n1'))).command({ type: 'declareQueue', queue: queue.name })
+    await topic.publish('x')
+    expect(await queue.bodies()).toEqual(['x'])
+  })
+
+  it('sends its messages to the queue of its current redrive policy while its own queue is absent', async () => {
+    const { sns, sqs, topic } = await setUp()
+    const [former, dead] = [await newQueue(sqs), await newQueue(sqs)]
+    const { set, QueueUrl, SubscriptionArn } = await topic.subscriber({ RedrivePolicy: redriveTo(former.arn) })
+    await topic.publish('delivered')
+    await sqs.deleteQueue({ QueueUrl })
+    await topic.publish('first')
+    await set('RedrivePolicy', redriveTo(dead.arn))
+    await topic.publish('second')
+    const envelopes = [await former.bodies(), await dead.bodies()].map((all) => all.map((body) => JSON.parse(body!)))
+    expect(envelopes).toMatchObject(
+      ['first', 'second'].map((Message) => [{ Message, UnsubscribeURL: expect.stringContaining(SubscriptionArn) }]),
+    )
+    await sns.unsubscribe({ SubscriptionArn })
+    const { admin } = closeAfterTest(await mesh().client('n1'))
+    expect((await admin.exchanges()).find(({ exchange }) => exchange === topic.name)!.bindings).toEqual([])
+  })
+
   it('keeps both of two concurrent changes, and loses its filter by an empty policy', async () => {
     const { topic } = await setUp()
     const queue = await topic.subscriber({ FilterPolicyScope: 'MessageBody' })
@@ -163,7 +232,14 @@ it('Bad and unsupported requests are refused with their cause', async () => {
     ['ARN of a subscription', () => sns.unsubscribe({ SubscriptionArn: TopicArn })],
     ["protocol 'email'", () => sns.subscribe({ TopicArn, Protocol: 'email', Endpoint: 'a@example.com' })],
     ['ARN of a queue', () => topic.subscribe(queue.QueueUrl)],
-    ['queue does not exist', () => topic.subscribe(`${queue.arn}-missing`)],
+    ['deadLetterTargetArn', () => topic.subscribe(queue.arn, { RedrivePolicy: redriveTo('x') })],
+    ['1024 to 1048576', () => create('a', { MaximumMessageSize: '1048577' })],
+    ['same key', () => sns.tagResource({ ResourceArn: TopicArn, Tags: Array(2).fill({ Key: 'a', Value: 'b' }) })],
+    [
+      'Only CreateTopic',
+      () => sns.setTopicAttributes({ TopicArn, AttributeName: 'FifoTopic', AttributeValue: 'false' }),
+    ],
+    ['mobile endpoints', () => sns.publish({ TargetArn: 'arn:aws:sns:r:1:endpoint/GCM/a/b', Message: 'x' })],
     ['only to a FIFO topic', () => topic.subscribe(fifo.arn)],
     ['false or true', () => topic.subscribe(queue.arn, { RawMessageDelivery: 'yes' })],
     ['FilterPolicy', () => topic.subscribe(queue.arn, { FilterPolicy: '{"a":1}' })],

@@ -33,7 +33,7 @@ export class AwsError extends Error {
     return this.status < 500
   }
 
-  codeIn(service: 'sqs' | 'sns'): string {
+  codeIn(service: 'sqs' | 'sns' | 'sts'): string {
     return (service === 'sqs' ? queryCodes[this.type] : undefined) ?? this.type
   }
 }

@@ -8,6 +8,7 @@ export const XML_TYPE = 'text/xml'
 const namespaces = {
   sqs: 'http://queue.amazonaws.com/doc/2012-11-05/',
   sns: 'http://sns.amazonaws.com/doc/2010-03-31/',
+  sts: 'https://sts.amazonaws.com/doc/2011-06-15/',
 } as const
 
 /** The characters that XML cannot have, even escaped. SQS refuses them in messages. */

@@ -18,6 +18,8 @@ interface Extras {
   readonly deduplicationId?: string | undefined
   readonly traceHeader?: string | undefined
   readonly sender?: string | undefined
+  /** The context of an envelope of SNS. envelope.ts checks its type. */
+  readonly envelope?: unknown
 }
 
 export interface SqsMessage extends Extras {
@@ -74,6 +76,7 @@ export function decodeSqsMessage(message: Uint8Array): SqsMessage {
     deduplicationId: textIn(sqs?.deduplicationId),
     traceHeader: textIn(sqs?.traceHeader),
     sender: textIn(sqs?.sender),
+    envelope: sqs?.envelope,
   }
 }
 

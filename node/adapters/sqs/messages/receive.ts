@@ -9,6 +9,7 @@ import { attributeMap } from '../queues/administration.ts'
 import { attributeOf, VISIBILITY_SECONDS_MAX, visibilityMsOf, WAIT_SECONDS_MAX } from '../queues/attributes.ts'
 import { isFifo, queueArn, queueAt, queueNamed } from '../queues/names.ts'
 import { attributeValuesOf, md5Of, md5OfAttributes } from './attributes.ts'
+import { completeEnvelope } from './envelope.ts'
 import { decodeSqsMessage, type SqsMessage, sequenceNumberOf } from './mapping.ts'
 import { receiptHandleOf } from './receipt-handle.ts'
 import { messageAttributeMap } from './send.ts'
@@ -136,7 +137,7 @@ function messageOf(
   patterns: readonly string[],
 ): ValueOf<typeof message> {
   const { delivery, receipt } = taken
-  const decoded = decodeSqsMessage(delivery.message)
+  const decoded = completeEnvelope(decodeSqsMessage(delivery.message), queue, taken)
   const attributes = new Map([...decoded.attributes].filter(([name]) => patterns.some((each) => matches(each, name))))
   const system = new Map<string, string>()
   for (const [name, value] of systemNames.length > 0
@@ -175,7 +176,8 @@ function systemAttributesOf(call: Call, queue: string, { delivery, receipt }: Ta
     SentTimestamp: Math.floor(delivery.wallMs),
     ApproximateReceiveCount: delivery.attempt + (sourceAttempts ?? 0),
     ApproximateFirstReceiveTimestamp: Math.floor(receipt.firstTakenMs),
-    MessageGroupId: delivery.key,
+    // A FIFO topic passes its groups only to FIFO queues.
+    MessageGroupId: isFifo(queue) || decoded.deduplicationId === undefined ? delivery.key : undefined,
     MessageDeduplicationId: isFifo(queue) ? deduplicationId : undefined,
     SequenceNumber: isFifo(queue) ? sequenceNumberOf(receipt.message) : undefined,
     AWSTraceHeader: decoded.traceHeader,

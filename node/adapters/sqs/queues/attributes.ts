@@ -28,7 +28,7 @@ export interface Attribute {
   readonly write?: (value: string, queue: string, call: Call) => SettingChanges
 }
 
-function number(min: number, max: number, byDefault?: number): Attribute {
+export function number(min: number, max: number, byDefault?: number): Attribute {
   return {
     parse: (value) =>
       /^\d+$/.test(value) && Number(value) >= min && Number(value) <= max ? `${Number(value)}` : undefined,

@@ -16,6 +16,7 @@ import {
   standardTopicAttributes,
   withAttributes,
 } from './attributes.ts'
+import { defaultPolicy, effectiveDeliveryPolicy } from './default-policies.ts'
 import { ignoreNotFound, limitAs } from './errors.ts'
 import { subscribersOf } from './subscribers.ts'
 import {
@@ -44,6 +45,7 @@ function tableOf(topic: string): AttributeTable {
 
 function addTagList(stored: Stored, tags: ValueOf<typeof tagList>): void {
   const pairs = tags.map(({ Key = '', Value = '' }) => [Key, Value] as const)
+  if (new Map(pairs).size < pairs.length) throw invalidParameter('Two tags have the same key.')
   addTags(stored, pairs, (message) => new AwsError('TagLimitExceeded', message))
 }
 
@@ -66,7 +68,7 @@ export const createTopic = operation({
     const topic = findTopic(call, name, TO_SEE)
     if (topic === undefined)
       throw invalidParameter(`The name ${quoted(name)} belongs to an exchange that is not a topic.`)
-    const difference = differenceOf(storedIn(topic), changed(storedIn(topic)))
+    const difference = differenceOf(tableOf(name), storedIn(topic), changed(storedIn(topic)))
     if (difference === undefined) return { TopicArn: topicArn(call, name) }
     throw invalidParameter(`Topic already exists with different attributes or tags: ${quoted(difference)}.`)
   },
@@ -118,6 +120,8 @@ export const getTopicAttributes = operation({
     const computed = {
       TopicArn: topicArn(call, topic.name),
       Owner: ACCOUNT,
+      Policy: defaultPolicy(topicArn(call, topic.name)),
+      EffectiveDeliveryPolicy: effectiveDeliveryPolicy(storedIn(topic).get('DeliveryPolicy')),
       SubscriptionsConfirmed: `${subscribersOf(call, topic.name).subscriptions.size}`,
       SubscriptionsPending: '0',
       SubscriptionsDeleted: '0',
@@ -130,6 +134,7 @@ export const setTopicAttributes = operation({
   input: { TopicArn: text, AttributeName: text, AttributeValue: text },
   handle(call, { TopicArn, AttributeName, AttributeValue = '' }) {
     const name = topicNameIn('TopicArn', TopicArn)
+    if (AttributeName === 'FifoTopic') throw invalidParameter('Only CreateTopic takes the attribute FifoTopic.')
     const change = [required('AttributeName', AttributeName), AttributeValue] as const
     return updateTopic(call, name, (stored) => withAttributes(tableOf(name), stored, [change]))
   },

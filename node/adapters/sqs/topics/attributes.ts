@@ -1,12 +1,24 @@
 /** The attributes that can be set on topics and subscriptions. All are stored as text. */
 import { invalidParameter, quoted } from '../codec/errors.ts'
 import { map, text } from '../codec/shapes.ts'
-import { type Attribute, json, oneOf } from '../queues/attributes.ts'
+import { type Attribute, json, MESSAGE_BYTES_MAX, number, oneOf } from '../queues/attributes.ts'
 import type { Stored } from '../queues/stored.ts'
+import type { Topic } from './topic.ts'
+
+const DEFAULT_MESSAGE_BYTES = 256 * 1024
 
 export const attributeMap = map(text, { key: 'key', value: 'value' })
 
-export type AttributeTable = Readonly<Record<string, Pick<Attribute, 'parse' | 'rule' | 'byDefault'>>>
+interface TopicAttribute extends Pick<Attribute, 'parse' | 'rule' | 'byDefault'> {
+  /** SNS returns it only once it is set, so even its default is stored. */
+  readonly isHiddenByDefault?: true
+}
+
+export type AttributeTable = Readonly<Record<string, TopicAttribute>>
+
+function hiddenByDefault(attribute: Attribute): TopicAttribute {
+  return { ...attribute, isHiddenByDefault: true }
+}
 
 const anyText: Attribute = { parse: (value) => value }
 
@@ -20,12 +32,13 @@ export const standardTopicAttributes: AttributeTable = {
     rule: 'up to 100 characters',
     byDefault: '',
   },
-  // Frameworks read the policy, and add their statements to it.
-  Policy: { ...json, byDefault: '{"Version":"2012-10-17","Statement":[]}' },
+  // Release 0.3.0 did not store an empty policy, so CreateTopic takes that as equal to none.
+  Policy: hiddenByDefault({ ...json, byDefault: '{"Version":"2012-10-17","Statement":[]}' }),
+  MaximumMessageSize: hiddenByDefault(number(1024, MESSAGE_BYTES_MAX, DEFAULT_MESSAGE_BYTES)),
   DeliveryPolicy: json,
   KmsMasterKeyId: anyText,
-  SignatureVersion: oneOf('1', '2'),
-  TracingConfig: oneOf('PassThrough', 'Active'),
+  SignatureVersion: hiddenByDefault(oneOf('1', '2')),
+  TracingConfig: hiddenByDefault(oneOf('PassThrough', 'Active')),
   ...Object.fromEntries(feedback.map((name) => [name, anyText])),
 }
 
@@ -33,7 +46,7 @@ export const fifoTopicAttributes: AttributeTable = {
   ...standardTopicAttributes,
   FifoTopic: oneOf('true'),
   ContentBasedDeduplication: oneOf('false', 'true'),
-  FifoThroughputScope: oneOf('Topic', 'MessageGroup'),
+  FifoThroughputScope: hiddenByDefault(oneOf('Topic', 'MessageGroup')),
 }
 
 export const subscriptionAttributes: AttributeTable = {
@@ -44,7 +57,12 @@ export const subscriptionAttributes: AttributeTable = {
   DeliveryPolicy: json,
 }
 
-/** Returns the stored values with these changes. Defaults are not stored, so equal attributes give equal values. */
+/** Any client may have written the stored value. */
+export function messageBytesMaxOf({ protocol }: Topic): number {
+  return Math.min(Number(protocol.values.MaximumMessageSize) || DEFAULT_MESSAGE_BYTES, MESSAGE_BYTES_MAX)
+}
+
+/** Returns the stored values with these changes. */
 export function withAttributes(
   table: AttributeTable,
   stored: Stored,
@@ -58,10 +76,10 @@ export function withAttributes(
       const problem = isOfFifo ? 'Only a FIFO topic has' : 'meshmq does not support'
       throw invalidParameter(`${problem} the attribute ${quoted(name)}.`)
     }
-    const { parse, rule, byDefault } = table[name]!
+    const { parse, rule, byDefault, isHiddenByDefault } = table[name]!
     const usual = parse!(value)
     if (usual === undefined) throw invalidParameter(`The attribute ${name} must be ${rule}.`)
-    if (usual === '' || usual === byDefault) changed.delete(name)
+    if (usual === '' || (usual === byDefault && !isHiddenByDefault)) changed.delete(name)
     else changed.set(name, usual)
   }
   return changed
@@ -69,14 +87,15 @@ export function withAttributes(
 
 export function attributesIn(table: AttributeTable, stored: Stored): Map<string, string> {
   const values = new Map<string, string>()
-  for (const [name, { byDefault }] of Object.entries(table)) {
-    const value = stored.get(name) ?? byDefault
+  for (const [name, { byDefault, isHiddenByDefault }] of Object.entries(table)) {
+    const value = stored.get(name) ?? (isHiddenByDefault ? undefined : byDefault)
     if (value !== undefined) values.set(name, value)
   }
   return values
 }
 
 /** The first name whose value differs. */
-export function differenceOf(a: Stored, b: Stored): string | undefined {
-  return [...a.keys(), ...b.keys()].find((name) => a.get(name) !== b.get(name))
+export function differenceOf(table: AttributeTable, a: Stored, b: Stored): string | undefined {
+  const valueIn = (stored: Stored, name: string) => stored.get(name) ?? table[name]?.byDefault
+  return [...a.keys(), ...b.keys()].find((name) => valueIn(a, name) !== valueIn(b, name))
 }

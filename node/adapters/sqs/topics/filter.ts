@@ -6,6 +6,7 @@ import { type Budget, conditionOf, invalidPolicy, isObject, isOperator, isScalar
 const KEYS_MAX = 5
 const COMBINATIONS_MAX = 150
 const DEPTH_MAX = 32
+const STEPS_PER_DOTTED_KEY = 10
 
 /** The values of one key. Arrays are flattened. */
 interface Field {
@@ -16,12 +17,15 @@ interface Field {
 /** An object of the message. A key is read once, however many policies name it. */
 class Fields {
   readonly isEmpty: boolean
+  readonly hasDottedKeys: boolean
   readonly #object: Readonly<Record<string, unknown>>
   #read: Map<string, Field> | undefined
 
   constructor(object: Readonly<Record<string, unknown>>) {
     this.#object = object
-    this.isEmpty = Object.keys(object).length === 0
+    const keys = Object.keys(object)
+    this.isEmpty = keys.length === 0
+    this.hasDottedKeys = keys.some((key) => key.includes('.'))
   }
 
   get(key: string): Field {
@@ -89,8 +93,17 @@ export function parseJson(text: string): unknown {
 /** Throws AwsError if the budget is used up. */
 export type Filter = (message: Candidate, budget: Budget) => boolean
 
+/**
+ * The objects that may have the keys below one path. In a body, a dot in a key is the same as nesting. So beside the
+ * object at the path, its ancestors may have them, after the rest of the path as a prefix.
+ */
+type Scope = readonly { readonly fields: Fields; readonly prefix: string }[]
+
+/** A key of a policy. `depth` is its level as written. */
+type Entry = readonly [key: string, value: unknown, depth: number]
+
 interface Rule {
-  readonly matches: (fields: Fields, budget: Budget) => boolean
+  readonly matches: (scope: Scope, budget: Budget) => boolean
   /** The number of ways to choose one value for each key. */
   readonly combinations: number
 }
@@ -100,59 +113,90 @@ export function parseFilter(text: string, isOfBody: boolean): Filter {
   const policy = parseJson(text)
   if (!isObject(policy)) throw invalidPolicy('it must be a JSON object')
   if (Object.keys(policy).length > KEYS_MAX) throw invalidPolicy(`it may have ${KEYS_MAX} keys`)
-  const { matches, combinations } = allOf(policy, isOfBody, 1)
+  const { matches, combinations } = allOf(entriesOf(policy, 1), isOfBody, 1)
   if (combinations > COMBINATIONS_MAX) {
     throw invalidPolicy(`it has ${combinations} combinations of values, and may have ${COMBINATIONS_MAX}`)
   }
   return (message, budget) => {
     const fields = isOfBody ? message.body : message.attributes
     // As in SNS, not even `exists: false` matches a message without any key.
-    return !fields.isEmpty && matches(fields, budget)
+    return !fields.isEmpty && matches([{ fields, prefix: '' }], budget)
   }
 }
 
-function allOf(policy: Readonly<Record<string, unknown>>, mayNest: boolean, depth: number): Rule {
+function entriesOf(policy: Readonly<Record<string, unknown>>, depth: number): Entry[] {
   if (depth > DEPTH_MAX) throw invalidPolicy(`it may have ${DEPTH_MAX} levels`)
-  const rules = Object.entries(policy).map(([key, value]) => ruleOf(key, value, mayNest, depth))
-  if (rules.length === 0) throw invalidPolicy('it has an empty object')
+  if (Object.keys(policy).length === 0) throw invalidPolicy('it has an empty object')
+  return Object.entries(policy).map(([key, value]) => [key, value, depth])
+}
+
+/** `level` is the length of the entries' path. Beyond the limit a dot is an ordinary character, which bounds the recursion. */
+function allOf(entries: readonly Entry[], mayNest: boolean, level: number): Rule {
+  const rules: Rule[] = []
+  const nested = new Map<string, Entry[]>()
+  const nest = (key: string, inner: Entry[]) => nested.set(key, [...(nested.get(key) ?? []), ...inner])
+  for (const [key, value, depth] of entries) {
+    const dot = mayNest && level < DEPTH_MAX ? key.indexOf('.') : -1
+    if (dot >= 0) nest(key.slice(0, dot), [[key.slice(dot + 1), value, depth]])
+    else if (isObject(value)) nest(key, entriesOf(value, depth + 1))
+    else if (key !== '$or' || !areAlternatives(value)) rules.push(valuesRule(key, value))
+    else rules.push(anyOf(value.map((each) => allOf(entriesOf(each, depth + 1), mayNest, level))))
+  }
+  if (nested.size > 0 && !mayNest) throw invalidPolicy('nested keys need the FilterPolicyScope MessageBody')
+  for (const [key, inner] of nested) rules.push(nestedRule(key, allOf(inner, mayNest, level + 1)))
   return {
-    matches(fields, budget) {
+    matches(scope, budget) {
       budget.spend(rules.length)
-      return rules.every(({ matches }) => matches(fields, budget))
+      return rules.every(({ matches }) => matches(scope, budget))
     },
     combinations: rules.reduce((product, { combinations }) => product * combinations, 1),
   }
 }
 
-function ruleOf(key: string, value: unknown, mayNest: boolean, depth: number): Rule {
-  if (key === '$or' && areAlternatives(value)) {
-    const rules = value.map((each) => allOf(each, mayNest, depth + 1))
-    return {
-      matches: (fields, budget) => rules.some(({ matches }) => matches(fields, budget)),
-      combinations: rules.reduce((sum, { combinations }) => sum + combinations, 0),
-    }
+function anyOf(rules: readonly Rule[]): Rule {
+  return {
+    matches: (scope, budget) => rules.some(({ matches }) => matches(scope, budget)),
+    combinations: rules.reduce((sum, { combinations }) => sum + combinations, 0),
   }
-  if (isObject(value)) {
-    if (!mayNest) throw invalidPolicy('nested keys need the FilterPolicyScope MessageBody')
-    const inner = allOf(value, mayNest, depth + 1)
-    // In an array of objects, one object must match all keys.
-    const matches: Rule['matches'] = (fields, budget) => {
-      const { objects } = fields.get(key)
-      return objects.length === 0
-        ? inner.matches(NO_FIELDS, budget)
-        : objects.some((each) => inner.matches(each, budget))
-    }
-    return { matches, combinations: inner.combinations }
+}
+
+/** In an array of objects, one object must match all keys. */
+function nestedRule(key: string, inner: Rule): Rule {
+  const matches: Rule['matches'] = (scope, budget) => {
+    const { objects } = fieldIn(scope, key, budget)
+    const ancestors = scope
+      .filter(({ fields }) => fields.hasDottedKeys)
+      .map(({ fields, prefix }) => ({ fields, prefix: `${prefix}${key}.` }))
+    if (objects.length === 0) return inner.matches(ancestors, budget)
+    return objects.some((fields) => inner.matches([...ancestors, { fields, prefix: '' }], budget))
   }
-  if (!Array.isArray(value) || value.length === 0) {
+  return { matches, combinations: inner.combinations }
+}
+
+function valuesRule(key: string, values: unknown): Rule {
+  if (!Array.isArray(values) || values.length === 0) {
     throw invalidPolicy(`the key ${quoted(key)} must have an object, or an array with values`)
   }
-  const condition = conditionOf(value)
-  const matches: Rule['matches'] = (fields, budget) => {
-    budget.spend(value.length)
-    return condition(fields.get(key).scalars, budget)
+  const condition = conditionOf(values)
+  const matches: Rule['matches'] = (scope, budget) => {
+    budget.spend(values.length)
+    return condition(fieldIn(scope, key, budget).scalars, budget)
   }
-  return { matches, combinations: value.length }
+  return { matches, combinations: values.length }
+}
+
+function fieldIn(scope: Scope, key: string, budget: Budget): Field {
+  let all = NO_FIELD
+  for (const { fields, prefix } of scope) {
+    if (prefix !== '') budget.spend(STEPS_PER_DOTTED_KEY + ((prefix.length + key.length) >> 2))
+    const field = fields.get(prefix + key)
+    if (all === NO_FIELD) all = field
+    else if (field !== NO_FIELD) {
+      all = { scalars: all.scalars.concat(field.scalars), objects: all.objects.concat(field.objects) }
+      budget.spend(all.scalars.length + all.objects.length)
+    }
+  }
+  return all
 }
 
 /** Otherwise `$or` is an ordinary key. */

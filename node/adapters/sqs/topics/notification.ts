@@ -1,17 +1,19 @@
 /** A published message: its rules, and the two forms in which queues get it. */
 import { randomUUID } from 'node:crypto'
-import { AwsError, invalidParameter } from '../codec/errors.ts'
+import { AwsError, invalidParameter, quoted } from '../codec/errors.ts'
 import { map, text, toBase64, type Values } from '../codec/shapes.ts'
 import { type Attributes, attributeValue, checkedAttributes, sizeOf } from '../messages/attributes.ts'
+import { type EnvelopeContext, envelopeText } from '../messages/envelope.ts'
 import { encodeSqsMessage } from '../messages/mapping.ts'
 import { sha256 } from '../messages/send.ts'
 import { type Call, checkedId, required } from '../operation.ts'
 import { isFifo } from '../queues/names.ts'
+import { messageBytesMaxOf } from './attributes.ts'
 import { isObject } from './conditions.ts'
 import { parseJson } from './filter.ts'
+import { type SignedFields, signatureOf } from './signer.ts'
 import { type Topic, topicArn } from './topic.ts'
 
-export const NOTIFICATION_BYTES_MAX = 256 * 1024
 const ATTRIBUTES_MAX = 100
 
 export const notificationFields = {
@@ -39,10 +41,9 @@ export interface Notification {
 export function notificationOf(topic: Topic, input: NotificationInput): Notification {
   const message = required('Message', input.Message)
   const attributes = attributesOf(input)
-  const size = sizeOf(message, attributes)
-  if (size > NOTIFICATION_BYTES_MAX) {
-    throw invalidParameter(`The message has ${size} bytes, and may have ${NOTIFICATION_BYTES_MAX}.`)
-  }
+  const [size, most] = [sizeOf(message, attributes), messageBytesMaxOf(topic)]
+  if (size > most)
+    throw invalidParameter(`The message has ${size} bytes, and the topic's MaximumMessageSize is ${most}.`)
   const { Subject: subject } = input
   if (subject !== undefined && !/^\P{Cc}{1,100}$/u.test(subject)) {
     throw invalidParameter('Subject must have 1 to 100 characters, and no line breaks or control characters.')
@@ -57,7 +58,18 @@ export function notificationOf(topic: Topic, input: NotificationInput): Notifica
   }
 }
 
+/** Throws for the faults for which SNS refuses a whole batch. An entry with any other fault fails alone. */
+export function checkBatchEntry(topic: Topic, input: NotificationInput): void {
+  attributesOf(input)
+  if (input.Message) bodyOf(input.Message, input.MessageStructure)
+  if (isFifo(topic.name)) requireFifoIds(topic, input)
+}
+
 function attributesOf({ MessageAttributes: given = new Map() }: NotificationInput): Attributes {
+  for (const [name, { DataType }] of given) {
+    if (DataType === undefined)
+      throw new AwsError('ValidationError', `The message attribute ${quoted(name)} has no DataType.`)
+  }
   // For SQS this type would be a number with a label.
   const isList = (name: string) => given.get(name)!.DataType === 'Number.Array'
   const asText = Array.from(
@@ -85,36 +97,57 @@ function bodyOf(message: string, structure: string | undefined): string {
 }
 
 /** Also checks the other parameters that depend on the kind of the topic. */
-function deduplicationIdOf({ name, protocol }: Topic, message: string, input: NotificationInput): string | undefined {
+function deduplicationIdOf(topic: Topic, message: string, input: NotificationInput): string | undefined {
   const given = checkedId('MessageDeduplicationId', input.MessageDeduplicationId)
-  if (!isFifo(name)) {
+  if (!isFifo(topic.name)) {
     if (given === undefined) return undefined
     throw invalidParameter('Only a FIFO topic takes the parameter MessageDeduplicationId.')
   }
+  requireFifoIds(topic, input)
+  return given ?? sha256(message)
+}
+
+function requireFifoIds({ protocol }: Topic, input: NotificationInput): void {
   required('MessageGroupId', input.MessageGroupId)
-  if (given !== undefined) return given
-  if (protocol.values.ContentBasedDeduplication === 'true') return sha256(message)
+  if (input.MessageDeduplicationId !== undefined || protocol.values.ContentBasedDeduplication === 'true') return
   throw invalidParameter('The message needs a MessageDeduplicationId, unless the topic has ContentBasedDeduplication.')
 }
 
-export function encodeRaw({ user: sender }: Call, { body, attributes, deduplicationId }: Notification): Uint8Array {
-  return encodeSqsMessage({ body, attributes, deduplicationId, sender })
+export function encodeRaw(
+  { user: sender, traceHeader }: Call,
+  { body, attributes, deduplicationId }: Notification,
+): Uint8Array {
+  return encodeSqsMessage({ body, attributes, deduplicationId, sender, traceHeader })
 }
 
-export function encodeEnvelope(call: Call, topic: Topic, notification: Notification): Uint8Array {
+/** `body` is from `envelopeOf`. */
+export function encodeEnvelope(
+  { user: sender, traceHeader }: Call,
+  { deduplicationId }: Notification,
+  body: string,
+  envelope: EnvelopeContext,
+): Uint8Array {
+  return encodeSqsMessage({ body, attributes: new Map(), deduplicationId, sender, traceHeader, envelope })
+}
+
+/** The envelope without the fields that a receive adds. As in SNS, that of a FIFO topic has no signature. */
+export async function envelopeOf(call: Call, topic: Topic, notification: Notification): Promise<string> {
   const attributes = Array.from(notification.attributes, ([name, { type, value }]) => {
     return [name, { Type: type, Value: typeof value === 'string' ? value : toBase64(value) }] as const
   })
-  const body = JSON.stringify({
+  const fields: SignedFields = {
     Type: 'Notification',
     MessageId: notification.id,
     TopicArn: topicArn(call, topic.name),
     Subject: notification.subject,
     Message: notification.body,
     Timestamp: new Date().toISOString(),
+  }
+  const isSigned = !isFifo(topic.name) && call.host.options.signEnvelopes !== false
+  const version = topic.protocol.values.SignatureVersion === '2' ? '2' : '1'
+  return envelopeText({
+    ...fields,
+    ...(isSigned && (await signatureOf(call, fields, version))),
     MessageAttributes: attributes.length > 0 ? Object.fromEntries(attributes) : undefined,
   })
-  // JSON leaves these two characters as they are, and XML forbids them.
-  const escaped = body.replaceAll('\ufffe', '\\ufffe').replaceAll('\uffff', '\\uffff')
-  return encodeRaw(call, { ...notification, body: escaped, attributes: new Map() })
 }

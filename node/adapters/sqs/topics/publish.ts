@@ -10,29 +10,35 @@ import { checkDestination } from '../../../../wire/model/name-checks.ts'
 import { checkedEntries, failedEntry, runBatch } from '../batch.ts'
 import { AwsError, invalidParameter } from '../codec/errors.ts'
 import { list, structure, text, type Values } from '../codec/shapes.ts'
-import { headerOf, sequenceNumberOf } from '../messages/mapping.ts'
+import { topicSequenceNumberOf } from '../messages/envelope.ts'
+import { headerOf } from '../messages/mapping.ts'
 import { DEDUPLICATION_MS, sha256, sizeOfEntry } from '../messages/send.ts'
 import { DESTINATIONS_BYTES_MAX, type PreparedEntry, type StoredMessage, sendBatch } from '../messages/send-batch.ts'
 import { type Call, operation } from '../operation.ts'
 import { attributeOf } from '../queues/attributes.ts'
+import { isFifo } from '../queues/names.ts'
 import { INCARNATION } from './administration.ts'
+import { messageBytesMaxOf } from './attributes.ts'
 import { Budget } from './conditions.ts'
 import { snsErrorOf } from './errors.ts'
 import { Candidate } from './filter.ts'
 import {
+  checkBatchEntry,
   encodeEnvelope,
   encodeRaw,
-  NOTIFICATION_BYTES_MAX,
+  envelopeOf,
   type Notification,
   type NotificationInput,
   notificationFields,
   notificationOf,
 } from './notification.ts'
 import { subscribersOf } from './subscribers.ts'
-import { TO_PUBLISH, type Topic, topicNamed, topicNameIn } from './topic.ts'
+import { TO_PUBLISH, type Topic, topicArn, topicNamed, topicNameIn } from './topic.ts'
 
 /** The keys of other clients may have 255 bytes, and a destination 65,535. */
 const OTHER_KEYS_PER_MESSAGE = 128
+/** Each adds two names to the properties of the message. */
+const REDRIVES_PER_MESSAGE = 32
 
 const result = { MessageId: text, SequenceNumber: text }
 
@@ -42,7 +48,10 @@ export const publish = operation({
   async handle(call, input) {
     if (input.PhoneNumber) throw invalidParameter('meshmq does not support PhoneNumber: it publishes only to topics.')
     const name = topicNameIn('TopicArn', input.TopicArn ?? input.TargetArn)
-    return await prepare(call, topicNamed(call, name, TO_PUBLISH), input, new Budget()).sendAlone()
+    if (name.startsWith('endpoint/'))
+      throw invalidParameter('meshmq does not support mobile endpoints: it publishes only to topics.')
+    const topic = topicNamed(call, name, TO_PUBLISH)
+    return await (await prepare(call, topic, input, new Budget())).sendAlone()
   },
 })
 
@@ -53,11 +62,20 @@ export const publishBatch = operation({
     const topic = topicNamed(call, topicNameIn('TopicArn', TopicArn), TO_PUBLISH)
     const entries = checkedEntries(PublishBatchRequestEntries)
     const size = entries.reduce((sum, entry) => sum + sizeOfEntry(entry.Message, entry.MessageAttributes), 0)
-    if (size > NOTIFICATION_BYTES_MAX) {
-      throw new AwsError('BatchRequestTooLong', `The batch has ${size} bytes, and may have ${NOTIFICATION_BYTES_MAX}.`)
+    const most = messageBytesMaxOf(topic)
+    if (size > most) {
+      throw new AwsError(
+        'BatchRequestTooLong',
+        `The batch has ${size} bytes, and the topic's MaximumMessageSize is ${most}.`,
+      )
     }
+    for (const entry of entries) checkBatchEntry(topic, entry)
     const budget = new Budget()
-    const outcomes = sendBatch(call.client, topic, entries, (entry) => prepare(call, topic, entry, budget))
+    const prepared = await Promise.allSettled(entries.map((entry) => prepare(call, topic, entry, budget)))
+    const outcomes = sendBatch(call.client, topic, prepared, (entry) => {
+      if (entry.status === 'rejected') throw entry.reason
+      return entry.value
+    })
     return await runBatch(entries, (_, i) => outcomes[i]!, inSns)
   },
 })
@@ -67,19 +85,24 @@ function inSns(thrown: unknown): { error: AwsError; code: string } | undefined {
   return error && { error, code: error.type }
 }
 
-function prepare(
+async function prepare(
   call: Call,
   topic: Topic,
   input: NotificationInput,
   budget: Budget,
-): PreparedEntry<Values<typeof result>> {
+): Promise<PreparedEntry<Values<typeof result>>> {
   const notification = notificationOf(topic, input)
   const { id: MessageId, deduplicationId } = notification
   const recipients = recipientsOf(call, topic, notification, budget)
   // A FIFO topic remembers the id of a message that no queue gets.
-  if (recipients.length === 0 && deduplicationId !== undefined) recipients.push({ isRaw: true, delayMs: 0, keys: [] })
-  const messages = messagesOf(call, topic, notification, recipients)
-  const resultOf = (ack: StoredMessage) => ({ MessageId, SequenceNumber: deduplicationId && sequenceNumberOf(ack) })
+  if (recipients.length === 0 && deduplicationId !== undefined)
+    recipients.push({ isRaw: true, delayMs: 0, keys: [], redrives: [] })
+  const envelope = recipients.some(({ isRaw }) => !isRaw) ? await envelopeOf(call, topic, notification) : ''
+  const messages = messagesOf(call, topic, notification, envelope, recipients)
+  const resultOf = (ack: StoredMessage) => ({
+    MessageId,
+    SequenceNumber: deduplicationId && topicSequenceNumberOf(ack),
+  })
   const sendAlone = async () => resultOf((await call.client.transaction([], messages)) as unknown as StoredMessage)
   return { messages, sendAlone, resultOf }
 }
@@ -89,49 +112,73 @@ interface Recipients {
   readonly isRaw: boolean
   readonly delayMs: number
   readonly keys: string[]
+  /** The dead-letter queues among them, each with the subscribed queue in whose place it gets the message. */
+  readonly redrives: [string, string][]
 }
 
 function recipientsOf(call: Call, topic: Topic, { body, attributes }: Notification, budget: Budget): Recipients[] {
-  const { subscriptions, otherKeys } = subscribersOf(call, topic.name)
+  const { subscriptions, redriveBindings, otherKeys } = subscribersOf(call, topic.name)
   const candidate = new Candidate(body, attributes)
   const all: Recipients[] = []
   const lastByKind = new Map<string, Recipients>()
-  const add = (key: string, isRaw: boolean, delayMs: number, most: number) => {
-    const kind = `${isRaw} ${delayMs}`
-    const last = lastByKind.get(kind)
-    if (last !== undefined && last.keys.length < most) return void last.keys.push(key)
-    all.push({ isRaw, delayMs, keys: [key] })
-    lastByKind.set(kind, all.at(-1)!)
+  const add = (key: string, isRaw: boolean, delayMs: number, most: number, redrive?: [string, string]) => {
+    // A dead-letter queue may have a subscription of its own, and then gets both messages.
+    const kind = `${isRaw} ${delayMs} ${redrive === undefined}`
+    let last = lastByKind.get(kind)
+    if (last === undefined || last.keys.length >= most) {
+      last = { isRaw, delayMs, keys: [], redrives: [] }
+      all.push(last)
+      lastByKind.set(kind, last)
+    }
+    last.keys.push(key)
+    if (redrive !== undefined) last.redrives.push(redrive)
   }
   for (const key of otherKeys) add(key, true, 0, OTHER_KEYS_PER_MESSAGE)
-  for (const { queue, binding, isRaw, filter } of subscriptions.values()) {
+  for (const { queue, binding: own, deadLetterQueue, isRaw, filter } of subscriptions.values()) {
+    const binding = own.to.isAbsent ? redriveBindings.get(queue)?.find(({ to }) => to.name === deadLetterQueue) : own
+    if (binding === undefined || binding.to.isAbsent) continue
     if (filter !== undefined && !filter(candidate, budget)) continue
-    const settings = call.host.replica.queueBrief(queue) ?? {}
-    const delayMs = 1000 * Number(attributeOf({ name: queue, settings }, 'DelaySeconds'))
+    const { name } = binding.to
+    const settings = call.host.replica.queueBrief(name) ?? {}
+    const delayMs = 1000 * Number(attributeOf({ name, settings }, 'DelaySeconds'))
     // One more key is the name of the topic.
-    add(binding.key, isRaw, delayMs, limits.routingKeysMax - 1)
+    if (binding === own) add(binding.key, isRaw, delayMs, limits.routingKeysMax - 1)
+    else add(binding.key, isRaw, delayMs, REDRIVES_PER_MESSAGE, [name, queue])
   }
   return all
 }
 
-function messagesOf(call: Call, topic: Topic, notification: Notification, recipients: readonly Recipients[]): Packed[] {
+function messagesOf(
+  call: Call,
+  topic: Topic,
+  notification: Notification,
+  envelope: string,
+  recipients: readonly Recipients[],
+): Packed[] {
   const { name: exchange } = topic
   // Other clients see the first key as the topic of a message. A binding with this key must get only one message.
   const first = subscribersOf(call, exchange).otherKeys.has(exchange) ? [] : [exchange]
   const headers = call.host.replica.mayReachHeaders(exchange) ? headersOf(notification) : undefined
   const shared = { key: notification.group, ...deduplicationOf(topic, notification) }
-  const encoded = new Map<boolean, Uint8Array>()
+  const origin = { baseUrl: call.baseUrl, topicArn: topicArn(call, exchange) }
+  let storedBytes = 0
   let size = 0
-  return recipients.map(({ isRaw, delayMs, keys }) => {
+  return recipients.map(({ isRaw, delayMs, keys, redrives }, copy) => {
     const destination = exchangeDestination({ exchange, keys: [...first, ...keys], headers })
     checkDestination(destination)
     size += Buffer.byteLength(destination)
     if (size > DESTINATIONS_BYTES_MAX) throw invalidParameter('The exchange of the topic has too many bindings.')
-    if (!encoded.has(isRaw))
-      encoded.set(isRaw, isRaw ? encodeRaw(call, notification) : encodeEnvelope(call, topic, notification))
+    const context = { ...origin, ...(isFifo(exchange) && { copy }), ...(redrives.length > 0 && { redrives }) }
+    const bytes = isRaw ? encodeRaw(call, notification) : encodeEnvelope(call, notification, envelope, context)
+    storedBytes += bytes.length
+    if (storedBytes > limits.frameBytesMax) {
+      throw invalidParameter(
+        `The ${recipients.length} stored copies of the message exceed ${limits.frameBytesMax} bytes.`,
+      )
+    }
     return {
       destination,
-      bytes: encoded.get(isRaw)!,
+      bytes,
       attributes: { ...shared, delayMs: delayMs > 0 ? delayMs : undefined },
     }
   })

@@ -1,14 +1,20 @@
 /**
  * Reads the subscriptions of a topic from the bindings of its exchange. A subscription is a binding whose key derives from
- * the names of the topic and the queue. Its arguments are its attributes.
+ * the names of the topic and the queue. Its arguments are its attributes. A second binding leads to the dead-letter queue of
+ * its redrive policy, so that publishers need no permission for that queue.
  */
-import { createHash } from 'node:crypto'
 import { fieldsText } from '../../../../wire/message/header-text.ts'
 import type { ReplicaBinding } from '../../shared/adapter.ts'
 import { AwsError } from '../codec/errors.ts'
 import type { Call } from '../operation.ts'
+import { nameInArn } from '../queues/names.ts'
 import type { Stored } from '../queues/stored.ts'
-import { type Filter, parseFilter } from './filter.ts'
+import { identityOf, redriveKeyOf } from '../subscription-identity.ts'
+import { isObject } from './conditions.ts'
+import { type Filter, parseFilter, parseJson } from './filter.ts'
+
+/** The argument that names the subscribed queue, in the binding of a dead-letter queue. */
+export const REDRIVE_OF = 'RedriveOf'
 
 export interface Subscription {
   /** The end of its ARN, in the form of a UUID. */
@@ -18,18 +24,22 @@ export interface Subscription {
   readonly stored: Stored
   readonly isRaw: boolean
   readonly filter: Filter | undefined
+  readonly deadLetterQueue: string | undefined
 }
 
 export interface Subscribers {
   /** By their ids. */
   readonly subscriptions: ReadonlyMap<string, Subscription>
+  /** The bindings of dead-letter queues, by the subscribed queue. Only one that the current policy names is used. */
+  readonly redriveBindings: ReadonlyMap<string, readonly ReplicaBinding[]>
   /** The keys of the bindings that other clients have made. */
   readonly otherKeys: ReadonlySet<string>
 }
 
 const subscribersByList = new WeakMap<readonly ReplicaBinding[], Subscribers>()
-/** Null: the binding is not a subscription. */
-const subscriptionsByBinding = new WeakMap<ReplicaBinding, Subscription | null>()
+/** A binding of another client has neither field. */
+type Role = { readonly subscription?: Subscription; readonly redriveOf?: string }
+const roles = new WeakMap<ReplicaBinding, Role>()
 
 /** Takes constant time while the bindings stay the same. Each binding is parsed once. */
 export function subscribersOf(call: Call, topic: string): Subscribers {
@@ -38,22 +48,20 @@ export function subscribersOf(call: Call, topic: string): Subscribers {
   if (known !== undefined) return known
   const subscriptions = new Map<string, Subscription>()
   const otherKeys = new Set<string>()
+  const redriveBindings = new Map<string, ReplicaBinding[]>()
   for (const binding of bindings) {
-    if (!subscriptionsByBinding.has(binding)) subscriptionsByBinding.set(binding, subscriptionOf(topic, binding))
-    const subscription = subscriptionsByBinding.get(binding)
+    if (!roles.has(binding)) roles.set(binding, roleOf(topic, binding))
+    const { subscription, redriveOf } = roles.get(binding)!
     if (subscription) subscriptions.set(subscription.id, subscription)
-    else otherKeys.add(binding.key)
+    else if (redriveOf === undefined) otherKeys.add(binding.key)
+    else if (redriveBindings.has(redriveOf)) redriveBindings.get(redriveOf)!.push(binding)
+    else redriveBindings.set(redriveOf, [binding])
   }
   // Each key is in one message, so that no queue gets two.
   for (const { binding } of subscriptions.values()) otherKeys.delete(binding.key)
-  subscribersByList.set(bindings, { subscriptions, otherKeys })
-  return { subscriptions, otherKeys }
-}
-
-/** Concurrent calls of Subscribe agree on both. The key is short, since each published message has it. */
-export function identityOf(topic: string, queue: string): { readonly id: string; readonly key: string } {
-  const hash = createHash('sha256').update(`${topic}\0${queue}`).digest('hex')
-  return { id: hash.replace(/^(.{8})(.{4}).(.{3}).(.{3})(.{12}).*/, '$1-$2-4$3-8$4-$5'), key: hash.slice(0, 16) }
+  const subscribers = { subscriptions, redriveBindings, otherKeys }
+  subscribersByList.set(bindings, subscribers)
+  return subscribers
 }
 
 export function argumentsOf(stored: Stored): string {
@@ -66,12 +74,28 @@ export function filterIn(stored: Stored): Filter | undefined {
   return policy === undefined ? undefined : parseFilter(policy, stored.get('FilterPolicyScope') === 'MessageBody')
 }
 
-function subscriptionOf(topic: string, binding: ReplicaBinding): Subscription | null {
+/** Undefined unless there is a redrive policy that names a queue. */
+export function deadLetterQueueIn(stored: Stored): string | undefined {
+  const policy = parseJson(stored.get('RedrivePolicy') ?? '{}')
+  const arn = isObject(policy) ? policy.deadLetterTargetArn : undefined
+  return typeof arn === 'string' ? nameInArn(arn) : undefined
+}
+
+function roleOf(topic: string, binding: ReplicaBinding): Role {
   const { id, key } = identityOf(topic, binding.to.name)
-  if (key !== binding.key) return null
+  if (key === binding.key) return { subscription: subscriptionOf(id, binding) }
+  const values = parseJson(binding.arguments)
+  const redriveOf = isObject(values) ? values[REDRIVE_OF] : undefined
+  return typeof redriveOf === 'string' && binding.key === redriveKeyOf(topic, redriveOf, binding.to.name)
+    ? { redriveOf }
+    : {}
+}
+
+function subscriptionOf(id: string, binding: ReplicaBinding): Subscription {
   const stored = new Map(Object.entries(JSON.parse(binding.arguments)).map(([name, value]) => [name, String(value)]))
   const isRaw = stored.get('RawMessageDelivery') === 'true'
-  const unfiltered = { id, queue: binding.to.name, binding, stored, isRaw, filter: undefined }
+  const deadLetterQueue = deadLetterQueueIn(stored)
+  const unfiltered = { id, queue: binding.to.name, binding, stored, isRaw, deadLetterQueue, filter: undefined }
   try {
     return { ...unfiltered, filter: filterIn(stored) }
   } catch (error) {

@@ -2,13 +2,17 @@
 import { limits } from '../../../../wire/limits.ts'
 import { AwsError, invalidParameter, quoted } from '../codec/errors.ts'
 import { list, structure, text } from '../codec/shapes.ts'
+import { userArn } from '../identity.ts'
 import { ACCOUNT, type Call, operation, pageOf, required } from '../operation.ts'
-import { checkPermission, isFifo, mayUse, nameInArn, queueArn } from '../queues/names.ts'
+import { checkPermission, mayUse, nameInArn, queueArn } from '../queues/names.ts'
 import { retryConflicts, type Stored } from '../queues/stored.ts'
+import { identityOf } from '../subscription-identity.ts'
 import { PAGE_SIZE } from './administration.ts'
 import { attributeMap, attributesIn, differenceOf, subscriptionAttributes, withAttributes } from './attributes.ts'
+import { checkEndpoint, suspendsSubscriptions } from './endpoint.ts'
 import { ignoreNotFound, limitAs } from './errors.ts'
-import { argumentsOf, filterIn, identityOf, type Subscription, subscribersOf } from './subscribers.ts'
+import { checkRedrivePolicy, updateRedriveBindings } from './redrive.ts'
+import { argumentsOf, filterIn, type Subscription, subscribersOf } from './subscribers.ts'
 import { findTopic, TO_MANAGE, topicArn, topicNamed, topicNameIn, topicNames } from './topic.ts'
 
 /** These bound the work for a publish. Concurrent calls may exceed them by their number. */
@@ -16,30 +20,36 @@ const SUBSCRIPTIONS_MAX = 10_000
 const FILTERS_MAX = 200
 /** An attempt to unsubscribe misses only a subscription that has changed meanwhile. */
 const ATTEMPTS_MAX = 20
+/** The stored value that names the user who subscribed. */
+const SUBSCRIBER = 'User'
 
 export const subscribe = operation({
   input: { TopicArn: text, Protocol: text, Endpoint: text, Attributes: attributeMap },
   output: { SubscriptionArn: text },
   async handle(call, { TopicArn, Protocol, Endpoint, Attributes = new Map<string, string>() }) {
-    const topic = topicNameIn('TopicArn', TopicArn)
+    const topic = topicNamed(call, topicNameIn('TopicArn', TopicArn), TO_MANAGE).name
     const queue = queueOf(required('Protocol', Protocol), required('Endpoint', Endpoint))
     const { id } = identityOf(topic, queue)
     await retryConflicts(async () => {
       topicNamed(call, topic, TO_MANAGE)
-      checkQueue(call, topic, queue)
+      checkPermission(call, queue)
       const { subscriptions } = subscribersOf(call, topic)
       const present = subscriptions.get(id)
       const stored = withAttributes(subscriptionAttributes, present?.stored ?? new Map(), Attributes)
       if (present !== undefined) {
-        const difference = differenceOf(present.stored, stored)
-        if (difference === undefined) return
+        const difference = differenceOf(subscriptionAttributes, present.stored, stored)
+        if (difference === undefined)
+          return present.binding.to.isAbsent && (await bind(call, topic, queue, stored, present))
         throw invalidParameter(`Subscription already exists with different attributes: ${difference}.`)
       }
       if (subscriptions.size >= SUBSCRIPTIONS_MAX) {
         throw new AwsError('SubscriptionLimitExceeded', `A topic may have ${SUBSCRIPTIONS_MAX} subscriptions.`, 403)
       }
-      await bind(call, topic, queue, stored, undefined)
+      checkRedrivePolicy(call, topic, queue, stored)
+      if (call.user !== '') stored.set(SUBSCRIBER, call.user)
+      return await bind(call, topic, queue, stored, undefined)
     })
+    await updateRedriveBindings(call, topic, queue)
     return { SubscriptionArn: `${topicArn(call, topic)}:${id}` }
   },
 })
@@ -51,19 +61,20 @@ function queueOf(protocol: string, endpoint: string): string {
   return queue
 }
 
-function checkQueue(call: Call, topic: string, queue: string): void {
-  checkPermission(call, queue)
-  if (call.host.replica.kindOf(queue) !== 'queue') throw invalidParameter(`The queue does not exist: ${quoted(queue)}.`)
-  if (isFifo(queue) && !isFifo(topic)) throw invalidParameter('A FIFO queue can subscribe only to a FIFO topic.')
-}
-
 /**
  * Makes or replaces the binding in one command, and keeps its key. So a message that is on its way arrives once, by the
- * former or by the new attributes. Rejects with Conflict if the subscription is no longer `former`.
+ * former or by the new attributes. Rejects with Conflict if the subscription is no longer `former`. A suspended
+ * subscription resumes if its queue exists.
  */
 async function bind(call: Call, topic: string, queue: string, stored: Stored, former: Subscription | undefined) {
-  const values = argumentsOf(stored)
+  checkEndpoint(call, topic, queue)
+  if (!suspendsSubscriptions(call) && call.host.replica.kindOf(queue) === undefined) {
+    throw invalidParameter(`The queue does not exist: ${quoted(queue)}.`)
+  }
   const most = limits.bindingArgumentCharsMax
+  // The attributes may use all of the room.
+  if (argumentsOf(stored).length > most) stored.delete(SUBSCRIBER)
+  const values = argumentsOf(stored)
   if (values.length > most) {
     throw invalidParameter(
       `The attributes of the subscription have ${values.length} characters as JSON, and may have ${most}.`,
@@ -108,6 +119,7 @@ export const unsubscribe = operation({
       await call.client
         .command({ type: 'unbindExchange', exchange: topic, queue, key: binding.key, arguments: binding.arguments })
         .catch(ignoreNotFound)
+      await updateRedriveBindings(call, topic, queue)
     }
     throw new AwsError('ServiceUnavailable', 'Other calls keep changing the subscription.', 503)
   },
@@ -122,6 +134,7 @@ export const getSubscriptionAttributes = operation({
     if (!values.has('FilterPolicy')) values.delete('FilterPolicyScope')
     const fixed = {
       ...rowOf(call, topic, subscription),
+      SubscriptionPrincipal: userArn(subscription.stored.get(SUBSCRIBER)),
       PendingConfirmation: 'false',
       ConfirmationWasAuthenticated: 'true',
     }
@@ -136,7 +149,9 @@ export const setSubscriptionAttributes = operation({
       const { topic, subscription } = subscriptionAt(call, SubscriptionArn)
       const change = [required('AttributeName', AttributeName), AttributeValue] as const
       const stored = withAttributes(subscriptionAttributes, subscription.stored, [change])
+      if (AttributeName === 'RedrivePolicy') checkRedrivePolicy(call, topic, subscription.queue, stored)
       await bind(call, topic, subscription.queue, stored, subscription)
+      await updateRedriveBindings(call, topic, subscription.queue)
     }),
 })
 

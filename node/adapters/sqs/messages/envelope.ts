@@ -1,0 +1,54 @@
+/**
+ * Completes an envelope of SNS when it is received. Two fields cannot be stored in it: `UnsubscribeURL` differs between the
+ * queues that share the stored message, and `SequenceNumber` is known only after the commit.
+ */
+import { z } from 'zod'
+import type { Taken } from '../../../../client/raw/index.ts'
+import { identityOf } from '../subscription-identity.ts'
+import { type SqsMessage, sequenceNumberOf } from './mapping.ts'
+
+/**
+ * Half of the positions of one frame. So the numbers also rise between nodes of release 0.3.0, which add no offset, and
+ * newer ones.
+ */
+const TOPIC_SEQUENCE_OFFSET = 2 ** 19
+
+const contextSchema = z.object({
+  baseUrl: z.string(),
+  topicArn: z.string(),
+  /** Only from a FIFO topic: the number of copies of the message that are stored before this one. */
+  copy: z.int().nonnegative().optional(),
+  /** The dead-letter queues that get the message, each with the subscribed queue in whose place it does. */
+  redrives: z.array(z.tuple([z.string(), z.string()])).optional(),
+})
+
+/** It is stored beside the envelope. */
+export type EnvelopeContext = z.infer<typeof contextSchema>
+
+/** Leaves other messages as they are. Any client may have written the context. */
+export function completeEnvelope(message: SqsMessage, queue: string, { delivery, receipt }: Taken): SqsMessage {
+  const context = message.envelope === undefined ? undefined : contextSchema.safeParse(message.envelope).data
+  if (context === undefined || !message.body.endsWith('}')) return message
+  const { baseUrl, topicArn, copy, redrives } = context
+  const firstQueue = delivery.deaths?.at(-1)?.queue ?? queue
+  const { id } = identityOf(
+    topicArn.slice(topicArn.lastIndexOf(':') + 1),
+    new Map(redrives).get(firstQueue) ?? firstQueue,
+  )
+  const { index, position } = receipt.message
+  const fields = envelopeText({
+    SequenceNumber: copy === undefined ? undefined : topicSequenceNumberOf({ index, position: position - copy }),
+    UnsubscribeURL: `${baseUrl}/?Action=Unsubscribe&SubscriptionArn=${topicArn}:${id}`,
+  })
+  return { ...message, body: `${message.body.slice(0, -1)},${fields.slice(1)}` }
+}
+
+/** As in SNS, the number of a message in its topic differs from the one in a queue. Both rise with the log. */
+export function topicSequenceNumberOf({ index, position }: Parameters<typeof sequenceNumberOf>[0]): string {
+  return sequenceNumberOf({ index, position: position + TOPIC_SEQUENCE_OFFSET })
+}
+
+export function envelopeText(fields: object): string {
+  // JSON leaves these two characters as they are, and XML forbids them.
+  return JSON.stringify(fields).replaceAll('\ufffe', '\\ufffe').replaceAll('\uffff', '\\uffff')
+}

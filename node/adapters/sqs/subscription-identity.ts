@@ -1,0 +1,15 @@
+/** The id of a subscription and the key of its binding derive from names, so concurrent calls of Subscribe agree on both. */
+import { hash } from 'node:crypto'
+import { SUBSCRIPTION_KEY_CHARS } from '../../../wire/model/exchange.ts'
+
+/** The id has the form of a UUID. The key is short, since each published message has it. */
+export function identityOf(topic: string, queue: string): { readonly id: string; readonly key: string } {
+  const digest = hash('sha256', `${topic}\0${queue}`)
+  const id = digest.replace(/^(.{8})(.{4}).(.{3}).(.{3})(.{12}).*/, '$1-$2-4$3-8$4-$5')
+  return { id, key: digest.slice(0, SUBSCRIPTION_KEY_CHARS) }
+}
+
+/** The key of the binding that leads to the dead-letter queue of this queue's subscription. */
+export function redriveKeyOf(topic: string, queue: string, deadLetterQueue: string): string {
+  return identityOf(topic, `${queue}\0${deadLetterQueue}`).key
+}

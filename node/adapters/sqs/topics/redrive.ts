@@ -1,0 +1,43 @@
+/** The redrive policy of a subscription: its dead-letter queue gets the messages while the subscription is suspended. */
+import { invalidParameter } from '../codec/errors.ts'
+import type { Call } from '../operation.ts'
+import { isFifo, mayUse } from '../queues/names.ts'
+import type { Stored } from '../queues/stored.ts'
+import { identityOf, redriveKeyOf } from '../subscription-identity.ts'
+import { checkEndpoint, suspendsSubscriptions } from './endpoint.ts'
+import { ignoreNotFound, limitAs } from './errors.ts'
+import { argumentsOf, deadLetterQueueIn, REDRIVE_OF, subscribersOf } from './subscribers.ts'
+
+export function checkRedrivePolicy(call: Call, topic: string, queue: string, stored: Stored): void {
+  if ((stored.get('RedrivePolicy') ?? '{}') === '{}') return
+  const target = deadLetterQueueIn(stored)
+  if (target === undefined)
+    throw invalidParameter('The deadLetterTargetArn of RedrivePolicy must be the ARN of a queue.')
+  if (isFifo(queue) && !isFifo(target))
+    throw invalidParameter('The RedrivePolicy for a FIFO queue must name a FIFO queue.')
+  checkEndpoint(call, topic, target)
+}
+
+/**
+ * Makes the bindings of dead-letter queues agree with the subscription of this queue, as far as the caller may use them.
+ * Call it after each change. It is idempotent, so the retry of a failed call completes it.
+ */
+export async function updateRedriveBindings(call: Call, topic: string, queue: string): Promise<void> {
+  // An older node would send every message through such a binding.
+  if (!suspendsSubscriptions(call)) return
+  const { id } = identityOf(topic, queue)
+  const wanted = () => subscribersOf(call, topic).subscriptions.get(id)?.deadLetterQueue
+  for (const { to, key, arguments: values } of subscribersOf(call, topic).redriveBindings.get(queue) ?? []) {
+    if (to.name === wanted() || !mayUse(call, to.name)) continue
+    await call.client
+      .command({ type: 'unbindExchange', exchange: topic, queue: to.name, key, arguments: values })
+      .catch(ignoreNotFound)
+  }
+  // This comes last, in case a concurrent call has chosen a queue that was just unbound.
+  const target = wanted()
+  if (target === undefined || !mayUse(call, target)) return
+  const binding = { key: redriveKeyOf(topic, queue, target), arguments: argumentsOf(new Map([[REDRIVE_OF, queue]])) }
+  await call.client
+    .command({ type: 'bindExchange', exchange: topic, queue: target, ...binding })
+    .catch(limitAs('SubscriptionLimitExceeded'))
+}
