@@ -13,7 +13,7 @@ import { byOrder, isAtFront, isBehind, type MessageRun } from './backlog/order-k
 import { AGE_CHECK_MS_MIN, TOMBSTONES_EXTRA } from './base/constants.ts'
 import type { Timer } from './base/timers.ts'
 import { phaseViolations, totalViolations } from './coordinator/invariants.ts'
-import { requestKey } from './delivery/detach.ts'
+import { indexedIds, requestKey } from './delivery/detach.ts'
 import { hasCredit, isDispatchable } from './delivery/dispatch.ts'
 import { canRefill } from './delivery/groups.ts'
 import { dueMsOf as latestDueMs } from './delivery/latest.ts'
@@ -182,12 +182,13 @@ export const invariants: readonly Invariant[] = [
           // It was never delivered, and yet precedes those that were.
           if (isAtFront(run)) continue
           // A message that a take has returned unhandled has no attempt.
-          if (run.attempts > 0 || run.metadata!.firstTakenMs > 0) runs.push(run)
-          else waiting.push(run)
+          if (run.attempts > 0 || (run.metadata!.firstTakenMs > 0 && !run.metadata!.isDead)) runs.push(run)
+          // A dead letter has the time of a take in its source queue, which does not tell whether it was delivered here.
+          else if (!run.metadata!.isDead) waiting.push(run)
         }
         if (!inOrder(runs.sort(byOrder)) || !inOrder(waiting.sort(byOrder))) yield nameOf(queue)
         const last = new Map<string | number, MessageRun>()
-        for (const run of runs) last.set(groupOf(run), run)
+        for (const run of runs) if (!run.metadata?.movedBackAt) last.set(groupOf(run), run)
         for (const run of waiting) {
           const before = last.get(groupOf(run))
           if (before !== undefined && !isBehind(run, before)) yield nameOf(queue)
@@ -749,8 +750,18 @@ export const invariants: readonly Invariant[] = [
   },
   {
     number: 44,
-    sentence: 'each detached take with a request id is found by that id, and nothing else is',
-    *violations({ detached, takesByRequest }) {
+    sentence:
+      'each detached take with a request id is found by that id, a small one by its messages, and nothing else is',
+    *violations({ detached, takesByRequest, queues }) {
+      for (const queue of queues.values()) {
+        const left = new Map(queue.takes?.holders)
+        for (const take of queue.consumers.values()) {
+          if (!take.isTake || take.session !== detached) continue
+          const ids = [...openRows(take)].flatMap((row) => indexedIds(take, take.open.runAt(row, row + 1)))
+          if (!ids.every((id) => left.get(id) === take && left.delete(id))) yield nameOf(take)
+        }
+        if (left.size > 0) yield nameOf(queue)
+      }
       const takes = [...detached.consumers.values()].filter(({ requestId }) => requestId !== '')
       for (const take of takes)
         if (takesByRequest.get(requestKey(take.queue, take.requestId)) !== take) yield nameOf(take)
@@ -772,8 +783,8 @@ export const invariants: readonly Invariant[] = [
 
 /** Messages are in order among those with the same key, or without a key and with the same priority. */
 function groupOf({ metadata }: MessageRun): string | number {
-  if (metadata === undefined || metadata.isDead) return defaults.priority
-  return metadata.key === undefined ? metadata.priority : `key ${metadata.key}`
+  if (hasKey(metadata)) return `key ${metadata!.key}`
+  return metadata === undefined || metadata.isDead ? defaults.priority : metadata.priority
 }
 
 /** Returns one line for each violated invariant, with its first violation. */

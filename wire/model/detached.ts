@@ -27,8 +27,8 @@ export interface TakenRow extends Receipt {
 
 export const detachedActions = ['ack', 'ackLate', 'release', 'return', 'extend'] as const
 /**
- * `ack` deletes the message while it is in flight. `ackLate` also deletes it after the deadline, unless it was delivered
- * again. `release` requeues it and counts as a failure, as a deadline does. `return` undoes the delivery. `extend` sets the
+ * `ack` deletes the message while it is in flight. `ackLate` also deletes it after the deadline, even from another take or
+ * as a dead letter. `release` requeues it and counts as a failure, as a deadline does. `return` undoes the delivery. `extend` sets the
  * deadline to `ms` from now, which may be earlier than before.
  */
 export type DetachedAction = (typeof detachedActions)[number]
@@ -36,6 +36,8 @@ export type DetachedAction = (typeof detachedActions)[number]
 export interface DetachedSettlement extends Receipt {
   readonly action: DetachedAction
   readonly ms?: number
+  /** True: `release` and `extend` also apply after the deadline. Machine version 5 ignores it. */
+  readonly late?: boolean | undefined
 }
 
 /** Why a settlement had no effect. */
@@ -44,7 +46,7 @@ export const Unsettled = {
   foreign: 1,
   /** The delivery is over, and the message was not found in the queue. */
   gone: 2,
-  /** The delivery is over, and the message is still in the queue. */
+  /** The delivery is over, and the message is still in the queue, or has become a dead letter. */
   requeued: 3,
 } as const
 export type Unsettled = (typeof Unsettled)[keyof typeof Unsettled]

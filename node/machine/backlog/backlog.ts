@@ -17,8 +17,9 @@ import type { PerKeyRule } from '../../../wire/model/queue-settings.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import { SINGLE_MESSAGE_SCAN_MAX } from '../base/constants.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
-import type { DeadLetterLists } from './dead-letter-lists.ts'
+import { DeadLetterLists } from './dead-letter-lists.ts'
 import type { KeyGroup } from './key-group.ts'
+import { isBefore } from './key-round-robin.ts'
 import { type CapturedKeyed, hasKey, KeyedMessages } from './keyed-messages.ts'
 import { expiresMs, isSuspect, type MessageMetadata, MOMENT_MS } from './message-metadata.ts'
 import { byOrder, type MessageRun } from './order-key.ts'
@@ -27,6 +28,7 @@ import { PriorityLevelOrder } from './priority-level-order.ts'
 import type { CapturedList } from './ready-list.ts'
 import { afterRemoval, type Found } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
+import { TakenDeadLetters } from './taken-letters.ts'
 
 /** A copy of a backlog, made by `capture`. An undefined list has no messages. The lists can be read only once. */
 export interface CapturedBacklog extends CapturedDelayed {
@@ -69,6 +71,7 @@ export class Backlog {
   #ttl: QueueTtl | undefined
   /** Undefined if no message ever had a key. */
   #keyed: KeyedMessages | undefined
+  #takenDeadLetters: TakenDeadLetters | undefined
   #rule: PerKeyRule = {}
   #waitingBytes = 0
   /** The last round-robin turn that was assigned. 0 while all messages are in one level, and so need no turns. */
@@ -99,6 +102,17 @@ export class Backlog {
   get hasNext(): boolean {
     if (this.#defaultLevel.length > 0) return true
     return this.#turns > 0 && (this.#inOtherLevels > 0 || this.#keyed?.next !== undefined)
+  }
+
+  /** Whether a take with `retriesKeys` could get a message of a busy key now. */
+  get hasRetry(): boolean {
+    return this.#keyed?.nextRetry !== undefined
+  }
+
+  /** Whether it is the turn of that key. */
+  get isRetryNext(): boolean {
+    const [retry, free] = [this.#keyed?.nextRetry, this.#keyed?.next]
+    return retry !== undefined && (free === undefined || isBefore(retry, free)) && precedes(retry, this.#firstLevel)
   }
 
   /** The non-empty level with the highest priority. */
@@ -213,7 +227,13 @@ export class Backlog {
 
   /** The dead letters, grouped by source queue. Undefined if there are none. */
   get deadLetters(): DeadLetterLists | undefined {
-    return this.#defaultLevel.deadLetters
+    const [unkeyed, keyed] = [this.#defaultLevel.lists, this.#takenDeadLetters?.keyed]
+    return (unkeyed ?? keyed) && new DeadLetterLists([unkeyed, keyed].filter((lists) => lists !== undefined))
+  }
+
+  /** Undefined if the queue never had a dead letter whose last failure was in a take. */
+  get takenDeadLetters(): TakenDeadLetters | undefined {
+    return this.#takenDeadLetters
   }
 
   /**
@@ -289,9 +309,22 @@ export class Backlog {
     if (hasKey(metadata)) this.#keyed!.release(metadata!, count)
   }
 
+  /** Call it for messages in flight that are moved back. From now on they share the turns of those without a key. */
+  leaveKey(run: MessageRun): void {
+    if (!hasKey(run.metadata)) return
+    this.release(run.metadata, run.count)
+    const level = this.#levelOf(run)
+    if (level.length === 0) level.turn = ++this.#turns
+  }
+
   /** Whether an earlier message with the key of this one, which is in flight, is ready. */
   hasReadyBefore(run: MessageRun): boolean {
     return this.#keyed!.hasReadyBefore(run)
+  }
+
+  /** Records that a take with `batchesKeys` holds the message, or no longer does. */
+  setBatched(run: MessageRun, isBatched: boolean): void {
+    if (hasKey(run.metadata)) this.#keyed!.setBatched(run, isBatched)
   }
 
   /** Whether `release` must be called for each message. */
@@ -313,14 +346,23 @@ export class Backlog {
   }
 
   /** Takes the next message, and those that follow it directly, at most `most` in all. `hasNext` must be true. */
-  take(most: number, nowMs: number): MessageRun {
-    return this.#countBytes(this.#takeNext(most, nowMs), -1)
+  take(most: number, nowMs: number, isForTake = false): MessageRun {
+    return this.#countBytes(this.#takeNext(most, nowMs, isForTake), -1)
   }
 
-  /** Takes the next message with the key of one that was just taken. Undefined: there is none, or its rate limit is reached. */
-  takeFollowing({ metadata }: MessageRun, nowMs: number): MessageRun | undefined {
-    const group = hasKey(metadata) ? this.#keyed!.readyGroup(metadata!.key!) : undefined
-    return group && this.#countBytes(this.#keyed!.take(group, ++this.#turns, nowMs), -1)
+  /** Takes the message for which `hasRetry` is true. */
+  takeRetry(nowMs: number): MessageRun {
+    return this.#countBytes(this.#keyed!.take(this.#keyed!.nextRetry!, ++this.#turns, nowMs), -1)
+  }
+
+  /**
+   * Takes the next message with the key of one that was just taken. Undefined: there is none, its rate limit is reached,
+   * or `isRetry` is set and it would overtake a message in flight.
+   */
+  takeFollowing(first: MessageRun, nowMs: number, isRetry: boolean): MessageRun | undefined {
+    const group = hasKey(first.metadata) ? this.#keyed!.readyGroup(first.metadata!.key!) : undefined
+    if (group === undefined || (isRetry && this.#keyed!.hasBatchedAfter(group, first))) return undefined
+    return this.#countBytes(this.#keyed!.take(group, ++this.#turns, nowMs), -1)
   }
 
   /**
@@ -346,7 +388,13 @@ export class Backlog {
    * Takes the oldest dead letter from this queue, and those that follow it directly, at most `most`. There must be one.
    */
   takeDeadLetters(origin: string, reason: DeathReason | undefined, most: number): MessageRun {
-    return this.#countBytes(this.#count(this.#defaultLevel, this.deadLetters!.takeOf(origin, reason, most), -1), -1)
+    const first = this.deadLetters!.firstOf(origin, reason)!
+    if (hasKey(first.metadata)) {
+      this.#keyed!.find(first.metadata!.key!, first)!.remove()
+      return this.#countBytes(first, -1)
+    }
+    const level = this.#defaultLevel
+    return this.#countBytes(this.#count(level, level.lists!.takeOf(listKey(first)!, most), -1), -1)
   }
 
   /** Returns the priority level with the oldest message without a key, or `group` if its first message is older. */
@@ -355,16 +403,15 @@ export class Backlog {
     return group !== undefined && (level === undefined || byOrder(group.head, level.first!) < 0) ? group : level
   }
 
-  #takeNext(most: number, nowMs: number): MessageRun {
-    if (this.#turns === 0) return this.#defaultLevel.take(most)
+  #takeNext(most: number, nowMs: number, isForTake: boolean): MessageRun {
+    if (this.#turns === 0) return isForTake ? this.#defaultLevel.takeForTake(most) : this.#defaultLevel.take(most)
     const group = this.#keyed?.next
     const level = this.#firstLevel
-    const difference = group === undefined ? -1 : level === undefined ? 1 : group.priority - level.priority
-    const isOfKey = difference > 0 || (difference === 0 && group!.turn <= level!.turn)
     this.#turns++
-    if (isOfKey) return this.#keyed!.take(group!, this.#turns, nowMs)
+    if (group !== undefined && precedes(group, level)) return this.#keyed!.take(group, this.#turns, nowMs)
     level!.turn = this.#turns
-    return this.#count(level!, level!.take(difference === 0 ? 1 : most), -1)
+    const count = group?.priority === level!.priority ? 1 : most
+    return this.#count(level!, isForTake ? level!.takeForTake(count) : level!.take(count), -1)
   }
 
   /** Takes messages that expire next. There must be some. */
@@ -420,6 +467,7 @@ export class Backlog {
     this.#pending.clear()
     for (const { dueMs, run } of unrouted) this.#pending.push(dueMs, run)
     this.#keyed = this.#keyed?.cleared()
+    this.#takenDeadLetters = undefined
     this.#scheduled = undefined
     this.#waitingBytes = 0
   }
@@ -465,9 +513,18 @@ export class Backlog {
   }
 
   #findReady(wanted: MessageRun, { key, level: priority = defaults.priority, list }: MessageHandle): Found | undefined {
-    if (key !== undefined) return this.#keyed?.find(key, wanted)
+    if (key !== undefined) return this.#keyed?.find(key, wanted) ?? this.#findMovedBack(wanted, list)
     const level = priority === defaults.priority ? this.#defaultLevel : this.#byPriority[priority]
     return afterRemoval(level?.find(list, wanted), (run) => this.#count(level!, run, -1))
+  }
+
+  /** A message leaves the list of its key when it is moved back. A handle with a key names no level. */
+  #findMovedBack(wanted: MessageRun, list: string | undefined): Found | undefined {
+    for (const level of this.#levels) {
+      const found = level.findMovedBack(list, wanted)
+      if (found !== undefined) return afterRemoval(found, (run) => this.#count(level, run, -1))
+    }
+    return undefined
   }
 
   /** Returns ready messages with a key. The result includes the `most` oldest ones. */
@@ -502,14 +559,21 @@ export class Backlog {
     this.#turns = last
   }
 
-  /** Marks the key of restored messages as busy. The messages are in flight, delayed or suspects. */
+  /** Marks the key of messages as busy that are in flight, delayed or suspects without having been taken. */
   hold(run: MessageRun): void {
     if (hasKey(run.metadata)) this.#keys().hold(run)
   }
 
-  /** Updates the size in bytes of the ready messages. */
+  /** Updates the size in bytes of the ready messages, and their indexes. */
   #countBytes(run: MessageRun, change: 1 | -1): MessageRun {
-    if (run.metadata !== undefined) this.#waitingBytes += change * run.count * run.metadata.bytes
+    const { metadata } = run
+    if (metadata === undefined) return run
+    this.#waitingBytes += change * run.count * metadata.bytes
+    if (metadata.movedBackAt > 0) this.#levelOf(run).indexMovedBack(run, change)
+    if (metadata.source !== undefined) {
+      this.#takenDeadLetters ??= new TakenDeadLetters()
+      this.#takenDeadLetters.update(run, change)
+    }
     return run
   }
 
@@ -555,6 +619,16 @@ export class Backlog {
     const first = this.#keyed !== undefined && this.#keyed.expiresMs < level.expiresMs ? this.#keyed : level
     return this.#suspects.expiresMs < first.expiresMs ? this.#suspects : first
   }
+}
+
+/** Whether the key is served before the messages without a key. */
+function precedes(group: KeyGroup, level: PriorityLevel | undefined): boolean {
+  if (level === undefined) return true
+  if (group.priority !== level.priority) return group.priority > level.priority
+  // Dead letters that do not keep their keys may have this key too, so the older one comes first.
+  const other = group.head.metadata!.isDead ? level.first : undefined
+  const isByAge = other?.metadata?.isDead === true && other.metadata.movedBackAt === 0
+  return isByAge ? byOrder(group.head, other) < 0 : group.turn <= level.turn
 }
 
 /** The priority level by which a ready message is delivered. */

@@ -23,27 +23,30 @@ export function deadLetterKey({ deaths, ttlMs }: MessageMetadata): string {
 }
 
 export class DeadLetterLists {
-  readonly #lists: ReadyLists
+  readonly #all: readonly ReadyLists[]
 
-  constructor(lists: ReadyLists) {
-    this.#lists = lists
+  constructor(all: readonly ReadyLists[]) {
+    this.#all = all
   }
 
   /** Returns the oldest message that came from this queue, for this reason if one is given. */
   firstOf(origin: string, reason: DeathReason | undefined): MessageRun | undefined {
-    const key = this.#oldestList(origin, reason)
-    return key === undefined ? undefined : this.#lists.firstOf(key)
-  }
-
-  /** Takes that message, and those that follow it directly, at most `most` in all. There must be one. */
-  takeOf(origin: string, reason: DeathReason | undefined, most: number): MessageRun {
-    return this.#lists.takeOf(this.#oldestList(origin, reason)!, most)
+    let oldest: MessageRun | undefined
+    for (const each of reason === undefined ? deathReasons : [reason]) {
+      for (const [lists, key] of this.#listsOf(origin, each)) {
+        const first = lists.firstOf(key)!
+        if (oldest === undefined || byOrder(first, oldest) < 0) oldest = first
+      }
+    }
+    return oldest
   }
 
   /** Returns the next queue that dead letters came from, in the order of names. */
   originAfter(origin: string): string | undefined {
     // Reasons consist of letters, which sort before '~'. Queue names contain no spaces.
-    const [prefix, next] = (this.#lists.keyAfter(origin === '' ? PREFIX : `${PREFIX} ${origin} ~`) ?? '').split(' ')
+    const after = origin === '' ? PREFIX : `${PREFIX} ${origin} ~`
+    const [key = ''] = this.#all.flatMap((lists) => lists.keyAfter(after) ?? []).sort()
+    const [prefix, next] = key.split(' ')
     return prefix === PREFIX ? next : undefined
   }
 
@@ -52,28 +55,18 @@ export class DeadLetterLists {
     const counts: DeadLetterCount[] = []
     for (let queue = this.originAfter(''); queue !== undefined; queue = this.originAfter(queue)) {
       for (const reason of deathReasons) {
-        const messages = [...this.#keysOf(queue, reason)].reduce((sum, key) => sum + this.#lists.lengthOf(key), 0)
+        const messages = [...this.#listsOf(queue, reason)].reduce((sum, [lists, key]) => sum + lists.lengthOf(key), 0)
         if (messages > 0) counts.push({ queue, reason, messages })
       }
     }
     return counts
   }
 
-  #oldestList(origin: string, reason: DeathReason | undefined): string | undefined {
-    let oldest: { readonly key: string; readonly first: MessageRun } | undefined
-    for (const each of reason === undefined ? deathReasons : [reason]) {
-      for (const key of this.#keysOf(origin, each)) {
-        const first = this.#lists.firstOf(key)!
-        if (oldest === undefined || byOrder(first, oldest.first) < 0) oldest = { key, first }
-      }
-    }
-    return oldest?.key
-  }
-
-  *#keysOf(origin: string, reason: DeathReason): IterableIterator<string> {
+  *#listsOf(origin: string, reason: DeathReason): IterableIterator<readonly [lists: ReadyLists, key: string]> {
     const prefix = prefixOf(origin, reason)
-    let key = this.#lists.keyAfter(prefix)
-    for (; key?.startsWith(prefix); key = this.#lists.keyAfter(key)) yield key
+    for (const lists of this.#all) {
+      for (let key = lists.keyAfter(prefix); key?.startsWith(prefix); key = lists.keyAfter(key)) yield [lists, key]
+    }
   }
 }
 

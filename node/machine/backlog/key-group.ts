@@ -13,6 +13,8 @@ export class KeyGroup {
   turn: number
   /** Number of messages that are in flight, wait for a retry, or are suspects. */
   busy = 0
+  /** Those of them that takes with `batchesKeys` hold, in their order. Undefined for most keys. */
+  batched: MessageRun[] | undefined
   /** Undefined if no rate applies, or if the key was not used for long enough. */
   limiter: RateLimiter | undefined
   /** Number of ready messages with this key. */
@@ -30,6 +32,7 @@ export class KeyGroup {
   after: KeyGroup | undefined
   /** Positions in the heaps that may contain the key. -1: not in that heap. */
   turnSlot = -1
+  retrySlot = -1
   checkSlot = -1
   ageSlot = -1
   idleSlot = -1

@@ -9,7 +9,7 @@ import type { KeyGroup } from './key-group.ts'
 import { byOrder } from './order-key.ts'
 
 /** Two keys have the same turn only if both have turn 0. */
-function isBefore(a: KeyGroup, b: KeyGroup): boolean {
+export function isBefore(a: KeyGroup, b: KeyGroup): boolean {
   return (b.priority - a.priority || a.turn - b.turn || byOrder(a.head, b.head)) < 0
 }
 

@@ -6,11 +6,12 @@
  * pool. Heaps order the rate-limited keys by their next check, and the messages with a TTL by their expiry.
  */
 import type { PerKeyRule } from '../../../wire/model/queue-settings.ts'
+import { partitionPoint } from '../base/binary-search.ts'
 import { Heap } from '../base/heap.ts'
 import { InvariantError } from '../base/invariant-error.ts'
 import { RateLimiter } from '../base/rate-limiter.ts'
 import { KeyGroup } from './key-group.ts'
-import { KeyRoundRobin } from './key-round-robin.ts'
+import { isBefore, KeyRoundRobin } from './key-round-robin.ts'
 import { expiresMs, isSameMetadata, type MessageMetadata } from './message-metadata.ts'
 import { MessagePool, type PoolView, type RowTest } from './message-pool.ts'
 import { afterFirst, byOrder, isBehind, type MessageRun, partOf, withMetadata } from './order-key.ts'
@@ -73,6 +74,16 @@ function isIdle({ length, busy }: KeyGroup): boolean {
   return length > 0 && busy === 0
 }
 
+/** Whether the first ready message of a busy key was requeued from a batch, of which only later ones are in flight. */
+function hasRetry({ batched, busy, head }: KeyGroup): boolean {
+  return batched?.length === busy && byOrder(head, batched[0]!) < 0
+}
+
+/** The number of messages in the sorted list that come before this one. */
+function countBefore(runs: readonly MessageRun[], run: MessageRun): number {
+  return partitionPoint(runs.length, (i) => byOrder(runs[i]!, run) < 0)
+}
+
 export class KeyedMessages {
   /** In the order in which the keys were first used. */
   readonly #keys = new Map<string, KeyGroup>()
@@ -80,6 +91,16 @@ export class KeyedMessages {
   #rule: PerKeyRule = {}
   #length = 0
   readonly #turns = new KeyRoundRobin()
+  /** The busy keys for which `hasRetry` holds, in round-robin order. */
+  readonly #retries = new Heap<KeyGroup>(
+    {
+      of: ({ retrySlot }) => retrySlot,
+      set(group, slot) {
+        group.retrySlot = slot
+      },
+    },
+    isBefore,
+  )
   readonly #checks = new Heap<KeyGroup>(
     {
       of: ({ checkSlot }) => checkSlot,
@@ -123,6 +144,11 @@ export class KeyedMessages {
   /** The key that is served next. Undefined if no key has a deliverable message. */
   get next(): KeyGroup | undefined {
     return this.#turns.first
+  }
+
+  /** The busy key that a take with `retriesKeys` may be served from next. */
+  get nextRetry(): KeyGroup | undefined {
+    return this.#retries.first
   }
 
   /** Number of keys in use. */
@@ -212,6 +238,22 @@ export class KeyedMessages {
   readyGroup(key: string): KeyGroup | undefined {
     const group = this.#keys.get(key)
     return group !== undefined && group.length > 0 && group.limiter?.isThrottled !== true ? group : undefined
+  }
+
+  /** Whether a batch holds a message between this one and the first ready one of the key. */
+  hasBatchedAfter({ batched, head }: KeyGroup, run: MessageRun): boolean {
+    return batched !== undefined && countBefore(batched, head) > countBefore(batched, run)
+  }
+
+  /** Records that a take with `batchesKeys` holds the message, or no longer does. */
+  setBatched(run: MessageRun, isBatched: boolean): void {
+    const group = this.#keys.get(run.metadata!.key!)
+    if (group === undefined) return
+    group.batched ??= []
+    const slot = countBefore(group.batched, run)
+    if (isBatched) group.batched.splice(slot, 0, run)
+    else group.batched.splice(slot, 1)
+    this.#changed(group)
   }
 
   hasReadyBefore(run: MessageRun): boolean {
@@ -330,8 +372,8 @@ export class KeyedMessages {
   cleared(): KeyedMessages {
     const cleared = new KeyedMessages()
     cleared.#rule = this.#rule
-    for (const { key, turn, limiter, busy } of this.#keys.values()) {
-      if (busy > 0 || limiter !== undefined) cleared.addKey(key, turn, limiter).busy = busy
+    for (const { key, turn, limiter, busy, batched } of this.#keys.values()) {
+      if (busy > 0 || limiter !== undefined) Object.assign(cleared.addKey(key, turn, limiter), { busy, batched })
     }
     return cleared
   }
@@ -468,14 +510,18 @@ export class KeyedMessages {
     else this.#byAge?.remove(group)
     if (isIdle(group)) this.#idleByAge?.put(group)
     else this.#idleByAge?.remove(group)
-    const isFree = group.length > 0 && group.busy < concurrency && group.limiter?.isThrottled !== true
+    const isReady = group.length > 0 && group.limiter?.isThrottled !== true
+    const isFree = group.busy < concurrency && isReady
+    if (isReady && !isFree && hasRetry(group)) this.#retries.put(group)
+    else if (group.retrySlot >= 0) this.#retries.remove(group)
     if (isFree) this.#turns.put(group)
     else this.#turns.remove(group)
     if (group.length === 0 && group.busy === 0 && group.limiter === undefined) this.#keys.delete(group.key)
   }
 }
 
-/** Whether messages with this metadata belong to a key. Dead letters are delivered by age alone. */
+/** Whether messages with this metadata belong to a key. Most dead letters are delivered by age alone. */
 export function hasKey(metadata: MessageMetadata | undefined): boolean {
-  return metadata !== undefined && metadata.key !== undefined && !metadata.isDead
+  if (metadata === undefined || metadata.key === undefined || metadata.movedBackAt > 0) return false
+  return !metadata.isDead || metadata.source?.keepsKey === true
 }

@@ -44,6 +44,14 @@ export interface Transfer {
 /** The transfer of a message that an operator has moved, or a consumer has rejected. */
 export const NO_HOPS: Transfer = { hops: 0, copies: 1 }
 
+/** What a dead letter keeps from the queue in which a take had it. */
+export interface TakenSource {
+  /** Its `copyId` in that queue, by which a receipt finds it. Empty: its dead-letter queue had too many of these. */
+  readonly id: string
+  /** Its key orders it among the dead letters too. */
+  readonly keepsKey: boolean
+}
+
 export interface MessageMetadata {
   /** Number of failures since the message was enqueued. */
   readonly failures: number
@@ -80,6 +88,10 @@ export interface MessageMetadata {
   readonly transfer: Transfer | undefined
   /** The wall-clock time at which a take first got it from this queue or, for a dead letter, from its source. 0: none has. */
   readonly firstTakenMs: number
+  /** Takes get the message after those that were enqueued up to the entry with this index. 0: it was not moved back. */
+  readonly movedBackAt: number
+  /** Only for a dead letter whose last failure was in a take. */
+  readonly source: TakenSource | undefined
 }
 
 /** A message with this many consumer crashes is a suspected poison message, and is delivered in isolation. */
@@ -102,6 +114,8 @@ const none: MessageMetadata = {
   sent: undefined,
   transfer: undefined,
   firstTakenMs: 0,
+  movedBackAt: 0,
+  source: undefined,
 }
 /** Shared metadata of messages that were never dead-lettered, indexed by failures and crash count. */
 const known: MessageMetadata[] = [none]
@@ -124,9 +138,9 @@ export function withTake(metadata = none, wallMs: number): MessageMetadata {
 }
 
 /** The metadata of a message that is dead-lettered. Its counters and TTL are reset for the new queue. */
-export function withDeadLetterRecord(metadata = none, record: DeadLetterRecord): MessageMetadata {
+export function withDeadLetterRecord(metadata = none, record: DeadLetterRecord, source?: TakenSource): MessageMetadata {
   const { firstTakenMs } = metadata
-  return { ...none, ...keptFields(metadata), deaths: withRecord(record, metadata), isDead: true, firstTakenMs }
+  return { ...none, ...keptFields(metadata), deaths: withRecord(record, metadata), isDead: true, firstTakenMs, source }
 }
 
 /** The fields that a message keeps when it moves to another queue. */
@@ -304,6 +318,8 @@ export function withTimes(
     sent,
     transfer,
     firstTakenMs: metadata.firstTakenMs,
+    movedBackAt: metadata.movedBackAt,
+    source: metadata.source,
   }
 }
 
@@ -322,7 +338,7 @@ export function internMetadata(metadata: MessageMetadata): MessageMetadata {
   if (deaths.length > 0 || isDead || ttlMs !== forEver.ttlMs || failures > KNOWN_FAILURES_MAX) return metadata
   if (key !== undefined || priority !== none.priority || given !== undefined || sent !== undefined) return metadata
   if (metadata.enqueuedMs !== 0 || metadata.transfer !== undefined || metadata.lastError !== undefined) return metadata
-  if (metadata.firstTakenMs !== 0) return metadata
+  if (metadata.firstTakenMs !== 0 || metadata.movedBackAt !== 0) return metadata
   if (bytes > 0) return failures === 0 && crashCount === 0 ? withSize(undefined, bytes)! : metadata
   const number = failures * (CRASH_COUNT_MAX + 1) + crashCount
   const shared = known[number] ?? { ...none, failures, crashCount }
@@ -344,6 +360,8 @@ export function isSameButForTimes(a: MessageMetadata, b: MessageMetadata): boole
     return false
   if (a.given !== b.given || a.sent !== b.sent || !isSameError(a.lastError, b.lastError)) return false
   if (a.transfer?.hops !== b.transfer?.hops || a.transfer?.copies !== b.transfer?.copies) return false
+  if (a.movedBackAt !== b.movedBackAt) return false
+  if (a.source?.id !== b.source?.id || a.source?.keepsKey !== b.source?.keepsKey) return false
   if (a.deaths === b.deaths) return true
   return a.deaths.length === b.deaths.length && a.deaths.every((record, i) => isSameRecord(record, b.deaths[i]!))
 }

@@ -1,10 +1,14 @@
 /** The messages of a queue that have no key and the same priority. They are delivered in the order of enqueuing. */
-import { DeadLetterLists, deadLetterKey } from './dead-letter-lists.ts'
+import { deadLetterKey } from './dead-letter-lists.ts'
 import { expiresMs } from './message-metadata.ts'
-import { byOrder, type MessageRun } from './order-key.ts'
+import { byOrder, enqueuedAt, type MessageRun, partOf } from './order-key.ts'
 import { type CapturedList, ReadyList } from './ready-list.ts'
 import { ReadyLists } from './ready-lists.ts'
 import type { Found } from './single-message.ts'
+import { SortedMessages } from './sorted-messages.ts'
+
+/** Ends the keys of the lists of messages that were moved back. */
+const MOVED_BACK = ' back'
 
 export class PriorityLevel {
   readonly priority: number
@@ -13,6 +17,8 @@ export class PriorityLevel {
   readonly #list = new ReadyList()
   /** Dead letters and messages that expire. Undefined if there never was one, as in most queues. */
   #lists: ReadyLists | undefined
+  /** An index of the messages in these lists that were moved back, with `movedBackAt` as their due time. */
+  #movedBack: SortedMessages | undefined
 
   constructor(priority: number) {
     this.priority = priority
@@ -27,9 +33,9 @@ export class PriorityLevel {
     return expiresMs(this.#lists?.expiresFirst?.metadata)
   }
 
-  /** The dead letters, grouped by source queue. Undefined if there are none. */
-  get deadLetters(): DeadLetterLists | undefined {
-    return this.#lists === undefined ? undefined : new DeadLetterLists(this.#lists)
+  /** The lists among which the dead letters are. */
+  get lists(): ReadyLists | undefined {
+    return this.#lists
   }
 
   /** Adds messages behind all others. */
@@ -60,19 +66,47 @@ export class PriorityLevel {
     return this.#list.length === this.length ? this.#list.takeLast() : undefined
   }
 
+  /** Like `take`, but messages that were moved back come after those that were enqueued until then. */
+  takeForTake(most: number): MessageRun {
+    const moved = this.#movedBack?.first
+    if (moved === undefined) return this.take(most)
+    const lists = this.#lists!
+    const [plain, other] = [this.#list.first, lists.firstUnmoved]
+    const first = plain !== undefined && (other === undefined || byOrder(plain, other) < 0) ? plain : other
+    if (first !== undefined && enqueuedAt(first) <= moved.metadata!.movedBackAt) {
+      return first === plain ? this.#list.take(most) : lists.takeOf(listKey(first)!, most)
+    }
+    lists.find(listKey(moved)!, moved)!.remove()
+    return moved
+  }
+
+  /** Call it after messages that were moved back have entered or left the level. */
+  indexMovedBack(run: MessageRun, change: 1 | -1): void {
+    const { movedBackAt } = run.metadata!
+    this.#movedBack ??= new SortedMessages()
+    if (change > 0) this.#movedBack.push(movedBackAt, run)
+    else for (let i = 0; i < run.count; i++) this.#movedBack.find(partOf(run, i, 1), movedBackAt)!.remove()
+  }
+
   /** Takes messages that expire next. There must be some. */
   takeExpiring(most: number): MessageRun {
     return this.#lists!.takeExpiring(most)
   }
 
-  /** Finds the message in the list with this key, which is from `listKey`. */
+  /** Finds the message in the list with this key, which is from `listKey`. It may have been moved back since. */
   find(key: string | undefined, wanted: MessageRun): Found | undefined {
-    return key === undefined ? this.#list.find(wanted) : this.#lists?.find(key, wanted)
+    const found = key === undefined ? this.#list.find(wanted) : this.#lists?.find(key, wanted)
+    return found ?? this.findMovedBack(key, wanted)
+  }
+
+  findMovedBack(formerKey: string | undefined, wanted: MessageRun): Found | undefined {
+    return this.#lists?.find((formerKey ?? '') + MOVED_BACK, wanted)
   }
 
   clear(): void {
     this.#list.clear()
     this.#lists = undefined
+    this.#movedBack = undefined
   }
 
   /** The list of ordinary messages without a TTL, then the other lists. */
@@ -97,8 +131,9 @@ export class PriorityLevel {
 /** The key of the list that a message belongs to. Undefined for ordinary messages without a TTL. */
 export function listKey({ metadata }: MessageRun): string | undefined {
   if (metadata === undefined) return undefined
-  if (metadata.isDead) return deadLetterKey(metadata)
-  return metadata.ttlMs === Number.POSITIVE_INFINITY ? undefined : ttlKey(metadata.ttlMs)
+  const { isDead, ttlMs, movedBackAt } = metadata
+  const key = isDead ? deadLetterKey(metadata) : ttlMs === Number.POSITIVE_INFINITY ? undefined : ttlKey(ttlMs)
+  return movedBackAt === 0 ? key : (key ?? '') + MOVED_BACK
 }
 
 /** Caches the list keys, a few thousand at most. Otherwise each message would allocate and hash a new string. */

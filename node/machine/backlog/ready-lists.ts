@@ -2,7 +2,8 @@
  * Several ready lists of one queue, each with a key. They hold messages that must be found without a scan: dead letters
  * by source queue, and expiring messages by TTL. Across all lists, messages are delivered in the order of enqueuing.
  *
- * Two heaps order the lists: one by the age of their first messages, and one by the expiry of these.
+ * Heaps order the lists by the age of their first messages, and by the expiry of these. Messages that were moved back
+ * have lists of their own, so that takes can pass them while they keep their position for everything else.
  */
 import { partitionPoint } from '../base/binary-search.ts'
 import { Heap, type Slots, slotsAt } from '../base/heap.ts'
@@ -14,7 +15,7 @@ import { afterRemoval, type Found } from './single-message.ts'
 /** A list that is not empty. */
 class KeyedList extends ReadyList implements Slots {
   readonly key: string
-  readonly slots = [-1, -1]
+  readonly slots = [-1, -1, -1]
   head!: MessageRun
 
   constructor(key: string) {
@@ -28,6 +29,7 @@ export class ReadyLists {
   /** Sorted. */
   readonly #keys: string[] = []
   readonly #byAge = new Heap<KeyedList>(slotsAt(0), (a, b) => byOrder(a.head, b.head) < 0)
+  readonly #unmovedByAge = new Heap<KeyedList>(slotsAt(2), (a, b) => byOrder(a.head, b.head) < 0)
   readonly #byExpiry = new Heap<KeyedList>(slotsAt(1), (a, b) => {
     const difference = expiresMs(a.head.metadata) - expiresMs(b.head.metadata)
     // Infinity minus infinity is NaN.
@@ -42,6 +44,11 @@ export class ReadyLists {
   /** The first message of all lists. */
   get first(): MessageRun | undefined {
     return this.#byAge.first?.head
+  }
+
+  /** The same among the messages that were not moved back. */
+  get firstUnmoved(): MessageRun | undefined {
+    return this.#unmovedByAge.first?.head
   }
 
   /** The first message of the list, if there is one. */
@@ -129,10 +136,12 @@ export class ReadyLists {
     if (first !== undefined) {
       list.head = first
       this.#byAge.put(list)
+      if (!first.metadata?.movedBackAt) this.#unmovedByAge.put(list)
       this.#byExpiry.put(list)
       return
     }
     this.#byAge.remove(list)
+    this.#unmovedByAge.remove(list)
     this.#byExpiry.remove(list)
     this.#byKey.delete(list.key)
     this.#keys.splice(this.#indexOf(list.key), 1)

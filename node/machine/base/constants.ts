@@ -115,6 +115,18 @@ export const REDRIVES_MAX = 100
  */
 export const SINGLE_MESSAGE_SCAN_MAX = 16_384
 
+/** A message that fails in a take moves to the back of its queue from this attempt on. */
+export const MOVE_BACK_ATTEMPTS = 3
+
+/** With this `perKey.concurrency`, the highest one, a key orders nothing. */
+export const UNORDERED_CONCURRENCY = 1000
+
+/** The deliveries of takes for up to this many messages are indexed (state/queue-takes.ts). */
+export const INDEXED_TAKE_MAX = 10
+
+/** A dead letter can be found by a receipt of its source queue if fewer such dead letters were ready when it came. */
+export const INDEXED_DEAD_LETTERS_MAX = 1_000_000
+
 /** One purge deletes about this many detached deliveries. Its client repeats it while there are more. */
 export const DETACHED_DROPPED_MAX = 10_000
 

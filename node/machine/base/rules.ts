@@ -137,6 +137,16 @@ const firstVersions = {
   hasResults: 5,
   /** A purge may include detached deliveries, and a change of settings may depend on the former `protocol`. */
   hasDetachedDeliveries: 5,
+  /** A message that fails in takes again and again goes to the back of its queue, for takes only. */
+  movesFailingMessagesBack: 6,
+  /** A take with `batchesKeys` may get a message again while later ones of its key are in flight. */
+  retriesWithinBatches: 6,
+  /** A receipt can settle its message after further deliveries, and delete it when it has become a dead letter. */
+  settlesLate: 6,
+  /** The dead letters of a take with `batchesKeys` are delivered by the rules for their keys. */
+  ordersDeadLettersByKey: 6,
+  /** A purge that includes detached deliveries also frees the dedup ids of messages that were sent to the queue by name. */
+  purgesDedupIds: 6,
   /** A deletion of a dead-letter queue may also unset the settings that name it. */
   releasesDeadLetterSources: 5,
   /** A publish that a full queue dead-letters is enqueued after the other messages of its frame, as its order key says. */

@@ -213,6 +213,7 @@ export const storedQueues = stored<Queue>()(
     'bindings',
     'consumers',
     'receives',
+    'takes',
     'backlog',
     'ring',
     'otherRings',
@@ -271,6 +272,7 @@ export const storedConsumers = stored<Consumer>()(
     timedOutMs: since(5, real, Number.POSITIVE_INFINITY),
     isTake: since(5, flag, false),
     batchesKeys: since(5, flag, false),
+    retriesKeys: since(6, flag, false),
   },
   ['channel', 'isExclusive', 'priority', 'open', 'held', 'handedOver', 'kept', 'started', 'jobs', 'next', 'previous'],
 )

@@ -10,9 +10,10 @@
  *
  *     1 + 4 × crashCount + flags | failures | ttlMs | expiresMs | bytes | number of dead-letter records | records |
  *     priority and key | destination | published priority, if the level does not imply it | enqueuedMs | hops, copies |
- *     index and position of the last error | firstTakenMs
+ *     index and position of the last error | firstTakenMs | movedBackAt | id and keepsKey of the source
  *
- * The last seven are there if the flags say so: 2, 16, 32, 64, 128, 256 and 512. Flag 1 is for a dead letter.
+ * The last nine are there if the flags say so: 2, 16, 32, 64, 128, 256, 512, 1024 and 2048.
+ * Flag 1 is for a dead letter.
  * Priority and key are 2 × priority level + 1 if a key follows, key. A dead-letter record is:
  *
  *     reason + flags | queue, before it | attempts | wallMs | error index | error position | count, firstWallMs |
@@ -45,7 +46,7 @@ import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from './for
 export type MessageColumns = Pick<MessageRun, 'index' | 'position' | 'orderIndex' | 'orderNumber' | 'metadata'>
 
 /** Flags of metadata, beside 1 for a dead letter and 2 for an order. */
-const [SENT, GIVEN, JOINED, TRANSFER, LAST_ERROR, TAKEN] = [16, 32, 64, 128, 256, 512]
+const [SENT, GIVEN, JOINED, TRANSFER, LAST_ERROR, TAKEN, MOVED_BACK, SOURCE] = [16, 32, 64, 128, 256, 512, 1024, 2048]
 /** Flags of a dead-letter record. */
 const [AGAIN, FROM, TO, FIRST, ORIGIN, OWNER, LEFT, RIGHT] = [8, 16, 32, 64, 128, 256, 512, 1024]
 
@@ -109,7 +110,7 @@ export class MessageColumnWriter {
 
   #writeMetadata(out: ChunkWriter, metadata: MessageMetadata): void {
     const { failures, crashCount, deaths, isDead, ttlMs, expiresMs, bytes, key, priority, given, sent } = metadata
-    const { enqueuedMs, transfer, lastError, firstTakenMs } = metadata
+    const { enqueuedMs, transfer, lastError, firstTakenMs, movedBackAt, source } = metadata
     if (lastError !== undefined) this.#references.add(lastError.index, lastError.position)
     for (const { error } of deaths) if (error !== undefined) this.#references.add(error.index, error.position)
     if (isSameMetadata(this.#metadata, metadata)) {
@@ -124,7 +125,9 @@ export class MessageColumnWriter {
       flag(sent !== undefined, SENT) +
       flag(given !== undefined, GIVEN) +
       flag(lastError !== undefined, LAST_ERROR) +
-      flag(firstTakenMs !== 0, TAKEN)
+      flag(firstTakenMs !== 0, TAKEN) +
+      flag(movedBackAt !== 0, MOVED_BACK) +
+      flag(source !== undefined, SOURCE)
     out.number(1 + 4 * crashCount + flags + flag(enqueuedMs !== 0, JOINED) + flag(transfer !== undefined, TRANSFER))
     out.number(failures)
     out.number(ttlMs)
@@ -146,6 +149,11 @@ export class MessageColumnWriter {
       out.number(lastError.position)
     }
     if (firstTakenMs !== 0) out.number(firstTakenMs)
+    if (movedBackAt !== 0) out.number(movedBackAt)
+    if (source !== undefined) {
+      out.text(source.id)
+      out.number(Number(source.keepsKey))
+    }
   }
 }
 
@@ -237,7 +245,7 @@ export class MessageColumnReader {
     const isDead = hasFlag(flags, 1)
     if (
       crashCount > CRASH_COUNT_MAX ||
-      flags >= 2 * TAKEN ||
+      flags >= 2 * SOURCE ||
       count > DEAD_LETTER_RECORDS_MAX ||
       (isDead && count === 0)
     ) {
@@ -264,6 +272,8 @@ export class MessageColumnReader {
       sent,
       transfer,
       firstTakenMs: hasFlag(flags, TAKEN) ? from.number() : 0,
+      movedBackAt: hasFlag(flags, MOVED_BACK) ? from.integer() : 0,
+      source: hasFlag(flags, SOURCE) ? { id: from.text(), keepsKey: from.flag() } : undefined,
     })
   }
 

@@ -14,7 +14,7 @@ import { ATTEMPTS_MAX } from '../base/constants.ts'
 import type { Run } from '../base/ranges.ts'
 import { type Burst, RateLimiter } from '../base/rate-limiter.ts'
 import type { Timer } from '../base/timers.ts'
-import { rememberRequest } from '../delivery/detach.ts'
+import { indexDelivery, rememberRequest } from '../delivery/detach.ts'
 import { restoreTtl } from '../delivery/ttl.ts'
 import { LiveEntrySet } from '../entry/live-messages.ts'
 import { countSettings } from '../lifecycle/queues.ts'
@@ -377,6 +377,7 @@ export class Restoration {
     consumer.timedOutMs = row.timedOutMs
     consumer.isTake = row.isTake
     consumer.batchesKeys = row.batchesKeys
+    consumer.retriesKeys = row.retriesKeys
     consumer.requestId = row.requestId
     if (row.isReserved) queue.reserved = consumer
     if (row.isActive) queue.active = consumer
@@ -481,7 +482,9 @@ export class Restoration {
       const attempts = attemptsOf(Math.floor(mixed / 2))
       const run = runOf(columns, 1, attempts)
       open.add(delivery, run, attempts, deadlineMs, startMs)
-      if (!queue.deleted) queue.backlog.hold(run)
+      if (queue.deleted) continue
+      queue.backlog.hold(run)
+      if (consumer.isTake) indexDelivery(consumer, run)
     }
     session.open += rows
     if (channel !== undefined) {

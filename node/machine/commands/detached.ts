@@ -2,27 +2,21 @@
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
 import { type DetachedSettlement, detachedActions, Unsettled } from '../../../wire/model/detached.ts'
-import { DETACHED_DROPPED_MAX, SINGLE_MESSAGE_WORK } from '../base/constants.ts'
-import { forgetRequest, repeatedTake, takenRows } from '../delivery/detach.ts'
+import { DETACHED_DROPPED_MAX } from '../base/constants.ts'
+import { releaseDedupIds } from '../delivery/dedup.ts'
+import { repeatedTake, takenRows } from '../delivery/detach.ts'
 import { removeDelivered } from '../delivery/end-delivery.ts'
 import { isFields, type Value } from '../entry/msgpack-reader.ts'
 import { endConsumer, startConsumer } from '../lifecycle/consumers.ts'
+import { settleLate, settleOpen } from '../lifecycle/late-settlement.ts'
 import { openDeliveries } from '../lifecycle/resume.ts'
 import { isHeld, settleRun } from '../lifecycle/settle-run.ts'
-import { locate, removeWaiting } from '../lifecycle/single-messages.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { takesOf } from '../state/queue-takes.ts'
 import { type Consumer, currentAttachment, type Queue, type Session, type State } from '../state/state.ts'
 import { consumerRejection, receiveRejection } from './consumers.ts'
 import { isHandle } from './messages.ts'
 import { type CommandResult, invalid, isIn, limitExceeded, onQueue } from './result.ts'
-
-const outcomes = {
-  ack: SettleOutcome.accepted,
-  ackLate: SettleOutcome.accepted,
-  release: SettleOutcome.failed,
-  return: SettleOutcome.returned,
-  extend: SettleOutcome.extended,
-} as const
 
 export const take = onQueue((context, queue, session, fields) => {
   const { state } = context
@@ -41,6 +35,8 @@ export const take = onQueue((context, queue, session, fields) => {
   const consumer = startConsumer(context, session, queue, max as number, visibilityTimeoutMs, waitMs as number)
   consumer.isTake = true
   consumer.batchesKeys = batchesKeys
+  consumer.retriesKeys = batchesKeys && state.rules.retriesWithinBatches
+  if (consumer.retriesKeys && consumer.next !== undefined) takesOf(queue).retrying.put(consumer)
   consumer.requestId = requestId
   return { result: { consumer: consumer.id } }
 })
@@ -74,15 +70,20 @@ function repeat(context: ApplyContext, session: Session, former: Consumer, ms: n
 export const settleDetached = onQueue((context, queue, _session, { settlements }) => {
   if (!areSettlements(settlements)) return invalid(`settlements is not a list of 1 to ${limits.namedMessagesMax}`)
   const problems = settlements.flatMap((each, i) => {
-    const problem = each.queue === queue.id ? settle(context, queue, each) : Unsettled.foreign
+    const problem = each.queue === queue.id ? settle(context, queue, each, settlements.length) : Unsettled.foreign
     return problem === undefined ? [] : [[i, problem] as const]
   })
   return problems.length === 0 ? undefined : { result: Object.fromEntries(problems) }
 })
 
-function settle(context: ApplyContext, queue: Queue, settlement: DetachedSettlement): Unsettled | undefined {
+function settle(
+  context: ApplyContext,
+  queue: Queue,
+  settlement: DetachedSettlement,
+  settlements: number,
+): Unsettled | undefined {
   const { state } = context
-  const { action, ms = 0, delivery, attempt, message } = settlement
+  const { delivery, message } = settlement
   const holder = state.detached.consumers.get(settlement.consumer)
   state.walked++
   // Two restores of one backup may give the same numbers to other deliveries, so the message is compared too.
@@ -91,21 +92,9 @@ function settle(context: ApplyContext, queue: Queue, settlement: DetachedSettlem
     isHeld(holder, delivery) &&
     holder.open.hasAt(holder.open.lowerBound(delivery), message)
   ) {
-    const isExtension = action === 'extend'
-    if (isExtension) forgetRequest(state, holder)
-    const item = { consumer: holder.id, firstDelivery: delivery, count: 1, outcome: outcomes[action], error: 0 }
-    settleRun(context, holder, { ...item, ms: isExtension ? ms : 0 }, [])
-    return undefined
+    return settleOpen(context, holder, delivery, settlement)
   }
-  state.walked += SINGLE_MESSAGE_WORK
-  const found = locate(queue, message)
-  if (found === undefined) return Unsettled.gone
-  const isLatest = found.is !== 'in-flight' && found.is !== 'pending' && found.run.attempts === attempt
-  if (action !== 'ackLate' || !isLatest) return Unsettled.requeued
-  removeWaiting(state, queue, found)
-  queue.settled++
-  state.totals.acked++
-  return undefined
+  return settleLate(context, queue, settlement, settlements)
 }
 
 function areSettlements(value: Value): value is readonly (Value & DetachedSettlement)[] {
@@ -119,9 +108,10 @@ function isSettlement(value: Value): boolean {
   return areNumbers && isHandle(message) && isDelay(ms) && (detachedActions as readonly Value[]).includes(action)
 }
 
-/** Deletes the messages of the queue's detached deliveries. Returns false if that takes more than one command may do. */
+/** Deletes the messages of the queue's detached deliveries, and its dedup ids. Returns false if another command must go on. */
 export function dropDetached(context: ApplyContext, queue: Queue): boolean {
   const { state } = context
+  if (state.rules.purgesDedupIds) releaseDedupIds(state, queue)
   let dropped = 0
   for (const consumer of queue.consumers.values()) {
     state.walked++

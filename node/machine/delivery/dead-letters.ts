@@ -73,6 +73,7 @@ export function makeDeadLetters(
   run: MessageRun,
   reason: DeathReason,
   error: ErrorLocation | undefined,
+  source?: MessageMetadata['source'],
 ): void {
   const { state } = context
   const setting = queue.name === DEAD_LETTERS ? undefined : settingOf(state, queue, 'deadLetter')
@@ -92,7 +93,7 @@ export function makeDeadLetters(
     ...(queue.owner !== undefined && state.rules.hasSelfService && { owner: queue.owner.user }),
     ...(queue.isTransient && state.rules.keepsSharedLists && { pushedAt: queue.pushedAt! }),
   })
-  const died = withDeadLetterRecord(withEstimatedSize(queue, run.metadata), record)
+  const died = withDeadLetterRecord(withEstimatedSize(queue, run.metadata), record, source)
   const metadata = state.rules.boundsDeadLetters ? withTransfer(died, nextHop(run.metadata, reason)) : died
   const fallback = defaultQueue(state)
   if (to !== undefined && fallback !== undefined && mustDefer(context, fallback))

@@ -4,7 +4,7 @@
  * exchange has the setting `deduplicates`.
  *
  * No id is dropped early, unless its message was sent by name to a queue, and is removed by that id or the queue is
- * deleted. When the table is full, messages with a new id are rejected.
+ * deleted, or purged with its detached deliveries. When the table is full, messages with a new id are rejected.
  */
 
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
@@ -91,7 +91,7 @@ export function remember(state: State, session: Session, name: DedupKey, forMs =
   state.timers.setNoLater(state.dedupExpiry, dedup.dueMs)
 }
 
-/** Releases the ids of messages that were sent to a deleted queue or stream by name. No later message can have their keys. */
+/** Releases the ids of messages that were sent by name to a queue or stream that is deleted or purged. */
 export function releaseDedupIds({ dedup, dedupExpiry, rules, timers }: State, queue: Pick<Queue, 'id'>): void {
   if (!rules.releasesDedupIds || dedup.size === 0) return
   dedup.release(queue.id)

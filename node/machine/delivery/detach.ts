@@ -3,10 +3,19 @@
  * messages, it passes to `State.detached`, a session that is never attached and never ends. So deadlines, retries, dead
  * letters, queries and checkpoints treat its deliveries like all others, and no connection affects them.
  */
-import { limits } from '../../../wire/limits.ts'
+import { defaults, limits } from '../../../wire/limits.ts'
 import type { TakenRow } from '../../../wire/model/detached.ts'
 import { handleOf } from '../backlog/backlog.ts'
-import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
+import { hasKey } from '../backlog/keyed-messages.ts'
+import type { DeadLetterRecord, MessageMetadata, TakenSource } from '../backlog/message-metadata.ts'
+import { enqueuedAt, type MessageRun, numberOf } from '../backlog/order-key.ts'
+import {
+  INDEXED_DEAD_LETTERS_MAX,
+  INDEXED_TAKE_MAX,
+  MOVE_BACK_ATTEMPTS,
+  UNORDERED_CONCURRENCY,
+} from '../base/constants.ts'
+import { takesOf } from '../state/queue-takes.ts'
 import type { Consumer, Queue, State } from '../state/state.ts'
 
 export function detach(state: State, consumer: Consumer): void {
@@ -16,10 +25,60 @@ export function detach(state: State, consumer: Consumer): void {
   consumer.session = state.detached
   state.detached.consumers.set(id, consumer)
   state.detached.open += open.size
+  for (let row = open.startRow; row < open.endRow; row++) indexDelivery(consumer, open.runAt(row, row + 1))
   if (consumer.requestId === '') return
   const former = state.takesByRequest.get(requestKey(consumer.queue, consumer.requestId))
   if (former !== undefined) forgetRequest(state, former)
   rememberRequest(state, consumer)
+}
+
+/** Identifies a message in its queue. Its position in the log does not, since a queue may have several copies of it. */
+export function copyId({ id }: Queue, run: MessageRun): string {
+  return `${id} ${enqueuedAt(run)} ${numberOf(run)}`
+}
+
+/** Call it for each message that a take gets, and with `isOpen` false when the delivery ends. */
+export function indexDelivery(take: Consumer, run: MessageRun, isOpen = true): void {
+  const { queue, batchesKeys } = take
+  const { holders } = takesOf(queue)
+  const ids = indexedIds(take, run)
+  for (const id of ids) {
+    if (isOpen) holders.set(id, take)
+    else holders.delete(id)
+  }
+  if (batchesKeys && ids.length > 0) queue.backlog.setBatched(run, isOpen)
+}
+
+/** The ids by which the take is found while it holds the message. */
+export function indexedIds({ queue, prefetch }: Consumer, run: MessageRun): string[] {
+  if (prefetch > INDEXED_TAKE_MAX) return []
+  const source = run.metadata?.source?.id
+  return source ? [copyId(queue, run), source] : [copyId(queue, run)]
+}
+
+/** Whether messages that have failed go to the back of their queue. Those that a key orders or limits never do. */
+export function movesBack({ rules }: State, { isTake, batchesKeys, queue }: Consumer, run: MessageRun): boolean {
+  if (!rules.movesFailingMessagesBack || !isTake || batchesKeys || run.attempts < MOVE_BACK_ATTEMPTS) return false
+  const { concurrency, rate } = queue.policy?.perKey ?? {}
+  return !hasKey(run.metadata) || (concurrency === UNORDERED_CONCURRENCY && rate === undefined)
+}
+
+/** The `source` of a message that has failed in the take for the last time, and goes to the dead-letter queue `to`. */
+export function sourceOf(
+  { rules }: State,
+  { queue, batchesKeys }: Consumer,
+  run: MessageRun,
+  to: Queue,
+  isNamed: boolean,
+): TakenSource {
+  const isIndexed = (to.backlog.takenDeadLetters?.bySourceId.size ?? 0) < INDEXED_DEAD_LETTERS_MAX
+  // Dead letters have no priorities, but the lists of keys would apply them.
+  const keepsKey = rules.ordersDeadLettersByKey && batchesKeys && isNamed && !hasPriority(run.metadata!)
+  return { id: isIndexed ? copyId(queue, run) : '', keepsKey }
+}
+
+function hasPriority({ priority, given }: MessageMetadata): boolean {
+  return priority !== defaults.priority || given !== undefined
 }
 
 export function takenRows({ id, queue, open }: Consumer): TakenRow[] {

@@ -172,8 +172,14 @@ export function isDispatchable(state: State, queue: Queue): boolean {
   if (queue.isPaused) return false
   // Due messages that are not yet requeued come first, and expired messages must be removed first.
   if (backlog.returnsMs <= state.timeMs || (queue.expiry.slot >= 0 && backlog.expiresMs <= state.timeMs)) return false
-  if (candidate !== undefined && backlog.hasNext && rateCapacityOf(queue, state.timeMs) > 0) return true
+  const hasNext = backlog.hasNext || retryingTake(queue) !== undefined
+  if (candidate !== undefined && hasNext && rateCapacityOf(queue, state.timeMs) > 0) return true
   return backlog.suspects > 0 && (reserved === undefined ? candidate !== undefined : isIdle(reserved))
+}
+
+/** The take that would get a message which was requeued from a batch while later ones of its key are in flight. */
+function retryingTake({ takes, backlog, policy }: Queue): Consumer | undefined {
+  return takes !== undefined && backlog.hasRetry && policy?.singleActive !== true ? takes.retrying.first : undefined
 }
 
 /** Whether the consumer can take a suspect. */
@@ -239,8 +245,10 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
   let batch: Batch | undefined
   let capacity = rateCapacityOf(queue, state.timeMs)
   const mayExpire = queue.expiry.slot >= 0
-  while (used < budget && capacity > 0 && backlog.hasNext && !(mayExpire && hasExpired(state, queue))) {
-    const consumer = nextConsumer(queue)
+  while (used < budget && capacity > 0 && !(mayExpire && hasExpired(state, queue))) {
+    const retrying = retryingTake(queue)
+    const isRetry = retrying !== undefined && backlog.isRetryNext
+    const consumer = isRetry ? retrying : backlog.hasNext ? nextConsumer(queue) : undefined
     if (consumer === undefined) break
     if (batch?.consumer !== consumer) batch = batchFor(state, consumer, batches)
     if (batch === undefined) {
@@ -251,12 +259,12 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
     activate(context, consumer)
     // The ring advances after each message. A sole consumer gets as many messages as it has credit for.
     const isAlone = consumer.next === consumer || queue.active === consumer
-    let most = isAlone ? Math.min(budget - used, creditOf(consumer), capacity) : 1
+    let most = isAlone && retrying === undefined ? Math.min(budget - used, creditOf(consumer), capacity) : 1
     do {
-      const run = backlog.take(most, state.timeMs)
+      const run = isRetry ? backlog.takeRetry(state.timeMs) : backlog.take(most, state.timeMs, consumer.isTake)
       let delivered = deliver(state, batch, run, counts)
       if (consumer.batchesKeys) {
-        delivered += deliverFollowing(state, batch, run, Math.min(budget - used, capacity) - delivered, counts)
+        delivered += deliverFollowing(state, batch, run, Math.min(budget - used, capacity) - delivered, counts, isRetry)
       }
       countDelivered(state, queue, delivered)
       used += delivered
@@ -265,7 +273,7 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
     } while (most > 0 && backlog.hasNext && !(mayExpire && hasExpired(state, queue)))
     if (consumer.open.size >= consumer.prefetch) leaveRing(consumer)
     // If the channel has become full, its consumers have left their rings already.
-    else advanceRing(consumer)
+    else if (!isRetry) advanceRing(consumer)
   }
   count(state, queue, counts)
   if (mayExpire) watchExpiry(state, queue)
@@ -278,11 +286,18 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
 }
 
 /** Delivers the messages that follow one of their key, at most `most`. Returns their number. */
-function deliverFollowing(state: State, batch: Batch, first: MessageRun, most: number, counts: Counts): number {
+function deliverFollowing(
+  state: State,
+  batch: Batch,
+  first: MessageRun,
+  most: number,
+  counts: Counts,
+  isRetry: boolean,
+): number {
   const { consumer } = batch
   let delivered = 0
   while (delivered < most && creditOf(consumer) > 0 && !hasExpired(state, consumer.queue)) {
-    const run = consumer.queue.backlog.takeFollowing(first, state.timeMs)
+    const run = consumer.queue.backlog.takeFollowing(first, state.timeMs, isRetry)
     if (run === undefined) break
     delivered += deliver(state, batch, run, counts)
   }

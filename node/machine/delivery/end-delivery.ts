@@ -15,7 +15,8 @@ import { holdsRun, type Runs } from '../base/ranges.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type Consumer, type Queue, type State, settingOf } from '../state/state.ts'
 import { retryBackoffMs } from './backoff.ts'
-import { DEAD_LETTERS, expire, makeDeadLetters } from './dead-letters.ts'
+import { DEAD_LETTERS, deadLetterQueue, expire, makeDeadLetters } from './dead-letters.ts'
+import { indexDelivery, movesBack, sourceOf } from './detach.ts'
 import { endJobs } from './results.ts'
 
 /** Why and how messages are requeued. */
@@ -129,7 +130,7 @@ function fail(
 ): void {
   const { queue } = consumer
   const { state } = context
-  const metadata = withFailure(run.metadata, state.rules.keepsLastErrors ? how.error : undefined)
+  let metadata = withFailure(run.metadata, state.rules.keepsLastErrors ? how.error : undefined)
   const { failures } = metadata
   state.totals.failed += run.count
   if (failures >= maxAttemptsOf(state, queue)) {
@@ -141,13 +142,17 @@ function fail(
     state.totals.died += run.count
     queue.backlog.release(run.metadata, run.count)
     endJobs(context, consumer, row, row + run.count, 'failed')
-    makeDeadLetters(context, queue, run, 'failed', how.error)
+    deadLetterFailed(context, consumer, run, how.error)
     return
   }
   const isUnlimited = settingOf(state, queue, 'maxAttempts') === undefined && queue.name !== DEAD_LETTERS
   if (failures === FAILURES_REPORTED && isUnlimited) {
     state.totals.failedOften += run.count
     context.effects.push({ type: 'failsOften', queue: queue.name, failures })
+  }
+  if (movesBack(state, consumer, run)) {
+    queue.backlog.leaveKey(run)
+    metadata = { ...metadata, movedBackAt: context.index }
   }
   if (rule === undefined) {
     requeue(context, queue, withMetadata(run, metadata), how.dueMs)
@@ -157,6 +162,23 @@ function fail(
     const one = withMetadata(partOf(run, i, 1), metadata)
     const delayMs = retryBackoffMs(rule, failures, one.index, one.position)
     requeue(context, queue, one, delayMs === 0 ? 0 : state.timeMs + delayMs)
+  }
+}
+
+/** The dead letters of a take remember their source, unless they are published again. */
+function deadLetterFailed(
+  context: ApplyContext,
+  consumer: Consumer,
+  run: MessageRun,
+  error: ErrorLocation | undefined,
+): void {
+  const { state } = context
+  const { queue, isTake } = consumer
+  const to = isTake && state.rules.settlesLate ? deadLetterQueue(state, queue, 'failed') : undefined
+  if (to === undefined) return makeDeadLetters(context, queue, run, 'failed', error)
+  for (let i = 0; i < run.count; i++) {
+    const one = partOf(run, i, 1)
+    makeDeadLetters(context, queue, one, 'failed', error, sourceOf(state, consumer, one, to, to.name !== DEAD_LETTERS))
   }
 }
 
@@ -211,6 +233,9 @@ function end(
   for (let row = firstRow; kept.size > 0 && row < endRow; row++) kept.delete(open.deliveryAt(row))
   for (let row = firstRow; started.size > 0 && row < endRow; row++) started.delete(open.deliveryAt(row))
   for (let row = firstRow; jobs !== undefined && row < endRow; row++) jobs.delete(open.deliveryAt(row))
+  for (let row = firstRow; consumer.isTake && !queue.deleted && row < endRow; row++) {
+    indexDelivery(consumer, open.runAt(row, row + 1), false)
+  }
   open.remove(firstRow, endRow)
   session.open -= count
   if (consumer.channel !== undefined) consumer.channel.open -= count

@@ -6,6 +6,7 @@
  * A full target that rejects publishes also stops a transfer. The remaining messages stay in the source queue.
  */
 
+import { hasKey } from '../backlog/keyed-messages.ts'
 import {
   isSuspect,
   type MessageMetadata,
@@ -29,6 +30,8 @@ import { capacityOf } from './overflow.ts'
 const MOVES_PER_SECOND = 10
 /** A redrive with `inOrder` checks this often whether the messages that it waits for are back. */
 const IN_ORDER_CHECK_MS = 500
+/** The further steps for a dead letter that keeps its key: those of other origins may precede it in the key's list. */
+const KEYED_DEAD_LETTER_STEPS = 31
 
 /** Moves the next messages. Returns how many steps it took. `recreate` may create the missing queue of a dead letter. */
 export function continueRedrive(
@@ -63,6 +66,7 @@ export function continueRedrive(
     const count = first === undefined ? 0 : moveNext(context, redrive, target!, first, limit - moved)
     moved += count
     steps += Math.max(1, count)
+    if (!isMove && hasKey(first?.metadata)) steps = Math.min(most, steps + KEYED_DEAD_LETTER_STEPS)
     if (count > 0) continue
     // A full target dispatches at the end of this entry, which may free capacity.
     mustWait = first !== undefined && moved > 0

@@ -31,7 +31,8 @@ export function peek(queue: Queue, most: number, filter: DeadLetterFilter = {}):
 export function oldestRuns({ backlog }: Queue, most: number, filter: DeadLetterFilter = {}): MessageRun[] {
   const { lists, suspects } = backlog.capture()
   const runs: MessageRun[] = []
-  const heaps = [...lists.map(({ returned }) => returned), ...suspects]
+  const keyedDeadLetters = backlog.takenDeadLetters?.keyed.capture() ?? []
+  const heaps = [...[...lists, ...keyedDeadLetters].map(({ returned }) => returned), ...suspects]
   for (const heap of heaps) {
     for (let left = most; heap !== undefined && heap.length > 0 && left > 0; ) {
       const run = heap.take()
@@ -49,7 +50,7 @@ export function oldestRuns({ backlog }: Queue, most: number, filter: DeadLetterF
       left -= run.count
     }
   }
-  for (const run of backlog.longestKeyed(most)) if (fits(run, filter)) runs.push(run)
+  for (const run of backlog.longestKeyed(most)) if (!run.metadata!.isDead && fits(run, filter)) runs.push(run)
   return runs.sort(byOrder)
 }
 

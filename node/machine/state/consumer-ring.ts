@@ -3,6 +3,7 @@
  * delivery does not depend on the number of consumers. Most consumers have priority 0. Their ring begins at
  * `Queue.ring`, and the other rings at `Queue.otherRings`.
  */
+import { takesOf } from './queue-takes.ts'
 import type { Consumer, Queue } from './state.ts'
 
 /** Returns the consumer that is served next, from the ring with the highest priority. */
@@ -28,6 +29,7 @@ export function* ringMembers(queue: Queue): IterableIterator<Consumer> {
 /** Appends a consumer, which must not be in a ring, to the ring of its priority. */
 export function joinRing(consumer: Consumer): void {
   const { queue, priority } = consumer
+  if (consumer.retriesKeys) takesOf(queue).retrying.put(consumer)
   const first = ringOf(queue, priority)
   if (first === undefined) {
     consumer.next = consumer
@@ -46,6 +48,7 @@ export function joinRing(consumer: Consumer): void {
 export function leaveRing(consumer: Consumer): void {
   const { queue, priority, next, previous } = consumer
   if (next === undefined || previous === undefined) return
+  if (consumer.retriesKeys) takesOf(queue).retrying.remove(consumer)
   next.previous = previous
   previous.next = next
   if (ringOf(queue, priority) === consumer) setRing(queue, priority, next === consumer ? undefined : next)

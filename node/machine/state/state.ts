@@ -40,6 +40,7 @@ import type { Attachment } from './effect.ts'
 import { type Binding, type Exchange, Exchanges } from './exchanges.ts'
 import type { KeyState } from './key-state.ts'
 import { Overrides } from './overrides.ts'
+import type { QueueTakes } from './queue-takes.ts'
 import { type QueueResults, Results, type RunningJob } from './results.ts'
 import { Schedules } from './schedules.ts'
 import { TopicCache } from './topic-cache.ts'
@@ -278,6 +279,8 @@ export class Consumer {
   isTake = false
   /** A take that gets several messages of a key at once. */
   batchesKeys = false
+  /** Such a take that also gets a requeued message while later ones of its key are in flight. */
+  retriesKeys = false
   /** The id by which a take can be repeated. Empty: it cannot. */
   requestId = ''
   /** The queue may have no other consumer, except receives. */
@@ -336,6 +339,8 @@ export class Queue {
   readonly consumers = new Map<number, Consumer>()
   /** How many of its consumers are receives. */
   receives = 0
+  /** Undefined if it never had a take. */
+  takes: QueueTakes<Consumer> | undefined
   /** Its messages that are not in flight. */
   readonly backlog = new Backlog()
   /** The next consumer in the ring of priority 0. Only consumer-ring.ts writes it. */

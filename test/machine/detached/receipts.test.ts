@@ -146,17 +146,6 @@ describe('a receipt whose deadline has passed', () => {
     expect([counts(), world.machine.queueStats('q')!.settled]).toEqual([{ ready: 1, unsettled: 0 }, 1])
     expect(numbersOf(take())).toEqual([1])
   })
-
-  it('deletes nothing once the message was delivered again', () => {
-    const { world, send, take, settle } = takeScene()
-    send('q', {})
-    const former = take()
-    world.advance(TIMEOUT_MS)
-    const latest = take()
-    expect(settle('ackLate', former)).toEqual({ 0: requeued })
-    world.advance(TIMEOUT_MS)
-    expect(settle('ackLate', [...former, ...latest])).toEqual({ 0: requeued })
-  })
 })
 
 describe('a receipt', () => {
@@ -166,7 +155,7 @@ describe('a receipt', () => {
     client.publish('t')
     const [receipt] = take()
     const [other] = take({ queue: 'other' })
-    expect(settle('ackLate', [other!, { ...other!, queue: receipt!.queue }])).toEqual({ 0: foreign, 1: requeued })
+    expect(settle('ack', [other!, { ...other!, queue: receipt!.queue }])).toEqual({ 0: foreign, 1: requeued })
     expect([counts().unsettled, counts('other').unsettled]).toEqual([1, 1])
     expect(typesOf(client.control({ type: 'deleteQueue', queue: 'q' }))).toEqual(['outcome', 'audited'])
     configure('q')

@@ -27,8 +27,8 @@ export function numbersOf(receipts: readonly Receipt[]): number[] {
 }
 
 /** By default the machine is restored from a checkpoint after every entry. */
-export function takeScene(settings: FixedSettings & SettingChanges = {}, given?: World) {
-  const made = scene(given)
+export function takeScene(settings: FixedSettings & SettingChanges = {}, given?: World, version?: number) {
+  const made = scene(given, version)
   const { world, client } = made
   made.configure('q', settings)
   return {

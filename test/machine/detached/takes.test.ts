@@ -52,6 +52,24 @@ describe('a take with batchesKeys', () => {
   )
 })
 
+describe('a take that waits', () => {
+  it('keeps its queue from expiring, and the idle time counts from its end', () => {
+    const { world, take } = takeScene({ expiresMs: 1000 })
+    take({ waitMs: 5000 })
+    const exists = [5000, 999, 1].map((ms) => world.advance(ms) && world.machine.queueStats('q') !== undefined)
+    expect(exists).toEqual([true, true, false])
+  })
+
+  it('neither keeps a queue that is not durable, nor deletes it when it ends', () => {
+    const { world, client, take } = takeScene({ durable: false })
+    take()
+    take({ waitMs: 5000 })
+    const { consumer } = client.consume('q')
+    expect(typesOf(client.control({ type: 'cancel', consumer }))).toContain('cancelled')
+    expect(world.machine.queueStats('q')).toBeUndefined()
+  })
+})
+
 describe('a take that repeats a requestId', () => {
   const options = { requestId: 'r', max: 2, visibilityTimeoutMs: 2 * limits.takeRepeatMs }
 

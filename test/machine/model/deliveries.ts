@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util'
 import type { Effect } from '../../../node/machine/index.ts'
 import { detach, noteServed } from './detached.ts'
 import { feedWaitEndMs } from './groups.ts'
-import { countTurn, followerOf, groupOf, isSuspect, nextOf } from './round-robin.ts'
+import { countTurn, followerOf, groupOf, isRetry, isSuspect, laterOfKey, nextForTake, nextOf } from './round-robin.ts'
 import type { ModelConsumer, ModelMessage, ModelQueue, ModelState, OpenState } from './state.ts'
 
 type Deliver = Extract<Effect, { type: 'deliver' }>
@@ -99,7 +99,7 @@ function acceptOfQueue(
       )
     }
   }
-  const order = deliverInOrder(model, queue, got, problems)
+  const order = deliverInOrder(model, queue, got, takers, problems)
   for (const taker of takers) {
     const places = taker.got.filter((each) => !isSuspect(each)).map((each) => order.indexOf(each))
     if (places.some((place, i) => place < (places[i - 1] ?? 0))) problems.push('a consumer gets messages out of order')
@@ -188,13 +188,22 @@ function deliverInOrder(
   model: ModelState,
   queue: ModelQueue,
   got: ReadonlyMap<ModelMessage, OpenState>,
+  takers: readonly Taker[],
   problems: string[],
 ): ModelMessage[] {
   const order = [...got.keys()].filter(isSuspect)
   for (const suspect of order) suspect.state = got.get(suspect)!
   let follower: ModelMessage | undefined
+  let isInRetry = false
+  const retryingTake = () => {
+    if (model.settingOf(queue, 'singleActive')) return undefined
+    return takers.find(({ consumer, credit, got }) => {
+      return consumer.take?.retriesKeys && model.openOf(consumer).length < credit && !got.some(isSuspect)
+    })?.consumer
+  }
   while (order.length < got.size || follower !== undefined) {
-    const next: ModelMessage | undefined = follower ?? nextOf(model, queue)
+    const retrying = retryingTake()
+    const next: ModelMessage | undefined = follower ?? chosen(model, nextOf(model, queue, retrying !== undefined), got)
     const state: OpenState | undefined = next && got.get(next)
     if (follower !== undefined && state?.consumer !== got.get(order.at(-1)!)!.consumer) {
       problems.push(`${follower.index}/${follower.position} did not follow the message before it`)
@@ -204,13 +213,34 @@ function deliverInOrder(
       problems.push(next === undefined ? 'a message had to wait' : `${next.index}/${next.position} was overtaken`)
       return order
     }
+    if (follower === undefined) isInRetry = isRetry(model, next)
+    if (isInRetry && state.consumer !== retrying) problems.push('a retry did not go to the oldest take that may get it')
     countTurn(model, next)
     next.state = state
     order.push(next)
     const { consumer, delivery }: OpenState = state
     follower = consumer.take?.batchesKeys && delivery < consumer.prefetch ? followerOf(model, next) : undefined
+    if (isInRetry && follower !== laterOfKey(model, next)[0]) follower = undefined
   }
+  if (retryingTake() !== undefined && nextOf(model, queue, true) !== undefined) problems.push('a take got too little')
   return order
+}
+
+/** Takes pass a message that was moved back. So the next message depends on the consumer that the machine has chosen. */
+function chosen(
+  model: ModelState,
+  first: ModelMessage | undefined,
+  got: ReadonlyMap<ModelMessage, OpenState>,
+): ModelMessage | undefined {
+  if (first === undefined) return undefined
+  const forTake = nextForTake(model, first)
+  const state = got.get(first)
+  if (state === undefined || state.consumer.take !== undefined)
+    return got.get(forTake)?.consumer.take ? forTake : undefined
+  const isBehindOthers = [...got].some(([each, { consumer, delivery }]) => {
+    return each.state.is === 'ready' && consumer === state.consumer && delivery < state.delivery
+  })
+  return isBehindOthers ? forTake : first
 }
 
 /**
@@ -282,7 +312,10 @@ function checkFairness(ready: readonly ModelMessage[], takers: readonly Taker[],
     for (const b of takers) {
       const [most, least] = [a.got.length, b.got.length]
       const lead = b.consumer.priority - a.consumer.priority
-      const isUnfair = lead === 0 ? most > least + 1 && !a.consumer.take?.batchesKeys : lead > 0 && most > 0
+      const isUnfair =
+        lead === 0
+          ? most > least + 1 && !a.consumer.take?.batchesKeys
+          : lead > 0 && most > 0 && !a.consumer.take?.retriesKeys
       if (isCalm && isUnfair && least < b.credit) problems.push(`${most} and ${least} is not fair`)
     }
   }

@@ -2,9 +2,11 @@
 import type { DetachedCommand, DetachedSettlement, TakenRow } from '../../../wire/model/detached.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import type { CommandResult } from './queues.ts'
+import { isSuspect } from './round-robin.ts'
 import { remove, requeue } from './settlement.ts'
 import {
   ANY_TEXT,
+  DEAD_LETTERS,
   isOpen,
   type ModelConsumer,
   type ModelMessage,
@@ -39,7 +41,8 @@ export function take(
     model.consumers.push({
       ...{ id, session, queue, prefetch: max, visibilityTimeoutMs, waitUntilMs: model.timeMs + waitMs },
       ...{ priority: 0, isExclusive: false, reportsStarts: false, isSuspended: false },
-      ...{ served: false, lastDelivery: 0, isReserved: false, take: { batchesKeys, requestId } },
+      ...{ served: false, lastDelivery: 0, isReserved: false },
+      take: { batchesKeys, retriesKeys: batchesKeys && model.machineVersion >= 6, requestId },
     })
   }
   return { result: { consumer: id } }
@@ -105,19 +108,35 @@ export function settleDetached(
   { settlements }: CommandOf<'settleDetached'>,
 ): CommandResult | undefined {
   if (settlements.length === 0 || settlements.some(({ ms = 0 }) => !isDelay(ms))) return INVALID
-  const problems = settlements.map((each, i) => [i, settle(model, queue, each)]).filter(([, problem]) => problem)
+  const problems = settlements
+    .map((each, i) => [i, settle(model, queue, each, settlements.length)])
+    .filter(([, problem]) => problem)
   return problems.length === 0 ? undefined : { result: Object.fromEntries(problems) }
 }
 
 /** Returns why the settlement has no effect. */
-function settle(model: ModelState, queue: ModelQueue, settlement: DetachedSettlement): number | undefined {
+function settle(
+  model: ModelState,
+  queue: ModelQueue,
+  settlement: DetachedSettlement,
+  most: number,
+): number | undefined {
   const { action, attempt, ms = 0 } = settlement
   if (settlement.queue !== queue.id) return FOREIGN
   const message = model.named.get(settlement.message)
-  if (message?.queue !== queue || !model.messages.includes(message)) return GONE
+  if (message?.queue !== queue) return GONE
+  const isLateChange = settlement.late === true && (action === 'extend' || action === 'release')
+  const mayBeLate = model.machineVersion >= 6 && (action === 'ackLate' || isLateChange)
+  if (!model.messages.includes(message)) {
+    const letter = deadLetterOf(model, message)
+    if (letter === undefined) return GONE
+    if (!mayBeLate) return REQUEUED
+    return isLateChange ? undefined : ack(model, letter)
+  }
   if (isOpen(message)) {
     const { consumer, delivery } = message.state
-    if (consumer.id !== settlement.consumer || delivery !== settlement.delivery) return REQUEUED
+    const isCurrent = consumer.id === settlement.consumer && delivery === settlement.delivery
+    if (!isCurrent && !(mayBeLate && attempt <= message.attempts + 1)) return REQUEUED
     if (consumer.session !== NO_SESSION) return REQUEUED
     if (action === 'extend') {
       message.state.deadlineMs = model.timeMs + ms
@@ -128,13 +147,55 @@ function settle(model: ModelState, queue: ModelQueue, settlement: DetachedSettle
       requeue(model, message, action === 'release' ? 'expired' : 'unhandled')
       return undefined
     }
-  } else if (action !== 'ackLate' || message.attempts !== attempt) return REQUEUED
+  } else if (mayBeLate ? message.attempts < attempt : action !== 'ackLate' || message.attempts !== attempt)
+    return REQUEUED
+  else if (isLateChange) return action === 'extend' ? resume(model, message, ms, most) : undefined
+  return ack(model, message)
+}
+
+/** The dead letter that the message has become, if it is ready or detached in the queue's present dead-letter queue. */
+function deadLetterOf(model: ModelState, message: ModelMessage): ModelMessage | undefined {
+  const setting = model.settingOf(message.queue, 'deadLetter')
+  const name = !setting || setting === message.queue.name ? DEAD_LETTERS : setting
+  return model.messages.find(({ source, queue, state }) => {
+    const isFound = state.is === 'ready' || (state.is === 'open' && state.consumer.session === NO_SESSION)
+    return source?.message === message && queue.name === name && isFound
+  })
+}
+
+function resume(model: ModelState, message: ModelMessage, ms: number, prefetch: number): number | undefined {
+  const [{ queue, state }, id] = [message, model.generatedId()]
+  if ((state.is === 'ready' && isSuspect(message)) || model.settingOf(queue, 'singleActive')) return REQUEUED
+  if (!model.consumers.some((each) => each.id === id)) {
+    model.consumers.push({
+      ...{ id, session: NO_SESSION, queue, prefetch, visibilityTimeoutMs: 0, waitUntilMs: model.timeMs },
+      ...{ priority: 0, isExclusive: false, reportsStarts: false, isSuspended: false },
+      ...{ served: true, lastDelivery: 0, isReserved: false, take: { batchesKeys: false, requestId: '' } },
+    })
+  }
+  const consumer = model.consumers.at(-1)!
+  if (model.openOf(consumer).length === 0) consumer.lastDelivery = 0
+  message.attempts--
+  message.failures = Math.max(0, message.failures - 1)
+  message.state = {
+    is: 'open',
+    consumer,
+    delivery: ++consumer.lastDelivery,
+    deadlineMs: model.timeMs + ms,
+    isKept: false,
+  }
+  return undefined
+}
+
+function ack(model: ModelState, message: ModelMessage): undefined {
   remove(model, message)
   model.totals.acked++
   return undefined
 }
 
 export function dropDetached(model: ModelState, queue: ModelQueue): void {
+  const ids = model.machineVersion >= 6 ? model.published.filter(({ id }) => id.startsWith(`${queue.id} `)) : []
+  for (const each of ids) model.published.splice(model.published.indexOf(each), 1)
   for (const message of model.openOfSession(NO_SESSION).filter((each) => each.queue === queue)) {
     remove(model, message)
     model.totals.dropped++

@@ -8,7 +8,7 @@ import type { ModelMessage, ModelQueue, ModelState } from './state.ts'
 const DEFAULT_PRIORITY = 4
 
 /**
- * The round-robin group of a message. Messages without a key form one group for each priority. Dead letters are in the
+ * The round-robin group of a message. Messages without a key form one group for each priority. Most dead letters are in the
  * group of the default priority: they are delivered by age, whatever their key and priority.
  */
 export function groupOf(message: ModelMessage): string {
@@ -22,8 +22,8 @@ export function priorityOf({ isDead, priority, queue: { settings } }: ModelMessa
   return maxPriority === undefined ? (priority ?? DEFAULT_PRIORITY) : Math.min(priority ?? 0, maxPriority)
 }
 
-function hasKey({ isDead, key }: ModelMessage): boolean {
-  return key !== undefined && !isDead
+export function hasKey({ isDead, key, source, movedBackAt }: ModelMessage): boolean {
+  return key !== undefined && movedBackAt === undefined && (!isDead || source?.keepsKey === true)
 }
 
 /**
@@ -69,8 +69,34 @@ export function busy(model: ModelState, message: ModelMessage): number {
   }).length
 }
 
+/** Whether the key of this ready message is busy, but only with later messages that takes hold in batches. */
+export function isRetry(model: ModelState, message: ModelMessage): boolean {
+  const { concurrency = 1 } = model.settingOf(message.queue, 'perKey') ?? {}
+  const batched = laterOfKey(model, message).filter(({ state }) => {
+    return state.is === 'open' && state.consumer.served && state.consumer.take?.batchesKeys
+  })
+  return batched.length >= concurrency && batched.length === busy(model, message)
+}
+
+/** The enqueued messages behind this one that have its key. */
+export function laterOfKey(model: ModelState, message: ModelMessage): ModelMessage[] {
+  return model.messages.slice(model.messages.indexOf(message) + 1).filter((each) => {
+    const isEnqueued = each.state.is !== 'pending' && each.state.is !== 'scheduled'
+    return each.queue === message.queue && isEnqueued && groupOf(each) === groupOf(message)
+  })
+}
+
+/** The message that a take gets when other consumers would get this one. */
+export function nextForTake(model: ModelState, message: ModelMessage): ModelMessage {
+  if (message.movedBackAt === undefined) return message
+  const rankOf = ({ movedBackAt, enqueuedAt }: ModelMessage) =>
+    movedBackAt === undefined ? enqueuedAt! : movedBackAt + 0.5
+  const others = waiting(model, message.queue).filter((each) => groupOf(each) === groupOf(message))
+  return others.sort((a, b) => rankOf(a) - rankOf(b))[0]!
+}
+
 /** The message that must be delivered next. Undefined: none may be delivered now. */
-export function nextOf(model: ModelState, queue: ModelQueue): ModelMessage | undefined {
+export function nextOf(model: ModelState, queue: ModelQueue, withRetries = false): ModelMessage | undefined {
   const { concurrency = 1 } = model.settingOf(queue, 'perKey') ?? {}
   if (throttleEndMs(model, queue) > model.timeMs) return undefined
   const firsts = new Map<string, ModelMessage>()
@@ -80,12 +106,17 @@ export function nextOf(model: ModelState, queue: ModelQueue): ModelMessage | und
   }
   const free = [...firsts].filter(([group, first]) => {
     if (!hasKey(first)) return true
-    return busy(model, first) < concurrency && throttleEndMs(model, queue, group) <= model.timeMs
+    const isFree = busy(model, first) < concurrency || (withRetries && isRetry(model, first))
+    return isFree && throttleEndMs(model, queue, group) <= model.timeMs
   })
   const turnOf = (group: string) => queue.turns.get(group) ?? 0
   // Of keys that are next again, that of the older message comes first.
   free.sort(([a, first], [b, second]) => priorityOf(second) - priorityOf(first) || turnOf(a) - turnOf(b))
-  return free[0]?.[1]
+  const [keyed, other] = [true, false].map((isKeyed) => free.find(([, first]) => hasKey(first) === isKeyed)?.[1])
+  if (keyed === undefined || other === undefined || priorityOf(keyed) !== priorityOf(other)) return free[0]?.[1]
+  const isByAge = keyed.isDead && other.isDead && other.movedBackAt === undefined
+  const rankOf = (each: ModelMessage) => (isByAge ? model.messages.indexOf(each) : turnOf(groupOf(each)))
+  return rankOf(keyed) <= rankOf(other) ? keyed : other
 }
 
 /** The message that follows this one in a take with `batchesKeys`. Undefined: there is none, or a rate holds it back. */

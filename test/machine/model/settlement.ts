@@ -6,7 +6,7 @@ import { isFull, sizeOnLeaving } from './capacity.ts'
 import { deadLetterTargetOf, lastingPriority, trailAfter, withDeath } from './dead-letters.ts'
 import { endJob, forgetFailure } from './results.ts'
 import { mayHaveLettersOf } from './rights.ts'
-import { busy, isSuspect, joinTurns, undoTurn } from './round-robin.ts'
+import { busy, hasKey, isSuspect, joinTurns, undoTurn } from './round-robin.ts'
 import { backoffMs } from './settings.ts'
 import {
   DEAD_LETTERS,
@@ -119,6 +119,7 @@ export function requeue(model: ModelState, message: ModelMessage, why: Return, m
     model.totals.failedOften++
     model.failing.add(message.queue.name)
   }
+  if (!isLast || message.queue.name === DEAD_LETTERS) moveBackForTakes(model, message)
   if (isLast && message.queue.name !== DEAD_LETTERS) {
     if (wouldOvertake(model, message)) wait(model, message, 0)
     else deadLetter(model, message, 'failed', error)
@@ -127,12 +128,32 @@ export function requeue(model: ModelState, message: ModelMessage, why: Return, m
   else wait(model, message, ms)
 }
 
+function takeOf(model: ModelState, { state }: ModelMessage): ModelConsumer['take'] {
+  return model.machineVersion >= 6 && state.is === 'open' ? state.consumer.take : undefined
+}
+
+function moveBackForTakes(model: ModelState, message: ModelMessage): void {
+  const { concurrency, rate } = model.settingOf(message.queue, 'perKey') ?? {}
+  const hadKey = hasKey(message)
+  const isOrdered = hadKey && (concurrency !== 1000 || rate !== undefined)
+  if (takeOf(model, message)?.batchesKeys !== false || message.attempts < 3 || isOrdered) return
+  message.movedBackAt = model.index
+  if (hadKey) joinTurns(model, message)
+}
+
+function sourceOf(model: ModelState, message: ModelMessage): ModelMessage['source'] {
+  const [take, to] = [takeOf(model, message), model.settingOf(message.queue, 'deadLetter')]
+  if (take === undefined || typeof to === 'object') return undefined
+  const isNamed = typeof to === 'string' && to !== DEAD_LETTERS && to !== message.queue.name
+  return { message, keepsKey: take.batchesKeys && isNamed && message.priority === undefined }
+}
+
 /** In a take with `batchesKeys`, a message becomes no dead letter before the earlier ones of its key. */
 function wouldOvertake(model: ModelState, message: ModelMessage): boolean {
-  const { state, queue, key, isDead } = message
-  if (state.is !== 'open' || !state.consumer.take?.batchesKeys || key === undefined || isDead) return false
+  const { state, queue, key } = message
+  if (state.is !== 'open' || !state.consumer.take?.batchesKeys || !hasKey(message)) return false
   return model.messages.slice(0, model.messages.indexOf(message)).some((each) => {
-    if (each.queue !== queue || each.key !== key || each.isDead) return false
+    if (each.queue !== queue || each.key !== key || !hasKey(each)) return false
     if (each.state.is !== 'open') return each.state.is === 'ready' && !isSuspect(each)
     return each.state.consumer === state.consumer
   })
@@ -163,7 +184,7 @@ export function deadLetter(model: ModelState, message: ModelMessage, reason: Dea
   if (reason === 'rejected' || reason === 'failed') endJob(model, message, reason)
   remove(model, message)
   model.totals[reason === 'rejected' ? 'rejected' : 'died']++
-  sendDeadLetter(model, message, reason, error)
+  sendDeadLetter(model, message, reason, error, reason === 'failed' ? sourceOf(model, message) : undefined)
 }
 
 /** Sends a message that is in no queue to the dead-letter destination of its queue. */
@@ -172,6 +193,7 @@ export function sendDeadLetter(
   message: DeadMessage,
   reason: DeathReason,
   error?: ErrorLocation,
+  source?: ModelMessage['source'],
 ): void {
   const { queue, attempts = 0 } = message
   const { queues, to } = deadLetterTargetOf(model, message, reason)
@@ -193,7 +215,7 @@ export function sendDeadLetter(
   const trail = before && { ...before, copies: before.copies * queues.length }
   for (const target of queues) {
     const isDead = to === undefined || target.name === DEAD_LETTERS
-    move(model, message, target, { deaths, trail, isDead })
+    move(model, message, target, { deaths, trail, isDead, source })
     if (isDead && message.firstTakenMs !== undefined) model.messages.at(-1)!.firstTakenMs = message.firstTakenMs
   }
 }
@@ -203,11 +225,17 @@ function move(
   model: ModelState,
   message: DeadMessage,
   queue: ModelQueue,
-  metadata: Pick<ModelMessage, 'deaths' | 'isDead' | 'trail'>,
+  metadata: Pick<ModelMessage, 'deaths' | 'isDead' | 'trail' | 'source'>,
 ): void {
   join(
     model,
-    { ...message, ...metadata, bytes: sizeOnLeaving(message), priority: lastingPriority(model, message) },
+    {
+      ...message,
+      source: undefined,
+      ...metadata,
+      bytes: sizeOnLeaving(message),
+      priority: lastingPriority(model, message),
+    },
     queue,
   )
   model.totals.joined++
@@ -218,13 +246,13 @@ type DeadMessage = Portable & Pick<ModelMessage, 'queue'> & Partial<Pick<ModelMe
 /** The fields that a message keeps in every queue. */
 type Portable = Pick<
   ModelMessage,
-  'index' | 'position' | 'key' | 'priority' | 'sent' | 'bytes' | 'deaths' | 'isDead' | 'trail'
+  'index' | 'position' | 'key' | 'priority' | 'sent' | 'bytes' | 'deaths' | 'isDead' | 'trail' | 'source'
 >
 
 /** Appends the message to the queue. It expires by its own TTL, or by that of the queue if that is shorter. */
 export function join(
   model: ModelState,
-  { index, position, key, priority, sent, bytes, deaths, isDead, trail }: Portable,
+  { index, position, key, priority, sent, bytes, deaths, isDead, trail, source }: Portable,
   queue: ModelQueue,
   ttlMs = Number.POSITIVE_INFINITY,
 ): void {
@@ -238,6 +266,8 @@ export function join(
     failures: 0,
     crashCount: 0,
     trail,
+    source,
+    enqueuedAt: model.index,
     enqueuedMs: model.timeMs,
     state: { is: 'ready' } as const,
   }

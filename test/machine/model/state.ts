@@ -58,6 +58,11 @@ export interface ModelMessage {
   readonly enqueuedMs: number
   /** When a take first got it from this queue, by the wall clock. */
   firstTakenMs?: number
+  /** The entries that enqueued it, and that last moved it to the back for takes. */
+  readonly enqueuedAt?: number
+  movedBackAt?: number
+  /** For a dead letter whose last failure was in a take: the message that it was, and whether its key still counts. */
+  readonly source?: { readonly message: ModelMessage; readonly keepsKey: boolean } | undefined
   /** The queues that dead-lettered it since it was last published, rejected or moved, and the copies that this made. */
   readonly trail?: ModelTrail | undefined
   state:
@@ -227,7 +232,13 @@ export interface ModelConsumer {
   readonly reportsStarts: boolean
   isSuspended: boolean
   /** Only for a take. It has `servedMs` once it has got its messages. */
-  readonly take?: { readonly batchesKeys: boolean; requestId: string; servedMs?: number; fence?: number | undefined }
+  readonly take?: {
+    readonly batchesKeys: boolean
+    readonly retriesKeys?: boolean
+    requestId: string
+    servedMs?: number
+    fence?: number | undefined
+  }
 }
 
 export interface ModelSession {

@@ -28,7 +28,10 @@ export const detachedRows: Rows<DetachedCommand> = {
     const { random, model } = draw
     const holders = model.consumers.filter(({ session }) => session === NO_SESSION).map(({ id }) => id)
     const held = model.receipts.filter(({ consumer }) => holders.includes(consumer))
-    const inQueues = model.receipts.filter(({ message }) => model.messages.includes(model.named.get(message)!))
+    const inQueues = model.receipts.filter(({ message }) => {
+      const named = model.named.get(message)!
+      return model.messages.some((each) => each === named || each.source?.message === named)
+    })
     const first = random.maybe(0.5, ...held) ?? random.maybe(0.8, ...inQueues) ?? random.pick(model.receipts) ?? UNKNOWN
     const near = model.receipts.filter(({ queue }) => queue === first.queue).slice(-6)
     const others = Array.from({ length: random.oneOf(0, 0, 1, 3) }, () => random.pick(near) ?? UNKNOWN)
@@ -49,6 +52,7 @@ function settlementOf({ random, model }: Draw, receipt: Receipt): DetachedSettle
     ...receipt,
     ...random.maybe(0.12, { queue }, { consumer }, attached, { delivery }, { attempt }, { message }),
     action: random.oneOf('ackLate', ...detachedActions),
+    late: random.maybe(0.7, true, true, true, false),
     ms: random.maybe(0.01, -1) ?? random.maybe(0.7, 0, 20, 60, 3000),
   })
 }

@@ -20,6 +20,7 @@ import { Chooser, consumerOf, type Draw, type Fields, queueOf, withoutUndefined 
 import { drawExchangeDestination } from './exchanges.ts'
 import { feedFrame } from './groups.ts'
 import { latestBoot } from './opening.ts'
+import { redeliveryFrame } from './redelivery.ts'
 import { fireFrame } from './schedules.ts'
 import { drawAttributes } from './settings.ts'
 import { drawKeyWrite, streamOf } from './streams.ts'
@@ -29,7 +30,7 @@ const TOPICS = ['x.y', 'x.y', 'x.y', 'x.z', 'x.z', 'w', 'x', 'x.z.z', 'not good'
 const SESSIONS_MAX = 7
 
 export interface Operation {
-  readonly type: 'publish' | 'settle' | 'control' | 'node'
+  readonly type: 'publish' | 'settle' | 'control' | 'node' | 'redelivery'
   readonly seed: number
 }
 
@@ -105,6 +106,7 @@ export function frameOf(model: Model, { type, seed }: Operation): TestFrame | un
   })
   if (session === undefined) return nodeFrame(model, random)
   const draw = { random, model, session }
+  if (type === 'redelivery') return { ...stamp(draw), ...redeliveryFrame(draw) }
   if (type === 'publish') return publishFrame(draw)
   if (type === 'control') return { ...stamp(draw), kind: 'control', command: drawCommand(draw) }
   return { ...stamp(draw), kind: 'settle', tag: random.below(15), items: some(random, () => settleItem(draw)) }

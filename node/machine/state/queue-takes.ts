@@ -1,0 +1,23 @@
+/** Indexes of the takes of a queue (delivery/detach.ts). They are derived, so a checkpoint does not store them. */
+import { Heap } from '../base/heap.ts'
+
+export class QueueTakes<Take extends { readonly id: number }> {
+  /** The takes that hold messages, by the `copyId` of each message. A dead letter also has that of its source. */
+  readonly holders = new Map<string, Take>()
+  readonly #slots = new Map<Take, number>()
+  /** The takes with `retriesKeys` that are in the queue's ring, the oldest first. */
+  readonly retrying = new Heap<Take>(
+    {
+      of: (take) => this.#slots.get(take) ?? -1,
+      set: (take, slot) => (slot < 0 ? this.#slots.delete(take) : this.#slots.set(take, slot)),
+    },
+    (a, b) => a.id < b.id,
+  )
+}
+
+export function takesOf<Take extends { readonly id: number }>(queue: {
+  takes: QueueTakes<Take> | undefined
+}): QueueTakes<Take> {
+  queue.takes ??= new QueueTakes()
+  return queue.takes
+}

@@ -1,0 +1,48 @@
+import { expect, it } from 'vitest'
+import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
+import { runs } from '../../support/property.ts'
+import { nextOf } from '../model/round-robin.ts'
+import { isOpen, type ModelState } from '../model/state.ts'
+import { Chooser } from '../random/draws.ts'
+import type { LogEntry } from '../random/log.ts'
+import { applyWithRestarts } from '../random/restarts.ts'
+import { applyToBoth } from '../support/beside-model.ts'
+
+const LOGS_MAX = 200
+
+const states: Readonly<Record<string, (model: ModelState) => boolean>> = {
+  'a message with a key was moved back': ({ messages }) => messages.some(({ movedBackAt, key }) => movedBackAt && key),
+  'a dead letter that keeps its key is in flight': ({ messages }) =>
+    messages.filter(isOpen).some(({ source, key }) => source?.keepsKey && key),
+  'a delivery was resumed': ({ consumers }) => consumers.some(({ served, take }) => served && take && !take.servedMs),
+  'a message of a batch waits for a retry': (model) =>
+    model.queues.some((queue) => nextOf(model, queue, true) !== nextOf(model, queue)),
+}
+
+function logOf(random: Chooser): LogEntry[] {
+  const operation = () => ({
+    type: random.maybe(0.15, ...(['publish', 'settle', 'control', 'node'] as const)) ?? ('redelivery' as const),
+    seed: random.below(2 ** 30),
+  })
+  return Array.from({ length: 50 }, () => ({
+    elapsedMs: random.oneOf(0, 1, 5, 20),
+    jumpMs: 0,
+    operations: Array.from({ length: 1 + random.below(4) }, operation),
+  }))
+}
+
+it('Random logs with many redeliveries to takes do what the model says, through upgrades and restarts', () => {
+  const missing = new Set(Object.keys(states))
+  const observe = (_machine: unknown, model: ModelState) => {
+    for (const name of missing) if (states[name]!(model)) missing.delete(name)
+  }
+  for (let seed = 1; seed <= (missing.size > 0 ? LOGS_MAX : runs(50)); seed++) {
+    const random = new Chooser(seed)
+    const upgrades = [
+      { at: 1, version: 5 },
+      { at: random.oneOf(2, 60), version: MACHINE_VERSION },
+    ]
+    applyWithRestarts(applyToBoth(logOf(random), observe, upgrades), random)
+  }
+  expect([...missing]).toEqual([])
+}, 900_000)

@@ -1,0 +1,159 @@
+/** The order in which takes get messages again: moving back, retries within a batch, and dead letters with keys. */
+import { describe, expect, it } from 'vitest'
+import { DEAD_LETTERS } from '../support/scene.ts'
+import { deliveriesOf } from '../support/world.ts'
+import { numbersOf, receiptsOf, TIMEOUT_MS, takeCommand, takeScene } from './scene.ts'
+
+type Scene = ReturnType<typeof takeScene>
+
+const keyed = (keys: string) => [...keys].map((key) => ({ key }))
+const batchesKeys = true
+
+/** Takes and releases one message at a time. Returns their numbers. */
+function fail({ take, settle }: Scene, times: number, options = {}): string {
+  return Array.from({ length: times }, () => {
+    const receipts = take({ max: 1, ...options })
+    settle('release', receipts)
+    return numbersOf(receipts)
+  }).join('')
+}
+
+describe('a message that has failed in three takes', () => {
+  it.each([
+    ['is plain', {}, {}],
+    ['has a TTL and a priority', { ttlMs: 60_000 }, { ttlMs: 50_000, priority: 7 }],
+  ])('goes behind the others after each failure if it %s', (_, settings, attributes) => {
+    const scene = takeScene(settings)
+    scene.send('q', attributes, attributes)
+    expect(fail(scene, 10)).toBe('0001110101')
+  })
+
+  it('comes before the messages that are sent later', () => {
+    const scene = takeScene()
+    scene.send('q', {}, {})
+    fail(scene, 3)
+    scene.send('q', {}, {}, {})
+    expect(scene.take().map(({ attempt }) => attempt)).toEqual([1, 4, 1, 1, 1])
+  })
+
+  it.each([
+    ['lets the others of its key pass if the key orders nothing', 1000, {}, '0001'],
+    ['stays first in its key otherwise', 1, {}, '0000'],
+    ['stays first for takes with batchesKeys', 1000, { batchesKeys }, '0000'],
+  ])('%s', (_, concurrency, options, expected) => {
+    const scene = takeScene({ perKey: { concurrency } })
+    scene.send('q', ...keyed('aa'))
+    expect(fail(scene, 4, options)).toBe(expected)
+  })
+
+  it('stays first for other consumers, and in machine version 5', () => {
+    const [scene, former] = [takeScene(), takeScene({}, undefined, 5)]
+    for (const { send } of [scene, former]) send('q', {}, {})
+    expect([fail(scene, 3), fail(former, 5)]).toEqual(['000', '00000'])
+    scene.client.receive('q')
+    expect(scene.world.machine.inFlight('q', 1)).toMatchObject([{ position: 0 }])
+  })
+
+  it('expires at its original time', () => {
+    const scene = takeScene({ ttlMs: 1000 })
+    scene.send('q', {})
+    scene.world.advance(600)
+    scene.send('q', {})
+    fail(scene, 3)
+    expect([399, 1].map((ms) => scene.world.advance(ms) && scene.counts().ready)).toEqual([2, 1])
+  })
+
+  it.each([{}, { key: 'k', priority: 7, ttlMs: 50_000 }])('is still found by its first receipt: %j', (attributes) => {
+    const scene = takeScene({ perKey: { concurrency: 1000 } })
+    scene.send('q', attributes)
+    const first = scene.take()
+    scene.settle('release', first)
+    fail(scene, 3)
+    expect([scene.settle('ackLate', first), scene.counts().ready]).toEqual([{}, 0])
+  })
+})
+
+describe('a message that is requeued from a batch', () => {
+  it.each([
+    [0, []],
+    [1, [0]],
+    [2, [0, 1]],
+  ])('comes again unless an earlier one is in flight: %i is held', (held, expected) => {
+    const { world, send, take, settle } = takeScene()
+    send('q', ...keyed('aaaa'))
+    settle('extend', [take({ batchesKeys, max: 3 })[held]!], 2 * TIMEOUT_MS)
+    world.advance(TIMEOUT_MS)
+    const again = take({ batchesKeys })
+    expect(numbersOf(again)).toEqual(expected)
+    settle('ack', again)
+    expect(take({ batchesKeys })).toEqual([])
+  })
+
+  it('goes to a waiting take, and not to another consumer that has waited for longer', () => {
+    const { world, client, send, take, settle } = takeScene()
+    send('q', ...keyed('aa'))
+    settle('extend', [take({ batchesKeys })[0]!], 10)
+    client.consume('q')
+    client.control(takeCommand({ batchesKeys, waitMs: 1000 }))
+    const effects = world.advance(10)
+    expect([deliveriesOf(effects).length, numbersOf(receiptsOf(effects))]).toEqual([1, [0]])
+  })
+
+  it.each([
+    [6, '2020'],
+    [5, '2222'],
+  ])('takes turns with the other keys in machine version %i: %s', (version, expected) => {
+    const scene = takeScene({}, undefined, version)
+    scene.send('q', ...keyed('aab'))
+    scene.settle('release', [scene.take({ batchesKeys, max: 2 })[0]!])
+    expect(fail(scene, 4, { batchesKeys })).toBe(expected)
+  })
+})
+
+describe('the dead letters of takes with batchesKeys', () => {
+  function deadScene() {
+    const scene = takeScene()
+    scene.configure('dead')
+    const kill = (queue: string, keys: string, options = {}) => {
+      scene.configure(queue, { deadLetter: 'dead', maxAttempts: 1 })
+      scene.send(queue, ...keyed(keys))
+      scene.settle('release', scene.take({ queue, batchesKeys, ...options }), 0, queue)
+    }
+    return { ...scene, kill, takeDead: (max = 10) => scene.take({ queue: 'dead', batchesKeys, max }) }
+  }
+
+  it('wait while an earlier one of their key is in flight, as do messages that are sent to their queue', () => {
+    const { kill, takeDead, send, settle } = deadScene()
+    kill('q', 'aaba')
+    send('dead', ...keyed('a'))
+    const first = takeDead(1)
+    expect([first, takeDead()].map(numbersOf)).toEqual([[0], [2]])
+    settle('ack', first, 0, 'dead')
+    expect(numbersOf(takeDead())).toEqual([1, 3, 0])
+  })
+
+  it('do not overtake the dead letters of other consumers', () => {
+    const { kill, takeDead } = deadScene()
+    for (const batchesKeys of [false, false, true]) kill('q', 'a', { batchesKeys })
+    const indexes = takeDead().map(({ message }) => message.index)
+    expect([indexes.length, indexes]).toEqual([3, indexes.toSorted((a, b) => a - b)])
+  })
+
+  it('are counted, peeked and redriven by their source', () => {
+    const { world, client, kill, counts, runTimers } = deadScene()
+    kill('q', 'aa')
+    kill('r', 'aab')
+    expect(world.machine.deadLetters('dead').map(({ messages }) => messages)).toEqual([2, 3])
+    expect(world.machine.peek('dead', 1, { origin: 'r' })!.deaths).toMatchObject([[{ queue: 'r' }]])
+    client.control({ type: 'redrive', queue: 'dead', origin: 'r' })
+    runTimers(world.timeMs + 10)
+    expect(['q', 'r', 'dead'].map((queue) => counts(queue).ready)).toEqual([0, 3, 2])
+  })
+
+  it('hold nothing back in the default dead-letter queue, which all queues share', () => {
+    const { send, take, settle } = takeScene({ maxAttempts: 1 })
+    send('q', ...keyed('aa'))
+    settle('release', take({ batchesKeys }))
+    expect(take({ queue: DEAD_LETTERS })).toHaveLength(2)
+  })
+})

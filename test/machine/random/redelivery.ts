@@ -1,0 +1,52 @@
+/** Frames that take, release and settle the same few messages again and again, which other random frames rarely do. */
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import type { Draw } from './draws.ts'
+
+const DEAD = 'taken-dead'
+
+export function redeliveryFrame(draw: Draw) {
+  const { random, model } = draw
+  const queue = random.oneOf('ordered', 'ordered', 'unordered', 'unordered', DEAD)
+  const known = model.queueNamed(queue)
+  const isShort = known !== undefined && model.messages.filter((each) => each.queue === known).length < 3
+  if (!isShort || queue === DEAD) return { kind: 'control', command: commandFor(draw, queue) } as const
+  const attributes = [0, 1, 2].map(() => ({
+    ...random.oneOf({ key: 'k' }, { key: 'k' }, { key: 'k' }, { key: 'l' }, {}),
+    ...random.maybe(0.15, { priority: 7 }, { ttlMs: 100 }),
+  }))
+  return { kind: 'publish' as const, topics: attributes.map(() => `#${queue}`), attributes }
+}
+
+function commandFor({ random, model }: Draw, queue: string): ControlCommand {
+  const [known, isOrdered] = [model.queueNamed(queue), queue !== 'unordered']
+  if (model.queueNamed(DEAD) === undefined) return { type: 'declareQueue', queue: DEAD }
+  if (known === undefined) {
+    const settings = {
+      deadLetter: DEAD,
+      maxAttempts: isOrdered ? random.oneOf(1, 2, 3) : random.oneOf(4, 6),
+      retry: { initialMs: random.oneOf(0, 0, 0, 10) },
+      perKey: { concurrency: isOrdered ? random.oneOf(1, 1, 2) : 1000 },
+    }
+    return { type: 'configureQueue', queue, settings }
+  }
+  const receipts = model.receipts.filter((each) => each.queue === known.id).slice(-6)
+  if (receipts.length > 0 && random.chance(0.5)) {
+    const settlements = receipts
+      .filter(() => random.chance(0.4))
+      .map((receipt) => {
+        const action =
+          random.maybe(0.3, ...(['extend', 'extend', 'ackLate', 'return'] as const)) ?? ('release' as const)
+        return { ...receipt, action, ms: 30, late: random.chance(0.7) }
+      })
+    return { type: 'settleDetached', queue, settlements }
+  }
+  if (queue === DEAD && random.chance(0.1)) return { type: 'redrive', queue }
+  const options = {
+    queue,
+    max: random.oneOf(1, 2, 3),
+    waitMs: random.oneOf(0, 30),
+    visibilityTimeoutMs: random.oneOf(10, 60),
+  }
+  if (random.chance(0.1)) return { type: 'receive', ...options }
+  return { type: 'take', ...options, batchesKeys: isOrdered && random.chance(0.95) }
+}
