@@ -30,11 +30,11 @@ export function checkSqs(history: readonly Event[], { concurrency }: Pick<CheckC
   const ofFifo = receipts.filter(({ queue }) => queue.endsWith('.fifo'))
   const emptied = { from: drainedFrom(operations), isAcknowledged: (id: Json) => sends.get(id)?.type === 'ok' }
   const anomalies = [
-    ...(drained ? [...losses(deliveries, sends), ...drops(deliveries, emptied)] : []),
+    ...(drained ? [...losses(deliveries, sends), ...drops(withoutDeletedByAnyHandle(deliveries), emptied)] : []),
     ...unexpectedDeliveries(deliveries, sends),
     ...mismatches(deliveries, messages),
     ...anomaliesOf(deliveries),
-    ...lateResurrections(ofFifo),
+    ...lateResurrections(receipts),
     ...earlyRedeliveries(receipts),
     ...groupAnomalies(ofFifo, placesOf(confirmed)),
     ...deniedHandles(receipts),
@@ -77,6 +77,12 @@ function mismatches(deliveries: readonly Delivery[], messages: readonly Message[
     if (name === message) return []
     return [{ type: 'misnamed', message: `${id} was confirmed as ${name} and delivered as ${message}`, events }]
   })
+}
+
+/** In a standard queue, the handle of any attempt deletes a message. */
+function withoutDeletedByAnyHandle(deliveries: readonly Delivery[]): Delivery[] {
+  const deleted = new Set(deliveries.flatMap(({ settle, message }) => (settle === undefined ? [] : [message])))
+  return deliveries.filter(({ queue, message }) => queue.endsWith('.fifo') || !deleted.has(message))
 }
 
 /** `denied`: a node said that a queue does not exist. */

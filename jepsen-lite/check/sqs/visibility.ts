@@ -1,6 +1,7 @@
 /**
- * The rules of visibility timeouts. SQS also confirms a deletion whose receipt handle has expired, and that may have no
- * effect. So the rules depend on the time until which a handle was certainly valid: a timeout begins no sooner than the
+ * The rules of visibility timeouts. SQS also confirms a deletion whose receipt handle has expired, and the message may
+ * have been delivered again by then. In a standard queue, such a handle can also change a later delivery.
+ * So the rules depend on the time until which a handle was certainly valid: a timeout begins no sooner than the
  * call that sets it.
  *
  * Each receive is a consumer of its own. Beside the events of check/deliveries.ts, it has `poll` before the receive, and
@@ -32,18 +33,27 @@ export function receiptsOf(history: readonly Event[]): Receipt[] {
     history.filter(({ f }) => f === 'change' || f === 'changed' || f === 'unchanged'),
     ({ process, value }) => `${process} ${fields(value).message}`,
   )
-  return deliveriesOf(history).map((delivery) => {
+  const deliveries = deliveriesOf(history)
+  const attempts = groupBy(deliveries, ({ queue, message }) => `${queue} ${message}`)
+  const stepsOf = ({ consumer, message }: Delivery) => steps.get(`${consumer} ${message}`) ?? []
+  return deliveries.map((delivery) => {
+    const { queue, message, attempt } = delivery
+    const isFifo = queue.endsWith('.fifo')
+    const earlier = isFifo ? [] : attempts.get(`${queue} ${message}`)!.filter((each) => each.attempt < attempt)
     const poll = polls.get(delivery.consumer)!
-    const [change, end] = steps.get(`${delivery.consumer} ${delivery.message}`) ?? []
+    const [change, end] = stepsOf(delivery)
     const first = endOfTimeout(poll)
     const changed = change === undefined ? first : endOfTimeout(change)
     // A change without a confirmation may have taken effect or not.
-    const validUntil = end?.f === 'changed' ? changed : Math.min(first, changed)
+    const own = end?.f === 'changed' && (isFifo || timeOf(end) < first) ? changed : Math.min(first, changed)
+    // A call with an earlier handle may arrive at any time after its start, since clients retry it at other nodes.
+    const validUntil = Math.min(own, ...earlier.flatMap((each) => stepsOf(each).slice(0, 1).map(endOfTimeout)))
+    const deletions = earlier.flatMap(({ settle }) => (settle === undefined ? [] : [timeOf(settle.event)]))
     return {
       ...delivery,
       poll,
       validUntil,
-      denial: denialBefore(first, end) ?? denialBefore(validUntil, delivery.lost),
+      denial: denialBefore(Math.min(first, ...deletions), end) ?? denialBefore(validUntil, delivery.lost),
     }
   })
 }
@@ -73,7 +83,8 @@ export function earlyRedeliveries(receipts: readonly Receipt[]): Anomaly[] {
 }
 
 /**
- * `resurrected`, for a FIFO queue: it refuses an expired handle while it has the message. So no receive that begins after
+ * `resurrected`: a standard queue deletes by any handle, and a FIFO queue refuses an expired one while it has the message.
+ * So no receive that begins after
  * a confirmed deletion gets the message, however late the deletion was.
  */
 export function lateResurrections(receipts: readonly Receipt[]): Anomaly[] {

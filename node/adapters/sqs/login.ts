@@ -32,7 +32,9 @@ export async function callerOf(host: AdapterHost, request: IncomingMessage): Pro
   const id = signature?.accessKeyId
   if (host.access.isOpen && isLoopbackHost(socket.remoteAddress ?? '')) {
     // A web page can send a GET without its origin.
-    if (method !== 'POST') throw denied('A cluster without users takes only POST requests.')
+    if (method !== 'POST' && (signature === undefined || mayBeBrowser(request))) {
+      throw denied('A cluster without users takes only POST requests, and signed requests that no browser has sent.')
+    }
     return { accessKeyId: undefined, user: '', region, verify() {} }
   }
   if (signature === undefined || id === undefined) {
@@ -55,6 +57,15 @@ export async function callerOf(host: AdapterHost, request: IncomingMessage): Pro
     }
   }
   return { accessKeyId: id, user: key.user, region, verify }
+}
+
+/**
+ * A page can change the User-Agent only for its own origin. That can be this port only through DNS rebinding, and then
+ * the host is not a loopback name.
+ */
+function mayBeBrowser({ headers }: IncomingMessage): boolean {
+  const { host = '', 'user-agent': agent = '', 'sec-fetch-site': site } = headers
+  return site !== undefined || agent.startsWith('Mozilla/') || !isLoopbackHost(host.replace(/:\d+$/, ''))
 }
 
 function keyOf(host: AdapterHost, id: string): ReturnType<AdapterHost['accessKey']> {

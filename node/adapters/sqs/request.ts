@@ -83,6 +83,9 @@ export class PendingRequest {
     }
     const form = parseForm(query === undefined ? body.toString() : `${query}&${body}`)
     const action = form.children.get('Action')?.value
+    if (!action && this.#request.method === 'GET') {
+      throw new AwsError('UnknownOperationException', 'This port serves SQS and SNS. The request names no action.', 404)
+    }
     if (!action) throw new AwsError('MissingAction', 'This port serves SQS and SNS. The request names no action.')
     this.#service = serviceOf(action, form.children.get('Version')?.value)
     const operation = this.#operation(action)

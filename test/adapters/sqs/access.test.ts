@@ -77,6 +77,19 @@ it('A long poll ends with AccessDenied when its user loses the queue', async () 
   expect(await poll).toBe('AccessDenied')
 })
 
+it.each(['user', 'key', 'queue'])('A long poll ends with an error when its %s is removed', async (what) => {
+  const user = `polling-${what}`
+  const { admin, credentials } = await addUser(user, { queues: ['#'] })
+  const queue = await newQueue(sqsAt(endpointOf(mesh(), 'n2'), credentials))
+  const own = closeAfterTest(await mesh().client('n1', { token: 'master' })).queue(queue.name)
+  const poll = errorOf(queue.receive({ WaitTimeSeconds: 20 }))
+  await eventually(async () => (await own.consumers()).length === 1)
+  if (what === 'user') await admin.removeUser(user)
+  else if (what === 'key') await admin.setUser(user, { accessKeys: { [credentials.accessKeyId]: null } })
+  else await own.delete()
+  expect(await poll).toBe(what === 'queue' ? 'QueueDoesNotExist' : 'InvalidClientTokenId')
+})
+
 it('A send that is under way when its key is revoked is not both refused and stored', async () => {
   const { admin, credentials } = await addUser('fay', { queues: ['#'] })
   const queue = await newQueue(sqsAt(endpointOf(mesh()), credentials))

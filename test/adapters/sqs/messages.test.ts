@@ -89,9 +89,6 @@ describe('A visibility timeout', () => {
     const [second] = await queue.receive(WAIT)
     expect(performance.now() - startMs).toBeGreaterThan(500)
     expect(second!.Attributes).toEqual({ ...first!.Attributes, ApproximateReceiveCount: '2' })
-    expect(await errorOf(queue.hide(first, 0))).toBe('MessageNotInflight')
-    await queue.delete(first)
-    expect(await queue.counts()).toEqual([0, 1, 0])
   })
 
   it('does not keep the latest handle from deleting, except in a FIFO queue', async () => {

@@ -53,8 +53,9 @@ export async function send(run: Run): Promise<unknown> {
 }
 
 export async function sendDuplicate(run: Run): Promise<unknown> {
-  if (!run.isFifo || run.messages.length === 0) return await send(run)
-  const { input, state } = run.random.pick(run.messages)
+  const remembered = run.messages.slice(run.sentBeforePurge)
+  if (!run.isFifo || remembered.length === 0) return await send(run)
+  const { input, state } = run.random.pick(remembered)
   const duplicate = { ...input, ...(input.MessageDeduplicationId && { MessageBody: 'another body' }) }
   if (state === 'ready' || state === 'inFlight') return await run.both('sendMessage', duplicate)
   return await run.onlyMeshmq('sendMessage', duplicate, undefined)
@@ -120,8 +121,11 @@ export async function changeVisibility(run: Run): Promise<void> {
   const inFlight = run.inState('inFlight')
   if (inFlight.length === 0) return await receive(run)
   const VisibilityTimeout = run.random.pick([0, 0, 0, 2 * LONG_SECONDS])
-  // moto moves no dead letter while another message of its group is in flight.
-  const messages = run.isFifo && Number.isFinite(run.maxReceiveCount) ? inFlight : some(run, inFlight)
+  const chosen = some(run, inFlight)
+  // moto neither delivers nor dead-letters a message while a later one of its group is in flight.
+  const isReleased = ({ input }: Sent) =>
+    Number.isFinite(run.maxReceiveCount) || chosen.some((each) => each.input.MessageGroupId === input.MessageGroupId)
+  const messages = run.isFifo ? inFlight.filter(isReleased) : chosen
   await settle(run, 'changeMessageVisibility', messages, { VisibilityTimeout })
   if (VisibilityTimeout === 0) await afterRelease(run, messages)
 }
@@ -134,12 +138,17 @@ export async function useOldHandle(run: Run): Promise<unknown> {
   const { state } = message
   const age = state === 'inFlight' ? 1 : run.random.below(message.receives)
   const handle = handleOf(message, age)
+  const isGone = state === 'deleted' || state === 'removed'
   if (run.random.chance(0.4)) {
-    const VisibilityTimeout = run.random.pick([0, LONG_SECONDS])
-    return await run.onlyMeshmq('changeMessageVisibility', { ...handle, VisibilityTimeout }, 'MessageNotInflight')
+    const change = { ...handle, VisibilityTimeout: run.random.pick([0, LONG_SECONDS]) }
+    const error = isGone ? 'InvalidParameterValue' : 'MessageNotInflight'
+    if (isGone || run.isFifo) return await run.onlyMeshmq('changeMessageVisibility', change, error)
+    await run.both('changeMessageVisibility', change)
+    message.state = 'inFlight'
+    return change.VisibilityTimeout === 0 && (await afterRelease(run, [message]))
   }
-  if (state === 'deleted') return await run.both('deleteMessage', handle)
-  if (run.isFifo && state !== 'removed') return await run.onlyMeshmq('deleteMessage', handle, 'InvalidParameterValue')
-  if (state === 'ready' && age === 0) return await remove(run)
-  return await run.onlyMeshmq('deleteMessage', handle, undefined)
+  if (state === 'removed') return await run.onlyMeshmq('deleteMessage', handle, undefined)
+  if (run.isFifo && !isGone) return await run.onlyMeshmq('deleteMessage', handle, 'InvalidParameterValue')
+  message.state = 'deleted'
+  return await run.both('deleteMessage', handle)
 }

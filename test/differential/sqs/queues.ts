@@ -57,6 +57,7 @@ export async function getAttributes(run: Run): Promise<void> {
 /** The redrive policy changes only now, since the servers count receives against it at different moments. */
 export async function purge(run: Run): Promise<void> {
   await run.both('purgeQueue')
+  run.sentBeforePurge = run.messages.length
   for (const message of run.inState('ready', 'inFlight')) message.state = 'removed'
   if (run.random.chance(0.5)) await run.both('setQueueAttributes', { Attributes: drawRedrivePolicy(run) })
 }

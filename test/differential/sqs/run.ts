@@ -9,7 +9,11 @@ export const LONG_SECONDS = 3_600
 
 export interface Sent {
   readonly label: string
-  readonly input: { readonly MessageBody: string; readonly MessageDeduplicationId?: string }
+  readonly input: {
+    readonly MessageBody: string
+    readonly MessageGroupId?: string
+    readonly MessageDeduplicationId?: string
+  }
   receives: number
   /** `removed` is purged or dead-lettered. A delayed message counts as `ready`. */
   state: 'ready' | 'inFlight' | 'deleted' | 'removed'
@@ -20,6 +24,8 @@ export class Run {
   readonly isFifo: boolean
   readonly prefix: string
   readonly messages: Sent[] = []
+  /** The deduplication ids of so many of the first messages are forgotten. */
+  sentBeforePurge = 0
   /** The attributes that the queue was given. */
   readonly attributes: Record<string, string> = {}
   /** Infinite without a redrive policy. */

@@ -119,20 +119,35 @@ describe('the checker of the workload sqs', () => {
 describe('its rules for visibility timeouts', () => {
   const returns = (history: History) => history.wait(5000).consume('y', [1]).verdict
 
-  it('takes a deletion as final if its handle was certainly valid', () => {
-    expect(returns(held().delete('x', [1]))).toEqual(bad('resurrected'))
-    expect(returns(held().wait(1000).delete('x', [1]))).toEqual(good)
+  /** A receive that began before the deletion gets the message. */
+  const races = (history: History) =>
+    history.poll('y').delete('x', [1]).wait(5000).got('y', [1]).delete('y', [1]).verdict
+
+  it('takes a deletion as final if its handle was certainly valid, and for later receives in any case', () => {
+    expect(races(held())).toEqual(bad('resurrected'))
+    expect(races(held().wait(1000))).toEqual(good)
+    expect(returns(held().wait(1000).delete('x', [1]))).toEqual(bad('resurrected'))
   })
 
   it('counts a timeout from the start of the receive', () => {
-    expect(returns(standard().send([1]).poll('x').wait(1000).got('x', [1]).delete('x', [1]))).toEqual(good)
+    expect(races(standard().send([1]).poll('x').wait(1000).got('x', [1]))).toEqual(good)
   })
 
-  it('lets only a confirmed change prolong a handle, and any change shorten it', () => {
+  it('lets only a change that is confirmed in time prolong a handle, and any change shorten it', () => {
     const unanswered = { error: 'TimeoutError: no response', unsent: false }
-    expect(returns(held().change('x', 1, 3000).wait(2000).delete('x', [1]))).toEqual(bad('resurrected'))
-    expect(returns(held().change('x', 1, 3000, unanswered).wait(2000).delete('x', [1]))).toEqual(good)
-    expect(returns(held().change('x', 1, 0, unanswered).delete('x', [1]))).toEqual(good)
+    expect(races(held().change('x', 1, 3000).wait(2000))).toEqual(bad('resurrected'))
+    expect(races(held().change('x', 1, 3000, unanswered).wait(2000))).toEqual(good)
+    expect(races(held().change('x', 1, 0, unanswered))).toEqual(good)
+    expect(held().wait(1000).receive('y', [1]).change('x', 1, 3000).delete('y', [1]).verdict).toEqual(good)
+  })
+
+  it('lets an earlier handle delete or release a later delivery, but only in a standard queue', () => {
+    const twice = (history: History) => held(history).wait(1000).receive('y', [1])
+    const denied = { error: 'InvalidParameterValue: it is gone', unsent: true }
+    expect(twice(standard()).delete('x', [1]).change('y', 1, 0, denied).verdict).toEqual(good)
+    expect(twice(fifo()).delete('x', [1]).verdict).toEqual(bad('dropped'))
+    expect(twice(standard()).change('x', 1, 0).consume('z', [1]).verdict).toEqual(good)
+    expect(twice(fifo()).step('x', 'change', 1, { visibilityMs: 0 }).consume('z', [1]).verdict).toEqual(bad('early'))
   })
 
   it('takes a late deletion from a FIFO queue as final for the receives that begin after it', () => {
@@ -159,6 +174,11 @@ describe('its rules for message groups', () => {
   it('accepts a batch of one group, its redelivery, and other groups meanwhile', () => {
     const history = fifo().send([1, 2, 3]).send([4], 'ok', 'b').receive('x', [1, 2]).consume('y', [4])
     expect(history.delete('x', [1]).wait(1000).consume('z', [2, 3]).verdict).toEqual(good)
+  })
+
+  it('accepts a retry while a later message of its batch is in flight', () => {
+    const history = fifo().send([1, 2]).receive('x', [1, 2]).change('x', 1, 0)
+    expect(history.consume('y', [1]).delete('x', [2]).verdict).toEqual(good)
   })
 
   it('finds a group that is stored in another order than it was sent', () => {

@@ -98,6 +98,12 @@ function plain(value: unknown, shape: Shape): unknown {
   }
 }
 
+/** The errors whose type in a JSON response differs from their name in the API reference. */
+const jsonTypes: Readonly<Record<string, string>> = {
+  InvalidParameterValue: 'InvalidParameterValueException',
+  MissingParameter: 'MissingRequiredParameterException',
+}
+
 export function jsonError({ type, message }: AwsError): string {
-  return JSON.stringify({ __type: `com.amazonaws.sqs#${type}`, message })
+  return JSON.stringify({ __type: `com.amazonaws.sqs#${jsonTypes[type] ?? type}`, message })
 }

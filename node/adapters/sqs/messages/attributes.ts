@@ -5,6 +5,7 @@ import { bytes, structure, text, type ValueOf } from '../codec/shapes.ts'
 import { FORBIDDEN_CHARACTERS } from '../codec/xml.ts'
 
 const ATTRIBUTES_MAX = 10
+const NAME = /^[\p{L}\p{Nd}_-]+(\.[\p{L}\p{Nd}_-]+)*$/u
 const NUMBER = /^[-+]?(\d+\.?\d*|\.\d+)([eE][-+]?\d+)?$/
 
 export const attributeValue = structure({ StringValue: text, BinaryValue: bytes, DataType: text })
@@ -18,7 +19,7 @@ export interface Attribute {
 export type Attributes = ReadonlyMap<string, Attribute>
 
 export function isAttributeName(name: string): boolean {
-  return name.length <= 256 && /^[\w-]+(\.[\w-]+)*$/.test(name) && !/^(aws|amazon)\./i.test(name)
+  return name.length <= 256 && NAME.test(name) && !/^(aws|amazon)\./i.test(name)
 }
 
 export function checkedAttributes(
@@ -55,7 +56,7 @@ export function attributeValuesOf(attributes: Attributes): Map<string, ValueOf<t
 export function sizeOf(body: string, attributes: Attributes): number {
   let size = Buffer.byteLength(body)
   for (const [name, { type, value }] of attributes)
-    size += name.length + Buffer.byteLength(type) + Buffer.byteLength(value)
+    size += Buffer.byteLength(name) + Buffer.byteLength(type) + Buffer.byteLength(value)
   return size
 }
 

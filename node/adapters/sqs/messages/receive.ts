@@ -3,6 +3,7 @@
 import type { Taken } from '../../../../client/raw/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
 import { messageUuid } from '../../../../wire/model/message-uuid.ts'
+import { AwsError, quoted } from '../codec/errors.ts'
 import { integer, list, structure, text, type ValueOf } from '../codec/shapes.ts'
 import { ACCOUNT, type Call, checkedId, inRange, operation } from '../operation.ts'
 import { attributeMap } from '../queues/administration.ts'
@@ -68,8 +69,11 @@ export const receiveMessage = operation({
   },
 })
 
-/** The cluster cancels a long poll if the queue is deleted, and also if the caller loses its right to it. */
+/** The cluster cancels a long poll if the queue is deleted, and also if the caller is removed or loses its right to it. */
 async function explain(call: Call, queue: string, error: unknown): Promise<never> {
+  if (call.user !== '' && call.host.replica.user(call.user) === undefined) {
+    throw new AwsError('InvalidClientTokenId', `The user ${quoted(call.user)} was removed.`, 403)
+  }
   if (error instanceof MeshError && error.code === 'Cancelled') await queueNamed(call, queue)
   throw error
 }

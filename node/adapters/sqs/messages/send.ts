@@ -57,10 +57,19 @@ export const sendMessageBatch = operation({
     if (size > MESSAGE_BYTES_MAX) {
       throw new AwsError('BatchRequestTooLong', `The batch has ${size} bytes, and may have ${MESSAGE_BYTES_MAX}.`)
     }
+    if (isFifo(queue.name)) checkFifoEntries(queue, entries)
     const outcomes = sendBatch(call.client, queue, entries, (entry) => prepare(call, queue, entry))
     return await runBatch(entries, (_, i) => outcomes[i]!)
   },
 })
+
+/** As in SQS, these mistakes fail the whole call, so that a program which reads no `Failed` entries notices them. */
+function checkFifoEntries(queue: NamedQueue, entries: readonly Values<typeof message>[]): void {
+  for (const { MessageGroupId, MessageDeduplicationId } of entries) {
+    if (MessageGroupId === undefined) throw invalidParameter('Each entry for a FIFO queue needs a MessageGroupId.')
+    if (MessageDeduplicationId === undefined) checkContentBased(queue)
+  }
+}
 
 /** Attributes count too. The entry is not checked yet. */
 export function sizeOfEntry(body = '', attributes?: ValueOf<typeof messageAttributeMap>): number {
@@ -132,7 +141,12 @@ function deduplicationIdOf(queue: NamedQueue, body: string, input: Values<typeof
   if (input.DelaySeconds)
     throw invalidParameter('A FIFO queue takes no DelaySeconds for a message. Set them on the queue.')
   if (given !== undefined) return given
-  if (attributeOf(queue, 'ContentBasedDeduplication') === 'true') return sha256(body)
+  checkContentBased(queue)
+  return sha256(body)
+}
+
+function checkContentBased(queue: NamedQueue): void {
+  if (attributeOf(queue, 'ContentBasedDeduplication') === 'true') return
   throw invalidParameter('The message needs a MessageDeduplicationId, unless the queue has ContentBasedDeduplication.')
 }
 

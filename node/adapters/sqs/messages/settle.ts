@@ -19,14 +19,14 @@ const readDeletion: Read<typeof deletion> = (queue, { ReceiptHandle }) => {
   return { queue: id, consumer, delivery, attempt, message, action: isFifo(queue) ? 'ack' : 'ackLate' }
 }
 
-const readChange: Read<typeof change> = (_queue, { ReceiptHandle, VisibilityTimeout }) => {
+const readChange: Read<typeof change> = (queue, { ReceiptHandle, VisibilityTimeout }) => {
   const seconds = inRange(
     'VisibilityTimeout',
     required('VisibilityTimeout', VisibilityTimeout),
     0,
     VISIBILITY_SECONDS_MAX,
   )
-  const receipt = receiptOf(required('ReceiptHandle', ReceiptHandle))
+  const receipt = { ...receiptOf(required('ReceiptHandle', ReceiptHandle)), late: !isFifo(queue) }
   return seconds === 0 ? { ...receipt, action: 'release' } : { ...receipt, action: 'extend', ms: 1000 * seconds }
 }
 
@@ -36,9 +36,13 @@ function check({ action }: DetachedSettlement, problem: unknown): void {
   if (problem === Unsettled.foreign)
     throw new AwsError('ReceiptHandleIsInvalid', 'The receipt handle is of another queue.')
   if (action === 'ack' && problem === Unsettled.requeued) throw invalidParameter('The receipt handle has expired.')
-  if (action === 'release' || action === 'extend') {
-    throw new AwsError('MessageNotInflight', 'The message was deleted, or its visibility timeout has ended.')
-  }
+  if (action !== 'release' && action !== 'extend') return
+  // Clients look for these words to tell that a heartbeat came after the deletion.
+  if (problem === Unsettled.gone)
+    throw invalidParameter(
+      'The ReceiptHandle is invalid. Reason: Message does not exist or is not available for visibility timeout change.',
+    )
+  throw new AwsError('MessageNotInflight', 'The visibility timeout of this receipt handle has ended.')
 }
 
 function settle({ client }: Call, queue: string, settlements: readonly DetachedSettlement[]) {

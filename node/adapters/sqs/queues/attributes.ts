@@ -4,7 +4,7 @@ import type { SettingChanges } from '../../../../wire/model/queue-settings.ts'
 import { AwsError, quoted } from '../codec/errors.ts'
 import type { Call } from '../operation.ts'
 import { isFifo, type NamedQueue, queueArn } from './names.ts'
-import { checkAllowPolicy, redriveChanges, redrivePolicyOf } from './redrive-policy.ts'
+import { checkAllowPolicy, isPolicyOf, redriveChanges, redrivePolicyOf } from './redrive-policy.ts'
 import { type Stored, storedValue } from './stored.ts'
 
 export const MESSAGE_BYTES_MAX = 1024 * 1024
@@ -14,7 +14,7 @@ export const WAIT_SECONDS_MAX = 20
 const RETENTION_SECONDS_MAX = 14 * 24 * 60 * 60
 /** Far more than can be stored, since white space is removed. */
 const JSON_CHARACTERS_MAX = 256 * 1024
-const DEFAULT_KEY_REUSE_SECONDS = 300
+const DEFAULT_KEY_REUSE_SECONDS = '300'
 
 export interface Attribute {
   /** Returns the value in its usual form, or undefined if it is invalid. Absent: the attribute cannot be set. */
@@ -25,7 +25,7 @@ export interface Attribute {
   readonly isFifoOnly?: true
   /** For an attribute that is not stored as it is. */
   readonly read?: (queue: NamedQueue, call: Call) => string | number | undefined
-  readonly write?: (value: string, queue: string, call: Call) => SettingChanges
+  readonly write?: (value: string, queue: string, call: Call, stored: Stored) => SettingChanges
 }
 
 export function number(min: number, max: number, byDefault?: number): Attribute {
@@ -90,9 +90,11 @@ const attributes: Readonly<Record<string, Attribute>> = {
   KmsMasterKeyId: { parse: (value) => value },
   KmsDataKeyReusePeriodSeconds: {
     ...number(60, 86_400),
-    read: ({ settings }) =>
-      storedValue(settings, 'KmsDataKeyReusePeriodSeconds') ??
-      (storedValue(settings, 'KmsMasterKeyId') && DEFAULT_KEY_REUSE_SECONDS),
+    byDefault: DEFAULT_KEY_REUSE_SECONDS,
+    read({ settings }) {
+      const seconds = storedValue(settings, 'KmsDataKeyReusePeriodSeconds') ?? DEFAULT_KEY_REUSE_SECONDS
+      return seconds !== DEFAULT_KEY_REUSE_SECONDS || storedValue(settings, 'KmsMasterKeyId') ? seconds : undefined
+    },
   },
   SqsManagedSseEnabled: oneOf('false', 'true'),
   FifoQueue: { ...oneOf('true'), isFifoOnly: true },
@@ -163,7 +165,7 @@ export function writeAttributes(
   let changes: SettingChanges = {}
   for (const [name, value] of parsed) {
     const { write } = attributes[name]!
-    if (write !== undefined) changes = { ...changes, ...write(value, queue, call) }
+    if (write !== undefined) changes = { ...changes, ...write(value, queue, call, stored) }
     else if (value === '') stored.delete(name)
     else stored.set(name, value)
   }
@@ -179,11 +181,11 @@ export function firstDifference(
   const present = readAttributes(call, queue, [...parsed.keys()])
   const { overridden = [] } = call.host.replica.queueFigures(queue.name) ?? {}
   return [...parsed].find(([name, value]) => {
-    const settings = Object.keys(attributes[name]!.write?.(value, queue.name, call) ?? {})
+    const settings = Object.keys(attributes[name]!.write?.(value, queue.name, call, new Map()) ?? {})
     if (settings.some((setting) => overridden.includes(setting))) return false
-    if (name !== 'RedrivePolicy' || value === '') return value !== (present.get(name) ?? '')
-    const { deadLetter, maxAttempts } = redriveChanges(value, queue.name, call)
-    return deadLetter !== queue.settings.deadLetter || maxAttempts !== queue.settings.maxAttempts
+    if (name !== 'RedrivePolicy' || value === '')
+      return value !== (present.get(name) ?? attributes[name]!.byDefault ?? '')
+    return !isPolicyOf(queue, value, call)
   })?.[0]
 }
 

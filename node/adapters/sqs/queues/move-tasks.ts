@@ -7,6 +7,7 @@ import { integer, list, structure, text } from '../codec/shapes.ts'
 import { type Call, inRange, operation, required } from '../operation.ts'
 import { checkPermission, isFifo, mayUse, nameInArn, queueArn } from './names.ts'
 import { storedValue, updateQueue } from './stored.ts'
+import { taskHandleOf, taskOf } from './task-handle.ts'
 
 const TASKS_MAX = 10
 const PER_SECOND_MAX = 500
@@ -16,6 +17,8 @@ interface Task {
   readonly redrive: number
   readonly startedMs: number
   readonly total: number
+  /** The cluster forgets a destination that is deleted. */
+  readonly destination?: string | undefined
   readonly isCancelled?: true
   /** Why it leaves messages behind. */
   readonly failure?: string | undefined
@@ -36,10 +39,6 @@ function figuresOf(call: Call, name: string) {
 
 function notFound(message: string): AwsError {
   return new AwsError('ResourceNotFoundException', message, 404)
-}
-
-function handleOf(queue: string, redrive: number): string {
-  return Buffer.from(`task ${redrive} ${queue}`).toString('base64url')
 }
 
 /** Never rejects: a task runs and can be cancelled also without these details. */
@@ -101,8 +100,11 @@ export const startMoveTask = operation({
       to === undefined ? { type: 'redrive', ...shared } : { type: 'move', to, ...shared },
     )
     const redrive = result.redrive as number
-    await updateTasks(call, queue, (tasks) => [...tasks, { redrive, startedMs: Date.now(), total, failure }])
-    return { TaskHandle: handleOf(queue, redrive) }
+    await updateTasks(call, queue, (tasks) => [
+      ...tasks,
+      { redrive, startedMs: Date.now(), total, failure, destination: to },
+    ])
+    return { TaskHandle: taskHandleOf(call, queue, redrive) }
   },
 })
 
@@ -110,12 +112,9 @@ export const cancelMoveTask = operation({
   input: { TaskHandle: text },
   output: { ApproximateNumberOfMessagesMoved: integer },
   async handle(call, { TaskHandle }) {
-    const [, id, queue] =
-      /^task (\d+) (.+)$/.exec(Buffer.from(required('TaskHandle', TaskHandle), 'base64url').toString()) ?? []
-    const redrive = Number(id)
-    const find = () =>
-      queue === undefined ? undefined : figuresOf(call, queue).redrives?.find((each) => each.redrive === redrive)
-    if (queue === undefined || find()?.isDone !== false) throw notFound('No running task has this handle.')
+    const { queue, redrive } = taskOf(required('TaskHandle', TaskHandle))
+    const find = () => figuresOf(call, queue).redrives?.find((each) => each.redrive === redrive)
+    if (find()?.isDone !== false) throw notFound('No running task has this handle.')
     await updateTasks(call, queue, (tasks) =>
       tasks.map((task) => (task.redrive === redrive ? { ...task, isCancelled: true } : task)),
     )
@@ -149,12 +148,23 @@ export const listMoveTasks = operation({
     // A source may have been deleted while a task ran.
     const gone = listed.some(isShort) ? missingSource(call, await deadLettersIn(call, figures.queue)) : undefined
     const Results = listed.map((task) => {
-      const { redrive, to, perSecond, moved, isDone, stoppedBy, startedMs, total, isCancelled, failure } = task
+      const {
+        redrive,
+        to = task.destination,
+        perSecond,
+        moved,
+        isDone,
+        stoppedBy,
+        startedMs,
+        total,
+        isCancelled,
+        failure,
+      } = task
       const skipped = isDone && !isCancelled ? (failure ?? (isShort(task) ? gone : undefined)) : undefined
       const FailureReason = stoppedBy ? `The queue '${stoppedBy.queue}' is ${stoppedBy.reason}.` : skipped
       const ended = FailureReason !== undefined ? 'FAILED' : isCancelled ? 'CANCELLED' : 'COMPLETED'
       return {
-        TaskHandle: isDone ? undefined : handleOf(figures.queue, redrive),
+        TaskHandle: isDone ? undefined : taskHandleOf(call, figures.queue, redrive),
         Status: isDone ? ended : isCancelled ? 'CANCELLING' : 'RUNNING',
         SourceArn: queueArn(call, figures.queue),
         DestinationArn: to && queueArn(call, to),

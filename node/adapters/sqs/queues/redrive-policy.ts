@@ -3,11 +3,13 @@ import type { SettingChanges } from '../../../../wire/model/queue-settings.ts'
 import { type AwsError, invalidParameter, quoted } from '../codec/errors.ts'
 import type { Call } from '../operation.ts'
 import { checkPermission, isFifo, type NamedQueue, nameInArn, queueArn } from './names.ts'
-import { storedValue } from './stored.ts'
+import { type Stored, storedValue } from './stored.ts'
 
 const RECEIVE_COUNT_MAX = 1_000
 const DEFAULT_RECEIVE_COUNT = 10
 const ALLOWED_SOURCES_MAX = 10
+/** Stores the `maxReceiveCount` of a policy that names its own queue. SQS accepts one, and messages stay in the queue. */
+const OWN_RECEIVE_COUNT = 'ownReceiveCount'
 
 /** Without a policy, messages come again at once and without limit, and rejected ones go to the default dead-letter queue. */
 const NO_REDRIVE: SettingChanges = { deadLetter: null, maxAttempts: null, retry: null }
@@ -17,13 +19,24 @@ interface AllowPolicy {
   readonly sourceQueueArns?: unknown
 }
 
-export function redrivePolicyOf({ settings: { deadLetter, maxAttempts } }: NamedQueue, call: Call): string | undefined {
-  if (typeof deadLetter !== 'string' || maxAttempts === undefined) return undefined
-  return JSON.stringify({ deadLetterTargetArn: queueArn(call, deadLetter), maxReceiveCount: maxAttempts })
+export function redrivePolicyOf({ name, settings }: NamedQueue, call: Call): string | undefined {
+  const { deadLetter, maxAttempts } = settings
+  const hasOther = typeof deadLetter === 'string' && maxAttempts !== undefined
+  const maxReceiveCount = hasOther ? maxAttempts : Number(storedValue(settings, OWN_RECEIVE_COUNT))
+  if (!maxReceiveCount) return undefined
+  return JSON.stringify({ deadLetterTargetArn: queueArn(call, hasOther ? deadLetter : name), maxReceiveCount })
+}
+
+export function isPolicyOf({ name, settings }: NamedQueue, policy: string, call: Call): boolean {
+  const stored: Stored = new Map()
+  const { deadLetter, maxAttempts } = redriveChanges(policy, name, call, stored)
+  if (stored.has(OWN_RECEIVE_COUNT)) return stored.get(OWN_RECEIVE_COUNT) === storedValue(settings, OWN_RECEIVE_COUNT)
+  return deadLetter === settings.deadLetter && maxAttempts === settings.maxAttempts
 }
 
 /** `policy` is a JSON object, or empty. */
-export function redriveChanges(policy: string, queue: string, call: Call): SettingChanges {
+export function redriveChanges(policy: string, queue: string, call: Call, stored: Stored): SettingChanges {
+  stored.delete(OWN_RECEIVE_COUNT)
   const fields: Readonly<Record<string, unknown>> = JSON.parse(policy || '{}')
   if (Object.keys(fields).length === 0) {
     const settings = call.host.replica.queueBrief(queue)
@@ -41,7 +54,10 @@ export function redriveChanges(policy: string, queue: string, call: Call): Setti
   checkPermission(call, deadLetter)
   const target = call.host.replica.queueBrief(deadLetter)
   if (target === undefined) throw invalidPolicy(`the dead-letter queue ${quoted(deadLetter)} does not exist`)
-  if (deadLetter === queue) throw invalidPolicy('a queue cannot be its own dead-letter queue')
+  if (deadLetter === queue) {
+    stored.set(OWN_RECEIVE_COUNT, `${maxAttempts}`)
+    return NO_REDRIVE
+  }
   if (isFifo(deadLetter) !== isFifo(queue)) throw invalidPolicy('both queues must be FIFO queues, or neither')
   if (!allows(JSON.parse(storedValue(target, 'RedriveAllowPolicy') ?? '{}'), queue)) {
     throw invalidPolicy(`the RedriveAllowPolicy of ${quoted(deadLetter)} excludes this queue`)

@@ -1,0 +1,35 @@
+/** The handle of a move task. As in SQS, it is base64 of a JSON object with a UUID and the ARN of the source queue. */
+import { invalidParameter, quoted } from '../codec/errors.ts'
+import type { Call } from '../operation.ts'
+import { nameInArn, queueArn } from './names.ts'
+
+const CHARACTERS_MAX = 2_048
+
+/** The UUID is the id of the redrive. */
+export function taskHandleOf(call: Call, queue: string, redrive: number): string {
+  const taskId = redrive
+    .toString(16)
+    .padStart(32, '0')
+    .replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-')
+  return Buffer.from(JSON.stringify({ taskId, sourceArn: queueArn(call, queue) })).toString('base64')
+}
+
+export function taskOf(handle: string): { readonly queue: string; readonly redrive: number } {
+  const text = Buffer.from(handle, 'base64').toString()
+  // Release 0.3.0 made handles of this form.
+  const [, id, name] = /^task (\d+) (.+)$/.exec(text) ?? []
+  if (name !== undefined) return { queue: name, redrive: Number(id) }
+  const { taskId, sourceArn } = fieldsOf(text)
+  const queue = typeof sourceArn === 'string' ? nameInArn(sourceArn) : undefined
+  if (queue === undefined || typeof taskId !== 'string')
+    throw invalidParameter(`${quoted(handle)} is not the handle of a move task.`)
+  return { queue, redrive: Number(`0x${taskId.replaceAll('-', '')}`) }
+}
+
+function fieldsOf(json: string): Readonly<Record<string, unknown>> {
+  try {
+    return json.length > CHARACTERS_MAX ? {} : { ...JSON.parse(json) }
+  } catch {
+    return {}
+  }
+}
