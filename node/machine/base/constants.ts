@@ -121,7 +121,7 @@ export const MOVE_BACK_ATTEMPTS = 3
 /** With this `perKey.concurrency`, the highest one, a key orders nothing. */
 export const UNORDERED_CONCURRENCY = 1000
 
-/** The deliveries of takes for up to this many messages are indexed (state/queue-takes.ts). */
+/** The deliveries of takes for up to this many messages are indexed (backlog/queue-takes.ts). */
 export const INDEXED_TAKE_MAX = 10
 
 /** A dead letter can be found by a receipt of its source queue if fewer such dead letters were ready when it came. */

@@ -9,13 +9,13 @@ import { handleOf } from '../backlog/backlog.ts'
 import { hasKey } from '../backlog/keyed-messages.ts'
 import type { DeadLetterRecord, MessageMetadata, TakenSource } from '../backlog/message-metadata.ts'
 import { enqueuedAt, type MessageRun, numberOf } from '../backlog/order-key.ts'
+import { takesOf } from '../backlog/queue-takes.ts'
 import {
   INDEXED_DEAD_LETTERS_MAX,
   INDEXED_TAKE_MAX,
   MOVE_BACK_ATTEMPTS,
   UNORDERED_CONCURRENCY,
 } from '../base/constants.ts'
-import { takesOf } from '../state/queue-takes.ts'
 import type { Consumer, Queue, State } from '../state/state.ts'
 
 export function detach(state: State, consumer: Consumer): void {
