@@ -103,7 +103,10 @@ async function connectAs(node: NodeContext, accessKeyId: string | undefined, nam
 function untilReady({ ready }: NodeContext): Promise<void> {
   return new Promise((resolve, reject) => {
     const timeOut = () => reject(new MeshError('NoQuorum', 'this node does not serve clients yet'))
-    ready().then(resolve, reject).finally(backgroundClock.setTimer(READY_TIMEOUT_MS, timeOut))
+    // The error of a failed disk is not the adapter's fault, and the client can continue at another node.
+    const failed = (cause: unknown) =>
+      reject(cause instanceof MeshError ? cause : new MeshError('NoQuorum', 'this node has failed', { cause }))
+    ready().then(resolve, failed).finally(backgroundClock.setTimer(READY_TIMEOUT_MS, timeOut))
   })
 }
 

@@ -4,6 +4,7 @@ import type { Socket } from 'node:net'
 import { describe, expect, it } from 'vitest'
 import { adapters as builtIn } from '../../../node/adapters/list.ts'
 import type { AdapterHost, OptionsOfAdapters } from '../../../node/adapters/shared/adapter.ts'
+import { adapterServicesOf } from '../../../node/adapters/shared/host.ts'
 import type { NodeOptions } from '../../../node/index.ts'
 import { Node } from '../../../node/server.ts'
 import { metricOf, statusOf } from '../../support/admin.ts'
@@ -123,6 +124,14 @@ describe('the host of an adapter', () => {
     expect(socket.listenerCount('drain')).toBe(1)
     await client.close()
     await eventually(() => socket.listenerCount('drain') === 0)
+  })
+
+  it('rejects a waiting login with an error that clients retry, if the node fails', async () => {
+    const { host, socket } = await hostOf()
+    const failing = adapterServicesOf({ ...host, ready: () => Promise.reject(new Error('ENOSPC')) } as never)
+    const login = failing.logIn(socket, { user: '', password: '', isAnonymous: true }, 'line')
+    await expect(login).rejects.toMatchObject({ code: 'NoQuorum' })
+    await expect(failing.connectAs(undefined, 'line')).rejects.toMatchObject({ code: 'NoQuorum' })
   })
 
   it('checks the origins of web pages', async () => {
