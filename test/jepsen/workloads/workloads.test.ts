@@ -4,6 +4,7 @@ import { seeded } from '../../../jepsen-lite/random.ts'
 import { largeBodiesOf } from '../../../jepsen-lite/run/mixed-sizes.ts'
 import { Recorder } from '../../../jepsen-lite/run/recorder.ts'
 import type { Shape, Workload } from '../../../jepsen-lite/workload.ts'
+import { adapters } from '../../../jepsen-lite/workloads/adapters.ts'
 import { consumers } from '../../../jepsen-lite/workloads/consumers.ts'
 import { exactlyOnce } from '../../../jepsen-lite/workloads/exactly-once.ts'
 import { fanout } from '../../../jepsen-lite/workloads/fanout.ts'
@@ -92,6 +93,19 @@ it.each([fanout, fifo, consumers, exactlyOnce, queue])(
     await client.close()
   },
 )
+
+it('the workload adapters reports the anomalies of each part, with their events in the whole history', async () => {
+  const history = await run(adapters, closeAfterTest(await TestMesh.start({ ...adapters.nodeOptions }, 1)))
+  for (const [slot, part] of ['kafka', 'redis', 'sqs'].entries()) {
+    // The history as if this part's consumers had got nothing.
+    const rest = history.filter(({ process, f }) => !`${process}`.startsWith(part) || f === 'redis.reading')
+    const { valid, anomalies } = adapters.check(rest, { concurrency: CONCURRENCY, nodes: 1 })
+    expect(valid, part).toBe(false)
+    expect(anomalies.filter(({ message }) => !message.startsWith(part))).toEqual([])
+    const events = anomalies.flatMap(({ events }) => events.map((index) => history[index]!))
+    expect(new Set(events.map(({ process }) => Number(process) % CONCURRENCY))).toEqual(new Set([slot]))
+  }
+})
 
 it('the workload request-reply marks changed bodies of requests and replies', async () => {
   const mesh = closeAfterTest(await TestMesh.start({}, 1))
