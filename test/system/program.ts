@@ -8,7 +8,6 @@ import type { DamagedLogError, IdentityError, StorageFailedError } from '../../n
 import type { openStorage } from '../../node/storage/open-storage.ts'
 import type { DamagedValueError } from '../../node/storage/store/store.ts'
 import type { Message } from '../../raft/index.ts'
-import { MeshError } from '../../wire/errors.ts'
 
 /** The parts that are the same in every release. */
 export interface ProgramParts {
@@ -53,7 +52,7 @@ export function allowedBy({ program, machineVersionMax = program.machineVersion 
   return Math.min(program.machineVersion, machineVersionMax)
 }
 
-/** Each program has its own MeshError class, so `instanceof` does not work. */
+/** Each program has its own MeshError class, so `instanceof` does not work. A bundler may rename the class. */
 export function isMeshError(error: unknown): boolean {
-  return error instanceof Error && error.name === MeshError.name
+  return error instanceof Error && error.name === 'MeshError'
 }
