@@ -105,6 +105,7 @@ export const errorKinds = {
   Aborted: { meaning: 'the caller aborted the call', retryable: false, outcome: 'unknown' },
   Closed: { meaning: 'the client is closed', retryable: false, outcome: 'not-applied' },
   Remote: { meaning: 'the responder or the job failed; its error is in `cause`', retryable: false, outcome: 'applied' },
+  NoResult: { meaning: 'the queue has neither the job nor its result', retryable: false, outcome: 'unknown' },
   ResultOmitted: {
     meaning: 'the job has completed, and its value was not stored',
     retryable: false,

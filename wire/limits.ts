@@ -165,6 +165,9 @@ export const limits = {
   groupsMax: 10_000,
   /** Patterns in the `match` of a group. */
   patternsPerGroupMax: 32,
+  /** Messages that were removed from a group before it read them, until it has passed them. In one group, and in all. */
+  removedUnreadPerGroupMax: 50_000,
+  removedUnreadMax: 200_000,
   /** Consumer groups, the members of one and of all, and the protocols that one member offers. */
   consumerGroupsMax: 10_000,
   membersPerConsumerGroupMax: 1_000,

@@ -1,9 +1,9 @@
 /** Finds a message by its id. */
 
 import { MeshError } from '../../wire/errors.ts'
-import type { FoundMessage } from '../../wire/frames/session.ts'
+import type { FoundMessage, MessageSearch, Query } from '../../wire/frames/session.ts'
 import { idOfUuid } from '../../wire/model/message-uuid.ts'
-import { shown } from '../base/options.ts'
+import { defined, shown } from '../base/options.ts'
 import { type DeadLetter, deadLettersOf } from '../message/message.ts'
 import type { Session } from '../session.ts'
 
@@ -34,7 +34,7 @@ export interface MessageCopy {
 /** The result of `client.find`. */
 export interface MessageWhereabouts {
   /**
-   * - `queued`: at least one queue has the message; see `copies`.
+   * - `queued`: at least one queue has the message, or a group has yet to read it; see `copies`.
    * - `gone`: the cluster got the message, and no queue has it any more. It was settled, expired or deleted, or no
    *   queue was bound to its topic.
    * - `unpublished`: the cluster never got a message with this id.
@@ -60,12 +60,31 @@ export async function findMessage(
 ): Promise<MessageWhereabouts> {
   const { machineVersion, requests, settles } = session
   await machineVersion.until(FIND_VERSION, "'find'", timeoutMs, signal)
-  let message: { session: number; sequence: number; from?: number; to?: number } = readId(id, settles.idPrefix)
+  const message = readId(id, settles.idPrefix)
+  const query: FindQuery = async (fields) =>
+    (await requests.query('find', { message, ...fields, consistent: true }, { signal })) as FoundMessage
+  let found = await findInQueues(query, message)
+  const { streams = [] } = found
+  for (const name of streams) {
+    let after: string | undefined
+    do {
+      const { copies, next, published } = await query({ name, unread: true, ...defined({ after }) })
+      found = { ...defined({ published }), ...found, copies: [...found.copies, ...copies] }
+      after = next
+    } while (after !== undefined)
+  }
+  // A group may have taken the message between the two searches.
+  return resultOf(streams.length > 0 && found.copies.length === 0 ? await findInQueues(query, message) : found)
+}
+
+type FindQuery = (fields: Omit<Query, 'id' | 'what'>) => Promise<FoundMessage>
+
+async function findInQueues(query: FindQuery, sought: MessageSearch): Promise<FoundMessage> {
   let published: FoundMessage['published']
-  for (;;) {
-    const found = (await requests.query('find', { message, consistent: true }, { signal })) as FoundMessage
+  for (let message = sought; ; ) {
+    const found = await query({ message })
     published = found.published ?? published
-    if (found.rest === undefined) return resultOf({ ...found, ...(published && { published }) })
+    if (found.rest === undefined) return { ...found, ...(published && { published }) }
     message = { ...message, ...found.rest }
   }
 }

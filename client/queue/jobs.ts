@@ -101,12 +101,14 @@ export class JobQueries {
     const deadlineMs = clock.now() + timeoutMs
     await this.#untilSupported(Math.min(timeoutMs, publishTimeoutMs), signal)
     let cause: MeshError | undefined
+    let isRepeated = false
     for (let leftMs = deadlineMs - clock.now(); leftMs > 0; leftMs = deadlineMs - clock.now()) {
-      const query = { message: this.#read(id), waitMs: Math.ceil(Math.min(leftMs, requestTimeoutMs / 2)) }
+      const query = { message: this.#read(id), waitMs: Math.ceil(Math.min(leftMs, requestTimeoutMs / 2)), isRepeated }
       try {
         const [job] = await this.#query('job', query, signal, leftMs)
         if (job !== undefined) return resultOf(job)
         cause = undefined
+        isRepeated = true
       } catch (error) {
         if (!(error instanceof MeshError && error.retryable)) throw error
         cause = error.code === 'Timeout' ? undefined : error

@@ -304,7 +304,8 @@ export class Queue<T = Body, Given = T> {
 
   /**
    * Makes a delayed message due now, also one that waits for a retry. Resolves with whether the queue had it as a
-   * delayed message, and rejects with `NotFound` if there is no such queue.
+   * delayed message, and rejects with `NotFound` if there is no such queue. A group rejects with `Precondition` if the
+   * message is delayed in its stream.
    */
   promote(id: MessageSelector, options?: SingleMessageOptions): Promise<boolean> {
     return this.#singleMessages().promote(id, options)
@@ -316,7 +317,8 @@ export class Queue<T = Body, Given = T> {
    *
    * Rejects with `Remote` if the message was rejected or has reached `maxAttempts`; the handler's error is the `cause`.
    * Rejects with `ResultOmitted` if the job has completed and its value could not be stored, with `Timeout` if there is
-   * no result in time, and with `NotFound` if there is no such queue.
+   * no result in time, and with `NotFound` if there is no such queue. Rejects with `NoResult` if the message has left the
+   * queue without a result, or if its result was deleted before the call.
    */
   async result<R = Body>(id: string, options?: ResultOptions): Promise<R> {
     return (await this.#jobs().result(id, options)) as R

@@ -8,7 +8,12 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { Query } from '../../wire/frames/session.ts'
 import { limits } from '../../wire/limits.ts'
 import { checkQueueName, checkText } from '../../wire/model/name-checks.ts'
-import type { MessagePage, MessageRef, QueuedMessage } from '../../wire/model/queued-message.ts'
+import {
+  type MessagePage,
+  type MessageRef,
+  type QueuedMessage,
+  REMOVE_UNREAD_VERSION,
+} from '../../wire/model/queued-message.ts'
 import { defined, isOptions, rejectUnknown } from '../base/options.ts'
 import type { Result } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
@@ -78,6 +83,10 @@ export class SingleMessageCall {
     for (let tries = 0; tries < REMOVE_TRIES_MAX; tries++) {
       const rows = await this.#locate(fields)
       if (rows.length === 0) return removed > 0
+      if (rows.some(isUnread)) {
+        const feature = "'remove' of a message that its group has not read yet"
+        await this.#session.machineVersion.until(REMOVE_UNREAD_VERSION, feature, this.#timeoutMs, this.#signal)
+      }
       const id = idOf(rows[0]!)
       // A further try follows this message, even if its dedupId names another one by then.
       fields = { ...fields, messages: [id] }
@@ -94,6 +103,10 @@ export class SingleMessageCall {
   async promote(selector: MessageSelector, options: SingleMessageOptions | undefined): Promise<boolean> {
     const rows = await this.#locate(await this.#beginWith('promote', selector, options))
     const delayed = rows.filter(({ state }) => state === 'delayed')
+    if (delayed.some(isUnread)) {
+      const problem = `the group '${this.#queue}' cannot end a delay of its stream, which applies to all readers`
+      throw new MeshError('Precondition', `${problem}: remove the message, and append it again without a delay`)
+    }
     return (await this.#change({ type: 'promoteMessages' }, delayed)).count > 0
   }
 
@@ -152,20 +165,28 @@ export class SingleMessageCall {
   }
 
   /** Throws Precondition if a dedupId, which must be the only reference, names several messages in the queue. */
-  async #locate(fields: Fields, isOneEnough = false): Promise<QueuedMessage[]> {
-    const rows: QueuedMessage[] = []
-    let after: string | undefined
-    do {
-      const page = await this.#query('locate', { ...fields, ...defined({ after }) })
-      rows.push(...page.messages)
-      after = page.next
-    } while (after !== undefined && !(isOneEnough && rows.length > 0))
+  async #locate(fields: Fields, isOneEnough = false): Promise<readonly QueuedMessage[]> {
+    let { messages: rows, isGroup } = await this.#search(fields, isOneEnough)
+    if (isGroup && rows.length === 0) rows = (await this.#search({ ...fields, unread: true }, isOneEnough)).messages
+    // The group may have taken the message between the two searches.
+    if (isGroup && rows.length === 0) rows = (await this.#search(fields, isOneEnough)).messages
     const [ref] = fields.messages as [MessageRef]
     const ids = new Set(rows.map((row) => this.#textOf(row)))
     if (!('dedupId' in ref) || ids.size <= 1) return rows
     const problem = `${ids.size} messages in the queue '${this.#queue}' have the dedupId '${ref.dedupId}'`
     const advice = `name one by its id: ${[...ids].sort().join(', ')}`
     throw new MeshError('Precondition', `${problem}; ${advice}`, { outcome: 'not-applied' })
+  }
+
+  /** Joins the pages of one search. */
+  async #search(fields: Fields, isOneEnough: boolean): Promise<MessagePage> {
+    const messages: QueuedMessage[] = []
+    for (let after: string | undefined; ; ) {
+      const page = await this.#query('locate', { ...fields, ...defined({ after }) })
+      messages.push(...page.messages)
+      after = page.next
+      if (after === undefined || (isOneEnough && messages.length > 0)) return { ...page, messages }
+    }
   }
 
   #textOf({ session, sequence }: MessageId): string {
@@ -191,6 +212,10 @@ export class SingleMessageCall {
     }
     return sums
   }
+}
+
+function isUnread({ handle }: QueuedMessage): boolean {
+  return handle.unread !== undefined
 }
 
 function idOf({ session, sequence }: MessageId): MessageId {

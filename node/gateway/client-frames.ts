@@ -81,6 +81,8 @@ export function readQuery(frame: Uint8Array): Query {
     ...(typeof after === 'string' && { after }),
     ...(messages !== undefined && { messages: readRefs(messages) }),
     ...(withBodies === true && { withBodies }),
+    ...(fields.unread === true && { unread: true }),
+    ...(fields.isRepeated === true && { isRepeated: true }),
     // The query checks the fields of the rule, and answers with Validation.
     ...(typeof rule === 'object' && rule !== null && { rule }),
     ...(typeof timeMs === 'number' && { timeMs }),

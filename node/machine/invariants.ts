@@ -613,6 +613,10 @@ export const invariants: readonly Invariant[] = [
         const { queue, stream, cursor } = group
         const isKnown =
           state.queues.get(queue.name)?.group === group && state.streams.get(stream.name)?.groups.has(group)
+        for (const [number, offsets] of cursor.removed.entries()) {
+          const isAhead = offsets[0]! >= cursor.offsetOf(number) && offsets.at(-1)! < stream.partitions[number]!.next
+          if (!isAhead) yield `the removed messages of the group '${queue.name}'`
+        }
         const isBeyond = cursor.offsets.some((offset, number) => offset > stream.partitions[number]!.next)
         if (!isKnown || isBeyond || (!queue.isDirty && canRefill(state, group))) yield `the group '${queue.name}'`
       }

@@ -86,6 +86,7 @@ import { streamBriefOf } from './queries/stream-briefs.ts'
 import { extraCopyBytes } from './queries/stream-copies.ts'
 import { latestOffsetsAtTime, placeOf, planLatest, type StoreView, storeViewOf } from './queries/stream-keys.ts'
 import { identityOf, outlineOf, planRead, type ReadPlan, streamInfoOf } from './queries/streams.ts'
+import { type UnreadView, unreadViewOf } from './queries/unread.ts'
 import { contentsOf, virtualHostRows } from './queries/virtual-hosts.ts'
 import { mayHaveDeadLettersOf } from './routing/authorize.ts'
 import { detachedListenersOf, listenersOf } from './routing/responders.ts'
@@ -606,6 +607,16 @@ export class Machine {
   *groups(): IterableIterator<GroupStats & { readonly queue: string }> {
     for (const group of this.#state.groups.values())
       yield { queue: group.queue.name, ...groupStatsOf(this.#state, group) }
+  }
+
+  /** The messages that a group, or any group of a stream, has not taken yet. Undefined: there is no such group. */
+  unread(kind: 'group' | 'stream', name: string): UnreadView | undefined {
+    return unreadViewOf(this.#state, kind, name)
+  }
+
+  /** The names of all groups and their streams. */
+  groupNames(): { readonly queue: string; readonly stream: string }[] {
+    return Array.from(this.#state.groups.values(), ({ queue, stream }) => ({ queue: queue.name, stream: stream.name }))
   }
 
   /** Undefined if the group needs no feed now. */

@@ -220,7 +220,7 @@ describe.each(['the tail', 'segments'])('a group that reads from %s', (source) =
     await client.publish('a', 'later')
     expect(await drain()).toHaveLength(5)
     await group.seek('first')
-    expect(await group.get(ids[1]!)).toBeUndefined()
+    expect(await group.get(ids[1]!)).toMatchObject({ body: 1, state: 'ready' })
     const [held] = await group.receive()
     for (const [body, id] of ids.entries()) expect(await group.get(id)).toMatchObject({ id, body })
     expect(await client.find(ids[2]!)).toMatchObject({ topic: 'a', copies: [{ queue: 'orders.g' }] })

@@ -41,6 +41,7 @@ describe('the registry of errors', () => {
       'Aborted false unknown',
       'Closed false not-applied',
       'Remote false applied',
+      'NoResult false unknown',
       'ResultOmitted false applied',
     ])
   })

@@ -207,6 +207,8 @@ export interface Query {
   readonly messages?: readonly MessageRef[]
   /** Only for `locate`. True: the rows have their bodies and errors. Otherwise `message` is empty in each. */
   readonly withBodies?: boolean
+  /** For `locate`: searches the messages that the group `name` has not taken yet. For `find`: those of all groups of the stream `name`. */
+  readonly unread?: boolean
   /** Only for `nextRuns`, which answers with the next `max` due times of the rule, or with Validation. */
   readonly rule?: ScheduleRule
   /** For `peek`, `list` and `locate`: `origin` and `reason` filter the dead letters. */
@@ -220,6 +222,8 @@ export interface Query {
   readonly cursor?: StreamCursor
   /** Only for `job`: the node waits this many milliseconds for the result, and does not report a running job. */
   readonly waitMs?: number
+  /** Only with `waitMs`: the query continues the wait of an earlier one, and gets a result that came between the two. */
+  readonly isRepeated?: boolean
   /** Only for `find` and `job`. */
   readonly message?: MessageSearch
   /** Only for `backup`: the cursor from the last response. Absent in the first query. */
@@ -472,6 +476,10 @@ export interface FoundMessage {
   /** The message as it was published. Absent if this part of the log does not have it. */
   readonly published?: { readonly topic: string; readonly wallMs: number }
   readonly copies: readonly FoundCopy[]
+  /** The streams whose groups may have yet to take the message. A query with `unread` searches one of them. */
+  readonly streams?: readonly string[]
+  /** Only with `unread`: the `after` of the next query. Absent: the search is over. */
+  readonly next?: string
   /**
    * Whether the cluster has ever received a message with this sequence. Absent if that is no longer known, since the
    * publisher's session has ended.

@@ -37,7 +37,20 @@ export interface MessageHandle {
   readonly dueMs?: number
   /** Its consumer, if it is in flight. */
   readonly consumer?: number
+  /** Its place in the stream, if its queue is a group that has not taken it yet. `index` and `position` are 0 then. */
+  readonly unread?: UnreadHandle
 }
+
+/** The machine version from which `removeMessages` takes the handles of unread messages. */
+export const REMOVE_UNREAD_VERSION = 6
+
+/** Where a message is in a stream. A delayed one has no offset yet, so its position in the log names it. */
+export type StreamPlace =
+  | { readonly partition: number; readonly offset: number }
+  | { readonly index: number; readonly position: number; readonly dueMs: number; readonly isByClock: boolean }
+
+/** `queue` is the id of the group's queue. */
+export type UnreadHandle = StreamPlace & { readonly queue: number }
 
 /** A row of the results of `list` and `locate`. `attempt` is the number of the present delivery, or of the next one. */
 export interface QueuedMessage extends OutgoingDelivery {
@@ -64,4 +77,6 @@ export interface MessagePage {
   readonly messages: readonly QueuedMessage[]
   /** The `after` of the next query. Absent: there are no more messages. A page with `next` may be short, or empty. */
   readonly next?: string
+  /** Only for `locate`: the queue is a group, so a query with `unread` may find further messages. */
+  readonly isGroup?: true
 }

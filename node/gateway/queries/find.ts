@@ -9,10 +9,8 @@ import { limits } from '../../../wire/limits.ts'
 import { runInSlices } from '../../base/time-slice.ts'
 import { type BodyReader, MessageReader } from '../../group/body-reader.ts'
 import { entryIndexOf, type Machine, type MessageCopy, messagePosition, StoredFrame } from '../../machine/index.ts'
+import { SEARCH_MS } from './message-source.ts'
 import { readDeaths } from './peek.ts'
-
-/** The time budget of one query, milliseconds. */
-export const SEARCH_MS = 1_000
 
 /** The maximum number of reads of one binary search. */
 export const PROBES_MAX = 48

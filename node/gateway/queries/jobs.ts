@@ -1,8 +1,5 @@
-/**
- * Answers the queries about jobs, with their values from the log. A wait for a result is no replicated state, but a
- * long poll of the client's own node.
- */
-import type { Clock, Entry } from '../../../raft/index.ts'
+/** Answers the queries about jobs, with their values from the log. job-waits.ts has the waits for results. */
+import type { Entry } from '../../../raft/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { viewOf } from '../../../wire/frame.ts'
 import type { JobReports } from '../../../wire/frames/job-reports.ts'
@@ -12,8 +9,6 @@ import { type JobRow, LISTED_JOBS_MAX } from '../../../wire/model/job.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
 import type { BodyReader } from '../../group/body-reader.ts'
 import {
-  type JobId,
-  jobKey,
   type Machine,
   positionFrame,
   positionMessage,
@@ -22,9 +17,8 @@ import {
   StoredFrame,
   type StoredJob,
 } from '../../machine/index.ts'
+import type { JobOutcome } from './job-waits.ts'
 
-/** The longest wait of a long poll. So the query of a client that has gone does not stay. */
-const WAIT_MS_MAX = 5_000
 /** A list ends when its values have this many bytes. */
 const LIST_BYTES_MAX = 1024 * 1024
 
@@ -33,46 +27,17 @@ type Jobs = Pick<Machine, 'jobs' | 'queueSummary'>
 export class JobReads {
   readonly #machine: Jobs
   readonly #bodies: BodyReader
-  readonly #clock: Clock
-  /** For each queue and job, the functions that end its waits. */
-  readonly #waiting = new Map<string, Set<() => void>>()
   /** The reports of the frame that was read last in each entry. Jobs that ended together are mostly read together. */
   readonly #frames = new WeakMap<Entry, { readonly number: number; readonly reports: JobReports | undefined }>()
 
-  constructor(machine: Jobs, bodies: BodyReader, clock: Clock) {
+  constructor(machine: Jobs, bodies: BodyReader) {
     this.#machine = machine
     this.#bodies = bodies
-    this.#clock = clock
-  }
-
-  /** Calls `done` as soon as the query has a result or an error, and after its `waitMs` at the latest. */
-  whenEnded({ name = '', message: id, waitMs = 0 }: Query, done: () => void): void {
-    const jobs = this.#machine.jobs(name)
-    if (id === undefined || jobs === undefined || jobs.result(id) !== undefined) return done()
-    const key = waitKey(name, id)
-    const waiting = this.#waiting.get(key) ?? new Set()
-    const end = () => {
-      cancel()
-      waiting.delete(end)
-      if (waiting.size === 0) this.#waiting.delete(key)
-      done()
-    }
-    const cancel = this.#clock.setTimer(Math.min(waitMs, WAIT_MS_MAX), end)
-    this.#waiting.set(key, waiting.add(end))
-  }
-
-  /** The job has ended. */
-  wake(queue: string, id: JobId): void {
-    if (this.#waiting.size > 0) for (const end of [...(this.#waiting.get(waitKey(queue, id)) ?? [])]) end()
-  }
-
-  /** Ends all waits. */
-  stop(): void {
-    for (const end of [...this.#waiting.values()].flatMap((waiting) => [...waiting])) end()
   }
 
   /** Answers `job` with at most one row, and `jobs` with the running jobs and then the latest results. */
-  async read(query: Query): Promise<JobRow[]> {
+  async read(query: Query, outcome?: JobOutcome): Promise<JobRow[]> {
+    if (typeof outcome === 'object') return [await this.#withValue(outcome)]
     const rows: JobRow[] = []
     let bytes = 0
     for (const job of select(this.#jobsOf(query.name ?? ''), query)) {
@@ -81,6 +46,7 @@ export class JobReads {
       rows.push(row)
       bytes += row.value?.length ?? 0
     }
+    if (outcome === 'gone' && rows.length === 0) throw noResult(query.name!)
     return rows
   }
 
@@ -113,8 +79,11 @@ export class JobReads {
   }
 }
 
-function waitKey(queue: string, id: JobId): string {
-  return `${jobKey(id)} ${queue}`
+function noResult(queue: string): MeshError {
+  const causes =
+    'the job has left it without one (it expired, or was removed, purged, moved or dropped), or was never in it'
+  const deleted = 'or results.ttlMs or results.max has deleted the result'
+  return new MeshError('NoResult', `the queue '${queue}' has neither the job nor its result: ${causes}, ${deleted}`)
 }
 
 function select(jobs: QueueJobs, { what, message: id, waitMs, max = LISTED_JOBS_MAX }: Query): StoredJob[] {

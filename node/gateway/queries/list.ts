@@ -1,33 +1,29 @@
-/** Answers `list`: a page of the messages of a queue, with their bodies and errors from the log. */
-import type { Clock } from '../../../raft/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import type { Query } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
 import { type MessagePage, messageStates, type QueuedMessage } from '../../../wire/model/queued-message.ts'
 import { runInSlices } from '../../base/time-slice.ts'
 import { type BodyReader, MessageReader } from '../../group/body-reader.ts'
-import type { DeadLetterFilter, ListCursor, Machine, QueuedCopy } from '../../machine/index.ts'
+import type { DeadLetterFilter, ListCursor, Machine, QueuedCopy, UnreadView } from '../../machine/index.ts'
 import { deadLetterInfo, deathBytes, withDeaths } from '../dead-letter-info.ts'
+import { cursorText, type MessageSource, readCursor } from './message-source.ts'
 import { PEEK_BYTES_MAX, readDeaths } from './peek.ts'
-
-/** What the queries about single messages read. */
-export interface MessageSource {
-  readonly machine: Machine
-  readonly bodies: BodyReader
-  readonly clock: Clock
-}
+import { isUnreadCursor, listUnread } from './unread.ts'
 
 const NO_BODY = new Uint8Array(0)
 
 /** Undefined: there is no such queue. Throws MeshError Validation. */
 export async function listMessages(
-  { machine, bodies, clock }: MessageSource,
+  source: MessageSource,
   { name = '', state = 'ready', after, max = limits.namedMessagesMax }: Query,
   filter: DeadLetterFilter,
 ): Promise<MessagePage | undefined> {
   if (!messageStates.includes(state))
     throw new MeshError('Validation', `state is not one of ${messageStates.join(', ')}`)
   const most = Math.max(1, Math.min(max, limits.namedMessagesMax))
+  const { machine, bodies, clock } = source
+  const unread = state === 'ready' ? unreadOf(machine, name, filter) : undefined
+  if (unread !== undefined && isUnreadCursor(after)) return await listUnread(source, unread, [], most, after)
   const cursor = after === undefined ? undefined : (readCursor(after, state, 4) as unknown as ListCursor)
   // One more message shows whether there is another page.
   const listing = machine.list(name, state, cursor, most + 1, filter)
@@ -35,19 +31,18 @@ export async function listMessages(
   const listed = await runInSlices(clock, listing)
   const copies = listed.slice(0, most).map(({ copy }) => copy)
   const { messages, read } = await readCopies(bodies, copies, true)
-  return read < listed.length ? { messages, next: cursorText(state, listed[read - 1]!.cursor) } : { messages }
+  if (read < listed.length) return { messages, next: cursorText(state, listed[read - 1]!.cursor) }
+  const rest = unread && (await listUnread(source, unread, messages, most))
+  return { ...rest, messages: [...messages, ...(rest?.messages ?? [])] }
 }
 
-export function cursorText(kind: string, numbers: readonly number[]): string {
-  return [kind, ...numbers].join('_')
-}
-
-/** Returns the numbers of a cursor from `cursorText`, at least `count`. Throws MeshError Validation. */
-export function readCursor(text: string, kind: string, count: number): number[] {
-  const [found, ...rest] = text.split('_', count + 2 * limits.namedMessagesMax)
-  const numbers = rest.map(Number)
-  if (found === kind && numbers.length >= count && numbers.every(Number.isFinite)) return numbers
-  throw new MeshError('Validation', `after is not the 'next' of an earlier page of ${kind} messages`)
+/** The unread messages of the queue, if it is a group. None of them is a dead letter, so any filter excludes them. */
+export function unreadOf(
+  machine: Machine,
+  name: string,
+  { origin, reason, isVisible }: DeadLetterFilter,
+): UnreadView | undefined {
+  return (origin ?? reason ?? isVisible) === undefined ? machine.unread('group', name) : undefined
 }
 
 /**

@@ -15,8 +15,10 @@ import { limits } from '../../../wire/limits.ts'
 import type { MessagePage, MessageRef } from '../../../wire/model/queued-message.ts'
 import { runInSlices } from '../../base/time-slice.ts'
 import { type DeadLetterFilter, entryIndexOf, messagePosition, type QueuedCopy } from '../../machine/index.ts'
-import { bisect, framesOf, has, PROBES_MAX, SEARCH_MS, type SentFrame, wasApplied } from './find.ts'
-import { cursorText, type MessageSource, readCopies, readCursor } from './list.ts'
+import { bisect, framesOf, has, PROBES_MAX, type SentFrame, wasApplied } from './find.ts'
+import { readCopies, unreadOf } from './list.ts'
+import { cursorText, type MessageSource, readCursor, SEARCH_MS } from './message-source.ts'
+import { locateUnread } from './unread.ts'
 
 interface MessageId {
   readonly session: number
@@ -44,15 +46,32 @@ interface Progress {
   readonly fedIds: readonly MessageId[]
 }
 
+type LocateQuery = Pick<Query, 'name' | 'messages' | 'withBodies' | 'after' | 'unread'>
+
 /** Undefined: there is no such queue. Throws MeshError Validation or LimitExceeded. */
 export async function locateMessages(
   source: MessageSource,
-  { name = '', messages: refs = [], withBodies = false, after }: Query,
+  query: LocateQuery,
   filter: DeadLetterFilter,
 ): Promise<MessagePage | undefined> {
+  const { name = '', messages: refs = [] } = query
   if (refs.length === 0 || refs.length > limits.namedMessagesMax) {
     throw new MeshError('Validation', `a query locates 1 to ${limits.namedMessagesMax} messages`)
   }
+  const unread = unreadOf(source.machine, name, filter)
+  if (query.unread !== true) {
+    const page = await locateInQueue(source, query, filter)
+    return page && unread ? { ...page, isGroup: true } : page
+  }
+  if (unread === undefined) return { messages: [] }
+  return await locateUnread(source, unread, (await begin(source, name, refs, filter)).ids, query)
+}
+
+async function locateInQueue(
+  source: MessageSource,
+  { name = '', messages: refs = [], withBodies = false, after }: LocateQuery,
+  filter: DeadLetterFilter,
+): Promise<MessagePage | undefined> {
   const { machine, bodies } = source
   const progress = after === undefined ? await begin(source, name, refs, filter) : progressOf(after)
   const { candidates, from, ids } = await (progress.from === 0

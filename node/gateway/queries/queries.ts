@@ -35,16 +35,20 @@ import { Keyspace } from '../keyspace/keyspace.ts'
 import { QueryAudit } from './audit.ts'
 import { DryRuns } from './dry-runs.ts'
 import { findMessage } from './find.ts'
+import { findUnread, withStreams } from './find-unread.ts'
 import { HELD_MESSAGES_MAX, readHeld } from './held-messages.ts'
+import { type JobOutcome, JobWaits } from './job-waits.ts'
 import { JobReads } from './jobs.ts'
-import { listMessages } from './list.ts'
+import { listMessages, unreadOf } from './list.ts'
 import type { Listings } from './listings.ts'
 import { locateMessages } from './locate.ts'
+import type { MessageSource } from './message-source.ts'
 import { PartitionReads } from './partition-reads.ts'
 import { PEEK_MESSAGES_MAX, readPeeked } from './peek.ts'
 import { QueryRights } from './rights.ts'
 import { listSchedules, nextRuns } from './schedules.ts'
 import { noSuchStreamError, StreamReads } from './stream-reads.ts'
+import { listUnread } from './unread.ts'
 import { userQuery } from './users.ts'
 
 /** The maximum number of bytes of any other answer than LARGE_ANSWERS. */
@@ -95,7 +99,9 @@ export class Queries implements QueryHandler {
   readonly streams: StreamReads
   readonly partitions: PartitionReads
   readonly keyspace: Keyspace
-  readonly jobs: JobReads
+  readonly jobs: JobWaits
+  readonly #jobReads: JobReads
+  readonly #source: MessageSource
   readonly #group: Pick<Group, 'machine' | 'barrier' | 'wallNow' | 'isAlone'>
   readonly #bodies: BodyReader
   readonly #listings: Listings
@@ -130,7 +136,9 @@ export class Queries implements QueryHandler {
     this.streams = new StreamReads(sources)
     this.partitions = new PartitionReads(sources, this.streams)
     this.keyspace = new Keyspace(sources, this.streams)
-    this.jobs = new JobReads(group.machine, bodies, clock)
+    this.#source = { machine: group.machine, bodies, partitions: this.partitions, clock }
+    this.#jobReads = new JobReads(group.machine, bodies)
+    this.jobs = new JobWaits(this.#source, () => (node.report.status() as { missingBodies: number }).missingBodies > 0)
   }
 
   answer(session: ClientSession, query: Query): void {
@@ -153,9 +161,10 @@ export class Queries implements QueryHandler {
         throw failure
       })
     const answer = () =>
-      this.#whenDue(query, (due) => {
+      this.#whenDue(query, (due, outcome) => {
         const reading =
-          this.#reading(due, session) ?? userQuery(due, this.#group.machine, this.#access, session.socket.address)
+          this.#reading(due, session, outcome) ??
+          userQuery(due, this.#group.machine, this.#access, session.socket.address)
         if (reading !== undefined) this.#serialize(session, reading).then((value) => ready(() => value), fail)
         else ready(() => this.#valueOf(session, due))
       })
@@ -164,10 +173,10 @@ export class Queries implements QueryHandler {
   }
 
   /** Calls `done` at once, or when the wait of a long poll is over. That wait may advance the query's cursor. */
-  #whenDue(query: Query, done: (due: Query) => void): void {
+  #whenDue(query: Query, done: (due: Query, outcome?: JobOutcome) => void): void {
     const { name = '', cursor, waitMs } = query
     if (cursor !== undefined) this.streams.whenReadable(name, cursor, (unseen) => done({ ...query, cursor: unseen }))
-    else if (waitMs !== undefined) this.jobs.whenEnded(query, () => done(query))
+    else if (waitMs !== undefined) this.jobs.whenEnded(query, (outcome) => done(query, outcome))
     else done(query)
   }
 
@@ -190,23 +199,26 @@ export class Queries implements QueryHandler {
    * Returns the function that answers a query about messages in the log, or about long lists. Undefined if the query
    * can be answered synchronously from the state.
    */
-  #reading(query: Query, session: ClientSession): (() => Promise<unknown>) | undefined {
+  #reading(query: Query, session: ClientSession, outcome?: JobOutcome): (() => Promise<unknown>) | undefined {
     const { user } = session
     const { what, name = '', max = 1, message, place } = query
     switch (what) {
       case 'peek':
         return async () => {
           const filter = this.#filterFor(session, query)
-          const peeked = this.#group.machine.peek(name, Math.min(max, PEEK_MESSAGES_MAX), filter)
+          const most = Math.min(max, PEEK_MESSAGES_MAX)
+          const peeked = this.#group.machine.peek(name, most, filter)
           if (peeked === undefined) throw noQueue(name)
-          return await readPeeked(this.#bodies, peeked)
+          const taken = await readPeeked(this.#bodies, peeked)
+          if (taken.length < peeked.indexes.length || taken.length === most) return taken
+          const unread = unreadOf(this.#group.machine, name, filter)
+          return unread ? [...taken, ...(await listUnread(this.#source, unread, taken, most)).messages] : taken
         }
       case 'list':
       case 'locate':
         return async () => {
-          const source = { machine: this.#group.machine, bodies: this.#bodies, clock: this.#clock }
           const page = await (what === 'list' ? listMessages : locateMessages)(
-            source,
+            this.#source,
             query,
             this.#filterFor(session, query),
           )
@@ -240,7 +252,7 @@ export class Queries implements QueryHandler {
       case 'jobs':
         return async () => {
           this.#rightsFor(session, query)
-          return await this.jobs.read(query)
+          return await this.#jobReads.read(query, outcome)
         }
       case 'queuePage':
         return async () => {
@@ -254,7 +266,10 @@ export class Queries implements QueryHandler {
         return async () => {
           const rights = this.#rightsFor(session, query)
           const isVisible = session.may('observe') ? undefined : (copy: MessageCopy) => rights.seesCopy(copy)
-          return await findMessage(this.#group.machine, this.#bodies, message, this.#clock, isVisible)
+          const seesQueue = (queue: string) => rights.seesQueue(queue)
+          if (query.unread === true) return await findUnread(this.#source, query, seesQueue)
+          const found = await findMessage(this.#group.machine, this.#bodies, message, this.#clock, isVisible)
+          return withStreams(this.#group.machine, found, seesQueue)
         }
       case 'dryRun':
         return async () => {

@@ -6,7 +6,7 @@
  * Messages that the retention has removed since the leader read them are left out: they already count as missed.
  */
 import { logHeader } from '../../../wire/frame.ts'
-import { take } from '../delivery/groups.ts'
+import { partsAround, take } from '../delivery/groups.ts'
 import { forgetFailuresById } from '../delivery/results.ts'
 import { messagePosition } from '../entry/entry.ts'
 import { readFeedFrame } from '../entry/feed-frame.ts'
@@ -23,6 +23,8 @@ export function applyFeed(context: ApplyContext, bytes: Uint8Array, view: DataVi
   context.markFeedable(group)
   if (feed.revision !== cursor.revision || from !== cursor.offsetOf(partition)) return
   if (next <= from || next - from < missed + count || next > (stream.partitions[partition]?.next ?? 0)) return
+  const firstFed = Math.max(next - count, stream.partitions[partition]!.first)
+  const removed = cursor.removed.take(partition, firstFed, next)
   cursor.moveTo(partition, next)
   const kept = Math.max(0, next - stream.partitions[partition]!.first)
   const gone = Math.max(missed, next - from - kept)
@@ -36,5 +38,6 @@ export function applyFeed(context: ApplyContext, bytes: Uint8Array, view: DataVi
   const firstId = { session: logHeader.session(view, at), sequence: logHeader.sequence(view, at) + skipped }
   forgetFailuresById(context.state, group.queue, firstId, run.count)
   cursor.takenMs = feed.publishedMs
-  take(context, group, { ...run, bytes: published.size(skipped, run.count), envelope: envelopeOf(published, 0) })
+  const whole = { ...run, bytes: published.size(skipped, run.count), envelope: envelopeOf(published, 0) }
+  for (const part of partsAround(whole, firstFed, removed)) take(context, group, part)
 }

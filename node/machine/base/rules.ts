@@ -135,6 +135,10 @@ const firstVersions = {
   hasConsumerGroups: 5,
   /** A queue may keep the results of its messages, and settle frames may have reports. */
   hasResults: 5,
+  /** The effect of a job's end has its result, which the same entry may evict. */
+  announcesResults: 6,
+  /** `removeMessages` may name messages that a group has not taken from its stream yet. */
+  removesUnreadMessages: 6,
   /** A purge may include detached deliveries, and a change of settings may depend on the former `protocol`. */
   hasDetachedDeliveries: 5,
   /** A message that fails in takes again and again goes to the back of its queue, for takes only. */

@@ -93,6 +93,7 @@ export const Section = {
   delayedStreamRuns: 78,
   groups: 80,
   groupOffsets: 81,
+  removedUnread: 190,
   consumerGroups: 96,
   consumerGroupMembers: 97,
   memberProtocols: 98,

@@ -10,6 +10,7 @@ const SEPARATOR = '\0'
 export function captureGroups({ groups }: State): Rows[] {
   const cursors = new TableRows(Section.groups, FIELDS.length, groups.size, 3)
   const offsets = new TableRows(Section.groupOffsets, 2)
+  const removed = new TableRows(Section.removedUnread, 4)
   for (const { queue, stream, cursor } of groups.values()) {
     cursors.row()
     for (const text of [queue.name, stream.name, cursor.match.join(SEPARATOR)]) cursors.text(text)
@@ -19,8 +20,12 @@ export function captureGroups({ groups }: State): Rows[] {
       offsets.put(queue.id)
       offsets.put(offset)
     }
+    for (const [kind, sets] of [cursor.removed, cursor.removedDelayed].entries()) {
+      for (const [key, values] of sets.entries())
+        for (const value of values) removed.add([], [queue.id, kind, key, value])
+    }
   }
-  return [cursors, offsets]
+  return [cursors, offsets, removed]
 }
 
 export function restoreGroup(state: State, from: ChunkReader): void {
@@ -31,6 +36,15 @@ export function restoreGroup(state: State, from: ChunkReader): void {
   const { cursor } = addGroup(state, queue, stream)
   cursor.match = match === '' ? [] : match.split(SEPARATOR)
   for (const field of FIELDS) cursor[field] = from.number()
+}
+
+export function restoreRemovedUnread({ groups }: State, from: ChunkReader): void {
+  const cursor = groups.get(from.integer())?.cursor
+  const sets = [cursor?.removed, cursor?.removedDelayed][from.integer()]
+  const [key, value] = [from.integer(), from.integer()]
+  if (sets === undefined || sets.has(key, value))
+    throw new CheckpointFormatError('a removed message does not fit its group')
+  sets.add(key, value)
 }
 
 export function restoreGroupOffset({ groups }: State, from: ChunkReader): void {

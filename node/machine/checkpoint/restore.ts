@@ -59,7 +59,7 @@ import {
   restoreVirtualHost,
 } from './exchanges.ts'
 import { CHECKPOINT_VERSION, CheckpointFormatError, type ChunkReader, Section } from './format.ts'
-import { restoreGroup, restoreGroupOffset } from './groups.ts'
+import { restoreGroup, restoreGroupOffset, restoreRemovedUnread } from './groups.ts'
 import { keyspaceSections, restorePendingEntries } from './keyspace.ts'
 import { MessageColumnReader, type MessageColumns } from './message-columns.ts'
 import { producerSections, restoreTransactionRuns } from './producers.ts'
@@ -210,6 +210,8 @@ export class Restoration {
         return restoreGroup(this.state, from)
       case Section.groupOffsets:
         return restoreGroupOffset(this.state, from)
+      case Section.removedUnread:
+        return restoreRemovedUnread(this.state, from)
       case Section.consumerGroups:
         return restoreConsumerGroup(this.state, from)
       case Section.consumerGroupMembers:

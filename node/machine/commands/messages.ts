@@ -7,6 +7,7 @@ import { releaseDedupId } from '../delivery/dedup.ts'
 import { watchRemoval } from '../delivery/dispatch.ts'
 import { capacityOf } from '../delivery/overflow.ts'
 import { transfer } from '../delivery/redrive.ts'
+import { removeUnread } from '../delivery/unread.ts'
 import { isFields, type Value } from '../entry/msgpack-reader.ts'
 import { recreateList } from '../lifecycle/recreate-list.ts'
 import { type Located, locate, promoteMessage, removeMessage } from '../lifecycle/single-messages.ts'
@@ -21,7 +22,9 @@ import { redriveUser } from './rights.ts'
 export const removeMessages = onQueue((context, queue, session, { messages, release }) => {
   if (release !== undefined && !isRememberedId(release)) return invalid('release is not a dedupId with its message')
   const user = restrictedUser(context.state, session, queue)
-  let count = 0
+  const unread = user === '' ? removeFromStream(context.state, queue, messages) : 0
+  if (typeof unread !== 'number') return unread
+  let count = unread
   const rejection = forEachNamed(context.state, queue, messages, user, (each) => {
     removeMessage(context, queue, each)
     count++
@@ -71,6 +74,14 @@ export const redriveMessages = onQueue((context, queue, session, { messages, to:
   return rejection ?? { result }
 })
 
+/** Removes the messages that the queue, if it is a group, has not taken yet. Returns their number. */
+function removeFromStream(state: State, { group }: Queue, handles: Value): number | Rejection {
+  if (!state.rules.removesUnreadMessages || group === undefined || !areHandles(handles)) return 0
+  const unread = handles.filter((handle) => handle.unread !== undefined).map((handle) => handle.unread!)
+  if (!(unread as Value[]).every(isUnreadHandle)) return invalid('unread is not the place of a message in a stream')
+  return unread.length === 0 ? 0 : removeUnread(state, group, unread)
+}
+
 /** The user to whose dead letters a command on the queue is restricted. Empty: it may name any message. */
 function restrictedUser(state: State, session: Session, queue: Queue): string {
   return lackOfQueue(state, session, queue.name) === undefined ? '' : session.user
@@ -117,6 +128,13 @@ export function isHandle(value: Value): boolean {
     Number.isFinite(dueMs) &&
     [key, list].every((text) => text === undefined || typeof text === 'string')
   )
+}
+
+function isUnreadHandle(value: Value): boolean {
+  if (!isFields(value)) return false
+  const { queue, partition, offset, index, position, dueMs, isByClock } = value
+  if ('offset' in value) return [queue, partition, offset].every(isCount)
+  return [queue, index, position].every(isCount) && Number.isFinite(dueMs) && typeof isByClock === 'boolean'
 }
 
 function isRememberedId(value: Value): value is Value & RememberedId {

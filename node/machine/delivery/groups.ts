@@ -121,6 +121,7 @@ export function moveCursor(state: State, { stream, cursor }: Group, offsets: num
   }
   cursor.offsets = offsets
   cursor.revision++
+  for (const [number, offset] of offsets.entries()) cursor.removed.take(number, 0, offset)
 }
 
 function isOpen({ deleted, isPaused }: Queue): boolean {
@@ -166,13 +167,27 @@ function refill(context: ApplyContext, group: Group): void {
       if (!isTaken) continue
       if (taken === 0) cursor.takenMs = run.wallMs
       const bytes = Math.ceil((run.bytes * count) / run.count)
-      take(context, group, { index: run.index, position: run.position + skipped, count, bytes, envelope: run.envelope })
+      const whole = { index: run.index, position: run.position + skipped, count, bytes, envelope: run.envelope }
+      const removed = cursor.removed.take(number, offset - count, offset)
+      for (const part of partsAround(whole, offset - count, removed)) take(context, group, part)
+      work += removed.length
       taken += count
       if (count < alike) break
     }
     cursor.moveTo(number, offset)
   }
   context.refills -= 1 + work + (partitions.length >> 4)
+}
+
+/** Splits a run that begins at `offset` into the parts between the removed offsets, which are in it. */
+export function partsAround(run: LoggedRun, offset: number, removed: readonly number[]): LoggedRun[] {
+  if (removed.length === 0) return [run]
+  return [...removed, offset + run.count].flatMap((end, i) => {
+    const first = i === 0 ? offset : removed[i - 1]! + 1
+    const count = end - first
+    const bytes = Math.ceil((run.bytes * count) / run.count)
+    return count === 0 ? [] : [{ ...run, position: run.position + first - offset, count, bytes }]
+  })
 }
 
 /** Enqueues messages of the stream. */

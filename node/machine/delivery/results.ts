@@ -87,9 +87,10 @@ function store({ state, effects }: ApplyContext, queue: Queue, rule: ResultRule,
     deleteResult(state, largest.queue, largest.oldest)
   }
   if (queue.results !== undefined) state.timers.setNoLater(queue.results.timer, dueMsOf(state, queue, rule))
-  const { session, sequence, value } = result
+  const { session, sequence, attempt, wallMs, value } = result
+  const announced = state.rules.announcesResults && { result: { state: result.state, attempt, wallMs, value } }
   const omission = typeof value === 'string' && { omitted: value }
-  effects.push({ type: 'resultStored', queue: queue.name, session, sequence, ...omission, evicted })
+  effects.push({ type: 'resultStored', queue: queue.name, session, sequence, ...omission, evicted, ...announced })
 }
 
 /** Appends the result. The caller sets the timer. */

@@ -18,6 +18,7 @@ import { type LoggedRun, MARKER, RUN_BYTES_MAX } from '../stream/tail.ts'
 import { markDirty } from './dispatch.ts'
 import { compact, expireLatest, latestKeyOf, putLatest } from './latest.ts'
 import { sealIfDue } from './sealing.ts'
+import { markDueRun } from './unread.ts'
 
 export const tooManyDelayed: Rejection = {
   code: 'QueueFull',
@@ -200,11 +201,14 @@ export function appendDue(context: ApplyContext, stream: Stream, clock: DueTime[
   const nowMs = clock === 'wall' ? state.clockMs : state.timeMs
   // Values that have expired by now go first, whichever timer is the earlier one.
   let appended = stream.latest === undefined ? 0 : expireLatest(context, stream, most)
+  const marking = [...stream.groups].filter(({ cursor }) => cursor.removedDelayed.size > 0)
   for (let run = runs.first; run !== undefined && run.dueMs <= nowMs && appended < most; run = runs.first) {
     runs.remove(run)
     countDelayed(state, stream, run, -1)
+    for (const group of marking) markDueRun(group, run)
     appendRun(context, stream, run.partition, run)
-    appended++
+    // A look-up in sixteen groups costs about as much as an append.
+    appended += 1 + (marking.length >> 4)
   }
   if (runs.first === undefined) timersOf(state, clock).stop(timer)
   else timersOf(state, clock).set(timer, runs.first.dueMs)

@@ -2,7 +2,8 @@
 import type { JobRow } from '../../../wire/model/job.ts'
 import { holdsRun } from '../base/ranges.ts'
 import type { JobId, JobResult, ReportedValue } from '../state/results.ts'
-import type { Queue, State } from '../state/state.ts'
+import { type Queue, type State, settingOf } from '../state/state.ts'
+import { ROWS_PER_SLICE } from './queued-messages.ts'
 import { wallOf } from './stats.ts'
 
 /** A job with the place of its value. */
@@ -23,6 +24,34 @@ export class QueueJobs {
   result(id: JobId): StoredJob | undefined {
     const result = this.#queue.results?.get(id)
     return result && jobOf(result)
+  }
+
+  /**
+   * Finds the queues whose dead letters may arrive in this one, directly or through others, as those of a delay queue do.
+   * The route of a dead letter may depend on the message, so it counts for every queue with bindings. Yields after each
+   * time slice.
+   */
+  *sources(): Generator<undefined, string[]> {
+    const state = this.#state
+    const byTarget = new Map<string, Queue[]>()
+    const routing: Queue[] = []
+    let scanned = 0
+    for (const queue of state.queues.values()) {
+      if (++scanned % (ROWS_PER_SLICE >> 4) === 0) yield
+      const to = settingOf(state, queue, 'deadLetter')
+      if (to === undefined || (typeof to === 'object' && 'drop' in to)) continue
+      const name = typeof to === 'string' ? to : 'exchange' in to && to.exchange === '' ? to.key : undefined
+      if (name === undefined) routing.push(queue)
+      else if (byTarget.has(name)) byTarget.get(name)!.push(queue)
+      else byTarget.set(name, [queue])
+    }
+    const found = new Set([this.#queue])
+    for (const queue of found) {
+      const isBound = queue.bindings.size > 0 || state.exchanges.countTo(queue) > 0
+      for (const source of [...(byTarget.get(queue.name) ?? []), ...(isBound ? routing.splice(0) : [])])
+        found.add(source)
+    }
+    return [...found].slice(1).map(({ name }) => name)
   }
 
   /** The newest first. */

@@ -16,6 +16,7 @@ import type { Omission } from '../../../wire/model/job.ts'
 import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
 import type { Segment } from '../base/segment.ts'
 import type { Tail } from '../stream/tail.ts'
+import type { JobResult } from './results.ts'
 
 /** These runs have left the state. Every node must write them, as the pages that `segment` has more than `before`. */
 export interface Seal {
@@ -148,6 +149,8 @@ export type Effect =
       readonly sequence: number
       readonly omitted?: Omission
       readonly evicted: number
+      /** For the callers that wait, since the state may not have it after this entry. Since machine version 6. */
+      readonly result?: Pick<JobResult, 'state' | 'attempt' | 'wallMs' | 'value'>
     }
   /** The members or the phase of the consumer group have changed, so its waiting members may have an answer. */
   | { readonly type: 'consumerGroupChanged'; readonly group: string }

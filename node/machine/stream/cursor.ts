@@ -1,5 +1,6 @@
 /** How far a group has taken the messages of its stream into its queue. */
 import { topicMatches } from '../../../wire/model/topic-match.ts'
+import { NumberSets } from '../base/number-sets.ts'
 
 export class Cursor {
   /** The next offset of each partition. A partition that was added later begins at 0. */
@@ -19,6 +20,10 @@ export class Cursor {
   /** The length of the backlog after the last refill, and an estimate of its size then. */
   heldCount = 0
   heldBytes = 0
+  /** For each partition, the offsets ahead of the cursor whose messages were removed from this group. */
+  readonly removed = new NumberSets()
+  /** The same for delayed messages, which have no offsets yet: for each log index, their positions. */
+  readonly removedDelayed = new NumberSets()
 
   offsetOf(partition: number): number {
     return this.offsets[partition] ?? 0
@@ -27,6 +32,7 @@ export class Cursor {
   moveTo(partition: number, offset: number): void {
     while (this.offsets.length < partition) this.offsets.push(0)
     this.offsets[partition] = offset
+    this.removed.take(partition, 0, offset)
   }
 
   /** The estimated size of the backlog, which has this length now. */

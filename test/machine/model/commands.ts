@@ -4,7 +4,7 @@ import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { applyConsumerGroupCommand, isConsumerGroupCommand } from './consumer-groups.ts'
 import { dropDetached, settleDetached, take } from './detached.ts'
 import { applyExchangeCommand, isExchangeCommand } from './exchanges.ts'
-import { declareGroup, purgeGroup, seekGroup, unreadFrom } from './groups.ts'
+import { declareGroup, purgeGroup, seekGroup, unreadBy } from './groups.ts'
 import { patternProblem, queueNameProblem } from './names.ts'
 import {
   type CommandResult,
@@ -216,7 +216,7 @@ function applyOnQueue(
 }
 
 function countsOf(model: ModelState, queue: ModelQueue): { ready: number; consumers: number } {
-  const unread = queue.group === undefined ? 0 : unreadFrom(queue.group.stream, queue.group.offsets)
+  const unread = queue.group === undefined ? 0 : unreadBy(queue.group)
   return { ready: model.waitingIn(queue, 'ready').length + unread, consumers: model.presentIn(queue).length }
 }
 

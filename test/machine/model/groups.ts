@@ -4,6 +4,7 @@
  */
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
+import type { UnreadHandle } from '../../../wire/model/queued-message.ts'
 import type { GroupStart } from '../../../wire/model/stream.ts'
 import type { FeedFrame } from '../support/frames.ts'
 import { sumOf } from './capacity.ts'
@@ -77,7 +78,7 @@ export function seekGroup(model: ModelState, queue: ModelQueue, command: Command
   if (group === undefined) return rejected('Precondition')
   const offsets = offsetsOf(group.stream, command)
   if (!Array.isArray(offsets)) return offsets
-  const result = { before: lagOf(model, group), after: unreadFrom(group.stream, offsets) }
+  const result = { before: lagOf(model, group), after: unreadBy({ ...group, offsets }) }
   if (command.dryRun) return { result }
   const consumers = model.consumers.filter((each) => each.queue === queue)
   for (const message of consumers.flatMap((each) => model.openOf(each))) drop(model, message)
@@ -89,7 +90,7 @@ export function seekGroup(model: ModelState, queue: ModelQueue, command: Command
 /** The messages that the group has not taken count as ready ones. */
 export function purgeGroup(model: ModelState, group: ModelGroup): CommandResult {
   const { ready, delayed } = purge(model, group.queue)
-  const unread = unreadFrom(group.stream, group.offsets)
+  const unread = unreadBy(group)
   moveCursor(group, offsetsOf(group.stream, { start: 'new' }) as number[])
   return { result: { ready: ready + unread, delayed } }
 }
@@ -108,6 +109,34 @@ function offsetsOf({ id, epoch, partitions }: ModelStream, { start = 'first', id
 
 function moveCursor(group: ModelGroup, offsets: number[]): void {
   Object.assign(group, { missed: missedOf(group), offsets, revision: group.revision + 1 })
+  forgetPassed(group)
+}
+
+const placeOf = ({ index, position }: { index: number; position: number }) => `${index} ${position}`
+
+function isRemoved(group: ModelGroup, message: LoggedMessage): boolean {
+  return group.removed?.has(placeOf(message)) === true
+}
+
+/** A seek back delivers the removed messages that the group has passed. */
+function forgetPassed({ stream, offsets, removed }: ModelGroup): void {
+  for (const [number, { messages }] of stream.partitions.entries()) {
+    for (const message of messages.slice(0, offsets[number] ?? 0)) removed?.delete(placeOf(message))
+  }
+}
+
+/** Returns whether the handle has named an unread message. */
+export function removeUnread(model: ModelState, { id, group }: ModelQueue, handle: UnreadHandle | undefined): boolean {
+  if (model.machineVersion < 6 || group === undefined || handle?.queue !== id) return false
+  const { partitions, delayed } = group.stream
+  if ('offset' in handle && handle.offset < nextOffsetsOf(group)[handle.partition]!) return false
+  const message =
+    'offset' in handle
+      ? partitions[handle.partition]?.messages[handle.offset]
+      : delayed.find((each) => placeOf(each.message) === placeOf(handle))?.message
+  if (message === undefined || isRemoved(group, message)) return false
+  group.removed = (group.removed ?? new Set()).add(placeOf(message))
+  return true
 }
 
 /** The next offset of each partition that still has a message, or will have one. */
@@ -115,16 +144,19 @@ export function nextOffsetsOf({ stream, offsets }: Pick<ModelGroup, 'stream' | '
   return stream.partitions.map(({ first }, number) => Math.max(first, offsets[number] ?? 0))
 }
 
-export function unreadFrom(stream: ModelStream, offsets: number[]): number {
-  return sumOf(stream.partitions.map(({ messages }) => messages.length)) - sumOf(nextOffsetsOf({ stream, offsets }))
+export function unreadBy(group: ModelGroup): number {
+  const unread = nextOffsetsOf(group).flatMap((offset, number) =>
+    group.stream.partitions[number]!.messages.slice(offset),
+  )
+  return unread.filter((message) => !isRemoved(group, message)).length
 }
 
 export function missedOf(group: ModelGroup): number {
   return group.missed + sumOf(nextOffsetsOf(group)) - sumOf(group.offsets)
 }
 
-export function lagOf(model: ModelState, { queue, stream, offsets }: ModelGroup): number {
-  return lengthOf(model, queue) + unreadFrom(stream, offsets)
+export function lagOf(model: ModelState, group: ModelGroup): number {
+  return lengthOf(model, group.queue) + unreadBy(group)
 }
 
 function lengthOf(model: ModelState, queue: ModelQueue): number {
@@ -158,6 +190,23 @@ export function envelopeOf({ envelope }: LoggedMessage) {
   return { destination, attributes: { key: key ?? undefined, priority: priority ?? undefined } }
 }
 
+/** Takes the stretches between the removed messages, each with its share of `bytes`. */
+function takeKept(
+  model: ModelState,
+  group: ModelGroup,
+  messages: readonly LoggedMessage[],
+  bytes: number,
+  removed = messages.map((each) => isRemoved(group, each)),
+): void {
+  const parts: LoggedMessage[][] = [[]]
+  for (const [i, message] of messages.entries()) {
+    if (removed[i]) parts.push([])
+    else parts.at(-1)!.push(message)
+  }
+  for (const part of parts)
+    if (part.length > 0) take(model, group, part, Math.ceil((bytes * part.length) / messages.length))
+}
+
 /** Enqueues messages of one batch, whose size together is taken to be `bytes`. */
 function take(model: ModelState, group: ModelGroup, messages: readonly LoggedMessage[], bytes: number): void {
   const { queue } = group
@@ -183,6 +232,7 @@ export function applyFeed(model: ModelState, { feed, fed, isMalformed }: FeedFra
   if (revision !== group.revision || from !== (group.offsets[partition] ?? 0)) return
   const end = group.stream.partitions[partition]?.messages.length ?? 0
   if (next <= from || next > end || missed + bodies.length > next - from) return
+  const removed = group.stream.partitions[partition]!.messages.slice(0, next).map((each) => isRemoved(group, each))
   moveTo(group, partition, next)
   const { first } = group.stream.partitions[partition]!
   group.missed += Math.max(missed, Math.min(first, next) - from)
@@ -199,13 +249,14 @@ export function applyFeed(model: ModelState, { feed, fed, isMalformed }: FeedFra
   group.queue.results &&= group.queue.results.filter(({ state, session, sequence }) => {
     return state === 'completed' || session !== fed.session || !sequences.includes(sequence)
   })
-  take(model, group, messages, sumOf(messages.map(({ bytes }) => bytes)))
+  takeKept(model, group, messages, sumOf(messages.map(({ bytes }) => bytes)), removed.slice(-messages.length))
 }
 
 function moveTo(group: ModelGroup, partition: number, offset: number): void {
   group.offsets = group.stream.partitions.map((_, number) =>
     number === partition ? offset : (group.offsets[number] ?? 0),
   )
+  forgetPassed(group)
 }
 
 /** Refills once each group whose cursor is behind that of the machine. Returns whether any cursor has moved. */
@@ -236,7 +287,7 @@ function refill(model: ModelState, group: ModelGroup): void {
       const count = isMatch(group, messages[offset]!) ? Math.min(end - offset, roomIn(model, group)) : 0
       const bytes = sumOf(messages.slice(start, end).map((each) => each.bytes))
       if (count > 0)
-        take(model, group, messages.slice(offset, offset + count), Math.ceil((bytes * count) / (end - start)))
+        takeKept(model, group, messages.slice(offset, offset + count), Math.ceil((bytes * count) / (end - start)))
       offset = count > 0 ? offset + count : end
       if (offset < end) break
     }

@@ -35,7 +35,16 @@ export function endJob(model: ModelState, message: ModelMessage, state: ModelRes
   queue.results = [...others, { session, sequence, state, attempt, timeMs, wallMs, value, index, position }]
   if (queue.results.length > (rule.max ?? 100_000)) queue.results.shift()
   const omission = typeof value === 'string' && { omitted: value }
-  model.storedResults.push({ type: 'resultStored', queue: queue.name, session, sequence, ...omission, evicted: 0 })
+  const announced = model.machineVersion >= 6 && { result: { state, attempt, wallMs, value } }
+  model.storedResults.push({
+    type: 'resultStored',
+    queue: queue.name,
+    session,
+    sequence,
+    ...omission,
+    evicted: 0,
+    ...announced,
+  })
 }
 
 /** The message is in the queue again. */

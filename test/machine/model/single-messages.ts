@@ -1,6 +1,7 @@
 /** Commands on single messages in the reference model. In its small states a handle always finds its message. */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { isFull, sizeOnLeaving } from './capacity.ts'
+import { removeUnread } from './groups.ts'
 import { queueNameProblem } from './names.ts'
 import { type CommandResult, foreign } from './queues.ts'
 import { mayHaveLettersOf } from './rights.ts'
@@ -35,6 +36,9 @@ export function applyToMessages(
     isDead && mayHaveLettersOf(model, session.user, last!.queue, last!.owner)
   if (session.user !== '' && !isFree && !named.every(isOwn)) return { code: 'Forbidden', message: ANY_TEXT }
   const result = { count: 0, full: 0, orphaned: 0 }
+  if (command.type === 'removeMessages' && (session.user === '' || isFree)) {
+    result.count = command.messages.filter(({ unread }) => removeUnread(model, queue, unread)).length
+  }
   for (const message of named) {
     if (!isThere(message)) continue
     const act = { removeMessages: drop, promoteMessages: promote, redriveMessages: redrive }[command.type]

@@ -200,6 +200,8 @@ export interface ModelGroup {
   turn: number
   /** The length of the queue when it last took messages, and the estimate of its size then. */
   held: readonly [count: number, bytes: number]
+  /** The messages that were removed before the group took them, by their places in the log. */
+  removed?: Set<string>
   /** When a feed last moved the cursor. */
   fedMs?: number
   /** After the last entry a consumer waited for a feed. */

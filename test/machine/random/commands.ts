@@ -8,7 +8,7 @@ import { consumerGroupRows } from './consumer-groups.ts'
 import { detachedRows } from './detached.ts'
 import { consumerOf, type Draw, PATTERNS, QUEUES, queueOf, type Rows, withoutUndefined } from './draws.ts'
 import { exchangeRows } from './exchanges.ts'
-import { groupRows } from './groups.ts'
+import { drawUnread, groupRows } from './groups.ts'
 import { scheduleRows } from './schedules.ts'
 import { drawSettings } from './settings.ts'
 import { streamRows } from './streams.ts'
@@ -96,6 +96,8 @@ export const commandRows: Rows<ModelCommand> = {
   },
   removeMessages: (draw) => {
     const { random, model } = draw
+    const unread = model.machineVersion >= 6 ? drawUnread(draw) : undefined
+    if (unread !== undefined && random.chance(0.7)) return unread
     const remembered = model.published.filter(({ queue }) => model.messages.some((each) => each.queue === queue))
     const first = random.maybe(0.7, ...remembered.slice(-3))
     if (first === undefined) return { ...drawMessages(draw, () => true), release: undefined }

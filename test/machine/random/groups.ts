@@ -1,12 +1,12 @@
 /** Groups in random logs: the commands about them, and the feed frames of leaders. */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { GroupStart } from '../../../wire/model/stream.ts'
-import { envelopeOf, groupsOf, isMatch, needsFeed, nextOffsetsOf } from '../model/groups.ts'
+import { envelopeOf, groupsOf, isMatch, needsFeed, nextOffsetsOf, unreadBy } from '../model/groups.ts'
 import type { Model } from '../model/model.ts'
 import type { ModelGroup, ModelStream } from '../model/state.ts'
 import { isInBatch } from '../model/streams.ts'
 import type { FeedFrame } from '../support/frames.ts'
-import { type Chooser, PATTERNS, queueOf, type Rows } from './draws.ts'
+import { type Chooser, type Draw, PATTERNS, queueOf, type Rows } from './draws.ts'
 import { drawSettings } from './settings.ts'
 import { streamOf } from './streams.ts'
 
@@ -31,6 +31,28 @@ export const groupRows: Rows<Extract<ControlCommand, { type: 'declareGroup' | 's
       ...drawStart(draw.random, group?.stream),
     }
   },
+}
+
+/** Names messages of a group's stream, mostly unread ones. Undefined if no group has any. */
+export function drawUnread({ random, model }: Draw) {
+  const group = random.pick(groupsOf(model).filter((each) => unreadBy(each) + each.stream.delayed.length > 0))
+  if (group === undefined) return undefined
+  const { queue, stream } = group
+  const places = [
+    ...nextOffsetsOf(group).flatMap((next, partition) =>
+      [0, 1, 2, 3].map((i) => ({ partition, offset: Math.abs(next + i - 1) })),
+    ),
+    ...stream.delayed.map(({ message: { index, position }, clock, atMs }) => ({
+      index,
+      position,
+      dueMs: atMs,
+      isByClock: clock === 'clockMs',
+    })),
+  ]
+  const messages = Array.from({ length: random.oneOf(1, 2, 4) }, () => {
+    return { index: 0, position: 0, unread: { ...random.pick(places)!, queue: random.maybe(0.05, 5) ?? queue.id } }
+  })
+  return { queue: queue.name, messages, release: undefined }
 }
 
 export function drawMatch(random: Chooser): string[] {

@@ -1,0 +1,39 @@
+/** The part of `find` about the groups that have not taken the message yet. The client asks for one stream at a time. */
+import type { FoundCopy, FoundMessage, Query } from '../../../wire/frames/session.ts'
+import type { Machine } from '../../machine/index.ts'
+import type { MessageSource } from './message-source.ts'
+import { locateUnread } from './unread.ts'
+
+type SeesQueue = (queue: string) => boolean
+
+/**
+ * Adds the streams that are left to search to the last answer about the queues. If a queue has the message, the search is
+ * limited to the streams that its topic or its copies point to.
+ */
+export function withStreams(machine: Machine, found: FoundMessage, seesQueue: SeesQueue): FoundMessage {
+  const { rest, isKnown, copies, published } = found
+  if (rest !== undefined || isKnown === false) return found
+  const bound = new Set(published && machine.destinations(published.topic)?.streams?.map(({ stream }) => stream))
+  const holders = new Set(copies.flatMap((copy) => [copy, ...copy.deaths].map(({ queue }) => queue)))
+  const groups = machine.groupNames().filter(({ queue, stream }) => {
+    return (copies.length === 0 || bound.has(stream) || holders.has(queue)) && seesQueue(queue)
+  })
+  return groups.length === 0 ? found : { ...found, streams: [...new Set(groups.map(({ stream }) => stream))] }
+}
+
+export async function findUnread(
+  source: MessageSource,
+  { name = '', message, after }: Query,
+  seesQueue: SeesQueue,
+): Promise<FoundMessage> {
+  const { machine } = source
+  if (!machine.groupNames().some(({ queue, stream }) => stream === name && seesQueue(queue))) return { copies: [] }
+  const { messages, ...rest } = await locateUnread(source, machine.unread('stream', name)!, [message!], { after })
+  const visible = messages.filter(({ queue }) => seesQueue(queue))
+  const copies = visible.map(({ queue, untilMs }): FoundCopy => {
+    const copy = { queue, attempt: 1, isDead: false, deaths: [] }
+    return untilMs === undefined ? { ...copy, state: 'waiting' } : { ...copy, state: 'delayed', untilMs }
+  })
+  const [first] = visible
+  return { ...rest, copies, ...(first && { published: { topic: first.topic, wallMs: first.wallMs } }) }
+}

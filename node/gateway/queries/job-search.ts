@@ -1,0 +1,92 @@
+/**
+ * Finds out which awaited jobs can no longer run in their queue. The state machine knows a queued message by its position
+ * in the log and not by its id, so it cannot announce that a job has left. A job is therefore located once, which reads the
+ * log, and later checks only look for its place in memory.
+ */
+import { limits } from '../../../wire/limits.ts'
+import type { MessageHandle } from '../../../wire/model/queued-message.ts'
+import { runInSlices } from '../../base/time-slice.ts'
+import { type JobId, jobKey } from '../../machine/index.ts'
+import { locateMessages } from './locate.ts'
+import type { MessageSource } from './message-source.ts'
+
+/** The places that one scan of a queue looks for. */
+const PLACES_PER_SCAN = 1_000
+
+export interface SoughtJob {
+  readonly id: JobId
+  /** Where the job was seen last. */
+  place: { readonly queue: string; readonly topic: string; readonly handle: MessageHandle } | undefined
+  /** True when nobody needs its place any more. */
+  readonly isOver: boolean
+}
+
+/** Updates the place of each job. Yields after each step, so that the caller can pace the work. */
+export async function* searchJobs(
+  source: MessageSource,
+  queue: string,
+  jobs: readonly SoughtJob[],
+): AsyncGenerator<undefined> {
+  for (const name of new Set(jobs.flatMap(({ place }) => place?.queue ?? []))) {
+    const placed = jobs.filter(({ place }) => place?.queue === name)
+    for (let at = 0; at < placed.length; at += PLACES_PER_SCAN) {
+      await verifyPlaces(source, name, placed.slice(at, at + PLACES_PER_SCAN))
+      yield
+    }
+  }
+  yield* searchQueue(source, queue, jobs)
+  const finding = jobs.some(isSought) ? source.machine.jobs(queue)?.sources() : undefined
+  for (const name of finding ? await runInSlices(source.clock, finding) : []) yield* searchQueue(source, name, jobs)
+}
+
+function isSought({ place, isOver }: SoughtJob): boolean {
+  return place === undefined && !isOver
+}
+
+async function verifyPlaces(
+  { machine, clock }: MessageSource,
+  queue: string,
+  jobs: readonly SoughtJob[],
+): Promise<void> {
+  const positions = new Map<number, number[]>()
+  for (const { index, position } of jobs.map(({ place }) => place!.handle)) {
+    if (!positions.has(index)) positions.set(index, [])
+    positions.get(index)!.push(position)
+  }
+  const locating = machine.locate(queue, positions)
+  const keyOf = ({ index, position }: MessageHandle) => `${index} ${position}`
+  const present = new Set(locating && (await runInSlices(clock, locating)).map(({ handle }) => keyOf(handle)))
+  const view = machine.unread('group', queue)
+  for (const job of jobs) {
+    const { topic, handle } = job.place!
+    const { unread } = handle
+    const isThere = unread
+      ? view?.copiesAt(unread, topic)[0]?.handle.queue === unread.queue
+      : present.has(keyOf(handle))
+    if (!isThere) job.place = undefined
+  }
+}
+
+async function* searchQueue(
+  source: MessageSource,
+  name: string,
+  jobs: readonly SoughtJob[],
+): AsyncGenerator<undefined> {
+  // A group may take a message between the first two searches.
+  for (const unread of source.machine.unread('group', name) === undefined ? [false] : [false, true, false]) {
+    const sought = jobs.filter(isSought)
+    for (let at = 0; at < sought.length; at += limits.namedMessagesMax) {
+      const batch = sought.slice(at, at + limits.namedMessagesMax).filter(isSought)
+      const byId = new Map(batch.map((job) => [jobKey(job.id), job]))
+      const query = { name, unread, messages: batch.map(({ id }) => id) }
+      for (let after: string | undefined; batch.some(isSought); ) {
+        const page = await locateMessages(source, after === undefined ? query : { ...query, after }, {})
+        for (const row of page?.messages ?? [])
+          byId.get(jobKey(row))!.place = { queue: name, topic: row.topic, handle: row.handle }
+        yield
+        after = page?.next
+        if (after === undefined) break
+      }
+    }
+  }
+}

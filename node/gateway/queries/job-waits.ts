@@ -1,0 +1,189 @@
+/**
+ * The waits for the results of jobs. A wait is no replicated state, but a series of long polls at the client's own node. It
+ * ends with the result, or when a periodic sweep (job-search.ts) shows that none can come.
+ */
+import { isInvariantError } from '../../../raft/index.ts'
+import type { Query } from '../../../wire/frames/session.ts'
+import { SLICE_MS } from '../../base/time-slice.ts'
+import { type Effect, type JobId, jobKey, type StoredJob } from '../../machine/index.ts'
+import { type SoughtJob, searchJobs } from './job-search.ts'
+import type { MessageSource } from './message-source.ts'
+
+/** The longest wait of a long poll. So the query of a client that has gone does not stay. */
+const WAIT_MS_MAX = 5_000
+/** How long a job stays watched after its last poll, so that the next poll misses nothing. */
+const LINGER_MS = 5_000
+/** The most jobs that are watched without a poll. */
+const LINGERING_MAX = 65_536
+/** The interval of the sweeps, and how long a job is awaited before its first one. Quick jobs are never searched. */
+const SWEEP_MS = 500
+/** Sweeps pause this many times as long as they have worked, so they take about a tenth of the time at most. */
+const PAUSE_FACTOR = 9
+const PAUSE_MS_MAX = 10_000
+/** A message that changes its place during one sweep may be missed by it. */
+const MISSES_MIN = 2
+
+/** `gone`: no result can come. */
+export type JobOutcome = StoredJob | 'gone'
+
+interface Watch extends SoughtJob {
+  readonly queue: string
+  readonly sinceMs: number
+  /** The functions that end its polls. */
+  readonly polls: Set<() => void>
+  outcome: JobOutcome | undefined
+  isOver: boolean
+  /** The sweeps in a row that have not found the job. */
+  misses: number
+  /** The applied index at the start of its last sweep. */
+  sweptIndex: number
+}
+
+export class JobWaits {
+  readonly #source: MessageSource
+  readonly #lacksMessages: () => boolean
+  readonly #watches = new Map<string, Watch>()
+  /** The watches without a poll, with the times at which they end. Oldest first. */
+  readonly #lingering = new Map<Watch, number>()
+  /** The running sweep of each queue. They take turns, so a long one does not hold up the others. */
+  readonly #sweeps = new Map<string, AsyncGenerator<undefined>>()
+  #cancelTick: (() => void) | undefined
+  #cancelPause: (() => void) | undefined
+
+  /** `lacksMessages`: whether this node's log lacks queued messages, which a search would not find. */
+  constructor(source: MessageSource, lacksMessages: () => boolean) {
+    this.#source = source
+    this.#lacksMessages = lacksMessages
+  }
+
+  /** Calls `done` as soon as the query has a result or an error, and after its `waitMs` at the latest. */
+  whenEnded({ name = '', message: id, waitMs = 0, isRepeated }: Query, done: (outcome?: JobOutcome) => void): void {
+    if (id === undefined) return done()
+    const { machine, clock } = this.#source
+    const jobs = machine.jobs(name)
+    const known = this.#watches.get(watchKey(name, id))
+    const outcome = jobs?.result(id) ?? (isRepeated === true ? known?.outcome : undefined)
+    if (jobs === undefined || outcome !== undefined) return done(outcome)
+    const watch = known === undefined || known.isOver ? this.#watch(name, id) : known
+    const end = () => {
+      cancel()
+      watch.polls.delete(end)
+      if (watch.polls.size === 0) this.#linger(watch)
+      done(watch.outcome)
+    }
+    const cancel = clock.setTimer(Math.min(waitMs, WAIT_MS_MAX), end)
+    watch.polls.add(end)
+    this.#lingering.delete(watch)
+  }
+
+  /** The job has ended. */
+  wake(queue: string, { session, sequence, result }: Extract<Effect, { type: 'resultStored' }>): void {
+    const watch = this.#watches.size === 0 ? undefined : this.#watches.get(watchKey(queue, { session, sequence }))
+    if (watch === undefined) return
+    finish(watch, result ? { session, sequence, ...result } : this.#source.machine.jobs(queue)?.result(watch.id))
+  }
+
+  /** Ends all waits. */
+  stop(): void {
+    for (const watch of this.#watches.values()) finish(watch, undefined)
+    this.#sweeps.clear()
+    this.#cancelTick?.()
+    this.#cancelPause?.()
+  }
+
+  #watch(queue: string, { session, sequence }: JobId): Watch {
+    const { clock } = this.#source
+    const watch: Watch = {
+      id: { session, sequence },
+      queue,
+      sinceMs: clock.now(),
+      polls: new Set(),
+      outcome: undefined,
+      isOver: false,
+      place: undefined,
+      misses: 0,
+      sweptIndex: 0,
+    }
+    this.#watches.set(watchKey(queue, watch.id), watch)
+    this.#cancelTick ??= clock.setTimer(SWEEP_MS, () => this.#tick())
+    return watch
+  }
+
+  #linger(watch: Watch): void {
+    const nowMs = this.#source.clock.now()
+    // A quick job has answered all its callers within their first polls.
+    const isAnswered = watch.isOver && nowMs - watch.sinceMs < SWEEP_MS
+    if (isAnswered || this.#lingering.size >= LINGERING_MAX) this.#forget(watch)
+    else this.#lingering.set(watch, nowMs + LINGER_MS)
+  }
+
+  #forget(watch: Watch): void {
+    const key = watchKey(watch.queue, watch.id)
+    watch.isOver = true
+    this.#lingering.delete(watch)
+    if (this.#watches.get(key) === watch) this.#watches.delete(key)
+  }
+
+  #tick(): void {
+    const { machine, clock } = this.#source
+    const nowMs = clock.now()
+    for (const [watch, endMs] of this.#lingering) if (endMs <= nowMs) this.#forget(watch)
+    this.#cancelTick = this.#watches.size === 0 ? undefined : clock.setTimer(SWEEP_MS, () => this.#tick())
+    const due = new Map<string, Watch[]>()
+    for (const watch of this.#watches.values()) {
+      const { queue, polls, place, sweptIndex, sinceMs } = watch
+      const isUnchanged = place !== undefined && sweptIndex === machine.appliedIndex
+      if (polls.size === 0 || isUnchanged || nowMs - sinceMs < SWEEP_MS || this.#sweeps.has(queue)) continue
+      if (!due.has(queue)) due.set(queue, [])
+      due.get(queue)!.push(watch)
+    }
+    const isIdle = this.#sweeps.size === 0
+    for (const [queue, watches] of due) this.#sweeps.set(queue, this.#sweep(queue, watches))
+    if (isIdle) void this.#runSweeps()
+  }
+
+  async #runSweeps(): Promise<void> {
+    const { clock } = this.#source
+    let startMs = clock.now()
+    // A Map is iterated in the order of insertion, including what is added meanwhile.
+    for (const [queue, sweep] of this.#sweeps) {
+      const { done } = await sweep.next()
+      const workedMs = clock.now() - startMs
+      if (workedMs >= SLICE_MS && this.#sweeps.size > 0) {
+        await new Promise<void>((resolve) => {
+          this.#cancelPause = clock.setTimer(Math.min(PAUSE_FACTOR * workedMs, PAUSE_MS_MAX), resolve)
+        })
+        startMs = clock.now()
+      }
+      if (this.#sweeps.delete(queue) && !done) this.#sweeps.set(queue, sweep)
+    }
+  }
+
+  async *#sweep(queue: string, watches: readonly Watch[]): AsyncGenerator<undefined> {
+    const { machine } = this.#source
+    const { appliedIndex } = machine
+    try {
+      yield* searchJobs(this.#source, queue, watches)
+    } catch (error) {
+      if (isInvariantError(error)) throw error
+      // A page or an entry could not be read. That proves nothing, and the next sweep tries again.
+      return
+    }
+    const isConclusive = watches.some(({ place }) => place === undefined) && !this.#lacksMessages()
+    for (const watch of watches.filter(({ isOver }) => !isOver)) {
+      watch.sweptIndex = appliedIndex
+      watch.misses = watch.place === undefined && isConclusive ? watch.misses + 1 : 0
+      if (watch.misses >= MISSES_MIN) finish(watch, 'gone')
+    }
+  }
+}
+
+function finish(watch: Watch, outcome: JobOutcome | undefined): void {
+  watch.outcome = outcome
+  watch.isOver = true
+  for (const end of [...watch.polls]) end()
+}
+
+function watchKey(queue: string, id: JobId): string {
+  return `${jobKey(id)} ${queue}`
+}

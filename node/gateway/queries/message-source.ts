@@ -1,0 +1,30 @@
+/** What the queries about single messages share: their sources, their time budget and the form of their cursors. */
+import type { Clock } from '../../../raft/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import { limits } from '../../../wire/limits.ts'
+import type { BodyReader } from '../../group/body-reader.ts'
+import type { Machine } from '../../machine/index.ts'
+import type { PartitionReads } from './partition-reads.ts'
+
+/** The time budget of one query, milliseconds. */
+export const SEARCH_MS = 1_000
+
+/** What the queries about single messages read. */
+export interface MessageSource {
+  readonly machine: Machine
+  readonly bodies: BodyReader
+  readonly partitions: Pick<PartitionReads, 'read'>
+  readonly clock: Clock
+}
+
+export function cursorText(kind: string, numbers: readonly number[]): string {
+  return [kind, ...numbers].join('_')
+}
+
+/** Returns the numbers of a cursor from `cursorText`, at least `count`. Throws MeshError Validation. */
+export function readCursor(text: string, kind: string, count: number): number[] {
+  const [found, ...rest] = text.split('_', count + 2 * limits.namedMessagesMax)
+  const numbers = rest.map(Number)
+  if (found === kind && numbers.length >= count && numbers.every(Number.isFinite)) return numbers
+  throw new MeshError('Validation', `after is not the 'next' of an earlier page of ${kind} messages`)
+}

@@ -1,0 +1,168 @@
+/**
+ * Serves `locate`, `find`, `list` and `peek` for the messages that a group has not taken from its stream yet. Streams have
+ * no index of ids, so the messages are read, a part in each query: first the delayed ones, and then each partition. A
+ * message that becomes due meanwhile is therefore not missed.
+ */
+import { MeshError } from '../../../wire/errors.ts'
+import type { OutgoingDelivery } from '../../../wire/frames/deliver.ts'
+import type { QueuedMessage, StreamPlace } from '../../../wire/model/queued-message.ts'
+import { nextTurn, runInSlices, TimeSlice } from '../../base/time-slice.ts'
+import { MessageReader } from '../../group/body-reader.ts'
+import { entryIndexOf, type JobId, jobKey, type UnreadCopy, type UnreadView } from '../../machine/index.ts'
+import { cursorText, type MessageSource, readCursor, SEARCH_MS } from './message-source.ts'
+import { PEEK_BYTES_MAX } from './peek.ts'
+import { PAGE_BYTES_MAX } from './stream-bodies.ts'
+
+/** The next offset to read, and where the partition ended when the scan reached it, or 0 before that. */
+type Progress = readonly [partition: number, offset: number, end: number]
+/** In place of a partition: the delayed messages, whose offset is a log index. */
+const DELAYED = -1
+const CURSOR_KIND = 'unread'
+
+/** The `after` of the first page of `listUnread`. */
+const FIRST_UNREAD = cursorText(CURSOR_KIND, [0, 0, 0])
+
+export interface UnreadPage {
+  readonly messages: (QueuedMessage & { readonly queue: string })[]
+  readonly next?: string
+}
+
+interface Scanned {
+  readonly messages: readonly { readonly message: OutgoingDelivery; readonly place: StreamPlace }[]
+  readonly next: Progress
+}
+
+export function isUnreadCursor(after: string | undefined): after is string {
+  return after?.startsWith(CURSOR_KIND) === true
+}
+
+/** Finds the messages with these ids, with a row for each group of the view. */
+export async function locateUnread(
+  source: MessageSource,
+  view: UnreadView,
+  ids: readonly JobId[],
+  { after, withBodies = false }: { readonly after?: string | undefined; readonly withBodies?: boolean },
+): Promise<UnreadPage> {
+  const messages: UnreadPage['messages'] = []
+  if (ids.length === 0) return { messages }
+  const sought = new Set(ids.map(jobKey))
+  const sequences = new Set(ids.map(({ sequence }) => sequence))
+  // No message is older than its session.
+  const sinceIndex = Math.min(...ids.map(({ session }) => entryIndexOf(session)))
+  const endMs = source.clock.now() + SEARCH_MS
+  for await (const part of scan(source, view, after === undefined ? [DELAYED, 0, 0] : progressOf(after), sinceIndex)) {
+    for (const { message, place } of part.messages) {
+      if (!sequences.has(message.sequence) || !sought.has(jobKey(message))) continue
+      const copies = view.copiesAt(place, message.topic)
+      if (copies.length > 0) sought.delete(jobKey(message))
+      messages.push(...copies.map((copy) => rowOf(message, copy, withBodies)))
+    }
+    if (sought.size === 0) break
+    const isFull = withBodies && messages.length > 0
+    if (isFull || source.clock.now() >= endMs) return { messages, next: cursorText(CURSOR_KIND, part.next) }
+  }
+  return { messages }
+}
+
+/** Lists the messages that are due, partition by partition, until a page that begins with `listed` has `most`. */
+export async function listUnread(
+  source: MessageSource,
+  view: UnreadView,
+  listed: readonly OutgoingDelivery[],
+  most: number,
+  after = FIRST_UNREAD,
+): Promise<UnreadPage> {
+  const messages: UnreadPage['messages'] = []
+  const endMs = source.clock.now() + SEARCH_MS
+  let bytes = listed.reduce((sum, { message }) => sum + message.length, 0)
+  for await (const part of scan(source, view, progressOf(after), 0)) {
+    for (const { message, place } of part.messages) {
+      const [copy] = view.copiesAt(place, message.topic)
+      if (copy === undefined || !('offset' in place)) continue
+      const count = listed.length + messages.length
+      bytes += message.message.length
+      if (count >= most || (count > 0 && bytes > PEEK_BYTES_MAX)) {
+        return { messages, next: cursorText(CURSOR_KIND, [place.partition, place.offset, 0]) }
+      }
+      messages.push(rowOf(message, copy, true))
+    }
+    if (source.clock.now() >= endMs) return { messages, next: cursorText(CURSOR_KIND, part.next) }
+  }
+  return { messages }
+}
+
+async function* scan(
+  source: MessageSource,
+  view: UnreadView,
+  from: Progress,
+  sinceIndex: number,
+): AsyncGenerator<Scanned> {
+  if (from[0] === DELAYED) yield* scanDelayed(source, view, Math.max(from[1], sinceIndex))
+  let [partition, offset, end] = from[0] === DELAYED ? [0, 0, 0] : from
+  for (let range = view.range(partition, sinceIndex); range !== undefined; range = view.range(partition, sinceIndex)) {
+    offset = Math.max(offset, range.first)
+    end = Math.min(end || range.end, range.end)
+    if (offset >= end) {
+      ;[partition, offset, end] = [partition + 1, 0, 0]
+      continue
+    }
+    const read = { ...view.source, partition, offset, end, bytesMax: PAGE_BYTES_MAX, withAborted: false }
+    const page = await source.partitions.read(read).catch((error: unknown) => {
+      // The retention may have removed the messages during the read.
+      const isGone = error instanceof MeshError && error.code === 'OffsetGone'
+      if (!isGone || view.range(partition, sinceIndex)!.first <= offset) throw error
+    })
+    if (page === undefined) continue
+    const offsets = page.ranges.flatMap(([, first, count]) => Array.from({ length: count }, (_, i) => first + i))
+    const last = page.lost ?? page.ranges.at(-1)
+    offset = last === undefined ? end : last[1] + last[2]
+    const messages = page.messages.map((message, i) => ({ message, place: { partition, offset: offsets[i]! } }))
+    yield { messages, next: [partition, offset, end] }
+    await nextTurn(source.clock)
+  }
+}
+
+async function* scanDelayed(
+  { bodies, clock }: MessageSource,
+  view: UnreadView,
+  sinceIndex: number,
+): AsyncGenerator<Scanned> {
+  const byIndex = await runInSlices(clock, view.delayed(sinceIndex))
+  const reader = new MessageReader()
+  const slice = new TimeSlice(clock)
+  for (const index of Float64Array.from(byIndex.keys()).sort()) {
+    const entry = bodies.isLost(index) ? undefined : await bodies.entryAt(index)
+    const messages: Scanned['messages'][number][] = []
+    for (const { run, isByClock } of byIndex.get(index)!) {
+      for (let { position } = run; position < run.position + run.count; position++) {
+        const message = entry && reader.read(entry, position, 1)
+        if (message !== undefined) messages.push({ message, place: { index, position, dueMs: run.dueMs, isByClock } })
+      }
+    }
+    yield { messages, next: [DELAYED, index + 1, 0] }
+    if (!slice.isOver) continue
+    await nextTurn(clock)
+    slice.begin()
+  }
+}
+
+function progressOf(after: string): Progress {
+  return readCursor(after, CURSOR_KIND, 3).map(Math.trunc) as unknown as Progress
+}
+
+function rowOf(
+  message: OutgoingDelivery,
+  { handle, ...copy }: UnreadCopy,
+  withBody: boolean,
+): UnreadPage['messages'][number] {
+  return {
+    ...message,
+    ...copy,
+    // A view would keep its whole entry or page in memory.
+    message: withBody ? new Uint8Array(message.message) : new Uint8Array(0),
+    state: copy.untilMs === undefined ? 'ready' : 'delayed',
+    handle: { index: 0, position: 0, unread: handle },
+    isDead: false,
+    failures: 0,
+  }
+}

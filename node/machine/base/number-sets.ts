@@ -1,0 +1,58 @@
+/** Sorted sets of numbers, each under a numeric key. */
+import { partitionPoint } from './binary-search.ts'
+
+const NONE: readonly number[] = []
+
+export class NumberSets {
+  /** No set is empty. */
+  readonly #sets = new Map<number, number[]>()
+  #size = 0
+
+  /** The numbers in all sets. */
+  get size(): number {
+    return this.#size
+  }
+
+  has(key: number, value: number): boolean {
+    const set = this.#sets.get(key) ?? NONE
+    return set[rankOf(set, value)] === value
+  }
+
+  /** The set must not have the value yet. */
+  add(key: number, value: number): void {
+    const set = this.#sets.get(key) ?? []
+    set.splice(rankOf(set, value), 0, value)
+    this.#sets.set(key, set)
+    this.#size++
+  }
+
+  countFrom(key: number, first: number): number {
+    const set = this.#sets.get(key)
+    return set === undefined ? 0 : set.length - rankOf(set, first)
+  }
+
+  /** Deletes and returns the values from `first` on and below `end`, ascending. */
+  take(key: number, first: number, end: number): readonly number[] {
+    const set = this.#sets.get(key)
+    if (set === undefined) return NONE
+    const start = rankOf(set, first)
+    const taken = set.splice(start, rankOf(set, end) - start)
+    this.#size -= taken.length
+    if (set.length === 0) this.#sets.delete(key)
+    return taken
+  }
+
+  clear(): void {
+    this.#sets.clear()
+    this.#size = 0
+  }
+
+  /** In an order in which `add` builds the same sets again. */
+  entries(): Iterable<readonly [key: number, values: readonly number[]]> {
+    return this.#sets
+  }
+}
+
+function rankOf(set: readonly number[], value: number): number {
+  return partitionPoint(set.length, (each) => set[each]! < value)
+}

@@ -1,0 +1,64 @@
+/**
+ * Removes messages from a group that has not taken them yet. The stream keeps them for its other readers, so the group's
+ * cursor marks them, and leaves them out when it passes them.
+ */
+import { limits } from '../../../wire/limits.ts'
+import type { StreamPlace, UnreadHandle } from '../../../wire/model/queued-message.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import type { Group, State } from '../state/state.ts'
+import type { DelayedRun } from '../stream/delayed-runs.ts'
+
+/** Whether the group has yet to reach the message at this place, and has not removed it. */
+export function isUnread({ stream, cursor }: Group, place: StreamPlace): boolean {
+  if ('offset' in place) {
+    const { partition: number, offset } = place
+    const partition = stream.partitions[number]
+    if (partition === undefined || offset < Math.max(partition.first, cursor.offsetOf(number))) return false
+    return offset < partition.next && !partition.isSkipped(offset) && !cursor.removed.has(number, offset)
+  }
+  const { index, position, dueMs, isByClock } = place
+  const { first } = stream.delays[isByClock ? 'wall' : 'machine'].runs
+  // Runs leave the heap in this order, so no search is needed.
+  const isDelayed =
+    first !== undefined && (dueMs - first.dueMs || index - first.index || position - first.position) >= 0
+  return isDelayed && !cursor.removedDelayed.has(index, position)
+}
+
+/** Returns the number of handles that named an unread message. Removes none if they might exceed a limit. */
+export function removeUnread(state: State, group: Group, handles: readonly UnreadHandle[]): number | Rejection {
+  const { queue, stream, cursor } = group
+  state.walked += stream.partitions.length + state.groups.size
+  for (const [number, { first }] of stream.partitions.entries()) cursor.removed.take(number, 0, first)
+  if (stream.delayed === 0) cursor.removedDelayed.clear()
+  const rejection = lackOfRoom(state, group, handles.length)
+  if (rejection !== undefined) return rejection
+  const before = marksOf(group)
+  for (const handle of handles) {
+    if (handle.queue !== queue.id || !isUnread(group, handle)) continue
+    if ('offset' in handle) cursor.removed.add(handle.partition, handle.offset)
+    else cursor.removedDelayed.add(handle.index, handle.position)
+  }
+  return marksOf(group) - before
+}
+
+/** Moves the marks of a delayed run to its offsets. Call it before the run is appended. */
+export function markDueRun({ stream, cursor }: Group, { index, position, count, partition }: DelayedRun): void {
+  for (const removed of cursor.removedDelayed.take(index, position, position + count)) {
+    cursor.removed.add(partition, stream.partitions[partition]!.next + removed - position)
+  }
+}
+
+function marksOf({ cursor }: Group): number {
+  return cursor.removed.size + cursor.removedDelayed.size
+}
+
+function lackOfRoom({ groups }: State, group: Group, more: number): Rejection | undefined {
+  const full = (who: string, most: number): Rejection => ({
+    code: 'LimitExceeded',
+    message: `at most ${most} unread messages can be removed from ${who}; they count until their group has passed them`,
+  })
+  if (marksOf(group) + more > limits.removedUnreadPerGroupMax) return full('a group', limits.removedUnreadPerGroupMax)
+  let total = more
+  for (const each of groups.values()) total += marksOf(each)
+  return total > limits.removedUnreadMax ? full('all groups together', limits.removedUnreadMax) : undefined
+}
