@@ -101,13 +101,10 @@ export interface Replica {
   streamBrief(name: string): StreamBrief | undefined
   streamOutline(name: string): StreamOutline | undefined
   streamOutlines(): StreamOutline[]
-  /** No message of the partition has a later timestamp than `timestampMs`. */
   partition(
     stream: string,
     number: number,
-  ):
-    | { readonly streamId: number; readonly offsets: PartitionOffsets; readonly timestampMs: number | undefined }
-    | undefined
+  ): { readonly streamId: number; readonly offsets: PartitionOffsets } | undefined
   consumerGroup(name: string): ConsumerGroupView | undefined
   consumerGroups(): Iterable<ConsumerGroupView>
   /** Whether an open transaction has an offset of the consumer group for this partition. */
@@ -129,6 +126,8 @@ export interface Replica {
  */
 interface PartitionReader {
   read(read: PartitionRead): Promise<PartitionPage>
+  /** No message of the partition has a later timestamp. */
+  latestTimestamp(stream: string, partition: number): Promise<number>
   /** An offset before which all messages have earlier timestamps. */
   findTimestamp(stream: string, partition: number, timestampMs: number): Promise<number>
   /** Calls back after each change of the stream. Returns the function that ends it. */

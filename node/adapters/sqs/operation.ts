@@ -1,5 +1,6 @@
 /** What the operations of SQS and SNS have in common: their form, their context, and checks of parameters. */
 import type { RawClient } from '../../../client/raw/index.ts'
+import { namesAfter } from '../../../wire/collections/first-sorted.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import { AwsError, invalidParameter, missingParameter, quoted } from './codec/errors.ts'
 import type { Fields, Values } from './codec/shapes.ts'
@@ -80,7 +81,7 @@ export function checkedId<T extends string | undefined>(name: string, value: T):
 export function pageOf(names: string[], token: string | undefined, most: number): { names: string[]; next?: string } {
   const after = Buffer.from(token ?? '', 'base64url').toString()
   if (Buffer.from(after).toString('base64url') !== (token ?? '')) throw invalidParameter('The NextToken is invalid.')
-  const rest = names.filter((name) => name > after).sort()
+  const rest = namesAfter(names, after, most + 1)
   if (rest.length <= most) return { names: rest }
   return { names: rest.slice(0, most), next: Buffer.from(rest[most - 1]!).toString('base64url') }
 }

@@ -1,6 +1,7 @@
 /** Reads single partitions for the adapters of this node, without encoding the messages for a client. */
 import { MeshError } from '../../../wire/errors.ts'
 import type { PartitionPage, PartitionRead } from '../../../wire/frames/partition-page.ts'
+import { runInSlices } from '../../base/time-slice.ts'
 import type { Machine, PartitionView } from '../../machine/index.ts'
 import { PAGE_BYTES_MAX, PAGE_MESSAGES_MAX, StreamBodies, type StreamBodiesOptions } from './stream-bodies.ts'
 import { lacking, noSuchStreamError, type StreamReads } from './stream-reads.ts'
@@ -34,8 +35,12 @@ export class PartitionReads {
     return { messages: [], ranges: [], lost: bodies.missing }
   }
 
+  async latestTimestamp(stream: string, partition: number): Promise<number> {
+    return await runInSlices(this.#options.clock, this.#viewOf(stream, partition).latestTimestamp())
+  }
+
   async findTimestamp(stream: string, partition: number, timestampMs: number): Promise<number> {
-    const found = this.#viewOf(stream, partition).findTimestamp(timestampMs)
+    const found = await runInSlices(this.#options.clock, this.#viewOf(stream, partition).findTimestamp(timestampMs))
     if (typeof found === 'number') return found
     const offset = await this.#options.segments().offsetAtTime(found, timestampMs, 'timestampMs')
     return Math.max(offset, this.#viewOf(stream, partition).offsets.first)

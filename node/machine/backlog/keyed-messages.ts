@@ -5,6 +5,8 @@
  * Most keys have one run of messages at a time, so the first run is stored in the `KeyGroup`. The other runs share a
  * pool. Heaps order the rate-limited keys by their next check, and the messages with a TTL by their expiry.
  */
+
+import { firstSorted } from '../../../wire/collections/first-sorted.ts'
 import type { PerKeyRule } from '../../../wire/model/queue-settings.ts'
 import { partitionPoint } from '../base/binary-search.ts'
 import { Heap } from '../base/heap.ts'
@@ -380,15 +382,13 @@ export class KeyedMessages {
 
   /** Returns messages without taking them. The result includes the `most` oldest ones. */
   longestWaiting(most: number): MessageRun[] {
-    let groups: KeyGroup[] = []
     // Each of these messages belongs to one of the keys whose first messages have waited for longest.
-    const cut = () => {
-      groups = groups.sort((a, b) => byOrder(a.head, b.head)).slice(0, most)
-    }
-    for (const group of this.#keys.values()) {
-      if (group.length > 0 && groups.push(group) >= 2 * most) cut()
-    }
-    cut()
+    const groups = firstSorted(
+      this.#keys.values(),
+      most,
+      (a, b) => byOrder(a.head, b.head),
+      ({ length }) => length > 0,
+    )
     const runs: MessageRun[] = []
     for (const { head, firstRow } of groups) {
       runs.push(head)

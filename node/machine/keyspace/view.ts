@@ -2,6 +2,7 @@
 import type { Transaction } from '../../../wire/keyspace/operations.ts'
 import type { KeyDescription, Need, PipelineResult } from '../../../wire/keyspace/results.ts'
 import type { Segment } from '../base/segment.ts'
+import { ROWS_PER_SLICE } from '../queries/queued-messages.ts'
 import { keyExpiresMs, objectAt, storeOf, valueAt } from '../state/keyspace.ts'
 import type { State } from '../state/state.ts'
 import { describe, kindOf, listLength, visibleKindOf } from './keys.ts'
@@ -67,13 +68,18 @@ export class KeyspaceView {
     return queues.size + streams.size + (storeOf(this.#state)?.latest?.values ?? 0)
   }
 
-  /** The names that pass the test, of values, streams and lists that are not empty. */
-  names(test: (name: string) => boolean): string[] {
+  /** The names that pass the test, of values, streams and lists that are not empty. Yields after each time slice. */
+  *names(test: (name: string) => boolean): Generator<undefined, string[]> {
     const state = this.#state
     const names = new Set<string>()
-    for (const all of [state.queues.keys(), state.streams.keys()])
-      for (const name of all) if (test(name)) names.add(name)
-    for (const { key } of storeOf(state)?.latest?.rows.from(0) ?? []) if (test(key)) names.add(key)
+    let scanned = 0
+    for (const all of [state.queues.keys(), state.streams.keys(), storeOf(state)?.latest?.rows.from(0) ?? []]) {
+      for (const each of all) {
+        const name = typeof each === 'string' ? each : each.key
+        if (test(name)) names.add(name)
+        if (++scanned % ROWS_PER_SLICE === 0) yield
+      }
+    }
     return [...names].filter((name) => {
       const kind = visibleKindOf(state, name)
       return kind === 'list' ? listLength(state.queues.get(name)!) > 0 : kind === 'value' || kind === 'stream'

@@ -1,5 +1,6 @@
 /** Exports the definitions: queues, streams, bindings, settings, users and schedules, without any message. */
 
+import { namesAfter } from '../../../wire/collections/first-sorted.ts'
 import type { DefinedQueue, Definitions } from '../../../wire/frames/session.ts'
 import type { State } from '../state/state.ts'
 import { boundTo, definedExchanges } from './exchanges.ts'
@@ -19,7 +20,7 @@ export function definitionsOf(state: State, after: string, most: number): Defini
     const { rows, isLast } = definedSchedules(state, after.slice(SCHEDULES_MARK.length))
     return { queues: [], schedules: rows, ...(!isLast && { after: SCHEDULES_MARK + rows.at(-1)!.schedule }) }
   }
-  const names = [...state.queues.keys()].filter((name) => name > after).sort()
+  const names = namesAfter(state.queues.keys(), after, most + 1)
   const queues: DefinedQueue[] = []
   for (const name of names.slice(0, most)) {
     const { bindings, durable, owner, settings, group } = state.queues.get(name)!

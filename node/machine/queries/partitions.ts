@@ -3,6 +3,7 @@ import type { PartitionOffsets } from '../../../wire/model/stream.ts'
 import type { Segment } from '../base/segment.ts'
 import type { Stream } from '../state/state.ts'
 import type { Partition } from '../stream/partition.ts'
+import { ROWS_PER_SLICE } from './queued-messages.ts'
 import { planRows } from './stream-keys.ts'
 import { offsetsOf, planRuns, type ReadPlan } from './streams.ts'
 
@@ -25,14 +26,27 @@ export class PartitionView {
     return offsetsOf(this.#stream, this.#partition)
   }
 
-  /** No message has a later timestamp. Undefined if the partition is empty. */
-  get timestampMs(): number | undefined {
-    return this.#partition.timestampMs
+  /** No message has a later timestamp. A compacted partition is scanned, and yields after each time slice. */
+  *latestTimestamp(): Generator<undefined, number> {
+    let latestMs = this.#partition.timestampMs ?? 0
+    let scanned = 0
+    for (const row of this.#partition.latest?.rows.from(0) ?? []) {
+      latestMs = Math.max(latestMs, row.timestampMs)
+      if (++scanned % ROWS_PER_SLICE === 0) yield
+    }
+    return latestMs
   }
 
-  /** An offset before which all messages have earlier timestamps, or the segment in which it is. */
-  findTimestamp(timestampMs: number): number | Segment {
-    return this.#partition.findTimestamp(timestampMs)
+  /** An offset before which all messages have earlier timestamps, or the segment in which it is. Yields likewise. */
+  *findTimestamp(timestampMs: number): Generator<undefined, number | Segment> {
+    const { latest, next } = this.#partition
+    if (latest === undefined) return this.#partition.findTimestamp(timestampMs)
+    let scanned = 0
+    for (const row of latest.rows.from(latest.first)) {
+      if (row.timestampMs >= timestampMs) return row.offset
+      if (++scanned % ROWS_PER_SLICE === 0) yield
+    }
+    return next
   }
 
   /** Finds the messages from `offset` on and below `end`, both of which must be in the partition. */

@@ -237,21 +237,13 @@ export class Partition {
 
   /** The first run that may have a message with this timestamp or a later one, or the segment that has it. */
   findTimestamp(timestampMs: number): number | Segment {
-    const { latest } = this
-    if (latest === undefined) {
-      const segment = this.#segmentAfter((each) => each.timestampMs < timestampMs)
-      return segment ?? Math.max(this.#first, this.tail.offsetAtTime(timestampMs, 'timestampMs'))
-    }
-    for (const row of latest.rows.from(latest.first)) if (row.timestampMs >= timestampMs) return row.offset
-    return this.next
+    const segment = this.#segmentAfter((each) => each.timestampMs < timestampMs)
+    return segment ?? Math.max(this.#first, this.tail.offsetAtTime(timestampMs, 'timestampMs'))
   }
 
-  /** No message has a later timestamp. Undefined if the partition is empty. */
+  /** No message in the segments and the tail has a later timestamp. Undefined if they are empty. */
   get timestampMs(): number | undefined {
-    if (this.tail.runs > 0) return this.tail.lastTimestampMs
-    let latestMs = this.#segments.at(-1)?.timestampMs
-    for (const row of this.latest?.rows.from(0) ?? []) latestMs = Math.max(latestMs ?? 0, row.timestampMs)
-    return latestMs
+    return this.tail.runs > 0 ? this.tail.lastTimestampMs : this.#segments.at(-1)?.timestampMs
   }
 
   /** The first offset that is left if every segment and run up to this machine time is removed. */

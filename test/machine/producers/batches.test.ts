@@ -65,7 +65,9 @@ describe('a batch', () => {
       world.applyBytes(entryOf(world.timeMs, [encodeFrame(frame)], wallMs, wallMs))
     }
     world.apply(frameOf(1, { timestampMs: 0 }))
-    expect(restoredFrom(world.machine.checkpoint().chunks()).partition('s', 0)!.timestampMs).toBe(0.1)
+    expect(restoredFrom(world.machine.checkpoint().chunks()).partition('s', 0)!.latestTimestamp().next().value).toBe(
+      0.1,
+    )
   })
 })
 

@@ -34,7 +34,7 @@ export const listOffsets: Handler<'ListOffsets'> = async ({ topics, isolationLev
     if (timestamp === Special.earliest || timestamp === Special.latest)
       return { offset: timestamp === Special.latest ? end : first }
     if (timestamp >= 0) return await search(context, stream, partition, timestamp, end, false)
-    const boundMs = Math.floor(context.host.replica.partition(stream.name, partition)?.timestampMs ?? 0)
+    const boundMs = Math.floor(await context.host.partitions.latestTimestamp(stream.name, partition))
     const found = await search(context, stream, partition, boundMs, end, false)
     // The record with that timestamp may have been removed.
     return found.offset === undefined ? await search(context, stream, partition, 0, end, true) : found

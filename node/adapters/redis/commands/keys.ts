@@ -3,6 +3,7 @@
 import type { Operation } from '../../../../wire/keyspace/operations.ts'
 import type { KeyDescription, Result } from '../../../../wire/keyspace/results.ts'
 import { limits } from '../../../../wire/limits.ts'
+import { runInSlices } from '../../../base/time-slice.ts'
 import { type Args, integer, word } from '../arguments.ts'
 import { type Reply, Status } from '../codec/replies.ts'
 import { type Commands, type Connection, type PlannedCommand, writing } from '../command.ts'
@@ -93,7 +94,8 @@ async function scan(connection: Connection, args: Args): Promise<Reply> {
   const share = Math.min(PAGE_KEYS_MAX, Math.max(count, PAGE_KEYS_MIN)) / Math.max(1, reads.view.size)
   const end = cursor + Math.ceil(HASH_END * share)
   const keys: Buffer[] = []
-  for (const name of reads.view.names((each) => isIn(hashOfName(each), cursor, end))) {
+  const scanning = reads.view.names((each) => isIn(hashOfName(each), cursor, end))
+  for (const name of await runInSlices(host.clock, scanning)) {
     const key = keyOf(name, connection.database)
     if (key === undefined || (pattern && !matchesGlob(pattern, key)) || !host.may(session, 'queues', name)) continue
     if (type === undefined || type === (await typeOf(reads, reads.describe(name)))) keys.push(key)

@@ -1,0 +1,28 @@
+/** Selects the start of a long list's order, without sorting the whole list. */
+
+/** Returns the first `most` of the items that pass the test. Most items take a single comparison. */
+export function firstSorted<T>(
+  items: Iterable<T>,
+  most: number,
+  compare: (a: T, b: T) => number,
+  test: (item: T) => boolean,
+): T[] {
+  let first: T[] = []
+  let last: T | undefined
+  for (const item of items) {
+    if (!test(item) || (last !== undefined && compare(item, last) >= 0) || first.push(item) < 2 * most) continue
+    first = first.sort(compare).slice(0, most)
+    last = first.at(-1)
+  }
+  return first.sort(compare).slice(0, most)
+}
+
+/** One page of a listing by name. */
+export function namesAfter(names: Iterable<string>, after: string, most: number): string[] {
+  return firstSorted(
+    names,
+    most,
+    (a, b) => (a < b ? -1 : Number(a > b)),
+    (name) => name > after,
+  )
+}
