@@ -19,7 +19,12 @@ function withLog() {
     reads.push(from) > 0 && from <= world.entries.length ? [entry(from)] : []
   const log = { entry, readEntries, appliedIndex: () => world.entries.length, recover: () => {} }
   const bodies = new BodyReader(log, (error) => expect.fail(String(error)))
-  const source = { machine: world.machine, bodies, clock: systemClock }
+  const source = {
+    machine: world.machine,
+    bodies,
+    partitions: { read: () => expect.fail('there is no stream') },
+    clock: systemClock,
+  }
   /** Follows `next` to the end. Returns the sequences in each answer that has any. */
   const ask = async (query: Omit<Query, 'id'>) => {
     const pages: MessagePage[] = []

@@ -97,7 +97,7 @@ it('waits for the jobs that a group will read, and for no others', async () => {
   const group = stream.group('g')
   await stream.declare({ retention: 'forever', bind: 'a', segmentBytes: 16_384 })
   await group.declare({ results, match: 'a' })
-  const sent = [
+  const sent: { id: string }[] = [
     await stream.append('a', 'passed'),
     await stream.append('a', 'sealed'),
     await stream.append('b', 'x'.repeat(50_000)),

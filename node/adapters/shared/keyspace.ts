@@ -13,7 +13,8 @@ interface KeyspaceReplica {
   unread(name: string, group: string): number | undefined
   /** An upper bound of the number of keys. */
   readonly size: number
-  names(test: (name: string) => boolean): string[]
+  /** Yields after each time slice. */
+  names(test: (name: string) => boolean): Generator<undefined, string[]>
 }
 
 export interface Keyspace {

@@ -12,7 +12,11 @@ export function readyIn({ backlog, group }: Queue): number {
 
 /** The messages that the group has not taken yet. Those that its `match` will leave out count too. */
 function unreadByPartition({ stream, cursor }: Group, offsets: readonly number[] = cursor.offsets): number[] {
-  return stream.partitions.map((partition, number) => partition.countFrom(offsets[number] ?? 0))
+  return stream.partitions.map((partition, number) => {
+    const offset = Math.max(partition.first, offsets[number] ?? 0)
+    // A message that was removed from the group may have been deleted from the stream too.
+    return Math.max(0, partition.countFrom(offset) - cursor.removed.countFrom(number, offset))
+  })
 }
 
 /** Their sum for the outcome of a command, which depends on the machine version. */
@@ -27,6 +31,7 @@ function sumOf(counts: readonly number[]): number {
 
 /** About when the oldest message of the group's backlog was stored in the stream. Infinity: there is none. */
 export function oldestMsOf({ queue, stream, cursor }: Group): number {
+  if (cursor.removed.size > 0 && readyIn(queue) === 0) return Number.POSITIVE_INFINITY
   return stream.partitions.reduce(
     (oldestMs, partition, number) => Math.min(oldestMs, partition.oldestMsFrom(cursor.offsetOf(number))),
     queue.backlog.ready > 0 ? cursor.takenMs : Number.POSITIVE_INFINITY,

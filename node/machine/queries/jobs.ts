@@ -39,7 +39,7 @@ export class QueueJobs {
     for (const queue of state.queues.values()) {
       if (++scanned % (ROWS_PER_SLICE >> 4) === 0) yield
       const to = settingOf(state, queue, 'deadLetter')
-      if (to === undefined || (typeof to === 'object' && 'drop' in to)) continue
+      if (!to || (typeof to === 'object' && 'drop' in to)) continue
       const name = typeof to === 'string' ? to : 'exchange' in to && to.exchange === '' ? to.key : undefined
       if (name === undefined) routing.push(queue)
       else if (byTarget.has(name)) byTarget.get(name)!.push(queue)

@@ -8,7 +8,7 @@ import { World } from '../support/world.ts'
 it('pauses in the scans for names and timestamps, and still reaches the last key', () => {
   const { client, publish, world } = streamScene(new World())
   const { machine } = world
-  client.control({ type: 'declareStream', stream: 'meshmq.keys', retention: 'latest', bind: ['t'] })
+  client.control({ type: 'declareStream', stream: 'meshmq.keys', retention: {}, latest: true, bind: ['t'] })
   for (let i = 0; i < ROWS_PER_SLICE; i += 512)
     publish(
       small(512),

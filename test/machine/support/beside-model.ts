@@ -11,7 +11,7 @@ import { type ChangeableSettings, type QueueSettingName, queueSettings } from '.
 import { unreadOf } from '../../../wire/model/queue-stats.ts'
 import { expectEqual, expectFields } from '../../support/equal.ts'
 import { followTies } from '../model/deliveries.ts'
-import { type CursorOf, unreadFrom } from '../model/groups.ts'
+import { type CursorOf, unreadBy } from '../model/groups.ts'
 import { Model } from '../model/model.ts'
 import { usageOf } from '../model/quotas.ts'
 import { deadLettersIn } from '../model/settlement.ts'
@@ -302,9 +302,7 @@ function compareQueues(machine: Machine, model: Model): void {
     expectFields(machine.queueStats(queue.name)!, {
       durable: queue.durable,
       exclusive: queue.owner !== undefined,
-      ready:
-        model.waitingIn(queue, 'ready').length +
-        (queue.group ? unreadFrom(queue.group.stream, queue.group.offsets) : 0),
+      ready: model.waitingIn(queue, 'ready').length + (queue.group ? unreadBy(queue.group) : 0),
       unsettled: model.messages.filter((each) => each.queue === queue && each.state.is === 'open').length,
       delayed: model.waitingIn(queue, 'delayed').length,
       consumers: model.presentIn(queue).length,

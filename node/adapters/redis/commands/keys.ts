@@ -3,6 +3,7 @@
 import type { Operation } from '../../../../wire/keyspace/operations.ts'
 import type { KeyDescription, Result } from '../../../../wire/keyspace/results.ts'
 import { limits } from '../../../../wire/limits.ts'
+import { systemClock } from '../../../base/clock.ts'
 import { runInSlices } from '../../../base/time-slice.ts'
 import { type Args, integer, word } from '../arguments.ts'
 import { type Reply, Status } from '../codec/replies.ts'
@@ -95,7 +96,7 @@ async function scan(connection: Connection, args: Args): Promise<Reply> {
   const end = cursor + Math.ceil(HASH_END * share)
   const keys: Buffer[] = []
   const scanning = reads.view.names((each) => isIn(hashOfName(each), cursor, end))
-  for (const name of await runInSlices(host.clock, scanning)) {
+  for (const name of await runInSlices(systemClock, scanning)) {
     const key = keyOf(name, connection.database)
     if (key === undefined || (pattern && !matchesGlob(pattern, key)) || !host.may(session, 'queues', name)) continue
     if (type === undefined || type === (await typeOf(reads, reads.describe(name)))) keys.push(key)
