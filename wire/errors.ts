@@ -122,10 +122,6 @@ export function isErrorCode(code: unknown): code is ErrorCode {
 
 /** The error with which every failed operation of the SDK, the CLI and the node's API rejects. */
 export class MeshError extends Error {
-  static {
-    shareClass(MeshError, 'MeshError')
-  }
-
   /** Always `MeshError`. */
   override readonly name = 'MeshError'
   /** The kind of the failure. */
@@ -147,3 +143,4 @@ export class MeshError extends Error {
     if (options.moved !== undefined) this.moved = options.moved
   }
 }
+shareClass(MeshError, 'MeshError')

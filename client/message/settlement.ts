@@ -18,23 +18,16 @@ const ERROR_CHARS_MAX = 1_000
  * Throw this from a handler when a retry cannot succeed. The message is rejected, and becomes a dead letter at once.
  */
 export class PermanentError extends Error {
-  static {
-    shareClass(PermanentError, 'PermanentError')
-  }
-
   /** Always `PermanentError`. */
   override readonly name = 'PermanentError'
 }
+shareClass(PermanentError, 'PermanentError')
 
 /**
  * Throw this from a handler that cannot process the message now, for example after an HTTP 429. The message is
  * redelivered after `ms`, and the attempt does not count as a failure.
  */
 export class RetryAfterError extends Error {
-  static {
-    shareClass(RetryAfterError, 'RetryAfterError')
-  }
-
   /** Always `RetryAfterError`. */
   override readonly name = 'RetryAfterError'
   /** The delay before the redelivery, in milliseconds. */
@@ -46,6 +39,7 @@ export class RetryAfterError extends Error {
     this.ms = delay('ms', ms)
   }
 }
+shareClass(RetryAfterError, 'RetryAfterError')
 
 export interface Settlement extends HandlerError {
   readonly outcome: SettleOutcome

@@ -15,10 +15,6 @@ export interface ReplyOptions {
 
 /** A reply with its options. Create it with `reply`. */
 export class Reply<T = unknown> {
-  static {
-    shareClass(Reply, 'Reply')
-  }
-
   /** The body of the reply. */
   readonly body: T
   /** See `ReplyOptions`. */
@@ -32,6 +28,7 @@ export class Reply<T = unknown> {
     this.contentType = contentType
   }
 }
+shareClass(Reply, 'Reply')
 
 /**
  * Creates a reply with options, for the handler of `respond` to return: `return reply(price, { headers: { currency:
