@@ -34,7 +34,7 @@ export const groupRows: Rows<Extract<ControlCommand, { type: 'declareGroup' | 's
 }
 
 /** Names messages of a group's stream, mostly unread ones. Undefined if no group has any. */
-export function drawUnread({ random, model }: Draw) {
+export function drawUnread({ random, model }: Pick<Draw, 'random' | 'model'>) {
   const group = random.pick(groupsOf(model).filter((each) => unreadBy(each) + each.stream.delayed.length > 0))
   if (group === undefined) return undefined
   const { queue, stream } = group

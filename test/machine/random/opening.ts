@@ -12,7 +12,7 @@ import type { TestFrame } from '../support/frames.ts'
 import { firstConsumerGroups } from './consumer-groups.ts'
 import type { Chooser } from './draws.ts'
 import { SUBSCRIPTION } from './exchanges.ts'
-import { drawMatch } from './groups.ts'
+import { drawMatch, drawUnread } from './groups.ts'
 import { MESSAGES } from './schedules.ts'
 import { drawSettings } from './settings.ts'
 import { drawRetention } from './streams.ts'
@@ -196,6 +196,15 @@ function* firstGroups(model: Model, random: Chooser): Iterable<TestFrame> {
     ]
   })
   for (const command of commands) yield { kind: 'control', ...sender(), command }
+  for (let left = model.machineVersion >= 6 ? 4 : 0; left > 0; left--) {
+    const unread = drawUnread({ model, random })
+    if (unread === undefined) break
+    yield {
+      kind: 'control',
+      ...sender(),
+      command: { type: 'removeMessages', queue: unread.queue, messages: unread.messages },
+    }
+  }
 }
 
 /** The newest session makes the queues with consumers keep results. */
