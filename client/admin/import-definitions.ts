@@ -8,6 +8,7 @@ import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { DryRunResult, Query } from '../../wire/frames/session.ts'
 import { builtInExchanges } from '../../wire/model/exchange.ts'
+import { amqpDefaultsOf } from '../../wire/model/protocol-defaults.ts'
 import { type QueueSettingName, queueSettings } from '../../wire/model/queue-settings.ts'
 import { WRAPPED_PASSWORD_HASH } from '../../wire/model/rights.ts'
 import { VIRTUAL_HOSTS_VERSION } from '../../wire/model/virtual-host.ts'
@@ -195,7 +196,8 @@ function setupParts({
   for (const each of streams) add('stream', each.stream, streamCommandOf(each))
   for (const { queue, durable, settings, group } of deadLetterQueuesFirst(queues)) {
     const fields = { queue, settings: defined({ durable, ...settings }) }
-    if (group === undefined) add('queue', queue, { type: 'configureQueue', ...fields })
+    const defaults = amqpDefaultsOf(fields.settings)
+    if (group === undefined) add('queue', queue, { type: 'configureQueue', ...fields, ...(defaults && { defaults }) })
     else add('group', queue, { type: 'declareGroup', ...fields, ...group, start: 'first' })
   }
   // Of two patterns that are alike otherwise, the later one wins.

@@ -4,7 +4,7 @@ import { decodeDeliverFrame, type OutgoingDelivery } from '../../wire/frames/del
 import type { StreamPage } from '../../wire/model/stream.ts'
 import { encodeChecked } from '../message/encode.ts'
 import { LazyContent } from '../message/lazy-content.ts'
-import type { Body, Message } from '../message/message.ts'
+import { type Body, type DeadLetter, deadLettersOf, type Message } from '../message/message.ts'
 import { formatPosition } from './position.ts'
 
 /** A message of a stream. Reading it changes nothing in the cluster, so it is not acknowledged. */
@@ -23,6 +23,8 @@ export interface StreamMessage<T = Body>
   readonly deleted: boolean
   /** An opaque text. A reader with `from: { after: position }` continues after this message, in all partitions. */
   readonly position: string
+  /** If the message has reached the stream as a dead letter: its dead-letter records, newest first. */
+  readonly deadLetters?: readonly DeadLetter[] | undefined
 }
 
 const NULL_MESSAGE = encodeChecked(null, undefined, undefined)
@@ -66,6 +68,10 @@ class ReadMessage extends LazyContent implements StreamMessage<unknown> {
 
   get id(): string {
     return `${this.#context.idPrefix}${this.#row.session}-${this.#row.sequence}`
+  }
+
+  get deadLetters(): readonly DeadLetter[] | undefined {
+    return this.#row.deaths && deadLettersOf(this.#row.deaths)
   }
 
   get timestamp(): Date {

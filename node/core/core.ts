@@ -20,6 +20,7 @@ import { firstShareOf } from '../checkpointing/checkpointer.ts'
 import { Checkpointing } from '../checkpointing/checkpointing.ts'
 import { FreeSpace } from '../disk/free-space.ts'
 import type { ClientSession } from '../gateway/client-session.ts'
+import { DeadLetterCopies } from '../gateway/dead-letter-copies.ts'
 import { Gateway, type GatewayNode } from '../gateway/gateway.ts'
 import { Traffic } from '../gateway/traffic.ts'
 import { BodyReader } from '../group/body-reader.ts'
@@ -52,6 +53,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
   readonly dataLossGuard: DataLossGuard
   readonly segments: Segments
   readonly feeder: Feeder
+  readonly #bodies: BodyReader
   readonly checkpointing: Checkpointing
   readonly backups: BackupSource
   readonly machineUpgrade: MachineUpgrade
@@ -95,6 +97,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
     this.segments = this.#makeSegments()
     this.feeder = this.#makeFeeder()
     this.checkpointing = this.#makeCheckpointing()
+    this.#bodies = new BodyReader(this.checkpointing.entries, this.#onFatal)
     this.backups = this.#makeBackups()
     this.machineUpgrade = this.#makeMachineUpgrade()
     this.operations = this.#makeOperations()
@@ -184,6 +187,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       clock: this.#options.clock,
       group: GROUP.id,
       machine,
+      copies: new DeadLetterCopies(this.#options.clock, () => this.#bodies),
       reader: this.segments.reader,
       space: this.space,
       propose: (frame) => proposer.gather(frame),
@@ -287,7 +291,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
 
   #makeGateway(): Gateway {
     const { clock, config, durations, wallNow } = this.#options
-    const bodies = new BodyReader(this.checkpointing.entries, this.#onFatal)
+    const bodies = this.#bodies
     const traffic = new Traffic(durations)
     const { access, group } = this
     return new Gateway({ access, config, clock, wallNow, boot: this.#boot, group, bodies, traffic }, this)

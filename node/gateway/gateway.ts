@@ -12,6 +12,7 @@ import { type ErrorCode, MeshError } from '../../wire/errors.ts'
 import { FrameKind, PROTOCOL_VERSION } from '../../wire/frame.ts'
 import type { BroadcastCall } from '../../wire/frames/broadcast.ts'
 import { encodeSessionFrame, FIRST_CLIENT_FRAME_BYTES_MAX } from '../../wire/frames/session.ts'
+import { Protocol } from '../../wire/model/protocol-defaults.ts'
 import type { Access, User } from '../auth/access.ts'
 import { every, nextTick } from '../base/clock.ts'
 import type { NodeConfig } from '../config/config.ts'
@@ -368,10 +369,11 @@ export class Gateway implements ClientEffects {
     // A lease would only keep the exclusive queues of such a session from the client's next connection.
     const leaseMs = handshake.socket.isFinal === true ? 0 : sessionLeaseMs
     const of = handshake.user.name === '' ? {} : { user: handshake.user.name }
+    const { protocol = Protocol.sdk } = handshake.socket
     const local = handshake.socket.isLocal === true && { isLocal: true }
     const command: NodeCommand =
       session === undefined
-        ? { type: 'openSession', ...boot, nonce, connection, leaseMs, detachGraceMs, name, ...of, ...local }
+        ? { type: 'openSession', ...boot, nonce, connection, leaseMs, detachGraceMs, name, protocol, ...of, ...local }
         : { type: 'attach', ...boot, nonce, session, connection, held, ...of }
     group.router.submitCommand(`nonce ${nonce}`, encodeNodeCommand(group.id.id, command))
   }

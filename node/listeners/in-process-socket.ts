@@ -14,6 +14,8 @@ type Defer = Clock['defer']
 
 /** The remote client to which an adapter's in-process SDK client forwards the node's messages. */
 export interface RemoteClient {
+  /** The name of the adapter. */
+  readonly protocol?: string
   /** The remote IP address. */
   readonly address: string | undefined
   /** The access key whose signature the adapter has verified. It takes the place of the credentials in the hello. */
@@ -71,6 +73,10 @@ export class InProcessSocket implements FrameSocket {
     one.#peer = other
     other.#peer = one
     return [one, other]
+  }
+
+  get protocol(): string | undefined {
+    return this.#remote && (this.#remote.protocol ?? '')
   }
 
   /** The session of an adapter ends with the connection of its remote client. */

@@ -85,8 +85,8 @@ function* copyUsers({ users }: State, { users: copies }: State): Generator<undef
 
 function* copyQueues(state: State, copy: State, ownerFor: (owner: Session) => Session): Generator<undefined> {
   const queues = [...state.queues.values()]
-  for (const { id, name, durable, owner, creator } of queues) {
-    const queue = Object.assign(new Queue(id, name, durable, owner && ownerFor(owner)), { creator })
+  for (const { id, name, durable, owner, creator, defaults } of queues) {
+    const queue = Object.assign(new Queue(id, name, durable, owner && ownerFor(owner)), { creator, defaults })
     copy.queues.set(name, queue)
     copy.users.queues.add(creator, 1)
     yield

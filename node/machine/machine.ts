@@ -40,6 +40,7 @@ import { MachineCheckpoint } from './checkpoint/checkpoint.ts'
 import { CheckpointFormatError } from './checkpoint/format.ts'
 import type { RestoredState } from './checkpoint/reader.ts'
 import { hashState, hashStateInSteps } from './checkpoint/state-hash.ts'
+import { recordExistingDefaults } from './commands/defaults.ts'
 import { keepsDeadLetters } from './commands/rights.ts'
 import { removeAllMembers } from './coordinator/rebalance.ts'
 import { createDeadLetterQueue } from './delivery/dead-letters.ts'
@@ -59,6 +60,7 @@ import { owedEffects, resumeEffects } from './lifecycle/resume.ts'
 import { closeSession } from './lifecycle/sessions.ts'
 import { consumerGroupStats } from './queries/consumer-groups.ts'
 import { consumersOf } from './queries/consumers.ts'
+import { type CopyPlan, planCopies } from './queries/dead-letter-copies.ts'
 import { messagesWithDedupId } from './queries/dedup-id.ts'
 import { definitionsOf } from './queries/definitions.ts'
 import { exchangeRows, exchangeState, infoOf } from './queries/exchanges.ts'
@@ -180,7 +182,9 @@ export class Machine {
     const state = this.#state
     if (version <= state.machineVersion) return
     const sharedKeyNames = state.rules.sharesKeyNames
+    const previous = state.rules
     state.machineVersion = version
+    if (state.rules.mergesDefaults && !previous.mergesDefaults) recordExistingDefaults(state)
     createDeadLetterQueue(state)
     if (!sharedKeyNames) markSharedNames(state)
     for (const queue of state.queues.values()) applyTtl(state, queue)
@@ -623,6 +627,16 @@ export class Machine {
   planFeed(id: number): FeedPlan | undefined {
     const group = this.#state.groups.get(id)
     return group && planFeed(this.#state, group)
+  }
+
+  /** The dead letters that wait to be copied into streams. */
+  get streamDeadLetters(): Pick<State['streamDeadLetters'], 'count' | 'streamIds' | 'of'> {
+    return this.#state.streamDeadLetters
+  }
+
+  /** Undefined if no dead letter waits for the stream with this id. */
+  planCopies(id: number, most: number): CopyPlan | undefined {
+    return planCopies(this.#state, id, most)
   }
 
   cursorOf(id: number, partition: number): { readonly revision: number; readonly offset: number } | undefined {

@@ -33,6 +33,8 @@ export interface FrameSocket {
   readonly address?: string | undefined
   /** True if the other end is in this process. */
   readonly isLocal?: boolean
+  /** The name of the adapter at the other end. Undefined: the other end is a user of the SDK. */
+  readonly protocol?: string | undefined
   /** True if the other end never resumes its session on another socket. */
   readonly isFinal?: boolean
   /** The access key whose signature an adapter has verified. Only a socket within the process can have one. */

@@ -1,7 +1,7 @@
 /**
  * Feeds the groups whose cursors are in segments, while this node leads: reads their next messages, and proposes them in
  * feed frames (node/machine/apply/feed.ts). What to propose follows from the replicated state alone, so a new leader goes
- * on where the old one stopped.
+ * on where the old one stopped. It copies the dead letters that wait for streams in the same way.
  *
  * One feed is under way at a time, and the groups take turns. So feeds leave most of the log to the clients.
  */
@@ -9,6 +9,8 @@ import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import type { GroupFeeder } from '../group/ports.ts'
 import {
+  byOrder,
+  type CopyPlan,
   encodeFeedFrame,
   envelopeDestination,
   type FeedPlan,
@@ -22,6 +24,8 @@ import type { SegmentRead, SegmentReader } from './segment-reader.ts'
 /** The limits of one feed. A larger message is alone in its feed. */
 const FEED_BYTES_MAX = 512 * 1024
 const FEED_MESSAGES_MAX = 4_096
+/** Each dead letter is a frame of its own. */
+const FEED_DEAD_LETTERS_MAX = 512
 /** A feed that has not taken effect after this time is made again, milliseconds. */
 const RETRY_MS = 1_000
 /** The groups that are checked in one event-loop turn. Each check may scan all partitions of a stream. */
@@ -30,7 +34,9 @@ const GROUPS_PER_TURN = 64
 export interface FeederOptions {
   readonly clock: Clock
   readonly group: number
-  readonly machine: Pick<Machine, 'groupIds' | 'planFeed' | 'cursorOf'>
+  readonly machine: Pick<Machine, 'groupIds' | 'planFeed' | 'cursorOf' | 'streamDeadLetters' | 'planCopies'>
+  /** Makes a frame for each of the plan's first dead letters. */
+  readonly copies: { framesOf(group: number, plan: CopyPlan, bytesMax: number): Promise<Uint8Array[]> }
   readonly reader: Pick<SegmentReader, 'read'>
   readonly space: { isShortFor(bytes: number): boolean }
   readonly propose: (frame: Uint8Array) => void
@@ -39,7 +45,7 @@ export interface FeederOptions {
 
 export class Feeder implements GroupFeeder {
   readonly #options: FeederOptions
-  /** The ids of the groups that may need a feed, in turn. */
+  /** The ids of the groups and streams that may need a feed, in turn. */
   readonly #due = new Set<number>()
   #isLeading = false
   #isRunning = false
@@ -63,7 +69,8 @@ export class Feeder implements GroupFeeder {
   }
 
   check(): void {
-    if (this.#isLeading) for (const id of this.#options.machine.groupIds()) this.wake(id)
+    const { machine } = this.#options
+    if (this.#isLeading) for (const id of [...machine.groupIds(), ...machine.streamDeadLetters.streamIds]) this.wake(id)
   }
 
   wake(id: number): void {
@@ -82,6 +89,7 @@ export class Feeder implements GroupFeeder {
         this.#due.delete(id)
         const plan = this.#options.machine.planFeed(id)
         if (plan !== undefined && !this.#options.space.isShortFor(FEED_BYTES_MAX)) await this.#feed(plan)
+        if (this.#options.machine.streamDeadLetters.of(id) !== undefined) await this.#copyDeadLetters(id)
         if (++this.#checked % GROUPS_PER_TURN === 0)
           await new Promise<void>((resolve) => this.#options.clock.defer(resolve))
       }
@@ -91,13 +99,35 @@ export class Feeder implements GroupFeeder {
   }
 
   async #feed(plan: FeedPlan): Promise<void> {
-    const { clock, group, machine, propose, reader, space } = this.#options
+    const { group, machine, reader } = this.#options
     const read = await reader.read(plan.segment, plan.offset, FEED_BYTES_MAX, FEED_MESSAGES_MAX).catch((error) => {
       // A page is missing. The next check tries again.
       if (!(error instanceof MeshError)) throw error
     })
     if (read === undefined || !this.#isLeading) return
     const { frames, next } = framesOf(group, plan, read)
+    await this.#propose(frames, () => {
+      const cursor = machine.cursorOf(plan.queue, plan.partition)
+      return cursor?.revision !== plan.revision || cursor.offset >= next
+    })
+  }
+
+  async #copyDeadLetters(id: number): Promise<void> {
+    const { copies, group, machine, space } = this.#options
+    if (space.isShortFor(FEED_BYTES_MAX)) return
+    const plan = machine.planCopies(id, FEED_DEAD_LETTERS_MAX)!
+    const frames = await copies.framesOf(group, plan, FEED_BYTES_MAX)
+    const last = plan.letters[frames.length - 1]
+    if (last === undefined || !this.#isLeading) return
+    await this.#propose(frames, () => {
+      const first = machine.streamDeadLetters.of(id)?.messages.first
+      return first === undefined || byOrder(first, last) > 0
+    })
+  }
+
+  /** Resolves when the frames have taken effect or cannot any more, which `isOver` tells, or after `RETRY_MS`. */
+  async #propose(frames: readonly Uint8Array[], isOver: () => boolean): Promise<void> {
+    const { clock, propose, space } = this.#options
     // The disks may have filled up during the read, and one message may be far larger than FEED_BYTES_MAX.
     if (space.isShortFor(frames.reduce((sum, { length }) => sum + length, 0))) return
     for (const frame of frames) propose(frame)
@@ -109,8 +139,7 @@ export class Feeder implements GroupFeeder {
       }
       const cancel = clock.setTimer(RETRY_MS, end)
       this.#checkFeed = () => {
-        const cursor = machine.cursorOf(plan.queue, plan.partition)
-        if (!this.#isLeading || cursor?.revision !== plan.revision || cursor.offset >= next) end()
+        if (!this.#isLeading || isOver()) end()
       }
     })
   }

@@ -3,12 +3,13 @@
  * one pass: each entry that was read serves all of them.
  */
 import type { Clock, Entry } from '../../raft/index.ts'
-import { logHeader, viewOf } from '../../wire/frame.ts'
+import { FrameKind, logHeader, viewOf } from '../../wire/frame.ts'
 import { nextTurn, TimeSlice } from '../base/time-slice.ts'
 import { BodyReader, type EntrySource } from '../group/body-reader.ts'
 import {
   entryWallMs,
   isMarker,
+  lastOfTrailer,
   positionFrame,
   positionMessage,
   recordBytesOf,
@@ -179,6 +180,8 @@ class LogWindow {
     const row = frame?.rowOf(first)
     if (frame === undefined || row === undefined || frame.rowOf(first + count - 1) !== row + count - 1) return undefined
     const [session, sequence] = [logHeader.session(view, frame.at), logHeader.sequence(view, frame.at) + first]
-    return { frame: frame.messages, row, session, sequence, publishedMs: entryWallMs(view) }
+    const publishedMs =
+      logHeader.kind(view, frame.at) === FrameKind.feed ? lastOfTrailer(view, frame.at) : entryWallMs(view)
+    return { frame: frame.messages, row, session, sequence, publishedMs }
   }
 }

@@ -23,6 +23,7 @@ function startFeeder(bytes: number, space: FeederOptions['space']): Uint8Array[]
     clock: systemClock,
     group: 0,
     machine: world.machine,
+    copies: { framesOf: () => expect.unreachable() },
     reader: { read: async () => ({ runs: [run as unknown as StoredRun] }) },
     space,
     propose: (frame) => void proposed.push(frame),
@@ -50,7 +51,14 @@ it('Many groups are checked over several event-loop turns', async () => {
   const feeder = new Feeder({
     clock: systemClock,
     group: 0,
-    machine: { groupIds: () => ids.values(), planFeed: (id) => void checked.push(id), cursorOf: () => undefined },
+    machine: {
+      groupIds: () => ids.values(),
+      planFeed: (id) => void checked.push(id),
+      cursorOf: () => undefined,
+      planCopies: () => undefined,
+      streamDeadLetters: { count: 0, streamIds: [], of: () => undefined },
+    },
+    copies: { framesOf: () => expect.unreachable() },
     reader: { read: () => expect.unreachable() },
     space: { isShortFor: () => false },
     propose: () => expect.unreachable(),

@@ -40,6 +40,7 @@ it('A group is fed only the committed messages of segments, and waits there befo
     reader: world.nodes[0]!.segments.reader,
     space: { isShortFor: () => false },
     propose: apply,
+    copies: { framesOf: () => expect.unreachable() },
     onFatal: (error) => void world.failures.push(error),
   })
   onTestFinished(() => feeder.stop())

@@ -15,6 +15,7 @@ import {
 import type { ConsumerGroupCommand, MemberIdentity, PartitionOffset } from '../model/consumer-group.ts'
 import type { DetachedCommand } from '../model/detached.ts'
 import type { ExchangeSettings } from '../model/exchange.ts'
+import type { ProtocolDefaults } from '../model/protocol-defaults.ts'
 import type { AmqpDeclaration, FixedSettings, ProtocolSettings, SettingChanges } from '../model/queue-settings.ts'
 import type { MessageHandle, RememberedId } from '../model/queued-message.ts'
 import type { QuotaChanges } from '../model/quotas.ts'
@@ -65,6 +66,13 @@ export type ControlCommand =
       readonly queue: string
       readonly settings: FixedSettings & SettingChanges
       readonly mustMatch?: boolean
+      /** The caller's protocol, and the settings that its user did not choose. Default: the SDK. Since machine version 6. */
+      readonly defaults?: ProtocolDefaults
+      /**
+       * The command fails with Precondition if somebody has chosen another value for one of the settings, and with NotFound
+       * if there is no queue. Since machine version 6.
+       */
+      readonly ifUnset?: boolean
       /**
        * The command fails with Conflict unless the queue has this `protocol`, or none if it is null, and with NotFound if
        * there is no queue. Since machine version 5.
@@ -206,7 +214,9 @@ export type ControlCommand =
       readonly bind?: readonly string[]
       /** The arguments of an AMQP client. Only a new stream stores them. */
       readonly amqp?: AmqpDeclaration
-      /** An existing stream stays as it is. */
+      /** As in `configureQueue`. */
+      readonly defaults?: ProtocolDefaults
+      /** An existing stream stays as it is, except for the defaults of another protocol. */
       readonly ifAbsent?: boolean
       /** The command fails with Conflict if the stream exists. */
       readonly mustBeNew?: boolean
@@ -225,8 +235,13 @@ export type ControlCommand =
       readonly compacted: boolean
       readonly config: string
       readonly formerConfig: string
+      /** The limits of the retention that the caller did not choose. Since machine version 6. */
+      readonly defaults?: ProtocolDefaults
       readonly validateOnly?: boolean | undefined
     }
+  /** A stream with one partition gets no more while it has such a reader. The session numbers them. Since machine version 6. */
+  | { readonly type: 'addStreamReader'; readonly stream: string; readonly reader: number; readonly name: string }
+  | { readonly type: 'removeStreamReader'; readonly reader: number }
   /** Adds partitions. Fails with Conflict if the stream has as many already. */
   | {
       readonly type: 'growStream'

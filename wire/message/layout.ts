@@ -4,5 +4,7 @@
 export const HAS_PROPERTIES = 1
 /** Flag: only the bytes of the body count toward `maxBytes` of a queue. Since machine version 5. */
 export const COUNTS_BODY_ONLY = 2
+/** Flag: the properties have dead-letter records (dead-letter-history.ts). */
+export const HAS_HISTORY = 4
 /** The offset of the properties, after the flags and their length. */
 export const PROPERTIES_AT = 5

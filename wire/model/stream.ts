@@ -150,6 +150,10 @@ export interface StreamOutline {
   readonly retention: RetentionLimits
   readonly isCompacted: boolean
   readonly isStore: boolean
+  /** The protocol that has created it. Undefined: it has no defaults that could yield. */
+  readonly protocol: string | undefined
+  /** It is not bound to its own name, and nobody chose that. */
+  readonly lacksBinding: boolean
   /** The opaque settings of an adapter. Empty: none. */
   readonly config: string
 }

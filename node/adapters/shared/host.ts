@@ -62,7 +62,7 @@ export function createAdapterServers(adapters: AdapterList, node: NodeContext): 
   const services = adapterServicesOf(node)
   const servers = new Map<string, TcpServer>()
   for (const [name, { listen, ...options }] of Object.entries(config.adapters)) {
-    const host = { ...services, options }
+    const host = { ...services, ...loginsFor(node, name), options }
     servers.set(name, new TcpServer({ name, adapter: adapters[name]!, host, listen, certificates, hasCapacity }))
   }
   return servers
@@ -81,6 +81,15 @@ export function adapterServicesOf(node: NodeContext): Omit<AdapterHost, 'options
     rejectLogin: access.rejectAccessKey.bind(access),
   }
   return { ...shared, origins, largeBodies, ...logins }
+}
+
+/** The sessions of these logins have the tag of the protocol. */
+export function loginsFor(node: NodeContext, protocol: string): Pick<AdapterHost, 'logIn' | 'connectAs'> {
+  const tagged: NodeContext = {
+    ...node,
+    connect: (options, remote) => node.connect(options, Object.assign(remote, { protocol })),
+  }
+  return { logIn: logIn.bind(undefined, tagged), connectAs: connectAs.bind(undefined, tagged) }
 }
 
 async function logIn(node: NodeContext, socket: Socket, login: Login, name: string): Promise<Client> {

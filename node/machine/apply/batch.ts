@@ -6,9 +6,11 @@ import type { BatchHeader } from '../../../wire/frames/batch.ts'
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { limits } from '../../../wire/limits.ts'
 import { streamNameProblem } from '../../../wire/model/names.ts'
+import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import { keyWriteOf, readKeyWrite } from '../../../wire/model/stream.ts'
 import { ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
 import { Capacity } from '../commands/capacity.ts'
+import { addDefaultBinding } from '../commands/defaults.ts'
 import { capacityIn, rejectionWhenFull, store } from '../delivery/admit.ts'
 import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
 import { countsBytes, mayReject } from '../delivery/overflow.ts'
@@ -79,6 +81,7 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
     (transaction && lackOfRoomInTransaction(state, stream, others, count, runs.length))
   if (rejection !== undefined) return rejection
 
+  addDefaultBinding(state, session, stream, Protocol.kafka)
   const partition = stream.partitions[batch.partition]!
   const stored = { sequence: producer?.sequence ?? 0, count, offset: partition.next, wallMs: state.wallMs }
   if (transaction !== undefined) {

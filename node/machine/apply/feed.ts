@@ -12,11 +12,13 @@ import { messagePosition } from '../entry/entry.ts'
 import { readFeedFrame } from '../entry/feed-frame.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { envelopeOf } from '../stream/envelope.ts'
+import { applyDeadLetterCopy } from './dead-letter-copy.ts'
 
 export function applyFeed(context: ApplyContext, bytes: Uint8Array, view: DataView, at: number): void {
   const feed = readFeedFrame(bytes, view, at)
   const group = feed && context.state.groups.get(feed.queue)
-  if (feed === undefined || group === undefined) return
+  if (feed === undefined) return
+  if (group === undefined) return applyDeadLetterCopy(context, feed, feed.published)
   const { cursor, stream } = group
   const { partition, from, next, missed, published } = feed
   const count = published?.count ?? 0

@@ -5,6 +5,7 @@
 
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
+import { isProtocolTag } from '../../../wire/model/protocol-defaults.ts'
 import { loginNameProblem } from '../../../wire/model/rights.ts'
 import { isRun } from '../base/ranges.ts'
 import { hearMembers, noteDisruption } from '../coordinator/rebalance.ts'
@@ -77,7 +78,8 @@ function open(context: ApplyContext, requester: RequesterFields): AttachRejectio
     return invalid(`lease and grace are not from 0 to ${limits.delayMsMax} milliseconds`)
   }
   const isLocal = context.state.rules.knowsLocalSessions && requester.isLocal === true
-  return openSession(context, requester, { name, leaseMs, detachGraceMs, isLocal })
+  const protocol = context.state.rules.mergesDefaults && isProtocolTag(requester.protocol) ? requester.protocol : ''
+  return openSession(context, requester, { name, leaseMs, detachGraceMs, isLocal, protocol })
 }
 
 function attach(context: ApplyContext, requester: RequesterFields): AttachRejection | undefined {

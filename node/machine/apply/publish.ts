@@ -8,6 +8,7 @@ import { logHeader } from '../../../wire/frame.ts'
 import { type PublishFrame, readPublishFrame } from '../../../wire/frames/publish.ts'
 import { readRefusedPublishFrame } from '../../../wire/frames/refused-publish.ts'
 import { type Rules, ttlMsMaxOf } from '../base/rules.ts'
+import { mergeOnWrite } from '../commands/defaults.ts'
 import {
   append,
   capacityIn,
@@ -169,6 +170,7 @@ function publishFrom(
       // The cost must be the same on all replicas, but their caches differ. So a route from the cache costs as much as
       // a new one.
       context.routing -= routed.cost ?? 0
+      if (!('code' in routed)) mergeOnWrite(context, session, frame.topic(topic), routed)
     }
     i =
       'code' in routed

@@ -10,6 +10,7 @@ import type { ReadDeliveryAck } from '../../../wire/frames/transaction-acks.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
 import { Capacity } from '../commands/capacity.ts'
+import { mergeOnWrite } from '../commands/defaults.ts'
 import { isLater, rejectionOf, store } from '../delivery/admit.ts'
 import { dedupPrefix, dedupProblem, duplicateOf, remember, retainsId } from '../delivery/dedup.ts'
 import { KeyWrites } from '../delivery/key-writes.ts'
@@ -65,6 +66,7 @@ export function applyTransaction(
     const place = isReported && i === 0 ? positionOf(context, i) : undefined
     if (former === undefined) {
       if (place !== undefined) retainOutcome(context, session, to, { sequence, result: place })
+      mergeOnWrite(context, session, frame.topic(frame.topicNumber(i)), routed)
       store(context, routed, frame, i, 1, attributes)
       if (name !== undefined) remember(state, session, name, attributes?.dedupMs)
     } else {

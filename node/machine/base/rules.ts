@@ -131,6 +131,12 @@ const firstVersions = {
   recordsBlockedPops: 6,
   /** A list that a push has created stays after a publish to it, and a redrive of its dead letters creates it again. */
   keepsSharedLists: 6,
+  /** Streams get dead letters, and `deadLetter` may name a stream. */
+  deadLettersReachStreams: 6,
+  /** The defaults of the protocol that has created a queue or stream yield to a second protocol. */
+  mergesDefaults: 6,
+  /** A stream gets neither more partitions nor compaction while it has consumers that could not read it then. */
+  refusesLockOuts: 6,
   /** The cluster may have consumer groups, and nodes may report which members they have heard. */
   hasConsumerGroups: 5,
   /** A queue may keep the results of its messages, and settle frames may have reports. */

@@ -41,6 +41,7 @@ import { captureProducers } from './producers.ts'
 import { captureResults } from './results.ts'
 import { HeapRows, KeyedRows, OpenRows, OutcomeRows, ReadyRows, type Rows, TableRows } from './rows.ts'
 import { captureSchedules } from './schedules.ts'
+import { captureSharing } from './sharing.ts'
 import { captureStreamDeclarations } from './stream-declarations.ts'
 import { captureStreamKeys } from './stream-keys.ts'
 import { captureStreams } from './streams.ts'
@@ -87,6 +88,8 @@ export class Capture {
       ...this.#queueRows(),
       ...captureExchanges(state),
       captureStreamDeclarations(state),
+      ...captureSharing(state),
+      ...this.#streamDeadLetterRows(),
       ...this.#keyRows(),
       ...this.#consumerRows(),
       ...this.#orderRows(),
@@ -320,6 +323,13 @@ export class Capture {
       if (keyed !== undefined) rows.push(new KeyedRows(id, keyed, this.#messageColumns()))
     }
     return rows
+  }
+
+  #streamDeadLetterRows(): Rows[] {
+    const letters = this.#state.streamDeadLetters
+    return letters.streamIds.map(
+      (id) => new HeapRows(Section.streamDeadLetters, id, letters.of(id)!.messages.capture()!, this.#messageColumns()),
+    )
   }
 
   #dedupRows(): Rows[] {

@@ -160,6 +160,7 @@ export const storedBoots = stored<BootState>()(
 export const storedSessions = stored<Session>()(
   {
     name: text,
+    protocol: since(6, text, ''),
     id: integer,
     isAlive: computedFlag(({ id }, state) => state.sessions.has(id)),
     leaseMs: integer,
@@ -172,7 +173,7 @@ export const storedSessions = stored<Session>()(
     isLocal: since(5, flag, false),
     reportsPositions: since(5, flag, false),
   },
-  ['user', 'outcomes', 'attached', 'consumers', 'listeners', 'exclusiveQueues', 'channels', 'open'],
+  ['user', 'outcomes', 'attached', 'consumers', 'listeners', 'exclusiveQueues', 'channels', 'streamReaders', 'open'],
 )
 
 export const storedQueues = stored<Queue>()(
@@ -226,6 +227,7 @@ export const storedQueues = stored<Queue>()(
     'isDirty',
     'length',
     'deadLetterOf',
+    'defaults',
     'group',
     'exclusiveConsumers',
     'results',

@@ -45,6 +45,10 @@ export const Section = {
   streams: 74,
   /** Streams that AMQP clients have created. */
   streamDeclarations: 95,
+  protocolDefaults: 170,
+  streamReaders: 171,
+  /** Dead letters that wait to be copied into streams. */
+  streamDeadLetters: 172,
   virtualHosts: 71,
   exchanges: 39,
   /** Exchanges that have `hashHeader`, `delayed`, `deduplicates` or `protocol`. */

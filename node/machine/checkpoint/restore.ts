@@ -65,6 +65,7 @@ import { MessageColumnReader, type MessageColumns } from './message-columns.ts'
 import { producerSections, restoreTransactionRuns } from './producers.ts'
 import { restoreResults, restoreRunningJobs } from './results.ts'
 import { restoreSchedule } from './schedules.ts'
+import { restoreDefaults, restoreStreamReader } from './sharing.ts'
 import { restoreStreamDeclaration } from './stream-declarations.ts'
 import {
   restoreCompactedPartition,
@@ -108,6 +109,7 @@ export class Restoration {
     if (section === Section.keyed) return this.#keyed(rows, from)
     if (section === Section.keyOffsets) return restoreKeyOffsets(this.state, rows, from)
     if (section === Section.latestMessages) return restoreLatest(this.state, this.references, rows, from)
+    if (section === Section.streamDeadLetters) return this.#streamDeadLetters(rows, from)
     if (section === Section.streamRuns) return this.#streams.runs(rows, from)
     if (section === Section.delayedStreamRuns) return this.#streams.delayedRuns(rows, from)
     if (section === Section.transactionRuns) return restoreTransactionRuns(this.state, this.references, rows, from)
@@ -162,6 +164,10 @@ export class Restoration {
         return restoreExchange(this.state, from)
       case Section.streamDeclarations:
         return restoreStreamDeclaration(this.state, from)
+      case Section.protocolDefaults:
+        return restoreDefaults(this.state, from)
+      case Section.streamReaders:
+        return restoreStreamReader(this.state, from)
       case Section.virtualHosts:
         return restoreVirtualHost(this.state, from)
       case Section.exchangeOptions:
@@ -280,6 +286,7 @@ export class Restoration {
     session.lastSequence = row.lastSequence
     session.seen = row.seen
     session.isLocal = row.isLocal
+    session.protocol = row.protocol
     session.reportsPositions = row.reportsPositions
     this.#setTimer(session.lease, row.lease)
     this.#setTimer(session.grace, row.grace)
@@ -556,6 +563,19 @@ export class Restoration {
       if (from.integer() !== 0) throw new CheckpointFormatError('a message was delivered before it was enqueued')
     }
     this.#copies += rows
+  }
+
+  #streamDeadLetters(rows: number, from: ChunkReader): void {
+    const id = from.integer()
+    const stream = [...this.state.streams.values()].find((each) => each.id === id)
+    const messageColumns = this.#messageColumns()
+    for (let row = 0; row < rows; row++) {
+      const [dueMs, run] = [from.number(), runOf(messageColumns.read(from), 1, from.integer())]
+      if (stream === undefined || dueMs !== 0 || run.metadata?.isDead !== true) {
+        throw new CheckpointFormatError('a dead letter for a stream lacks its stream or its record')
+      }
+      this.state.streamDeadLetters.add(stream, run)
+    }
   }
 
   #ready(rows: number, from: ChunkReader): void {

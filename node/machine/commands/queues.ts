@@ -2,6 +2,7 @@
 
 import { limits } from '../../../wire/limits.ts'
 import { patternProblem, queueNameProblem } from '../../../wire/model/names.ts'
+import { Protocol, QUEUE_DEFAULTS } from '../../../wire/model/protocol-defaults.ts'
 import {
   type FixedSettings,
   isQueueSetting,
@@ -37,6 +38,14 @@ import type { Rejection } from '../state/outcomes.ts'
 import { countProtocolWork, protocolConflict } from '../state/protocol-settings.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import type { Queue, Session, State } from '../state/state.ts'
+import {
+  chosenSettings,
+  isSecondProtocol,
+  markChosen,
+  mergeQueueDefaults,
+  readDefaults,
+  recordDefaults,
+} from './defaults.ts'
 import { dropDetached } from './detached.ts'
 import {
   boundGroup,
@@ -76,6 +85,7 @@ export function declareQueue(context: ApplyContext, session: Session, fields: Fi
   }
   if (existing.owner !== undefined && existing.owner !== session) return notYours(existing)
   if (existing.durable === durable && existing.owner === owner) {
+    mergeQueueDefaults(context, existing, Protocol.sdk)
     existing.isTransient = false
     countUse(context.state, existing)
     return undefined
@@ -85,12 +95,12 @@ export function declareQueue(context: ApplyContext, session: Session, fields: Fi
 
 /**
  * Creates the queue, or changes the named settings and leaves the others. With `mustMatch`, an existing queue is only
- * compared, and never changed.
+ * compared, and never changed. The defaults of the queue's creator yield if the caller has another protocol.
  */
 export function configureQueue(
   context: ApplyContext,
   session: Session,
-  { queue: name, settings, mustMatch, ifProtocol }: Fields,
+  { queue: name, settings, mustMatch, ifProtocol, ifUnset, defaults }: Fields,
 ): CommandResult {
   if (typeof name !== 'string') return invalid('the queue name is not a string')
   if (!isFields(settings)) return invalid('the settings are not a map')
@@ -98,6 +108,8 @@ export function configureQueue(
   if (problem !== undefined) return invalid(problem)
   const { durable, exclusive, ...changes } = settings as FixedSettings & SettingChanges
   const { state } = context
+  const caller = readDefaults(state, defaults, QUEUE_DEFAULTS)
+  if ('code' in caller) return caller
   const former = state.queues.get(name)
   countProtocolWork(state, former?.settings.protocol)
   if (ifProtocol !== undefined && state.rules.hasDetachedDeliveries) {
@@ -105,7 +117,13 @@ export function configureQueue(
     if (conflict !== undefined) return conflict
   }
   const isKept = mustMatch === true && former !== undefined
-  const changed = changedSettings(isKept ? {} : (former?.settings ?? {}), changes)
+  const onlyAdds = ifUnset === true && state.rules.mergesDefaults
+  if (onlyAdds && former === undefined) return noSuchQueue(name)
+  // A change that depends on `protocol` is no declaration.
+  const merges =
+    former !== undefined && !isKept && ifProtocol === undefined && isSecondProtocol(former, caller.protocol)
+  const present = merges ? chosenSettings(former) : (former?.settings ?? {})
+  const changed = changedSettings(isKept ? {} : present, changes)
   const rejection = isKept ? undefined : changeRejection(state, former, changed)
   if (rejection !== undefined) return rejection
   if (exclusive) takeOver(state, name, session, durable)
@@ -115,9 +133,13 @@ export function configureQueue(
     if (result !== undefined) return result
   } else {
     if (existing.owner !== undefined && existing.owner !== session) return notYours(existing)
-    const is = { durable: existing.durable, exclusive: existing.owner !== undefined, ...existing.settings }
+    const isFirstOfProtocol = !isKept && state.rules.mergesDefaults && (merges || onlyAdds || existing.isTransient)
+    const open = isFirstOfProtocol && { maxPriority: changes.maxPriority }
+    const is = { durable: existing.durable, exclusive: existing.owner !== undefined, ...open, ...present }
     const wanted = isKept ? { durable: true, exclusive: false, ...changed, ...settings } : settings
-    const difference = differenceOf(is, wanted, isKept)
+    const difference =
+      differenceOf(is, wanted, isKept) ??
+      (onlyAdds ? differenceOf({ ...changed, ...present }, changed, true) : undefined)
     if (difference !== undefined) return { code: 'Precondition', message: `the queue '${name}' has ${difference}` }
     existing.isTransient = false
     if (isKept) {
@@ -128,6 +150,16 @@ export function configureQueue(
   const queue = state.queues.get(name)!
   const before = queue.settings
   changeSettings(state, queue, changed)
+  if (existing === undefined) recordDefaults(queue, caller)
+  else if (merges) queue.defaults = undefined
+  else {
+    const isRepeated = (each: string) =>
+      caller.names.some((name) => name === each && isSameSetting(before, changed, each))
+    markChosen(
+      queue,
+      Object.keys(changes).filter((each) => !isRepeated(each)),
+    )
+  }
   releaseDeadLetterQueue(state, before)
   if (state.rules.appliesSettingsByMatch) {
     applySettings(context, queue)
@@ -138,6 +170,10 @@ export function configureQueue(
   countUse(state, queue)
   markDirty(state, queue)
   return undefined
+}
+
+function isSameSetting(a: QueueSettings, b: QueueSettings, name: string): boolean {
+  return settingText(a[name as QueueSettingName]) === settingText(b[name as QueueSettingName])
 }
 
 /**

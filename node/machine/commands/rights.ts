@@ -95,6 +95,8 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   declareStream: useStream,
   bindStream: useStream,
   unbindStream: useStream,
+  addStreamReader: useStream,
+  removeStreamReader: nothing,
   setRetention: manageOrUseStream,
   configureStream: manageOrUseStream,
   growStream: manageOrUseStream,

@@ -56,6 +56,7 @@ export function settingsRejection(
     return namedGroupRejection(state, deadLetter.exchange, [deadLetter.key])
   }
   if (typeof deadLetter !== 'string') return undefined
+  if (state.rules.deadLettersReachStreams && state.streams.has(deadLetter)) return undefined
   const target = state.queues.get(deadLetter)
   if (target === undefined) return precondition(`there is no queue '${deadLetter}' for dead letters; declare it first`)
   if (target.group !== undefined) return onlyFromStream(deadLetter)

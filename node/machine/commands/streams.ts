@@ -1,16 +1,16 @@
 /** Commands that create, change, bind and delete streams. */
 
 import { limits } from '../../../wire/limits.ts'
-import { patternProblem, streamNameProblem } from '../../../wire/model/names.ts'
+import { streamNameProblem } from '../../../wire/model/names.ts'
+import { type ProtocolDefaults, RETENTION_LIMITS, STREAM_DEFAULTS } from '../../../wire/model/protocol-defaults.ts'
 import { type AmqpDeclaration, queueSettingProblem } from '../../../wire/model/queue-settings.ts'
 import { messageCount, notAStoreText, type RetentionLimits, retentionProblem } from '../../../wire/model/stream.ts'
 import { forgetOffsetsOf } from '../coordinator/offsets.ts'
 import { releaseDedupIds } from '../delivery/dedup.ts'
 import { applyRetention } from '../delivery/streams.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
-import { deleteQueue } from '../lifecycle/queues.ts'
+import { deleteQueue, isWanted } from '../lifecycle/queues.ts'
 import { limitsOf, partitionStatsOf } from '../queries/streams.ts'
-import { lack } from '../routing/authorize.ts'
 import { noSuchStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { clearKeyTtl, markSharedName } from '../state/keyspace.ts'
@@ -18,13 +18,17 @@ import type { Rejection } from '../state/outcomes.ts'
 import { quotaRejection, reservationRejection } from '../state/quotas.ts'
 import { keepKeys, type Retention, type Session, type State, Stream, setCompacted } from '../state/state.ts'
 import { Partition } from '../stream/partition.ts'
+import { addDefaultBinding, isSecondProtocol, markChosen, mergeRetention, readDefaults } from './defaults.ts'
 import { type Command, type CommandResult, invalid, isIn, limitExceeded, precondition } from './result.ts'
 import { deletionRejection } from './settings.ts'
+import { bindStream, newBindings, problemOfPattern, unbindStream } from './stream-bindings.ts'
 import { keyLimitsOf } from './stream-keys.ts'
+import { lockOutByCompaction, lockOutByPartitions } from './stream-readers.ts'
 
 /**
  * Creates the stream, or adds to it: a longer retention, more partitions and more bindings. So no instance of a service
- * can remove messages by starting with older settings. With `ifAbsent`, an existing stream stays as it is.
+ * can remove messages by starting with older settings. With `ifAbsent`, an existing stream stays as it is. Either way, the
+ * defaults of another protocol yield (defaults.ts).
  */
 export function declareStream(context: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { state } = context
@@ -41,7 +45,9 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
     return invalid(`segmentBytes must be a whole number from ${limits.segmentBytesMin} to ${limits.segmentBytesMax}`)
   }
   const known = state.streams.get(name)
-  if (known !== undefined && fields.ifAbsent === true) return undefined
+  const caller = readDefaults(state, fields.defaults, STREAM_DEFAULTS)
+  if ('code' in caller) return caller
+  if (known !== undefined && fields.ifAbsent === true) return joinStream(state, session, known, caller, fields)
   if (known !== undefined && fields.mustBeNew === true) return conflict(`the stream '${name}' exists already`)
   if (!isConfig(config)) return invalidConfig
   const added = newBindings(state, session, known, patterns)
@@ -53,6 +59,8 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   if (morePartitions > 0 && partitionCount(state) + morePartitions > limits.partitionsMax) {
     return limitExceeded(`all streams together would have more than ${limits.partitionsMax} partitions`)
   }
+  const lockOut = known !== undefined && morePartitions > 0 ? lockOutByPartitions(state, known) : undefined
+  if (lockOut !== undefined) return lockOut
   if (known === undefined && fields.compacted === true && (fields.retention as RetentionLimits).count !== undefined) {
     return noCount(name)
   }
@@ -66,7 +74,11 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   const stream = known ?? addStream(state, new Stream(context.generateId(), name, session.user, retention))
   if (known === undefined) Object.assign(stream, { amqp: fields.amqp as AmqpDeclaration | undefined, config })
   if (known === undefined) stream.epoch = Math.max(0, Math.floor(state.wallMs))
-  stream.retention = longerOf(stream.retention, retention)
+  if (known === undefined && keyLimits.maxBytes === 0 && state.rules.mergesDefaults) {
+    stream.defaults = { protocol: caller.protocol, names: fields.compacted === true ? ['binding'] : STREAM_DEFAULTS }
+  }
+  mergeRetention(stream, retention, caller.names, true)
+  if ((patterns as string[]).includes(name) && !caller.names.includes('binding')) markChosen(stream, ['binding'])
   stream.segmentBytes = segmentBytes ?? stream.segmentBytes
   for (let i = 0; i < morePartitions; i++) stream.partitions.push(new Partition())
   setCompacted(stream, known?.isCompacted ?? fields.compacted === true)
@@ -76,17 +88,48 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   return undefined
 }
 
-export const setRetention = onStream(({ state }, stream, _session, { retention }) => {
+/** A declaration that would have created the stream, if another protocol had not come first. */
+function joinStream(
+  state: State,
+  session: Session,
+  stream: Stream,
+  caller: ProtocolDefaults,
+  fields: Fields,
+): CommandResult {
+  if (!isSecondProtocol(stream, caller.protocol) || fields.validateOnly === true) return undefined
+  const { bind, config = '' } = fields
+  if (!isConfig(config)) return invalidConfig
+  const isFirstConfig = stream.config === '' && config !== ''
+  if (isFirstConfig) stream.config = config
+  mergeRetention(stream, retentionOf(fields.retention as RetentionLimits), caller.names, isFirstConfig)
+  if (Array.isArray(bind) && bind.includes(stream.name)) addDefaultBinding(state, session, stream, caller.protocol)
+  state.walked += applyRetention(state, stream)
+  return undefined
+}
+
+export const setRetention = onStream(({ state }, stream, _session, { retention }) =>
+  changeRetention(state, stream, retention, []),
+)
+
+/** The limits in `defaults` do not count as chosen, unless they change. */
+function changeRetention(state: State, stream: Stream, retention: Value, defaults: readonly string[]): CommandResult {
   const problem = retentionProblem(retention)
   if (problem !== undefined) return invalid(problem)
   if (stream.maxBytes > 0) return fixedRetention(stream.name)
   if (stream.isCompacted && (retention as RetentionLimits).count !== undefined) return noCount(stream.name)
+  const previous = stream.retention
   stream.retention = retentionOf(retention as RetentionLimits)
+  markChosen(
+    stream,
+    RETENTION_LIMITS.filter((limit) => !defaults.includes(limit) || stream.retention[limit] !== previous[limit]),
+  )
   state.walked += applyRetention(state, stream)
   return undefined
-})
+}
 
-export const configureStream = onStream((context, stream, session, fields) => {
+export const configureStream = onStream((context, stream, _session, fields) => {
+  const caller = readDefaults(context.state, fields.defaults, STREAM_DEFAULTS)
+  if ('code' in caller) return caller
   const { config, formerConfig } = fields
   const { name, partitions, groups, maxKeys, delayed } = stream
   const isCompacted = fields.compacted === true
@@ -96,6 +139,8 @@ export const configureStream = onStream((context, stream, session, fields) => {
   if (formerConfig !== stream.config) return conflict(`the settings of '${name}' have changed meanwhile`)
   if (isCompacted && (fields.retention as RetentionLimits).count !== undefined) return noCount(name)
   if (isCompacted !== stream.isCompacted) {
+    const lockOut = isCompacted ? lockOutByCompaction(context.state, stream) : undefined
+    if (lockOut !== undefined) return lockOut
     const hasRows = partitions.some(
       (each) => each.first < each.next || (each.latest?.rows.size ?? 0) + each.openSpans > 0,
     )
@@ -109,12 +154,12 @@ export const configureStream = onStream((context, stream, session, fields) => {
     setCompacted(stream, isCompacted)
     context.state.timers.stop(stream.ageCheck)
   }
-  const rejection = setRetention(context, session, fields)
+  const rejection = changeRetention(context.state, stream, fields.retention, isCompacted ? [] : caller.names)
   if (rejection === undefined) stream.config = config
   return rejection
 })
 
-export const growStream = onStream((context, { name, partitions, retention }, session, fields) => {
+export const growStream = onStream((context, { name, partitions, retention, defaults }, session, fields) => {
   if (typeof fields.partitions === 'number' && fields.partitions <= partitions.length) {
     return conflict(`the stream '${name}' has ${partitions.length} partitions already`)
   }
@@ -122,6 +167,7 @@ export const growStream = onStream((context, { name, partitions, retention }, se
     stream: name,
     partitions: fields.partitions ?? null,
     retention: { ...limitsOf(retention) },
+    defaults: defaults && { ...defaults },
     validateOnly: fields.validateOnly === true,
   })
 })
@@ -151,6 +197,7 @@ export const addStreamBinding = onStream(({ state }, stream, session, { pattern 
   const added = newBindings(state, session, stream, [pattern])
   if ('code' in added) return added
   for (const each of added) bindStream(state, stream, each)
+  if (pattern === stream.name) markChosen(stream, ['binding'])
   return undefined
 })
 
@@ -158,6 +205,7 @@ export const removeStreamBinding = onStream(({ state }, stream, _session, { patt
   const problem = problemOfPattern(pattern)
   if (problem !== undefined) return invalid(problem)
   unbindStream(state, stream, pattern as string)
+  if (pattern === stream.name) markChosen(stream, ['binding'])
   return undefined
 })
 
@@ -170,7 +218,9 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   const stream = state.streams.get(name as string)
   if (stream === undefined) return undefined
   if (fields.ifLatest === true && stream.maxBytes === 0) return precondition(notAStoreText(stream.name))
-  const hasPending = stream.partitions.some(({ latest }) => latest?.oldestPending !== undefined)
+  const hasPending =
+    state.streamDeadLetters.of(stream.id) !== undefined ||
+    stream.partitions.some(({ latest }) => latest?.oldestPending !== undefined)
   if (ifEmpty === true && (hasPending || stream.delayed + messageCount(partitionStatsOf(stream)) > 0)) {
     return precondition(`the stream '${stream.name}' has messages`)
   }
@@ -178,6 +228,10 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   state.walked += stream.bindings.size + stream.partitions.length + queues.length + stream.readerGroups.size
   const rejection = queues.map((queue) => deletionRejection(state, queue)).find((each) => each !== undefined)
   if (rejection !== undefined) return rejection
+  if (isDeadLetterTarget(state, stream)) {
+    return precondition(`the stream '${stream.name}' gets the dead letters of queues whose deadLetter names it`)
+  }
+  state.streamDeadLetters.clear(stream.id)
   for (const queue of queues) deleteQueue(state, queue)
   state.walked += state.exchanges.countTo(stream)
   if (state.exchanges.countTo(stream) > 0) state.routes.clear()
@@ -202,6 +256,13 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   return undefined
 }
 
+/** Its own groups do not count, since they are deleted with it. */
+function isDeadLetterTarget(state: State, stream: Stream): boolean {
+  const own = [...stream.groups].filter(({ queue }) => queue.settings.deadLetter === stream.name)
+  const named = { name: stream.name, deadLetterOf: stream.deadLetterOf - own.length }
+  return state.rules.deadLettersReachStreams && isWanted(state, named)
+}
+
 export function onStream(
   command: (context: ApplyContext, stream: Stream, session: Session, fields: Fields) => CommandResult,
 ): Command {
@@ -210,30 +271,6 @@ export function onStream(
     const stream = context.state.streams.get(fields.stream)
     return stream === undefined ? noSuchStream(fields.stream) : command(context, stream, session, fields)
   }
-}
-
-/** Returns the patterns that the stream does not have yet, or why it cannot get them. */
-function newBindings(
-  state: State,
-  session: Session,
-  stream: Stream | undefined,
-  patterns: Value,
-): string[] | Rejection {
-  const most = limits.bindingsPerStreamMax
-  if (!Array.isArray(patterns) || patterns.length > most)
-    return invalid(`bind must be a list of up to ${most} patterns`)
-  state.walked += patterns.length
-  for (const pattern of patterns) {
-    const problem = problemOfPattern(pattern)
-    const rejection = problem === undefined ? lack(state, session, 'subscribe', pattern) : invalid(problem)
-    if (rejection !== undefined) return rejection
-  }
-  const added = [...new Set<string>(patterns)].filter((pattern) => !stream?.bindings.has(pattern))
-  if ((stream?.bindings.size ?? 0) + added.length > most) {
-    return limitExceeded(`the stream would have more than ${most} bindings`)
-  }
-  if (state.streamBindings.size + added.length <= limits.streamBindingsMax) return added
-  return limitExceeded(`all streams together would have more than ${limits.streamBindingsMax} bindings`)
 }
 
 const invalidConfig = invalid(`the settings must be a text of up to ${limits.streamConfigCharsMax} characters`)
@@ -258,27 +295,11 @@ function isSegmentSize(bytes: Value): bytes is number {
   return isIn(bytes, limits.segmentBytesMax) && bytes >= limits.segmentBytesMin
 }
 
-function problemOfPattern(pattern: Value): string | undefined {
-  return typeof pattern === 'string' ? patternProblem(pattern) : 'the pattern is not a string'
-}
-
 function addStream(state: State, stream: Stream): Stream {
   state.streams.set(stream.name, stream)
   markSharedName(state, stream)
   state.users.queues.add(stream.creator, 1)
   return stream
-}
-
-function bindStream(state: State, stream: Stream, pattern: string): void {
-  stream.bindings.add(pattern)
-  state.streamBindings.add(pattern, stream)
-  state.routes.clear()
-}
-
-function unbindStream(state: State, stream: Stream, pattern: string): void {
-  if (!stream.bindings.delete(pattern)) return
-  state.streamBindings.remove(pattern, stream)
-  state.routes.clear()
 }
 
 export function partitionCount(state: State): number {
@@ -291,8 +312,4 @@ export function partitionCount(state: State): number {
 function retentionOf(limits: RetentionLimits): Retention {
   const none = Number.POSITIVE_INFINITY
   return { ageMs: limits.ageMs ?? none, bytes: limits.bytes ?? none, count: limits.count ?? none }
-}
-
-function longerOf(a: Retention, b: Retention): Retention {
-  return { ageMs: Math.max(a.ageMs, b.ageMs), bytes: Math.max(a.bytes, b.bytes), count: Math.max(a.count, b.count) }
 }

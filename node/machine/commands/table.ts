@@ -34,6 +34,7 @@ import { move, redrive, stopRedrive } from './redrive.ts'
 import { listen, unlisten } from './responders.ts'
 import type { Command } from './result.ts'
 import { removeSchedule, runSchedule, setSchedule } from './schedules.ts'
+import { addStreamReader, removeStreamReader } from './stream-readers.ts'
 import {
   addStreamBinding,
   configureStream,
@@ -80,6 +81,8 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   deleteStream: { apply: deleteStream, machineVersion: 5 },
   configureStream: { apply: configureStream, machineVersion: 5 },
   growStream: { apply: growStream, machineVersion: 5 },
+  addStreamReader: { apply: addStreamReader, machineVersion: 6 },
+  removeStreamReader: { apply: removeStreamReader, machineVersion: 6 },
   trimStream: { apply: trimStream, machineVersion: 5 },
   initProducer: { apply: initProducer, machineVersion: 5 },
   addToTransaction: { apply: addToTransaction, machineVersion: 5 },

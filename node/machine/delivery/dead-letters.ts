@@ -1,8 +1,10 @@
 /**
  * Dead letters: messages that were rejected or that failed too often. They leave their queue and are appended to
- * another one, with their counters reset. Their bodies stay where they are in the log.
+ * another one, with their counters reset. Their bodies stay where they are in the log. Those for a stream wait until the
+ * leader has copied them (apply/dead-letter-copy.ts).
  */
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
+import { limits } from '../../../wire/limits.ts'
 import {
   type DeadLetterRecord,
   type ErrorLocation,
@@ -18,11 +20,12 @@ import {
   hasTooManyHops,
   nextHop,
   queuesPassed,
+  streamsNotPassed,
 } from '../routing/dead-letters.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { reordered } from '../state/priorities.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
-import { Queue, type State, settingOf } from '../state/state.ts'
+import { Queue, type State, type Stream, settingOf } from '../state/state.ts'
 import { enqueue } from './enqueue.ts'
 
 /**
@@ -33,6 +36,11 @@ export const DEAD_LETTERS = 'meshmq.dead-letters'
 const DEAD_LETTERS_ID = 1
 /** The TTL of that queue: two weeks. Operators can override it. */
 const KEPT_MS = 14 * 24 * 60 * 60 * 1000
+
+interface Targets {
+  readonly queues: readonly Queue[]
+  readonly streams: readonly Stream[]
+}
 
 /** Creates the default dead-letter queue, unless an application has a queue of this name. */
 export function createDeadLetterQueue({ queues }: State): void {
@@ -100,9 +108,10 @@ export function makeDeadLetters(
     defer(context, queue, fallback, run, metadata)
   else {
     const named = route === undefined ? deadLetterQueue(state, queue, reason) : fallback
-    const targets = to === undefined ? namedTargets(state, named, metadata) : routedTargets(context, metadata)
-    if (targets.length === 0) return
-    state.totals.joined += run.count * targets.length
+    const stream = typeof setting === 'string' ? state.streams.get(setting) : undefined
+    const targets = to === undefined ? namedTargets(state, named, stream, metadata) : routedTargets(context, metadata)
+    if (targets.queues.length + targets.streams.length === 0) return
+    state.totals.joined += run.count * targets.queues.length
     enqueueDead(context, queue, targets, run, metadata)
   }
   queue.deadLettered += run.count
@@ -111,39 +120,69 @@ export function makeDeadLetters(
 }
 
 /** A dead letter that would enter a cycle goes to the default dead-letter queue. */
-function namedTargets(state: State, named: Queue | undefined, metadata: MessageMetadata): readonly Queue[] {
+function namedTargets(
+  state: State,
+  named: Queue | undefined,
+  stream: Stream | undefined,
+  metadata: MessageMetadata,
+): Targets {
+  const streams = stream === undefined ? [] : streamsNotPassed(state, [stream], metadata)
+  if (streams.length > 0) return { queues: [], streams }
   const isCycle = named !== undefined && (hasTooManyHops(metadata) || queuesPassed(metadata)?.has(named.name))
   const target = isCycle ? defaultQueue(state) : named
-  return target === undefined ? [] : [target]
+  return { queues: target === undefined ? [] : [target], streams }
 }
 
 /**
  * If the route is unknown, forbidden or exceeds the limit of hops or copies, the default dead-letter queue gets the
  * message.
  */
-function routedTargets(context: ApplyContext, metadata: MessageMetadata): readonly Queue[] {
-  const { queues, cost } = deadLetterRoute(context.state, metadata)
+function routedTargets(context: ApplyContext, metadata: MessageMetadata): Targets {
+  const { queues, streams = [], cost } = deadLetterRoute(context.state, metadata)
   context.deadLetterRouting -= cost
-  return queues ?? [defaultQueue(context.state)].filter((queue) => queue !== undefined)
+  return { queues: queues ?? [defaultQueue(context.state)].filter((queue) => queue !== undefined), streams }
 }
 
 function enqueueDead(
   context: ApplyContext,
   from: Queue,
-  targets: readonly Queue[],
+  { queues, streams }: Targets,
   run: MessageRun,
   died: MessageMetadata,
 ): void {
   const { index, position, count } = run
   const { transfer, deaths } = died
   const dead =
-    transfer === undefined ? died : withTransfer(died, { ...transfer, copies: transfer.copies * targets.length })
+    transfer === undefined
+      ? died
+      : withTransfer(died, { ...transfer, copies: transfer.copies * (queues.length + streams.length) })
   // A republished message is an ordinary message again, except in the default dead-letter queue.
   const elsewhere = deaths[0]!.to === undefined ? dead : { ...dead, isDead: false, firstTakenMs: 0 }
-  for (const to of targets) {
+  for (const to of queues) {
     const metadata = reordered(context.state, from, to, to.name === DEAD_LETTERS ? dead : elsewhere)
     enqueue(context, to, { index, position, count, attempts: 0, ...context.nextOrderKey(count), metadata })
   }
+  if (streams.length === 0) return
+  const metadata = reordered(context.state, from, defaultQueue(context.state) ?? from, dead)
+  holdForStreams(context, streams, { index, position, count, attempts: 0, ...context.nextOrderKey(count), metadata })
+}
+
+/** As many dead letters may wait for all streams together as one queue holds. */
+function holdForStreams(context: ApplyContext, streams: readonly Stream[], run: MessageRun): void {
+  const waiting = context.state.streamDeadLetters
+  if (waiting.count + run.count * streams.length > limits.queueMessagesMax) return keepInDefaultQueue(context, run)
+  for (const stream of streams) {
+    if (waiting.of(stream.id) === undefined) context.effects.push({ type: 'feedable', queue: stream.id })
+    waiting.add(stream, run)
+  }
+}
+
+/** For dead letters that a stream cannot take. */
+export function keepInDefaultQueue(context: ApplyContext, run: MessageRun): void {
+  const fallback = defaultQueue(context.state)
+  if (fallback === undefined) return
+  context.state.totals.joined += run.count
+  enqueue(context, fallback, { ...run, ...context.nextOrderKey(run.count) })
 }
 
 /** Whether the entry's routing budget for dead letters is used up, or earlier ones still wait to be routed. */
@@ -176,8 +215,9 @@ function defer(
 export function routeDeferred(context: ApplyContext, fallback: Queue, run: MessageRun): void {
   const { totals } = context.state
   const targets = routedTargets(context, run.metadata!)
-  if (targets.length === 0) totals.dropped += run.count
-  else totals.joined += run.count * (targets.length - 1)
+  if (targets.queues.length > 0) totals.joined += run.count * (targets.queues.length - 1)
+  else if (targets.streams.length > 0) totals.moved += run.count
+  else totals.dropped += run.count
   enqueueDead(context, fallback, targets, run, run.metadata!)
 }
 

@@ -6,6 +6,9 @@
  *
  * In the header, session and sequence are those of the publish, so the messages keep their ids. The epoch is the id of
  * the group's queue, and `seen` the revision of its cursor.
+ *
+ * Since machine version 6 the epoch may be the id of a stream. The frame then has the copy of one dead letter, and `from`
+ * and `next` are its order key (apply/dead-letter-copy.ts).
  */
 import { FrameKind, logHeader } from '../../../wire/frame.ts'
 import { type PublishFrame, PublishFrameBuilder } from '../../../wire/frames/publish.ts'

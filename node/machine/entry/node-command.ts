@@ -35,6 +35,8 @@ export type NodeCommand =
       readonly detachGraceMs: number
       readonly name: string
       readonly isLocal?: boolean
+      /** The tag of the client's protocol. Since machine version 6. */
+      readonly protocol?: string
     } & Boot)
   /**
    * Attaches a session to this boot under a new epoch. A command that repeats the connection number gets the same epoch

@@ -2,10 +2,12 @@
 import type { ListEnd, Operation } from '../../../wire/keyspace/operations.ts'
 import type { Failure, Result } from '../../../wire/keyspace/results.ts'
 import { limits } from '../../../wire/limits.ts'
+import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import { handleOf } from '../backlog/backlog.ts'
 import { frontKey, type MessageRun, type OrderKey, partOf } from '../backlog/order-key.ts'
 import { BLOCKED_NAMES_MAX } from '../base/constants.ts'
+import { mergeQueueDefaults } from '../commands/defaults.ts'
 import { declareQueue } from '../commands/queues.ts'
 import { isIn, limitExceeded } from '../commands/result.ts'
 import { endReservation, hasExpired, watchRemoval } from '../delivery/dispatch.ts'
@@ -83,6 +85,7 @@ function queueFor({ state, context, session }: WriteScope, name: string, end: Li
     countUse(state, queue)
     context.nextId()
   }
+  mergeQueueDefaults(context, queue, Protocol.redis)
   return queue
 }
 

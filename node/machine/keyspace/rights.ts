@@ -1,5 +1,6 @@
 /** The rights that a transaction needs. */
 import { type Condition, changesListOrStream, namesOf, type Operation } from '../../../wire/keyspace/operations.ts'
+import { chosenBindings } from '../commands/defaults.ts'
 import { lack, publishAuthorizer } from '../routing/authorize.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { State, Stream } from '../state/state.ts'
@@ -37,5 +38,5 @@ function lackOfDeletion({ state, session }: ReadScope, name: string): Rejection 
 }
 
 export function hasDependents(state: State, stream: Stream): boolean {
-  return stream.groups.size + stream.bindings.size + state.exchanges.countTo(stream) > 0
+  return stream.groups.size + chosenBindings(stream) + state.exchanges.countTo(stream) > 0
 }

@@ -2,6 +2,8 @@
 import { ID_MAX, readId } from '../../../wire/keyspace/entry-id.ts'
 import type { Operation } from '../../../wire/keyspace/operations.ts'
 import type { Failure, Result } from '../../../wire/keyspace/results.ts'
+import { Protocol, STREAM_DEFAULTS } from '../../../wire/model/protocol-defaults.ts'
+import { liftDefaultRetention } from '../commands/defaults.ts'
 import { declareStream } from '../commands/streams.ts'
 import { enqueueLogged } from '../delivery/groups.ts'
 import { countsBytes } from '../delivery/overflow.ts'
@@ -17,10 +19,12 @@ import { noKey, type ReadScope, rejected, streamAt, streamLength, streamVersion,
 export function streamFor(scope: WriteScope, name: string, creates: boolean): Stream | Failure {
   const { state, context, session } = scope
   const stream = streamAt(state, name)
+  if (creates && !('failure' in stream)) liftDefaultRetention(state, stream, Protocol.redis)
   if (stream !== noKey || !creates) return stream
   const idle = state.queues.get(name)
   if (idle !== undefined) deleteQueue(state, idle)
-  const result = declareStream(context, session, { stream: name, retention: {} })
+  const defaults = { protocol: Protocol.redis, names: STREAM_DEFAULTS }
+  const result = declareStream(context, session, { stream: name, retention: {}, defaults })
   if (result !== undefined && 'code' in result) return rejected(result)
   context.nextId()
   return state.streams.get(name)!
@@ -40,6 +44,7 @@ export function append(scope: WriteScope, operation: Operation<'append'>): Resul
   if ('failure' in stream) return stream
   const first = firstIdOf(stream.partitions[0]!, operation, state.wallMs)
   if (typeof first !== 'bigint') return first
+  if (!operation.creates) liftDefaultRetention(state, stream, Protocol.redis)
   const { queues, streams = [] } = othersOf(state, name)
   const isOneByOne = streams.length > 0 || queues.some((queue) => countsBytes(state, queue))
   let done = 0

@@ -53,7 +53,8 @@ export function countSettings(state: State, queue: Queue, change: 1 | -1): void 
   const { deadLetter, maxBytes, protocol } = queue.settings
   state.protocolBytes += change * countedBytesOf(protocol)
   if (maxBytes !== undefined) state.byteLimits += change
-  const target = typeof deadLetter === 'string' ? state.queues.get(deadLetter) : undefined
+  const target =
+    typeof deadLetter === 'string' ? (state.queues.get(deadLetter) ?? state.streams.get(deadLetter)) : undefined
   if (target !== undefined && target !== queue) target.deadLetterOf += change
 }
 

@@ -46,7 +46,7 @@ interface Requester {
 export function openSession(
   context: ApplyContext,
   requester: Requester,
-  options: Pick<Session, 'name' | 'leaseMs' | 'detachGraceMs' | 'isLocal'>,
+  options: Pick<Session, 'name' | 'leaseMs' | 'detachGraceMs' | 'isLocal' | 'protocol'>,
 ): AttachRejection | undefined {
   const { state } = context
   const boot = bootFor(context, requester.node, requester.bootId)
@@ -61,6 +61,7 @@ export function openSession(
   const { name, leaseMs, detachGraceMs } = options
   const session = new Session(context.generateId(), name, leaseMs, detachGraceMs, requester.connection, requester.user)
   session.isLocal = options.isLocal
+  session.protocol = options.protocol
   state.sessions.set(session.id, session)
   rememberOpening(boot, requester.nonce, session.id)
   attachTo(context, session, boot)

@@ -33,9 +33,21 @@ export function partitionStatsOf({ partitions }: Stream): PartitionStats[] {
   }))
 }
 
-export function outlineOf({ name, id, partitions, retention, isCompacted, maxBytes, config }: Stream): StreamOutline {
+export function outlineOf(stream: Stream): StreamOutline {
+  const { name, id, partitions, retention, isCompacted, maxBytes, config, defaults, bindings } = stream
+  const lacksBinding = defaults?.names.includes('binding') === true && !bindings.has(name)
   const isStore = maxBytes > 0
-  return { name, id, partitions: partitions.length, retention: limitsOf(retention), isCompacted, isStore, config }
+  return {
+    name,
+    id,
+    partitions: partitions.length,
+    retention: limitsOf(retention),
+    isCompacted,
+    isStore,
+    config,
+    protocol: defaults?.protocol,
+    lacksBinding,
+  }
 }
 
 export function limitsOf({ ageMs, bytes, count }: Retention): RetentionLimits {

@@ -1,5 +1,6 @@
 /**
- * Routes dead letters that are republished through an exchange or on a topic. They may reach several queues, or none.
+ * Routes dead letters that are republished through an exchange or on a topic. They may reach several queues and
+ * streams, or none.
  *
  * The rules prevent unbounded copies, and endless cycles that involve no consumer: a dead letter does not return to a
  * queue unless it was rejected or moved since it was there.
@@ -27,7 +28,7 @@ import {
   type Transfer,
 } from '../backlog/message-metadata.ts'
 import { DEAD_LETTER_COPIES_MAX, DEAD_LETTER_RECORDS_MAX } from '../base/constants.ts'
-import { type Queue, type QueueExchange, type State, settingOf } from '../state/state.ts'
+import { type Queue, type QueueExchange, type State, type Stream, settingOf } from '../state/state.ts'
 import { arrivesWithoutRight, routeExchange } from './exchanges.ts'
 import { withBoundStreams } from './streams.ts'
 
@@ -132,16 +133,27 @@ export function hasTooManyHops({ transfer }: MessageMetadata): boolean {
   return transfer !== undefined && transfer.hops >= DEAD_LETTER_RECORDS_MAX - 1
 }
 
+/** A dead letter of a group never returns to its stream, which would give it to all groups again. */
+export function streamsNotPassed(
+  state: State,
+  streams: readonly Stream[],
+  { deaths }: MessageMetadata,
+): readonly Stream[] {
+  if (!state.rules.deadLettersReachStreams || streams.length === 0) return []
+  const passed = new Set(deaths.map(({ queue }) => state.queues.get(queue)?.group?.stream))
+  return streams.filter((stream) => !passed.has(stream))
+}
+
 /**
- * Returns the queues that get a dead letter, whose latest record has its destination, and the cost of finding them.
+ * Returns the queues and streams that get a dead letter, whose latest record has its destination, and the cost of finding them.
  * `queues` is undefined if the route depends on headers that the message does not store, has too many hops, makes too
- * many copies, leads to topics for which no user was authorized, or leads only to streams and groups, which take no dead
- * letters.
+ * many copies, leads to topics for which no user was authorized, or leads only to groups, and to streams that must
+ * not get it.
  */
 export function deadLetterRoute(
   state: State,
   metadata: MessageMetadata,
-): { readonly queues: readonly Queue[] | undefined; readonly cost: number } {
+): { readonly queues: readonly Queue[] | undefined; readonly streams?: readonly Stream[]; readonly cost: number } {
   const { deaths, sent, transfer } = metadata
   const { exchange, keys } = asExchangeDestination(deaths[0]!.to!)
   const headers = sent && destinedExchange(sent)?.headers
@@ -157,17 +169,19 @@ export function deadLetterRoute(
     (arrivesWithoutRight(state, target, reached) || exceedsCreator(state, deaths[0]!.queue, target))
   )
     return { queues: undefined, cost }
-  if (headers === undefined && route.usesHeaders && route.queues.length === 0) return { queues: undefined, cost }
+  const streams = streamsNotPassed(state, route.streams ?? [], metadata)
+  if (headers === undefined && route.usesHeaders && route.queues.length === 0)
+    return { queues: undefined, streams, cost }
   const passed = queuesPassed(metadata) ?? queuesSinceRejection(deaths)
   const plain = route.queues.filter(({ group }) => group === undefined)
   const queues = plain.filter(({ name }) => !passed.has(name))
   const hasOtherTakers = route.streams !== undefined || plain.length < route.queues.length
-  if (queues.length === 0 && hasOtherTakers) return { queues: undefined, cost }
+  if (queues.length + streams.length === 0 && hasOtherTakers) return { queues: undefined, cost }
   const leadsBack = queues.length < plain.length
   const isTooMany =
     transfer !== undefined &&
     (multipliesTooOften(transfer, queues.length) || (leadsBack && feedEachOther(state, queues)))
-  return { queues: queues.length > 0 && (isTooMany || hasTooManyHops(metadata)) ? undefined : queues, cost }
+  return { queues: queues.length > 0 && (isTooMany || hasTooManyHops(metadata)) ? undefined : queues, streams, cost }
 }
 
 /**

@@ -26,7 +26,9 @@ export function reordered(state: State, from: Queue, to: Queue, metadata: Messag
   const [before, after] = [from.settings.maxPriority, to.settings.maxPriority]
   if (before === undefined && after === undefined) return metadata
   const { priority: level, given } = metadata
-  const implied = level === defaults.priority ? undefined : before === undefined ? level : level - defaults.priority
+  // A level below the default is that of a message from before the queue got its `maxPriority`.
+  const isPublished = before === undefined || level < defaults.priority
+  const implied = level === defaults.priority ? undefined : isPublished ? level : level - defaults.priority
   const priority = given ?? implied
   return { ...metadata, priority: levelIn(after, priority), given: unimpliedPriority(state, after, priority) }
 }

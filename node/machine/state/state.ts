@@ -15,6 +15,7 @@ import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { ListEnd } from '../../../wire/keyspace/operations.ts'
 import { limits } from '../../../wire/limits.ts'
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
+import type { ProtocolDefaults } from '../../../wire/model/protocol-defaults.ts'
 import type { AmqpDeclaration, ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
 import { Backlog } from '../backlog/backlog.ts'
@@ -43,6 +44,7 @@ import type { KeyState } from './key-state.ts'
 import { Overrides } from './overrides.ts'
 import { type QueueResults, Results, type RunningJob } from './results.ts'
 import { Schedules } from './schedules.ts'
+import { StreamDeadLetters } from './stream-dead-letters.ts'
 import { TopicCache } from './topic-cache.ts'
 import { TopicTrie } from './topic-trie.ts'
 import { Users } from './users.ts'
@@ -164,6 +166,10 @@ export class Session {
   readonly detachGraceMs: number
   /** Its client runs in the process of its node, and so cannot outlive that process. */
   isLocal = false
+  /** The tag of its client's protocol. Empty: unknown, as in all sessions that began before machine version 6. */
+  protocol = ''
+  /** Its registered readers by their numbers, each with the id of its stream. Undefined for most sessions. */
+  streamReaders: Map<number, { readonly stream: number; readonly name: string }> | undefined
   /** Its client learns where in the log its messages with a `dedupId` are. */
   reportsPositions = false
   /** Last sequence applied. Invariant: increases by one with each message or command. */
@@ -331,6 +337,8 @@ export class Queue {
    * it.
    */
   settings: StoredQueueSettings = {}
+  /** The settings that yield to a second protocol (commands/defaults.ts). */
+  defaults: ProtocolDefaults | undefined
   /** How many queues name this one as their `deadLetter`. */
   deadLetterOf = 0
   /** The number of its consumers that share it with no other. */
@@ -498,10 +506,14 @@ export class Stream {
    */
   epoch = 0
   retention: Retention
+  /** The settings that yield to a second protocol. Undefined for stores, and for streams from before machine version 6. */
+  defaults: ProtocolDefaults | undefined
   /** A segment file grows up to this size. */
   segmentBytes = limits.segmentBytesMax
   readonly bindings = new Set<string>()
   readonly partitions: Partition[] = []
+  /** How many queues name it as their `deadLetter`. */
+  deadLetterOf = 0
   /** In the order of their ids. */
   readonly groups = new Set<Group>()
   /** In the order in which they were made. They read its first partition. */
@@ -680,6 +692,7 @@ export class State {
   /** In the order of their ids. No stream has the name of a queue. */
   readonly streams = new Map<string, Stream>()
   readonly streamBindings = new TopicTrie<Stream>()
+  readonly streamDeadLetters = new StreamDeadLetters<Stream>()
   /** By the ids of their queues. */
   readonly groups = new Map<number, Group>()
   readonly streamTotals = new StreamTotals()

@@ -61,6 +61,7 @@ export function applyCommand(
     /(Messages|Schedule|Stream|Retention|Group|take|Detached|Positions|configureExchange)$/.test(command.type)
   )
     return invalid('no such command')
+  if (model.machineVersion < 6 && command.type.endsWith('StreamReader')) return invalid('no such command')
   if (isConsumerGroupCommand(command)) return applyConsumerGroupCommand(model, session, command)
   if (!mayCommand(model, session, command)) return { code: 'Forbidden', message: ANY_TEXT }
   if (isExchangeCommand(command)) return applyExchangeCommand(model, session, command)
@@ -70,6 +71,9 @@ export function applyCommand(
       return declare(model, session, command.queue, command)
     case 'configureQueue':
       return configure(model, session, command.queue, command.settings, command)
+    case 'removeStreamReader':
+      session.readers?.delete(command.reader)
+      return undefined
     case 'declareGroup':
       return declareGroup(model, session, command)
     case 'overrideSettings': {

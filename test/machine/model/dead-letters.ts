@@ -19,6 +19,7 @@ import {
   type ModelMessage,
   type ModelQueue,
   type ModelState,
+  type ModelStream,
   type ModelTrail,
 } from './state.ts'
 
@@ -27,6 +28,7 @@ type Dying = Pick<ModelMessage, 'queue' | 'deaths' | 'sent' | 'trail'>
 /** Where a dead letter goes. `to`: the destination to which it was republished. */
 export interface DeadLetterTarget {
   readonly queues: readonly ModelQueue[]
+  readonly streams?: readonly ModelStream[]
   readonly to?: string | undefined
 }
 
@@ -68,9 +70,16 @@ export function deadLetterTargetOf(model: ModelState, message: Dying, reason: De
   if (typeof setting === 'object')
     return 'drop' in setting ? { queues: [] } : published(model, message, reason, setting, common)
   if (setting === false && reason !== 'failed') return { queues: [] }
+  const stream = typeof setting === 'string' ? model.streamNamed(setting) : undefined
+  if (stream) return mayGet(model, stream, message) ? { queues: [], streams: [stream] } : { queues: common }
   const isNamed = typeof setting === 'string' && setting !== queue.name
   if (isNamed && trailAfter(model, message, reason)?.queues.includes(setting)) return { queues: common }
   return { queues: isNamed ? keepers.filter(({ name }) => name === setting) : common }
+}
+
+function mayGet(model: ModelState, stream: ModelStream, { queue, deaths }: Dying): boolean {
+  const passed = [queue.name, ...deaths.map((death) => death.queue)]
+  return model.machineVersion >= 6 && passed.every((name) => model.queueNamed(name)?.group?.stream !== stream)
 }
 
 /** The trail of a message that is dead-lettered now, before its copies are counted. */
@@ -102,19 +111,20 @@ function published(
   const reached = queuesReached(model, { exchange, keys, headers })
   const isUnknown = headers === undefined && reached.length === 0 && needsHeaders(model, exchange, keys)
   const isGuarded = model.machineVersion >= 5 && model.users.length > 0
-  if (isUnknown || (isGuarded && carriesUnauthorizedKey(model, { exchange, keys, headers })))
-    return { queues: common, to }
+  if (isGuarded && carriesUnauthorizedKey(model, { exchange, keys, headers })) return { queues: common, to }
   const isDeclared = model.settingOf(queue, 'deadLetter') === queue.settings.deadLetter
   const isPassedOn = exchange !== 'amq.topic' && exchange !== '' && reachesTopics(model, { exchange, keys, headers })
   const mayPublish = keys.every((key) => has(model, { user: queue.creator ?? '' }, 'publish', key))
   if (isDeclared && isPassedOn && model.users.length > 0 && !mayPublish) return { queues: common, to }
+  const streams = streamsReached(model, { exchange, keys, headers }).filter((each) => mayGet(model, each, message))
+  if (isUnknown) return { queues: common, streams, to }
   const trail = trailAfter(model, message, reason)
   if (trail !== undefined) {
     const queues = reached.filter(({ name, group }) => !trail.queues.includes(name) && group === undefined)
     const isTooMany = trail.copies > 1 && queues.length > 1 && trail.copies * queues.length > 256
     const others = [...streamsReached(model, { exchange, keys, headers }), ...reached.filter(({ group }) => group)]
-    const isForStreams = queues.length === 0 && others.length > 0
-    return { queues: isTooMany || isForStreams ? common : queues, to }
+    const isForStreams = queues.length + streams.length === 0 && others.length > 0
+    return { queues: isTooMany || isForStreams ? common : queues, streams, to }
   }
   // A path is a cycle if it returns to a queue without a rejection by a consumer.
   const path = [

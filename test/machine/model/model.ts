@@ -19,6 +19,7 @@ import { isFull, overflowOf, rejects, roundedBytes } from './capacity.ts'
 import { applyCommand } from './commands.ts'
 import { consumerGroupDeadlines, expireConsumerGroups } from './consumer-groups.ts'
 import { lastingPriority, rememberedBy } from './dead-letters.ts'
+import { isForeign, LIMITS, noteDefaults, shareQueue, shareRetention } from './defaults.ts'
 import { acceptDeliveries, endReceives } from './deliveries.ts'
 import { queuesReached, rejectionOfExchange, streamsReached } from './exchanges.ts'
 import { applyFeed, type CursorOf, followRefills } from './groups.ts'
@@ -96,6 +97,9 @@ export class Model extends ModelState {
   raise(version: number): void {
     if (this.machineVersion < 4 && version >= 4 && this.queueNamed(DEAD_LETTERS) === undefined) {
       Object.assign(create(this, DEAD_LETTERS), { id: 1, settings: { ttlMs: 14 * 24 * 60 * 60 * 1000 } })
+    }
+    for (const queue of this.machineVersion < 6 && version >= 6 ? this.queues : []) {
+      if (queue.settings.amqp) noteDefaults(queue, { protocol: 'amqp', names: ['deadLetter', 'maxPriority'] })
     }
     const isRaisedTo5 = this.machineVersion < 5 && version >= 5
     for (const message of isRaisedTo5 ? this.messages : []) message.priority = lastingPriority(this, message)
@@ -361,12 +365,25 @@ export class Model extends ModelState {
     this.expected.push({ type: 'confirm', to, upTo: session.lastSequence })
   }
 
+  /** A write by name makes the defaults of another protocol yield. */
+  private share(session: ModelSession, topic: string): void {
+    const { protocol } = session
+    const isByName =
+      destinedQueue(topic) !== undefined || /^$|\.amq\.default$/.test(destinedExchange(topic)?.exchange ?? '-')
+    if (protocol === undefined || !isByName || this.rejectionOfDestination(session, topic, {})) return
+    for (const queue of this.queuesOf(topic)) shareQueue(this, queue, protocol)
+    for (const stream of protocol === 'sdk' ? [] : this.streamsOf(topic, {})) {
+      if (isForeign(stream, protocol)) shareRetention(stream, {}, LIMITS, false)
+    }
+  }
+
   private publishOne(session: ModelSession, to: Attachment, frame: PublishFrame, i: number): void {
     const sequence = frame.sequence + i
     const topic = frame.topics[i]!
     const attributes = attributesAsRead(attributesOf(frame, i), this.machineVersion)
     const bytes = bytesOf(frame, i)
     const { length } = messageOf(frame, i)
+    if (!this.isTransacting || this.formerOf(topic, attributes) === undefined) this.share(session, topic)
     const rejection = this.rejectionOf(session, frame, i, this.isTransacting ? undefined : new KeyJudge())
     const known = this.formerOf(topic, attributes)
     const isOwn = this.isTransacting && known?.session === session.id && known.sequence >= frame.sequence

@@ -11,6 +11,7 @@ import type {
   StoredQueueSettings,
 } from '../../../wire/model/queue-settings.ts'
 import { canGetDeadLetters } from './dead-letters.ts'
+import { callerOf, isForeign, noteDefaults, shareQueue, withoutDefaults } from './defaults.ts'
 import { namesGroup, removeBindings, resumeBindings, suspendBindings } from './exchanges.ts'
 import { queueNameProblem } from './names.ts'
 import { excessOf } from './quotas.ts'
@@ -118,6 +119,7 @@ export function declare(
   }
   if (existing.owner !== undefined && existing.owner !== session) return foreign(name)
   if (existing.durable === durable && existing.owner === owner) {
+    shareQueue(model, existing, 'sdk')
     use(model, existing)
     return undefined
   }
@@ -149,14 +151,17 @@ export function create(model: ModelState, name: string, durable = true, owner?: 
   return queue
 }
 
-type Conditions = Pick<Extract<ControlCommand, { readonly type: 'configureQueue' }>, 'mustMatch' | 'ifProtocol'>
+type Conditions = Pick<
+  Extract<ControlCommand, { readonly type: 'configureQueue' }>,
+  'mustMatch' | 'ifProtocol' | 'ifUnset' | 'defaults'
+>
 
 export function configure(
   model: ModelState,
   session: ModelSession,
   name: string,
   given: FixedSettings & SettingChanges,
-  { mustMatch = false, ifProtocol }: Conditions = {},
+  { mustMatch = false, ifProtocol, ifUnset, defaults }: Conditions = {},
 ): CommandResult | undefined {
   const problem = queueNameProblem(name) ?? (areSettings(given, model.machineVersion) ? undefined : ANY_TEXT)
   if (problem !== undefined) return { code: 'Validation', message: problem }
@@ -167,7 +172,11 @@ export function configure(
     if (!isDeepStrictEqual(known.settings.protocol ?? null, ifProtocol)) return { code: 'Conflict', message: ANY_TEXT }
   }
   const isKept = mustMatch && known !== undefined
-  const settings = changed(isKept ? {} : known?.settings, changes)
+  const [caller, onlyAdds] = [callerOf(model, defaults), ifUnset === true && model.machineVersion >= 6]
+  if (onlyAdds && known === undefined) return { code: 'NotFound', message: ANY_TEXT }
+  const shares = known !== undefined && !isKept && ifProtocol === undefined && isForeign(known, caller.protocol)
+  const before = shares ? withoutDefaults(known) : known?.settings
+  const settings = changed(isKept ? {} : before, changes)
   // A rejected command has no effect, so an exclusive queue changes its owner only after this check.
   const rejection = rejectionOf(model, settings) ?? (known && cycleRejection(model, known, settings))
   if (rejection !== undefined && !isKept) return rejection
@@ -178,8 +187,11 @@ export function configure(
     const is: QueueSettings = {
       durable: existing.durable,
       exclusive: existing.owner !== undefined,
-      ...existing.settings,
+      ...(!isKept && (shares || onlyAdds) && 'maxPriority' in given && { maxPriority: given.maxPriority }),
+      ...before,
     }
+    if (onlyAdds && !isDeepStrictEqual({ ...settings, ...before }, settings))
+      return { code: 'Precondition', message: ANY_TEXT }
     const fixed = Object.entries(given).filter(([setting]) => FIXED_SETTINGS.includes(setting))
     const wanted = isKept
       ? { durable: durable ?? true, exclusive: exclusive ?? false, ...settings }
@@ -191,8 +203,14 @@ export function configure(
   const obstacle = existing === undefined ? obstacleToCreation(model, session, name) : undefined
   if (obstacle !== undefined) return obstacle
   const queue = existing ?? create(model, name, durable, exclusive ? session : undefined, session.user)
+  for (const [setting, value] of Object.entries(changes)) {
+    const isSame = isDeepStrictEqual(value, queue.settings[setting as keyof StoredQueueSettings])
+    if (!isSame || !caller.names.some((each) => each === setting)) queue.origin?.unchosen.delete(setting)
+  }
   queue.settings = settings
   use(model, queue)
+  if (shares) queue.origin = undefined
+  if (existing === undefined) noteDefaults(queue, caller)
   queue.mayBeFull = true
   forgetUnlimited(model, queue)
   model.noteChange(queue)
@@ -266,6 +284,7 @@ function rejectionOf(model: ModelState, settings: StoredQueueSettings, declared?
   if (route?.key !== undefined && namesGroup(model, route.exchange, [route.key]))
     return { code: 'Precondition', message: ANY_TEXT }
   if (typeof deadLetter !== 'string') return undefined
+  if (model.machineVersion >= 6 && model.streamNamed(deadLetter)) return undefined
   const target = model.queueNamed(deadLetter)
   const isGood = target !== undefined && canGetDeadLetters(target)
   return isGood ? undefined : { code: 'Precondition', message: ANY_TEXT }
@@ -285,7 +304,11 @@ function hasCycle(model: ModelState, first: string): boolean {
 }
 
 /** Whether dead letters of other queues can come to this one. Then it cannot be deleted. */
-export function isTarget(model: ModelState, { name }: ModelQueue, except: readonly ModelQueue[] = []): boolean {
+export function isTarget(
+  model: ModelState,
+  { name }: Pick<ModelQueue, 'name'>,
+  except: readonly ModelQueue[] = [],
+): boolean {
   if (name === DEAD_LETTERS && model.machineVersion >= 4) return true
   const all = [...model.queues.filter((each) => each.name !== name && !except.includes(each)), ...model.overrides]
   return all.some((each) => each.settings.deadLetter === name && !('pattern' in each && each.pattern === name))

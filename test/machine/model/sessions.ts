@@ -132,6 +132,7 @@ function openSession(model: ModelState, command: Extract<NodeFrame, { type: 'ope
     user: userOf(model, command),
     leaseMs,
     detachGraceMs,
+    protocol: model.machineVersion >= 6 ? command.protocol : undefined,
     isLocal: model.machineVersion >= 5 && command.isLocal === true,
     connection,
     to: undefined,

@@ -196,8 +196,12 @@ export function sendDeadLetter(
   source?: ModelMessage['source'],
 ): void {
   const { queue, attempts = 0 } = message
-  const { queues, to } = deadLetterTargetOf(model, message, reason)
-  if (queues.length > 0) queue.deadLettered++
+  const { queues, streams = [], to } = deadLetterTargetOf(model, message, reason)
+  if (queues.length + streams.length > 0) queue.deadLettered++
+  for (const stream of streams) {
+    if (stream.deadLetters === undefined) model.fedGroups.add(stream.id)
+    stream.deadLetters = (stream.deadLetters ?? 0) + 1
+  }
   // The attempt that a failure ends is counted already.
   const death: ModelDeath = {
     queue: queue.name,
@@ -212,7 +216,7 @@ export function sendDeadLetter(
   }
   const deaths = withDeath(message.deaths, death)
   const before = trailAfter(model, message, reason)
-  const trail = before && { ...before, copies: before.copies * queues.length }
+  const trail = before && { ...before, copies: before.copies * (queues.length + streams.length) }
   for (const target of queues) {
     const isDead = to === undefined || target.name === DEAD_LETTERS
     move(model, message, target, { deaths, trail, isDead, source })

@@ -149,7 +149,14 @@ export interface ErrorLocation {
   readonly position: number
 }
 
+/** The protocol that has created a queue or stream, and the settings that nobody chose. */
+interface ModelOrigin {
+  readonly protocol: string
+  readonly unchosen: Set<string>
+}
+
 export interface ModelQueue {
+  origin?: ModelOrigin | undefined
   readonly id: number
   readonly name: string
   readonly durable: boolean
@@ -244,6 +251,8 @@ export interface ModelConsumer {
 }
 
 export interface ModelSession {
+  readonly protocol?: string | undefined
+  readers?: Map<number, ModelStream>
   readonly id: number
   /** Empty: its client is no user of the cluster, and may do everything. */
   readonly user: string
@@ -353,6 +362,10 @@ export interface ModelPartition {
 }
 
 export interface ModelStream {
+  origin?: ModelOrigin
+  config?: string | undefined
+  /** The dead letters that wait for a leader to copy them. No leader of these logs does. */
+  deadLetters?: number
   readonly id: number
   readonly epoch: number
   readonly name: string

@@ -3,6 +3,7 @@
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
+import { callerOf, isForeign, shareRetention } from './defaults.ts'
 import { removeBindings } from './exchanges.ts'
 import { positiveMurmur2 } from './murmur2.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, patternProblem, queueNameProblem } from './names.ts'
@@ -52,10 +53,15 @@ export function applyStreamCommand(
   const stream = model.streamNamed(command.stream)
   if (stream === undefined) return command.type === 'deleteStream' ? undefined : rejected('NotFound')
   switch (command.type) {
+    case 'addStreamReader':
+      session.readers = new Map(session.readers).set(command.reader, stream)
+      return undefined
     case 'deleteStream': {
+      if (command.ifEmpty && stream.deadLetters) return rejected('Precondition')
       if (command.ifLatest && !isStore(stream)) return rejected('Precondition')
       const groups = model.queues.filter(({ group }) => group?.stream === stream)
-      const isNeeded = groups.some((queue) => isTarget(model, queue))
+      const isNeeded =
+        groups.some((queue) => isTarget(model, queue)) || (model.machineVersion >= 6 && isTarget(model, stream, groups))
       if (isNeeded || (command.ifEmpty && hasMessages(stream))) return rejected('Precondition')
       for (const queue of groups) deleteQueue(model, queue)
       removeBindings(model, ({ to }) => to === `#${stream.name}`)
@@ -69,16 +75,19 @@ export function applyStreamCommand(
       if (!isRetention(command.retention)) return rejected('Validation')
       if (isStore(stream)) return rejected('Precondition')
       stream.retention = command.retention
+      for (const limit of LIMITS) stream.origin?.unchosen.delete(limit)
       retain(model, stream, 0)
       return undefined
     case 'bindStream': {
       const rejection = rejectionOfPattern(model, session, command.pattern)
       if (rejection === undefined) stream.patterns.add(command.pattern)
+      if (rejection === undefined && command.pattern === stream.name) stream.origin?.unchosen.delete('binding')
       return rejection
     }
     case 'unbindStream':
       if (patternProblem(command.pattern) !== undefined) return rejected('Validation')
       stream.patterns.delete(command.pattern)
+      if (command.pattern === stream.name) stream.origin?.unchosen.delete('binding')
       return undefined
   }
 }
@@ -94,13 +103,26 @@ function declare(
   if (segmentBytes !== undefined && (segmentBytes < 16_384 || segmentBytes > SEGMENT_BYTES))
     return rejected('Validation')
   const known = model.streamNamed(name)
-  if (known !== undefined && ifAbsent) return undefined
+  const caller = callerOf(model, command.defaults)
+  if (known !== undefined && ifAbsent) {
+    if (!isForeign(known, caller.protocol) || command.validateOnly) return undefined
+    shareRetention(known, retention, caller.names, !known.config && Boolean(command.config))
+    known.config ||= command.config
+    const binds = bind.includes(name) && known.origin!.unchosen.has('binding')
+    if (binds && has(model, session, 'subscribe', name)) known.patterns.add(name)
+    retain(model, known, 0)
+    return undefined
+  }
+  const isRead = model.sessions.some(({ readers }) => [...(readers?.values() ?? [])].includes(known!))
+  const lockOut = isRead && known!.partitions.length === 1 && partitions > 1 ? rejected('Precondition') : undefined
   if (known !== undefined && command.mustBeNew) return rejected('Conflict')
   const keyLimits = keyLimitsOf(model, known, command)
   const rejection =
     bind.map((pattern) => rejectionOfPattern(model, session, pattern)).find((each) => each !== undefined) ??
     (model.queueNamed(name) && rejected('Precondition')) ??
-    ('code' in keyLimits ? keyLimits : excessOfStream(model, session.user, known, { ...keyLimits, partitions })) ??
+    ('code' in keyLimits
+      ? keyLimits
+      : (lockOut ?? excessOfStream(model, session.user, known, { ...keyLimits, partitions }))) ??
     (known === undefined ? excessOf(model, session.user, 'queues') : undefined)
   if (rejection !== undefined || command.validateOnly) return rejection
   const empty = {
@@ -118,14 +140,17 @@ function declare(
     creator: session.user,
     amqp,
     retention,
+    config: command.config,
     ...empty,
   }
   if (known === undefined) model.streams.push(stream)
   Object.assign(stream, keyLimits)
-  const higher = Object.entries(stream.retention).map(([limit, value]) => {
-    return [limit, Math.max(value!, retention[limit as keyof RetentionLimits] ?? Infinity)]
-  })
-  stream.retention = Object.fromEntries(higher.filter(([, value]) => value !== Infinity))
+  if (known === undefined && model.machineVersion >= 6 && !isStore(stream)) {
+    stream.origin = { protocol: caller.protocol, unchosen: new Set([...LIMITS, 'binding']) }
+  }
+  shareRetention(stream, retention, caller.names, true)
+  if (bind.includes(name) && !caller.names.includes('binding')) stream.origin?.unchosen.delete('binding')
+  retain(model, stream, 0)
   while (stream.partitions.length < partitions)
     stream.partitions.push({ messages: [], first: 0, firstMax: 0, sealed: 0 })
   stream.segmentBytes = segmentBytes ?? stream.segmentBytes

@@ -111,6 +111,7 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Mo
     case 'cancel':
     case 'unlisten':
     case 'limitChannel':
+    case 'removeStreamReader':
     case 'reportPositions':
     case 'closeSession':
       return true
@@ -184,6 +185,7 @@ export function mayCommand(model: ModelState, session: ModelSession, command: Mo
     }
     case 'declareStream':
     case 'bindStream':
+    case 'addStreamReader':
     case 'unbindStream':
       return mayUseStream(model, session, command.stream)
     case 'setRetention':

@@ -39,8 +39,15 @@ export const commandRows: Rows<ModelCommand> = {
     const same = mustMatch && random.chance(0.6) ? known?.settings : undefined
     const present = known?.settings.protocol ?? null
     const ifProtocol = random.maybe(0.15, present, present, null, { name: 'redis', values: {} })
-    return { queue, settings: same ?? drawSettings(random, known === undefined ? 1 : 0.7), mustMatch, ifProtocol }
+    const settings = same ?? drawSettings(random, known === undefined ? 1 : 0.7)
+    const names = ['deadLetter', 'deleteExpired', 'maxPriority', 'perKey', 'ttlMs'] as const
+    const defaults = random.maybe(0.5, {
+      protocol: random.oneOf('amqp', 'sqs'),
+      names: names.filter(() => random.chance(0.8)),
+    })
+    return { queue, settings, mustMatch, ifProtocol, defaults, ifUnset: random.maybe(0.1, true, true, false) }
   },
+  removeStreamReader: ({ random }) => ({ reader: random.oneOf(1, 2) }),
   overrideSettings: ({ random }) => ({
     queues: random.pick(NAME_PATTERNS),
     settings: random.chance(0.2) ? null : drawSettings(random, 0.1),

@@ -17,7 +17,7 @@ export const settingValues: Values<QueueSettings> = {
   maxAttempts: [1, 2, 2, 3, 4],
   retry: [{}, { initialMs: 0 }, { initialMs: 1 }, { initialMs: 5, factor: 3, maxMs: 40 }, { initialMs: 30, maxMs: 20 }],
   deadLetter: [
-    ...['e', 'e', 'a', 'b.c', 'd', 'f', DEAD_LETTERS, 'gone', 's.g'],
+    ...['e', 'e', 'a', 'b.c', 'd', 'f', DEAD_LETTERS, 'gone', 's.g', 's'],
     false,
     false,
     { drop: true },

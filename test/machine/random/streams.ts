@@ -1,5 +1,6 @@
 /** Streams in random logs: the commands about them, and the streams that appends name. */
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
+import { STREAM_DEFAULTS } from '../../../wire/model/protocol-defaults.ts'
 import type { AmqpDeclaration } from '../../../wire/model/queue-settings.ts'
 import { keyWriteOf, type RetentionLimits } from '../../../wire/model/stream.ts'
 import { isStore, lastsOf } from '../model/stream-keys.ts'
@@ -58,6 +59,10 @@ export const streamRows: Rows<StreamCommand> = {
       stream,
       retention: latest && random.chance(0.9) ? {} : drawAnyRetention(random, hasKeys),
       amqp: random.maybe(0.02, WRONG_DECLARATION) ?? random.maybe(0.4, ...DECLARATIONS),
+      defaults: random.maybe(0.5, {
+        protocol: random.oneOf('amqp', 'kafka'),
+        names: STREAM_DEFAULTS.filter(() => random.chance(0.7)),
+      }),
       ifAbsent: random.maybe(0.3, true, true, false),
       mustBeNew: random.maybe(0.1, true, false),
       validateOnly: random.maybe(0.06, true, false),
@@ -68,7 +73,7 @@ export const streamRows: Rows<StreamCommand> = {
       segmentBytes: random.maybe(0.5, 16_384, 16_384, 20_000, 128 * 1024 * 1024, 16_383),
       bind: random.maybe(
         0.7,
-        Array.from({ length: random.below(3) }, () => random.pick(PATTERNS)),
+        Array.from({ length: random.below(3) }, () => random.maybe(0.2, stream) ?? random.pick(PATTERNS)),
       ),
       keys,
       latest,
@@ -80,6 +85,7 @@ export const streamRows: Rows<StreamCommand> = {
     const stream = streamOf(draw)
     return { stream, retention: drawAnyRetention(draw.random, (draw.model.streamNamed(stream)?.maxKeys ?? 0) > 0) }
   },
+  addStreamReader: (draw) => ({ stream: streamOf(draw), reader: draw.random.oneOf(1, 2), name: 'r' }),
   bindStream: (draw) => ({ stream: streamOf(draw), pattern: draw.random.pick(PATTERNS) }),
   unbindStream: (draw) => {
     const stream = streamOf(draw)

@@ -204,6 +204,8 @@ export function largeState(size: number) {
     deleteConsumerGroup: [{ group: 'idle' }],
     setRetention: [{ stream: 'long', retention: { count: 1, ageMs: 1 } }],
     bindStream: [{ stream: 'long', pattern: 'streamed' }],
+    addStreamReader: [{ stream: 'long', reader: 1, name: 'r' }],
+    removeStreamReader: [{ reader: 1 }],
     unbindStream: [{ stream: 'long', pattern: 'long.1' }],
     removeMessages: [{ queue: 'held', messages: handles('held', 'in-flight') }],
     promoteMessages: [{ queue: 'keys', messages: handles('keys', 'ready') }],

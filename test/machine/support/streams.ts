@@ -93,6 +93,7 @@ export function compareStreams(machine: Machine, model: ModelState): void {
     const info = machine.stream(name)!
     expectFields(info, { retention, segmentBytes, bindings: [...patterns].sort(), delayed: delayed.length })
     expectEqual(machine.streamBrief(name)!.amqp, stream.amqp)
+    expectEqual(machine.streamDeadLetters.of(stream.id)?.messages.length, stream.deadLetters)
     expectEqual(
       info.partitions.map(({ next }) => next),
       partitions.map(({ messages }) => messages.length),

@@ -232,6 +232,16 @@ export function checkEquivalence(
   )
 }
 
+/** The settings that the arguments choose for a queue of another protocol. Those that they only imply replace nothing. */
+export function chosenSettings(current: QueueSettings, wanted: QueueSettings): QueueSettings {
+  const named = Object.keys(wanted.amqp!).flatMap((name) => knownArguments[name]?.setting ?? [])
+  const implied = (['overflow', 'maxAttempts'] as const).filter((name) => current[name] === undefined)
+  // Naming a dead-letter target needs permissions, even if the queue has it already.
+  const isNeeded = (name: keyof QueueSettings) =>
+    wanted[name] !== undefined && (name !== 'deadLetter' || !isDeepStrictEqual(current[name], wanted[name]))
+  return Object.fromEntries([...named, ...implied].filter(isNeeded).map((name) => [name, wanted[name]]))
+}
+
 /**
  * Throws AmqpError 406 if a queue that an SDK client declared conflicts with one of the AMQP client's arguments.
  * Settings without an argument are not compared.

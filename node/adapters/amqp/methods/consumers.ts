@@ -27,6 +27,7 @@ import { REPLY_TO, type ReplyAddress } from './reply-address.ts'
 import { StreamBuffers } from './stream-buffers.ts'
 import { StreamConsumer, type StreamDelivery } from './stream-consumer.ts'
 import { StreamReader, streamBehind } from './stream-reader.ts'
+import { streamRegistration } from './stream-registration.ts'
 import { Unacknowledged } from './unacknowledged.ts'
 
 /** How a client settles a delivery. `requeue` returns the message to its position in the queue. */
@@ -190,6 +191,7 @@ export class Consumers {
     const reader = new StreamReader(this.#raw, stream.name, what)
     const buffers = StreamBuffers.of(this.#replica)
     const consumer = new StreamConsumer(this.#context, reader, buffers, given, this.#prefetch, {
+      registration: streamRegistration(this.#context.client, this.#raw, this.#replica, stream.name, consumerTag),
       deliver: (message, content, delivery) => {
         const fields = { consumerTag, deliveryTag: ++this.#lastTag, redelivered: false }
         this.#track(fields.deliveryTag, delivery, ackTimeoutMs)

@@ -1,16 +1,28 @@
 /** The AMQP methods that declare, bind, purge and delete queues. A queue of the type `stream` is a stream. */
 
 import type { RawClient } from '../../../../client/raw/index.ts'
+import {
+  amqpDefaultsOf,
+  Protocol,
+  RETENTION_LIMITS,
+  SHARING_VERSION,
+} from '../../../../wire/model/protocol-defaults.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { STREAMS_VERSION, type StreamBrief } from '../../../../wire/model/stream.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import type { Replica } from '../../shared/adapter.ts'
-import { keepQueue } from '../../shared/keep-queue.ts'
+import { joinQueue, keepQueue } from '../../shared/keep-queue.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
 import { hasCode, locked, named, notForStreams, notFound, ofQueue, reserved } from '../errors.ts'
 import { generatedName } from '../mapping/generated-name.ts'
-import { checkCompatible, checkEquivalence, checkStream, readDeclaration } from '../mapping/queue-arguments.ts'
+import {
+  checkCompatible,
+  checkEquivalence,
+  checkStream,
+  chosenSettings,
+  readDeclaration,
+} from '../mapping/queue-arguments.ts'
 import { isStream, retentionOf } from '../mapping/stream-arguments.ts'
 import type { UnknownArguments } from '../mapping/unknown-arguments.ts'
 import { checkNotDefault, sourceOf } from './bindings.ts'
@@ -119,7 +131,7 @@ export class Queues {
     return { name: 'queue.delete-ok', messageCount: ready }
   }
 
-  /** The cluster does not know the consumers of a stream, so it cannot check `if-unused`. Nor does RabbitMQ. */
+  /** As in RabbitMQ, `if-unused` has no effect on a stream. */
   async #deleteStream(queue: string, ifEmpty: boolean): Promise<void> {
     await this.#raw
       .command({ type: 'deleteStream', stream: this.#host.fullName(queue), ifEmpty })
@@ -138,14 +150,28 @@ export class Queues {
     const settings = readDeclaration(this.#host, queue, method)
     this.#unknown.log(this.#host.fullName(queue), method.arguments)
     if (isStream(settings.amqp)) return await this.#makeStream(queue, given, settings)
-    const command = { type: 'configureQueue', queue: this.#host.fullName(queue), settings, mustMatch: true } as const
+    const command = {
+      type: 'configureQueue',
+      queue: this.#host.fullName(queue),
+      settings,
+      defaults: amqpDefaultsOf(settings)!,
+      mustMatch: true,
+    } as const
     await this.#raw.command(command).catch(async (error: unknown) => {
       if (!hasCode(error, 'Precondition')) throw error
+      await this.#join(command.queue, settings)
       await this.#compare(queue, settings)
       const isGone =
         this.#replica.version >= STREAMS_VERSION && !(await keepQueue(this.#raw, this.#replica, command.queue))
       if (isGone) await this.#raw.command(command)
     })
+  }
+
+  /** Applies the arguments to a queue that another protocol has created. */
+  async #join(name: string, wanted: QueueSettings): Promise<void> {
+    const current = this.#replica.version >= SHARING_VERSION ? this.#replica.queueBrief(name) : undefined
+    if (current === undefined || current.amqp !== undefined || wanted.exclusive) return
+    await joinQueue(this.#raw, Protocol.amqp, name, chosenSettings(current, wanted))
   }
 
   async #makeStream(queue: string, given: string, settings: QueueSettings): Promise<void> {
@@ -155,8 +181,10 @@ export class Queues {
     }
     const amqp = settings.amqp!
     const stream = this.#host.fullName(queue)
+    const retention = retentionOf(amqp)
+    const defaults = { protocol: Protocol.amqp, names: Object.keys(retention).length === 0 ? RETENTION_LIMITS : [] }
     await this.#raw
-      .command({ type: 'declareStream', stream, retention: retentionOf(amqp), amqp, ifAbsent: true })
+      .command({ type: 'declareStream', stream, retention, defaults, amqp, ifAbsent: true })
       .catch((error: unknown) => {
         // A queue has the name.
         if (!hasCode(error, 'Precondition')) throw error

@@ -1,5 +1,5 @@
 /**
- * A consumer of a stream. The cluster does not know it: it reads like any reader, and its prefetch and its
+ * A consumer of a stream. The cluster knows only its name: it reads like any reader, and its prefetch and its
  * acknowledgements only control how fast this node sends the messages. It reads only while it can send, and
  * buffers one page at most.
  */
@@ -15,6 +15,7 @@ import { contentOf } from '../mapping/message.ts'
 import type { StreamConsumerArguments } from '../mapping/stream-arguments.ts'
 import type { BufferHolder, StreamBuffers } from './stream-buffers.ts'
 import type { StreamMessage, StreamReader } from './stream-reader.ts'
+import type { StreamRegistration } from './stream-registration.ts'
 
 /** Each has a pending query, and a session may have only 1,024 of those. */
 export const STREAM_CONSUMERS_PER_CONNECTION_MAX = 256
@@ -36,6 +37,7 @@ export class StreamDelivery {
 }
 
 export interface StreamConsumerCallbacks {
+  readonly registration: StreamRegistration
   deliver(message: StreamMessage, content: Content, delivery: StreamDelivery): void
   /** The stream was deleted, or the user may no longer read it. The consumer has ended. */
   cancelled(): void
@@ -81,6 +83,7 @@ export class StreamConsumer implements BufferHolder {
     }
     consumersOf.set(client, others.add(this))
     try {
+      await this.#callbacks.registration.add()
       this.#fill(await this.#reader.open(this.#arguments.start))
     } catch (error) {
       this.close()
@@ -92,6 +95,7 @@ export class StreamConsumer implements BufferHolder {
   /** Its deliveries can still be settled. */
   close(): void {
     this.#isOver = true
+    this.#callbacks.registration.remove()
     this.#fill([])
     consumersOf.get(this.#context.client)?.delete(this)
     this.#wake()
@@ -123,6 +127,8 @@ export class StreamConsumer implements BufferHolder {
           await this.#pause(checkAtMs - clock.now())
           continue
         } else await this.#reader.check()
+        // The consumer may have begun before an upgrade.
+        if (!this.#isOver) await this.#callbacks.registration.add()
         checkAtMs = clock.now() + CHECK_MS
       } catch (error) {
         if (this.#isOver || !(error instanceof MeshError && error.retryable)) throw error

@@ -1,5 +1,7 @@
 /** Creates, widens, shortens and deletes topics. */
+import { MeshError } from '../../../../wire/errors.ts'
 import { limits } from '../../../../wire/limits.ts'
+import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
 import { NO_UUID, type Request } from '../codec/types.ts'
 import { attempt, Code, type Failure, KafkaError, type Translation } from '../errors.ts'
 import { distinctPartitions, withRepeats } from '../repeats.ts'
@@ -7,7 +9,7 @@ import { audited } from '../reporting.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
 import { checkedConfigs, describedConfigs } from './configs.ts'
 import { findStream, permittedName, topicFinder, topicIdOf } from './names.ts'
-import { type Configs, configOf, configsOf, listOf, streamSettingsOf } from './settings.ts'
+import { type Configs, configOf, configsOf, defaultsOf, listOf, streamSettingsOf } from './settings.ts'
 
 const translation: Translation = {
   Forbidden: Code.topicAuthorizationFailed,
@@ -32,9 +34,43 @@ export function topicCreator({ raw, host }: RequestContext): CreateTopic {
     if (++commands > limits.partitionsMax) {
       throw new KafkaError(Code.policyViolation, `a request can create up to ${limits.partitionsMax} topics`)
     }
-    const settings = { ...streamSettingsOf(configs), partitions, bind: [name] }
-    await raw.command({ type: 'declareStream', stream: name, mustBeNew: true, validateOnly, ...settings })
+    await raw.command({ ...declarationOf(name, configs), partitions, mustBeNew: true, validateOnly })
   }
+}
+
+function declarationOf(stream: string, configs: Configs) {
+  return {
+    type: 'declareStream',
+    stream,
+    bind: [stream],
+    defaults: defaultsOf(configs),
+    ...streamSettingsOf(configs),
+  } as const
+}
+
+/** For a first use that would have created the topic, if another protocol had not come first. */
+export async function joinAtFirstUse({ host, may, raw }: RequestContext, name: string): Promise<void> {
+  if (host.replica.streamOutline(name)?.lacksBinding !== true || !may('subscribe', name)) return
+  // A reader needs the metadata even without a quorum. The next request tries again.
+  await raw.command({ ...declarationOf(name, {}), ifAbsent: true }).catch(() => {})
+}
+
+/** Gives a stream of another protocol what the creation of the topic would have given it. */
+async function joinTopic(
+  { host, raw }: RequestContext,
+  name: string,
+  topic: Request<'CreateTopics'>['topics'][number],
+): Promise<void> {
+  const stream = host.replica.streamOutline(name)
+  if (stream?.protocol === undefined || stream.protocol === Protocol.kafka) return
+  const partitions = partitionsOf(topic) ?? 1
+  await raw.command({ ...declarationOf(name, checkedConfigs(topic.configs)), ifAbsent: true })
+  // More partitions would break the order of the keys that the stream has.
+  if (partitions <= stream.partitions || host.replica.streamBrief(name)?.appended !== 0) return
+  await raw.command({ type: 'growStream', stream: name, partitions }).catch((error: unknown) => {
+    if (!(error instanceof MeshError) || error.retryable) throw error
+    throw new KafkaError(Code.topicAlreadyExists, `the topic '${topic.name}' exists already, and ${error.message}`)
+  })
 }
 
 export const createTopics: Handler<'CreateTopics'> = async ({ topics, validateOnly }, context) => {
@@ -44,11 +80,17 @@ export const createTopics: Handler<'CreateTopics'> = async ({ topics, validateOn
     const name = permittedName(context, topic.name, Code.invalidTopic)
     await context.catchUp()
     const kind = host.replica.kindOf(name)
-    if (kind === 'stream') throw new KafkaError(Code.topicAlreadyExists, `the topic '${topic.name}' exists already`)
+    const join = async () => {
+      if (!validateOnly) await joinTopic(context, name, topic)
+      return new KafkaError(Code.topicAlreadyExists, `the topic '${topic.name}' exists already`)
+    }
+    if (kind === 'stream') throw await join()
     if (kind === 'queue') throw new KafkaError(Code.invalidTopic, `'${name}' is the name of a queue`)
     const configs = checkedConfigs(topic.configs)
     const partitions = partitionsOf(topic) ?? host.options.partitions ?? 1
-    await createTopic(name, { partitions, configs, validateOnly })
+    await createTopic(name, { partitions, configs, validateOnly }).catch(async (error: unknown) => {
+      throw error instanceof MeshError && error.code === 'Conflict' ? await join() : error
+    })
     const stream = host.replica.streamOutline(name)
     const described = {
       numPartitions: partitions,

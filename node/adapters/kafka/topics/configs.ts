@@ -12,6 +12,7 @@ import {
   configOf,
   configsOf,
   consistent,
+  defaultsOf,
   listOf,
   settings,
   streamSettingsOf,
@@ -127,7 +128,8 @@ async function alter(
   await context.catchUp()
   for (;;) {
     const stream = await findStream(context, resourceName)
-    const wanted = streamSettingsOf(change(configsOf(stream)))
+    const changedConfigs = change(configsOf(stream))
+    const wanted = { ...streamSettingsOf(changedConfigs), defaults: defaultsOf(changedConfigs) }
     const { count } = stream.retention
     const retention = { ...wanted.retention, ...(count && { count }) }
     const command = {

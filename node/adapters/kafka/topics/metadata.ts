@@ -5,7 +5,7 @@ import { type Broker, brokerFor, type ReplicaNode } from '../brokers.ts'
 import { NO_UUID } from '../codec/types.ts'
 import { attempt, Code, KafkaError } from '../errors.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
-import { type CreateTopic, topicCreator } from './administration.ts'
+import { type CreateTopic, joinAtFirstUse, topicCreator } from './administration.ts'
 import { permittedName, topicFinder, topicIdOf, visibleTopics } from './names.ts'
 
 /** The operations of Kafka's ACLs, by their bits. */
@@ -119,6 +119,7 @@ async function streamNamed(
       throw error
     })
   }
+  if (create !== undefined) await joinAtFirstUse(context, name)
   const stream = replica.streamOutline(name)
   if (stream === undefined) throw new KafkaError(Code.unknownTopicOrPartition, `there is no topic '${topic}'`)
   return stream

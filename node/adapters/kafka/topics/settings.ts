@@ -2,6 +2,7 @@
  * The configs of topics. A stream stores those that were set as JSON. Its retention and its compaction are its own, since
  * other clients may change them. Configs without a meaning here are kept and returned.
  */
+import { Protocol, type ProtocolDefaults, STREAM_DEFAULTS } from '../../../../wire/model/protocol-defaults.ts'
 import type { RetentionLimits, StreamOutline } from '../../../../wire/model/stream.ts'
 import { Code, KafkaError } from '../errors.ts'
 
@@ -121,6 +122,14 @@ export function streamSettingsOf(configs: Configs): { retention: RetentionLimits
   const retention = { ...(ageMs && { ageMs }), ...(bytes && { bytes }) }
   const config = Object.keys(configs).length === 0 ? '' : JSON.stringify(configs)
   return { retention, compacted: policy.includes('compact'), config }
+}
+
+/** The settings of the stream that these configs leave to Kafka's defaults. */
+export function defaultsOf(configs: Configs): ProtocolDefaults {
+  const protocol = Protocol.kafka
+  if (configOf(configs, 'cleanup.policy') !== 'delete' || 'retention.ms' in configs)
+    return { protocol, names: ['binding'] }
+  return { protocol, names: 'retention.bytes' in configs ? ['ageMs', 'binding'] : STREAM_DEFAULTS }
 }
 
 /** The configs that were set, and those that say how the stream differs from them. */

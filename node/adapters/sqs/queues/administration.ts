@@ -1,7 +1,8 @@
 /** Operations that create, change, list and delete queues. */
 
 import { MeshError } from '../../../../wire/errors.ts'
-import { keepQueue } from '../../shared/keep-queue.ts'
+import { Protocol, type ProtocolDefaults, SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
+import { joinQueue, keepQueue } from '../../shared/keep-queue.ts'
 import { AwsError } from '../codec/errors.ts'
 import { integer, list, map, text } from '../codec/shapes.ts'
 import { type Call, inRange, operation, pageOf, required } from '../operation.ts'
@@ -40,6 +41,7 @@ export const createQueue = operation({
       // Another call has made the queue first.
       if (!(error instanceof MeshError && error.code === 'Precondition' && exists())) throw error
     }
+    await join(call, name, parsed, tags)
     const difference = firstDifference(call, await queueNamed(call, name), parsed)
     if (difference === undefined) return { QueueUrl: queueUrl(call, name) }
     throw new AwsError('QueueNameExists', `A queue of this name exists with another value of ${difference}.`)
@@ -61,7 +63,26 @@ async function create(
     ...writeAttributes(call, name, parsed, stored),
     protocol: protocolOf(stored),
   }
-  await call.client.command({ type: 'configureQueue', queue: name, settings, mustMatch: true })
+  const retention = parsed.has('MessageRetentionPeriod') ? [] : (['ttlMs'] as const)
+  const defaults: ProtocolDefaults = { protocol: Protocol.sqs, names: ['deleteExpired', 'perKey', ...retention] }
+  await call.client.command({ type: 'configureQueue', queue: name, settings, defaults, mustMatch: true })
+}
+
+/** Applies the attributes and tags to a queue that another protocol has created, unless it has some of SQS already. */
+async function join(call: Call, name: string, parsed: ReadonlyMap<string, string>, tags: ReadonlyMap<string, string>) {
+  const { replica } = call.host
+  const current = replica.version >= SHARING_VERSION ? replica.queueBrief(name) : undefined
+  if (current === undefined || storedValue(current, 'CreatedTimestamp') !== undefined) return
+  if (current.protocol !== undefined) return await joinQueue(call.client, Protocol.sqs, name, {})
+  const stored: Stored = new Map()
+  addTags(stored, tags)
+  const { retry, ...chosen } = writeAttributes(call, name, parsed, stored)
+  const implied = retry && current.retry === undefined && { retry }
+  await joinQueue(call.client, Protocol.sqs, name, {
+    ...chosen,
+    ...implied,
+    ...(stored.size > 0 && { protocol: protocolOf(stored) }),
+  })
 }
 
 export const getQueueUrl = operation({

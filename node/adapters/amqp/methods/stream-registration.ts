@@ -1,0 +1,37 @@
+/** Tells the cluster about a consumer of a stream, so that it refuses a change after which the consumer could not resume. */
+import type { RawClient } from '../../../../client/raw/index.ts'
+import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
+import type { Replica } from '../../shared/adapter.ts'
+
+/** The last number that a reader of each connection has got. */
+const lastNumbers = new WeakMap<object, number>()
+
+export interface StreamRegistration {
+  add(): Promise<void>
+  remove(): void
+}
+
+/** The channels of one `connection` share a session. */
+export function streamRegistration(
+  connection: object,
+  raw: RawClient,
+  replica: Replica,
+  stream: string,
+  name: string,
+): StreamRegistration {
+  const reader = (lastNumbers.get(connection) ?? 0) + 1
+  lastNumbers.set(connection, reader)
+  let isAdded = false
+  return {
+    async add() {
+      if (isAdded || replica.version < SHARING_VERSION) return
+      isAdded = true
+      await raw.command({ type: 'addStreamReader', stream, reader, name })
+    },
+    remove() {
+      // The registration also ends with the session.
+      if (isAdded) raw.command({ type: 'removeStreamReader', reader }).catch(() => {})
+      isAdded = false
+    },
+  }
+}

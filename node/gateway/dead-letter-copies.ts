@@ -1,0 +1,110 @@
+/** Reads dead letters from the log, and makes the feed frames that copy them into a stream with their records. */
+import type { Clock, Entry } from '../../raft/index.ts'
+import type { DeadLetterNotice, OutgoingDelivery } from '../../wire/frames/deliver.ts'
+import { historyOf, joinedDeaths, withHistory } from '../../wire/message/dead-letter-history.ts'
+import { type BodyReader, MessageReader } from '../group/body-reader.ts'
+import {
+  type CopyPlan,
+  DEAD_LETTER_COPIES_MAX,
+  DEAD_LETTER_RECORDS_MAX,
+  encodeFeedFrame,
+  envelopeDestination,
+} from '../machine/index.ts'
+import { deadLetterInfo, withDeaths } from './dead-letter-info.ts'
+
+/** How long the feeds of other streams and groups wait for an entry that is fetched from a peer. */
+const ENTRY_WAIT_MS = 1_000
+
+type Letter = CopyPlan['letters'][number]
+
+export class DeadLetterCopies {
+  readonly #clock: Clock
+  readonly #bodies: () => BodyReader
+  /** The entries that are being read or fetched, so that repeated attempts do not wait for them again. */
+  readonly #entries = new Set<number>()
+
+  constructor(clock: Clock, bodies: () => BodyReader) {
+    this.#clock = clock
+    this.#bodies = bodies
+  }
+
+  /** Returns a frame for each of the first letters. They end after `bytesMax`, or before an entry that is late. */
+  async framesOf(group: number, plan: CopyPlan, bytesMax: number): Promise<Uint8Array[]> {
+    const frames: Uint8Array[] = []
+    let bytes = 0
+    for (const letter of plan.letters) {
+      const delivery = await this.#read(letter)
+      if (delivery === 'late') break
+      const feed = {
+        queue: plan.stream,
+        revision: 0,
+        partition: 0,
+        from: letter.orderIndex,
+        next: letter.orderNumber,
+        missed: 0,
+      }
+      frames.push(encodeFeedFrame(group, feed, delivery && copyOf(plan, letter, delivery)))
+      bytes += frames.at(-1)!.length
+      if (bytes >= bytesMax) break
+    }
+    return frames
+  }
+
+  /** The message as a consumer of a queue would get it. Undefined: it is lost. */
+  async #read({ index, position, metadata }: Letter): Promise<OutgoingDelivery | 'late' | undefined> {
+    const reader = new MessageReader()
+    const entry = await this.#entryAt(index)
+    const published = typeof entry === 'object' ? reader.read(entry, position, 1) : entry
+    if (typeof published !== 'object') return published
+    const notices: DeadLetterNotice[] = []
+    for (const death of metadata!.deaths) {
+      const settled = death.error && (await this.#entryAt(death.error.index))
+      if (settled === 'late') return settled
+      notices.push(deadLetterInfo(death, settled && reader.readError(settled, death.error!.position), published))
+    }
+    return withDeaths(published, metadata!.deaths, notices)
+  }
+
+  async #entryAt(index: number): Promise<Entry | 'late' | undefined> {
+    const bodies = this.#bodies()
+    const cached = bodies.get(index)
+    if (cached !== undefined || bodies.isLost(index)) return cached
+    if (this.#entries.has(index)) return 'late'
+    const reading = bodies.entryAt(index).finally(() => this.#entries.delete(index))
+    this.#entries.add(index)
+    return await new Promise((resolve) => {
+      const cancel = this.#clock.setTimer(ENTRY_WAIT_MS, () => resolve('late'))
+      void reading.then(resolve).finally(cancel)
+    })
+  }
+}
+
+/**
+ * Undefined if the stream must not get the message. The machine forgets the records of a message in a stream, so cycles
+ * and repeated fan-outs through several streams are stopped here.
+ */
+function copyOf(
+  { groups }: CopyPlan,
+  { metadata }: Letter,
+  delivery: OutgoingDelivery,
+): Parameters<typeof encodeFeedFrame>[2] {
+  const { session, sequence, wallMs, topic, exchange, key, priority } = delivery
+  const previous = historyOf(delivery.message)
+  const deaths = previous === undefined ? delivery.deaths! : joinedDeaths(delivery.deaths, previous)
+  const [before, now] = [previous?.copies ?? 1, metadata!.transfer?.copies ?? 1]
+  const isTooMany =
+    deaths.length > DEAD_LETTER_RECORDS_MAX || (before > 1 && now > 1 && before * now > DEAD_LETTER_COPIES_MAX)
+  if (isTooMany || deaths.some(({ queue }) => groups.has(queue))) return undefined
+  const message = withHistory(delivery.message, { deaths, copies: before * now })
+  const destination = envelopeDestination({ topic, exchange, key, priority })
+  return (
+    message && {
+      session,
+      sequence,
+      publishedMs: wallMs,
+      destination,
+      attributes: { key, priority },
+      messages: [message],
+    }
+  )
+}

@@ -1,0 +1,28 @@
+/**
+ * Applies a feed frame that names a stream: the leader's copy of the oldest dead letter that waits for it. A stream needs
+ * the exact size of a message and stores no dead-letter records, so it cannot take a reference as a queue does.
+ *
+ * The frame names the order key of its dead letter, so each is stored once, however many leaders propose it.
+ */
+import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import { keepInDefaultQueue } from '../delivery/dead-letters.ts'
+import { KeyWrites } from '../delivery/key-writes.ts'
+import { storeInStreams } from '../delivery/streams.ts'
+import type { Feed } from '../entry/feed-frame.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+
+/** Without a copy, or beyond the stream's limits for keys, the default dead-letter queue gets the message. */
+export function applyDeadLetterCopy(context: ApplyContext, feed: Feed, copy: PublishFrame | undefined): void {
+  const { state } = context
+  const waiting = state.streamDeadLetters.of(feed.queue)
+  if (waiting === undefined) return
+  const { orderIndex, orderNumber } = waiting.messages.first!
+  if (feed.from !== orderIndex || feed.next !== orderNumber) return
+  const run = state.streamDeadLetters.take(feed.queue)
+  const streams = [waiting.stream]
+  context.effects.push({ type: 'feedable', queue: feed.queue })
+  const isRefused =
+    copy === undefined || new KeyWrites(state).take({ queues: [], streams, cost: 0 }, copy, 0, undefined, false)
+  if (isRefused) keepInDefaultQueue(context, run)
+  else storeInStreams(context, streams, copy, 0, 1, undefined, undefined)
+}

@@ -1,0 +1,149 @@
+/**
+ * Merges the defaults of two protocols that share a queue or stream, so that the order of their starts does not matter. A
+ * chosen setting replaces a default, and of two defaults the one that keeps data stays.
+ */
+import { destinedExchange, destinedQueue } from '../../../wire/model/destination.ts'
+import {
+  amqpDefaultsOf,
+  type DefaultName,
+  isProtocolTag,
+  Protocol,
+  type ProtocolDefaults,
+  RETENTION_LIMITS,
+} from '../../../wire/model/protocol-defaults.ts'
+import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
+import { applyRetention } from '../delivery/streams.ts'
+import { isFields, type Value } from '../entry/msgpack-reader.ts'
+import { applySettings } from '../lifecycle/apply-settings.ts'
+import { changeSettings } from '../lifecycle/queues.ts'
+import { lack } from '../routing/authorize.ts'
+import { isDefaultExchange } from '../routing/exchanges.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import { countProtocolWork } from '../state/protocol-settings.ts'
+import type { Queue, Retention, Route, Session, State, Stream } from '../state/state.ts'
+import { invalid } from './result.ts'
+import { bindStream, newBindings } from './stream-bindings.ts'
+
+/** The SDK sends only what its caller has chosen. */
+const SDK: ProtocolDefaults = { protocol: Protocol.sdk, names: [] }
+const NO_LIMIT = Number.POSITIVE_INFINITY
+const FOREVER: Retention = { ageMs: NO_LIMIT, bytes: NO_LIMIT, count: NO_LIMIT }
+
+/** Parses the field `defaults` of a command. */
+export function readDefaults(
+  state: State,
+  value: Value,
+  allowed: readonly DefaultName[],
+): ProtocolDefaults | Rejection {
+  if (value === undefined || !state.rules.mergesDefaults) return SDK
+  if (isFields(value)) {
+    const { protocol, names } = value
+    if (isProtocolTag(protocol) && Array.isArray(names) && names.every((name) => allowed.includes(name))) {
+      return { protocol, names: allowed.filter((name) => names.includes(name)) }
+    }
+  }
+  return invalid(`defaults must have the tag of a protocol, and names out of ${allowed.join(', ')}`)
+}
+
+export function isDefault({ defaults }: Queue | Stream, name: DefaultName): boolean {
+  return defaults?.names.includes(name) === true
+}
+
+/** Records that somebody chose these settings. */
+export function markChosen(subject: Queue | Stream, chosen: readonly string[]): void {
+  const { defaults } = subject
+  subject.defaults = defaults && { ...defaults, names: defaults.names.filter((name) => !chosen.includes(name)) }
+}
+
+export function isSecondProtocol({ defaults }: Queue | Stream, protocol: string): boolean {
+  return defaults !== undefined && defaults.protocol !== protocol
+}
+
+/** Call it when a queue has got its first settings. No second protocol can declare an exclusive queue. */
+export function recordDefaults(queue: Queue, { protocol, names: given }: ProtocolDefaults): void {
+  const { settings, owner } = queue
+  const { deadLetter, maxPriority } = settings
+  const names = given.filter((name) => {
+    if (name === 'deadLetter') return typeof deadLetter === 'object' && 'drop' in deadLetter
+    return name === 'maxPriority' ? maxPriority === 0 : name in settings
+  })
+  if (owner === undefined && names.length > 0) queue.defaults = { protocol, names }
+}
+
+/** For the upgrade. Only AMQP's queues have stored enough to tell their defaults from choices. */
+export function recordExistingDefaults({ queues }: State): void {
+  for (const queue of queues.values()) recordDefaults(queue, amqpDefaultsOf(queue.settings) ?? SDK)
+}
+
+/** A queue without settings keeps the most, so the merge of two protocols' defaults is to have none. */
+export function chosenSettings(queue: Queue): StoredQueueSettings {
+  return Object.fromEntries(Object.entries(queue.settings).filter(([name]) => !isDefault(queue, name as DefaultName)))
+}
+
+/** The caller must have the permission `queues` for the queue. */
+export function mergeQueueDefaults(context: ApplyContext, queue: Queue, protocol: string): void {
+  if (!isSecondProtocol(queue, protocol)) return
+  countProtocolWork(context.state, queue.settings.protocol)
+  changeSettings(context.state, queue, chosenSettings(queue))
+  queue.defaults = undefined
+  applySettings(context, queue)
+}
+
+/** `defaults` names the limits of `wanted` that nobody chose. With `mayExtend`, the longer of two choices wins. */
+export function mergeRetention(
+  stream: Stream,
+  wanted: Retention,
+  defaults: readonly DefaultName[],
+  mayExtend: boolean,
+): void {
+  const merged = (limit: keyof Retention) => {
+    const [present, other] = [stream.retention[limit], wanted[limit]]
+    const isChosen = !defaults.includes(limit)
+    if (isDefault(stream, limit)) return isChosen ? other : Math.max(present, other)
+    return isChosen && mayExtend ? Math.max(present, other) : present
+  }
+  stream.retention = { ageMs: merged('ageMs'), bytes: merged('bytes'), count: merged('count') }
+  markChosen(
+    stream,
+    RETENTION_LIMITS.filter((limit) => !defaults.includes(limit)),
+  )
+}
+
+/** For a protocol whose streams keep their messages by default. The caller must have the permission `queues`. */
+export function liftDefaultRetention(state: State, stream: Stream, protocol: string): void {
+  if (!isSecondProtocol(stream, protocol)) return
+  if (!RETENTION_LIMITS.some((limit) => isDefault(stream, limit) && stream.retention[limit] !== NO_LIMIT)) return
+  mergeRetention(stream, FOREVER, RETENTION_LIMITS, false)
+  state.walked += applyRetention(state, stream)
+}
+
+/** For a protocol that binds its streams to their names. Without the permission `subscribe`, nothing changes. */
+export function addDefaultBinding(state: State, session: Session, stream: Stream, protocol: string): void {
+  const { name, bindings } = stream
+  if (!isSecondProtocol(stream, protocol) || !isDefault(stream, 'binding') || bindings.has(name)) return
+  if (!('code' in newBindings(state, session, stream, [name]))) bindStream(state, stream, name)
+}
+
+/** The number of the stream's bindings that somebody chose. */
+export function chosenBindings(stream: Stream): number {
+  return stream.bindings.size - Number(isDefault(stream, 'binding') && stream.bindings.has(stream.name))
+}
+
+/**
+ * Merges the defaults of the queues and streams that a destination names. A publisher on a topic or an exchange does not
+ * know who gets its messages, and changes nothing. If the entry has no budget left, a later write does the merge.
+ */
+export function mergeOnWrite(context: ApplyContext, session: Session, destination: string, route: Route): void {
+  const { state } = context
+  const { protocol } = session
+  const isShared = (each: Queue | Stream) => isSecondProtocol(each, protocol)
+  if (protocol === '' || !(route.queues.some(isShared) || route.streams?.some(isShared))) return
+  const exchange = destinedExchange(destination)?.exchange
+  if (exchange === undefined ? destinedQueue(destination) === undefined : !isDefaultExchange(state, exchange)) return
+  const mayChange = ({ name }: Queue | Stream) => context.commandWork > 0 && !lack(state, session, 'queues', name)
+  for (const queue of route.queues) if (mayChange(queue)) mergeQueueDefaults(context, queue, protocol)
+  // The SDK has no default retention.
+  if (protocol === Protocol.sdk) return
+  for (const stream of route.streams ?? []) if (mayChange(stream)) liftDefaultRetention(state, stream, protocol)
+}

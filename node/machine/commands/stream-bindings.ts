@@ -1,0 +1,48 @@
+/** The bindings of streams to topics, and their limits. */
+import { limits } from '../../../wire/limits.ts'
+import { patternProblem } from '../../../wire/model/names.ts'
+import type { Value } from '../entry/msgpack-reader.ts'
+import { lack } from '../routing/authorize.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import type { Session, State, Stream } from '../state/state.ts'
+import { invalid, limitExceeded } from './result.ts'
+
+/** Returns the patterns that the stream does not have yet, or why it cannot get them. */
+export function newBindings(
+  state: State,
+  session: Session,
+  stream: Stream | undefined,
+  patterns: Value,
+): string[] | Rejection {
+  const most = limits.bindingsPerStreamMax
+  if (!Array.isArray(patterns) || patterns.length > most)
+    return invalid(`bind must be a list of up to ${most} patterns`)
+  state.walked += patterns.length
+  for (const pattern of patterns) {
+    const problem = problemOfPattern(pattern)
+    const rejection = problem === undefined ? lack(state, session, 'subscribe', pattern) : invalid(problem)
+    if (rejection !== undefined) return rejection
+  }
+  const added = [...new Set<string>(patterns)].filter((pattern) => !stream?.bindings.has(pattern))
+  if ((stream?.bindings.size ?? 0) + added.length > most) {
+    return limitExceeded(`the stream would have more than ${most} bindings`)
+  }
+  if (state.streamBindings.size + added.length <= limits.streamBindingsMax) return added
+  return limitExceeded(`all streams together would have more than ${limits.streamBindingsMax} bindings`)
+}
+
+export function problemOfPattern(pattern: Value): string | undefined {
+  return typeof pattern === 'string' ? patternProblem(pattern) : 'the pattern is not a string'
+}
+
+export function bindStream(state: State, stream: Stream, pattern: string): void {
+  stream.bindings.add(pattern)
+  state.streamBindings.add(pattern, stream)
+  state.routes.clear()
+}
+
+export function unbindStream(state: State, stream: Stream, pattern: string): void {
+  if (!stream.bindings.delete(pattern)) return
+  state.streamBindings.remove(pattern, stream)
+  state.routes.clear()
+}

@@ -1,0 +1,66 @@
+/** The consumers of a stream that depend on its shape, and the changes that would lock them out. */
+import { limits } from '../../../wire/limits.ts'
+import type { Fields } from '../entry/msgpack-reader.ts'
+import { noSuchStream } from '../routing/streams.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import type { Session, State, Stream } from '../state/state.ts'
+import { type CommandResult, invalid, isIn, limitExceeded, precondition } from './result.ts'
+
+const READERS_PER_SESSION_MAX = 256
+/** The most consumers that an error names. */
+const NAMED_MAX = 5
+
+/** Registers a reader that resumes by a single offset, until `removeStreamReader` or the end of its session. */
+export function addStreamReader({ state }: ApplyContext, session: Session, fields: Fields): CommandResult {
+  const { reader, name } = fields
+  if (!isIn(reader, Number.MAX_SAFE_INTEGER) || typeof name !== 'string' || name.length > limits.nameBytesMax) {
+    return invalid(`a reader needs a number above 0, and a name of up to ${limits.nameBytesMax} characters`)
+  }
+  if (typeof fields.stream !== 'string') return invalid('the stream name is not a string')
+  const stream = state.streams.get(fields.stream)
+  if (stream === undefined) return noSuchStream(fields.stream)
+  session.streamReaders ??= new Map()
+  if (session.streamReaders.size >= READERS_PER_SESSION_MAX) {
+    return limitExceeded(`the session has ${READERS_PER_SESSION_MAX} readers of streams already`)
+  }
+  session.streamReaders.set(reader, { stream: stream.id, name })
+  return undefined
+}
+
+export function removeStreamReader(_context: ApplyContext, session: Session, { reader }: Fields): CommandResult {
+  if (typeof reader === 'number') session.streamReaders?.delete(reader)
+  return undefined
+}
+
+/** Redis reads only streams with one partition, and an AMQP consumer cannot resume at its offset in any other. */
+export function lockOutByPartitions(state: State, stream: Stream): Rejection | undefined {
+  if (!state.rules.refusesLockOuts || stream.partitions.length > 1) return undefined
+  const consumers = redisGroupsOf(state, stream)
+  for (const { streamReaders, name: connection } of state.sessions.values()) {
+    state.walked += 1 + (streamReaders?.size ?? 0)
+    for (const reader of streamReaders?.values() ?? []) {
+      if (reader.stream === stream.id) consumers.push(`the AMQP consumer '${reader.name}' of '${connection}'`)
+    }
+  }
+  return lockOut(`more partitions in '${stream.name}'`, consumers)
+}
+
+/** Neither Redis nor a group reads a compacted stream. */
+export function lockOutByCompaction(state: State, stream: Stream): Rejection | undefined {
+  if (!state.rules.refusesLockOuts) return undefined
+  state.walked += stream.groups.size
+  const groups = Array.from(stream.groups, ({ queue }) => `the group '${queue.name}'`)
+  return lockOut(`the compaction of '${stream.name}'`, [...redisGroupsOf(state, stream), ...groups])
+}
+
+function redisGroupsOf(state: State, { readerGroups }: Stream): string[] {
+  state.walked += readerGroups.size
+  return Array.from(readerGroups.keys(), (name) => `the Redis group '${name}'`)
+}
+
+function lockOut(change: string, consumers: readonly string[]): Rejection | undefined {
+  if (consumers.length === 0) return undefined
+  const more = consumers.length > NAMED_MAX ? ` and ${consumers.length - NAMED_MAX} more` : ''
+  return precondition(`${change} would lock out ${consumers.slice(0, NAMED_MAX).join(', ')}${more}`)
+}

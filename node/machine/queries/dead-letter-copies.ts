@@ -1,0 +1,23 @@
+/** The dead letters that the leader should copy into a stream next. */
+import type { MessageRun } from '../backlog/order-key.ts'
+import type { State } from '../state/state.ts'
+
+export interface CopyPlan {
+  /** The id of the stream. */
+  readonly stream: number
+  /** The names of its groups. */
+  readonly groups: ReadonlySet<string>
+  /** Single messages, oldest first. */
+  readonly letters: readonly MessageRun[]
+}
+
+export function planCopies({ streamDeadLetters }: State, id: number, most: number): CopyPlan | undefined {
+  const waiting = streamDeadLetters.of(id)
+  if (waiting === undefined) return undefined
+  const messages = waiting.messages.capture()!
+  return {
+    stream: id,
+    groups: new Set(Array.from(waiting.stream.groups, ({ queue }) => queue.name)),
+    letters: Array.from({ length: Math.min(most, messages.length) }, () => messages.take()),
+  }
+}

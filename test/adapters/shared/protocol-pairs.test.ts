@@ -1,0 +1,330 @@
+/** Two protocols use one name: whichever starts first, the settings are the same, and neither locks the other out. */
+import amqplib, { type ConfirmChannel, type ConsumeMessage } from 'amqplib'
+import type { Redis } from 'ioredis'
+import { type Admin, ConfigResourceTypes, type Producer } from 'kafkajs'
+import { beforeEach, describe, expect, it } from 'vitest'
+import type { Client } from '../../../client/index.ts'
+import { closeAfterTest } from '../../support/close-after-test.ts'
+import { eventually } from '../../support/eventually.ts'
+import { connected, KAFKA, kafkaJsOf } from '../kafka/cluster.ts'
+import { REDIS_PORT, redisAt } from '../redis/cluster.ts'
+import { endpointOf, newName, queueAt, sqsAt, useCluster } from '../sqs/cluster.ts'
+
+const HOUR_MS = 3_600_000
+const STREAM = { 'x-queue-type': 'stream' }
+const mesh = useCluster(1, { ...KAFKA, ...REDIS_PORT, amqp: { listen: '127.0.0.1:0' } })
+
+let sdk: Client
+let amqp: ConfirmChannel
+let redis: Redis
+let sqs: ReturnType<typeof sqsAt>
+let admin: Admin
+let producer: Producer
+
+async function newChannel() {
+  const connection = await amqplib.connect(`amqp://127.0.0.1:${mesh().node('n1').adapterPorts.amqp}`, { noDelay: true })
+  closeAfterTest({ close: () => connection.close().catch(() => {}) })
+  return { connection, channel: (await connection.createConfirmChannel()).on('error', () => {}) }
+}
+
+beforeEach(async () => {
+  sdk = closeAfterTest(await mesh().client('n1'))
+  amqp = (await newChannel()).channel
+  redis = redisAt(mesh())
+  sqs = sqsAt(endpointOf(mesh()))
+  const kafka = kafkaJsOf(mesh(), ['n1'], { retry: { retries: 0 } })
+  admin = await connected(kafka.admin())
+  producer = await connected(kafka.producer())
+})
+
+type Step = (name: string) => Promise<unknown>
+/** The first word of a title is the protocol. `chosen` is what the start asks for. */
+type Start = readonly [title: string, start: Step, chosen?: object]
+
+const createTopic = (topic: string, configs: Record<string, string> = {}, numPartitions = -1) => {
+  const configEntries = Object.entries(configs).map(([name, value]) => ({ name, value }))
+  return admin.createTopics({ topics: [{ topic, configEntries, numPartitions }], waitForLeaders: false })
+}
+const produce: Step = (topic) => producer.send({ topic, messages: [{ value: 'x' }] })
+const xadd: Step = (name) => redis.xadd(name, '*', 'a', 'b')
+const sendByAmqp: Step = (name) => {
+  amqp.sendToQueue(name, Buffer.from('x'))
+  return amqp.waitForConfirms()
+}
+
+const queueStarts: readonly Start[] = [
+  ['SDK declare', (name) => sdk.queue(name).declare()],
+  ['SDK subscribe', async (name) => (await sdk.subscribe(`unused.${name}`, () => {}, { queue: name })).close()],
+  [
+    'SDK with settings',
+    (name) => sdk.queue(name).declare({ maxAttempts: 2, maxPriority: 5 }),
+    { maxAttempts: 2, maxPriority: 5 },
+  ],
+  ['AMQP assertQueue', (name) => amqp.assertQueue(name)],
+  [
+    'AMQP with arguments',
+    (name) => amqp.assertQueue(name, { maxLength: 9, maxPriority: 5 }),
+    { maxLength: 9, maxPriority: 5 },
+  ],
+  ['SQS CreateQueue', (QueueName) => sqs.createQueue({ QueueName })],
+  [
+    'SQS with attributes',
+    (QueueName) =>
+      sqs.createQueue({ QueueName, Attributes: { MessageRetentionPeriod: '3600', MaximumMessageSize: '2048' } }),
+    { ttlMs: HOUR_MS },
+  ],
+  ['Redis RPUSH', (name) => redis.rpush(name, 'x')],
+]
+
+const streamStarts: readonly Start[] = [
+  ['SDK declare', (name) => sdk.stream(name).declare({ retention: { ageMs: HOUR_MS } }), { ageMs: HOUR_MS }],
+  ['AMQP assertQueue', (name) => amqp.assertQueue(name, { arguments: STREAM })],
+  [
+    'AMQP with x-max-age',
+    (name) => amqp.assertQueue(name, { arguments: { ...STREAM, 'x-max-age': '1h' } }),
+    { ageMs: HOUR_MS },
+  ],
+  ['Kafka CreateTopics', (name) => createTopic(name)],
+  ['Kafka with retention.ms', (name) => createTopic(name, { 'retention.ms': `${HOUR_MS}` }), { ageMs: HOUR_MS }],
+  ['Kafka Produce', produce],
+  [
+    'Kafka Metadata',
+    async (topic) => (await connected(kafkaJsOf(mesh()).consumer({ groupId: 'g' }))).subscribe({ topic }),
+  ],
+  ['Redis XADD', xadd],
+  ['Redis MKSTREAM', (name) => redis.xgroup('CREATE', name, 'g', '$', 'MKSTREAM')],
+]
+
+const protocolOf = ([title]: Start) => title.split(' ')[0]
+const onePerProtocol = (starts: readonly Start[]) => [
+  ...new Map(starts.map((each) => [protocolOf(each), each])).values(),
+]
+
+/** Both orders, if the two lists are the same. */
+function pairsOf(firsts: readonly Start[], seconds = firsts) {
+  return firsts.flatMap((a) =>
+    seconds.filter((b) => protocolOf(a) !== protocolOf(b)).map((b) => [`${a[0]}, then ${b[0]}`, a, b] as const),
+  )
+}
+
+async function started(...steps: Step[]): Promise<string> {
+  const name = newName()
+  for (const step of steps) await step(name)
+  return name
+}
+
+async function settingsOf(name: string) {
+  const { deadLetter, ttlMs, deleteExpired, perKey, maxPriority, maxAttempts, maxLength } = await sdk
+    .queue(name)
+    .stats()
+  return { deadLetter, ttlMs, deleteExpired, perKey, maxPriority, maxAttempts, maxLength }
+}
+
+async function messagesIn(name: string) {
+  const messages = []
+  for await (const message of sdk.stream(name).read({ follow: false })) messages.push(message)
+  return messages
+}
+
+describe('a queue has what was chosen, and keeps its dead letters', () => {
+  it.each(pairsOf(queueStarts))('%s', async (_, first, second) => {
+    // Programs declare again at each start.
+    const name = await started(first[1], second[1], first[1], second[1])
+    expect(await settingsOf(name)).toEqual({ ...first[2], ...second[2] })
+    await sdk.queue(name).send('job')
+    const [job] = await sdk.queue(name).receive()
+    await job!.reject()
+    expect(await sdk.queue('meshmq.dead-letters').remove(job!.id)).toBe(true)
+  })
+})
+
+describe('a stream has the chosen or the longer retention, and the binding of Kafka', () => {
+  it.each(pairsOf(streamStarts))('%s', async (title, first, second) => {
+    const name = await started(first[1], second[1])
+    expect((await sdk.stream(name).stats()).retention).toEqual(first[2] ?? second[2] ?? 'forever')
+    const { id } = await sdk.publish(name, 'event')
+    expect((await messagesIn(name)).some((each) => each.id === id)).toBe(title.includes('Kafka'))
+  })
+})
+
+describe('a queue and a stream cannot share a name, and the second start fails', () => {
+  const [queues, streams] = [onePerProtocol(queueStarts), onePerProtocol(streamStarts)]
+  it.each([...pairsOf(queues, streams), ...pairsOf(streams, queues)])('%s', async (_, first, second) => {
+    const name = await started(first[1])
+    await expect(second[1](name)).rejects.toThrow()
+    expect(await (queues.includes(first) ? sdk.queue(name) : sdk.stream(name)).stats()).toMatchObject({ name })
+  })
+})
+
+describe('defaults', () => {
+  const sends: Record<string, Step> = {
+    SDK: (name) => sdk.queue(name).send('x'),
+    AMQP: sendByAmqp,
+    SQS: (name) => queueAt(sqs, name).send('x'),
+  }
+
+  it.each([
+    ['AMQP', (name: string) => amqp.assertQueue(name), { deadLetter: { drop: true } }],
+    ['SQS', (QueueName: string) => sqs.createQueue({ QueueName }), { ttlMs: 96 * HOUR_MS }],
+  ])('of %s outlast its own calls and all reads, but no write of another protocol', async (own, create, defaults) => {
+    for (const other of Object.keys(sends).filter((each) => each !== own)) {
+      const name = await started(
+        create,
+        sends[own]!,
+        create,
+        (each) => redis.lpop(each),
+        (each) => sdk.queue(each).receive({ waitMs: 0 }),
+      )
+      await sqs.tagQueue({ QueueUrl: queueAt(sqs, name).QueueUrl, Tags: { a: 'b' } })
+      expect(await settingsOf(name)).toMatchObject(defaults)
+      await sends[other]!(name)
+      expect(await settingsOf(name)).toEqual({})
+    }
+  })
+
+  it('of Kafka outlast reads and unrelated changes, but no write of AMQP', async () => {
+    const name = await started(
+      produce,
+      (each) => createTopic(each, { 'retention.ms': '5' }),
+      (each) => redis.xgroup('CREATE', each, 'g', '0'),
+    )
+    await alter(name, 'segment.ms', '1000')
+    expect((await sdk.stream(name).stats()).retention).toEqual({ ageMs: 168 * HOUR_MS })
+    await sendByAmqp(name)
+    expect((await sdk.stream(name).stats()).retention).toBe('forever')
+  })
+
+  it('do not replace a choice, even one that equals a default', async () => {
+    const topic = await started(produce, (name) => alter(name, 'retention.ms', `${168 * HOUR_MS}`), xadd)
+    expect((await sdk.stream(topic).stats()).retention).toEqual({ ageMs: 168 * HOUR_MS })
+    const unbound = await started(xadd, (name) => sdk.stream(name).unbind(name), produce)
+    expect((await sdk.stream(unbound).stats()).bindings).toEqual([])
+    const drops = { deadLetter: { drop: true } } as const
+    const queue = await started(
+      (name) => amqp.assertQueue(name),
+      (name) => sdk.queue(name).declare(drops),
+      sends.SQS!,
+    )
+    expect(await settingsOf(queue)).toEqual(drops)
+    await expect(amqp.assertQueue(await started(queueStarts[6]![1]), { messageTtl: 5 })).rejects.toThrow(
+      'x-message-ttl',
+    )
+  })
+
+  it('yield to the partitions of CreateTopics only while the stream has had no message', async () => {
+    for (const [first, partitions] of [
+      [streamStarts[0]![1], 3],
+      [xadd, 1],
+    ] as const) {
+      const name = await started(first, (each) => createTopic(each, {}, 3))
+      expect((await sdk.stream(name).stats()).partitions).toHaveLength(partitions)
+    }
+  })
+})
+
+function alter(topic: string, name: string, value: string) {
+  const resources = [{ type: ConfigResourceTypes.TOPIC, name: topic, configEntries: [{ name, value }] }]
+  return admin.alterConfigs({ validateOnly: false, resources })
+}
+
+describe('a change that would lock out consumers', () => {
+  const grow: Step = (name) => sdk.stream(name).declare({ retention: 'forever', partitions: 2 })
+
+  it('is refused while a Redis group exists', async () => {
+    const topic = await started((name) => redis.xgroup('CREATE', name, 'billing', '$', 'MKSTREAM'))
+    await expect(grow(topic)).rejects.toThrow("would lock out the Redis group 'billing'")
+    const refused = { type: 'POLICY_VIOLATION' }
+    await expect(admin.createPartitions({ topicPartitions: [{ topic, count: 2 }] })).rejects.toMatchObject(refused)
+    await expect(alter(topic, 'cleanup.policy', 'compact')).rejects.toThrow()
+    expect(await redis.xgroup('DESTROY', topic, 'billing')).toBe(1)
+    await grow(topic)
+  })
+
+  it.each(['cancel', 'channel', 'connection'])('is refused until an AMQP consumer ends with its %s', async (end) => {
+    const name = await started(produce)
+    const { connection, channel } = await newChannel()
+    await channel.prefetch(1)
+    await channel.consume(name, () => {}, { consumerTag: 'audit' })
+    await expect(grow(name)).rejects.toThrow("would lock out the AMQP consumer 'audit'")
+    await (end === 'cancel' ? channel.cancel('audit') : end === 'channel' ? channel.close() : connection.close())
+    await eventually(() =>
+      grow(name).then(
+        () => true,
+        () => false,
+      ),
+    )
+  })
+})
+
+describe('a dead letter', () => {
+  const forever: Step = (name) => sdk.stream(name).declare({ retention: 'forever', bind: name, segmentBytes: 16_384 })
+  const untilStored = async (name: string, count = 1) => {
+    await eventually(async () => (await messagesIn(name)).length >= count)
+    return await messagesIn(name)
+  }
+
+  it('reaches a queue and a stream behind one exchange, with the same key and x-death', async () => {
+    const [exchange, work, retry, log] = [newName(), newName(), newName(), await started(forever)]
+    await amqp.assertExchange(exchange, 'fanout')
+    await amqp.assertQueue(work, { deadLetterExchange: exchange, deadLetterRoutingKey: 'failed' })
+    await amqp.assertQueue(retry)
+    await amqp.prefetch(1)
+    const got: ConsumeMessage[] = []
+    for (const name of [retry, log]) {
+      await amqp.bindQueue(name, exchange, '')
+      await amqp.consume(name, (message) => got.push(message!))
+    }
+    amqp.sendToQueue(work, Buffer.from('job'), { expiration: 0, appId: 'shop', headers: { a: 1 } })
+    await eventually(() => got.length === 2)
+    for (const { content, fields, properties } of got) {
+      expect([`${content}`, fields.exchange, fields.routingKey]).toEqual(['job', exchange, 'failed'])
+      const headers = { a: 1, 'x-death': [{ queue: work, reason: 'expired', count: 1 }] }
+      expect(properties).toMatchObject({ appId: 'shop', headers })
+    }
+  })
+
+  it.each([
+    ['its name', (name: string) => name],
+    ['a topic', (topic: string) => ({ topic })],
+    ['the default exchange', (key: string) => ({ exchange: '', key })],
+  ])('reaches a stream by %s, with its id and error', async (_, routeTo) => {
+    const [log, queue] = [await started(forever), sdk.queue(newName())]
+    await queue.declare({ maxAttempts: 1, deadLetter: routeTo(log) })
+    const { id } = await queue.send({ a: 'b' }, { key: 'k' })
+    await queue.consume(() => Promise.reject(new Error('no stock')))
+    const [letter] = await untilStored(log)
+    expect([letter!.id, letter!.key, letter!.body]).toEqual([id, 'k', { a: 'b' }])
+    expect(letter!.deadLetters).toMatchObject([{ queue: queue.name, reason: 'failed', error: 'no stock' }])
+    expect((await redis.xrange(log, '-', '+'))[0]![1]).toEqual(['a', 'b'])
+  })
+
+  it('keeps its order among more than one feed holds, and its records in a segment', async () => {
+    const [log, queue] = [await started(forever), sdk.queue(newName())]
+    await queue.declare({ maxLength: 0, overflow: 'drop-oldest', deadLetter: log })
+    const numbers = Array.from({ length: 1200 }, (_, i) => i)
+    await Promise.all(numbers.map((number) => queue.send(number)))
+    const letters = await untilStored(log, numbers.length)
+    expect(letters.map(({ body, deadLetters }) => [body, deadLetters![0]!.reason])).toEqual(
+      numbers.map((i) => [i, 'length']),
+    )
+  })
+
+  it('does not circle between two streams', async () => {
+    const [a, b] = [await started(forever), await started(forever)]
+    for (const [from, to] of [
+      [a, b],
+      [b, a],
+    ] as const) {
+      const group = sdk.stream(from).group('g')
+      await group.declare({ maxAttempts: 1, deadLetter: to })
+      await group.consume(() => Promise.reject(new Error('no')))
+    }
+    await sdk.publish(a, 'poison')
+    const dead = sdk.queue('meshmq.dead-letters')
+    await eventually(async () => (await dead.stats()).ready > 0)
+    const [letter] = await dead.receive()
+    await letter!.ack()
+    expect(letter!.deadLetters.map(({ queue }) => queue)).toEqual([`${b}.g`, `${a}.g`])
+    expect([(await messagesIn(a)).length, (await messagesIn(b)).length]).toEqual([1, 1])
+  })
+})

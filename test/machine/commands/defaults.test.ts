@@ -1,0 +1,50 @@
+import { describe, expect, it } from 'vitest'
+import type { Operation } from '../../../wire/keyspace/operations.ts'
+import { pipelineFrame } from '../keyspace/client.ts'
+import { MirroredWorld } from '../support/checkpoints.ts'
+import { scene } from '../support/scene.ts'
+import { codeOf } from '../support/world.ts'
+
+describe('the defaults of protocols', () => {
+  it('bind a stream only for a writer who may subscribe, and its creator can still delete it', () => {
+    const { world, client } = scene()
+    const setUser = (user: string, rights: object) =>
+      expect(codeOf(client.control({ type: 'setUser', user, rights, tokens: { main: user[0]!.repeat(64) } }))).toBe(
+        'ok',
+      )
+    setUser('admin', { admin: true })
+    setUser('bob', { queues: ['s'], publish: ['s'] })
+    setUser('cat', { queues: ['s'], publish: ['s'], subscribe: ['s'] })
+    const byRedis = (operation: Operation) =>
+      world.apply(pipelineFrame(world.open({ user: 'bob' }), [{ operations: [operation] }]))
+    const bindingsAfterBatchOf = (user: string) => {
+      const batch = { partition: 0, timestampMs: undefined, producer: undefined }
+      expect(codeOf(world.apply({ ...world.open({ user }).publishFrame('s'), batch }))).toBe('ok')
+      return world.machine.stream('s')!.bindings
+    }
+    byRedis({ type: 'append', name: 's', count: 1, creates: true })
+    expect([bindingsAfterBatchOf('bob'), bindingsAfterBatchOf('cat')]).toEqual([[], ['s']])
+    byRedis({ type: 'delete', name: 's' })
+    expect(world.machine.stream('s')).toBeUndefined()
+  })
+
+  it('of an AMQP queue outlast the upgrade and writes of older sessions, and yield to a declaration', () => {
+    const world = new MirroredWorld()
+    const { configure, send } = scene(world, 5)
+    configure('q', { amqp: { durable: true }, deadLetter: { drop: true } })
+    configure('q', { maxAttempts: 1 })
+    world.raise(6)
+    send('q', {})
+    expect(world.machine.queueBrief('q')!.deadLetter).toEqual({ drop: true })
+    configure('q', { maxAttempts: 1 })
+    expect(world.machine.queueBrief('q')!.deadLetter).toBeUndefined()
+  })
+
+  it.each([7, { protocol: 'No Tag', names: [] }, { protocol: 'sqs', names: ['overflow'] }])(
+    'are refused as %j',
+    (defaults) => {
+      const command = { type: 'configureQueue', queue: 'q', settings: {}, defaults: defaults as never } as const
+      expect(codeOf(scene().client.control(command))).toBe('Validation')
+    },
+  )
+})

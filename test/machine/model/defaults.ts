@@ -1,0 +1,53 @@
+/** The defaults of protocols in the reference model: which settings nobody chose, and when they yield. */
+import { isDeepStrictEqual } from 'node:util'
+import type { ProtocolDefaults } from '../../../wire/model/protocol-defaults.ts'
+import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
+import type { RetentionLimits } from '../../../wire/model/stream.ts'
+import { forgetUnlimited } from './round-robin.ts'
+import type { ModelQueue, ModelState, ModelStream } from './state.ts'
+
+export const LIMITS = ['ageMs', 'bytes', 'count'] as const
+
+export function callerOf(model: ModelState, given: ProtocolDefaults | undefined): ProtocolDefaults {
+  return (model.machineVersion >= 6 && given) || { protocol: 'sdk', names: [] }
+}
+
+export function isForeign({ origin }: ModelQueue | ModelStream, protocol: string): boolean {
+  return origin !== undefined && origin.protocol !== protocol
+}
+
+export function noteDefaults(queue: ModelQueue, { protocol, names }: ProtocolDefaults): void {
+  const unchosen = new Set<string>(names.filter((name) => name in queue.settings))
+  if (!isDeepStrictEqual(queue.settings.deadLetter, { drop: true })) unchosen.delete('deadLetter')
+  if (queue.settings.maxPriority !== 0) unchosen.delete('maxPriority')
+  if (unchosen.size > 0 && queue.owner === undefined) queue.origin = { protocol, unchosen }
+}
+
+export function withoutDefaults({ settings, origin }: ModelQueue): StoredQueueSettings {
+  return Object.fromEntries(Object.entries(settings).filter(([name]) => !origin?.unchosen.has(name)))
+}
+
+export function shareQueue(model: ModelState, queue: ModelQueue, protocol: string): void {
+  if (!isForeign(queue, protocol)) return
+  const used = { usedMs: model.timeMs, isSpared: false, mayBeFull: true }
+  Object.assign(queue, { settings: withoutDefaults(queue), origin: undefined, ...used })
+  forgetUnlimited(model, queue)
+  model.noteChange(queue)
+}
+
+/** Of the two values of each limit, the chosen ones compete, or else both. */
+export function shareRetention(
+  stream: ModelStream,
+  wanted: RetentionLimits,
+  unchosen: readonly string[],
+  mayExtend: boolean,
+): void {
+  const limits = LIMITS.map((limit) => {
+    const values = [stream.retention[limit] ?? Infinity, wanted[limit] ?? Infinity]
+    const areChosen = [!stream.origin?.unchosen.has(limit), !unchosen.includes(limit)]
+    const chosen = values.filter((_, i) => areChosen[i]).slice(0, mayExtend ? 2 : 1)
+    if (chosen.length > 0) stream.origin?.unchosen.delete(limit)
+    return [limit, Math.max(...(chosen.length > 0 ? chosen : values))]
+  })
+  stream.retention = Object.fromEntries(limits.filter(([, value]) => value !== Infinity))
+}

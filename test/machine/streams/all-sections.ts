@@ -1,0 +1,38 @@
+/** Adds to the state of a random log a stream that has a registered reader and a waiting dead letter. */
+import { Section } from '../../../node/machine/checkpoint/format.ts'
+import { generateId } from '../../../node/machine/entry/entry.ts'
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { opening } from '../producers/client.ts'
+import { type Restart, restart } from '../random/restarts.ts'
+import { bytesOf } from '../support/checkpoints.ts'
+import { encodeFrame, entryOf, type TestFrame } from '../support/frames.ts'
+
+export const SHARING_SECTIONS = [Section.protocolDefaults, Section.streamReaders, Section.streamDeadLetters]
+
+const commands: ControlCommand[] = [
+  { type: 'declareStream', stream: 'archive', retention: {} },
+  { type: 'addStreamReader', stream: 'archive', reader: 1, name: 'r' },
+  { type: 'configureQueue', queue: 'archived', settings: { ttlMs: 0, deadLetter: 'archive' } },
+]
+
+export function withSharing(checkpoint: Restart): Restart {
+  if (checkpoint.version < 6) return checkpoint
+  const { machine } = restart(checkpoint.chunks)
+  const index = machine.appliedIndex + 1
+  const stamp = { session: generateId(index, 0), epoch: generateId(index, 0), seen: 0 }
+  const frames: TestFrame[] = [
+    opening(9),
+    ...commands.map((command, i) => ({ kind: 'control' as const, ...stamp, sequence: i + 1, command })),
+    { kind: 'publish', ...stamp, sequence: commands.length + 1, topics: ['#archived'] },
+  ]
+  machine.apply(
+    index,
+    1,
+    entryOf(
+      machine.timeMs,
+      frames.map((frame) => encodeFrame(frame)),
+    ),
+  )
+  const { machine: _, ...read } = restart(bytesOf(machine.checkpoint()))
+  return read
+}

@@ -1,0 +1,65 @@
+/**
+ * The dead-letter records of a message in a stream. A queue keeps them beside the message. A stream stores only bytes, so
+ * the leader adds them as the last property, and sets a flag.
+ */
+import { limits } from '../limits.ts'
+import { type DeadLetterNotice, deathReasons } from '../model/delivery.ts'
+import { HAS_HISTORY } from './layout.ts'
+import { decodeMessage, type MessageProperties, withProperties } from './message.ts'
+
+export interface DeadLetterHistory {
+  /** Newest first. */
+  readonly deaths: readonly DeadLetterNotice[]
+  /** The product of the numbers of queues and streams that its hops have reached. */
+  readonly copies: number
+}
+
+type Properties = MessageProperties & { readonly history?: DeadLetterHistory }
+
+/** Undefined if the message is malformed, or would become too large. */
+export function withHistory(message: Uint8Array, history: DeadLetterHistory): Uint8Array | undefined {
+  try {
+    const { body, properties } = decodeMessage(message)
+    const all: Properties = { ...properties, history }
+    const copy = withProperties(body, all)
+    copy[0] = copy[0]! | message[0]! | HAS_HISTORY
+    return copy.length <= limits.messageBytesMax ? copy : undefined
+  } catch {
+    return undefined
+  }
+}
+
+/** Never throws. Any publisher may have set the flag, so a history of the wrong shape counts as none. */
+export function historyOf(message: Uint8Array): DeadLetterHistory | undefined {
+  if (message.length === 0 || (message[0]! & HAS_HISTORY) === 0) return undefined
+  try {
+    const { deaths, copies } = (decodeMessage(message).properties as Properties).history!
+    return deaths.length > 0 && deaths.every(isNotice) && isCount(copies) && copies > 0 ? { deaths, copies } : undefined
+  } catch {
+    return undefined
+  }
+}
+
+/** The records since the message has left its stream, and then those that it had there. */
+export function joinedDeaths(
+  later: readonly DeadLetterNotice[] = [],
+  { deaths }: DeadLetterHistory,
+): DeadLetterNotice[] {
+  return [...later.map(({ isFirst: _isFirst, ...death }) => death), ...deaths]
+}
+
+function isNotice(death: DeadLetterNotice): boolean {
+  const { queue, reason, attempts, count, wallMs, firstWallMs = wallMs } = death
+  const texts = [death.topic, death.exchange, death.error, death.errorName, death.errorStack]
+  return (
+    typeof queue === 'string' &&
+    deathReasons.includes(reason) &&
+    [attempts, count].every(isCount) &&
+    [wallMs, firstWallMs].every((ms) => typeof ms === 'number' && new Date(ms).getTime() >= 0) &&
+    texts.every((text) => text === undefined || typeof text === 'string')
+  )
+}
+
+function isCount(value: number): boolean {
+  return Number.isSafeInteger(value) && value >= 0
+}

@@ -1,0 +1,40 @@
+/**
+ * The settings that a queue or stream has only because of the protocol that created it. They yield when a second protocol
+ * declares the object or writes to it (docs/internals/adr/0038-defaults-yield-to-a-second-protocol.md).
+ */
+import type { QueueSettings } from './queue-settings.ts'
+
+/** The first machine version that merges defaults, and knows the readers of streams. */
+export const SHARING_VERSION = 6
+
+/** The tags of protocols. That of an adapter is its key in the node's options. */
+export const Protocol = { sdk: 'sdk', amqp: 'amqp', kafka: 'kafka', sqs: 'sqs', redis: 'redis' } as const
+
+/** Any of these settings can be unset without invalidating the others. */
+export const QUEUE_DEFAULTS = ['deadLetter', 'deleteExpired', 'maxPriority', 'perKey', 'ttlMs'] as const
+export const RETENTION_LIMITS = ['ageMs', 'bytes', 'count'] as const
+/** `binding` stands for the presence or absence of a binding to the stream's own name. */
+export const STREAM_DEFAULTS = [...RETENTION_LIMITS, 'binding'] as const
+
+export type DefaultName = (typeof QUEUE_DEFAULTS)[number] | (typeof STREAM_DEFAULTS)[number]
+
+export interface ProtocolDefaults {
+  /** In a command, the caller's protocol. In the state, that of the creator. */
+  readonly protocol: string
+  /** The settings that nobody chose. */
+  readonly names: readonly DefaultName[]
+}
+
+export function isProtocolTag(value: unknown): value is string {
+  return typeof value === 'string' && /^[a-z0-9]{1,31}$/.test(value)
+}
+
+/** The settings of an AMQP queue that follow from the absence of an argument. Undefined for other queues. */
+export function amqpDefaultsOf({ amqp, deadLetter, maxPriority }: QueueSettings): ProtocolDefaults | undefined {
+  if (!amqp) return undefined
+  const names: DefaultName[] = []
+  const drops = typeof deadLetter === 'object' && deadLetter !== null && 'drop' in deadLetter
+  if (drops && amqp['x-dead-letter-exchange'] === undefined) names.push('deadLetter')
+  if (maxPriority === 0 && amqp['x-max-priority'] === undefined) names.push('maxPriority')
+  return { protocol: Protocol.amqp, names }
+}
