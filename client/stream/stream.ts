@@ -41,8 +41,9 @@ export class Stream<T = Body> {
   }
 
   /**
-   * Creates the stream, or adds to it. It never removes anything: each limit of the retention and the number of
-   * partitions keep the higher value, and existing bindings stay. Rejects with `Precondition` if a queue has this name.
+   * Creates the stream, or adds to it. Each limit of the retention and the number of partitions keep the higher value,
+   * and existing bindings stay. Only the default retention of another protocol is replaced. Rejects with `Precondition` if
+   * a queue has this name, or if more partitions would lock out Redis groups or AMQP consumers.
    */
   async declare(settings: StreamOptions, options?: CallOptions): Promise<void> {
     await this.#command(declarationOf(this.name, settings), options)

@@ -36,7 +36,7 @@ export interface QueueSettings {
   readonly retry?: RetryRule | undefined
   /**
    * The destination of messages that were rejected, have failed too often, have expired or exceed a length limit. A
-   * string names a queue, which must exist; default: `meshmq.dead-letters`. With false these messages are deleted,
+   * string names a queue or stream, which must exist; default: `meshmq.dead-letters`. With false these messages are deleted,
    * except for failed ones if an operator has set `maxAttempts`. A `DeadLetterRoute` republishes them, or deletes all
    * of them.
    */
@@ -110,7 +110,7 @@ export interface QueueSettings {
 /**
  * The alternatives to a dead-letter queue. `exchange`: dead letters are republished to it, with `key` or with their own
  * routing key; the exchange '' routes to the queue whose name is the key. `topic`: they are published on the topic.
- * Either way, a message that reaches no queue is deleted. `drop`: all of them are deleted.
+ * Either way, a message that reaches no queue or stream is deleted. `drop`: all of them are deleted.
  */
 export type DeadLetterRoute =
   | { readonly exchange: string; readonly key?: string | undefined }

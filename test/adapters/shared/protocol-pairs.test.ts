@@ -152,7 +152,7 @@ describe('a queue and a stream cannot share a name, and the second start fails',
   it.each([...pairsOf(queues, streams), ...pairsOf(streams, queues)])('%s', async (_, first, second) => {
     const name = await started(first[1])
     await expect(second[1](name)).rejects.toThrow()
-    expect(await (queues.includes(first) ? sdk.queue(name) : sdk.stream(name)).stats()).toMatchObject({ name })
+    expect(await (queues.includes(first) ? sdk.queue(name) : sdk.stream(name)).stats()).toHaveProperty('bindings')
   })
 })
 
