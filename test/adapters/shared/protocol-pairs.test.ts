@@ -28,7 +28,7 @@ async function newChannel() {
 }
 
 beforeEach(async () => {
-  sdk = closeAfterTest(await mesh().client('n1'))
+  sdk = closeAfterTest(await mesh().client('n1', { logger: false }))
   amqp = (await newChannel()).channel
   redis = redisAt(mesh())
   sqs = sqsAt(endpointOf(mesh()))
