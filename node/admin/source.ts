@@ -205,6 +205,8 @@ export interface StreamsMetrics {
   readonly all: readonly StreamMetrics[]
   /** `limits.delayedBatchesMax` bounds them. */
   readonly delayedBatches: number
+  /** The dead letters that the leader has not copied into their streams yet. */
+  readonly waitingDeadLetters: number
   /** The segment files of all streams, and their size. */
   readonly segments: number
   readonly segmentBytes: number

@@ -17,7 +17,7 @@ const gaugesOf: Readonly<Record<string, readonly [Field, string]>> = {
 
 export async function addStreams(
   registry: Registry,
-  { all, groups, consumerGroups, delayedBatches, segments, segmentBytes }: StreamsMetrics,
+  { all, groups, consumerGroups, delayedBatches, waitingDeadLetters, segments, segmentBytes }: StreamsMetrics,
   seriesMax: number,
 ): Promise<void> {
   const sorted = all.toSorted((a, b) => b.messages - a.messages || (a.name < b.name ? -1 : 1))
@@ -37,6 +37,7 @@ export async function addStreams(
   addGauge(registry, 'meshmq_stream_segments', 'Segment files of all streams', segments)
   addGauge(registry, 'meshmq_stream_segment_bytes', 'Size of the segment files of all streams', segmentBytes)
   addGauge(registry, 'meshmq_stream_delayed_batches', 'Batches of delayed messages, in all streams', delayedBatches)
+  addGauge(registry, 'meshmq_stream_dead_letters_waiting', 'Dead letters on their way to streams', waitingDeadLetters)
   const limit = 'Batches at which delayed publishes to streams fail'
   addGauge(registry, 'meshmq_stream_delayed_batches_limit', limit, limits.delayedBatchesMax)
   addGroups(registry, furthestBehind(groups, seriesMax), furthestBehind(consumerGroups, seriesMax))

@@ -331,7 +331,15 @@ function streamsMetrics(machine: Machine, nowMs: number): StreamsMetrics {
   const consumerGroups = [...machine.consumerGroupStats()].flat().map(({ group, stream, lag, oldestMs = nowMs }) => {
     return { name: group, stream, lag, lagSeconds: Math.max(0, nowMs - oldestMs) / 1000 }
   })
-  return { all, groups, consumerGroups, delayedBatches: delayedRuns, segments, segmentBytes: pages * PAGE_BYTES }
+  return {
+    all,
+    groups,
+    consumerGroups,
+    delayedBatches: delayedRuns,
+    waitingDeadLetters: machine.streamDeadLetters.count,
+    segments,
+    segmentBytes: pages * PAGE_BYTES,
+  }
 }
 
 function stateMetrics(machine: Machine, { listings, traffic }: Gateway): StateMetrics<QueueSummary> {

@@ -190,6 +190,8 @@ export const invariants: readonly Invariant[] = [
         const last = new Map<string | number, MessageRun>()
         for (const run of runs) if (!run.metadata?.movedBackAt) last.set(groupOf(run), run)
         for (const run of waiting) {
+          // Of several messages of a key in flight, the first may return unhandled, and then has no attempt.
+          if (run.metadata?.key !== undefined && (queue.policy?.perKey?.concurrency ?? 1) > 1) continue
           const before = last.get(groupOf(run))
           if (before !== undefined && !isBehind(run, before)) yield nameOf(queue)
         }

@@ -181,12 +181,11 @@ export class Machine {
     }
     const state = this.#state
     if (version <= state.machineVersion) return
-    const sharedKeyNames = state.rules.sharesKeyNames
     const previous = state.rules
     state.machineVersion = version
     if (state.rules.mergesDefaults && !previous.mergesDefaults) recordExistingDefaults(state)
     createDeadLetterQueue(state)
-    if (!sharedKeyNames) markSharedNames(state)
+    if (!previous.sharesKeyNames) markSharedNames(state)
     for (const queue of state.queues.values()) applyTtl(state, queue)
   }
 

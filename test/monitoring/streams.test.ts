@@ -22,6 +22,7 @@ it('the longest streams have their own series, and the others are summed', async
     stream_segments_incomplete: 0,
     stream_segments_with_loss: 0,
     stream_pages_repaired_total: 0,
+    stream_dead_letters_waiting: 0,
     stream_delayed_batches: 0,
     stream_delayed_batches_limit: limits.delayedBatchesMax,
   }

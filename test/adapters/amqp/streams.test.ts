@@ -218,18 +218,14 @@ describe('a stream', () => {
     expect(String(reading.messages[0]!.content)).toBe('1')
   })
 
-  it.each(['', 'amq.direct', 'amq.topic'])(
-    'leaves a dead letter from the exchange %o to meshmq.dead-letters',
-    async (exchange) => {
-      const s = await stream()
-      const queue = `${s.name}.queue`
-      if (exchange !== '') await s.channel.bindQueue(s.name, exchange, s.name)
-      await s.channel.assertQueue(queue, { messageTtl: 0, deadLetterExchange: exchange, deadLetterRoutingKey: s.name })
-      s.channel.sendToQueue(queue, Buffer.from('a'))
-      const client = await sdk()
-      await eventually(async () => (await client.deadLetterCounts()).some((count) => count.queue === queue))
-    },
-  )
+  it.each(['', 'amq.direct', 'amq.topic'])('gets a dead letter from the exchange %o', async (exchange) => {
+    const s = await stream()
+    const queue = `${s.name}.queue`
+    if (exchange !== '') await s.channel.bindQueue(s.name, exchange, s.name)
+    await s.channel.assertQueue(queue, { messageTtl: 0, deadLetterExchange: exchange, deadLetterRoutingKey: s.name })
+    s.channel.sendToQueue(queue, Buffer.from('a'))
+    await eventually(async () => (await s.channel.checkQueue(s.name)).messageCount === 1)
+  })
 
   it('belongs to its virtual host, and is deleted with it', async () => {
     const client = await sdk()

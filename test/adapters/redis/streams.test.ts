@@ -167,6 +167,7 @@ it('A stream is one for Redis, Kafka and the SDK, and its entries reach a bound 
   expect(await client.admin.consumerGroups({ stream: key })).toContainEqual(
     expect.objectContaining({ group: 'billing', lag: 3 }),
   )
+  await redis.xgroup('DESTROY', key, 'billing')
   await client.stream(key).declare({ retention: 'forever', partitions: 2 })
   expect(await errorOf(redis.xlen(key))).toMatch(/^WRONGTYPE/)
 })

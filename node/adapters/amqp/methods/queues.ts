@@ -136,7 +136,7 @@ export class Queues {
     await this.#raw
       .command({ type: 'deleteStream', stream: this.#host.fullName(queue), ifEmpty })
       .catch((error: unknown) => {
-        throw hasCode(error, 'Precondition')
+        throw ifEmpty && hasCode(error, 'Precondition')
           ? new AmqpError(406, `${named(this.#host, 'queue', queue)} not empty`)
           : error
       })
