@@ -94,6 +94,13 @@ it('The name of a message attribute may have letters of any alphabet', async () 
   expect(await queue.receive()).toMatchObject([{ MessageAttributes }])
 })
 
+it('The trace header of a request arrives with its message', async () => {
+  const { QueueUrl, receive } = await newQueue(newSqs())
+  const headers = { 'x-amzn-trace-id': 'Root=1-a-b' }
+  await (await fetch(QueueUrl, { method: 'POST', headers, body: 'Action=SendMessage&MessageBody=job' })).text()
+  expect(await receive()).toMatchObject([{ Attributes: { AWSTraceHeader: 'Root=1-a-b' } }])
+})
+
 it('A redrive policy may name its own queue, and then messages stay', async () => {
   const [sqs, queue] = [newSqs(), await newQueue(newSqs())]
   const Attributes = { ...policyFor(queue.arn), KmsDataKeyReusePeriodSeconds: '300' }

@@ -92,7 +92,7 @@ function prepare(call: Call, queue: NamedQueue, input: Values<typeof message>): 
   const key = checkedId('MessageGroupId', input.MessageGroupId)
   const deduplicationId = deduplicationIdOf(queue, body, input)
   const delaySeconds = (isFifo(queue.name) ? undefined : ownDelay) ?? Number(attributeOf(queue, 'DelaySeconds'))
-  const traceHeader = system.get(TRACE_HEADER)?.value as string | undefined
+  const traceHeader = (system.get(TRACE_HEADER)?.value as string | undefined) ?? call.traceHeader
   const encoded = encodeSqsMessage({ body, attributes, deduplicationId, traceHeader, sender: call.user })
   const isByGroup = attributeOf(queue, 'DeduplicationScope') === 'messageGroup'
   const destination = queueDestination(queue.name)
