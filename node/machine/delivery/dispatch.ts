@@ -311,7 +311,13 @@ function serve(context: ApplyContext, consumer: Consumer, count: number): void {
   context.state.waits.stop(consumer.wait!)
   const received = { type: 'received', to: currentAttachment(consumer.session)!, consumer: consumer.id, count } as const
   context.effects.push(consumer.isTake ? { ...received, taken: takenRows(consumer) } : received)
-  if (consumer.isTake) detach(context.state, consumer)
+  if (!consumer.isTake) return
+  detach(context.state, consumer)
+  const { open, queue } = consumer
+  if (queue.group !== undefined && open.metadataAt(open.endRow - 1)!.movedBackAt > 0) {
+    context.retryingGroups ??= new Set()
+    context.retryingGroups.add(queue.group)
+  }
 }
 
 /** Undefined if the consumer is still in its ring, but its session is no longer attached. */

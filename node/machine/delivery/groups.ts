@@ -50,7 +50,7 @@ export function refillGroups(context: ApplyContext): number {
       }
       seen.add(group)
       context.refills -= scanWorkOf(group)
-      if (!canRefill(state, group)) continue
+      if (!canRefill(state, group, context.retryingGroups?.delete(group))) continue
       refill(context, group)
       served.add(group)
       markDirty(state, group.queue)
@@ -68,10 +68,10 @@ export function scanWorkOf({ stream }: Group): number {
   return Math.floor(stream.partitions.length / PARTITIONS_PER_WORK)
 }
 
-/** Whether a consumer waits, and the tail of some partition has messages for the group. */
-export function canRefill(state: State, group: Group): boolean {
+/** Whether a consumer waits or a take retries, and the tail of some partition has messages for the group. */
+export function canRefill(state: State, group: Group, isRetrying = false): boolean {
   const { queue, stream, cursor } = group
-  if (!isOpen(queue) || !isStarved(queue)) return false
+  if (!isOpen(queue) || !(isRetrying || isStarved(queue))) return false
   const hasMore = stream.partitions.some(({ first, stable, tail }, number) => {
     const offset = Math.max(first, cursor.offsetOf(number))
     return offset >= tail.first && offset < stable

@@ -70,6 +70,8 @@ export class ApplyContext {
   #extraIds = 0
   #unsealed: Map<Stream, Set<number>> | undefined
   #changedStreams: Set<Stream> | undefined
+  /** Groups that have given a take a message which was moved back. They are refilled, so that others can pass it. */
+  retryingGroups: Set<Group> | undefined
   #dispatchedGroups: Set<Group> | undefined
   #feedableGroups: Set<Group> | undefined
 

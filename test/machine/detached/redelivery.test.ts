@@ -1,8 +1,9 @@
 /** The order in which takes get messages again: moving back, retries within a batch, and dead letters with keys. */
 import { describe, expect, it } from 'vitest'
 import { DEAD_LETTERS } from '../support/scene.ts'
-import { deliveriesOf } from '../support/world.ts'
-import { numbersOf, receiptsOf, TIMEOUT_MS, takeCommand, takeScene } from './scene.ts'
+import { streamScene } from '../support/stream-scene.ts'
+import { deliveriesOf, World } from '../support/world.ts'
+import { numbersOf, receiptsOf, settleCommand, TIMEOUT_MS, takeCommand, takeScene } from './scene.ts'
 
 type Scene = ReturnType<typeof takeScene>
 
@@ -52,6 +53,19 @@ describe('a message that has failed in three takes', () => {
     expect([fail(scene, 3), fail(former, 5)]).toEqual(['000', '00000'])
     scene.client.receive('q')
     expect(scene.world.machine.inFlight('q', 1)).toMatchObject([{ position: 0 }])
+  })
+
+  it('lets the messages pass that its group has not read from the stream yet', () => {
+    const { client, declare, publish } = streamScene()
+    declare('s')
+    client.control({ type: 'declareGroup', stream: 's', queue: 's.g' })
+    const attempts = Array.from({ length: 5 }, () => {
+      publish([2])
+      const receipts = receiptsOf(client.control(takeCommand({ queue: 's.g', max: 1 })))
+      client.control(settleCommand('release', receipts, 0, 's.g'))
+      return receipts[0]!.attempt
+    })
+    expect(attempts).toEqual([1, 2, 3, 4, 1])
   })
 
   it('expires at its original time', () => {
@@ -111,8 +125,8 @@ describe('a message that is requeued from a batch', () => {
 })
 
 describe('the dead letters of takes with batchesKeys', () => {
-  function deadScene() {
-    const scene = takeScene()
+  function deadScene(world?: World) {
+    const scene = takeScene({}, world)
     scene.configure('dead')
     const kill = (queue: string, keys: string, options = {}) => {
       scene.configure(queue, { deadLetter: 'dead', maxAttempts: 1 })
@@ -148,6 +162,16 @@ describe('the dead letters of takes with batchesKeys', () => {
     client.control({ type: 'redrive', queue: 'dead', origin: 'r' })
     runTimers(world.timeMs + 10)
     expect(['q', 'r', 'dead'].map((queue) => counts(queue).ready)).toEqual([0, 3, 2])
+  })
+
+  it('are redriven in small steps, since each is looked up in the list of its key', () => {
+    const { world, client, kill, counts, runTimers } = deadScene(new World())
+    for (let i = 0; i < 20; i++) kill('q', 'a'.repeat(100), { max: 100 })
+    client.control({ type: 'redrive', queue: 'dead' })
+    world.advance(1)
+    expect(counts().ready).toBeLessThan(1000)
+    runTimers(world.timeMs + 100)
+    expect(counts().ready).toBe(2000)
   })
 
   it('hold nothing back in the default dead-letter queue, which all queues share', () => {
