@@ -101,6 +101,14 @@ it('The trace header of a request arrives with its message', async () => {
   expect(await receive()).toMatchObject([{ Attributes: { AWSTraceHeader: 'Root=1-a-b' } }])
 })
 
+it.each([
+  ['ReceiveMessage', '<ReceiveMessageResult/>'],
+  ['SendMessage', '<Detail/></Error>'],
+])('The XML response to %s without parameters has %s', async (action, part) => {
+  const { QueueUrl } = await newQueue(newSqs())
+  expect(await (await fetch(QueueUrl, { method: 'POST', body: `Action=${action}` })).text()).toContain(part)
+})
+
 it('A redrive policy may name its own queue, and then messages stay', async () => {
   const [sqs, queue] = [newSqs(), await newQueue(newSqs())]
   const Attributes = { ...policyFor(queue.arn), KmsDataKeyReusePeriodSeconds: '300' }
@@ -123,7 +131,7 @@ it('A move task names its source in its handle, and its destination also after t
   expect(await errorOf(sqs.cancelMessageMoveTask({ TaskHandle: btoa('null') }))).toBe('InvalidParameterValue')
   await sqs.deleteQueue({ QueueUrl: target.QueueUrl })
   expect((await sqs.listMessageMoveTasks({ SourceArn: dead.arn })).Results).toMatchObject([
-    { ...arns, Status: 'FAILED' },
+    { ...arns, Status: 'FAILED', FailureReason: 'AWS.SimpleQueueService.NonExistentQueue' },
   ])
 })
 

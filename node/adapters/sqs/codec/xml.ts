@@ -14,7 +14,7 @@ const namespaces = {
 /** The characters that XML cannot have, even escaped. SQS refuses them in messages. */
 export const FORBIDDEN_CHARACTERS = /[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\u{10000}-\u{10ffff}]/u
 
-const builder = new XmlBuilder({ ignoreAttributes: false })
+const builder = new XmlBuilder({ ignoreAttributes: false, suppressEmptyNode: true })
 
 /** `fields` is undefined for an operation without a result. */
 export function writeXml(
@@ -31,8 +31,14 @@ export function writeXml(
 }
 
 export function xmlError(service: keyof typeof namespaces, error: AwsError, requestId: string): string {
+  if (error.type === 'UnknownOperationException') return document(service, error.type, { Message: error.message })
   const Type = error.isSendersFault ? 'Sender' : 'Receiver'
-  const details = { Type, Code: error.codeIn(service), Message: error.message }
+  const details = {
+    Type,
+    Code: error.codeIn(service),
+    Message: error.message,
+    ...(service === 'sqs' && { Detail: '' }),
+  }
   return document(service, 'ErrorResponse', { Error: details, RequestId: requestId })
 }
 

@@ -123,6 +123,11 @@ export const cancelMoveTask = operation({
   },
 })
 
+/** For a deleted destination, SQS gives the code of the error. */
+function failureOfStop({ queue, reason }: { readonly queue: string; readonly reason: string }): string {
+  return reason === 'deleted' ? 'AWS.SimpleQueueService.NonExistentQueue' : `The queue '${queue}' is ${reason}.`
+}
+
 const taskShape = structure({
   TaskHandle: text,
   Status: text,
@@ -161,7 +166,7 @@ export const listMoveTasks = operation({
         failure,
       } = task
       const skipped = isDone && !isCancelled ? (failure ?? (isShort(task) ? gone : undefined)) : undefined
-      const FailureReason = stoppedBy ? `The queue '${stoppedBy.queue}' is ${stoppedBy.reason}.` : skipped
+      const FailureReason = stoppedBy ? failureOfStop(stoppedBy) : skipped
       const ended = FailureReason !== undefined ? 'FAILED' : isCancelled ? 'CANCELLED' : 'COMPLETED'
       return {
         TaskHandle: isDone ? undefined : taskHandleOf(call, figures.queue, redrive),
