@@ -1,3 +1,4 @@
+/** The arguments and results of the calls for schedules, and their conversion from and to the wire. */
 import { limits } from '../../wire/limits.ts'
 import type { Headers } from '../../wire/message/message.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'

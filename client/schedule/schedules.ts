@@ -1,3 +1,4 @@
+/** Sends the commands and queries of schedules. Only nodes evaluate cron expressions. */
 import type { Query } from '../../wire/frames/session.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
 import { type SchedulePage, scheduleIdProblem } from '../../wire/model/schedule.ts'

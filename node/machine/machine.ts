@@ -73,7 +73,14 @@ import { type ListCursor, type ListedCopy, listCopies } from './queries/list.ts'
 import { PartitionView } from './queries/partitions.ts'
 import { type DeadLetterFilter, type PeekedMessages, peek } from './queries/peek.ts'
 import { QueueSummary } from './queries/queue-summary.ts'
-import { entriesOf, type LogPositions, locateCopies, type QueuedCopy } from './queries/queued-messages.ts'
+import {
+  entriesOf,
+  type LogPositions,
+  locateCopies,
+  type QueuedCopy,
+  type UnreadView,
+  unreadViewOf,
+} from './queries/queued-messages.ts'
 import { problemOf, schedulesAfter } from './queries/schedules.ts'
 import {
   briefOf,
@@ -88,7 +95,6 @@ import { streamBriefOf } from './queries/stream-briefs.ts'
 import { extraCopyBytes } from './queries/stream-copies.ts'
 import { latestOffsetsAtTime, placeOf, planLatest, type StoreView, storeViewOf } from './queries/stream-keys.ts'
 import { identityOf, outlineOf, planRead, type ReadPlan, streamInfoOf } from './queries/streams.ts'
-import { type UnreadView, unreadViewOf } from './queries/unread.ts'
 import { contentsOf, virtualHostRows } from './queries/virtual-hosts.ts'
 import { mayHaveDeadLettersOf } from './routing/authorize.ts'
 import { detachedListenersOf, listenersOf } from './routing/responders.ts'

@@ -1,3 +1,4 @@
+/** Answers `list`: a page of the messages of a queue, with their bodies and errors from the log. */
 import { MeshError } from '../../../wire/errors.ts'
 import type { Query } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -8,7 +9,7 @@ import type { DeadLetterFilter, ListCursor, Machine, QueuedCopy, UnreadView } fr
 import { deadLetterInfo, deathBytes, withDeaths } from '../dead-letter-info.ts'
 import { cursorText, type MessageSource, readCursor } from './message-source.ts'
 import { PEEK_BYTES_MAX, readDeaths } from './peek.ts'
-import { isUnreadCursor, listUnread } from './unread.ts'
+import { isUnreadCursor, listUnread } from './unread/scan.ts'
 
 const NO_BODY = new Uint8Array(0)
 

@@ -18,7 +18,7 @@ import { type DeadLetterFilter, entryIndexOf, messagePosition, type QueuedCopy }
 import { bisect, framesOf, has, PROBES_MAX, type SentFrame, wasApplied } from './find.ts'
 import { readCopies, unreadOf } from './list.ts'
 import { cursorText, type MessageSource, readCursor, SEARCH_MS } from './message-source.ts'
-import { locateUnread } from './unread.ts'
+import { locateUnread } from './unread/scan.ts'
 
 interface MessageId {
   readonly session: number

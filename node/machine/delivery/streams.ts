@@ -18,7 +18,6 @@ import { type LoggedRun, MARKER, RUN_BYTES_MAX } from '../stream/tail.ts'
 import { markDirty } from './dispatch.ts'
 import { compact, expireLatest, latestKeyOf, putLatest } from './latest.ts'
 import { sealIfDue } from './sealing.ts'
-import { markDueRun } from './unread.ts'
 
 export const tooManyDelayed: Rejection = {
   code: 'QueueFull',
@@ -205,7 +204,7 @@ export function appendDue(context: ApplyContext, stream: Stream, clock: DueTime[
   for (let run = runs.first; run !== undefined && run.dueMs <= nowMs && appended < most; run = runs.first) {
     runs.remove(run)
     countDelayed(state, stream, run, -1)
-    for (const group of marking) markDueRun(group, run)
+    for (const { cursor } of marking) cursor.markDue(run, stream.partitions[run.partition]!.next)
     appendRun(context, stream, run.partition, run)
     // A look-up in sixteen groups costs about as much as an append.
     appended += 1 + (marking.length >> 4)

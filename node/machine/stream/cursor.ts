@@ -1,6 +1,7 @@
 /** How far a group has taken the messages of its stream into its queue. */
 import { topicMatches } from '../../../wire/model/topic-match.ts'
 import { NumberSets } from '../base/number-sets.ts'
+import type { DelayedRun } from './delayed-runs.ts'
 
 export class Cursor {
   /** The next offset of each partition. A partition that was added later begins at 0. */
@@ -33,6 +34,13 @@ export class Cursor {
     while (this.offsets.length < partition) this.offsets.push(0)
     this.offsets[partition] = offset
     this.removed.take(partition, 0, offset)
+  }
+
+  /** Moves the marks of a delayed run to its offsets, which begin at `offset`. */
+  markDue({ index, position, count, partition }: DelayedRun, offset: number): void {
+    for (const removed of this.removedDelayed.take(index, position, position + count)) {
+      this.removed.add(partition, offset + removed - position)
+    }
   }
 
   /** The estimated size of the backlog, which has this length now. */

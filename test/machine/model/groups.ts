@@ -4,7 +4,6 @@
  */
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
-import type { UnreadHandle } from '../../../wire/model/queued-message.ts'
 import type { GroupStart } from '../../../wire/model/stream.ts'
 import type { FeedFrame } from '../support/frames.ts'
 import { sumOf } from './capacity.ts'
@@ -28,6 +27,7 @@ import {
   matches,
 } from './state.ts'
 import { envelopeText, isInBatch } from './streams.ts'
+import { forgetPassed, isRemoved } from './unread.ts'
 
 type CommandOf<T extends ControlCommand['type']> = Extract<ControlCommand, { readonly type: T }>
 
@@ -110,33 +110,6 @@ function offsetsOf({ id, epoch, partitions }: ModelStream, { start = 'first', id
 function moveCursor(group: ModelGroup, offsets: number[]): void {
   Object.assign(group, { missed: missedOf(group), offsets, revision: group.revision + 1 })
   forgetPassed(group)
-}
-
-const placeOf = ({ index, position }: { index: number; position: number }) => `${index} ${position}`
-
-function isRemoved(group: ModelGroup, message: LoggedMessage): boolean {
-  return group.removed?.has(placeOf(message)) === true
-}
-
-/** A seek back delivers the removed messages that the group has passed. */
-function forgetPassed({ stream, offsets, removed }: ModelGroup): void {
-  for (const [number, { messages }] of stream.partitions.entries()) {
-    for (const message of messages.slice(0, offsets[number] ?? 0)) removed?.delete(placeOf(message))
-  }
-}
-
-/** Returns whether the handle has named an unread message. */
-export function removeUnread(model: ModelState, { id, group }: ModelQueue, handle: UnreadHandle | undefined): boolean {
-  if (model.machineVersion < 6 || group === undefined || handle?.queue !== id) return false
-  const { partitions, delayed } = group.stream
-  if ('offset' in handle && handle.offset < nextOffsetsOf(group)[handle.partition]!) return false
-  const message =
-    'offset' in handle
-      ? partitions[handle.partition]?.messages[handle.offset]
-      : delayed.find((each) => placeOf(each.message) === placeOf(handle))?.message
-  if (message === undefined || isRemoved(group, message)) return false
-  group.removed = (group.removed ?? new Set()).add(placeOf(message))
-  return true
 }
 
 /** The next offset of each partition that still has a message, or will have one. */

@@ -1,13 +1,13 @@
 /**
  * The waits for the results of jobs. A wait is no replicated state, but a series of long polls at the client's own node. It
- * ends with the result, or when a periodic sweep (job-search.ts) shows that none can come.
+ * ends with the result, or when a periodic sweep (search.ts) shows that none can come.
  */
-import { isInvariantError } from '../../../raft/index.ts'
-import type { Query } from '../../../wire/frames/session.ts'
-import { SLICE_MS } from '../../base/time-slice.ts'
-import { type Effect, type JobId, jobKey, type StoredJob } from '../../machine/index.ts'
-import { type SoughtJob, searchJobs } from './job-search.ts'
-import type { MessageSource } from './message-source.ts'
+import { isInvariantError } from '../../../../raft/index.ts'
+import type { Query } from '../../../../wire/frames/session.ts'
+import { SLICE_MS } from '../../../base/time-slice.ts'
+import { type Effect, type JobId, jobKey, type StoredJob } from '../../../machine/index.ts'
+import type { MessageSource } from '../message-source.ts'
+import { type SoughtJob, searchJobs } from './search.ts'
 
 /** The longest wait of a long poll. So the query of a client that has gone does not stay. */
 const WAIT_MS_MAX = 5_000

@@ -3,15 +3,15 @@
  * no index of ids, so the messages are read, a part in each query: first the delayed ones, and then each partition. A
  * message that becomes due meanwhile is therefore not missed.
  */
-import { MeshError } from '../../../wire/errors.ts'
-import type { OutgoingDelivery } from '../../../wire/frames/deliver.ts'
-import type { QueuedMessage, StreamPlace } from '../../../wire/model/queued-message.ts'
-import { nextTurn, runInSlices, TimeSlice } from '../../base/time-slice.ts'
-import { MessageReader } from '../../group/body-reader.ts'
-import { entryIndexOf, type JobId, jobKey, type UnreadCopy, type UnreadView } from '../../machine/index.ts'
-import { cursorText, type MessageSource, readCursor, SEARCH_MS } from './message-source.ts'
-import { PEEK_BYTES_MAX } from './peek.ts'
-import { PAGE_BYTES_MAX } from './stream-bodies.ts'
+import { MeshError } from '../../../../wire/errors.ts'
+import type { OutgoingDelivery } from '../../../../wire/frames/deliver.ts'
+import type { QueuedMessage, StreamPlace } from '../../../../wire/model/queued-message.ts'
+import { nextTurn, runInSlices, TimeSlice } from '../../../base/time-slice.ts'
+import { MessageReader } from '../../../group/body-reader.ts'
+import { entryIndexOf, type JobId, jobKey, type UnreadCopy, type UnreadView } from '../../../machine/index.ts'
+import { cursorText, type MessageSource, readCursor, SEARCH_MS } from '../message-source.ts'
+import { PEEK_BYTES_MAX } from '../peek.ts'
+import { PAGE_BYTES_MAX } from '../stream-bodies.ts'
 
 /** The next offset to read, and where the partition ended when the scan reached it, or 0 before that. */
 type Progress = readonly [partition: number, offset: number, end: number]

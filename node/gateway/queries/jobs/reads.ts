@@ -1,13 +1,13 @@
-/** Answers the queries about jobs, with their values from the log. job-waits.ts has the waits for results. */
-import type { Entry } from '../../../raft/index.ts'
-import { MeshError } from '../../../wire/errors.ts'
-import { viewOf } from '../../../wire/frame.ts'
-import type { JobReports } from '../../../wire/frames/job-reports.ts'
-import type { Query } from '../../../wire/frames/session.ts'
-import { settleReports } from '../../../wire/frames/settle.ts'
-import { type JobRow, LISTED_JOBS_MAX } from '../../../wire/model/job.ts'
-import { queueNameProblem } from '../../../wire/model/names.ts'
-import type { BodyReader } from '../../group/body-reader.ts'
+/** Answers the queries about jobs, with their values from the log. waits.ts has the waits for results. */
+import type { Entry } from '../../../../raft/index.ts'
+import { MeshError } from '../../../../wire/errors.ts'
+import { viewOf } from '../../../../wire/frame.ts'
+import type { JobReports } from '../../../../wire/frames/job-reports.ts'
+import type { Query } from '../../../../wire/frames/session.ts'
+import { settleReports } from '../../../../wire/frames/settle.ts'
+import { type JobRow, LISTED_JOBS_MAX } from '../../../../wire/model/job.ts'
+import { queueNameProblem } from '../../../../wire/model/names.ts'
+import type { BodyReader } from '../../../group/body-reader.ts'
 import {
   type Machine,
   positionFrame,
@@ -16,8 +16,8 @@ import {
   REPORTS_AT,
   StoredFrame,
   type StoredJob,
-} from '../../machine/index.ts'
-import type { JobOutcome } from './job-waits.ts'
+} from '../../../machine/index.ts'
+import type { JobOutcome } from './waits.ts'
 
 /** A list ends when its values have this many bytes. */
 const LIST_BYTES_MAX = 1024 * 1024

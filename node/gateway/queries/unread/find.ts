@@ -1,8 +1,8 @@
 /** The part of `find` about the groups that have not taken the message yet. The client asks for one stream at a time. */
-import type { FoundCopy, FoundMessage, Query } from '../../../wire/frames/session.ts'
-import type { Machine } from '../../machine/index.ts'
-import type { MessageSource } from './message-source.ts'
-import { locateUnread } from './unread.ts'
+import type { FoundCopy, FoundMessage, Query } from '../../../../wire/frames/session.ts'
+import type { Machine } from '../../../machine/index.ts'
+import type { MessageSource } from '../message-source.ts'
+import { locateUnread } from './scan.ts'
 
 type SeesQueue = (queue: string) => boolean
 

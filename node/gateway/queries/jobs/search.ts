@@ -3,12 +3,12 @@
  * in the log and not by its id, so it cannot announce that a job has left. A job is therefore located once, which reads the
  * log, and later checks only look for its place in memory.
  */
-import { limits } from '../../../wire/limits.ts'
-import type { MessageHandle } from '../../../wire/model/queued-message.ts'
-import { runInSlices } from '../../base/time-slice.ts'
-import { type JobId, jobKey } from '../../machine/index.ts'
-import { locateMessages } from './locate.ts'
-import type { MessageSource } from './message-source.ts'
+import { limits } from '../../../../wire/limits.ts'
+import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
+import { runInSlices } from '../../../base/time-slice.ts'
+import { type JobId, jobKey } from '../../../machine/index.ts'
+import { locateMessages } from '../locate.ts'
+import type { MessageSource } from '../message-source.ts'
 
 /** The places that one scan of a queue looks for. */
 const PLACES_PER_SCAN = 1_000

@@ -6,7 +6,6 @@ import { limits } from '../../../wire/limits.ts'
 import type { StreamPlace, UnreadHandle } from '../../../wire/model/queued-message.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Group, State } from '../state/state.ts'
-import type { DelayedRun } from '../stream/delayed-runs.ts'
 
 /** Whether the group has yet to reach the message at this place, and has not removed it. */
 export function isUnread({ stream, cursor }: Group, place: StreamPlace): boolean {
@@ -39,13 +38,6 @@ export function removeUnread(state: State, group: Group, handles: readonly Unrea
     else cursor.removedDelayed.add(handle.index, handle.position)
   }
   return marksOf(group) - before
-}
-
-/** Moves the marks of a delayed run to its offsets. Call it before the run is appended. */
-export function markDueRun({ stream, cursor }: Group, { index, position, count, partition }: DelayedRun): void {
-  for (const removed of cursor.removedDelayed.take(index, position, position + count)) {
-    cursor.removed.add(partition, stream.partitions[partition]!.next + removed - position)
-  }
 }
 
 function marksOf({ cursor }: Group): number {
