@@ -74,6 +74,8 @@ export interface OperationFields {
     readonly max: number
     readonly isReversed?: boolean | undefined
     readonly rest?: RangeRest | undefined
+    /** The sender wants more than `max` messages, and reads them after the transaction. */
+    readonly isContinued?: boolean | undefined
   }
   /** Describes a stream, and with `depth` 1 its groups or one of them, and with 2 their consumers. Each lists `max` entries. */
   inspect: { readonly depth: number; readonly group?: string | undefined; readonly max?: number | undefined }
@@ -147,6 +149,10 @@ export function changesListOrStream(operation: Operation): boolean {
   return type !== 'put' && type !== 'expire' && type !== 'delete' && !isRead(operation)
 }
 
+export function deletesKey(operation: Operation): boolean {
+  return operation.type === 'delete' || (operation.type === 'expire' && operation.ttlMs === 0)
+}
+
 /** What must hold for a key before a transaction. */
 export interface Condition {
   readonly name: string
@@ -174,7 +180,7 @@ export interface Transaction {
   readonly operations: readonly Operation[]
   readonly conditions?: readonly Condition[] | undefined
   readonly sealed?: readonly SealedIds[] | undefined
-  /** It is not applied if one of its writes would fail only because keys are queues and streams. */
+  /** It is not applied if one of its writes would fail only because keys are queues and streams, or cut a range short. */
   readonly isStrict?: boolean | undefined
 }
 

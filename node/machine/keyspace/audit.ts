@@ -4,7 +4,7 @@ import type { Result } from '../../../wire/keyspace/results.ts'
 import { lack } from '../routing/authorize.ts'
 import type { Effect } from '../state/effect.ts'
 import { currentAttachment, type State } from '../state/state.ts'
-import { kindOf, type WriteScope } from './keys.ts'
+import { isSharedName, kindOf, type WriteScope } from './keys.ts'
 import { codeOfFailure } from './traffic.ts'
 import { messagesOf } from './validate.ts'
 
@@ -65,7 +65,7 @@ function lineOf(state: State, operation: Operation): Line | undefined {
 function keyLineOf(state: State, operation: Operation<'delete' | 'expire'>): Line | undefined {
   const { name: subject } = operation
   const kind = kindOf(state, subject)
-  if (kind === 'none' || kind === 'value') return undefined
+  if (kind === 'none' || kind === 'value' || isSharedName(state, subject)) return undefined
   if (operation.type === 'delete' || operation.ttlMs === 0) {
     return { action: state.streams.has(subject) ? 'deleteStream' : 'purgeQueue', subject }
   }

@@ -92,7 +92,7 @@ export function applyTransactions(
     const stop: Stop | undefined =
       work > TRANSACTION_WORK_MAX
         ? tooLarge
-        : (stopOf(scope, transaction) ?? obstacleOf(state, transaction) ?? growth.rejection())
+        : (stopOf(scope, transaction) ?? obstacleOf(scope, transaction) ?? growth.rejection())
     if (stop !== undefined) return { results, stop }
     if (growth.ids > context.spareIds) break
     const full = capacityRejection(scope, operations)

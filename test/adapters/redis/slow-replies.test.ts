@@ -14,6 +14,22 @@ const mesh = useCluster(1, {
   entryCacheBytes: MIB,
 })
 
+it.for([['DEL'], ['XTRIM', 'MAXLEN', '0']])(
+  '%s does not cut the reply to an earlier long read short',
+  async ([key, ...args]) => {
+    const [redis, length] = [redisAt(mesh()), limits.returnedMessagesMax + 1]
+    await redis.pipeline(Array(length).fill(['xadd', key, '*', 'f', 'v'])).exec()
+    const drain = (mode: 'multi' | 'pipeline') =>
+      redis[mode]()
+        .xrange(key!, '-', '+')
+        .call(key!, key!, ...args)
+        .exec()
+    await expect(drain('multi')).rejects.toThrow(/^EXECABORT.*smaller count/)
+    expect((repliesOf(await drain('pipeline'))![0] as []).length).toBe(length)
+    expect(await redis.xlen(key!)).toBe(0)
+  },
+)
+
 it('Reads and pops have their messages although a trim and checkpoints come before the reply', async () => {
   const [reader, other, client] = [redisAt(mesh()), redisAt(mesh()), closeAfterTest(await mesh().client('n1'))]
   await client.stream('events').declare({ retention: 'forever', segmentBytes: limits.segmentBytesMin })

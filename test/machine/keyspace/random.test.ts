@@ -66,9 +66,11 @@ it('Operations give the results of the model, through checkpoints, seals and com
       const [results] = pipelineResultOf(effects)!.results
       model.begin(world.timeMs, world.timeMs + WALL_AHEAD_MS)
       if (results === undefined) {
-        const isOnOtherKind = ({ type, name }: Operation) =>
-          type === 'put' && /list|stream/.test(`${model.keys.get(name)?.kind}`)
-        expectEqual([transaction.isStrict, transaction.operations.some(isOnOtherKind)], [true, true])
+        const mayStop = (each: Operation) =>
+          each.type === 'range'
+            ? each.isContinued
+            : each.type === 'put' && /list|stream/.test(`${model.keys.get(each.name)?.kind}`)
+        expectEqual([transaction.isStrict, transaction.operations.some(mayStop)], [true, true])
         continue
       }
       let [used, hasFailed] = [0, false]

@@ -45,7 +45,11 @@ export function planRange(plan: Plan, name: string, range: Range, streams = 1) {
     to: idText(from > to ? 0n : to),
     isReversed,
   } as const
-  const first = plan.add({ ...operation, max: Math.min(maxOf(count), shareOf(streams)) })
+  const first = plan.add({
+    ...operation,
+    max: Math.min(maxOf(count), shareOf(streams)),
+    isContinued: from <= to && count > shareOf(streams),
+  })
   return async (size = new ReplySize()) => {
     if (hasFailed(first(), 'noKey')) return { entries: [], lastId: 0n, version: '' }
     const { lastId, version, hasOpenTransaction } = succeeded(first())

@@ -8,6 +8,7 @@ import { encodePipeline } from '../../../../wire/frames/pipeline.ts'
 import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
 import {
   type Condition,
+  deletesKey,
   isRead,
   messageDestination,
   namesOf,
@@ -68,6 +69,8 @@ export class Planner implements Plan {
   /** What the keys had when a command last needed their values, and their changes since. */
   readonly #known = new Map<string, Prediction>()
   readonly #changes = new Map<string, Change[]>()
+  /** The streams whose answers may read further pages after the pipeline has been applied. */
+  readonly #paged = new Set<string>()
 
   constructor(connection: Connection, reads: Reads, requests: readonly Request[], isTransaction: boolean) {
     this.connection = connection
@@ -170,6 +173,8 @@ export class Planner implements Plan {
     const step = this.#step
     const added = operation as Operation
     const { type, name } = added
+    if (added.type === 'range' && added.max > 1 && !this.isTransaction) this.#paged.add(name)
+    if (this.#paged.has(name) && (deletesKey(added) || (type === 'trim' && !added.isChained))) dependOn(name)
     const number = step.operations.push(added) - 1
     const destination = messageDestination(added)
     for (const message of messages)
