@@ -135,6 +135,8 @@ function QueueTabs({ route, queue: stats, refresh }: QueueTabsProps) {
 }
 
 function noDeadLetters({ deadLetter }: QueueStats): string {
-  if (deadLetter === undefined || typeof deadLetter === 'string') return 'There are no dead letters.'
+  if (deadLetter === undefined) return 'There are no dead letters.'
+  // The name may be that of a stream.
+  if (typeof deadLetter === 'string') return `There are no dead letters in a queue. New ones go to ${deadLetter}.`
   return `The dead letters of this queue go to ${deadLetterText(deadLetter)}.`
 }
