@@ -84,7 +84,7 @@ export function adapterServicesOf(node: NodeContext): Omit<AdapterHost, 'options
 }
 
 /** The sessions of these logins have the tag of the protocol. */
-export function loginsFor(node: NodeContext, protocol: string): Pick<AdapterHost, 'logIn' | 'connectAs'> {
+function loginsFor(node: NodeContext, protocol: string): Pick<AdapterHost, 'logIn' | 'connectAs'> {
   const tagged: NodeContext = {
     ...node,
     connect: (options, remote) => node.connect(options, Object.assign(remote, { protocol })),

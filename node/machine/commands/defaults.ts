@@ -46,7 +46,7 @@ export function readDefaults(
   return invalid(`defaults must have the tag of a protocol, and names out of ${allowed.join(', ')}`)
 }
 
-export function isDefault({ defaults }: Queue | Stream, name: DefaultName): boolean {
+function isDefault({ defaults }: Queue | Stream, name: DefaultName): boolean {
   return defaults?.names.includes(name) === true
 }
 
