@@ -24,8 +24,14 @@ async function derivePrime(secret: string, label: string): Promise<bigint> {
     const bytes = Buffer.from(hkdfSync('sha256', secret, 'meshmq sns signing key', `${label} ${attempt}`, PRIME_BYTES))
     // With the two highest bits set, the product of two primes has the full length.
     const candidate = BigInt(`0x${bytes.toString('hex')}`) | (3n << BigInt(8 * PRIME_BYTES - 2)) | 1n
-    if (candidate % EXPONENT !== 1n && (await isPrime(candidate))) return candidate
+    if (candidate % EXPONENT !== 1n && !hasSmallFactor(candidate) && (await isPrime(candidate))) return candidate
   }
+}
+
+/** Spares most candidates the trip to the thread pool, which is slow on a busy node. */
+function hasSmallFactor(odd: bigint): boolean {
+  for (let divisor = 3n; divisor < 2_000n; divisor += 2n) if (odd % divisor === 0n) return true
+  return false
 }
 
 /** The modular inverse, by the extended Euclidean algorithm. */
