@@ -116,8 +116,9 @@ groups:
   - name: meshmq-messages
     rules:
       - alert: MeshmqPublishesRefused
+        # A conflict is the normal answer to a conditional write, for example to a request for a lock that is held.
         expr: >
-          sum by (job) (rate(meshmq_messages_refused_total[5m]))
+          sum by (job) (rate(meshmq_messages_refused_total{code!="Conflict"}[5m]))
           / sum by (job) (rate(meshmq_messages_received_total[5m])) > 0.01
         for: 5m
         labels: { severity: warning }
@@ -161,9 +162,12 @@ groups:
         annotations:
           summary: 'A message has waited for {{ $value | humanizeDuration }} in the queue {{ $labels.queue }}.'
       - alert: MeshmqNoConsumers
+        # Workers that poll, as those of SQS and Redis do, are no consumers. They show as receives and deliveries.
         expr: >
           max by (job, queue) (meshmq_queue_messages_ready{queue!="",queue!="meshmq.dead-letters"}) > 0
           and max by (job, queue) (meshmq_queue_consumers{queue!=""}) == 0
+          unless max by (job, queue) (max_over_time(meshmq_queue_receives[5m])) > 0
+          unless max by (job, queue) (increase(meshmq_queue_messages_delivered_total[5m])) > 0
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -187,10 +191,10 @@ groups:
         annotations:
           summary: 'The group {{ $labels.queue }} is full of messages that wait for a key or a retry.'
       - alert: MeshmqGroupMissedMessages
-        expr: max by (job, queue) (increase(meshmq_group_missed_total[15m])) > 0
+        expr: max by (job, queue, consumer_group) (increase(meshmq_group_missed_total[15m])) > 0
         labels: { severity: critical }
         annotations:
-          summary: 'Messages were removed from their stream before the group {{ $labels.queue }} took them.'
+          summary: 'Messages were removed from their stream before the group {{ $labels.queue }}{{ $labels.consumer_group }} took them.'
       - alert: MeshmqStoreNearLimit
         expr: max by (job, stream) (meshmq_stream_limit_usage_ratio) >= 0.8
         for: 1m

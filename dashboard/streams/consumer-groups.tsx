@@ -14,6 +14,7 @@ const columns: readonly Column[] = [
   { label: 'State', isMinor: true },
   { label: 'Lag', isNumber: true },
   { label: 'Oldest', isNumber: true, isMinor: true },
+  { label: 'Missed', isNumber: true, isMinor: true },
   { label: 'Members', isNumber: true },
 ]
 
@@ -26,7 +27,7 @@ export function ConsumerGroups({ stream }: { readonly stream: string }) {
     <>
       <h2>Consumer groups</h2>
       <Table columns={columns}>
-        {shown.slice(0, GROUPS_SHOWN_MAX).map(({ group, state, lag, oldestMs, members }) => (
+        {shown.slice(0, GROUPS_SHOWN_MAX).map(({ group, state, lag, oldestMs, missed = 0, members }) => (
           <tr key={group}>
             <td class="name">{group}</td>
             <td class="minor">{state}</td>
@@ -34,6 +35,7 @@ export function ConsumerGroups({ stream }: { readonly stream: string }) {
             <td class="number minor">
               <Time at={oldestMs === undefined ? undefined : new Date(oldestMs)} />
             </td>
+            <td class="number minor">{count(missed)}</td>
             <td class="number">{count(members)}</td>
           </tr>
         ))}

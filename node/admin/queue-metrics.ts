@@ -67,6 +67,8 @@ export async function addQueues(registry: Registry, state: StateMetrics, seriesM
     // A thousand series take about a millisecond.
     await nextTurn(systemClock)
   }
+  const receives = samples(({ queue }) => state.receivesOf?.(queue.name) ?? 0)
+  addGauges(registry, 'meshmq_queue_receives', 'Receives and blocked pops that wait or hold messages', receives)
   const isPaused = samples(({ queue }) => Number(queue.isPaused))
   addGauges(registry, 'meshmq_queue_paused', '1 while delivery from the queue is paused', isPaused)
   for (const [name, [field, help]] of Object.entries(countersOf)) {

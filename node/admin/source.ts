@@ -195,7 +195,11 @@ export interface GroupMetrics {
   readonly blocked: number
 }
 
-export type ConsumerGroupMetrics = Pick<GroupMetrics, 'name' | 'stream' | 'lag' | 'lagSeconds'>
+export interface ConsumerGroupMetrics extends Omit<GroupMetrics, 'blocked'> {
+  readonly read: number
+  readonly unsettled: number
+  readonly members: number
+}
 
 export interface StreamsMetrics {
   readonly groups: readonly GroupMetrics[]
@@ -288,6 +292,8 @@ export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
   readonly queues: Iterable<Queue>
   /** Returns the age of each queue's oldest message, milliseconds; undefined if unknown. */
   agesOf(queues: readonly Queue[]): Promise<readonly (number | undefined)[]>
+  /** The receives and blocked pops that wait for messages of the queue, or hold some. */
+  receivesOf?(queue: string): number
   readonly totals: MessageTotals
   /** The number of schedules, and the kind of problem of each one that has any. */
   readonly schedules?: { readonly count: number; readonly problems: readonly string[] }

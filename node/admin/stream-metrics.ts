@@ -6,6 +6,7 @@ import { nextTurn } from '../base/time-slice.ts'
 import { addCounter, addCounters, addGauge, addGauges, OTHERS, type Sample } from './series.ts'
 import type { ConsumerGroupMetrics, GroupMetrics, StorageMetrics, StreamMetrics, StreamsMetrics } from './source.ts'
 
+type AnyGroup = GroupMetrics | ConsumerGroupMetrics
 type Field = Exclude<keyof StreamMetrics, 'name' | 'keys' | 'usage'>
 
 /** Metric name → field of the statistics, and help. */
@@ -41,6 +42,7 @@ export async function addStreams(
   const limit = 'Batches at which delayed publishes to streams fail'
   addGauge(registry, 'meshmq_stream_delayed_batches_limit', limit, limits.delayedBatchesMax)
   addGroups(registry, furthestBehind(groups, seriesMax), furthestBehind(consumerGroups, seriesMax))
+  addMissed(registry, groups, consumerGroups, seriesMax)
   addKeys(registry, all, seriesMax)
 }
 
@@ -54,8 +56,29 @@ function addKeys(registry: Registry, all: readonly StreamMetrics[], seriesMax: n
 }
 
 /** Only these groups have series. */
-function furthestBehind<T extends ConsumerGroupMetrics>(all: readonly T[], seriesMax: number): T[] {
-  return all.toSorted((a, b) => b.lag - a.lag || (a.name < b.name ? -1 : 1)).slice(0, seriesMax)
+function furthestBehind<T extends AnyGroup>(all: readonly T[], seriesMax: number, by = (group: T) => group.lag): T[] {
+  return all.toSorted((a, b) => by(b) - by(a) || (a.name < b.name ? -1 : 1)).slice(0, seriesMax)
+}
+
+function samplesOf<T extends AnyGroup>(groups: readonly T[], value: (group: T) => number): Sample[] {
+  return groups.map((each) => [
+    { stream: each.stream, ['blocked' in each ? 'queue' : 'consumer_group']: each.name },
+    value(each),
+  ])
+}
+
+/** A loss lowers the lag, and must not cost a group the series that shows the loss. */
+function addMissed(
+  registry: Registry,
+  groups: readonly AnyGroup[],
+  consumerGroups: readonly AnyGroup[],
+  seriesMax: number,
+): void {
+  const shown = [groups, consumerGroups].flatMap((all) =>
+    furthestBehind(all, seriesMax, (each) => each.lag + each.missed),
+  )
+  const samples = samplesOf(shown, ({ missed }) => missed)
+  addCounters(registry, 'meshmq_group_missed_total', 'Messages that were gone before the group took them', samples)
 }
 
 function addGroups(
@@ -63,21 +86,21 @@ function addGroups(
   shown: readonly GroupMetrics[],
   consumerGroups: readonly ConsumerGroupMetrics[],
 ): void {
-  const samples = (field: Exclude<keyof GroupMetrics, 'name' | 'stream'>) =>
-    shown.map((each): Sample => [{ stream: each.stream, queue: each.name }, each[field]])
-  const lags = (field: 'lag' | 'lagSeconds') => [
-    ...samples(field),
-    ...consumerGroups.map((each): Sample => [{ stream: each.stream, consumer_group: each.name }, each[field]]),
-  ]
+  const lags = (field: 'lag' | 'lagSeconds') => samplesOf([...shown, ...consumerGroups], (each) => each[field])
+  const blocked = samplesOf(shown, (each) => each.blocked)
   addGauges(registry, 'meshmq_group_lag_messages', 'Messages that the group has still to deliver', lags('lag'))
   addGauges(registry, 'meshmq_group_lag_seconds', 'Age of the oldest of them', lags('lagSeconds'))
-  addGauges(registry, 'meshmq_group_blocked', '1 while all that a full group holds waits', samples('blocked'))
-  addCounters(
+  addGauges(registry, 'meshmq_group_blocked', '1 while all that a full group holds waits', blocked)
+  // The other groups are queues, and have the metrics of queues for these.
+  const samples = (field: 'read' | 'unsettled' | 'members') => samplesOf(consumerGroups, (each) => each[field])
+  addCounters(registry, 'meshmq_group_read_total', 'Messages that the consumer group has read', samples('read'))
+  addGauges(
     registry,
-    'meshmq_group_missed_total',
-    'Messages that were gone before the group took them',
-    samples('missed'),
+    'meshmq_group_messages_unsettled',
+    'Entries that were read and not acknowledged',
+    samples('unsettled'),
   )
+  addGauges(registry, 'meshmq_group_members', 'Members of the consumer group', samples('members'))
 }
 
 export function addStreamPages(registry: Registry, { missing, lost, repaired }: StorageMetrics['streamPages']): void {

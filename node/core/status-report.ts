@@ -328,8 +328,9 @@ function streamsMetrics(machine: Machine, nowMs: number): StreamsMetrics {
       blocked: Number(isBlocked),
     }
   })
-  const consumerGroups = [...machine.consumerGroupStats()].flat().map(({ group, stream, lag, oldestMs = nowMs }) => {
-    return { name: group, stream, lag, lagSeconds: Math.max(0, nowMs - oldestMs) / 1000 }
+  const consumerGroups = [...machine.consumerGroupStats()].flat().map((stats) => {
+    const { group: name, stream, lag, oldestMs = nowMs, missed = 0, read = 0, unsettled = 0, members } = stats
+    return { name, stream, lag, lagSeconds: Math.max(0, nowMs - oldestMs) / 1000, missed, read, unsettled, members }
   })
   return {
     all,
@@ -347,6 +348,7 @@ function stateMetrics(machine: Machine, { listings, traffic }: Gateway): StateMe
   return {
     queues: machine.queueSummaries(),
     agesOf: (queues) => listings.agesOf(queues),
+    receivesOf: (queue) => machine.receivesOf(queue),
     totals: machine.totals,
     results,
   }

@@ -221,6 +221,8 @@ export class ClientSession {
       }
       case 'pipelineCounts':
         return this.#unconfirmed.countPipeline(effect)
+      case 'acknowledged':
+        return this.#options.traffic.durations.acknowledged(effect.heldMs / 1_000)
       case 'settled':
         if (effect.heldMs !== undefined) this.#options.traffic.durations.acknowledged(effect.heldMs / 1_000)
         return this.send(encodeSessionFrame(FrameKind.settled, effect.notice))

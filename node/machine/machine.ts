@@ -465,7 +465,12 @@ export class Machine {
   /** Returns the consumers of the queue, at most `most`. Calls of `receive` are among them. */
   consumers(name: string, most: number): QueueConsumer[] | undefined {
     const queue = this.#state.queues.get(name)
-    return queue === undefined ? undefined : consumersOf(queue, most)
+    return queue === undefined ? undefined : consumersOf(this.#state, queue, most)
+  }
+
+  /** The number of receives and blocked pops that wait for messages of the queue, or hold some. */
+  receivesOf(name: string): number {
+    return (this.#state.queues.get(name)?.receives ?? 0) + this.#state.blockedPops.countOn(name)
   }
 
   /**

@@ -58,6 +58,10 @@ const changes: Row[] = [
   ['AMQP exchange.delete', 'topic', 'deleteExchange', async (s) => (await s.amqp()).deleteExchange(s.name)],
   sns('deleteTopic', 'deleteExchange'),
   redis('DEL NAME', 'stream', 'deleteStream'),
+  kafka('CreatePartitions', 'growStream', (name) => ({ topics: [{ name, count: 2, assignments: null }] })),
+  redis('EXPIRE NAME 600', 'queue', 'expire'),
+  redis('PEXPIRE NAME 600000', 'stream', 'expire'),
+  redis('EXPIRE NAME 0', 'stream', 'deleteStream'),
   redis('UNLINK NAME', 'queue', 'purgeQueue'),
   redis('XTRIM NAME MAXLEN 0', 'stream', 'trimStream'),
   redis('XDEL NAME 1-2', 'stream', 'removeMessages'),
@@ -123,6 +127,14 @@ describe('one audit line', () => {
     expect(await linesOf('owner', 'nothing', call)).toEqual([`${action} NAME NotFound`])
   })
 
+  it('for the declaration that changes a retention', async () => {
+    const lines = await linesOf('owner', 'nothing', async (s) => {
+      const stream = (await s.sdk()).stream(s.name)
+      for (const count of [5, 5, 6]) await stream.declare({ retention: { count } })
+    })
+    expect(lines).toEqual(['declareStream NAME done'])
+  })
+
   it('for what only the AMQP adapter forbids', async () => {
     expect(await linesOf('owner', 'nothing', async (s) => (await s.amqp()).deleteExchange('amq.topic'))).toEqual([
       'deleteExchange amq.topic Forbidden',
@@ -151,6 +163,14 @@ describe('one audit line', () => {
 describe('no audit line', () => {
   it.each(uses)('for %s', async (_, setUp, _action, call) => {
     expect(await linesOf('owner', setUp, call)).toEqual([])
+  })
+
+  it("for deleting a value that shares a queue's name", async () => {
+    const lines = await linesOf('owner', 'value', async (s) => {
+      await setUps.queue(s)
+      await s.redis().pipeline().del(s.name).del(s.name).exec()
+    })
+    expect(lines).toEqual([])
   })
 
   it.each(publishes)('for a rejected publish: %s', async (_, setUp, _action, call) => {

@@ -173,6 +173,7 @@ tests:
       - { series: 'meshmq_messages_received_total{job="orders",instance="n1"}', values: '0+100x80' }
       - { series: 'meshmq_messages_refused_total{job="other",instance="n1",code="QueueFull"}', values: '0x80' }
       - { series: 'meshmq_messages_received_total{job="other",instance="n1"}', values: '0+100x80' }
+      - { series: 'meshmq_messages_refused_total{job="orders",instance="n1",code="Conflict"}', values: '0+50x80' }
     alert_rule_test:
       - alertname: MeshmqPublishesRefused
         eval_time: 15m
@@ -248,6 +249,14 @@ tests:
       - { series: 'meshmq_queue_consumers{job="orders",instance="n1",queue="mails"}', values: '0x100' }
       - { series: 'meshmq_queue_messages_ready{job="orders",instance="n1",queue="jobs"}', values: '7x100' }
       - { series: 'meshmq_queue_consumers{job="orders",instance="n1",queue="jobs"}', values: '1x100' }
+      - { series: 'meshmq_queue_messages_delivered_total{job="orders",instance="n1",queue="mails"}', values: '9x100' }
+      - { series: 'meshmq_queue_receives{job="orders",instance="n1",queue="mails"}', values: '0x100' }
+      - { series: 'meshmq_queue_messages_ready{job="orders",instance="n1",queue="popped"}', values: '7x100' }
+      - { series: 'meshmq_queue_consumers{job="orders",instance="n1",queue="popped"}', values: '0x100' }
+      - { series: 'meshmq_queue_messages_delivered_total{job="orders",instance="n1",queue="popped"}', values: '0x30 1x70' }
+      - { series: 'meshmq_queue_messages_ready{job="orders",instance="n1",queue="long-job"}', values: '7x100' }
+      - { series: 'meshmq_queue_consumers{job="orders",instance="n1",queue="long-job"}', values: '0x100' }
+      - { series: 'meshmq_queue_receives{job="orders",instance="n1",queue="long-job"}', values: '1x100' }
     alert_rule_test:
       - alertname: MeshmqNoConsumers
         eval_time: 20m
@@ -313,6 +322,7 @@ tests:
       - { series: 'meshmq_group_blocked{job="orders",instance="n1",queue="s.slow"}', values: '1x40' }
       - { series: 'meshmq_group_missed_total{job="orders",instance="n1",queue="s.slow"}', values: '0x10 5x30' }
       - { series: 'meshmq_group_missed_total{job="orders",instance="n1",queue="s.fast"}', values: '7x40' }
+      - { series: 'meshmq_group_missed_total{job="orders",instance="n1",consumer_group="billing"}', values: '0x10 5x30' }
     alert_rule_test:
       - alertname: MeshmqGroupLags
         eval_time: 6m
@@ -331,3 +341,5 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, job: orders, queue: s.slow }
             exp_annotations: { summary: 'Messages were removed from their stream before the group s.slow took them.' }
+          - exp_labels: { severity: critical, job: orders, consumer_group: billing }
+            exp_annotations: { summary: 'Messages were removed from their stream before the group billing took them.' }

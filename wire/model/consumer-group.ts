@@ -32,6 +32,12 @@ export interface ConsumerGroupStats {
   readonly unread?: readonly number[]
   /** About when the oldest unread message was stored, in milliseconds since 1970. Undefined without lag, and if the stream is compacted. */
   readonly oldestMs?: number
+  /** Counts the messages that were removed from the stream before the group committed them. Absent on nodes of 0.3.0. */
+  readonly missed?: number
+  /** Counts the messages that the group has committed (Kafka) or read (Redis). Absent on nodes of 0.3.0. */
+  readonly read?: number
+  /** For a group of Redis: the entries that were read and not acknowledged. */
+  readonly unsettled?: number
   /** The committed offsets, in the order of their partitions. */
   readonly offsets: readonly {
     /** The number of the partition. */

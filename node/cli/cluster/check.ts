@@ -42,6 +42,8 @@ interface Thresholds extends SessionOptions {
 /** `check lag` skips this queue unless it is named: dead letters stay until an operator handles them. */
 const DEAD_LETTERS = 'meshmq.dead-letters'
 const PAGE = 500
+/** For this long, a delivery shows that the queue has a worker. */
+const RECENT_DELIVERY_MS = 60_000
 
 export function addCheckCommands(program: Command): void {
   const check = program.command('check').description('check the cluster for scripts: one line, and an exit code')
@@ -71,7 +73,7 @@ export function addCheckCommands(program: Command): void {
   const lag = check
     .command('lag')
     .description('check the age of the oldest ready message')
-    .argument('[queue]', `name of the queue (default: all queues except ${DEAD_LETTERS})`)
+    .argument('[queue]', `name of the queue or consumer group (default: all except ${DEAD_LETTERS})`)
   addThresholds(lag, '<duration>', 'this age (seconds, or such as 5m)', parseAge, 1_800, 3_600)
   lag.addHelpText('after', example('meshmq check lag billing --warning 1m --critical 10m'))
   addSessionOptions(lag).action((name: string | undefined, options: Thresholds) =>
@@ -183,7 +185,11 @@ async function checkQuorum(options: SessionOptions & { readonly spare?: number }
 }
 
 async function checkQueue(name: string, options: Thresholds & { readonly consumers: number }): Promise<CheckResult> {
-  const { ready, consumers, paused } = await withClient(options, (client) => client.queue(name).stats())
+  const { ready, consumers, paused } = await withClient(options, async (client) => {
+    const stats = await client.queue(name).stats()
+    if (stats.consumers >= options.consumers) return stats
+    return { ...stats, consumers: await countWorkers(client, name, stats.consumers) }
+  })
   const hasTooFewConsumers = consumers < options.consumers
   const state = hasTooFewConsumers ? 2 : Math.max(stateOf(ready, options), Number(paused))
   const text = `${ready} messages wait in '${name}', which has ${consumers} consumers${paused ? ' and is paused' : ''}`
@@ -191,8 +197,37 @@ async function checkQueue(name: string, options: Thresholds & { readonly consume
   return { state: state as State, text, perfData: { ready: [ready, warning, critical], consumers: [consumers] } }
 }
 
+/** Adds the workers that poll. Those that are busy with a popped message show only by the queue's deliveries. */
+async function countWorkers(client: Client, queue: string, consumers: number): Promise<number> {
+  const receives = (await client.queue(queue).consumers().catch(noneIfUnsupported)).filter((each) => each.isReceive)
+  if (consumers + receives.length > 0) return consumers + receives.length
+  const history = await client.admin.history({ queue }).catch(noneIfUnsupported)
+  const sinceMs = (history.at(-1)?.at.getTime() ?? 0) - RECENT_DELIVERY_MS
+  return Number(history.some(({ at, delivered }) => at.getTime() > sinceMs && delivered > 0))
+}
+
+/** For the queries that nodes of older releases lack. */
+function noneIfUnsupported(error: unknown): never[] {
+  if (error instanceof MeshError && error.code === 'Unsupported') return []
+  throw error
+}
+
+type Lag = Pick<QueueRow, 'queue' | 'oldestAgeMs'>
+
+/** The queue or consumer group with the oldest message, among all or among those of this name. */
+async function furthestBehind(client: Client, name: string | undefined): Promise<Lag | undefined> {
+  const queue = await (name === undefined ? oldest(client) : queueNamed(client, name))
+  const lags: Lag[] = queue === undefined ? [] : [queue]
+  for (const { group, oldestMs } of await client.admin.consumerGroups().catch(noneIfUnsupported)) {
+    if (group !== (name ?? group)) continue
+    lags.push({ queue: group, ...(oldestMs !== undefined && { oldestAgeMs: Math.max(0, Date.now() - oldestMs) }) })
+  }
+  if (name !== undefined && lags.length === 0) throw new MeshError('NotFound', `there is no queue '${name}'`)
+  return lags.sort((a, b) => (b.oldestAgeMs ?? -1) - (a.oldestAgeMs ?? -1))[0]
+}
+
 async function checkLag(name: string | undefined, options: Thresholds): Promise<CheckResult> {
-  const row = await withClient(options, (client) => (name === undefined ? oldest(client) : queueNamed(client, name)))
+  const row = await withClient(options, (client) => furthestBehind(client, name))
   const seconds = Math.floor((row?.oldestAgeMs ?? 0) / 1_000)
   const { warning, critical } = options
   const perfData = { age: [`${seconds}s`, warning, critical] }
@@ -212,11 +247,10 @@ async function oldest(client: Client): Promise<QueueRow | undefined> {
 }
 
 /** Finds the row of a queue by paging through the queues whose names contain its name. */
-async function queueNamed(client: Client, name: string): Promise<QueueRow> {
+async function queueNamed(client: Client, name: string): Promise<QueueRow | undefined> {
   for (let offset = 0; ; offset += PAGE) {
     const { total, queues } = await client.admin.queuePage({ search: name, offset, limit: PAGE })
     const row = queues.find(({ queue }) => queue === name)
-    if (row !== undefined) return row
-    if (offset + PAGE >= total) throw new MeshError('NotFound', `there is no queue '${name}'`)
+    if (row !== undefined || offset + PAGE >= total) return row
   }
 }

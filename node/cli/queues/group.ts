@@ -65,8 +65,8 @@ function rowOf({ queue, group, unsettled, consumers }: QueueStats & { readonly g
 }
 
 /** The row of a consumer group has a `state` in place of a `queue`. */
-function consumerGroupRowOf({ stream, group, state, lag, unread, offsets, oldestMs, members }: ConsumerGroupStats) {
-  return { stream, group, state, lag, unread, offsets, lagMs: ageOf(oldestMs), consumers: members }
+function consumerGroupRowOf({ oldestMs, members, ...stats }: ConsumerGroupStats) {
+  return { ...stats, lagMs: ageOf(oldestMs), consumers: members }
 }
 
 function ageOf(oldestMs: number | undefined): number {
@@ -101,8 +101,8 @@ async function listGroups(stream: string | undefined, options: Flags): Promise<v
   const rows = groups.map(({ stream, group, lag, lagMs, unsettled, missed, consumers, match }) => {
     return [stream, group, lag, Math.floor(lagMs / 1000), unsettled, missed, consumers, match.join(' ')]
   })
-  for (const { stream, group, lag, lagMs, consumers } of consumerGroups) {
-    rows.push([stream, group, lag, Math.floor(lagMs / 1000), '-', '-', consumers, ''])
+  for (const { stream, group, lag, lagMs, unsettled = '-', missed = '-', consumers } of consumerGroups) {
+    rows.push([stream, group, lag, Math.floor(lagMs / 1000), unsettled, missed, consumers, ''])
   }
   await printTable(['STREAM', 'GROUP', 'LAG', 'SECONDS', 'UNSETTLED', 'MISSED', 'CONSUMERS', 'MATCH'], rows)
 }
@@ -144,10 +144,10 @@ async function showLag(stream: string, name: string, options: Flags): Promise<vo
 }
 
 async function printConsumerGroup(
-  { group, state, consumers, lag, lagMs, offsets, unread }: ReturnType<typeof consumerGroupRowOf>,
+  { group, state, consumers, lag, lagMs, missed, offsets, unread }: ReturnType<typeof consumerGroupRowOf>,
   partitions: StreamStats['partitions'],
 ): Promise<void> {
-  const fields = { state, consumers, lag, seconds: Math.floor(lagMs / 1000) }
+  const fields = { state, consumers, lag, seconds: Math.floor(lagMs / 1000), missed: missed ?? '-' }
   await printTable(['GROUP', group], Object.entries(fields), ['GROUP'])
   await printOffsets(offsets, partitions, unread)
 }

@@ -3,17 +3,29 @@ import { consumerGroupStates } from '../../../wire/model/consumer-group.ts'
 import type { ConsumerGroup } from '../coordinator/consumer-group.ts'
 import { addConsumerGroup } from '../coordinator/lifecycle.ts'
 import type { State } from '../state/state.ts'
+import { type GroupProgress, NO_PROGRESS } from '../stream/group-progress.ts'
 import { CheckpointFormatError, type ChunkReader, Section } from './format.ts'
 import { type Rows, TableRows } from './rows.ts'
 
 const GROUP_TEXTS = ['protocolType', 'protocol', 'leader'] as const
 const GROUP_NUMBERS = ['generation', 'deadlineMs', 'usedMs', 'retentionMs'] as const
 
-export function captureConsumerGroups({ consumerGroups }: State): Rows[] {
+/** The last columns of a committed offset or a reader group. */
+export function progressColumns({ rules }: State, { read, missed, countedTo } = NO_PROGRESS): number[] {
+  return rules.reportsAllProtocols ? [read, missed, countedTo] : []
+}
+
+export function readProgress({ rules }: State, from: ChunkReader): GroupProgress {
+  if (!rules.reportsAllProtocols) return NO_PROGRESS
+  return { read: from.number(), missed: from.number(), countedTo: from.integer() }
+}
+
+export function captureConsumerGroups(state: State): Rows[] {
+  const { consumerGroups } = state
   const groups = new TableRows(Section.consumerGroups, GROUP_NUMBERS.length + 3, 0, GROUP_TEXTS.length + 2)
   const members = new TableRows(Section.consumerGroupMembers, 7, consumerGroups.members.size, 6)
   const protocols = new TableRows(Section.memberProtocols, 1, consumerGroups.members.size, 2)
-  const offsets = new TableRows(Section.committedOffsets, 2, consumerGroups.offsets, 3)
+  const offsets = new TableRows(Section.committedOffsets, 2 + progressColumns(state).length, consumerGroups.offsets, 3)
   for (const group of consumerGroups.byName.values()) {
     const phase = [consumerGroupStates.indexOf(group.state), group.timer.atMs, consumerGroups.disruptedMs]
     addRow(
@@ -29,8 +41,8 @@ export function captureConsumerGroups({ consumerGroups }: State): Rows[] {
       for (const { name, metadata } of member.protocols) addRow(protocols, [name, metadata], [number])
     }
     for (const [stream, partitions] of group.offsets) {
-      for (const [partition, { offset, metadata }] of partitions) {
-        addRow(offsets, [group.name, stream, metadata], [partition, offset])
+      for (const [partition, { offset, metadata, progress }] of partitions) {
+        addRow(offsets, [group.name, stream, metadata], [partition, offset, ...progressColumns(state, progress)])
       }
     }
   }
@@ -79,7 +91,7 @@ export function restoreCommittedOffset(state: State, from: ChunkReader): void {
   ]
   if (stream?.partitions[partition] === undefined)
     throw new CheckpointFormatError('a committed offset lacks its partition')
-  state.consumerGroups.setOffset(group, { stream: stream.name, partition, offset, metadata })
+  state.consumerGroups.setOffset(group, { stream: stream.name, partition, offset, metadata }, readProgress(state, from))
 }
 
 function addRow(rows: TableRows, texts: readonly string[], numbers: readonly number[]): void {

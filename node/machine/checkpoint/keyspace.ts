@@ -5,6 +5,7 @@ import { blockPop } from '../lifecycle/blocked-pops.ts'
 import { keyStateOf, objectAt } from '../state/keyspace.ts'
 import type { State, Stream } from '../state/state.ts'
 import { type GroupConsumer, type PendingEntry, ReaderGroup } from '../stream/reader-group.ts'
+import { progressColumns, readProgress } from './consumer-groups.ts'
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter, Section } from './format.ts'
 import { type Rows, TABLE_WORK, TableRows } from './rows.ts'
 
@@ -13,7 +14,7 @@ export function captureKeyspace(state: State): Rows[] {
   const lists = new TableRows(Section.lists, 2, 0, 1)
   const ids = new TableRows(Section.streamIds, 0, 0, 3)
   const deleted = new TableRows(Section.deletedSpans, 2, 0, 1)
-  const groups = new TableRows(Section.readerGroups, 1, 0, 3)
+  const groups = new TableRows(Section.readerGroups, 1 + progressColumns(state).length, 0, 3)
   const consumers = new TableRows(Section.readerConsumers, 2, 0, 3)
   const pending: Rows[] = []
   for (const { name, pushedAt, isTransient } of queues.values()) {
@@ -24,7 +25,10 @@ export function captureKeyspace(state: State): Rows[] {
     if (first.lastId !== undefined) ids.add([name, idText(first.lastId), idText(first.maxDeletedId)], [])
     for (const span of first.deleted?.spans ?? []) deleted.add([name], span)
     for (const group of readerGroups.values()) {
-      groups.add([name, group.name, idText(group.lastId)], [group.offset ?? Number.POSITIVE_INFINITY])
+      groups.add(
+        [name, group.name, idText(group.lastId)],
+        [group.offset ?? Number.POSITIVE_INFINITY, ...progressColumns(state, group.progress)],
+      )
       for (const consumer of group.consumers.values()) {
         consumers.add([name, group.name, consumer.name], [consumer.seenMs, consumer.activeMs])
       }
@@ -144,6 +148,7 @@ export const keyspaceSections: Partial<Record<number, (state: State, from: Chunk
     group.lastId = idAt(from)
     const offset = from.number()
     group.offset = Number.isFinite(offset) ? offset : undefined
+    group.progress = readProgress(state, from)
     readerGroups.set(name, group)
   },
   [Section.readerConsumers](state, from) {

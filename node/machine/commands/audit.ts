@@ -127,6 +127,10 @@ function reportRule(state: State, session: Session, fields: Fields): ReportRule 
   const isAboutQueue = action === 'unbindExchange' || !subjects.has(action)
   const queue = isAboutQueue && typeof fields.queue === 'string' ? fields.queue : ''
   const isListed = changes.includes(action) || removals.includes(action) || laterChanges.includes(action)
+  if ((action === 'declareStream' || action === 'growStream') && state.rules.reportsAllProtocols) {
+    const hasChanged = watchStream(state, fields.stream as string)
+    return (code) => code === 'Forbidden' || hasChanged()
+  }
   const isDryRun = action === 'seekGroup' && fields.dryRun === true
   if (!isListed || isDryRun || isTemporary(state, session, queue)) return (code) => code === 'Forbidden'
   // Applications declare their queues and schedules, and remove old bindings at each start. Only a change or a rejection is reported.
@@ -159,6 +163,16 @@ function isTemporary(state: State, session: Session, queue: string): boolean {
 function watchSettings(state: State, queue: string): () => boolean {
   const before = settingsOf(state, queue)
   return () => before !== undefined && settingsOf(state, queue) !== before
+}
+
+/** The same for the retention and the number of partitions of a stream. */
+function watchStream({ streams }: State, name: string): () => boolean {
+  const stream = streams.get(name)
+  if (stream === undefined) return () => false
+  const text = () =>
+    [stream.retention.ageMs, stream.retention.bytes, stream.retention.count, stream.partitions.length].join()
+  const before = text()
+  return () => text() !== before
 }
 
 /** Names the binding that the command is about, if any. */

@@ -11,7 +11,7 @@ import { isFields, type Value } from '../entry/msgpack-reader.ts'
 import { endConsumer, startConsumer } from '../lifecycle/consumers.ts'
 import { settleLate, settleOpen } from '../lifecycle/late-settlement.ts'
 import { openDeliveries } from '../lifecycle/resume.ts'
-import { isHeld, settleRun } from '../lifecycle/settle-run.ts'
+import { isHeld, reportAcknowledgement, settleRun } from '../lifecycle/settle-run.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type Consumer, currentAttachment, type Queue, type Session, type State } from '../state/state.ts'
 import { consumerRejection, receiveRejection } from './consumers.ts'
@@ -67,14 +67,26 @@ function repeat(context: ApplyContext, session: Session, former: Consumer, ms: n
   return { result: { consumer } }
 }
 
-export const settleDetached = onQueue((context, queue, _session, { settlements }) => {
+export const settleDetached = onQueue((context, queue, session, { settlements }) => {
   if (!areSettlements(settlements)) return invalid(`settlements is not a list of 1 to ${limits.namedMessagesMax}`)
+  reportDuration(context, session, settlements[0]!)
   const problems = settlements.flatMap((each, i) => {
     const problem = each.queue === queue.id ? settle(context, queue, each, settlements.length) : Unsettled.foreign
     return problem === undefined ? [] : [[i, problem] as const]
   })
   return problems.length === 0 ? undefined : { result: Object.fromEntries(problems) }
 })
+
+/** The metrics take one sample from a batch. The start of a delivery that has timed out is no longer known. */
+function reportDuration(
+  context: ApplyContext,
+  session: Session,
+  { action, consumer, delivery }: DetachedSettlement,
+): void {
+  const holder = context.state.detached.consumers.get(consumer)
+  if (!action.startsWith('ack') || holder === undefined || !isHeld(holder, delivery)) return
+  reportAcknowledgement(context, session, holder.open.startAt(holder.open.lowerBound(delivery)))
+}
 
 function settle(
   context: ApplyContext,

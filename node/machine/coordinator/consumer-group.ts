@@ -8,6 +8,7 @@ import type {
 } from '../../../wire/model/consumer-group.ts'
 import { OFFSETS_KEPT_MS } from '../base/constants.ts'
 import type { Timer } from '../base/timers.ts'
+import { type GroupProgress, NO_PROGRESS } from '../stream/group-progress.ts'
 
 export interface ConsumerGroupDue {
   readonly type: 'consumerGroup'
@@ -26,7 +27,7 @@ export interface Member extends MemberView {
   mustSync: boolean
 }
 
-type StoredOffset = Pick<PartitionOffset, 'offset' | 'metadata'>
+type StoredOffset = Pick<PartitionOffset, 'offset' | 'metadata'> & { progress: GroupProgress }
 
 export class ConsumerGroup implements ConsumerGroupView {
   readonly name: string
@@ -107,12 +108,16 @@ export class ConsumerGroups {
     member.assignment = assignment
   }
 
-  setOffset(group: ConsumerGroup, { stream, partition, offset, metadata }: PartitionOffset): void {
+  setOffset(
+    group: ConsumerGroup,
+    { stream, partition, offset, metadata }: PartitionOffset,
+    progress = NO_PROGRESS,
+  ): void {
     const partitions = group.offsets.get(stream) ?? new Map<number, StoredOffset>()
     const former = partitions.get(partition)
     if (former === undefined) this.offsets++
     this.characters += metadata.length - (former?.metadata.length ?? 0)
-    group.offsets.set(stream, partitions.set(partition, { offset, metadata }))
+    group.offsets.set(stream, partitions.set(partition, { offset, metadata, progress }))
   }
 
   deleteOffset(group: ConsumerGroup, stream: string, partition: number): void {

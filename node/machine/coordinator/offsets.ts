@@ -9,6 +9,7 @@ import { noSuchStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Session, State, Stream } from '../state/state.ts'
+import { advanced, type GroupProgress, missedAt, NO_PROGRESS } from '../stream/group-progress.ts'
 import type { ConsumerGroup } from './consumer-group.ts'
 import { invalid, isDuration, isInteger, isListOfMaps, readIdentity } from './fields.ts'
 import { addConsumerGroup, excess, excessOfCharacters, excessOfGroups, existingGroup, resetTimer } from './lifecycle.ts'
@@ -77,11 +78,32 @@ export function storeOffsets(
   const current = currentOf(state, offsets)
   if (current.length === 0) return
   const group = state.consumerGroups.byName.get(name) ?? addConsumerGroup(state, name, creator)
-  for (const offset of current) state.consumerGroups.setOffset(group, offset)
+  for (const offset of current) state.consumerGroups.setOffset(group, offset, progressAfter(state, group, offset))
   // The offsets of a group expire together, so only a commit that replaces all of them may shorten the retention.
   if (retentionMs >= group.retentionMs || countOffsets(state, group) === current.length) group.retentionMs = retentionMs
   group.usedMs = state.timeMs
   if (group.size === 0) resetTimer(state, group)
+}
+
+/** Where a group began to read is unknown, so the counts begin at its first commit. */
+function progressAfter(state: State, group: ConsumerGroup, commit: PartitionOffset): GroupProgress {
+  if (!state.rules.reportsAllProtocols) return NO_PROGRESS
+  const partition = state.streams.get(commit.stream)!.partitions[commit.partition]!
+  const { offset = -1, progress = NO_PROGRESS } = group.offsets.get(commit.stream)?.get(commit.partition) ?? {}
+  const isForward = offset >= 0 && commit.offset > offset
+  const read = isForward ? partition.countFrom(offset) - partition.countFrom(commit.offset) : 0
+  return advanced(partition, progress, offset, read)
+}
+
+/** Another partition takes over the counts, since Prometheus would take a lower sum for a reset and a new loss. */
+function deleteOffset(state: State, group: ConsumerGroup, stream: string, number: number): void {
+  const deleted = group.offsets.get(stream)?.get(number)
+  state.consumerGroups.deleteOffset(group, stream, number)
+  const [other] = group.offsets.get(stream)?.values() ?? []
+  if (deleted === undefined || other === undefined || !state.rules.reportsAllProtocols) return
+  const missed = missedAt(state.streams.get(stream)!.partitions[number]!, deleted.progress, deleted.offset)
+  const { progress } = other
+  other.progress = { ...progress, read: progress.read + deleted.progress.read, missed: progress.missed + missed }
 }
 
 export function deleteOffsets({ state }: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
@@ -95,9 +117,7 @@ export function deleteOffsets({ state }: ApplyContext, session: Session, fields:
     if ('code' in stream) return stream
   }
   if (fields.generation !== group.generation) return staleGeneration(group)
-  for (const { stream, partition } of partitions) {
-    state.consumerGroups.deleteOffset(group, stream as string, partition as number)
-  }
+  for (const { stream, partition } of partitions) deleteOffset(state, group, stream as string, partition as number)
   resetTimer(state, group)
   return undefined
 }

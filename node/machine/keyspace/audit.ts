@@ -4,8 +4,8 @@ import type { Result } from '../../../wire/keyspace/results.ts'
 import { lack } from '../routing/authorize.ts'
 import type { Effect } from '../state/effect.ts'
 import { currentAttachment, type State } from '../state/state.ts'
+import { codeOfFailure } from './counters.ts'
 import { isSharedName, kindOf, type WriteScope } from './keys.ts'
-import { codeOfFailure } from './traffic.ts'
 import { messagesOf } from './validate.ts'
 
 type Line = Pick<Extract<Effect, { type: 'audited' }>, 'action' | 'subject' | 'detail' | 'limit'>

@@ -2,9 +2,11 @@
 import { readId } from '../../../wire/keyspace/entry-id.ts'
 import type { Operation, OperationType } from '../../../wire/keyspace/operations.ts'
 import type { EntryRun, Failure, Result } from '../../../wire/keyspace/results.ts'
+import { reportAcknowledgement } from '../lifecycle/settle-run.ts'
 import type { Stream } from '../state/state.ts'
 import { idAt } from '../stream/envelope.ts'
 import { type GroupConsumer, type PendingEntry, ReaderGroup } from '../stream/reader-group.ts'
+import { recordProgress } from './counters.ts'
 import { type ByteBudget, Entries } from './entries.ts'
 import { type ReadScope, streamAt, type WriteScope } from './keys.ts'
 import { streamFor } from './streams.ts'
@@ -54,6 +56,7 @@ export const moveGroup = onGroup<'moveGroup'>((scope, found, { after }) => {
 })
 
 function moveTo({ context }: WriteScope, { stream, group, entries }: Found, after: string | undefined): void {
+  recordProgress(context.state, entries.partition, group)
   const { highestId, stable, next, tail } = entries.partition
   if (after === undefined && stable < next && context.state.rules.countsConfirmedMessages) {
     // The messages of an open transaction are new at its commit. The offset decides, so a sealed id is not needed.
@@ -92,11 +95,13 @@ function see(group: ReaderGroup, name: string, nowMs: number): GroupConsumer {
   return consumer
 }
 
-export const take = onGroup<'take'>(({ nowMs, budget }, { group, entries }, { consumer: name, max, holds }) => {
+export const take = onGroup<'take'>(({ state, nowMs, budget }, { group, entries }, { consumer: name, max, holds }) => {
   const consumer = see(group, name, nowMs)
   const { stable, highestId } = entries.partition
   if (group.lastId > highestId) return { runs: [] }
   const { runs, next } = entries.walk(entries.startOf(group), stable, max, { needsIds: true, budget })
+  const read = runs.reduce((sum, { count }) => sum + count, 0)
+  recordProgress(state, entries.partition, group, read)
   group.offset = next
   for (const { offset, count, id } of runs) {
     group.lastId = id! + BigInt(count - 1)
@@ -122,7 +127,9 @@ function oneMore({ deliveries }: PendingEntry): number {
   return Math.min(deliveries + 1, Number.MAX_SAFE_INTEGER)
 }
 
-export const acknowledge = onGroup<'acknowledge'>((_scope, { group }, { ids }) => {
+export const acknowledge = onGroup<'acknowledge'>(({ context, session }, { group }, { ids }) => {
+  const first = ids.length > 0 ? group.pending.get(readId(ids[0]!)) : undefined
+  if (first !== undefined) reportAcknowledgement(context, session, first.deliveredMs)
   let count = 0
   for (const id of ids) if (group.release(readId(id))) count++
   return { count }

@@ -22,6 +22,7 @@ import { oldestRuns } from '../queries/peek.ts'
 import { countDelivered, rateCapacityOf, setThrottleTimer } from '../state/dispatch-policy.ts'
 import { keyExpiresMs, keyStateOf } from '../state/keyspace.ts'
 import type { Queue, State } from '../state/state.ts'
+import { recountAsPopped, recountAsRouted } from './counters.ts'
 import {
   endSharedName,
   kindOf,
@@ -46,6 +47,7 @@ export function push(scope: WriteScope, { name, end, count }: Operation<'push'>)
   for (const run of runsOf(context, frame, message, count, isToFront || countsBytes(state, queue)))
     enqueueLogged(context, queue, run, isToFront ? nextFrontKey(scope, queue) : undefined)
   state.totals.published += count
+  recountAsRouted(state, count)
   return { length: listLength(queue) }
 }
 
@@ -171,6 +173,8 @@ function moveTo(scope: WriteScope, queue: Queue, target: Queue, end: ListEnd, ru
     else
       for (let i = 0; i < run.count; i++)
         transfer(context, source, target, partOf(run, i, 1), nextFrontKey(scope, target))
+    recountAsPopped(state, 'moved', run.count)
+    recountAsRouted(state, run.count)
   }
   // A list whose only message was rotated has never been empty.
   if (target === queue && Number.isFinite(expiresMs)) state.timers.set(queue.asKey!.expiry, expiresMs)
@@ -237,6 +241,11 @@ export function remove({ state }: WriteScope, { name, messages }: Operation<'rem
     count++
   }
   state.totals.dropped += count
+  recountAsPopped(state, 'dropped', count)
+  if (state.rules.reportsAllProtocols) {
+    queue.delivered += count
+    queue.settled += count
+  }
   countUse(state, queue)
   resetIfEmpty(state, queue)
   return { count }

@@ -12,6 +12,7 @@ import { deleteQueue } from '../lifecycle/queues.ts'
 import { route } from '../routing/route.ts'
 import type { Route, State, Stream } from '../state/state.ts'
 import type { Partition } from '../stream/partition.ts'
+import { recountAsRouted } from './counters.ts'
 import { Entries } from './entries.ts'
 import { noKey, type ReadScope, rejected, streamAt, streamLength, streamVersion, type WriteScope } from './keys.ts'
 
@@ -55,6 +56,7 @@ export function append(scope: WriteScope, operation: Operation<'append'>): Resul
     done += run.count
   }
   state.totals.published += count
+  recountAsRouted(state, count * queues.length)
   return { id: first }
 }
 

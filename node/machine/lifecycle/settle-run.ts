@@ -8,7 +8,7 @@ import { removeDelivered, requeueDelivered } from '../delivery/end-delivery.ts'
 import { suspend } from '../delivery/suspension.ts'
 import { messagePosition } from '../entry/entry.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
-import type { Consumer, State } from '../state/state.ts'
+import { type Consumer, currentAttachment, type Session, type State } from '../state/state.ts'
 import { updateCredit } from './consumers.ts'
 
 export type StaleRun = readonly [consumer: number, first: number, count: number]
@@ -55,6 +55,13 @@ export function settleRun(context: ApplyContext, consumer: Consumer, item: ReadS
   const work = 1 + (context.state.rules.countsNoHoles ? Math.min(item.count, consumer.prefetch) : row - firstRow)
   context.settled += work
   return work
+}
+
+/** For the metrics of the session's node: a delivery that began at this time was acknowledged without a settle frame. */
+export function reportAcknowledgement({ state, effects }: ApplyContext, session: Session, sinceMs: number): void {
+  const to = currentAttachment(session)
+  if (to === undefined || !state.rules.reportsAllProtocols) return
+  effects.push({ type: 'acknowledged', to, heldMs: Math.max(0, state.timeMs - sinceMs) })
 }
 
 /** Settles these deliveries, which must all be open. */

@@ -3,6 +3,7 @@
 import type { ConsumerGroupStats } from '../../../wire/model/consumer-group.ts'
 import type { ConsumerGroup } from '../coordinator/consumer-group.ts'
 import type { State, Stream } from '../state/state.ts'
+import { missedAt } from '../stream/group-progress.ts'
 import type { ReaderGroup } from '../stream/reader-group.ts'
 
 /** Yields the rows of each group whose name comes after `after`, in the order of names. `only` names one stream. */
@@ -17,13 +18,25 @@ export function* consumerGroupStats(state: State, after: string, only?: string):
     const streams = [...streamsOf.get(name)!].filter((each) => each === (only ?? each)).sort()
     yield streams.map((each) => {
       const stream = state.streams.get(each)!
-      if (!group?.offsets.has(each)) return readerStatsOf(stream.readerGroups.get(name)!, stream)
-      return statsOf(group, stream)
+      const reader = stream.readerGroups.get(name)
+      if (!group?.offsets.has(each)) return readerStatsOf(reader!, stream)
+      return reader === undefined
+        ? statsOf(group, stream)
+        : merged(statsOf(group, stream), readerStatsOf(reader, stream))
     })
   }
 }
 
-function readerStatsOf({ name, offset, consumers }: ReaderGroup, stream: Stream): ConsumerGroupStats {
+/** Groups of both kinds with one name share a row, which has the position of the one that is further behind. */
+function merged(a: ConsumerGroupStats, b: ConsumerGroupStats): ConsumerGroupStats {
+  const sum = (field: 'missed' | 'read' | 'unsettled') => (a[field] ?? 0) + (b[field] ?? 0)
+  return { ...(b.lag > a.lag ? b : a), missed: sum('missed'), read: sum('read'), unsettled: sum('unsettled') }
+}
+
+function readerStatsOf(
+  { name, offset, consumers, pending, progress }: ReaderGroup,
+  stream: Stream,
+): ConsumerGroupStats {
   const partition = stream.partitions[0]!
   const from = Math.max(partition.first, offset ?? partition.next)
   const lag = partition.countFrom(from)
@@ -34,6 +47,9 @@ function readerStatsOf({ name, offset, consumers }: ReaderGroup, stream: Stream)
     members: consumers.size,
     lag,
     unread: [lag],
+    missed: missedAt(partition, progress, offset),
+    read: progress.read,
+    unsettled: pending.size,
     ...(lag > 0 && { oldestMs: partition.oldestMsFrom(from) }),
     offsets: [{ partition: 0, offset: from }],
   }
@@ -46,7 +62,10 @@ function statsOf(group: ConsumerGroup, stream: Stream): ConsumerGroupStats {
     offset < 0 ? 0 : stream.partitions[partition]!.countFrom(offset),
   )
   let oldestMs = Number.POSITIVE_INFINITY
-  for (const { partition, offset } of offsets) {
+  let [missed, read] = [0, 0]
+  for (const [partition, { offset, progress }] of group.offsets.get(stream.name)!) {
+    missed += missedAt(stream.partitions[partition]!, progress, offset)
+    read += progress.read
     if (offset >= 0) oldestMs = Math.min(oldestMs, stream.partitions[partition]!.oldestMsFrom(offset))
   }
   return {
@@ -56,6 +75,8 @@ function statsOf(group: ConsumerGroup, stream: Stream): ConsumerGroupStats {
     members: group.members.size,
     lag: unread.reduce((sum, count) => sum + count, 0),
     unread,
+    missed,
+    read,
     ...(Number.isFinite(oldestMs) && { oldestMs }),
     offsets,
   }

@@ -1,23 +1,36 @@
 /** Lists the consumers of a queue. */
 import type { QueueConsumer } from '../../../wire/frames/session.ts'
-import { type Consumer, currentAttachment, type Queue } from '../state/state.ts'
+import { type Consumer, currentAttachment, type Queue, type Session, type State } from '../state/state.ts'
 
-/** Returns the oldest consumers, at most `most`. */
-export function consumersOf({ consumers }: Queue, most: number): QueueConsumer[] {
+/** Returns the oldest consumers and then the blocked pops, at most `most`. A pop has the number of its session. */
+export function consumersOf(
+  { blockedPops, sessions }: State,
+  { name, consumers }: Queue,
+  most: number,
+): QueueConsumer[] {
   const rows: QueueConsumer[] = []
   for (const consumer of consumers.values()) {
     if (rows.length >= most) break
     rows.push(rowOf(consumer))
   }
+  const end = Math.min(most, rows.length + blockedPops.countOn(name))
+  for (const [id, { names }] of blockedPops.bySession) {
+    if (rows.length >= end) break
+    if (!names.has(name)) continue
+    rows.push({ consumer: id, ...clientOf(sessions.get(id)!), prefetch: 1, unsettled: 0, isReceive: true })
+  }
   return rows
 }
 
-function rowOf({ id, session, prefetch, open, wait }: Consumer): QueueConsumer {
+function clientOf(session: Session): Pick<QueueConsumer, 'client' | 'node'> {
   const node = currentAttachment(session)?.node
+  return { client: session.name, ...(node !== undefined && { node }) }
+}
+
+function rowOf({ id, session, prefetch, open, wait }: Consumer): QueueConsumer {
   return {
     consumer: id,
-    client: session.name,
-    ...(node !== undefined && { node }),
+    ...clientOf(session),
     prefetch,
     unsettled: open.size,
     isReceive: wait !== undefined,

@@ -55,6 +55,8 @@ export type Effect =
   | { readonly type: 'gap'; readonly to: Attachment; readonly expected: number }
   /** A frame was not applied, since its epoch is not current: the session is no longer attached to the sender. */
   | { readonly type: 'staleFrame'; readonly session: number; readonly epoch: number }
+  /** For the metrics: the time in flight of a detached delivery or a pending entry that was acknowledged. */
+  | { readonly type: 'acknowledged'; readonly to: Attachment; readonly heldMs: number }
   /** `heldMs`: the longest time in flight among the acknowledged messages. Undefined if none was acknowledged. */
   | {
       readonly type: 'settled'

@@ -3,6 +3,7 @@
  * belongs to a consumer, which is only a name. It has no deadline, moves only by a claim, and keeps no body in the log.
  */
 import { partitionPoint } from '../base/binary-search.ts'
+import { NO_PROGRESS } from './group-progress.ts'
 
 /** Entries are replaced and never changed, so a checkpoint shares them. */
 export interface PendingEntry {
@@ -40,7 +41,8 @@ export class ReaderGroup {
   /** The group goes on after this id. */
   lastId = 0n
   /** The first offset with a higher id. Undefined: the stream had not reached the id when it was set. */
-  offset: number | undefined = 0
+  offset: number | undefined
+  progress = NO_PROGRESS
   readonly consumers = new Map<string, GroupConsumer>()
   readonly pending = new PendingList()
   readonly #totals: ReaderTotals

@@ -154,7 +154,9 @@ describe('committed offsets', () => {
     expect([check('a', 0), check('b', 1)]).toMatchObject([{ code: 'StaleGeneration' }, { code: 'UnknownMember' }])
 
     storeOffsets(new ApplyContext(state, 99), 'new', [stored, { ...stored, partition: 1, streamId: 1 }])
-    expect([...state.consumerGroups.byName.get('new')!.offsets.get('s')!]).toEqual([[0, { offset: 3, metadata: 'm' }]])
+    expect([...state.consumerGroups.byName.get('new')!.offsets.get('s')!]).toMatchObject([
+      [0, { offset: 3, metadata: 'm' }],
+    ])
     expect(brokenInvariants(state)).toEqual([])
   })
 })

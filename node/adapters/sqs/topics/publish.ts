@@ -94,9 +94,8 @@ async function prepare(
   const notification = notificationOf(topic, input)
   const { id: MessageId, deduplicationId } = notification
   const recipients = recipientsOf(call, topic, notification, budget)
-  // A FIFO topic remembers the id of a message that no queue gets.
-  if (recipients.length === 0 && deduplicationId !== undefined)
-    recipients.push({ isRaw: true, delayMs: 0, keys: [], redrives: [] })
+  // A message that no queue gets counts as unroutable, and a FIFO topic remembers its id.
+  if (recipients.length === 0) recipients.push({ isRaw: true, delayMs: 0, keys: [], redrives: [] })
   const envelope = recipients.some(({ isRaw }) => !isRaw) ? await envelopeOf(call, topic, notification) : ''
   const messages = messagesOf(call, topic, notification, envelope, recipients)
   const resultOf = (ack: StoredMessage) => ({

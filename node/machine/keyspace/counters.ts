@@ -1,8 +1,12 @@
-/** Counts the messages that a pipeline has stored and rejected, for the metrics of the sender's node. */
+/** Updates the counters of the metrics for operations on lists and streams, as they count for the other protocols. */
 import type { ErrorCode } from '../../../wire/errors.ts'
 import type { Operation, Transaction } from '../../../wire/keyspace/operations.ts'
 import type { Failure, PipelineResult } from '../../../wire/keyspace/results.ts'
 import type { MessageCounts } from '../state/effect.ts'
+import type { State } from '../state/state.ts'
+import { advanced } from '../stream/group-progress.ts'
+import type { Partition } from '../stream/partition.ts'
+import type { ReaderGroup } from '../stream/reader-group.ts'
 import { messagesOf } from './validate.ts'
 
 export function codeOfFailure(result: Failure): ErrorCode {
@@ -28,4 +32,24 @@ export function countMessages(transactions: readonly Transaction[], { results, s
     for (const operation of transactions[results.length]!.operations) refuse(operation, stop.code)
   }
   return { accepted, refused }
+}
+
+/** `enqueueLogged` and `transfer` count their copies as joined, which no metric shows. */
+export function recountAsRouted({ rules, totals }: State, copies: number): void {
+  if (!rules.reportsAllProtocols) return
+  totals.joined -= copies
+  totals.routedCopies += copies
+}
+
+/** Reliable workers take a message by moving it to their own list, and finish it by removing it. Each counts like a pop. */
+export function recountAsPopped({ rules, totals }: State, former: 'moved' | 'dropped', count: number): void {
+  if (!rules.reportsAllProtocols) return
+  totals[former] -= count
+  totals.delivered += count
+  totals.acked += count
+}
+
+/** Call it before the group's offset changes. */
+export function recordProgress({ rules }: State, partition: Partition, group: ReaderGroup, read = 0): void {
+  if (rules.reportsAllProtocols) group.progress = advanced(partition, group.progress, group.offset, read)
 }
