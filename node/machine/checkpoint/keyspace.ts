@@ -2,7 +2,7 @@
 import { idText, isIdText, readId } from '../../../wire/keyspace/entry-id.ts'
 import { listEnds } from '../../../wire/keyspace/operations.ts'
 import { blockPop } from '../lifecycle/blocked-pops.ts'
-import { keyStateOf, objectAt } from '../state/keyspace.ts'
+import { keyStateOf, objectAt } from '../routing/keyspace.ts'
 import type { State, Stream } from '../state/state.ts'
 import { type GroupConsumer, type PendingEntry, ReaderGroup } from '../stream/reader-group.ts'
 import { progressColumns, readProgress } from './consumer-groups.ts'

@@ -1,5 +1,5 @@
 /** The pops that wait for a message. A session has at most one, and its lists need not exist. */
-import type { Timer } from '../base/timers.ts'
+import type { Timer } from './timers.ts'
 
 export interface BlockedPop<Due> {
   readonly names: Set<string>

@@ -1,8 +1,8 @@
-/** Accessors for the state of the keyspace. The rules for queues and streams need them too. */
+/** Resolves a name of the keyspace to its value, queue or stream, and keeps the state that these have as keys. */
 import { VALUE_STORE } from '../../../wire/keyspace/operations.ts'
+import { KeyState } from '../base/key-state.ts'
+import { type Due, Queue, type State, type Stream, timerFor } from '../state/state.ts'
 import type { LatestRow } from '../stream/latest.ts'
-import { KeyState } from './key-state.ts'
-import { type Due, Queue, type State, type Stream, timerFor } from './state.ts'
 
 export function storeOf({ streams }: State): Stream | undefined {
   const store = streams.get(VALUE_STORE)

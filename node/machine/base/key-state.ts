@@ -1,6 +1,6 @@
 /** What a queue or a stream has as a key of the keyspace. Most are never used as one, and have none of this. */
 import type { ListEnd } from '../../../wire/keyspace/operations.ts'
-import type { Timer } from '../base/timers.ts'
+import type { Timer } from './timers.ts'
 
 export class KeyState<Due> {
   /** A value has or had the same name, and no operation has changed the queue or stream since. The key is that value. */
