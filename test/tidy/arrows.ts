@@ -156,7 +156,9 @@ export const areas: readonly Area[] = [
   {
     ...adapterArea,
     folder: 'node/adapters/sqs',
-    layers: words('codec errors.ts options.ts operation.ts batch.ts queues messages topics .'),
+    layers: words(
+      'codec errors.ts options.ts operation.ts identity.ts subscription-identity.ts batch.ts queues messages topics .',
+    ),
     packages: { node: ['node'], zod: ['node/adapters/sqs'], 'fast-xml-builder': ['node/adapters/sqs/codec/xml.ts'] },
   },
   { ...adapterArea, folder: 'node/adapters/redis' },
