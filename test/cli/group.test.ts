@@ -63,7 +63,7 @@ it('shows the lag of a consumer group, as the metrics do', async () => {
   ])
   expect(listed[1]).toMatch(/^orders billing 3 \d+ - 0 0$/)
   expect(lag).toEqual(expect.arrayContaining(['state empty', 'lag 3', expect.stringMatching(/^ ?0 1 4 3$/)]))
-  expect(missing.stderr).toContain("there is no queue 'orders.other'")
+  expect(missing.stderr).toContain("there is no group 'other' of the stream 'orders'")
   expect(metrics).toMatch(/^meshmq_group_lag_messages\{stream="orders",consumer_group="billing".*\} 3$/m)
 })
 

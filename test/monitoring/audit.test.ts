@@ -32,6 +32,9 @@ const configs = (resourceName: string) => ({
   resources: [{ resourceType: 2, resourceName, configs: [{ name: 'retention.ms', value: '5000' }] }],
 })
 
+const grow: Call = async ({ kafka, name }) =>
+  (await kafka()).call('CreatePartitions', { topics: [{ name, count: 2, assignments: null }] })
+
 /** These fail if their object is missing. */
 const strictChanges: Row[] = [
   ['SDK purge', 'queue', 'purgeQueue', async (s) => (await s.sdk()).queue(s.name).purge()],
@@ -39,6 +42,7 @@ const strictChanges: Row[] = [
   ['AMQP queue.purge', 'queue', 'purgeQueue', async (s) => (await s.amqp()).purgeQueue(s.name)],
   kafka('DeleteTopics', 'deleteStream', (name) => ({ topics: [{ name }] })),
   kafka('DeleteRecords', 'trimStream', (name) => ({ topics: [{ name, partitions: [{ offset: 1 }] }] })),
+  ['Kafka CreatePartitions', 'emptyStream', 'growStream', grow],
   kafka('AlterConfigs', 'configureStream', configs),
   kafka('IncrementalAlterConfigs', 'configureStream', configs),
   sqs('purgeQueue', 'purgeQueue'),
@@ -58,7 +62,6 @@ const changes: Row[] = [
   ['AMQP exchange.delete', 'topic', 'deleteExchange', async (s) => (await s.amqp()).deleteExchange(s.name)],
   sns('deleteTopic', 'deleteExchange'),
   redis('DEL NAME', 'stream', 'deleteStream'),
-  kafka('CreatePartitions', 'growStream', (name) => ({ topics: [{ name, count: 2, assignments: null }] })),
   redis('EXPIRE NAME 600', 'queue', 'expire'),
   redis('PEXPIRE NAME 600000', 'stream', 'expire'),
   redis('EXPIRE NAME 0', 'stream', 'deleteStream'),
@@ -133,6 +136,10 @@ describe('one audit line', () => {
       for (const count of [5, 5, 6]) await stream.declare({ retention: { count } })
     })
     expect(lines).toEqual(['declareStream NAME done'])
+  })
+
+  it("for a change that would lock out another protocol's consumers", async () => {
+    expect(await linesOf('owner', 'stream', grow)).toEqual(['growStream NAME Precondition'])
   })
 
   it('for what only the AMQP adapter forbids', async () => {

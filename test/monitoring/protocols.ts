@@ -102,6 +102,7 @@ export function useProtocols() {
 export const setUps = {
   nothing: async () => {},
   topic: ({ createTopic }: Scene) => createTopic(),
+  emptyStream: ({ root, name }: Scene) => root.stream(name).declare({ retention: 'forever' }),
   value: ({ ownersRedis, name }: Scene) => ownersRedis().set(name, 'x'),
   async queue({ root, name }: Scene, settings = {}) {
     await root.queue(name).declare(settings)

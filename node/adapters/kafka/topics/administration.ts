@@ -142,7 +142,8 @@ export const createPartitions: Handler<'CreatePartitions'> = async ({ topics, va
     await context.raw.command({ ...command, validateOnly })
     return {}
   }
-  return { results: await forEachName(topics, grow, { ...translation, Conflict: Code.invalidPartitions }) }
+  const work: typeof grow = (topic) => audited(context, topic.name, grow(topic))
+  return { results: await forEachName(topics, work, { ...translation, Conflict: Code.invalidPartitions }) }
 }
 
 export const deleteTopics: Handler<'DeleteTopics'> = async ({ topics, topicNames }, context) => {
