@@ -86,6 +86,7 @@ export function stagesOf(isFull) {
     ),
     // The minimum coverage applies only to runs with all seeds.
     { name: 'system', command: `npm run system -- ${seeds(40, 200)}`, isBackground: true },
+    { name: 'system-protocols', command: `npm run system:protocols -- ${seeds(20, 200)}`, isBackground: true },
     { name: 'sim', command: `npm run sim -- ${seeds(200, 1000)}`, isBackground: true },
   ]
 }

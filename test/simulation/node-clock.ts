@@ -9,6 +9,8 @@ import type { Clock } from '../../raft/base/ports.ts'
 import type { Scheduler } from './scheduler.ts'
 
 export class NodeClock implements Clock {
+  /** The process that ran last. All promises settle before the next event, so they belong to this process too. */
+  static current: NodeClock | undefined
   readonly #scheduler: Scheduler
   readonly #zero: number
   readonly #speed: number
@@ -53,6 +55,7 @@ export class NodeClock implements Clock {
   run(callback: () => void): void {
     if (this.#state === 'running') {
       this.turns++
+      NodeClock.current = this
       callback()
     } else if (this.#state === 'paused') this.#waiting.push(callback)
   }

@@ -18,9 +18,11 @@ function before(a: Event, b: Event): boolean {
   return a.time < b.time || (a.time === b.time && a.order < b.order)
 }
 
+const { nextTick } = process
+
 /** Resolves when no microtask is left. */
 function microtasksDrained(): Promise<void> {
-  return new Promise((resolve) => process.nextTick(resolve))
+  return new Promise((resolve) => nextTick(resolve))
 }
 
 export class Scheduler {
@@ -29,6 +31,7 @@ export class Scheduler {
   #time = 0
   #executed = 0
   readonly #drains: number
+  #drained = 0
 
   constructor(drains = 1) {
     this.#drains = drains
@@ -68,11 +71,16 @@ export class Scheduler {
       this.#time = event.time
       this.#executed++
       event.run()
-      for (let i = 0; i < this.#drains; i++) await microtasksDrained()
+      for (this.#drained = 0; this.#drained < this.#drains; this.#drained++) await microtasksDrained()
       afterEach()
       if (stop()) return
     }
     this.#time = Math.max(this.#time, time)
+  }
+
+  /** The running event has called nextTick, so the next event must wait longer. */
+  drainAgain(): void {
+    this.#drained = -1
   }
 
   #push(event: Event): void {

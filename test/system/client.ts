@@ -53,6 +53,14 @@ export class SimulatedClient {
     return connectWith(this.#openSocket, { name: this.name, logger: false, ...options }, this.clock)
   }
 
+  /** Opens a socket to another listener than the SDK's. Resolves with undefined if that fails. */
+  dial(server: string, listener: string, timeoutMs: number): Promise<SimulatedSocket | undefined> {
+    return new Promise((resolve) => {
+      const handlers = { onOpen: resolve, onRefused: () => {}, onClose: () => resolve(undefined) }
+      this.#network.dial(this.host, server, listener, timeoutMs, handlers)
+    })
+  }
+
   kill(): void {
     this.host.clock.kill()
     this.#network.died(this.host, false)

@@ -21,7 +21,7 @@ import type { MembershipWatch } from './membership-watch.ts'
 import type { Network } from './network.ts'
 import { observed } from './observed.ts'
 import type { Observation, Oracle } from './oracle.ts'
-import type { Installation, Surroundings } from './program.ts'
+import type { AssembledAdapter, Installation, Surroundings } from './program.ts'
 import type { Installations } from './programs.ts'
 import type { Host } from './socket.ts'
 import type { Release, Swarm } from './swarm.ts'
@@ -67,6 +67,7 @@ interface ProcessState {
   readonly config: NodeConfig
   core: NodeCore | undefined
   storage: NodeStorage | undefined
+  adapters: readonly AssembledAdapter[]
   isStopping: boolean
   seen: Observation
   /** The membership at the last `observe`. */
@@ -120,7 +121,7 @@ export class SimulatedNode {
   /** The machine version in effect on this node; 0 while the process is down. */
   get machineVersion(): number {
     const { core } = this.#current ?? {}
-    // The machine of the last release has no such property.
+    // The machine of release 0.1.0 has no such property.
     return core === undefined ? 0 : (core.group.machine.version ?? FIRST_MACHINE_VERSION)
   }
 
@@ -151,6 +152,7 @@ export class SimulatedNode {
       config: this.#configure(),
       core: undefined,
       storage: undefined,
+      adapters: [],
       isStopping: false,
       seen: { role: 'follower', term: 0, commitIndex: 0, appliedIndex: 0, firstIndex: 1 },
       membership: undefined,
@@ -178,7 +180,11 @@ export class SimulatedNode {
     state.isStopping = true
     this.#world.trace.note('stop', this.id)
     this.#world.network.stopListening(state.host)
+    NodeClock.current = state.host.clock
+    // As in production, the adapters drain while the core stops.
+    const drains = state.adapters.map((adapter) => adapter.drain())
     await state.core.stop()
+    for (const drained of drains) await drained
     await state.storage.close()
     if (this.#current === state) this.#end(state, false)
   }
@@ -271,6 +277,7 @@ export class SimulatedNode {
     this.#world.network.died(state.host, silent)
     // Its timers keep the process in the event heap for a while. This lets its state be garbage collected.
     state.core = undefined
+    state.adapters = []
   }
 
   #configure(): NodeConfig {
@@ -331,7 +338,12 @@ export class SimulatedNode {
     const random = this.#random.fork()
     const draw = () => random.fraction()
     state.storage = observed<NodeStorage>(storage, { wal: this.#watched(storage.wal) })
-    const { core, takeClient, takePeer } = program.assemble({
+    const {
+      core,
+      takeClient,
+      takePeer,
+      adapters = {},
+    } = program.assemble({
       config: state.config,
       storage: state.storage,
       recovered,
@@ -352,6 +364,8 @@ export class SimulatedNode {
     state.core = core
     network.listen(state.host, 'client', takeClient)
     network.listen(state.host, 'peer', takePeer)
+    for (const [name, { take }] of Object.entries(adapters)) network.listen(state.host, name, take)
+    state.adapters = Object.values(adapters)
     core.start()
   }
 

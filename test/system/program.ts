@@ -32,6 +32,13 @@ export interface AssembledNode {
   readonly core: NodeCore
   takeClient(socket: PeerSocket): void
   takePeer(socket: PeerSocket): void
+  /** The handlers of the protocol adapters, by the names of their listeners. */
+  readonly adapters?: Readonly<Record<string, AssembledAdapter>>
+}
+
+export interface AssembledAdapter {
+  take(socket: PeerSocket): void
+  drain(): Promise<void>
 }
 
 export interface Program extends ProgramParts {

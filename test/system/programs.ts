@@ -1,5 +1,5 @@
 /**
- * The programs that a simulated node can run: the present sources, and the last release (released-program.ts). Both get
+ * The programs that a simulated node can run: the present sources, and release 0.1.0 (released-program.ts). Both get
  * the same simulated clock, disk and network.
  */
 import { readCheckpoint } from '../../node/checkpointing/read-checkpoint.ts'
@@ -26,7 +26,18 @@ export const presentProgram: Program = {
   parseNodeOptions,
   readCheckpoint,
   machineVersion: MACHINE_VERSION,
-  assemble: ({ links, onSend, ...options }) => {
+  assemble: assemblerOf({ Mesh, NodeCore, selfOf }),
+}
+
+export interface CoreParts {
+  readonly Mesh: typeof Mesh
+  readonly NodeCore: typeof NodeCore
+  readonly selfOf: typeof selfOf
+}
+
+/** For the present program, and for a release whose parts have the same interfaces. */
+export function assemblerOf({ Mesh, NodeCore, selfOf }: CoreParts): Program['assemble'] {
+  return ({ links, onSend, ...options }) => {
     const versions = () => core.machineUpgrade.versions
     const mesh = new Mesh({ ...links, self: selfOf(options.storage.identity, undefined, versions) })
     const send = (message: Message) => onSend(message, () => mesh.send(message))
@@ -36,7 +47,7 @@ export const presentProgram: Program = {
       takeClient: (socket) => core.gateway.adopt(socket),
       takePeer: (socket) => mesh.accept(socket),
     }
-  },
+  }
 }
 
 export type Installations = Readonly<Record<Release, Installation>>

@@ -49,10 +49,7 @@ export function releasedProgram(): Promise<Program> {
 }
 
 async function load(): Promise<Program> {
-  const directory = releasedPackage(RELEASE)
-  const file = path.join(directory, `simulated-${crc32(exportsOfRelease)}.js`)
-  if (!existsSync(file)) await bundle(directory, file)
-  const { Mesh, NodeCore, selfOf, ...parts } = (await import(pathToFileURL(file).href)) as ReleasedExports
+  const { Mesh, NodeCore, selfOf, ...parts } = await importRelease<ReleasedExports>(RELEASE, exportsOfRelease)
   return {
     ...parts,
     machineVersion: FIRST_MACHINE_VERSION,
@@ -75,12 +72,20 @@ async function load(): Promise<Program> {
   }
 }
 
-/** Bundles the release's 200 files into one, which loads much faster. */
-async function bundle(directory: string, file: string): Promise<void> {
+/** Imports a module with this source text, whose paths are relative to the release's package. */
+export async function importRelease<Exports>(release: string, contents: string): Promise<Exports> {
+  const directory = releasedPackage(release)
+  const file = path.join(directory, `simulated-${crc32(contents)}.js`)
+  if (!existsSync(file)) await bundle(directory, contents, file)
+  return (await import(pathToFileURL(file).href)) as Exports
+}
+
+/** Bundles the release's files into one, which loads much faster. */
+async function bundle(directory: string, contents: string, file: string): Promise<void> {
   const { build } = await import('esbuild')
   const scratch = `${file}.${process.pid}.js`
   await build({
-    stdin: { contents: exportsOfRelease, resolveDir: directory },
+    stdin: { contents, resolveDir: directory },
     outfile: scratch,
     bundle: true,
     platform: 'node',

@@ -72,9 +72,15 @@ const checkEveryMs = 500
 /** A further fault and a further check, for a guest. */
 export interface Extension {
   /** Called when the faults begin. They end when `shared.isBusy` becomes false. */
-  disturb(context: Pick<CheckContext, 'network' | 'nodes' | 'shared'>): void
+  disturb(context: Pick<CheckContext, 'network' | 'nodes' | 'shared' | 'workload'>): void
   /** Runs on the healed cluster, before the other final checks. */
   readonly check: FinalCheck
+  /** Replace the usual programs, and the drawn parameters. */
+  readonly installations?: Installations
+  readonly adjust?: (swarm: Swarm) => Swarm
+  readonly features?: Features
+  /** Called before the first node starts. The returned function is called at the end of the run. */
+  readonly setUp?: (scheduler: Scheduler) => () => void
 }
 
 /** `guest` is a further client beside the usual workload. */
@@ -84,7 +90,7 @@ export async function runSeed(
   guest?: ActorClass,
   extension?: Extension,
 ): Promise<RunResult<RunCounts>> {
-  const run = new Run(seed, options, await installations(), guest)
+  const run = new Run(seed, options, extension?.installations ?? (await installations()), guest, extension)
   return run.execute(extension)
 }
 
@@ -108,11 +114,18 @@ class Run {
   /** The first error of the run. */
   #error: { readonly error: unknown } | undefined
 
-  constructor(seed: number, { print }: RunOptions, installations: Installations, guest: ActorClass | undefined) {
+  constructor(
+    seed: number,
+    { print }: RunOptions,
+    installations: Installations,
+    guest: ActorClass | undefined,
+    extension: Extension | undefined,
+  ) {
     const random = new Random(seed)
     this.#seed = seed
     this.#random = random
-    this.#swarm = drawSwarm(random.fork())
+    const drawn = drawSwarm(random.fork())
+    this.#swarm = extension?.adjust?.(drawn) ?? drawn
     const swarm = this.#swarm
     if (print !== undefined) print(JSON.stringify(swarm))
     const scheduler = this.#scheduler
@@ -151,7 +164,7 @@ class Run {
     }
     const workloadRandom = random.fork()
     const nemesisRandom = random.fork()
-    this.#features = drawFeatures(random.fork())
+    this.#features = extension?.features ?? drawFeatures(random.fork())
     if (print !== undefined) print(JSON.stringify(this.#features))
     const wallMs = () => EPOCH_MS + scheduler.now()
     const areClocksRight = swarm.faults.every(({ kind }) => kind !== 'wallJump') && this.#features.trial !== 'clocks'
@@ -195,11 +208,13 @@ class Run {
     let failure: Failure | undefined
     process.on('uncaughtException', this.#fail)
     process.on('unhandledRejection', this.#fail)
+    const tearDown = extension?.setUp?.(this.#scheduler)
     try {
       await this.#execute(extension)
     } catch (error) {
       failure = failureOf(error, this.#trace, traceLinesOfFailure)
     } finally {
+      tearDown?.()
       process.off('uncaughtException', this.#fail)
       process.off('unhandledRejection', this.#fail)
     }
@@ -215,7 +230,7 @@ class Run {
       if (!this.#workload.isBootstrapped) throw new Violation('a cluster without faults bootstraps', this.#describe())
     }
     this.#nemesis.start()
-    extension?.disturb({ network: this.#network, nodes: this.#nodes, shared: this.#shared })
+    extension?.disturb({ network: this.#network, nodes: this.#nodes, shared: this.#shared, workload: this.#workload })
     const { elections } = this.#oracle
     await this.#advance(this.#swarm.faultMs)
     const isFaultFree = this.#swarm.faults.length === 0 && this.#swarm.upgrade === undefined

@@ -4,7 +4,7 @@
  * release everywhere, and the cluster raises its machine version. Meanwhile a new node may join, and an old release may
  * be installed by mistake. Nodes restart one at a time, regardless of other faults.
  */
-import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../../wire/machine-version.ts'
+import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { SimulatedNode } from '../node.ts'
 import type { Release, Upgrade } from '../swarm.ts'
 import type { FaultTarget } from './fault-target.ts'
@@ -32,7 +32,7 @@ export class Rollout {
   get isDone(): boolean {
     const { nodes, swarm } = this.#target
     if (swarm.upgrade === undefined) return true
-    const version = this.#isDecided ? MACHINE_VERSION : FIRST_MACHINE_VERSION
+    const version = this.#isDecided ? MACHINE_VERSION : swarm.upgrade.from
     return nodes.every((node) => !node.isOutdated && node.machineVersion === version)
   }
 

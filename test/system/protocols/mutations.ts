@@ -1,0 +1,54 @@
+/** The bugs that the runs with protocol adapters must detect. They are applied to a bundle, never to the sources. */
+import type { Rules } from '../../../node/machine/base/rules.ts'
+import { type Mutation, mutate, type Patch } from '../../simulation/mutation.ts'
+
+/** Moves a rule of machine version 6 to another version. */
+function ruleFrom(version: number, rule: keyof Rules): Patch {
+  return ['node/machine/base/rules.ts', `  ${rule}: 6,`, `  ${rule}: ${version},`]
+}
+
+const without = (rule: keyof Rules) => ruleFrom(Number.POSITIVE_INFINITY, rule)
+
+export const mutations: readonly Mutation[] = [
+  mutate('store a resent batch again', 'an idempotent producer may resend a batch at any node', [
+    'node/machine/apply/batch.ts',
+    '  if (former !== undefined) {',
+    "  if (former !== undefined && 'code' in former) {",
+  ]),
+  mutate('fetch the records of aborted transactions', 'read_committed shows only committed records', [
+    'node/adapters/kafka/partitions/fetch.ts',
+    'withAborted: !this.#isCommitted',
+    'withAborted: true',
+  ]),
+  mutate('confirm a commit and abort the transaction', 'a confirmed message stays readable', [
+    'node/machine/commands/producers.ts',
+    'const isCommitted = commit === true',
+    'const isCommitted = false',
+  ]),
+  mutate('restore no committed offset from a checkpoint', 'a group keeps its committed offset', [
+    'node/machine/checkpoint/consumer-groups.ts',
+    '{ stream: stream.name, partition, offset, metadata }',
+    '{ stream: stream.name, partition, offset: 0, metadata }',
+  ]),
+  mutate('claim no pending entry', "an entry of Redis's group can be claimed until it is acknowledged", [
+    'node/machine/keyspace/groups.ts',
+    'LOOKS_PER_CLAIM * max + 1',
+    '0',
+  ]),
+  mutate('delete a message whose visibility timeout is set to 0', 'only a delete removes a message of SQS', [
+    'node/adapters/sqs/messages/settle.ts',
+    "action: 'release'",
+    "action: 'ack'",
+  ]),
+  mutate('ignore a late delete', 'any receipt handle deletes its message', without('settlesLate')),
+  mutate('hide a value behind a queue of its name', 'a value stays readable', without('sharesKeyNames')),
+  mutate('refuse a push to the front', 'a worker can give a job back', without('usesBothListEnds')),
+  mutate('let no list expire', 'lists and streams may have a TTL', without('expiresAllKeys')),
+  mutate("keep the first creator's defaults", 'the order of starts does not matter', without('mergesDefaults')),
+  mutate('give a stream no dead letters', 'dead letters reach streams', without('deadLettersReachStreams')),
+  mutate(
+    'record the markers of transactions before the raise',
+    'under machine version 5, the state is that of release 0.3.0',
+    ruleFrom(5, 'countsConfirmedMessages'),
+  ),
+]

@@ -1,0 +1,85 @@
+/**
+ * One run of the whole-system simulator in which the nodes run their real adapters, and clients of Kafka, Redis, SQS and
+ * the SDK use the same names. Upgrades begin at release 0.3.0.
+ *
+ * These runs have seeds of their own, so that a new operation here changes no recorded seed of the other runs.
+ */
+import type { RunOptions, RunResult } from '../../simulation/result.ts'
+import { Random } from '../../support/random.ts'
+import { noFeatures } from '../features.ts'
+import { type RunCounts, runSeed } from '../run.ts'
+import type { Swarm } from '../swarm.ts'
+import { audit, streamReader } from './audit.ts'
+import type { ProtocolCounts } from './coverage.ts'
+import { History } from './history.ts'
+import { kafkaMember, kafkaProducer, kafkaTransactor } from './kafka.ts'
+import { nameSharer } from './new-names.ts'
+import { simulatePlatform } from './platform.ts'
+import { installationsWithAdapters, RELEASED_MACHINE_VERSION } from './programs.ts'
+import { redisExpirer, redisMember, redisWorker, redisWriter } from './redis.ts'
+import { actorOf } from './role.ts'
+import { deadLetterWriter, sdkWorker, sdkWriter } from './sdk.ts'
+import { sqsReceiver, sqsSender } from './sqs.ts'
+
+const roles = {
+  kafkaProducer,
+  kafkaTransactor,
+  kafkaMember,
+  otherKafkaMember: kafkaMember,
+  redisWriter,
+  redisWorker,
+  redisMember,
+  redisExpirer,
+  sqsSender,
+  sqsReceiver,
+  otherSqsReceiver: sqsReceiver,
+  sdkWriter,
+  sdkWorker,
+  deadLetterWriter,
+  nameSharer,
+  streamReader,
+}
+/** Each run leaves some roles out, since the calls of one role can hide a bug from another. */
+const ROLE_CHANCE = 0.7
+
+export async function runProtocolSeed(
+  seed: number,
+  options: RunOptions = {},
+): Promise<RunResult<RunCounts & ProtocolCounts>> {
+  const random = new Random(seed).fork().fork()
+  const history = new History()
+  const result = await runSeed(seed, options, undefined, {
+    installations: await installationsWithAdapters(),
+    features: noFeatures,
+    adjust,
+    setUp: (scheduler) => simulatePlatform(scheduler, random.fork()),
+    disturb({ workload, shared, network }) {
+      const isActive = () => {
+        history.isUpgraded ||= shared.isUpgraded()
+        return shared.isBusy
+      }
+      for (const [name, role] of Object.entries(roles)) {
+        if (!random.chance(ROLE_CHANCE)) continue
+        const onFailure = ({ message }: Error) => {
+          history.counts.failedCalls++
+          network.trace.note('failed', name, message)
+        }
+        const everyMs = random.pick([300, 1_000])
+        workload.startGuest(name, actorOf(role, history, { everyMs, isActive, servers: shared.servers, onFailure }))
+      }
+    },
+    check: (cluster) => audit(history, cluster),
+  })
+  return { ...result, counts: { ...result.counts, ...history.counts } }
+}
+
+/** Keeps the faults, and reduces the usual workload to light traffic on a queue that gets none of the shared messages. */
+function adjust({ work, upgrade, ...swarm }: Swarm): Swarm {
+  const light = { publishers: 1, publishesPerSecond: 1, queues: [['a.*']], exclusives: 0, requesters: 0, admins: 0 }
+  return {
+    ...swarm,
+    work: { ...work, ...light, receiversPerQueue: 0, rejectChance: 0, hasTuner: false },
+    upgrade: upgrade && { ...upgrade, from: RELEASED_MACHINE_VERSION },
+    finalCheck: 'calm',
+  }
+}
