@@ -46,7 +46,10 @@ export function errorOf({ code, message }: { readonly code: ErrorCode; readonly 
 const failures: Record<Exclude<Failure['failure'], 'rejected'>, ErrorReply> = {
   skipped: error('an earlier part of the command has failed'),
   wrongKind: wrongType,
-  wrongEnd: error('until all nodes are upgraded, a list is not a stack: push at one end, and pop at the other'),
+  wrongEnd: error(
+    'a list is not a stack while it has messages with priorities, keys, TTLs or failures, or until all nodes are upgraded: ' +
+      'push at one end, and pop at the other',
+  ),
   noKey: error('no such key'),
   noGroup: new ErrorReply('NOGROUP No such consumer group'),
   groupExists: new ErrorReply('BUSYGROUP Consumer Group name already exists'),

@@ -18,6 +18,7 @@ import { checkSequence, rememberBatch } from '../delivery/producers.ts'
 import { appendRun, runsOf } from '../delivery/streams.ts'
 import { lackOfTransactionRows } from '../delivery/transactions.ts'
 import { lack, publishAuthorizer } from '../routing/authorize.ts'
+import { clearKeyTtl } from '../routing/keyspace.ts'
 import { route } from '../routing/route.ts'
 import { countOf, isStored, noSuchStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -81,6 +82,7 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
     (transaction && lackOfRoomInTransaction(state, stream, others, count, runs.length))
   if (rejection !== undefined) return rejection
 
+  clearKeyTtl(state, stream)
   addDefaultBinding(state, session, stream, Protocol.kafka)
   const partition = stream.partitions[batch.partition]!
   const stored = { sequence: producer?.sequence ?? 0, count, offset: partition.next, wallMs: state.wallMs }

@@ -259,11 +259,15 @@ export class Backlog {
     this.#keys().prepend(run, ++this.#turns)
   }
 
-  /** Takes the last ready message. Undefined if any has a key, a priority or a TTL, or is a dead letter or a suspect. */
-  takeLast(): MessageRun | undefined {
+  /** False if any ready message has a key, a priority or a TTL, was moved back, or is a dead letter or a suspect. */
+  get isPlainList(): boolean {
+    return this.#defaultLevel.plainLength === this.ready + this.suspects
+  }
+
+  /** Takes the last ready message. There must be one, and `isPlainList` must be true. */
+  takeLast(): MessageRun {
     const level = this.#defaultLevel
-    const run = level.length === this.ready + this.suspects ? level.takeLast() : undefined
-    return run && this.#countBytes(this.#count(level, run, -1), -1)
+    return this.#countBytes(this.#count(level, level.takeLast(), -1), -1)
   }
 
   /** Holds messages that were published with a delay until they are due. */
@@ -454,21 +458,29 @@ export class Backlog {
 
   /** Removes all messages, except dead letters that wait to be routed to other queues. */
   clear(): void {
+    if (this.keyRows > 0) {
+      while (this.#suspects.length > 0) this.release(this.#suspects.take(1).metadata, 1)
+      for (const { run } of this.#delayed.rows()) this.release(run.metadata, run.count)
+    }
+    this.#delayed.clear()
+    const unrouted = this.#unrouted === 0 ? [] : [...this.#pending.rows()].filter(({ run }) => run.metadata?.isDead)
+    this.#pending.clear()
+    for (const { dueMs, run } of unrouted) this.#pending.push(dueMs, run)
+    this.#scheduled = undefined
+    this.clearReady()
+  }
+
+  /** Removes all messages that are not delayed. */
+  clearReady(): void {
     for (const level of this.#levels) level.clear()
     this.#inOtherLevels = 0
     this.#levelOrder = undefined
     if (this.keyRows > 0) {
       while (this.#suspects.length > 0) this.release(this.#suspects.take(1).metadata, 1)
-      for (const { run } of this.#delayed.rows()) this.release(run.metadata, run.count)
     }
     this.#suspects.clear()
-    this.#delayed.clear()
-    const unrouted = this.#unrouted === 0 ? [] : [...this.#pending.rows()].filter(({ run }) => run.metadata?.isDead)
-    this.#pending.clear()
-    for (const { dueMs, run } of unrouted) this.#pending.push(dueMs, run)
     this.#keyed = this.#keyed?.cleared()
     this.#takenDeadLetters = undefined
-    this.#scheduled = undefined
     this.#waitingBytes = 0
   }
 

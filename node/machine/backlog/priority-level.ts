@@ -61,9 +61,14 @@ export class PriorityLevel {
     return this.#isListFirst ? this.#list.take(most) : this.#lists!.take(most)
   }
 
-  /** Takes the last message. There must be one. Undefined unless all are ordinary messages without a TTL. */
-  takeLast(): MessageRun | undefined {
-    return this.#list.length === this.length ? this.#list.takeLast() : undefined
+  /** The number of ordinary messages without a TTL. */
+  get plainLength(): number {
+    return this.#list.length
+  }
+
+  /** Takes the last of these messages. There must be one. */
+  takeLast(): MessageRun {
+    return this.#list.takeLast()
   }
 
   /** Like `take`, but messages that were moved back come after those that were enqueued until then. */
@@ -99,8 +104,8 @@ export class PriorityLevel {
     return found ?? this.findMovedBack(key, wanted)
   }
 
-  findMovedBack(formerKey: string | undefined, wanted: MessageRun): Found | undefined {
-    return this.#lists?.find((formerKey ?? '') + MOVED_BACK, wanted)
+  findMovedBack(previousKey: string | undefined, wanted: MessageRun): Found | undefined {
+    return this.#lists?.find((previousKey ?? '') + MOVED_BACK, wanted)
   }
 
   clear(): void {

@@ -27,6 +27,8 @@ export const TRANSACTION_WORK_MAX = ROUTING_PER_ENTRY_MAX + 65_536
 export const SKIPPED_RUNS_MAX = 1_000
 /** A queue that a push has created stays this long after its last message, since the next push often follows. */
 export const IDLE_LIST_KEPT_MS = 1_000
+/** The same after a move from the list. A job that is given back in this time finds the list with its direction. */
+export const MOVED_LIST_KEPT_MS = 900_000
 /** The time that a blocked pop gets to take a message whose TTL is shorter, since the pop needs an entry of its own. */
 export const POP_GRACE_MS = 1_000
 /** The names that all blocked pops wait for. A further pop is not recorded, so its node repeats it at intervals. */

@@ -39,13 +39,13 @@ export function captureKeyspace(state: State): Rows[] {
 }
 
 function keyStateRows({ queues, streams }: State): Rows {
-  const rows = new TableRows(Section.keyStates, 5, 0, 1)
+  const rows = new TableRows(Section.keyStates, 6, 0, 1)
   const objects = [...queues.values(), ...streams.values()].filter(({ asKey }) => asKey !== undefined)
   // The default dead-letter queue has another position in the table after a restore.
   for (const { name, asKey } of objects.sort((a, b) => a.id - b.id)) {
-    const { sharesName, expiry, expiresInUse, poppedAt, frontPushes } = asKey!
+    const { sharesName, expiry, expiresInUse, poppedAt, wasPopAMove, frontPushes } = asKey!
     const end = poppedAt === undefined ? 0 : 1 + listEnds.indexOf(poppedAt)
-    rows.add([name], [Number(sharesName), expiry.atMs, Number(expiresInUse), end, frontPushes])
+    rows.add([name], [Number(sharesName), expiry.atMs, Number(expiresInUse), end, Number(wasPopAMove), frontPushes])
   }
   return rows
 }
@@ -120,6 +120,7 @@ export const keyspaceSections: Partial<Record<number, (state: State, from: Chunk
     if (Number.isFinite(expiresMs)) state.timers.set(key.expiry, expiresMs)
     key.expiresInUse = from.flag()
     key.poppedAt = listEnds[from.integer() - 1]
+    key.wasPopAMove = from.flag()
     key.frontPushes = from.integer()
   },
   [Section.blockedPops](state, from) {

@@ -90,8 +90,12 @@ export function mergeQueueDefaults(context: ApplyContext, queue: Queue, protocol
   applySettings(context, queue)
 }
 
-/** `defaults` names the limits of `wanted` that nobody chose. With `mayExtend`, the longer of two choices wins. */
+/**
+ * `defaults` names the limits of `wanted` that nobody chose. With `mayExtend`, the longer of two choices wins. A
+ * declaration never removes messages, so a chosen limit does not shorten a default if the stream has exceeded that limit.
+ */
 export function mergeRetention(
+  state: State,
   stream: Stream,
   wanted: Retention,
   defaults: readonly DefaultName[],
@@ -100,7 +104,8 @@ export function mergeRetention(
   const merged = (limit: keyof Retention) => {
     const [present, other] = [stream.retention[limit], wanted[limit]]
     const isChosen = !defaults.includes(limit)
-    if (isDefault(stream, limit)) return isChosen ? other : Math.max(present, other)
+    if (isDefault(stream, limit))
+      return isChosen && !hasExceeded(state, stream, limit, other) ? other : Math.max(present, other)
     return isChosen && mayExtend ? Math.max(present, other) : present
   }
   stream.retention = { ageMs: merged('ageMs'), bytes: merged('bytes'), count: merged('count') }
@@ -110,11 +115,17 @@ export function mergeRetention(
   )
 }
 
+function hasExceeded({ wallMs }: State, { epoch, partitions }: Stream, limit: keyof Retention, value: number): boolean {
+  return partitions.some(
+    ({ next, bytes }) => next > 0 && { ageMs: wallMs - epoch + 1, bytes, count: next }[limit] > value,
+  )
+}
+
 /** For a protocol whose streams keep their messages by default. The caller must have the permission `queues`. */
 export function liftDefaultRetention(state: State, stream: Stream, protocol: string): void {
   if (!isSecondProtocol(stream, protocol)) return
   if (!RETENTION_LIMITS.some((limit) => isDefault(stream, limit) && stream.retention[limit] !== NO_LIMIT)) return
-  mergeRetention(stream, FOREVER, RETENTION_LIMITS, false)
+  mergeRetention(state, stream, FOREVER, RETENTION_LIMITS, false)
   state.walked += applyRetention(state, stream)
 }
 

@@ -56,7 +56,12 @@ export function settingsRejection(
     return namedGroupRejection(state, deadLetter.exchange, [deadLetter.key])
   }
   if (typeof deadLetter !== 'string') return undefined
-  if (state.rules.deadLettersReachStreams && state.streams.has(deadLetter)) return undefined
+  const stream = state.rules.deadLettersReachStreams ? state.streams.get(deadLetter) : undefined
+  if (stream !== undefined) {
+    return stream.maxBytes > 0
+      ? precondition(`'${deadLetter}' is a store, whose values dead letters would overwrite`)
+      : undefined
+  }
   const target = state.queues.get(deadLetter)
   if (target === undefined) return precondition(`there is no queue '${deadLetter}' for dead letters; declare it first`)
   if (target.group !== undefined) return onlyFromStream(deadLetter)

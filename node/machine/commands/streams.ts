@@ -77,7 +77,8 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   if (known === undefined && keyLimits.maxBytes === 0 && state.rules.mergesDefaults) {
     stream.defaults = { protocol: caller.protocol, names: fields.compacted === true ? ['binding'] : STREAM_DEFAULTS }
   }
-  mergeRetention(stream, retention, caller.names, true)
+  clearKeyTtl(state, stream)
+  mergeRetention(state, stream, retention, caller.names, true)
   if ((patterns as string[]).includes(name) && !caller.names.includes('binding')) markChosen(stream, ['binding'])
   stream.segmentBytes = segmentBytes ?? stream.segmentBytes
   for (let i = 0; i < morePartitions; i++) stream.partitions.push(new Partition())
@@ -99,9 +100,13 @@ function joinStream(
   if (!isSecondProtocol(stream, caller.protocol) || fields.validateOnly === true) return undefined
   const { bind, config = '' } = fields
   if (!isConfig(config)) return invalidConfig
-  const isFirstConfig = stream.config === '' && config !== ''
-  if (isFirstConfig) stream.config = config
-  mergeRetention(stream, retentionOf(fields.retention as RetentionLimits), caller.names, isFirstConfig)
+  clearKeyTtl(state, stream)
+  // The stream does not become compacted, and a retention that relies on compaction would let it grow without a limit.
+  if (fields.compacted !== true) {
+    const isFirstConfig = stream.config === '' && config !== ''
+    if (isFirstConfig) stream.config = config
+    mergeRetention(state, stream, retentionOf(fields.retention as RetentionLimits), caller.names, isFirstConfig)
+  }
   if (Array.isArray(bind) && bind.includes(stream.name)) addDefaultBinding(state, session, stream, caller.protocol)
   state.walked += applyRetention(state, stream)
   return undefined
@@ -117,6 +122,7 @@ function changeRetention(state: State, stream: Stream, retention: Value, default
   if (problem !== undefined) return invalid(problem)
   if (stream.maxBytes > 0) return fixedRetention(stream.name)
   if (stream.isCompacted && (retention as RetentionLimits).count !== undefined) return noCount(stream.name)
+  clearKeyTtl(state, stream)
   const previous = stream.retention
   stream.retention = retentionOf(retention as RetentionLimits)
   markChosen(
@@ -226,11 +232,8 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   }
   const queues = [...stream.groups].map(({ queue }) => queue)
   state.walked += stream.bindings.size + stream.partitions.length + queues.length + stream.readerGroups.size
-  const rejection = queues.map((queue) => deletionRejection(state, queue)).find((each) => each !== undefined)
+  const rejection = streamDeletionRejection(state, stream)
   if (rejection !== undefined) return rejection
-  if (isDeadLetterTarget(state, stream)) {
-    return precondition(`the stream '${stream.name}' gets the dead letters of queues whose deadLetter names it`)
-  }
   state.streamDeadLetters.clear(stream.id)
   for (const queue of queues) deleteQueue(state, queue)
   state.walked += state.exchanges.countTo(stream)
@@ -254,6 +257,15 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   releaseDedupIds(state, stream)
   context.markChanged(stream)
   return undefined
+}
+
+/** A stream cannot be deleted while other queues need it, or one of its groups, for their dead letters. */
+export function streamDeletionRejection(state: State, stream: Stream): Rejection | undefined {
+  const ofGroup = [...stream.groups]
+    .map(({ queue }) => deletionRejection(state, queue))
+    .find((each) => each !== undefined)
+  if (ofGroup !== undefined || !isDeadLetterTarget(state, stream)) return ofGroup
+  return precondition(`the stream '${stream.name}' gets the dead letters of queues whose deadLetter names it`)
 }
 
 /** Its own groups do not count, since they are deleted with it. */

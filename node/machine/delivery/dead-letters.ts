@@ -20,7 +20,7 @@ import {
   hasTooManyHops,
   nextHop,
   queuesPassed,
-  streamsNotPassed,
+  streamsForDeadLetter,
 } from '../routing/dead-letters.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { reordered } from '../state/priorities.ts'
@@ -126,7 +126,7 @@ function namedTargets(
   stream: Stream | undefined,
   metadata: MessageMetadata,
 ): Targets {
-  const streams = stream === undefined ? [] : streamsNotPassed(state, [stream], metadata)
+  const streams = stream === undefined ? [] : streamsForDeadLetter(state, [stream], metadata)
   if (streams.length > 0) return { queues: [], streams }
   const isCycle = named !== undefined && (hasTooManyHops(metadata) || queuesPassed(metadata)?.has(named.name))
   const target = isCycle ? defaultQueue(state) : named

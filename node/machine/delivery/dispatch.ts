@@ -8,7 +8,8 @@
 
 import { type DeadLetterRecord, isSuspect, type MessageMetadata, withTake } from '../backlog/message-metadata.ts'
 import { type MessageRun, withMetadata } from '../backlog/order-key.ts'
-import { ATTEMPTS_MAX, IDLE_LIST_KEPT_MS } from '../base/constants.ts'
+import { ATTEMPTS_MAX } from '../base/constants.ts'
+import { idleListKeptMs } from '../base/key-state.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { advanceRing, joinRing, leaveRing, nextInRing, ringMembers } from '../state/consumer-ring.ts'
 import { countDelivered, rateCapacityOf, setThrottleTimer } from '../state/dispatch-policy.ts'
@@ -39,7 +40,7 @@ export function watchRemoval(state: State, queue: Queue): void {
   watchExpiry(state, queue)
   markDirty(state, queue)
   if (queue.isTransient && queue.consumers.size === 0 && settingOf(state, queue, 'expiresMs') === undefined) {
-    state.timers.setNoLater(queue.idleExpiry, state.timeMs + IDLE_LIST_KEPT_MS)
+    state.timers.setNoLater(queue.idleExpiry, state.timeMs + idleListKeptMs(queue.asKey))
   }
 }
 

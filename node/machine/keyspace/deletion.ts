@@ -1,12 +1,14 @@
 /** Deletes keys of any kind: at once, or at the end of their TTLs. */
 import type { Operation } from '../../../wire/keyspace/operations.ts'
 import type { Result } from '../../../wire/keyspace/results.ts'
-import { deleteStream } from '../commands/streams.ts'
-import { deleteQueue, isIdleList, purgeQueue } from '../lifecycle/queues.ts'
+import { precondition } from '../commands/result.ts'
+import { deleteStream, streamDeletionRejection } from '../commands/streams.ts'
+import { deleteQueue, isIdleList, purgeQueue, purgeReady } from '../lifecycle/queues.ts'
 import { lack } from '../routing/authorize.ts'
-import { clearKeyTtl, keyExpiresMs, keyStateOf, objectAt, valueAt } from '../routing/keyspace.ts'
+import { clearKeyTtl, isUsedAsKey, keyExpiresMs, keyStateOf, objectAt, valueAt } from '../routing/keyspace.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
-import { type Queue, type Session, Stream } from '../state/state.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import { type Queue, type Session, type State, Stream } from '../state/state.ts'
 import { isSharedName, listLength, rejected, resetIfEmpty, visibleKindOf, type WriteScope, wrongKind } from './keys.ts'
 import { hasDependents } from './rights.ts'
 import { writeValue } from './values.ts'
@@ -21,10 +23,14 @@ function removeKey(context: ApplyContext, session: Session, name: string): Resul
   if (kind === 'other') return wrongKind
   const queue = isSharedName(state, name) ? undefined : state.queues.get(name)
   const count = Number(kind === 'list' ? listLength(queue!) > 0 : kind !== 'none')
+  if (kind === 'stream' && state.rules.sharesKeyNames && state.streams.get(name)!.partitions[0]!.openSpans > 0) {
+    return rejected(precondition(`the stream '${name}' has records of an open Kafka transaction`))
+  }
   const result = kind === 'stream' ? deleteStream(context, session, { stream: name }) : undefined
   if (result !== undefined && 'code' in result) return rejected(result)
   if (queue !== undefined) {
-    purgeQueue(state, queue)
+    if (state.rules.sharesKeyNames) purgeReady(state, queue)
+    else purgeQueue(state, queue)
     resetIfEmpty(state, queue)
     if (isIdleList(state, queue) && state.blockedPops.countOn(name) === 0) deleteQueue(state, queue)
   }
@@ -42,6 +48,8 @@ export function expire({ state, context, session }: WriteScope, operation: Opera
   const hasTtl = Number.isFinite(formerMs)
   const holds = { none: !hasTtl, some: hasTtl, longer: expiresMs > formerMs, shorter: expiresMs < formerMs }
   if (!when.every((each) => holds[each])) return { count: 0 }
+  const rejection = row === undefined && Number.isFinite(ttlMs) ? expiryRejection(state, object!) : undefined
+  if (rejection !== undefined) return rejected(rejection)
   if (row !== undefined) writeValue(context, name, ttlMs === 0 ? undefined : { ...row, expiresMs })
   else if (ttlMs === 0) return removeKey(context, session, name)
   else if (ttlMs === Number.POSITIVE_INFINITY) clearKeyTtl(state, object!)
@@ -51,6 +59,14 @@ export function expire({ state, context, session }: WriteScope, operation: Opera
     state.timers.set(key.expiry, expiresMs)
   }
   return { count: 1 }
+}
+
+/** A program that sends `INCR` and `EXPIRE` together means a value, and must not delete the topic that has this name. */
+function expiryRejection(state: State, object: Queue | Stream): Rejection | undefined {
+  if (!isUsedAsKey(object)) return precondition(`only other protocols have used '${object.name}', so it cannot expire`)
+  if (!(object instanceof Stream)) return undefined
+  state.walked += object.groups.size
+  return streamDeletionRejection(state, object)
 }
 
 /**

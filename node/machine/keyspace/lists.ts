@@ -118,9 +118,11 @@ export function pop(scope: WriteScope, operation: Operation<'pop'>): Result<'pop
     const queue = state.queues.get(name)!
     const isFromBack = queue.pushedAt === end
     if (listLength(queue) > 0 && isFromBack && !rules.usesBothListEnds) return wrongEnd
+    if (listLength(queue) > 1 && isFromBack && !queue.backlog.isPlainList) return wrongEnd
     if (max === 0 && listLength(queue) > 0) return { name, places: [] }
     if (poppable(state, queue) === 0) continue
-    if (!isFromBack && rules.usesBothListEnds) keyStateOf(queue).poppedAt = end
+    if (!isFromBack && rules.usesBothListEnds)
+      Object.assign(keyStateOf(queue), { poppedAt: end, wasPopAMove: to !== undefined })
     const target = to && (pushFailure(state, to.name, to.end) ?? queueFor(scope, to.name, to.end))
     if (target !== undefined && 'failure' in target) return target
     endSharedName(state, name)
@@ -140,13 +142,12 @@ export function pop(scope: WriteScope, operation: Operation<'pop'>): Result<'pop
   return { name: undefined, places: [] }
 }
 
-/** Where priorities or keys decide the order, a pop from the back gets the queue's next message too. */
 function takeFrom(state: State, queue: Queue, max: number, isFromBack: boolean): MessageRun[] {
   const { backlog } = queue
   const places: MessageRun[] = []
   for (let left = Math.min(max, countThatFits(queue)); left > 0 && poppable(state, queue) > 0; ) {
     const most = Math.min(left, rateCapacityOf(queue, state.timeMs))
-    const last = isFromBack ? backlog.takeLast() : undefined
+    const last = isFromBack && backlog.isPlainList ? backlog.takeLast() : undefined
     const run = last ?? (backlog.suspects > 0 ? backlog.takeSuspect() : backlog.take(most, state.timeMs))
     backlog.release(run.metadata, run.count)
     countDelivered(state, queue, run.count)

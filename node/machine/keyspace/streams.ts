@@ -106,12 +106,16 @@ export function erase(scope: WriteScope, { name, ids }: Operation<'erase'>): Res
   if ('failure' in stream) return stream
   const entries = new Entries(stream, scope.sealed)
   const { partition } = entries
+  const cursors = [...stream.groups].map(({ cursor }) => cursor).filter(({ removed }) => removed.size > 0)
+  scope.state.walked += (cursors.length * ids.length) >> 4
   let count = 0
   change(scope, stream, () => {
     for (const id of ids.map(readId)) {
       const offset = entries.offsetOfEntry(id)
       if (offset === undefined) continue
       partition.delete(offset, offset + 1)
+      // Otherwise the backlog of a group that has removed the message would subtract it twice.
+      for (const { removed } of cursors) removed.take(0, offset, offset + 1)
       if (id > partition.maxDeletedId) partition.maxDeletedId = id
       count++
     }

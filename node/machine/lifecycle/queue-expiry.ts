@@ -3,14 +3,14 @@
  * consumer, including receives, or a blocked pop. Declaring it, changing its settings and counting its messages also count
  * as use. A queue that a push has created is checked in the same way, and deleted only if it is empty.
  */
-import { IDLE_LIST_KEPT_MS } from '../base/constants.ts'
+import { idleListKeptMs } from '../base/key-state.ts'
 import { DEAD_LETTERS } from '../delivery/dead-letters.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 
 /** Restarts the queue's expiry timer after a use, or stops it while the queue has consumers. */
 export function countUse(state: State, queue: Queue): void {
   const setting = state.overrides.size === 0 ? queue.settings.expiresMs : settingOf(state, queue, 'expiresMs')
-  const expiresMs = setting ?? (queue.isTransient ? IDLE_LIST_KEPT_MS : undefined)
+  const expiresMs = setting ?? (queue.isTransient ? idleListKeptMs(queue.asKey) : undefined)
   const mayStay = expiresMs === undefined || queue.name === DEAD_LETTERS
   if (mayStay || queue.consumers.size > 0 || queue.deleted) state.timers.stop(queue.idleExpiry)
   else state.timers.set(queue.idleExpiry, state.timeMs + expiresMs)

@@ -125,12 +125,25 @@ export function purgeQueue(state: State, queue: Queue): { readonly ready: number
   queue.backlog.clear()
   if (unrouted > 0) state.timers.set(queue.release, queue.backlog.dueMs)
   else state.timers.stop(queue.release)
+  state.clockTimers.stop(queue.schedule)
+  afterPurge(state, queue)
+  return { ready: ready + suspects, delayed }
+}
+
+/** Drops the messages that are neither in flight nor delayed. */
+export function purgeReady(state: State, queue: Queue): void {
+  const { backlog } = queue
+  state.totals.dropped += backlog.ready + backlog.suspects
+  state.walked += backlog.keyRows
+  backlog.clearReady()
+  afterPurge(state, queue)
+}
+
+function afterPurge(state: State, queue: Queue): void {
   state.timers.stop(queue.expiry)
   state.timers.stop(queue.overflow)
-  state.clockTimers.stop(queue.schedule)
   endReservation(state, queue)
   if (queue.isTransient) countUse(state, queue)
-  return { ready: ready + suspects, delayed }
 }
 
 /** Adds the binding unless it exists. Returns an error message if a limit is reached. */

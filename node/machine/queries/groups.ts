@@ -14,7 +14,6 @@ export function readyIn({ backlog, group }: Queue): number {
 function unreadByPartition({ stream, cursor }: Group, offsets: readonly number[] = cursor.offsets): number[] {
   return stream.partitions.map((partition, number) => {
     const offset = Math.max(partition.first, offsets[number] ?? 0)
-    // A message that was removed from the group may have been deleted from the stream too.
     return Math.max(0, partition.countFrom(offset) - cursor.removed.countFrom(number, offset))
   })
 }

@@ -133,15 +133,18 @@ export function hasTooManyHops({ transfer }: MessageMetadata): boolean {
   return transfer !== undefined && transfer.hops >= DEAD_LETTER_RECORDS_MAX - 1
 }
 
-/** A dead letter of a group never returns to its stream, which would give it to all groups again. */
-export function streamsNotPassed(
+/**
+ * Leaves out stores, whose values a dead letter would overwrite. And a dead letter of a group never returns to its stream,
+ * which would give it to all groups again.
+ */
+export function streamsForDeadLetter(
   state: State,
   streams: readonly Stream[],
   { deaths }: MessageMetadata,
 ): readonly Stream[] {
   if (!state.rules.deadLettersReachStreams || streams.length === 0) return []
   const passed = new Set(deaths.map(({ queue }) => state.queues.get(queue)?.group?.stream))
-  return streams.filter((stream) => !passed.has(stream))
+  return streams.filter((stream) => stream.maxBytes === 0 && !passed.has(stream))
 }
 
 /**
@@ -169,7 +172,7 @@ export function deadLetterRoute(
     (arrivesWithoutRight(state, target, reached) || exceedsCreator(state, deaths[0]!.queue, target))
   )
     return { queues: undefined, cost }
-  const streams = streamsNotPassed(state, route.streams ?? [], metadata)
+  const streams = streamsForDeadLetter(state, route.streams ?? [], metadata)
   if (headers === undefined && route.usesHeaders && route.queues.length === 0)
     return { queues: undefined, streams, cost }
   const passed = queuesPassed(metadata) ?? queuesSinceRejection(deaths)

@@ -1,5 +1,6 @@
 /** Resolves a name of the keyspace to its value, queue or stream, and keeps the state that these have as keys. */
 import { VALUE_STORE } from '../../../wire/keyspace/operations.ts'
+import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import { KeyState } from '../base/key-state.ts'
 import { type Due, Queue, type State, type Stream, timerFor } from '../state/state.ts'
 import type { LatestRow } from '../stream/latest.ts'
@@ -44,8 +45,14 @@ export function markSharedName(state: State, object: Queue | Stream): void {
 
 /** For the upgrade. The values that queues and streams have hidden reappear, unless operations have used these since. */
 export function markSharedNames(state: State): void {
-  for (const queue of state.queues.values()) if (queue.pushedAt === undefined) markSharedName(state, queue)
-  for (const stream of state.streams.values()) {
-    if (stream.partitions[0]!.lastId === undefined && stream.readerGroups.size === 0) markSharedName(state, stream)
+  for (const object of [...state.queues.values(), ...state.streams.values()]) {
+    if (!isUsedAsKey(object)) markSharedName(state, object)
   }
+}
+
+/** Whether operations of the keyspace have created or changed the queue or stream. */
+export function isUsedAsKey(object: Queue | Stream): boolean {
+  if (object instanceof Queue) return (object.pushedAt ?? object.asKey?.poppedAt) !== undefined
+  const { defaults, partitions, readerGroups } = object
+  return defaults?.protocol === Protocol.redis || partitions[0]!.lastId !== undefined || readerGroups.size > 0
 }

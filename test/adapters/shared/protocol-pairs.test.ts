@@ -114,10 +114,8 @@ async function started(...steps: Step[]): Promise<string> {
 }
 
 async function settingsOf(name: string) {
-  const { deadLetter, ttlMs, deleteExpired, perKey, maxPriority, maxAttempts, maxLength } = await sdk
-    .queue(name)
-    .stats()
-  return { deadLetter, ttlMs, deleteExpired, perKey, maxPriority, maxAttempts, maxLength }
+  const { deadLetter, ttlMs, deleteExpired, maxPriority, maxAttempts, maxLength } = await sdk.queue(name).stats()
+  return { deadLetter, ttlMs, deleteExpired, maxPriority, maxAttempts, maxLength }
 }
 
 async function messagesIn(name: string) {
@@ -180,6 +178,18 @@ describe('defaults', () => {
       await sends[other]!(name)
       expect(await settingsOf(name)).toEqual({})
     }
+  })
+
+  it('of a standard queue leave its groups unordered, and can be named again, after a write of the SDK', async () => {
+    const QueueName = await started(queueStarts[5]![1], sends.SDK!)
+    const { QueueUrl } = await sqs.createQueue({ QueueName, Attributes: { MessageRetentionPeriod: '345600' } })
+    for (const MessageBody of ['a', 'b']) await sqs.sendMessage({ QueueUrl, MessageBody, MessageGroupId: 'tenant' })
+    expect((await sqs.receiveMessage({ QueueUrl, MaxNumberOfMessages: 10 })).Messages).toHaveLength(3)
+  })
+
+  it('of a compacted topic do not lift the retention of a stream that stays uncompacted', async () => {
+    const name = await started(streamStarts[0]![1], (each) => createTopic(each, { 'cleanup.policy': 'compact' }))
+    expect((await sdk.stream(name).stats()).retention).toEqual({ ageMs: HOUR_MS })
   })
 
   it('of Kafka outlast reads and unrelated changes, but no write of AMQP', async () => {
@@ -253,6 +263,26 @@ describe('a change that would lock out consumers', () => {
         () => false,
       ),
     )
+  })
+})
+
+describe('a deletion through Redis', () => {
+  it('does not take records from an open Kafka transaction', async () => {
+    const topic = await started(xadd)
+    const transaction = await (await connected(kafkaJsOf(mesh()).producer({ transactionalId: topic }))).transaction()
+    await transaction.send({ topic, messages: [{ value: 'x' }] })
+    await expect(redis.del(topic)).rejects.toThrow('open Kafka transaction')
+    await transaction.commit()
+    expect(await redis.del(topic)).toBe(1)
+  })
+
+  it('does not count twice for a group that has removed the entry', async () => {
+    const name = await started(xadd, (each) => redis.xadd(each, '9999999999999-0', 'a', 'b'))
+    const group = sdk.stream(name).group('g')
+    await group.declare({ start: 'first' })
+    expect(await group.remove((await messagesIn(name))[1]!.id)).toBe(true)
+    expect(await redis.xdel(name, '9999999999999-0')).toBe(1)
+    expect(await group.stats()).toMatchObject({ ready: 1 })
   })
 })
 

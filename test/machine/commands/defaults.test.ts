@@ -40,6 +40,20 @@ describe('the defaults of protocols', () => {
     expect(world.machine.queueBrief('q')!.deadLetter).toBeUndefined()
   })
 
+  it.each([{ count: 2 }, { ageMs: 1000 }, { bytes: 1 }])(
+    'do not yield to %j if that would remove messages',
+    (retention) => {
+      const { world, client } = scene()
+      for (let i = 0; i < 3; i++)
+        world.apply(
+          pipelineFrame(world.open(), [{ operations: [{ type: 'append', name: 's', count: 1, creates: true }] }]),
+        )
+      world.advance(1000)
+      expect(codeOf(client.control({ type: 'declareStream', stream: 's', retention }))).toBe('ok')
+      expect(world.machine.stream('s')!.partitions).toMatchObject([{ first: 0, next: 3 }])
+    },
+  )
+
   it.each([7, { protocol: 'No Tag', names: [] }, { protocol: 'sqs', names: ['overflow'] }])(
     'are refused as %j',
     (defaults) => {

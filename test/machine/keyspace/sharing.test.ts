@@ -93,10 +93,68 @@ describe('The TTL of a list or a stream', () => {
   it('does not delete a stream that its user could not delete any more', () => {
     const { world, client, runAs, openUser, exists } = keyspace()
     expect(runAs(openUser(), append, expire(100))).toMatchObject([{}, { count: 1 }])
-    client.control({ type: 'declareStream', stream: name, retention: {}, bind: ['orders.#'] })
+    client.control({ type: 'bindStream', stream: name, pattern: 'orders.#' })
     world.advance(100)
     expect(exists()).toBe(true)
   })
+
+  it.for(['declareStream', 'setRetention', 'batch'] as const)('ends with the %s of another protocol', (type) => {
+    const { world, client, run, exists } = keyspace()
+    run(append, expire(100))
+    const batch = { partition: 0, timestampMs: undefined, producer: undefined }
+    if (type === 'batch') world.apply({ ...client.publishFrame(name), batch })
+    else client.control({ type, stream: name, retention: {} })
+    world.advance(100)
+    expect(exists()).toBe(true)
+  })
+
+  it.for(['queue', 'stream'])('is refused for a %s that only other protocols have used', (kind) => {
+    const { client, run, configure, send } = keyspace()
+    if (kind === 'queue') configure(name)
+    else client.control({ type: 'declareStream', stream: name, retention: {} })
+    send(name, {})
+    expect(run(expire(100), expire(0))).toMatchObject([{ code: 'Precondition' }, { code: 'Precondition' }])
+  })
+
+  it('is refused for a stream that gets dead letters', () => {
+    const { run, configure } = keyspace()
+    run(append)
+    configure('q', { deadLetter: name })
+    expect(run(expire(100))).toMatchObject([{ code: 'Precondition' }])
+  })
+})
+
+it.for([del, expire(100)])('The operation $type leaves the delayed messages of a queue', (operation) => {
+  const { world, run, send, ready } = keyspace()
+  run(push)
+  send(name, { delayMs: 1000 }, { key: 'a' })
+  run(operation)
+  world.advance(100)
+  expect(ready(name)).toEqual([0])
+  world.advance(900)
+  expect(ready(name)).toEqual([1])
+})
+
+it('A pop at the back fails rather than take the first message', () => {
+  const { run, send } = keyspace()
+  run(push)
+  send(name, { ttlMs: 60_000 })
+  expect(run({ ...pop, end: 'left' })).toEqual([{ failure: 'wrongEnd' }])
+})
+
+it('A list keeps its direction while a worker has its last job, but not for ever', () => {
+  const { world, client, run, exists } = keyspace()
+  const move: Operation = { ...pop, to: { name: 'working', end: 'left' } }
+  run(push, move)
+  world.advance(60_000)
+  run({ ...push, end: 'right' })
+  run(push)
+  const newest = world.entries.length
+  const { consumer } = client.receive(name)
+  client.settle(consumer, 1, 1, 'accepted')
+  expect(run(move)).toMatchObject([{ places: [{ index: newest }] }])
+  world.advance(900_000)
+  expect(exists()).toBe(false)
 })
 
 describe('A blocked pop', () => {

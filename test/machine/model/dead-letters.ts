@@ -79,7 +79,11 @@ export function deadLetterTargetOf(model: ModelState, message: Dying, reason: De
 
 function mayGet(model: ModelState, stream: ModelStream, { queue, deaths }: Dying): boolean {
   const passed = [queue.name, ...deaths.map((death) => death.queue)]
-  return model.machineVersion >= 6 && passed.every((name) => model.queueNamed(name)?.group?.stream !== stream)
+  return (
+    model.machineVersion >= 6 &&
+    !stream.maxBytes &&
+    passed.every((name) => model.queueNamed(name)?.group?.stream !== stream)
+  )
 }
 
 /** The trail of a message that is dead-lettered now, before its copies are counted. */

@@ -37,6 +37,7 @@ export function shareQueue(model: ModelState, queue: ModelQueue, protocol: strin
 
 /** Of the two values of each limit, the chosen ones compete, or else both. */
 export function shareRetention(
+  model: ModelState,
   stream: ModelStream,
   wanted: RetentionLimits,
   unchosen: readonly string[],
@@ -47,7 +48,14 @@ export function shareRetention(
     const areChosen = [!stream.origin?.unchosen.has(limit), !unchosen.includes(limit)]
     const chosen = values.filter((_, i) => areChosen[i]).slice(0, mayExtend ? 2 : 1)
     if (chosen.length > 0) stream.origin?.unchosen.delete(limit)
-    return [limit, Math.max(...(chosen.length > 0 ? chosen : values))]
+    const isExceeded =
+      !areChosen[0] &&
+      stream.partitions.some(({ messages, first }) => {
+        if (limit === 'count') return messages.length > values[1]!
+        if (limit === 'ageMs') return messages.length > 0 && model.wallMs - stream.createdMs >= values[1]!
+        return messages.slice(first).reduce((sum, { bytes }) => sum + bytes, 0) > values[1]!
+      })
+    return [limit, Math.max(...(chosen.length > 0 && !isExceeded ? chosen : values))]
   })
   stream.retention = Object.fromEntries(limits.filter(([, value]) => value !== Infinity))
 }

@@ -284,7 +284,8 @@ function rejectionOf(model: ModelState, settings: StoredQueueSettings, declared?
   if (route?.key !== undefined && namesGroup(model, route.exchange, [route.key]))
     return { code: 'Precondition', message: ANY_TEXT }
   if (typeof deadLetter !== 'string') return undefined
-  if (model.machineVersion >= 6 && model.streamNamed(deadLetter)) return undefined
+  const stream = model.streamNamed(deadLetter)
+  if (model.machineVersion >= 6 && stream && !stream.maxBytes) return undefined
   const target = model.queueNamed(deadLetter)
   const isGood = target !== undefined && canGetDeadLetters(target)
   return isGood ? undefined : { code: 'Precondition', message: ANY_TEXT }

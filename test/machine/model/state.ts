@@ -364,6 +364,7 @@ export interface ModelPartition {
 export interface ModelStream {
   origin?: ModelOrigin
   config?: string | undefined
+  readonly createdMs: number
   /** The dead letters that wait for a leader to copy them. No leader of these logs does. */
   deadLetters?: number
   readonly id: number

@@ -106,7 +106,7 @@ function declare(
   const caller = callerOf(model, command.defaults)
   if (known !== undefined && ifAbsent) {
     if (!isForeign(known, caller.protocol) || command.validateOnly) return undefined
-    shareRetention(known, retention, caller.names, !known.config && Boolean(command.config))
+    shareRetention(model, known, retention, caller.names, !known.config && Boolean(command.config))
     known.config ||= command.config
     const binds = bind.includes(name) && known.origin!.unchosen.has('binding')
     if (binds && has(model, session, 'subscribe', name)) known.patterns.add(name)
@@ -141,6 +141,7 @@ function declare(
     amqp,
     retention,
     config: command.config,
+    createdMs: model.wallMs,
     ...empty,
   }
   if (known === undefined) model.streams.push(stream)
@@ -148,7 +149,7 @@ function declare(
   if (known === undefined && model.machineVersion >= 6 && !isStore(stream)) {
     stream.origin = { protocol: caller.protocol, unchosen: new Set([...LIMITS, 'binding']) }
   }
-  shareRetention(stream, retention, caller.names, true)
+  shareRetention(model, stream, retention, caller.names, true)
   if (bind.includes(name) && !caller.names.includes('binding')) stream.origin?.unchosen.delete('binding')
   retain(model, stream, 0)
   while (stream.partitions.length < partitions)

@@ -43,6 +43,15 @@ describe('dead letters for a stream', () => {
     expect(counts()).toEqual({ waiting: 0, stored: 3, kept: 0 })
   })
 
+  it('never overwrite the values of a store', () => {
+    const { client, send, counts } = archive(scene(), { latest: true })
+    send('q', { key: 'a' })
+    expect(counts()).toEqual({ waiting: 0, stored: 0, kept: 1 })
+    expect(codeOf(client.control({ type: 'configureQueue', queue: 'q', settings: { deadLetter: 's' } }))).toBe(
+      'Precondition',
+    )
+  })
+
   it('go to the default dead-letter queue if the stream has no room for their keys', () => {
     const { world, send, copies, counts } = archive(scene(), { keys: true, maxKeys: 1 })
     send('q', { key: 'a' }, { key: 'b' })

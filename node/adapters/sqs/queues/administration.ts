@@ -64,7 +64,7 @@ async function create(
     protocol: protocolOf(stored),
   }
   const retention = parsed.has('MessageRetentionPeriod') ? [] : (['ttlMs'] as const)
-  const defaults: ProtocolDefaults = { protocol: Protocol.sqs, names: ['deleteExpired', 'perKey', ...retention] }
+  const defaults: ProtocolDefaults = { protocol: Protocol.sqs, names: ['deleteExpired', ...retention] }
   await call.client.command({ type: 'configureQueue', queue: name, settings, defaults, mustMatch: true })
 }
 
@@ -72,7 +72,13 @@ async function create(
 async function join(call: Call, name: string, parsed: ReadonlyMap<string, string>, tags: ReadonlyMap<string, string>) {
   const { replica } = call.host
   const current = replica.version >= SHARING_VERSION ? replica.queueBrief(name) : undefined
-  if (current === undefined || storedValue(current, 'CreatedTimestamp') !== undefined) return
+  if (current === undefined) return
+  if (storedValue(current, 'CreatedTimestamp') !== undefined) {
+    // The default retention has yielded to another protocol, and this call chooses one.
+    const seconds = current.ttlMs === undefined ? parsed.get('MessageRetentionPeriod') : undefined
+    if (seconds !== undefined) await joinQueue(call.client, Protocol.sqs, name, { ttlMs: 1000 * Number(seconds) })
+    return
+  }
   if (current.protocol !== undefined) return await joinQueue(call.client, Protocol.sqs, name, {})
   const stored: Stored = new Map()
   addTags(stored, tags)
