@@ -3,6 +3,7 @@
 import type { RawClient } from '../../../client/raw/index.ts'
 import type { Condition, Operation, OperationType } from '../../../wire/keyspace/operations.ts'
 import type { Result } from '../../../wire/keyspace/results.ts'
+import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import type { Args } from './arguments.ts'
 import type { Reply } from './codec/replies.ts'
@@ -80,8 +81,11 @@ export interface Plan {
   ): () => Result<Type>
   /** What the key has when the command runs. */
   current(name: string): Promise<Current>
-  /** Call it before the command reads the key from the replica by other means. */
-  expectUnchanged(name: string): void
+  /**
+   * Call it before the command reads a list from the replica. Returns the messages that earlier commands of the transaction
+   * remove. No other change of the list's elements may precede the command.
+   */
+  earlierRemovals(name: string): MessageHandle[]
   /** If it does not hold, the commands are planned again. */
   require(condition: Condition): void
   /** Takes the next requests for the same command while they pass the test. The answer must have a reply for each. */

@@ -218,8 +218,8 @@ type Lag = Pick<QueueRow, 'queue' | 'oldestAgeMs'>
 async function furthestBehind(client: Client, name: string | undefined): Promise<Lag | undefined> {
   const queue = await (name === undefined ? oldest(client) : queueNamed(client, name))
   const lags: Lag[] = queue === undefined ? [] : [queue]
-  for (const { group, oldestMs } of await client.admin.consumerGroups().catch(noneIfUnsupported)) {
-    if (group !== (name ?? group)) continue
+  for (const { stream, group, oldestMs } of await client.admin.consumerGroups().catch(noneIfUnsupported)) {
+    if (name !== undefined && name !== group && name !== `${stream}.${group}`) continue
     lags.push({ queue: group, ...(oldestMs !== undefined && { oldestAgeMs: Math.max(0, Date.now() - oldestMs) }) })
   }
   if (name !== undefined && lags.length === 0) throw new MeshError('NotFound', `there is no queue '${name}'`)

@@ -55,7 +55,7 @@ export function printStreamMessage(message: StreamMessage, { json, raw }: PrintO
   const { partition, offset, id, topic, timestamp, headers, contentType, correlationId, key } = message
   const body = bodyOf(message)
   if (json) {
-    const { position } = message
+    const { position, deadLetters } = message
     return printJson({
       partition,
       offset,
@@ -68,6 +68,7 @@ export function printStreamMessage(message: StreamMessage, { json, raw }: PrintO
       correlationId,
       key,
       body,
+      deadLetters,
       ...(message.deleted && { deleted: true }),
     })
   }

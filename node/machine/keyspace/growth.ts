@@ -7,7 +7,7 @@ import { storeOf } from '../routing/keyspace.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { quotaRejection } from '../state/quotas.ts'
 import { EarlierOperations } from './earlier-operations.ts'
-import type { WriteScope } from './keys.ts'
+import { subscribedNames, type WriteScope } from './keys.ts'
 
 /** The most that a transaction may add to the state. It counts operations that will fail, too. */
 export class Growth {
@@ -46,6 +46,7 @@ export class Growth {
         this.#pending += Math.min(operation.max, earlier.unread(stream, group))
       }
       if ((operation.type === 'append' || operation.type === 'createGroup') && operation.creates) plan(name, 'stream')
+      if (operation.type === 'pop') for (const each of subscribedNames(state, operation)) plan(each, 'queue')
       if (operation.type === 'createGroup' && group === undefined) this.#groups++
       if (addsConsumer(operation) && !group?.consumers.has(operation.consumer)) this.#consumers++
       earlier.add(operation)

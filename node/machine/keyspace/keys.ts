@@ -1,6 +1,6 @@
 /** What a name stands for in the keyspace (wire/keyspace/operations.ts), and what operations have to work with. */
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
-import { type KeyKind, type SealedIds, VALUE_STORE } from '../../../wire/keyspace/operations.ts'
+import { type KeyKind, type Operation, type SealedIds, VALUE_STORE } from '../../../wire/keyspace/operations.ts'
 import type { Failure, KeyDescription } from '../../../wire/keyspace/results.ts'
 import { IDLE_LIST_KEPT_MS } from '../base/constants.ts'
 import { isIdleList } from '../lifecycle/queues.ts'
@@ -80,6 +80,13 @@ export function resetIfEmpty(state: State, queue: Queue): void {
   if (listLength(queue) > 0) return
   if (!queue.isTransient) queue.pushedAt = undefined
   clearKeyTtl(state, queue)
+}
+
+/** The names of a blocking pop that have suspended subscriptions. The pop creates these lists, or no message could come. */
+export function subscribedNames({ exchanges }: State, { name, others = [], waitMs }: Operation<'pop'>): string[] {
+  return waitMs === undefined
+    ? []
+    : [name, ...others].filter((each) => exchanges.countTo(exchanges.absentQueue(each)) > 0)
 }
 
 export function streamLength({ first, next, deleted }: Partition): number {

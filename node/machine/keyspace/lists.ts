@@ -30,6 +30,7 @@ import {
   type ReadScope,
   rejected,
   resetIfEmpty,
+  subscribedNames,
   type WriteScope,
   wrongKind,
 } from './keys.ts'
@@ -71,8 +72,12 @@ function pushFailure(state: State, name: string, end: ListEnd): Failure | undefi
 function chooseDirection(queue: Queue, end: ListEnd): void {
   const { asKey, pushedAt } = queue
   if (pushedAt !== undefined && listLength(queue) > 0) return
-  queue.pushedAt = asKey?.poppedAt !== end ? end : end === 'left' ? 'right' : 'left'
+  queue.pushedAt = asKey?.poppedAt !== end ? end : opposite(end)
   if (asKey !== undefined) asKey.poppedAt = undefined
+}
+
+function opposite(end: ListEnd): ListEnd {
+  return end === 'left' ? 'right' : 'left'
 }
 
 function queueFor({ state, context, session }: WriteScope, name: string, end: ListEnd): Queue | Failure {
@@ -131,6 +136,9 @@ export function pop(scope: WriteScope, operation: Operation<'pop'>): Result<'pop
     else moveTo(scope, queue, target, to!.end, runs)
     afterPop(scope, queue)
     return { name, places: runs.map(({ index, position, count }) => ({ index, position, count })) }
+  }
+  for (const name of subscribedNames(state, operation)) {
+    if (!state.queues.has(name)) queueFor(scope, name, opposite(end))
   }
   if (
     rules.recordsBlockedPops &&

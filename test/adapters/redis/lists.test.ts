@@ -20,6 +20,14 @@ it.for([[[]], [['b', 'c']]])('A worker gives its job back to the front of %j', a
   expect(await redis.rpop(jobs, 5)).toEqual(['a', ...others!, 'd'])
 })
 
+it('A worker acknowledges several jobs in one transaction, also equal ones', async () => {
+  const [redis, key] = [redisAt(mesh()), newKey()]
+  await redis.rpush(key, 'a', 'b', 'a', 'c')
+  const transaction = redis.multi().expire(key, 3600)
+  for (const job of ['a', 'b', 'a', 'a']) transaction.lrem(key, 1, job)
+  expect(repliesOf(await transaction.lrange(key, 0, -1).exec())).toEqual([1, 1, 1, 1, 0, ['c']])
+})
+
 it('Other clients get a job that was given back first, also if they have sent it', async () => {
   const [redis, key] = [redisAt(mesh()), newKey()]
   const queue = (await sdk()).queue(key)

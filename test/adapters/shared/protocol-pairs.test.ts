@@ -339,6 +339,21 @@ describe('a dead letter', () => {
     )
   })
 
+  it('shows its records in a group, which removes all its copies', async () => {
+    const [log, topic] = [await started(forever), newName()]
+    const group = sdk.stream(log).group('g')
+    await group.declare()
+    for (const queue of [sdk.queue(newName()), sdk.queue(newName())]) {
+      await queue.declare({ ttlMs: 0, deadLetter: log })
+      await queue.bind(topic)
+    }
+    const { id } = await sdk.publish(topic, 'job')
+    await untilStored(log, 2)
+    for (const letter of [await group.get(id), (await group.peek())[0]])
+      expect(letter!.deadLetters).toMatchObject([{ reason: 'expired' }])
+    expect([await group.remove(id), (await group.stats()).ready]).toEqual([true, 0])
+  })
+
   it('does not circle between two streams', async () => {
     const [a, b] = [await started(forever), await started(forever)]
     for (const [from, to] of [

@@ -57,6 +57,8 @@ it('Operations give the results of the model, through checkpoints, seals and com
     for (let step = 0; step < 120; step++) {
       if (model.keys.get('s')?.kind === 'stream' && random.chance(0.3)) {
         sender.control({ type: 'declareStream', stream: 's', retention: {}, segmentBytes: limits.segmentBytesMin })
+        // The declaration of another protocol ends the TTL.
+        model.keys.get('s')!.untilMs = Infinity
       }
       world.timeMs += random.oneOf(0, 0, 1, 40, 1100)
       const transaction = client.withIds(client.transaction())

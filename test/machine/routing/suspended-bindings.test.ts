@@ -1,6 +1,7 @@
 /** The binding of a subscription outlives its queue. The machine is restored from a checkpoint after every entry. */
 import { expect, it } from 'vitest'
 import { exchangeDestination } from '../../../wire/model/destination.ts'
+import { pipelineFrame } from '../keyspace/client.ts'
 import { MirroredWorld } from '../support/checkpoints.ts'
 import { scene } from '../support/scene.ts'
 import { codeOf } from '../support/world.ts'
@@ -32,6 +33,16 @@ it.each([
   configure('s.q')
   publish()
   expect([states(), ready('s.q')]).toEqual([expected, [count]])
+})
+
+it('A subscription resumes for a pop that blocks on its name', () => {
+  const { world, publish, ready } = afterDeletion()
+  world.apply(
+    pipelineFrame(world.open(), [{ operations: [{ type: 'pop', name: 's.q', end: 'left', max: 1, waitMs: 1000 }] }]),
+  )
+  world.advance(5000)
+  publish()
+  expect(ready('s.q')).toEqual([1])
 })
 
 it('A subscription stays suspended for a creator who may not use the exchange, until it is bound again', () => {

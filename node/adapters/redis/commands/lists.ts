@@ -124,18 +124,19 @@ function move(arity: number, isBlocking: boolean, ends: (args: Args) => readonly
 async function remove(plan: Plan, args: Args): Promise<Answer> {
   const { reads } = plan
   const [count, name] = [integer(args[2]), plan.name(args[1])]
-  plan.expectUnchanged(name)
+  const removed = new Set(plan.earlierRemovals(name).map(textOf))
   await reads.catchUp()
   const { messages } = succeeded(reads.one({ type: 'peek', name, start: 0, stop: -1 }))
   const { version } = reads.describe(name)
-  const ordered = count < 0 ? messages.toReversed() : messages
+  const left = removed.size === 0 ? messages : messages.filter((each) => !removed.has(textOf(each)))
+  const ordered = count < 0 ? left.toReversed() : left
   const most = Math.abs(count) || Number.POSITIVE_INFINITY
   const equal: MessageHandle[] = []
   for (let first = 0; first < ordered.length && equal.length < most; first += COMPARED_MAX) {
     const part = ordered.slice(first, first + COMPARED_MAX)
     const values = await stringsOf(reads, part)
     equal.push(...part.filter((_, i) => args[3]!.equals(values[i]!)).slice(0, most - equal.length))
-    if (equal.length > limits.removedMessagesMax) {
+    if (removed.size + equal.length > limits.removedMessagesMax) {
       throw refusal(`LREM removes up to ${limits.removedMessagesMax} elements at once: give a count`)
     }
   }
@@ -145,6 +146,10 @@ async function remove(plan: Plan, args: Args): Promise<Answer> {
   plan.require({ name, messages: equal, version: isComplete ? undefined : version })
   const result = plan.add({ type: 'remove', name, messages: equal })
   return () => succeeded(result()).count
+}
+
+function textOf({ index, position, orderIndex, orderNumber }: MessageHandle): string {
+  return `${index} ${position} ${orderIndex} ${orderNumber}`
 }
 
 const given = (args: Args) => [endOf(args[3]), endOf(args[4])] as const

@@ -18,6 +18,7 @@ import {
 } from '../../../../wire/keyspace/operations.ts'
 import type { Result } from '../../../../wire/keyspace/results.ts'
 import { limits } from '../../../../wire/limits.ts'
+import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
 import type { Args } from '../arguments.ts'
 import { ErrorReply } from '../codec/replies.ts'
 import type { Answer, Connection, Plan, Request } from '../command.ts'
@@ -235,9 +236,13 @@ export class Planner implements Plan {
     return { kind, current: await this.reads.current(key), hasTtl: Number.isFinite(ttlMs), isDeclared }
   }
 
-  expectUnchanged(name: string): void {
-    const changes = (step: Step) => step.operations.some((each) => !isRead(each) && namesOf(each).includes(name))
-    if (changes(this.#step) || this.steps.some(changes)) dependOn(name)
+  earlierRemovals(name: string): MessageHandle[] {
+    const isChange = (each: Operation) => !isRead(each) && namesOf(each).includes(name)
+    if (this.steps.some(({ operations }) => operations.some(isChange))) dependOn(name)
+    return this.#step.operations.filter(isChange).flatMap((each) => {
+      if (each.type === 'remove') return each.messages
+      return each.type === 'expire' && !deletesKey(each) ? [] : dependOn(name)
+    })
   }
 
   require(condition: Condition): void {

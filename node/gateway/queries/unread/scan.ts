@@ -3,8 +3,10 @@
  * no index of ids, so the messages are read, a part in each query: first the delayed ones, and then each partition. A
  * message that becomes due meanwhile is therefore not missed.
  */
+
 import { MeshError } from '../../../../wire/errors.ts'
 import type { OutgoingDelivery } from '../../../../wire/frames/deliver.ts'
+import { historyOf } from '../../../../wire/message/dead-letter-history.ts'
 import type { QueuedMessage, StreamPlace } from '../../../../wire/model/queued-message.ts'
 import { nextTurn, runInSlices, TimeSlice } from '../../../base/time-slice.ts'
 import { MessageReader } from '../../../group/body-reader.ts'
@@ -54,7 +56,8 @@ export async function locateUnread(
     for (const { message, place } of part.messages) {
       if (!sequences.has(message.sequence) || !sought.has(jobKey(message))) continue
       const copies = view.copiesAt(place, message.topic)
-      if (copies.length > 0) sought.delete(jobKey(message))
+      // A stream has several copies of a message that has become a dead letter in several queues.
+      if (copies.length > 0 && historyOf(message.message) === undefined) sought.delete(jobKey(message))
       messages.push(...copies.map((copy) => rowOf(message, copy, withBodies)))
     }
     if (sought.size === 0) break
