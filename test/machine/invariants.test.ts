@@ -7,7 +7,7 @@ import { addResult, applyResultRule } from '../../node/machine/delivery/results.
 import { CheckpointReader, Machine, type Schedule } from '../../node/machine/index.ts'
 import { brokenInvariants, invariants } from '../../node/machine/invariants.ts'
 import { retireConsumer } from '../../node/machine/lifecycle/consumers.ts'
-import { DedupKey } from '../../node/machine/state/dedup-key.ts'
+import { DedupKey } from '../../node/machine/state/dedup/key.ts'
 import {
   addGroup,
   type Consumer,

@@ -37,7 +37,7 @@ export interface KeyDescription {
   readonly ttlMs?: number
   readonly place?: LogRange
   /** Of a missing value: the list or stream that has shared its name, for the operations that ask for that kind. */
-  readonly namesake?: KeyDescription | undefined
+  readonly shadowed?: KeyDescription | undefined
   /** Of a list: it is deleted when it has not been used for so long. Undefined while a blocked pop keeps it. */
   readonly expiresMs?: number | undefined
   /** Of a list, in machine version 5: it still has that kind after its deletion. */

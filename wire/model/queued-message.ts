@@ -45,12 +45,12 @@ export interface MessageHandle {
 export const REMOVE_UNREAD_VERSION = 6
 
 /** Where a message is in a stream. A delayed one has no offset yet, so its position in the log names it. */
-export type StreamPlace =
+export type UnreadPosition =
   | { readonly partition: number; readonly offset: number }
   | { readonly index: number; readonly position: number; readonly dueMs: number; readonly isByClock: boolean }
 
 /** `queue` is the id of the group's queue. */
-export type UnreadHandle = StreamPlace & { readonly queue: number }
+export type UnreadHandle = UnreadPosition & { readonly queue: number }
 
 /** A row of the results of `list` and `locate`. `attempt` is the number of the present delivery, or of the next one. */
 export interface QueuedMessage extends OutgoingDelivery {

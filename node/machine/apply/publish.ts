@@ -32,7 +32,7 @@ import type { RoutingRejection } from '../routing/exchanges.ts'
 import { route } from '../routing/route.ts'
 import { countOf } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
-import { DedupKey } from '../state/dedup-key.ts'
+import { DedupKey } from '../state/dedup/key.ts'
 import type { Attachment } from '../state/effect.ts'
 import {
   canRetainOutcome,

@@ -350,8 +350,8 @@ export class Backlog {
   }
 
   /** Takes the next message, and those that follow it directly, at most `most` in all. `hasNext` must be true. */
-  take(most: number, nowMs: number, isForTake = false): MessageRun {
-    return this.#countBytes(this.#takeNext(most, nowMs, isForTake), -1)
+  take(most: number, nowMs: number, isSqsReceive = false): MessageRun {
+    return this.#countBytes(this.#takeNext(most, nowMs, isSqsReceive), -1)
   }
 
   /** Takes the message for which `hasRetry` is true. */
@@ -407,15 +407,16 @@ export class Backlog {
     return group !== undefined && (level === undefined || byOrder(group.head, level.first!) < 0) ? group : level
   }
 
-  #takeNext(most: number, nowMs: number, isForTake: boolean): MessageRun {
-    if (this.#turns === 0) return isForTake ? this.#defaultLevel.takeForTake(most) : this.#defaultLevel.take(most)
+  #takeNext(most: number, nowMs: number, isSqsReceive: boolean): MessageRun {
+    if (this.#turns === 0)
+      return isSqsReceive ? this.#defaultLevel.takeForSqsReceive(most) : this.#defaultLevel.take(most)
     const group = this.#keyed?.next
     const level = this.#firstLevel
     this.#turns++
     if (group !== undefined && precedes(group, level)) return this.#keyed!.take(group, this.#turns, nowMs)
     level!.turn = this.#turns
     const count = group?.priority === level!.priority ? 1 : most
-    return this.#count(level!, isForTake ? level!.takeForTake(count) : level!.take(count), -1)
+    return this.#count(level!, isSqsReceive ? level!.takeForSqsReceive(count) : level!.take(count), -1)
   }
 
   /** Takes messages that expire next. There must be some. */

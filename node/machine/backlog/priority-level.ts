@@ -72,7 +72,7 @@ export class PriorityLevel {
   }
 
   /** Like `take`, but messages that were moved back come after those that were enqueued until then. */
-  takeForTake(most: number): MessageRun {
+  takeForSqsReceive(most: number): MessageRun {
     const moved = this.#movedBack?.first
     if (moved === undefined) return this.take(most)
     const lists = this.#lists!

@@ -42,9 +42,9 @@ import { captureResults } from './results.ts'
 import { HeapRows, KeyedRows, OpenRows, OutcomeRows, ReadyRows, type Rows, TableRows } from './rows.ts'
 import { captureSchedules } from './schedules.ts'
 import { captureSharing } from './sharing.ts'
-import { captureStreamDeclarations } from './stream-declarations.ts'
-import { captureStreamKeys } from './stream-keys.ts'
-import { captureStreams } from './streams.ts'
+import { captureStreamDeclarations } from './streams/declarations.ts'
+import { captureStreamKeys } from './streams/keys.ts'
+import { captureStreams } from './streams/streams.ts'
 import { captureUsers } from './users.ts'
 
 /** A capture includes the objects that have left the state's maps but are still the subject of deferred work. */

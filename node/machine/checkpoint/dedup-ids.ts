@@ -7,9 +7,9 @@
  * Sweep and owner are stored since machine version 5.
  */
 
-import { RELEASED } from '../state/dedup-accounts.ts'
-import type { CapturedIds, Sweep } from '../state/dedup-ids.ts'
-import { DedupKey } from '../state/dedup-key.ts'
+import { RELEASED } from '../state/dedup/accounts.ts'
+import type { CapturedIds, Sweep } from '../state/dedup/ids.ts'
+import { DedupKey } from '../state/dedup/key.ts'
 import type { State } from '../state/state.ts'
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter, Section } from './format.ts'
 import { type Rows, TABLE_WORK } from './rows.ts'

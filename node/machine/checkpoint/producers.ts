@@ -5,7 +5,7 @@ import type { Due, State } from '../state/state.ts'
 import { Producer, partitionKey, rowsOfOffsets, type Transaction } from '../stream/producers.ts'
 import { CheckpointFormatError, type ChunkReader, Section } from './format.ts'
 import { type Rows, TableRows } from './rows.ts'
-import { RunRows, readRuns } from './streams.ts'
+import { RunRows, readRuns } from './streams/streams.ts'
 
 const ENDINGS = ['none', 'committed', 'aborted'] as const
 /** In place of a producer: the runs of committed transactions. */

@@ -66,15 +66,15 @@ import { producerSections, restoreTransactionRuns } from './producers.ts'
 import { restoreResults, restoreRunningJobs } from './results.ts'
 import { restoreSchedule } from './schedules.ts'
 import { restoreDefaults, restoreStreamReader } from './sharing.ts'
-import { restoreStreamDeclaration } from './stream-declarations.ts'
+import { restoreStreamDeclaration } from './streams/declarations.ts'
 import {
   restoreCompactedPartition,
   restoreKeyOffsets,
   restoreLatest,
   restoreStreamConfig,
   restoreStreamKeys,
-} from './stream-keys.ts'
-import { StreamRestoration } from './streams.ts'
+} from './streams/keys.ts'
+import { StreamRestoration } from './streams/streams.ts'
 import { UserRestoration } from './users.ts'
 
 export class Restoration {

@@ -23,7 +23,7 @@ import type { Rejection } from '../state/outcomes.ts'
 import { countProtocolWork } from '../state/protocol-settings.ts'
 import type { Queue, Retention, Route, Session, State, Stream } from '../state/state.ts'
 import { invalid } from './result.ts'
-import { bindStream, newBindings } from './stream-bindings.ts'
+import { bindStream, newBindings } from './streams/bindings.ts'
 
 /** The SDK sends only what its caller has chosen. */
 const SDK: ProtocolDefaults = { protocol: Protocol.sdk, names: [] }

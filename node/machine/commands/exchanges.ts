@@ -23,7 +23,7 @@ import type { Rejection } from '../state/outcomes.ts'
 import { countedBytesOf, countProtocolWork, protocolConflict, protocolExcess } from '../state/protocol-settings.ts'
 import { type Queue, type QueueBinding, type QueueExchange, type Session, type State, Stream } from '../state/state.ts'
 import { boundGroup, type CommandResult, invalid, limitExceeded, noSuchQueue, notYours } from './result.ts'
-import { addStreamBinding, removeStreamBinding } from './streams.ts'
+import { addStreamBinding, removeStreamBinding } from './streams/streams.ts'
 
 const flags = ['durable', 'autoDelete', 'internal'] as const
 const compared = ['kind', ...flags, 'alternate', 'hashHeader', 'delayed'] as const

@@ -9,12 +9,12 @@ import { purgeQueue } from '../lifecycle/queues.ts'
 import { removeInFlight } from '../lifecycle/single-messages.ts'
 import { suspendBindings } from '../lifecycle/suspended-bindings.ts'
 import { unreadBy } from '../queries/groups.ts'
-import { identityOf } from '../queries/streams.ts'
+import { identityOf } from '../queries/streams/streams.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { addGroup, type State, type Stream } from '../state/state.ts'
 import { configureQueue } from './queues.ts'
 import { invalid, limitExceeded, onQueue, precondition } from './result.ts'
-import { onStream } from './streams.ts'
+import { onStream } from './streams/streams.ts'
 
 /** Creates the group, or changes its `match` and the settings that are named. `start` counts only for a new group. */
 export const declareGroup = onStream((context, stream, session, fields) => {

@@ -34,7 +34,7 @@ import { move, redrive, stopRedrive } from './redrive.ts'
 import { listen, unlisten } from './responders.ts'
 import type { Command } from './result.ts'
 import { removeSchedule, runSchedule, setSchedule } from './schedules.ts'
-import { addStreamReader, removeStreamReader } from './stream-readers.ts'
+import { addStreamReader, removeStreamReader } from './streams/readers.ts'
 import {
   addStreamBinding,
   configureStream,
@@ -44,7 +44,7 @@ import {
   removeStreamBinding,
   setRetention,
   trimStream,
-} from './streams.ts'
+} from './streams/streams.ts'
 import { removeUser, setUser } from './users.ts'
 import { addVirtualHost, removeVirtualHost } from './virtual-hosts.ts'
 

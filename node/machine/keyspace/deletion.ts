@@ -2,7 +2,7 @@
 import type { Operation } from '../../../wire/keyspace/operations.ts'
 import type { Result } from '../../../wire/keyspace/results.ts'
 import { precondition } from '../commands/result.ts'
-import { deleteStream, streamDeletionRejection } from '../commands/streams.ts'
+import { deleteStream, streamDeletionRejection } from '../commands/streams/streams.ts'
 import { deleteQueue, isIdleList, purgeQueue, purgeReady } from '../lifecycle/queues.ts'
 import { lack } from '../routing/authorize.ts'
 import { clearKeyTtl, isUsedAsKey, keyExpiresMs, keyStateOf, objectAt, valueAt } from '../routing/keyspace.ts'

@@ -2,7 +2,7 @@
 import type { Operation } from '../../../wire/keyspace/operations.ts'
 import { limits } from '../../../wire/limits.ts'
 import { limitExceeded } from '../commands/result.ts'
-import { partitionCount } from '../commands/streams.ts'
+import { partitionCount } from '../commands/streams/streams.ts'
 import { storeOf } from '../routing/keyspace.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { quotaRejection } from '../state/quotas.ts'

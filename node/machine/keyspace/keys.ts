@@ -58,7 +58,7 @@ export function objectKindOf(state: State, name: string): KeyKind {
   return queue.group === undefined && queue.owner === undefined ? 'list' : 'other'
 }
 
-/** The kind for operations on values and on keys of any kind. They see neither an empty list nor a value's namesake. */
+/** The kind for operations on values and on keys of any kind. They see neither an empty list nor the queue or stream that shares a value's name. */
 export function visibleKindOf(state: State, name: string): KeyKind {
   const kind = kindOf(state, name)
   if (kind === 'value' || !state.rules.sharesKeyNames) return kind
@@ -108,8 +108,8 @@ export function describe(scope: Pick<ReadScope, 'state' | 'nowMs'>, name: string
   if (key.kind !== 'none' && key.kind === visibleKindOf(state, name)) return key
   if (!state.rules.sharesKeyNames) return key
   const queue = state.queues.get(name)
-  const namesake = isSharedName(state, name) ? key : undefined
-  return { kind: 'none', version: '', length: 0, namesake, expiresMs: queue && unusedMsMax(state, queue) }
+  const shadowed = isSharedName(state, name) ? key : undefined
+  return { kind: 'none', version: '', length: 0, shadowed, expiresMs: queue && unusedMsMax(state, queue) }
 }
 
 function unusedMsMax(state: State, queue: Queue): number | undefined {

@@ -27,8 +27,8 @@ import { Growth } from './growth.ts'
 import { inspect, listPending } from './inspect.ts'
 import { describe, endSharedName, type ReadScope } from './keys.ts'
 import { peek, pop, push, remove } from './lists.ts'
-import { obstacleOf } from './obstacles.ts'
 import { append, erase, range, trim } from './streams.ts'
+import { strictRejection } from './strict.ts'
 import { messagesOf } from './validate.ts'
 import { put } from './values.ts'
 import { workOf } from './work.ts'
@@ -92,7 +92,7 @@ export function applyTransactions(
     const stop: Stop | undefined =
       work > TRANSACTION_WORK_MAX
         ? tooLarge
-        : (stopOf(scope, transaction) ?? obstacleOf(scope, transaction) ?? growth.rejection())
+        : (stopOf(scope, transaction) ?? strictRejection(scope, transaction) ?? growth.rejection())
     if (stop !== undefined) return { results, stop }
     if (growth.ids > context.spareIds) break
     const full = capacityRejection(scope, operations)

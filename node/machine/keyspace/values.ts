@@ -1,7 +1,7 @@
 /** Operations on values. */
 import { type Operation, VALUE_STORE } from '../../../wire/keyspace/operations.ts'
 import type { Result } from '../../../wire/keyspace/results.ts'
-import { declareStream } from '../commands/streams.ts'
+import { declareStream } from '../commands/streams/streams.ts'
 import { putLatest } from '../delivery/latest.ts'
 import { messagePosition } from '../entry/entry.ts'
 import { markSharedName, objectAt, storeOf, valueAt } from '../routing/keyspace.ts'
@@ -27,8 +27,8 @@ export function put(scope: WriteScope, { name, ttlMs = Number.POSITIVE_INFINITY 
     ttlMs === 'kept' ? (valueAt(state, name)?.expiresMs ?? Number.POSITIVE_INFINITY) : state.timeMs + ttlMs
   const place = { index: context.index, position: messagePosition(context.frame, message) }
   writeValue(context, name, { ...place, bytes: frame.size(message) + name.length, expiresMs })
-  const namesake = objectAt(state, name)
-  if (namesake !== undefined) markSharedName(state, namesake)
+  const shadowed = objectAt(state, name)
+  if (shadowed !== undefined) markSharedName(state, shadowed)
   state.totals.published++
   return {}
 }

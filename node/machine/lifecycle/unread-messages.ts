@@ -3,12 +3,12 @@
  * cursor marks them, and leaves them out when it passes them.
  */
 import { limits } from '../../../wire/limits.ts'
-import type { StreamPlace, UnreadHandle } from '../../../wire/model/queued-message.ts'
+import type { UnreadHandle, UnreadPosition } from '../../../wire/model/queued-message.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Group, State } from '../state/state.ts'
 
 /** Whether the group has yet to reach the message at this place, and has not removed it. */
-export function isUnread({ stream, cursor }: Group, place: StreamPlace): boolean {
+export function isUnread({ stream, cursor }: Group, place: UnreadPosition): boolean {
   if ('offset' in place) {
     const { partition: number, offset } = place
     const partition = stream.partitions[number]
@@ -29,7 +29,7 @@ export function removeUnread(state: State, group: Group, handles: readonly Unrea
   state.walked += stream.partitions.length + state.groups.size
   for (const [number, { first }] of stream.partitions.entries()) cursor.removed.take(number, 0, first)
   if (stream.delayed === 0) cursor.removedDelayed.clear()
-  const rejection = lackOfRoom(state, group, handles.length)
+  const rejection = limitRejection(state, group, handles.length)
   if (rejection !== undefined) return rejection
   const before = marksOf(group)
   for (const handle of handles) {
@@ -44,7 +44,7 @@ function marksOf({ cursor }: Group): number {
   return cursor.removed.size + cursor.removedDelayed.size
 }
 
-function lackOfRoom({ groups }: State, group: Group, more: number): Rejection | undefined {
+function limitRejection({ groups }: State, group: Group, more: number): Rejection | undefined {
   const full = (who: string, most: number): Rejection => ({
     code: 'LimitExceeded',
     message: `at most ${most} unread messages can be removed from ${who}; they count until their group has passed them`,

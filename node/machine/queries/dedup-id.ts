@@ -1,8 +1,8 @@
 /** Finds the messages that a `dedupId` may name in one queue. Each destination has its own ids. */
 import { limits } from '../../../wire/limits.ts'
 import { findRoute } from '../routing/route.ts'
-import type { FirstMessage } from '../state/dedup-ids.ts'
-import { queueIdOf } from '../state/dedup-key.ts'
+import type { FirstMessage } from '../state/dedup/ids.ts'
+import { queueIdOf } from '../state/dedup/key.ts'
 import type { Queue, State } from '../state/state.ts'
 import type { DeadLetterFilter } from './peek.ts'
 import { ROWS_PER_SLICE } from './queued-messages.ts'

@@ -5,7 +5,7 @@ import type { DefinedQueue, Definitions } from '../../../wire/frames/session.ts'
 import type { State } from '../state/state.ts'
 import { boundTo, definedExchanges } from './exchanges.ts'
 import { definedSchedules } from './schedules.ts'
-import { definedStreams } from './stream-briefs.ts'
+import { definedStreams } from './streams/briefs.ts'
 import { virtualHostNames } from './virtual-hosts.ts'
 
 /** Begins the cursor of a page of schedules. No queue name does. */

@@ -3,7 +3,7 @@ import type { GroupStats } from '../../../wire/model/stream.ts'
 import { feedSizeOf, roomIn, sealedPartitionOf } from '../delivery/groups.ts'
 import type { Feed } from '../entry/feed-frame.ts'
 import type { Group, Queue, State } from '../state/state.ts'
-import { type SealedRange, sealedRange } from './streams.ts'
+import { type SealedRange, sealedRange } from './streams/streams.ts'
 
 /** The backlog that every tool shows: the ready messages, and for a group also the unread ones. */
 export function readyIn({ backlog, group }: Queue): number {

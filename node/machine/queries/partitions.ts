@@ -4,8 +4,8 @@ import type { Segment } from '../base/segment.ts'
 import type { Stream } from '../state/state.ts'
 import type { Partition } from '../stream/partition.ts'
 import { ROWS_PER_SLICE } from './queued-messages.ts'
-import { planRows } from './stream-keys.ts'
-import { offsetsOf, planRuns, type ReadPlan } from './streams.ts'
+import { planRows } from './streams/keys.ts'
+import { offsetsOf, planRuns, type ReadPlan } from './streams/streams.ts'
 
 export class PartitionView {
   readonly #stream: Stream

@@ -1,5 +1,5 @@
 /** Describes single messages of a queue, and finds those at given positions of the log or of a group's stream. */
-import type { QueuedMessage, StreamPlace, UnreadHandle } from '../../../wire/model/queued-message.ts'
+import type { QueuedMessage, UnreadHandle, UnreadPosition } from '../../../wire/model/queued-message.ts'
 import { type CapturedBacklog, type CapturedDelayed, handleOf } from '../backlog/backlog.ts'
 import type { DeadLetterRecord, ErrorLocation } from '../backlog/message-metadata.ts'
 import { type MessageRun, partOf } from '../backlog/order-key.ts'
@@ -231,7 +231,7 @@ export class UnreadView {
   }
 
   /** One copy for each group that will take the message at this place. */
-  copiesAt(place: StreamPlace, topic: string): UnreadCopy[] {
+  copiesAt(place: UnreadPosition, topic: string): UnreadCopy[] {
     const due = 'dueMs' in place && {
       untilMs: Math.round(place.isByClock ? place.dueMs : wallOf(this.#state, place.dueMs)),
     }

@@ -1,7 +1,7 @@
 /** The table of dedup ids, compared with a plain Map. */
 import { expect, it } from 'vitest'
-import { type CapturedIds, DedupIds } from '../../../node/machine/state/dedup-ids.ts'
-import { DedupKey, nameText } from '../../../node/machine/state/dedup-key.ts'
+import { type CapturedIds, DedupIds } from '../../../node/machine/state/dedup/ids.ts'
+import { DedupKey, nameText } from '../../../node/machine/state/dedup/key.ts'
 import { fc, runs } from '../../support/property.ts'
 
 interface Known {

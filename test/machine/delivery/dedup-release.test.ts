@@ -1,8 +1,8 @@
 /** The dedup ids of a deleted queue stop counting at once, and their memory is reclaimed in bounded steps. */
 import { expect, it } from 'vitest'
-import { RELEASED } from '../../../node/machine/state/dedup-accounts.ts'
-import { type CapturedIds, DedupIds } from '../../../node/machine/state/dedup-ids.ts'
-import { DedupKey, nameText } from '../../../node/machine/state/dedup-key.ts'
+import { RELEASED } from '../../../node/machine/state/dedup/accounts.ts'
+import { type CapturedIds, DedupIds } from '../../../node/machine/state/dedup/ids.ts'
+import { DedupKey, nameText } from '../../../node/machine/state/dedup/key.ts'
 import { limits } from '../../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { fc, runs } from '../../support/property.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { CheckpointReader } from '../../../node/machine/index.ts'
-import { DedupKey } from '../../../node/machine/state/dedup-key.ts'
+import { DedupKey } from '../../../node/machine/state/dedup/key.ts'
 import { limits } from '../../../wire/limits.ts'
 import { attributedFrame, newestWorld, publishAttributed } from '../support/attributed.ts'
 import { MirroredWorld } from '../support/checkpoints.ts'

@@ -373,7 +373,7 @@ export class Model extends ModelState {
     if (protocol === undefined || !isByName || this.rejectionOfDestination(session, topic, {})) return
     for (const queue of this.queuesOf(topic)) shareQueue(this, queue, protocol)
     for (const stream of protocol === 'sdk' ? [] : this.streamsOf(topic, {})) {
-      if (isForeign(stream, protocol)) shareRetention(stream, {}, LIMITS, false)
+      if (isForeign(stream, protocol)) shareRetention(this, stream, {}, LIMITS, false)
     }
   }
 

@@ -41,7 +41,7 @@ export function describingAll(reply: (keys: KeyDescription[], reads: Reads) => R
 
 export function lengthOf(expected: 'list' | 'stream'): PlannedCommand {
   return describing((key) => {
-    const { kind, length } = key.namesake ?? key
+    const { kind, length } = key.shadowed ?? key
     return kind === expected || kind === 'none' ? length : wrongType
   })
 }

@@ -162,7 +162,7 @@ function read(plan: Plan, args: Args): Answer {
     if (timeoutMs === undefined) return NO_ARRAY
     const available = (name: string) => {
       const key = plan.reads.describe(name)
-      const { kind, version } = key.namesake ?? key
+      const { kind, version } = key.shadowed ?? key
       return Number(kind === 'stream' && version !== versions.get(name))
     }
     return new Blocked({

@@ -7,7 +7,7 @@
 import { MeshError } from '../../../../wire/errors.ts'
 import type { OutgoingDelivery } from '../../../../wire/frames/deliver.ts'
 import { historyOf } from '../../../../wire/message/dead-letter-history.ts'
-import type { QueuedMessage, StreamPlace } from '../../../../wire/model/queued-message.ts'
+import type { QueuedMessage, UnreadPosition } from '../../../../wire/model/queued-message.ts'
 import { nextTurn, runInSlices, TimeSlice } from '../../../base/time-slice.ts'
 import { MessageReader } from '../../../group/body-reader.ts'
 import { entryIndexOf, type JobId, jobKey, type UnreadCopy, type UnreadView } from '../../../machine/index.ts'
@@ -30,7 +30,7 @@ export interface UnreadPage {
 }
 
 interface Scanned {
-  readonly messages: readonly { readonly message: OutgoingDelivery; readonly place: StreamPlace }[]
+  readonly messages: readonly { readonly message: OutgoingDelivery; readonly place: UnreadPosition }[]
   readonly next: Progress
 }
 

@@ -3,8 +3,8 @@
  * as in publish frames, so the id of a message is never decoded to a string.
  */
 
-import type { PublishFrame } from '../../../wire/frames/publish.ts'
-import { limits } from '../../../wire/limits.ts'
+import type { PublishFrame } from '../../../../wire/frames/publish.ts'
+import { limits } from '../../../../wire/limits.ts'
 
 const encoder = new TextEncoder()
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })

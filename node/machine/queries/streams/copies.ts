@@ -1,10 +1,10 @@
 /** Estimates the disk space that a publish will take in segments. The log has a message once, and each stream a copy. */
-import { viewOf } from '../../../wire/frame.ts'
-import { readPublishFrame } from '../../../wire/frames/publish.ts'
-import { ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
-import { MESSAGE_HEADER_BYTES, RECORD_HEADER_BYTES } from '../base/segment.ts'
-import { route } from '../routing/route.ts'
-import type { State } from '../state/state.ts'
+import { viewOf } from '../../../../wire/frame.ts'
+import { readPublishFrame } from '../../../../wire/frames/publish.ts'
+import { ROUTING_PER_ENTRY_MAX } from '../../base/constants.ts'
+import { MESSAGE_HEADER_BYTES, RECORD_HEADER_BYTES } from '../../base/segment.ts'
+import { route } from '../../routing/route.ts'
+import type { State } from '../../state/state.ts'
 
 /** The bytes of all copies but the first, which has about the size of the publish frame. */
 export function extraCopyBytes(state: State, bytes: Uint8Array): number {

@@ -1,9 +1,9 @@
 /** The settings of `declareStream` that make a stream keep its keys. Each such stream reserves its limits for itself. */
-import { defaults, limits } from '../../../wire/limits.ts'
-import type { Fields } from '../entry/msgpack-reader.ts'
-import type { Rejection } from '../state/outcomes.ts'
-import type { State, Stream } from '../state/state.ts'
-import { invalid, isIn, limitExceeded, precondition } from './result.ts'
+import { defaults, limits } from '../../../../wire/limits.ts'
+import type { Fields } from '../../entry/msgpack-reader.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import type { State, Stream } from '../../state/state.ts'
+import { invalid, isIn, limitExceeded, precondition } from '../result.ts'
 
 /** 0: the stream keeps no keys, or has not the retention 'latest'. */
 export interface KeyLimits {

@@ -1,11 +1,11 @@
 /** The bindings of streams to topics, and their limits. */
-import { limits } from '../../../wire/limits.ts'
-import { patternProblem } from '../../../wire/model/names.ts'
-import type { Value } from '../entry/msgpack-reader.ts'
-import { lack } from '../routing/authorize.ts'
-import type { Rejection } from '../state/outcomes.ts'
-import type { Session, State, Stream } from '../state/state.ts'
-import { invalid, limitExceeded } from './result.ts'
+import { limits } from '../../../../wire/limits.ts'
+import { patternProblem } from '../../../../wire/model/names.ts'
+import type { Value } from '../../entry/msgpack-reader.ts'
+import { lack } from '../../routing/authorize.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import type { Session, State, Stream } from '../../state/state.ts'
+import { invalid, limitExceeded } from '../result.ts'
 
 /** Returns the patterns that the stream does not have yet, or why it cannot get them. */
 export function newBindings(

@@ -1,9 +1,9 @@
 /** Streams as AMQP clients and the management API see them, and as definitions list them. */
-import type { DefinedStream } from '../../../wire/frames/session.ts'
-import { limits } from '../../../wire/limits.ts'
-import { messageCount, type StreamBrief } from '../../../wire/model/stream.ts'
-import type { State, Stream } from '../state/state.ts'
-import { boundTo } from './exchanges.ts'
+import type { DefinedStream } from '../../../../wire/frames/session.ts'
+import { limits } from '../../../../wire/limits.ts'
+import { messageCount, type StreamBrief } from '../../../../wire/model/stream.ts'
+import type { State, Stream } from '../../state/state.ts'
+import { boundTo } from '../exchanges.ts'
 import { limitsOf, partitionStatsOf } from './streams.ts'
 
 export function streamBriefOf(stream: Stream): StreamBrief {

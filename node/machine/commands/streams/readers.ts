@@ -1,11 +1,11 @@
 /** The consumers of a stream that depend on its shape, and the changes that would lock them out. */
-import { limits } from '../../../wire/limits.ts'
-import type { Fields } from '../entry/msgpack-reader.ts'
-import { noSuchStream } from '../routing/streams.ts'
-import type { ApplyContext } from '../state/apply-context.ts'
-import type { Rejection } from '../state/outcomes.ts'
-import type { Session, State, Stream } from '../state/state.ts'
-import { type CommandResult, invalid, isIn, limitExceeded, precondition } from './result.ts'
+import { limits } from '../../../../wire/limits.ts'
+import type { Fields } from '../../entry/msgpack-reader.ts'
+import { noSuchStream } from '../../routing/streams.ts'
+import type { ApplyContext } from '../../state/apply-context.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import type { Session, State, Stream } from '../../state/state.ts'
+import { type CommandResult, invalid, isIn, limitExceeded, precondition } from '../result.ts'
 
 const READERS_PER_SESSION_MAX = 256
 /** The most consumers that an error names. */

@@ -2,7 +2,7 @@
  * Counts the stored dedup ids by user and by queue. Each id points to its account, so the ids of a deleted queue are
  * released in one step, however many there are.
  */
-import { Tally } from '../base/tally.ts'
+import { Tally } from '../../base/tally.ts'
 
 /** The ids of the messages that one user has sent to one queue by name, or to all other destinations. */
 export interface DedupAccount {

@@ -13,9 +13,9 @@
  * no limit, but their rows stay. When half of all rows are released, an incremental sweep drops them and
  * copies the other rows to new pages.
  */
-import { partitionPoint } from '../base/binary-search.ts'
-import { type DedupAccount, DedupAccounts, isReleased } from './dedup-accounts.ts'
-import { type DedupKey, destinationOf, hasId, nameText } from './dedup-key.ts'
+import { partitionPoint } from '../../base/binary-search.ts'
+import { type DedupAccount, DedupAccounts, isReleased } from './accounts.ts'
+import { type DedupKey, destinationOf, hasId, nameText } from './key.ts'
 
 /** The first message with an id. */
 export interface FirstMessage {
@@ -23,7 +23,7 @@ export interface FirstMessage {
   readonly sequence: number
 }
 
-/** A first message with its destination, as in its key (dedup-key.ts). */
+/** A first message with its destination, as in its key (key.ts). */
 export interface AddressedMessage extends FirstMessage {
   readonly destination: string
 }
@@ -49,7 +49,7 @@ type RowName = Pick<DedupKey, 'bytes' | 'length' | 'characters' | 'hash'>
 
 /** An id that is remembered. */
 export interface DedupEntry extends FirstMessage, DedupOwner {
-  /** The destination of the message, and its id (dedup-key.ts). */
+  /** The destination of the message, and its id (key.ts). */
   readonly name: Uint8Array
   /** The machine time at which the id expires, milliseconds. */
   readonly untilMs: number

@@ -1,10 +1,10 @@
 /** The keys of streams in a checkpoint: their limits, their last offsets, and the rows of the retention 'latest'. */
 
-import type { LiveEntrySet, LiveMessages } from '../entry/live-messages.ts'
-import { keepKeys, type State, type Stream, setCompacted } from '../state/state.ts'
-import type { OffsetList, OffsetRow } from '../stream/offset-list.ts'
-import { CheckpointFormatError, type ChunkReader, type ChunkWriter, Section } from './format.ts'
-import { type Rows, TABLE_WORK, TableRows } from './rows.ts'
+import type { LiveEntrySet, LiveMessages } from '../../entry/live-messages.ts'
+import { keepKeys, type State, type Stream, setCompacted } from '../../state/state.ts'
+import type { OffsetList, OffsetRow } from '../../stream/offset-list.ts'
+import { CheckpointFormatError, type ChunkReader, type ChunkWriter, Section } from '../format.ts'
+import { type Rows, TABLE_WORK, TableRows } from '../rows.ts'
 import { storedTimestamp, timestampOf } from './streams.ts'
 
 export function captureStreamKeys({ streams }: State, references: LiveMessages): Rows[] {

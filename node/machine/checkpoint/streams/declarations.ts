@@ -1,8 +1,8 @@
 /** The arguments with which AMQP clients have created streams, in a checkpoint. */
-import type { State } from '../state/state.ts'
-import { CheckpointFormatError, type ChunkReader, Section } from './format.ts'
-import { type Rows, TableRows } from './rows.ts'
-import { readSettings, settingsText } from './settings.ts'
+import type { State } from '../../state/state.ts'
+import { CheckpointFormatError, type ChunkReader, Section } from '../format.ts'
+import { type Rows, TableRows } from '../rows.ts'
+import { readSettings, settingsText } from '../settings.ts'
 
 export function captureStreamDeclarations({ streams }: State): Rows {
   const rows = new TableRows(Section.streamDeclarations, 0, 0, 2)

@@ -1,14 +1,14 @@
 /** The streams in a checkpoint: their settings, bindings, partitions and segments, and their runs in the log. */
 
-import { isSegmentName, type Segment } from '../base/segment.ts'
-import { delay, timersOf } from '../delivery/streams.ts'
-import type { LiveEntrySet, LiveMessages } from '../entry/live-messages.ts'
-import { type State, Stream } from '../state/state.ts'
-import { type Envelope, isSameEnvelope } from '../stream/envelope.ts'
-import { Partition } from '../stream/partition.ts'
-import { isMarker, type LoggedRun, type StreamRun, type TimeField } from '../stream/tail.ts'
-import { CheckpointFormatError, type ChunkReader, type ChunkWriter, Section } from './format.ts'
-import { type Rows, TABLE_WORK, TableRows } from './rows.ts'
+import { isSegmentName, type Segment } from '../../base/segment.ts'
+import { delay, timersOf } from '../../delivery/streams.ts'
+import type { LiveEntrySet, LiveMessages } from '../../entry/live-messages.ts'
+import { type State, Stream } from '../../state/state.ts'
+import { type Envelope, isSameEnvelope } from '../../stream/envelope.ts'
+import { Partition } from '../../stream/partition.ts'
+import { isMarker, type LoggedRun, type StreamRun, type TimeField } from '../../stream/tail.ts'
+import { CheckpointFormatError, type ChunkReader, type ChunkWriter, Section } from '../format.ts'
+import { type Rows, TABLE_WORK, TableRows } from '../rows.ts'
 
 const CLOCKS = ['machine', 'wall'] as const
 const SEGMENT_INTEGERS = ['epoch', 'index', 'first', 'next', 'pages', 'bytes'] as const

@@ -1,9 +1,9 @@
 /** Read-only views of streams that keep their keys: the messages of one key, and those of the retention 'latest'. */
-import type { StoreKeys, StreamCursor } from '../../../wire/model/stream.ts'
-import type { Segment } from '../base/segment.ts'
-import type { Stream } from '../state/state.ts'
-import type { Latest, LatestMessage, LatestRow } from '../stream/latest.ts'
-import type { StreamRun } from '../stream/tail.ts'
+import type { StoreKeys, StreamCursor } from '../../../../wire/model/stream.ts'
+import type { Segment } from '../../base/segment.ts'
+import type { Stream } from '../../state/state.ts'
+import type { Latest, LatestMessage, LatestRow } from '../../stream/latest.ts'
+import type { StreamRun } from '../../stream/tail.ts'
 import type { PlannedRun, ReadPlan, Wanted } from './streams.ts'
 
 /** The rows that one query may pass over, and the keys that one answer may have. */

@@ -9,7 +9,7 @@ import { range, trimmedPart } from './streams.ts'
 
 const writtenKinds = { put: 'value', push: 'list', append: 'stream' } as const
 
-export function obstacleOf(scope: ReadScope, { operations, isStrict }: Transaction): Rejection | undefined {
+export function strictRejection(scope: ReadScope, { operations, isStrict }: Transaction): Rejection | undefined {
   if (isStrict !== true || !scope.state.rules.hasStrictTransactions) return undefined
   return refusedWrite(scope.state, operations) ?? truncatedRange(scope, operations)
 }

@@ -8,12 +8,12 @@ import {
   type StreamCursor,
   type StreamInfo,
   type StreamOutline,
-} from '../../../wire/model/stream.ts'
-import type { Segment } from '../base/segment.ts'
-import type { Retention, Stream } from '../state/state.ts'
-import type { Partition } from '../stream/partition.ts'
-import type { Span } from '../stream/spans.ts'
-import { isMarker, type StreamRun } from '../stream/tail.ts'
+} from '../../../../wire/model/stream.ts'
+import type { Segment } from '../../base/segment.ts'
+import type { Retention, Stream } from '../../state/state.ts'
+import type { Partition } from '../../stream/partition.ts'
+import type { Span } from '../../stream/spans.ts'
+import { isMarker, type StreamRun } from '../../stream/tail.ts'
 
 /** The aborted or deleted spans that one read of a segment may pass. */
 const SPANS_MAX = 1_024
