@@ -1,7 +1,7 @@
 /** All workloads. Workers load this file too, and find their workload by name. */
 import type { Workload } from '../workload.ts'
 import { adapters } from './adapters.ts'
-import { amqp } from './amqp.ts'
+import { amqp } from './amqp/workload.ts'
 import { consumers } from './consumers.ts'
 import { deadLetters } from './dead-letters.ts'
 import { exactlyOnce } from './exactly-once.ts'

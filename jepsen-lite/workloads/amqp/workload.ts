@@ -8,11 +8,11 @@
  *
  * Occasionally a process sends a burst through its own queue, on one channel, to check its order (operation `train`).
  */
-import { type Client, connect } from '../../client/index.ts'
-import { checkAccounting } from '../check/accounting.ts'
-import { fields, operationsOf } from '../check/operations.ts'
-import type { Completion, Event, Json, Operation } from '../history.ts'
-import { completionOf } from '../workers/completion.ts'
+import { type Client, connect } from '../../../client/index.ts'
+import { checkAccounting } from '../../check/accounting.ts'
+import { fields, operationsOf } from '../../check/operations.ts'
+import type { Completion, Event, Json, Operation } from '../../history.ts'
+import { completionOf } from '../../workers/completion.ts'
 import type {
   Anomaly,
   CheckResult,
@@ -21,10 +21,10 @@ import type {
   OperationGenerator,
   Workload,
   WorkloadClient,
-} from '../workload.ts'
-import { AmqpSession, type Received, requireAmqplib } from './amqp-session.ts'
-import { DRAIN } from './draining.ts'
-import { inspect, padded } from './padding.ts'
+} from '../../workload.ts'
+import { DRAIN } from '../draining.ts'
+import { inspect, padded } from '../padding.ts'
+import { AmqpSession, type Received, requireAmqplib } from './session.ts'
 
 const QUEUE = 'amqp.jobs'
 const RECEIVES = 0.3

@@ -4,8 +4,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { ChannelModel, ConfirmChannel, ConsumeMessage } from 'amqplib'
-import type { Completion, Json } from '../history.ts'
-import type { Body } from './padding.ts'
+import type { Completion, Json } from '../../history.ts'
+import type { Body } from '../padding.ts'
 
 export interface Received {
   /** Reading it throws if it cannot be decoded. */
