@@ -62,7 +62,7 @@ const changes: Row[] = [
   ['AMQP exchange.delete', 'topic', 'deleteExchange', async (s) => (await s.amqp()).deleteExchange(s.name)],
   sns('deleteTopic', 'deleteExchange'),
   redis('DEL NAME', 'stream', 'deleteStream'),
-  redis('EXPIRE NAME 600', 'queue', 'expire'),
+  redis('EXPIRE NAME 600', 'list', 'expire'),
   redis('PEXPIRE NAME 600000', 'stream', 'expire'),
   redis('EXPIRE NAME 0', 'stream', 'deleteStream'),
   redis('UNLINK NAME', 'queue', 'purgeQueue'),

@@ -104,6 +104,7 @@ export const setUps = {
   topic: ({ createTopic }: Scene) => createTopic(),
   emptyStream: ({ root, name }: Scene) => root.stream(name).declare({ retention: 'forever' }),
   value: ({ ownersRedis, name }: Scene) => ownersRedis().set(name, 'x'),
+  list: ({ ownersRedis, name }: Scene) => ownersRedis().rpush(name, 'job'),
   async queue({ root, name }: Scene, settings = {}) {
     await root.queue(name).declare(settings)
     await root.queue(name).bind(name)
