@@ -22,8 +22,6 @@ interface MessageListProps {
   readonly reason?: DeathReason | undefined
   /** Called after a change of a message. */
   readonly refresh: () => void
-  /** The messages of a group that are still in its stream, and so not in the list. */
-  readonly unread?: number
 }
 
 /** The time that orders each list. */
@@ -36,7 +34,7 @@ const times = {
 
 const deathOf = ({ isDeadLetter, deadLetters }: ListedMessage) => (isDeadLetter ? deadLetters[0] : undefined)
 
-export function MessageList({ route, queue, state, origin, reason, refresh, unread = 0 }: MessageListProps) {
+export function MessageList({ route, queue, state, origin, reason, refresh }: MessageListProps) {
   const client = useClient()
   const after = route.params.get('after') ?? undefined
   const options = { state, origin, reason, after, max: PAGE_ROWS }
@@ -60,8 +58,7 @@ export function MessageList({ route, queue, state, origin, reason, refresh, unre
   return (
     <div class="messages" aria-busy={!isCurrent}>
       <Failure error={poll.error} />
-      {unread > 0 && <p class="quiet">Unread messages, which are listed on the page of the stream: {unread}.</p>}
-      {messages?.length === 0 && unread === 0 && (
+      {messages?.length === 0 && (
         <Nothing>{`No ${after === undefined ? '' : 'further '}messages are ${state.replace('-', ' ')}.`}</Nothing>
       )}
       <Table columns={columns}>

@@ -1,7 +1,6 @@
 /** One queue: its stats and charts, tabs for its messages, consumers, bindings and settings, and the actions on it. */
 
 import type { QueueStats } from '../../client/browser.ts'
-import { unreadOf } from '../../wire/model/queue-stats.ts'
 import { count, duration, rate } from '../format.ts'
 import { DeadLetterList, deadLettersFrom } from '../messages/dead-letter-list.tsx'
 import { MessageList } from '../messages/message-list.tsx'
@@ -93,7 +92,7 @@ function QueueTabs({ route, queue: stats, refresh }: QueueTabsProps) {
         heldHere.length > 0 ? (
           <DeadLetterList route={route} counts={heldHere} refresh={refreshAll} />
         ) : (
-          <MessageList {...messages} state="ready" unread={unreadOf(stats)} />
+          <MessageList {...messages} state="ready" />
         ),
     },
     { id: 'delayed', label: 'Delayed', count: delayed, view: <MessageList {...messages} state="delayed" /> },

@@ -1,6 +1,5 @@
 /** `meshmq queue peek`: prints the first ready messages of a queue without consuming them. */
 import type { Command } from 'commander'
-import { unreadOf } from '../../../wire/model/queue-stats.ts'
 import { addSessionOptions, type SessionOptions, withClient } from '../connect/connect.ts'
 import { example, printNote } from '../io/output.ts'
 import { parseInteger } from '../io/parse.ts'
@@ -30,13 +29,7 @@ function peek(name: string, options: PeekCommandOptions): Promise<void> {
     const print = printerOf(options)
     for (const message of messages) await print(message)
     if (messages.length > 0 || options.json) return
-    const stats = await queue.stats()
-    const { unsettled, delayed, group } = stats
-    if (unreadOf(stats) > 0) {
-      return printNote(
-        `${unreadOf(stats)} messages wait unread in the stream '${group!.stream}'; read the stream to see them`,
-      )
-    }
+    const { unsettled, delayed } = await queue.stats()
     const others = unsettled + delayed === 0 ? '' : ` (${unsettled} in flight, ${delayed} delayed)`
     printNote(`no message is ready in the queue '${name}'${others}`)
   })

@@ -45,6 +45,6 @@ it('The checks, listings and warnings of the CLI count them', async () => {
   expect(await output('check', 'queue', name, '--warning', '10', '--critical', '20')).toMatch(/CRITICAL.* 50 messages/)
   expect(await output('check', 'lag', name)).toContain(`a message has waited in '${name}'`)
   expect(await output('queue', 'ls')).toMatch(/payments\.billing.* 50 /)
-  expect(await output('queue', 'peek', name)).toContain("50 messages wait unread in the stream 'payments'")
+  expect(await output('queue', 'peek', name)).toMatch(/^payments \d+\n$/)
   expect(await output('queue', 'purge', name, '--yes')).toContain('deleted 50 waiting')
 })
