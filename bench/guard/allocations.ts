@@ -5,6 +5,7 @@ import { setImmediate } from 'node:timers/promises'
 /** V8 compiles deterministically, and has so much memory that it collects no garbage for its heap. */
 export const v8Options = [
   '--predictable',
+  '--expose-gc',
   '--hash-seed=1',
   '--random-seed=1',
   '--min-semi-space-size=512',

@@ -19,6 +19,8 @@ async function load(name: string) {
 async function countMemory(name: string): Promise<Counts> {
   const { messages, start } = await load(name)
   const work = await start()
+  // Otherwise the buffers of the setup count toward the 32 MiB after which V8 collects garbage.
+  globalThis.gc!()
   await work.prepare(messages)()
   const run = work.prepare(messages)
   await setImmediate()
