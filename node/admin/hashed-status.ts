@@ -7,14 +7,14 @@ import type { AdminSource, NodeStatus } from './source.ts'
  * Returns a function that resolves with the status. One hash is computed at a time, since each holds a capture of the
  * state. The calls that arrive meanwhile share the next one, so no status is older than its call.
  */
-export function hashedStatusOf(source: Pick<AdminSource, 'status' | 'stateHashInSteps'>): () => Promise<NodeStatus> {
+export function hashedStatusOf(source: Pick<AdminSource, 'status' | 'captureForHash'>): () => Promise<NodeStatus> {
   let last: Promise<unknown> = Promise.resolve()
   let next: Promise<NodeStatus> | undefined
   const compute = async (): Promise<NodeStatus> => {
     next = undefined
-    // The first step runs at once, so the hash is that of the status's `appliedIndex`.
+    // The capture begins at once, so the hash is that of the status's `appliedIndex`.
     const status = source.status()
-    return { ...status, stateHash: await runInTimeSlices(systemClock, source.stateHashInSteps()) }
+    return { ...status, stateHash: await runInTimeSlices(systemClock, await source.captureForHash()) }
   }
   return () => {
     next ??= last.then(compute, compute)

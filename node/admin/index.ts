@@ -8,6 +8,7 @@ export type { MessagePublisher } from './publish.ts'
 export type {
   AdapterStatus,
   AdminSource,
+  ConsumerGroupMetrics,
   MemberProgress,
   MemberStatus,
   MessageTotals,

@@ -23,8 +23,8 @@ export interface AdminSource {
   knowsUsers(): ProbeResult
   /** The status without `stateHash`. */
   status(): NodeStatus
-  /** Hashes the whole replicated state in short steps, as of the first call of `next`. */
-  stateHashInSteps(): Generator<undefined, string>
+  /** Captures the replicated state as of the call. Resolves with the short steps that compute its hash. */
+  captureForHash(): Promise<Generator<undefined, string>>
   metrics(): MetricsSnapshot
 }
 
@@ -203,8 +203,8 @@ export interface ConsumerGroupMetrics extends Omit<GroupMetrics, 'blocked'> {
 
 export interface StreamsMetrics {
   readonly groups: readonly GroupMetrics[]
-  /** One for each consumer group and stream. */
-  readonly consumerGroups: readonly ConsumerGroupMetrics[]
+  /** Short steps that return one row for each consumer group and stream. */
+  readonly consumerGroups: Generator<undefined, readonly ConsumerGroupMetrics[]>
   /** `limits.partitionsMax` bounds their number. */
   readonly all: readonly StreamMetrics[]
   /** `limits.delayedBatchesMax` bounds them. */

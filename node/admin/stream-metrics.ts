@@ -2,7 +2,7 @@
 import type { Registry } from 'prom-client'
 import { limits } from '../../wire/limits.ts'
 import { systemClock } from '../base/clock.ts'
-import { nextTurn } from '../base/time-slice.ts'
+import { nextTurn, runInSlices } from '../base/time-slice.ts'
 import { addCounter, addCounters, addGauge, addGauges, OTHERS, type Sample } from './series.ts'
 import type { ConsumerGroupMetrics, GroupMetrics, StorageMetrics, StreamMetrics, StreamsMetrics } from './source.ts'
 
@@ -18,7 +18,7 @@ const gaugesOf: Readonly<Record<string, readonly [Field, string]>> = {
 
 export async function addStreams(
   registry: Registry,
-  { all, groups, consumerGroups, delayedBatches, waitingDeadLetters, segments, segmentBytes }: StreamsMetrics,
+  { all, groups, consumerGroups: steps, delayedBatches, waitingDeadLetters, segments, segmentBytes }: StreamsMetrics,
   seriesMax: number,
 ): Promise<void> {
   const sorted = all.toSorted((a, b) => b.messages - a.messages || (a.name < b.name ? -1 : 1))
@@ -41,6 +41,7 @@ export async function addStreams(
   addGauge(registry, 'meshmq_stream_dead_letters_waiting', 'Dead letters on their way to streams', waitingDeadLetters)
   const limit = 'Batches at which delayed publishes to streams fail'
   addGauge(registry, 'meshmq_stream_delayed_batches_limit', limit, limits.delayedBatchesMax)
+  const consumerGroups = await runInSlices(systemClock, steps)
   addGroups(registry, furthestBehind(groups, seriesMax), furthestBehind(consumerGroups, seriesMax))
   addMissed(registry, groups, consumerGroups, seriesMax)
   addKeys(registry, all, seriesMax)

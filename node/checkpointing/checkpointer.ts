@@ -74,7 +74,8 @@ export interface CheckpointerOptions extends CheckpointingBasics {
   readonly checkpoints: Pick<CheckpointStore, 'current' | 'begin'>
   /** Entries that the checkpoint found at startup refers to. Ignored if there was none. */
   readonly references: References
-  readonly machine: { checkpoint(): CapturedState }
+  /** Captures the machine's present state. No entry is applied until that is done. */
+  readonly capture: () => Promise<CapturedState>
   readonly segments: Pick<SegmentKeeper, 'hold' | 'holdsBackCheckpoints'>
   readonly driver: {
     status(): Pick<RaftStatus, 'appliedIndex' | 'persistedIndex' | 'firstIndex'> & {
@@ -326,20 +327,20 @@ export class Checkpointer {
 
   async #make(): Promise<void> {
     if (!this.#mayWrite) return
-    const { checkpoints, clock, driver, logger, machine } = this.#options
+    const { capture, checkpoints, clock, driver, logger } = this.#options
     const { appliedIndex } = driver.status()
     const currentIndex = checkpoints.current?.mark.index ?? 0
     if (appliedIndex < currentIndex || (appliedIndex === currentIndex && !this.#isDamaged)) return
     const startedMs = clock.now()
     this.#startedMs = startedMs
     const mark = driver.mark(appliedIndex)
-    const captured = machine.checkpoint()
     this.#isBusy = this.#bytes >= this.#dueBytes
     this.#bytes = 0
     // Entries that are applied from here on count for the next checkpoint, even if this one is abandoned.
     this.#dueBytes = this.#nextDue()
     const segments = this.#options.segments.hold()
-    const info = await this.#write(mark, captured, segments.isWritten)
+    const captured = await capture()
+    const info = this.#mayWrite ? await this.#write(mark, captured, segments.isWritten) : undefined
     segments.release()
     if (info === undefined) return
     this.#durable = { mark, references: captured.references() }

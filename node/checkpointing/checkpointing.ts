@@ -29,7 +29,10 @@ import type { CheckpointingBasics, CheckpointStore, EntryStore, References, Segm
 
 export interface CheckpointingOptions
   extends CheckpointingBasics,
-    Pick<CheckpointerOptions, 'group' | 'compact' | 'checkpointBytes' | 'firstShare' | 'trailingLogBytesMax'> {
+    Pick<
+      CheckpointerOptions,
+      'group' | 'capture' | 'compact' | 'checkpointBytes' | 'firstShare' | 'trailingLogBytesMax'
+    > {
   readonly own: string
   readonly random: () => number
   readonly checkpoints: CheckpointStore

@@ -213,6 +213,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       checkpoints,
       log,
       compact: (plan) => wal.compact(plan),
+      capture: () => this.group.capture(machine.checkpointInSteps()),
       machine,
       segments: this.segments,
       driver,

@@ -8,6 +8,7 @@ import { messageCount } from '../../wire/model/stream.ts'
 import type {
   AdapterStatus,
   AdminSource,
+  ConsumerGroupMetrics,
   MemberProgress,
   MemberStatus,
   MetricsSnapshot,
@@ -213,8 +214,9 @@ export class StatusReporter implements AdminSource, StatusReport {
     }
   }
 
-  stateHashInSteps(): Generator<undefined, string> {
-    return this.#options.group.machine.stateHashInSteps()
+  captureForHash(): Promise<Generator<undefined, string>> {
+    const { group } = this.#options
+    return group.capture(group.machine.captureForHash())
   }
 
   #alarms(): string[] {
@@ -328,19 +330,43 @@ function streamsMetrics(machine: Machine, nowMs: number): StreamsMetrics {
       blocked: Number(isBlocked),
     }
   })
-  const consumerGroups = [...machine.consumerGroupStats()].flat().map((stats) => {
-    const { group: name, stream, lag, oldestMs = nowMs, missed = 0, read = 0, unsettled = 0, members } = stats
-    return { name, stream, lag, lagSeconds: Math.max(0, nowMs - oldestMs) / 1000, missed, read, unsettled, members }
-  })
   return {
     all,
     groups,
-    consumerGroups,
+    consumerGroups: consumerGroupMetrics(machine, nowMs),
     delayedBatches: delayedRuns,
     waitingDeadLetters: machine.streamDeadLetters.count,
     segments,
     segmentBytes: pages * PAGE_BYTES,
   }
+}
+
+/** Computes the lag for this many committed offsets in one step: about a millisecond. */
+const STEP_OFFSETS = 1_000
+
+function* consumerGroupMetrics(machine: Machine, nowMs: number): StreamsMetrics['consumerGroups'] {
+  const all: ConsumerGroupMetrics[] = []
+  let offsets = 0
+  for (const rows of machine.consumerGroupStats()) {
+    for (const stats of rows) {
+      const { group: name, stream, lag, oldestMs = nowMs, missed = 0, read = 0, unsettled = 0, members } = stats
+      all.push({
+        name,
+        stream,
+        lag,
+        lagSeconds: Math.max(0, nowMs - oldestMs) / 1000,
+        missed,
+        read,
+        unsettled,
+        members,
+      })
+      offsets += stats.offsets.length
+    }
+    if (offsets < STEP_OFFSETS) continue
+    offsets = 0
+    yield
+  }
+  return all
 }
 
 function stateMetrics(machine: Machine, { listings, traffic }: Gateway): StateMetrics<QueueSummary> {

@@ -22,6 +22,7 @@ import {
 } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 import { every } from '../base/clock.ts'
+import { nextTurn, runInSlices } from '../base/time-slice.ts'
 import type { NodeConfig } from '../config/config.ts'
 import type { FreeSpace } from '../disk/free-space.ts'
 import { type Boot, type Effect, encodeNodeCommand, Machine, type RestoredState } from '../machine/index.ts'
@@ -96,6 +97,8 @@ export class Group implements StateMachine {
   #membershipIndex: LogIndex = 0
   #member: MemberRole = 'none'
   #isArrivalLogged = false
+  /** The number of captures of the state that are under way. */
+  #captures = 0
 
   /** `node` has all its parts only when the constructors are done: nothing here may call them before `start`. */
   constructor(options: GroupOptions, node: GroupNode) {
@@ -282,10 +285,28 @@ export class Group implements StateMachine {
     this.#failureDetector.onPeerDown(peer)
   }
 
+  /**
+   * Runs the steps of a capture of the state, the first one at once. Committed entries wait until the last step, while
+   * replication, heartbeats and queries go on.
+   */
+  async capture<T>(steps: Generator<undefined, T>): Promise<T> {
+    const { clock } = this.#options
+    const first = steps.next()
+    if (first.done) return first.value
+    this.#captures++
+    try {
+      await nextTurn(clock)
+      return await runInSlices(clock, steps)
+    } finally {
+      this.#captures--
+      this.driver.resume()
+    }
+  }
+
   // ---- called by the driver
 
   get isPaused(): boolean {
-    return this.#node.segments.isBehind
+    return this.#captures > 0 || this.#node.segments.isBehind
   }
 
   apply(entry: Entry): void {

@@ -36,10 +36,11 @@ import { endWaits, runDueTimers } from './apply/timers.ts'
 import type { DeadLetterCount } from './backlog/dead-letter-lists.ts'
 import { InvariantError } from './base/invariant-error.ts'
 import type { Segment } from './base/segment.ts'
+import { type Capturing, runAtOnce } from './checkpoint/capture-steps.ts'
 import { MachineCheckpoint } from './checkpoint/checkpoint.ts'
 import { CheckpointFormatError } from './checkpoint/format.ts'
 import type { RestoredState } from './checkpoint/reader.ts'
-import { hashState, hashStateInSteps } from './checkpoint/state-hash.ts'
+import { captureForHash, type Hashing, hashState } from './checkpoint/state-hash.ts'
 import { recordExistingDefaults } from './commands/defaults.ts'
 import { keepsDeadLetters } from './commands/rights.ts'
 import { removeAllMembers } from './coordinator/rebalance.ts'
@@ -736,7 +737,11 @@ export class Machine {
   /** The queues whose `deadLetter` names this one. */
   deadLetterSources(name: string): string[] {
     const state = this.#state
-    const sources = [...state.queues.values()].filter((queue) => settingOf(state, queue, 'deadLetter') === name)
+    // An operator's pattern can match any queue.
+    const candidates = state.overrides.namesDeadLetterQueue(name)
+      ? state.queues.values()
+      : state.deadLetterSources.get(name)
+    const sources = [...(candidates ?? [])].filter((queue) => settingOf(state, queue, 'deadLetter') === name)
     return sources.map((queue) => queue.name)
   }
 
@@ -761,9 +766,9 @@ export class Machine {
     return hashState(this.#state)
   }
 
-  /** The same hash in short steps, as of the first call of `next`. */
-  stateHashInSteps(): Generator<undefined, string> {
-    return hashStateInSteps(this.#state)
+  /** Captures the state in short steps, and returns the steps that compute the same hash. */
+  captureForHash(): Capturing<Hashing> {
+    return captureForHash(this.#state)
   }
 
   /** The violated invariants (invariants.ts), normally none. Scans the whole state, like `stateHash`. */
@@ -773,7 +778,12 @@ export class Machine {
 
   /** Captures the state as of the last applied entry. It can be encoded later, while further entries are applied. */
   checkpoint(): MachineCheckpoint {
-    return new MachineCheckpoint(this.#state, this.#group)
+    return runAtOnce(this.checkpointInSteps())
+  }
+
+  /** The same in short steps. */
+  checkpointInSteps(): Capturing<MachineCheckpoint> {
+    return MachineCheckpoint.capture(this.#state, this.#group)
   }
 
   /**

@@ -93,7 +93,9 @@ class HandMadeSource implements AdminSource {
     return status
   }
 
-  *stateHashInSteps(): Generator<undefined, string> {
+  captureForHash = async () => this.hash();
+
+  *hash(): Generator<undefined, string> {
     this.hashesTaken += 1
     yield
     return 'abc'

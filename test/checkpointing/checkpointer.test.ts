@@ -36,22 +36,20 @@ class World {
       group: { id: 0, incarnation: 1 },
       checkpoints: this.checkpoints,
       references: new Set<number>(),
-      machine: {
-        checkpoint: () => ({
-          *steps() {
-            for (let step = 0; step < world.steps; step++) {
-              world.encoded++
-              world.clock.nowMs += world.stepMs
-              yield undefined
-            }
-            for (const text of world.chunks) {
-              world.encoded++
-              yield new TextEncoder().encode(text)
-            }
-          },
-          references: () => new Set(world.references),
-        }),
-      },
+      capture: async () => ({
+        *steps() {
+          for (let step = 0; step < world.steps; step++) {
+            world.encoded++
+            world.clock.nowMs += world.stepMs
+            yield undefined
+          }
+          for (const text of world.chunks) {
+            world.encoded++
+            yield new TextEncoder().encode(text)
+          }
+        },
+        references: () => new Set(world.references),
+      }),
       driver: {
         status: () => ({
           appliedIndex: this.appliedIndex,

@@ -300,6 +300,27 @@ describe('applying', () => {
     expect(again.texts).toEqual([...words, 'new'])
   })
 
+  test('entries that were being read back when the machine paused wait until it resumes', async () => {
+    const { world, node } = await alone()
+    node.propose('old')
+    await world.clock.runUntilIdle()
+    node.driver.stop()
+    const clock = new ManualClock()
+    const again = new DriverNode('n1', ['n1'], clock, new Mesh(clock), node.storage)
+    node.storage.isReadHeld = true
+    again.driver.start()
+    await clock.pass(100)
+    again.machine.isPaused = true
+    node.storage.isReadHeld = false
+    node.storage.releaseReads()
+    await clock.runUntilIdle()
+    expect(again.machine.applied).toEqual([])
+    again.machine.isPaused = false
+    again.driver.resume()
+    await clock.runUntilIdle()
+    expect(again.texts).toEqual(['old'])
+  })
+
   test('an entry that is not committed yet is not applied, though a read returns it', async () => {
     const storage = new MemoryStorage()
     const clock = new ManualClock()

@@ -1,5 +1,5 @@
 /**
- * Captures the state for a checkpoint in one pass. It copies what is small (a few numbers for each session, queue,
+ * Captures the state for a checkpoint, in short steps. It copies what is small (a few numbers for each session, queue,
  * consumer and binding) and shares what is large (messages and deliveries), so its cost does not depend on the length
  * of any queue.
  *
@@ -8,7 +8,6 @@
  * by generated ids are in id order anyway.
  */
 
-import type { CapturedBacklog } from '../backlog/backlog.ts'
 import type { SortedMessages } from '../backlog/sorted-messages.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
 import type { LiveMessages } from '../entry/live-messages.ts'
@@ -22,6 +21,7 @@ import {
   totalNames,
   workSubjects,
 } from '../state/state.ts'
+import { CaptureSteps, type Capturing } from './capture-steps.ts'
 import {
   storedBoots,
   storedConsumers,
@@ -51,16 +51,13 @@ import { captureUsers } from './users.ts'
 export class Capture {
   readonly #state: State
   readonly #references: LiveMessages
+  readonly #steps = new CaptureSteps()
   readonly #boots: BootState[]
   readonly #sessions: Session[]
   readonly #queues: Queue[]
   readonly #consumers: Consumer[]
-  /** The messages of the queues that have some, by the id of the queue. */
-  readonly #backlogs: readonly (readonly [queue: number, captured: CapturedBacklog])[]
-  /** In the order of their sections. */
-  readonly rows: readonly Rows[]
 
-  constructor(state: State, group: number, references: LiveMessages) {
+  constructor(state: State, references: LiveMessages) {
     this.#state = state
     this.#references = references
     const consumers = new Set<Consumer>()
@@ -78,35 +75,39 @@ export class Capture {
     this.#boots = [...boots]
     this.#consumers = [...state.consumers.values(), ...byId(consumers, ({ ended }) => ended)]
     this.#queues = [...state.queues.values(), ...byId(queues, ({ deleted }) => deleted)]
-    this.#backlogs = this.#queues.flatMap(({ id, backlog }) => (backlog.length > 0 ? [[id, backlog.capture()]] : []))
     this.#sessions = [...state.sessions.values(), ...byId(sessions, ({ id }) => !state.sessions.has(id))]
-    this.rows = inSectionOrder([
+  }
+
+  /** Returns the rows in the order of their sections. */
+  *rows(group: number): Capturing<Rows[]> {
+    const [state, references, steps] = [this.#state, this.#references, this.#steps]
+    return inSectionOrder([
       this.#machine(group),
-      ...this.#bootRows(),
+      ...(yield* this.#bootRows()),
       ...captureUsers(state, this.#sessions),
-      ...this.#sessionRows(),
-      ...this.#queueRows(),
-      ...captureExchanges(state),
+      ...(yield* this.#sessionRows()),
+      ...(yield* this.#queueRows()),
+      ...(yield* captureExchanges(state, steps)),
       captureStreamDeclarations(state),
-      ...captureSharing(state),
+      ...(yield* captureSharing(state, steps)),
       ...this.#streamDeadLetterRows(),
-      ...this.#keyRows(),
-      ...this.#consumerRows(),
-      ...this.#orderRows(),
-      ...this.#messageRows(),
-      storedOverrides.capture(Section.overrides, [...state.overrides], state),
+      ...(yield* this.#keyRows()),
+      ...(yield* this.#consumerRows()),
+      ...(yield* this.#orderRows()),
+      ...(yield* this.#messageRows()),
+      yield* storedOverrides.capture(Section.overrides, [...state.overrides], state, steps),
       captureSchedules(state),
-      ...this.#deliveryRows(),
-      ...captureResults(this.#queues, this.#consumers, references),
-      storedRedrives.capture(Section.redrives, [...state.redrives.values()], state),
+      ...(yield* this.#deliveryRows()),
+      ...(yield* captureResults(this.#queues, this.#consumers, references, steps)),
+      yield* storedRedrives.capture(Section.redrives, [...state.redrives.values()], state, steps),
       ...this.#dedupRows(),
-      this.#levelRows(),
+      yield* this.#levelRows(),
       ...captureStreams(state, references),
       ...captureGroups(state),
-      ...captureConsumerGroups(state),
+      ...(yield* captureConsumerGroups(state, steps)),
       ...captureStreamKeys(state, references),
       ...captureProducers(state, references),
-      ...captureKeyspace(state),
+      ...(yield* captureKeyspace(state, steps)),
     ])
   }
 
@@ -121,7 +122,7 @@ export class Capture {
     return machine
   }
 
-  #bootRows(): Rows[] {
+  *#bootRows(): Capturing<Rows[]> {
     const openings = new TableRows(Section.openings, 3)
     for (const [number, boot] of this.#boots.entries()) {
       for (const [nonce, session] of boot.openings) {
@@ -131,14 +132,14 @@ export class Capture {
         openings.put(session)
       }
     }
-    return [storedBoots.capture(Section.boots, this.#boots, this.#state), openings]
+    return [yield* storedBoots.capture(Section.boots, this.#boots, this.#state, this.#steps), openings]
   }
 
-  #sessionRows(): Rows[] {
+  *#sessionRows(): Capturing<Rows[]> {
     const attachments = new TableRows(Section.attachments, 3, this.#sessions.length)
     const outcomes: Rows[] = []
     const listeners = new TableRows(Section.listeners, 2, 0, 1)
-    for (const session of this.#sessions) {
+    yield* this.#steps.each(this.#sessions, (session) => {
       if (session.outcomes.size > 0) outcomes.push(new OutcomeRows(session.id, [...session.outcomes.values()]))
       for (const { id, pattern } of session.listeners.values()) {
         listeners.row()
@@ -146,7 +147,7 @@ export class Capture {
         listeners.put(id)
         listeners.put(session.id)
       }
-    }
+    })
     for (const [number, boot] of this.#boots.entries()) {
       for (const { id, attached } of boot.sessions) {
         attachments.row()
@@ -155,31 +156,31 @@ export class Capture {
         attachments.put(attached!.to.epoch)
       }
     }
-    const sessions = storedSessions.capture(Section.sessions, this.#sessions, this.#state)
+    const sessions = yield* storedSessions.capture(Section.sessions, this.#sessions, this.#state, this.#steps)
     return [sessions, attachments, ...outcomes, listeners]
   }
 
-  #queueRows(): Rows[] {
+  *#queueRows(): Capturing<Rows[]> {
     const bindings = new TableRows(Section.bindings, 1, this.#queues.length, 1)
-    for (const queue of this.#queues) {
+    yield* this.#steps.each(this.#queues, (queue) => {
       for (const pattern of queue.bindings.size > 1 ? [...queue.bindings].sort() : queue.bindings) {
         bindings.row()
         bindings.text(pattern)
         bindings.put(queue.id)
       }
-    }
+    })
     const idleExpiry = new TableRows(Section.idleExpiry, 2)
-    for (const queue of this.#queues) {
-      if (queue.idleExpiry.slot < 0) continue
+    yield* this.#steps.each(this.#queues, (queue) => {
+      if (queue.idleExpiry.slot < 0) return
       idleExpiry.row()
       idleExpiry.put(queue.id)
       idleExpiry.put(queue.idleExpiry.atMs)
-    }
-    return [storedQueues.capture(Section.queues, this.#queues, this.#state), bindings, idleExpiry]
+    })
+    return [yield* storedQueues.capture(Section.queues, this.#queues, this.#state, this.#steps), bindings, idleExpiry]
   }
 
   /** The keys in use, which precede their messages, and the bursts of the rate limiters of queues and keys. */
-  #keyRows(): Rows[] {
+  *#keyRows(): Capturing<Rows[]> {
     const keys = new TableRows(Section.keys, 4, 0, 1)
     const bursts = new TableRows(Section.bursts, 5)
     const put = (queue: Queue, key: number, limiter: RateLimiter | undefined) => {
@@ -188,8 +189,8 @@ export class Capture {
         for (const value of [queue.id, key, fromMs, untilMs, count]) bursts.put(value)
       }
     }
-    for (const queue of this.#queues) {
-      if (queue.deleted) continue
+    yield* this.#steps.each(this.#queues, (queue) => {
+      if (queue.deleted) return
       put(queue, 0, queue.limiter)
       let number = 0
       for (const { key, turn, limiter } of queue.backlog.keys) {
@@ -201,15 +202,15 @@ export class Capture {
         keys.put(limiter?.checkMs ?? Number.POSITIVE_INFINITY)
         put(queue, ++number, limiter)
       }
-    }
+    })
     return [keys, bursts]
   }
 
-  #consumerRows(): Rows[] {
+  *#consumerRows(): Capturing<Rows[]> {
     const held = new TableRows(Section.held, 3)
     const open: Rows[] = []
     const hasStarts = this.#state.rules.storesDeliveryTimes
-    for (const consumer of this.#consumers) {
+    yield* this.#steps.each(this.#consumers, (consumer) => {
       for (const [first, count] of consumer.held ?? []) {
         held.row()
         held.put(consumer.id)
@@ -218,49 +219,49 @@ export class Capture {
       }
       const deliveries = consumer.open.capture()
       if (deliveries !== undefined) open.push(new OpenRows(consumer.id, deliveries, this.#messageColumns(), hasStarts))
-    }
+    })
     return [
-      storedConsumers.capture(Section.consumers, this.#consumers, this.#state),
-      ...this.#channelRows(),
+      yield* storedConsumers.capture(Section.consumers, this.#consumers, this.#state, this.#steps),
+      ...(yield* this.#channelRows()),
       held,
       ...open,
     ]
   }
 
-  #channelRows(): Rows[] {
+  *#channelRows(): Capturing<Rows[]> {
     const channels = new TableRows(Section.channels, 4)
     const members = new TableRows(Section.channelConsumers, 2)
-    for (const session of this.#sessions) {
+    yield* this.#steps.each(this.#sessions, (session) => {
       for (const { number, limit, last } of session.channels?.values() ?? []) {
         channels.row()
         for (const value of [session.id, number, limit, last]) channels.put(value)
       }
-    }
-    for (const { id, channel } of this.#consumers) {
-      if (channel === undefined) continue
+    })
+    yield* this.#steps.each(this.#consumers, ({ id, channel }) => {
+      if (channel === undefined) return
       members.row()
       members.put(id)
       members.put(channel.number)
-    }
-    return [channels, members, this.#optionRows()]
+    })
+    return [channels, members, yield* this.#optionRows()]
   }
 
-  #optionRows(): Rows {
+  *#optionRows(): Capturing<Rows> {
     const options = new TableRows(Section.consumerOptions, 3)
-    for (const { id, priority, isExclusive } of this.#consumers) {
-      if (priority === 0 && !isExclusive) continue
+    yield* this.#steps.each(this.#consumers, ({ id, priority, isExclusive }) => {
+      if (priority === 0 && !isExclusive) return
       options.row()
       for (const value of [id, priority, Number(isExclusive)]) options.put(value)
-    }
+    })
     return options
   }
 
   /** The unacked deliveries that are flagged as handed over, kept or started. */
-  #deliveryRows(): Rows[] {
+  *#deliveryRows(): Capturing<Rows[]> {
     const handedOver = new TableRows(Section.handedOver, 3)
     const kept = new TableRows(Section.kept, 2)
     const started = new TableRows(Section.started, 2)
-    for (const consumer of this.#consumers) {
+    yield* this.#steps.each(this.#consumers, (consumer) => {
       for (const [first, count] of consumer.handedOver ?? []) {
         handedOver.row()
         handedOver.put(consumer.id)
@@ -277,20 +278,20 @@ export class Capture {
         started.put(consumer.id)
         started.put(delivery)
       }
-    }
+    })
     return [handedOver, kept, started]
   }
 
-  #orderRows(): Rows[] {
+  *#orderRows(): Capturing<Rows[]> {
     const rings = new TableRows(Section.rings, 2, this.#consumers.length)
-    for (const queue of this.#queues) {
-      if (nextInRing(queue) === undefined) continue
+    yield* this.#steps.each(this.#queues, (queue) => {
+      if (nextInRing(queue) === undefined) return
       for (const { id } of ringMembers(queue)) {
         rings.row()
         rings.put(queue.id)
         rings.put(id)
       }
-    }
+    })
     const work = new TableRows(Section.work, 2)
     const types = Object.keys(workSubjects)
     for (const { type, about } of this.#state.work) {
@@ -306,9 +307,11 @@ export class Capture {
     return [rings, work, dirtyQueues]
   }
 
-  #messageRows(): Rows[] {
+  *#messageRows(): Capturing<Rows[]> {
     const rows: Rows[] = []
-    for (const [id, { lists, suspects, delayed, pending, scheduled, keyed }] of this.#backlogs) {
+    yield* this.#steps.each(this.#queues, ({ id, backlog }) => {
+      if (backlog.length === 0) return
+      const { lists, suspects, delayed, pending, scheduled, keyed } = backlog.capture()
       const addHeap = (section: Section, messages: SortedMessages | undefined) => {
         if (messages !== undefined) rows.push(new HeapRows(section, id, messages, this.#messageColumns()))
       }
@@ -321,7 +324,7 @@ export class Capture {
       addHeap(Section.pending, pending)
       addHeap(Section.scheduled, scheduled)
       if (keyed !== undefined) rows.push(new KeyedRows(id, keyed, this.#messageColumns()))
-    }
+    })
     return rows
   }
 
@@ -336,15 +339,15 @@ export class Capture {
     return this.#state.dedup.size === 0 ? [] : [new DedupRows(this.#state)]
   }
 
-  #levelRows(): Rows {
+  *#levelRows(): Capturing<Rows> {
     const levels = new TableRows(Section.priorityLevels, 4)
-    for (const { id, backlog } of this.#queues) {
+    yield* this.#steps.each(this.#queues, ({ id, backlog }) => {
       const { last, levels: all } = backlog.turns
       for (const { priority, turn } of all) {
         levels.row()
         for (const value of [id, priority, turn, last]) levels.put(value)
       }
-    }
+    })
     return levels
   }
 

@@ -1,12 +1,13 @@
 /**
- * A checkpoint of the machine: its state at one log index. The state is captured at once (capture.ts). It is
- * encoded later, in steps, while the machine already applies further entries.
+ * A checkpoint of the machine: its state at one log index. The state is captured while no entry is applied
+ * (capture.ts). It is encoded later, in steps, while the machine already applies further entries.
  */
 
 import { InvariantError } from '../base/invariant-error.ts'
 import { LiveMessages } from '../entry/live-messages.ts'
 import type { State } from '../state/state.ts'
 import { Capture } from './capture.ts'
+import type { Capturing } from './capture-steps.ts'
 import { ChunkWriter, Section } from './format.ts'
 import type { Rows } from './rows.ts'
 
@@ -16,14 +17,21 @@ const STEP_ROWS = 256
 export class MachineCheckpoint {
   /** Index of the last entry that was applied to the state. */
   readonly index: number
-  readonly #references = new LiveMessages()
+  readonly #references: LiveMessages
   readonly #steps: IterableIterator<Uint8Array | undefined>
   #isWritten = false
 
-  /** Captures the state. */
-  constructor(state: State, group: number) {
-    this.index = state.appliedIndex
-    this.#steps = this.#encode(new Capture(state, group, this.#references).rows)
+  private constructor(index: number, rows: readonly Rows[], references: LiveMessages) {
+    this.index = index
+    this.#references = references
+    this.#steps = this.#encode(rows)
+  }
+
+  static *capture(state: State, group: number): Capturing<MachineCheckpoint> {
+    const [index, references] = [state.appliedIndex, new LiveMessages()]
+    const rows = yield* new Capture(state, references).rows(group)
+    if (state.appliedIndex !== index) throw new InvariantError('an entry was applied during the capture of the state')
+    return new MachineCheckpoint(index, rows, references)
   }
 
   /**

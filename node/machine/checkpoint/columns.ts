@@ -13,8 +13,9 @@ import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { Timer } from '../base/timers.ts'
 import type { Override } from '../state/overrides.ts'
 import type { BootState, Consumer, Queue, Redrive, Session, State } from '../state/state.ts'
+import type { CaptureSteps, Capturing } from './capture-steps.ts'
 import type { ChunkReader } from './format.ts'
-import { TableRows } from './rows.ts'
+import { type RowText, TableRows } from './rows.ts'
 import { readSettings, settingsText } from './settings.ts'
 
 interface Since {
@@ -28,7 +29,7 @@ interface ColumnType<V, R> extends Since {
   readonly byDefault?: R
   /** The strings of a row come before its numbers, so columns with strings are the first ones. */
   readonly isText?: true
-  store(value: V): number | string
+  store(value: V): number | RowText
   read(from: ChunkReader): R
 }
 
@@ -42,7 +43,8 @@ interface Computed<T, R> extends Since {
 const text: ColumnType<string, string> = { isText: true, store: (value) => value, read: (from) => from.text() }
 const settings: ColumnType<StoredQueueSettings, StoredQueueSettings> = {
   isText: true,
-  store: settingsText,
+  // Settings are replaced and never changed, so the capture can leave their encoding to the later steps.
+  store: (value) => () => settingsText(value),
   read: (from) => readSettings(from.text()),
 }
 /** From 0 to 2^53. */
@@ -100,18 +102,28 @@ class StoredRows<T, S extends Readonly<Record<string, AnyColumn<T>>>> {
   }
 
   /** Copies the stored fields of the objects. */
-  capture(section: TableRows['section'], objects: readonly T[], state: State): TableRows {
+  *capture(
+    section: TableRows['section'],
+    objects: readonly T[],
+    state: State,
+    steps: CaptureSteps,
+  ): Capturing<TableRows> {
     const columns = this.#columnsOf(state)
     const texts = columns.filter(([, column]) => 'isText' in column).length
     const rows = new TableRows(section, columns.length - texts, objects.length, texts)
-    for (const object of objects) {
+    const getters = columns.map(([name, column]): ((object: T, state: State) => number | RowText) => {
+      if ('of' in column) return column.of
+      const { store } = column
+      return (object) => store(object[name as keyof T] as never)
+    })
+    yield* steps.each(objects, (object) => {
       rows.row()
-      for (const [name, column] of columns) {
-        const value = 'of' in column ? column.of(object, state) : column.store(object[name as keyof T] as never)
+      for (const get of getters) {
+        const value = get(object, state)
         if (typeof value === 'number') rows.put(value)
         else rows.text(value)
       }
-    }
+    })
     return rows
   }
 

@@ -4,6 +4,7 @@ import type { ConsumerGroup } from '../coordinator/consumer-group.ts'
 import { addConsumerGroup } from '../coordinator/lifecycle.ts'
 import type { State } from '../state/state.ts'
 import { type GroupProgress, NO_PROGRESS } from '../stream/group-progress.ts'
+import type { CaptureSteps, Capturing } from './capture-steps.ts'
 import { CheckpointFormatError, type ChunkReader, Section } from './format.ts'
 import { type Rows, TableRows } from './rows.ts'
 
@@ -20,7 +21,7 @@ export function readProgress({ rules }: State, from: ChunkReader): GroupProgress
   return { read: from.number(), missed: from.number(), countedTo: from.integer() }
 }
 
-export function captureConsumerGroups(state: State): Rows[] {
+export function* captureConsumerGroups(state: State, steps: CaptureSteps): Capturing<Rows[]> {
   const { consumerGroups } = state
   const groups = new TableRows(Section.consumerGroups, GROUP_NUMBERS.length + 3, 0, GROUP_TEXTS.length + 2)
   const members = new TableRows(Section.consumerGroupMembers, 7, consumerGroups.members.size, 6)
@@ -41,9 +42,9 @@ export function captureConsumerGroups(state: State): Rows[] {
       for (const { name, metadata } of member.protocols) addRow(protocols, [name, metadata], [number])
     }
     for (const [stream, partitions] of group.offsets) {
-      for (const [partition, { offset, metadata, progress }] of partitions) {
+      yield* steps.each(partitions, ([partition, { offset, metadata, progress }]) => {
         addRow(offsets, [group.name, stream, metadata], [partition, offset, ...progressColumns(state, progress)])
-      }
+      })
     }
   }
   return [groups, members, protocols, offsets]

@@ -6,12 +6,13 @@ import { exchangeKinds } from '../../../wire/model/exchange.ts'
 import { AbsentQueue, Exchange } from '../state/exchanges.ts'
 import { countedBytesOf } from '../state/protocol-settings.ts'
 import { Queue, type QueueBinding, type State } from '../state/state.ts'
+import type { CaptureSteps, Capturing } from './capture-steps.ts'
 import { CheckpointFormatError, type ChunkReader, Section } from './format.ts'
 import { type Rows, TableRows } from './rows.ts'
 import { readSettings, settingsText } from './settings.ts'
 
 /** Returns the rows in the order of their sections. */
-export function captureExchanges({ exchanges }: State): Rows[] {
+export function* captureExchanges({ exchanges }: State, steps: CaptureSteps): Capturing<Rows[]> {
   const hosts = new TableRows(Section.virtualHosts, 0, 0, 1)
   for (const prefix of exchanges.virtualHosts) {
     hosts.row()
@@ -28,7 +29,8 @@ export function captureExchanges({ exchanges }: State): Rows[] {
       options.row()
       options.text(exchange.name)
       options.text(exchange.hashHeader)
-      options.text(settingsText(exchange.protocol === undefined ? {} : { protocol: exchange.protocol }))
+      const { protocol } = exchange
+      options.text(() => settingsText(protocol === undefined ? {} : { protocol }))
       options.put(Number(exchange.delayed))
       options.put(Number(exchange.deduplicates))
     }
@@ -39,17 +41,17 @@ export function captureExchanges({ exchanges }: State): Rows[] {
       all.put(exchangeKinds.indexOf(exchange.kind))
       for (const flag of ['durable', 'autoDelete', 'internal'] as const) all.put(Number(exchange[flag]))
     }
-    for (const { to, key, arguments: values } of exchange.bindings) {
+    yield* steps.each(exchange.bindings, ({ to, key, arguments: values }) => {
       if (to instanceof AbsentQueue) {
         suspended.row()
         for (const text of [exchange.name, to.name, key, values]) suspended.text(text)
-        continue
+        return
       }
       // A queue is stored by its id, an exchange by its name, and a stream by both.
       bindings.row()
       for (const text of [exchange.name, to instanceof Queue ? '' : to.name, key, values]) bindings.text(text)
       bindings.put(to instanceof Exchange ? 0 : to.id)
-    }
+    })
   }
   return [hosts, all, options, bindings, suspended]
 }

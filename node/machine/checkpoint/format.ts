@@ -139,7 +139,8 @@ const sectionOrder: readonly number[] = Object.values(Section)
 export function inSectionOrder<T extends { readonly section: Section }>(items: readonly T[]): T[] {
   const groups = new Map(sectionOrder.map((section): [number, T[]] => [section, []]))
   for (const item of items) groups.get(item.section)!.push(item)
-  return [...groups.values()].flat()
+  // `flat` is ten times slower.
+  return ([] as T[]).concat(...groups.values())
 }
 
 /** Whether a piece of the section may follow one of the section `before`. */

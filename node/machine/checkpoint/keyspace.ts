@@ -3,13 +3,14 @@ import { idText, isIdText, readId } from '../../../wire/keyspace/entry-id.ts'
 import { listEnds } from '../../../wire/keyspace/operations.ts'
 import { blockPop } from '../lifecycle/blocked-pops.ts'
 import { keyStateOf, objectAt } from '../routing/keyspace.ts'
-import type { State, Stream } from '../state/state.ts'
+import type { Queue, State, Stream } from '../state/state.ts'
 import { type GroupConsumer, type PendingEntry, ReaderGroup } from '../stream/reader-group.ts'
+import type { CaptureSteps, Capturing } from './capture-steps.ts'
 import { progressColumns, readProgress } from './consumer-groups.ts'
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter, Section } from './format.ts'
 import { type Rows, TABLE_WORK, TableRows } from './rows.ts'
 
-export function captureKeyspace(state: State): Rows[] {
+export function* captureKeyspace(state: State, steps: CaptureSteps): Capturing<Rows[]> {
   const { queues, streams } = state
   const lists = new TableRows(Section.lists, 2, 0, 1)
   const ids = new TableRows(Section.streamIds, 0, 0, 3)
@@ -17,9 +18,9 @@ export function captureKeyspace(state: State): Rows[] {
   const groups = new TableRows(Section.readerGroups, 1 + progressColumns(state).length, 0, 3)
   const consumers = new TableRows(Section.readerConsumers, 2, 0, 3)
   const pending: Rows[] = []
-  for (const { name, pushedAt, isTransient } of queues.values()) {
+  yield* steps.each(queues.values(), ({ name, pushedAt, isTransient }) => {
     if (pushedAt !== undefined) lists.add([name], [listEnds.indexOf(pushedAt), Number(isTransient)])
-  }
+  })
   for (const { name, partitions, readerGroups } of streams.values()) {
     const first = partitions[0]!
     if (first.lastId !== undefined) ids.add([name, idText(first.lastId), idText(first.maxDeletedId)], [])
@@ -35,18 +36,22 @@ export function captureKeyspace(state: State): Rows[] {
       if (group.pending.size > 0) pending.push(new PendingRows(name, group))
     }
   }
-  return [lists, ids, deleted, groups, consumers, ...pending, keyStateRows(state), blockedPopRows(state)]
+  return [lists, ids, deleted, groups, consumers, ...pending, yield* keyStateRows(state, steps), blockedPopRows(state)]
 }
 
-function keyStateRows({ queues, streams }: State): Rows {
+function* keyStateRows({ queues, streams }: State, steps: CaptureSteps): Capturing<Rows> {
   const rows = new TableRows(Section.keyStates, 6, 0, 1)
-  const objects = [...queues.values(), ...streams.values()].filter(({ asKey }) => asKey !== undefined)
+  const objects: (Queue | Stream)[] = []
+  yield* steps.each([...queues.values(), ...streams.values()], (object) => {
+    if (object.asKey !== undefined) objects.push(object)
+  })
   // The default dead-letter queue has another position in the table after a restore.
-  for (const { name, asKey } of objects.sort((a, b) => a.id - b.id)) {
+  objects.sort((a, b) => a.id - b.id)
+  yield* steps.each(objects, ({ name, asKey }) => {
     const { sharesName, expiry, expiresInUse, poppedAt, wasPopAMove, frontPushes } = asKey!
     const end = poppedAt === undefined ? 0 : 1 + listEnds.indexOf(poppedAt)
     rows.add([name], [Number(sharesName), expiry.atMs, Number(expiresInUse), end, Number(wasPopAMove), frontPushes])
-  }
+  })
   return rows
 }
 

@@ -9,6 +9,7 @@ import { addResult } from '../delivery/results.ts'
 import type { LiveMessages } from '../entry/live-messages.ts'
 import type { JobResult, ReportedValue, RunningJob } from '../state/results.ts'
 import type { Consumer, Queue, State } from '../state/state.ts'
+import type { CaptureSteps, Capturing } from './capture-steps.ts'
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter, Section } from './format.ts'
 import { type Rows, TABLE_WORK } from './rows.ts'
 
@@ -16,11 +17,12 @@ import { type Rows, TABLE_WORK } from './rows.ts'
 const IN_LOG = 16
 
 /** Rows never change, so the capture only lists them. */
-export function captureResults(
+export function* captureResults(
   queues: readonly Queue[],
   consumers: readonly Consumer[],
   references: LiveMessages,
-): Rows[] {
+  steps: CaptureSteps,
+): Capturing<Rows[]> {
   const writeValue = (out: ChunkWriter, value: ReportedValue | undefined) => {
     if (typeof value !== 'object') return out.number(value === undefined ? 0 : omissions.indexOf(value) + 1)
     for (const number of [IN_LOG, value.index, value.position, value.bytes]) out.number(number)
@@ -39,15 +41,15 @@ export function captureResults(
     if (message !== undefined) for (const number of [message.index, message.position]) out.number(number)
   }
   const rows: Rows[] = []
-  for (const { id, jobs } of consumers) {
-    if (jobs === undefined) continue
+  yield* steps.each(consumers, ({ id, jobs }) => {
+    if (jobs === undefined) return
     const sorted = [...jobs].sort(([a], [b]) => b - a)
     rows.push(new ListedRows(Section.runningJobs, [id], sorted, writeJob))
-  }
-  for (const { id, results } of queues) {
-    if (results === undefined) continue
+  })
+  yield* steps.each(queues, ({ id, results }) => {
+    if (results === undefined) return
     rows.push(new ListedRows(Section.results, [id, results.timer.atMs], results.latest(), writeResult))
-  }
+  })
   return rows
 }
 

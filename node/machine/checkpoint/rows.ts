@@ -34,12 +34,15 @@ const OPEN_WORK = 4
 const HEAP_WORK = 12
 const READY_WORK = 1
 
+/** A string, or a function that computes it when its row is written. The function may read only immutable values. */
+export type RowText = string | (() => string)
+
 /** A section of simple rows. Each row has a fixed number of strings, then a fixed number of numbers. */
 export class TableRows implements Rows {
   readonly section: Section
   readonly #width: number
   readonly #textWidth: number
-  readonly #texts: string[] = []
+  readonly #texts: RowText[] = []
   #numbers: Float64Array
   #filled = 0
   #textAt = 0
@@ -75,7 +78,7 @@ export class TableRows implements Rows {
     for (const number of numbers) this.put(number)
   }
 
-  text(value: string): void {
+  text(value: RowText): void {
     this.#texts.push(value)
   }
 
@@ -87,7 +90,10 @@ export class TableRows implements Rows {
 
   write(out: ChunkWriter): void {
     const textEnd = this.#textAt + this.#textWidth
-    while (this.#textAt < textEnd) out.text(this.#texts[this.#textAt++]!)
+    while (this.#textAt < textEnd) {
+      const text = this.#texts[this.#textAt++]!
+      out.text(typeof text === 'string' ? text : text())
+    }
     const end = this.#at + this.#width
     while (this.#at < end) out.number(this.#numbers[this.#at++]!)
     this.#left--

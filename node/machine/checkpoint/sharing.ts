@@ -1,24 +1,25 @@
 /** What protocols need to share queues and streams, in a checkpoint: their defaults, and the readers of streams. */
 import type { DefaultName } from '../../../wire/model/protocol-defaults.ts'
 import type { State } from '../state/state.ts'
+import type { CaptureSteps, Capturing } from './capture-steps.ts'
 import { CheckpointFormatError, type ChunkReader, Section } from './format.ts'
 import { type Rows, TableRows } from './rows.ts'
 
-export function captureSharing({ queues, streams, sessions }: State): Rows[] {
+export function* captureSharing({ queues, streams, sessions }: State, steps: CaptureSteps): Capturing<Rows[]> {
   const rows = new TableRows(Section.protocolDefaults, 0, 0, 3)
-  for (const { name, defaults } of [...queues.values(), ...streams.values()]) {
-    if (defaults === undefined) continue
+  yield* steps.each([...queues.values(), ...streams.values()], ({ name, defaults }) => {
+    if (defaults === undefined) return
     rows.row()
     for (const text of [name, defaults.protocol, defaults.names.join()]) rows.text(text)
-  }
+  })
   const readers = new TableRows(Section.streamReaders, 3, 0, 1)
-  for (const { id, streamReaders = [] } of sessions.values()) {
+  yield* steps.each(sessions.values(), ({ id, streamReaders = [] }) => {
     for (const [number, { stream, name }] of streamReaders) {
       readers.row()
       readers.text(name)
       for (const value of [id, number, stream]) readers.put(value)
     }
-  }
+  })
   return [rows, readers]
 }
 

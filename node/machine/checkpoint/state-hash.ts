@@ -11,28 +11,31 @@ import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { Timer } from '../base/timers.ts'
 import { ringMembers } from '../state/consumer-ring.ts'
 import { type Consumer, type Queue, type Session, type State, totalNames, type Work } from '../state/state.ts'
+import { type Capturing, runAtOnce } from './capture-steps.ts'
 import { MachineCheckpoint } from './checkpoint.ts'
 
 /** The bytes that are hashed in one step: a fraction of a millisecond. */
 const STEP_BYTES = 16 * 1024
 
+/** Computes the hash of a captured state in short steps. Entries may be applied between them. */
+export type Hashing = Generator<undefined, string>
+
 export function hashState(state: State): string {
-  const steps = hashStateInSteps(state)
-  for (;;) {
-    const step = steps.next()
-    if (step.done) return step.value
-  }
+  return runAtOnce(runAtOnce(captureForHash(state)))
 }
 
-/** Hashes the state as of the first call of `next`. Entries may be applied between the steps. Version 3 takes one step. */
-export function* hashStateInSteps(state: State): Generator<undefined, string> {
+/** Version 3 takes one step. */
+export function* captureForHash(state: State): Capturing<Hashing> {
   const hash = new Hash()
-  if (!state.rules.extendsCheckpoints) hashFirstVersion(hash, state)
-  else {
-    for (const chunk of new MachineCheckpoint(state, 0).steps()) {
-      yield
-      if (chunk !== undefined) yield* hash.bytes(chunk)
-    }
+  if (state.rules.extendsCheckpoints) return hashChunks(hash, (yield* MachineCheckpoint.capture(state, 0)).steps())
+  hashFirstVersion(hash, state)
+  return hashChunks(hash, [])
+}
+
+function* hashChunks(hash: Hash, chunks: Iterable<Uint8Array | undefined>): Hashing {
+  for (const chunk of chunks) {
+    yield
+    if (chunk !== undefined) yield* hash.bytes(chunk)
   }
   return hash.digest()
 }

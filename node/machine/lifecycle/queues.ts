@@ -53,9 +53,12 @@ export function countSettings(state: State, queue: Queue, change: 1 | -1): void 
   const { deadLetter, maxBytes, protocol } = queue.settings
   state.protocolBytes += change * countedBytesOf(protocol)
   if (maxBytes !== undefined) state.byteLimits += change
-  const target =
-    typeof deadLetter === 'string' ? (state.queues.get(deadLetter) ?? state.streams.get(deadLetter)) : undefined
+  if (typeof deadLetter !== 'string') return
+  const target = state.queues.get(deadLetter) ?? state.streams.get(deadLetter)
   if (target !== undefined && target !== queue) target.deadLetterOf += change
+  const sources = state.deadLetterSources.get(deadLetter) ?? new Set()
+  if (change > 0) state.deadLetterSources.set(deadLetter, sources.add(queue))
+  else if (sources.delete(queue) && sources.size === 0) state.deadLetterSources.delete(deadLetter)
 }
 
 /** Whether other queues name this one for their dead letters. */

@@ -6,16 +6,25 @@ import type { State, Stream } from '../state/state.ts'
 import { missedAt } from '../stream/group-progress.ts'
 import type { ReaderGroup } from '../stream/reader-group.ts'
 
-/** Yields the rows of each group whose name comes after `after`, in the order of names. `only` names one stream. */
+/**
+ * Yields the rows of each group whose name comes after `after`, in the order of names. `only` names one stream. Entries
+ * may be applied between two groups.
+ */
 export function* consumerGroupStats(state: State, after: string, only?: string): Generator<ConsumerGroupStats[]> {
   const { byName } = state.consumerGroups
-  const streamsOf = new Map(Array.from(byName, ([name, { offsets }]) => [name, new Set(offsets.keys())]))
+  const readStreams = new Map<string, string[]>()
   for (const { name: stream, readerGroups } of state.streams.values()) {
-    for (const name of readerGroups.keys()) streamsOf.set(name, (streamsOf.get(name) ?? new Set<string>()).add(stream))
+    for (const name of readerGroups.keys()) {
+      if (readStreams.has(name)) readStreams.get(name)!.push(stream)
+      else readStreams.set(name, [stream])
+    }
   }
-  for (const name of [...streamsOf.keys()].filter((each) => each > after).sort()) {
+  for (const name of [...new Set([...byName.keys(), ...readStreams.keys()])].filter((each) => each > after).sort()) {
     const group = byName.get(name)
-    const streams = [...streamsOf.get(name)!].filter((each) => each === (only ?? each)).sort()
+    const read = readStreams.get(name)?.filter((each) => state.streams.get(each)?.readerGroups.has(name)) ?? []
+    const streams = [...new Set([...(group?.offsets.keys() ?? []), ...read])]
+      .filter((each) => each === (only ?? each))
+      .sort()
     yield streams.map((each) => {
       const stream = state.streams.get(each)!
       const reader = stream.readerGroups.get(name)

@@ -752,6 +752,8 @@ export class State {
   outcomes = 0
   /** Number of queues for which an application has declared `maxBytes`. */
   byteLimits = 0
+  /** The queues for which an application has declared a name as `deadLetter`, by that name. */
+  readonly deadLetterSources = new Map<string, Set<Queue>>()
   /** What the adapters' settings of queues use of `limits.protocolBytesMax`. */
   protocolBytes = 0
   /**

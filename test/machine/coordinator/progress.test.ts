@@ -89,3 +89,16 @@ it('a consumer group does not hide the reader group of the same name', () => {
   trim(3)
   expect(stats()).toMatchObject([{ missed: 3, lag: 2 }])
 })
+
+it('the statistics skip a group whose stream was deleted between two of their steps', () => {
+  const { world, client } = scene()
+  client.control({ type: 'declareStream', stream: 's', retention: {}, partitions: 1 })
+  const offsets = [{ stream: 's', partition: 0, offset: 0, metadata: '' }]
+  for (const group of 'ab') client.control({ type: 'commitOffsets', group, member: '', generation: -1, offsets })
+  const rows: string[] = []
+  for (const stats of world.machine.consumerGroupStats()) {
+    rows.push(...stats.map(({ group }) => group))
+    client.control({ type: 'deleteStream', stream: 's' })
+  }
+  expect(rows).toEqual(['a'])
+})

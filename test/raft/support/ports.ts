@@ -190,6 +190,7 @@ export class RecordingMachine implements StateMachine {
   readonly offers: InstallOffer[] = []
   readonly trusted: number[] = []
   readonly dataLosses: string[] = []
+  isPaused = false
   onApply: (entry: Entry) => void = () => {}
 
   apply(entry: Entry): void {

@@ -2,6 +2,8 @@
 
 import { MeshError } from '../../../../wire/errors.ts'
 import { Protocol, type ProtocolDefaults, SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
+import { systemClock } from '../../../base/clock.ts'
+import { inSlices } from '../../../base/time-slice.ts'
 import { joinQueue, keepQueue } from '../../shared/keep-queue.ts'
 import { AwsError } from '../codec/errors.ts'
 import { integer, list, map, text } from '../codec/shapes.ts'
@@ -147,8 +149,11 @@ const paging = { MaxResults: integer, NextToken: text }
 const urlList = list(text, 'QueueUrl')
 
 /** There is a token only if the caller has asked for pages. */
-function urlPage(call: Call, all: string[], token: string | undefined, most: number | undefined) {
-  const visible = all.filter((name) => mayUse(call, name))
+async function urlPage(call: Call, all: Iterable<string>, token: string | undefined, most: number | undefined) {
+  const visible: string[] = []
+  await inSlices(systemClock, all, (name) => {
+    if (mayUse(call, name)) visible.push(name)
+  })
   const { names, next } = pageOf(visible, token, inRange('MaxResults', most, 1, PAGE_MAX) ?? PAGE_MAX)
   return { urls: names.map((name) => queueUrl(call, name)), NextToken: most === undefined ? undefined : next }
 }
@@ -156,12 +161,14 @@ function urlPage(call: Call, all: string[], token: string | undefined, most: num
 export const listQueues = operation({
   input: { QueueNamePrefix: text, ...paging },
   output: { QueueUrls: urlList, NextToken: text },
-  handle(call, { QueueNamePrefix = '', MaxResults, NextToken: token }) {
+  async handle(call, { QueueNamePrefix = '', MaxResults, NextToken: token }) {
     const { replica } = call.host
-    const names = Array.from(replica.queueSummaries(), ({ name }) => name).filter(
-      (name) => name.startsWith(QueueNamePrefix) && name !== UNLISTED && replica.ownerOf(name) === undefined,
-    )
-    const { urls, NextToken } = urlPage(call, names, token, MaxResults)
+    // A queue that is deleted and created again during the scan comes twice.
+    const names = new Set<string>()
+    await inSlices(systemClock, replica.queueSummaries(), ({ name }) => {
+      if (name.startsWith(QueueNamePrefix) && name !== UNLISTED && replica.ownerOf(name) === undefined) names.add(name)
+    })
+    const { urls, NextToken } = await urlPage(call, names, token, MaxResults)
     return { QueueUrls: urls.length > 0 ? urls : undefined, NextToken }
   },
 })
@@ -171,7 +178,7 @@ export const listDeadLetterSourceQueues = operation({
   output: { queueUrls: urlList, NextToken: text },
   async handle(call, { QueueUrl, MaxResults, NextToken: token }) {
     const { name } = await queueAt(call, QueueUrl)
-    const { urls, NextToken } = urlPage(call, call.host.replica.deadLetterSources(name), token, MaxResults)
+    const { urls, NextToken } = await urlPage(call, call.host.replica.deadLetterSources(name), token, MaxResults)
     return { queueUrls: urls, NextToken }
   },
 })

@@ -1,0 +1,73 @@
+/** The work that a capture and a query do in one step, on a state with many queues. */
+import { afterEach, describe, expect, it, vi } from 'vitest'
+import { runAtOnce, STEP_ITEMS } from '../../../node/machine/checkpoint/capture-steps.ts'
+import { scene } from '../support/scene.ts'
+import { World } from '../support/world.ts'
+
+const QUEUES = 3 * STEP_ITEMS
+
+function withManyQueues() {
+  const all = scene(new World())
+  all.configure('dead')
+  for (let i = 0; i < QUEUES; i++) all.configure(`q${i}`, { maxAttempts: 3, ...(i < 2 && { deadLetter: 'dead' }) })
+  return { ...all, machine: all.world.machine }
+}
+
+afterEach(() => vi.restoreAllMocks())
+
+describe('a capture', () => {
+  it('of a small state takes one step', () => {
+    const { world, configure } = scene(new World())
+    configure('q')
+    expect(world.machine.checkpointInSteps().next().done).toBe(true)
+  })
+
+  it('copies a limited number of backlogs in each step, and encodes no settings', () => {
+    const { machine, send } = withManyQueues()
+    for (let i = 0; i < QUEUES; i++) send(`q${i}`, {})
+    // Each captured backlog calls `flatMap` twice.
+    const [flatMap, stringify] = [vi.spyOn(Array.prototype, 'flatMap'), vi.spyOn(JSON, 'stringify')]
+    const calls = [0]
+    for (const _ of machine.checkpointInSteps()) calls.push(flatMap.mock.calls.length)
+    const [all, encoded] = [flatMap.mock.calls.length, stringify.mock.calls.length]
+    const most = Math.max(...[...calls, all].map((count, i) => count - (calls[i - 1] ?? 0)))
+    expect([all >= QUEUES, most < all / 2, encoded]).toEqual([true, true, 0])
+  })
+
+  it('has the settings that the queues had then', () => {
+    const { machine, configure } = withManyQueues()
+    const [before, hashing] = [machine.stateHash(), runAtOnce(machine.captureForHash())]
+    configure('q0', { maxAttempts: 4 })
+    expect([runAtOnce(hashing), machine.stateHash() === before]).toEqual([before, false])
+  })
+
+  it('fails if an entry is applied between its steps', () => {
+    const { machine, configure } = withManyQueues()
+    const steps = machine.checkpointInSteps()
+    steps.next()
+    configure('later')
+    expect(() => runAtOnce(steps)).toThrow('an entry was applied during the capture')
+  })
+})
+
+describe('the sources of a dead-letter queue', () => {
+  it('are found without a look at the other queues', () => {
+    const { machine } = withManyQueues()
+    // The overrides of each queue are cached in a WeakMap.
+    const lookUp = vi.spyOn(WeakMap.prototype, 'get')
+    const sources = machine.deadLetterSources('dead')
+    expect([lookUp.mock.calls.length < 10, sources]).toEqual([true, ['q0', 'q1']])
+  })
+
+  it('follow declarations, deletions and overrides, also after a restore', () => {
+    const { world, client, configure, set } = scene()
+    const sources = () => ['x', 'y'].map((name) => world.machine.deadLetterSources(name).sort().join())
+    for (const name of ['x', 'y', 'plain']) configure(name)
+    for (const name of ['a', 'b', 'c', 'd']) configure(name, { deadLetter: 'x' })
+    configure('a', { deadLetter: 'y' })
+    client.control({ type: 'deleteQueue', queue: 'b' })
+    expect(sources()).toEqual(['c,d', 'a'])
+    for (const name of ['c', 'plain']) set(name, { deadLetter: 'y' })
+    expect(sources()).toEqual(['d', 'a,c,plain'])
+  })
+})
