@@ -1,6 +1,9 @@
 /**
- * Writes the pages of the seals that the machine emits, in their order. No confirm waits for it. Until a seal is written,
+ * Writes the pages of the seals that the machine emits. No confirm waits for it. Until a seal is written,
  * no checkpoint that names its pages becomes durable, so the log keeps its messages, and a replay seals them again.
+ *
+ * It works in short passes, the oldest seals first. The files that readers wait for join the next pass, so a read does
+ * not wait for the whole backlog of a disk that is behind. The seals of one file are always written in their order.
  *
  * It waits for other nodes only briefly, and not once an install has replaced the state. Pages that it cannot produce are
  * left to the repair. It waits for disk space without a limit, while the node applies entries that may free some.
@@ -19,6 +22,8 @@ const WAITING_BYTES_MAX = 256 * 1024 * 1024
 const WAITING_RUNS_MAX = 500_000
 /** While the disk lacks space, the node must reach the entry that deletes a stream. So only this bounds the memory. */
 const STALLED_RUNS_MAX = 4 * WAITING_RUNS_MAX
+/** A pass ends with the entry whose seals bring it to this many files. Each new file costs two syncs. */
+const PASS_FILES = 8
 /** How often a write is repeated while the disk lacks space, milliseconds. */
 const SPACE_RETRY_MS = 1_000
 
@@ -31,9 +36,12 @@ export interface SealerOptions extends Omit<SealSource, 'clock' | 'peers'>, Omit
   readonly onFatal: (error: unknown) => void
 }
 
+/** Seals are numbered from 0, in the order in which they were added. */
+type NumberedSeal = Seal & { readonly number: number }
+
 export class Sealer {
   readonly #options: SealerOptions
-  #waiting: Seal[] = []
+  #waiting: NumberedSeal[] = []
   /** The seals of the current pass. */
   #writing: readonly Seal[] = []
   /** Settles when the current pass has ended. */
@@ -42,10 +50,13 @@ export class Sealer {
   #interrupt = new AbortController()
   /** The readers that wait for the current pass. */
   readonly #readers: (() => void)[] = []
+  /** The files that these readers need. */
+  readonly #wanted = new Set<string>()
   #isStalled = false
   #bytes = 0
   #runs = 0
   #added = 0
+  /** All seals with lower numbers are written. */
   #done = 0
   #isStopped = false
 
@@ -70,8 +81,7 @@ export class Sealer {
 
   add(seal: Seal): void {
     this.#options.pages.markWritten(seal.segment.name, 0)
-    this.#waiting.push(seal)
-    this.#added++
+    this.#waiting.push({ ...seal, number: this.#added++ })
     this.#count(seal, 1)
     this.#start()
   }
@@ -91,6 +101,7 @@ export class Sealer {
   async reach({ name, pages }: Segment): Promise<void> {
     while (this.isPending(name, pages)) {
       if (this.#isStalled) throw new MeshError('Overloaded', `this node has no disk space to write the segment ${name}`)
+      this.#wanted.add(name)
       await new Promise<void>((resolve) => this.#readers.push(resolve))
     }
   }
@@ -132,7 +143,7 @@ export class Sealer {
     // The other seals of the entry join this pass.
     await nextTurn(clock)
     if (this.#isStopped) return
-    const seals = this.#waiting.splice(0)
+    const seals = this.#takePass()
     // The file of a deleted segment is removed at once if the disk lacks space.
     const needed = seals.filter(({ segment }) => pages.has(segment.name))
     const segments = new Map(needed.map(({ segment }) => [segment.name, segment]))
@@ -155,6 +166,24 @@ export class Sealer {
     this.#finish(seals)
   }
 
+  /** The seals of one entry stay together, since they often read the same entries of the log. */
+  #takePass(): Seal[] {
+    const files = new Set<string>()
+    let [count, index] = [0, 0]
+    for (const { segment } of this.#waiting) {
+      if (files.size >= PASS_FILES && segment.index !== index) break
+      files.add(segment.name)
+      index = segment.index
+      count++
+    }
+    const oldest = this.#waiting.splice(0, count)
+    if (this.#wanted.size === 0) return oldest
+    const isWanted = ({ segment }: Seal) => this.#wanted.has(segment.name)
+    const wanted = this.#waiting.filter(isWanted)
+    this.#waiting = this.#waiting.filter((seal) => !isWanted(seal))
+    return [...oldest, ...wanted]
+  }
+
   async #put(segment: Segment, range: PageRange, signal: AbortSignal): Promise<void> {
     const { clock, onProgress, onStallEnded, pages } = this.#options
     while (!signal.aborted && !(await pages.put(segment, range, this.#bytes))) {
@@ -169,12 +198,13 @@ export class Sealer {
   }
 
   #wakeReaders(): void {
+    this.#wanted.clear()
     for (const wake of this.#readers.splice(0)) wake()
   }
 
   #finish(seals: readonly Seal[]): void {
     for (const seal of seals) this.#count(seal, -1)
-    this.#done += seals.length
+    this.#done = this.#waiting[0]?.number ?? this.#added
     this.#options.onProgress()
   }
 

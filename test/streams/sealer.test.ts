@@ -1,7 +1,7 @@
 /** The sealer's limits, and the removal of files. */
 import { describe, expect, it } from 'vitest'
-import { holdSegmentWrites } from './support/held-writes.ts'
-import { Replicas } from './support/replicas.ts'
+import { holdSegmentWrites, recordSegmentWrites } from './support/held-writes.ts'
+import { bodyOf, Replicas } from './support/replicas.ts'
 
 const MIB = 1024 * 1024
 
@@ -41,6 +41,31 @@ it('A seal counts as waiting until its pages are synced', async () => {
   release()
   await world.pass(1_000)
   expect([isWritten(), node.segments.unsealedBytes, node.resumes]).toEqual([true, 0, 1])
+})
+
+it.each([0, 100, 199])('A read of segment %i waits for few of the 200 that wait for the disk', async (number) => {
+  const world = new Replicas()
+  const node = world.nodes[0]!
+  const writes = recordSegmentWrites(node.disk)
+  const first = world.client.sequence
+  world.publishEach(new Array(200).fill(20_000))
+  const { isWritten } = node.segments.hold()
+  const [message] = await node.read(world.machine.segments()[number]!)
+  expect([message!.body === bodyOf(first + number, 20_000), isWritten()]).toEqual([true, false])
+  expect(writes.length).toBeLessThan(30)
+  await world.sealed()
+  expect([isWritten(), writes.length, node.segments.unsealedBytes]).toEqual([true, 200, 0])
+})
+
+it('Seals that were written early for a reader do not stand in for older ones that a checkpoint needs', async () => {
+  const world = new Replicas()
+  const node = world.nodes[0]!
+  world.publishEach(new Array(41).fill(20_000))
+  const [{ isWritten }, older] = [node.segments.hold(), world.machine.segments()]
+  world.publishEach(new Array(40).fill(20_000))
+  for (const segment of world.machine.segments().slice(41)) void node.segments.reader.read(segment, segment.first, 1, 1)
+  await world.pass(60_000, isWritten)
+  expect(older.filter(({ name }) => !node.names.includes(name))).toEqual([])
 })
 
 it('A segment and its directory entry survive a power failure as soon as the seal counts as written', async () => {
