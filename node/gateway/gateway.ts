@@ -253,6 +253,7 @@ export class Gateway implements ClientEffects {
       case 'staleFrame':
       case 'bootRefused':
       case 'failsOften':
+      case 'keyExpired':
       case 'consumerGroupChanged':
       case 'scheduleChanged':
       case 'seal':

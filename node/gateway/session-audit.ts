@@ -19,7 +19,7 @@ type Audited = Extract<Effect, { type: 'audited' }>
 export class SessionAudit {
   readonly #address: string | undefined
   readonly #write: (line: Line) => void
-  readonly #limits: Readonly<Record<'rejection' | 'routine', LineLimit>>
+  readonly #limits: Readonly<Record<'rejection' | 'frequent' | 'routine', LineLimit>>
   readonly #loggedRoutines = new Set<string>()
   /** The calls that are under way, and whether the cluster has rejected one of their commands. */
   readonly #calls = new Map<AdapterCall, boolean>()
@@ -29,6 +29,7 @@ export class SessionAudit {
     this.#write = write
     this.#limits = {
       rejection: new LineLimit(REJECTION_LINES_MAX, now),
+      frequent: new LineLimit(ROUTINE_LINES_MAX, now),
       routine: new LineLimit(ROUTINE_LINES_MAX, now),
     }
   }

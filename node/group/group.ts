@@ -25,6 +25,7 @@ import { every } from '../base/clock.ts'
 import { nextTurn, runInSlices } from '../base/time-slice.ts'
 import type { NodeConfig } from '../config/config.ts'
 import type { FreeSpace } from '../disk/free-space.ts'
+import { ExpiryLog } from '../logging/audit.ts'
 import { type Boot, type Effect, encodeNodeCommand, Machine, type RestoredState } from '../machine/index.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { Identity } from '../storage/store/identity.ts'
@@ -88,6 +89,7 @@ export class Group implements StateMachine {
   readonly #failureDetector: FailureDetector
   readonly #clusterClock: ClusterClock
   readonly #schedules: ScheduleRunner
+  readonly #expiries: ExpiryLog
   readonly #endChecks: () => void
   #role: RoleChange = { role: 'follower', term: 0, leader: undefined, established: false }
   #registered = false
@@ -109,6 +111,7 @@ export class Group implements StateMachine {
     this.machine = new Machine(group.id)
     if (recovered !== undefined) this.machine.restore(recovered.restored)
     this.driver = this.#makeDriver()
+    this.#expiries = new ExpiryLog(config.logger, () => clock.now())
     this.#clusterClock = new ClusterClock({
       clock,
       wallNow,
@@ -396,8 +399,11 @@ export class Group implements StateMachine {
     if (effect.type === 'consumerGroupChanged') this.coordinator.wake(effect.group)
     if (effect.type === 'scheduleChanged') this.#schedules.wake()
     if (effect.type === 'bootRefused') this.#bootRefused(effect)
-    // Only the leader logs this, to avoid duplicates.
-    if (effect.type === 'failsOften' && this.#role.role === 'leader') this.#logFailures(effect.queue, effect.failures)
+    // Only the leader logs these, to avoid duplicates.
+    if (this.#role.role !== 'leader') return
+    if (effect.type === 'failsOften') this.#logFailures(effect.queue, effect.failures)
+    // Before it is established, a leader applies the entries of former terms, also those that it replays after a start.
+    if (effect.type === 'keyExpired' && this.#role.established) this.#expiries.add(effect.kind, effect.name)
   }
 
   #logFailures(queue: string, failures: number): void {

@@ -77,6 +77,28 @@ export class LineLimit {
   }
 }
 
+/** Expiries that are logged per minute, of lists and of streams each. Some programs give every reply a list with a TTL. */
+const EXPIRY_LINES_MAX = 120
+
+/** Logs the lists and streams that were deleted at the end of their TTLs, with the action of the same deletion by a client. */
+export class ExpiryLog {
+  readonly #logger: Logger
+  readonly #limits: Readonly<Record<'list' | 'stream', LineLimit>>
+
+  constructor(logger: Logger, now: () => number) {
+    this.#logger = logger
+    this.#limits = { list: new LineLimit(EXPIRY_LINES_MAX, now), stream: new LineLimit(EXPIRY_LINES_MAX, now) }
+  }
+
+  add(kind: 'list' | 'stream', subject: string): void {
+    const omission = this.#limits[kind].take()
+    if (omission === undefined) return
+    const action = kind === 'list' ? 'purgeQueue' : 'deleteStream'
+    const line = { action, subject, detail: 'its TTL has ended', result: 'done' }
+    logAudit(this.#logger, { by: 'the cluster', from: undefined, ...line, ...omission })
+  }
+}
+
 export class FailedLoginLog {
   readonly #logger: Logger
   readonly #limit: LineLimit

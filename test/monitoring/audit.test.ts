@@ -1,6 +1,8 @@
 /** The audit lines that docs/SECURITY.md promises, for each protocol. */
 import { describe, expect, it } from 'vitest'
 import { SessionAudit } from '../../node/gateway/session-audit.ts'
+import { ExpiryLog } from '../../node/logging/audit.ts'
+import { eventually } from '../support/eventually.ts'
 import { type Scene, setUps, type UserName, useProtocols } from './protocols.ts'
 
 const { sceneOf, auditLines, changesOf } = useProtocols()
@@ -182,6 +184,75 @@ describe('no audit line', () => {
 
   it.each(publishes)('for a rejected publish: %s', async (_, setUp, _action, call) => {
     expect(await linesOf('stranger', setUp, call)).toEqual([])
+  })
+})
+
+describe('commits from outside a Kafka group', () => {
+  /** Returns the lines for these commits of one connection. Each has the offsets of two partitions. */
+  async function linesOfCommits(...commits: number[][]): Promise<string[]> {
+    const { name, root, kafka } = sceneOf('owner')
+    await root.stream(name).declare({ retention: 'forever', partitions: 2 })
+    const client = await kafka()
+    auditLines.length = 0
+    for (const offsets of commits) {
+      const partitions = offsets.map((committedOffset, partitionIndex) => ({ partitionIndex, committedOffset }))
+      await client.call('OffsetCommit', {
+        groupId: name,
+        generationIdOrMemberEpoch: -1,
+        topics: [{ name, partitions }],
+      })
+    }
+    for (const line of auditLines) {
+      expect(line).toMatchObject({ by: 'owner', from: '127.0.0.1', action: 'seekGroup', subject: name, result: 'done' })
+    }
+    return auditLines.map(({ detail }) => `${detail}`.replace(`stream '${name}', `, ''))
+  }
+
+  it('have no line if they move no offset', async () => {
+    expect(await linesOfCommits([5], [5, 7], [5, 7])).toEqual([])
+  })
+
+  it('have one line for all moves forward, and one for each move backward', async () => {
+    expect(await linesOfCommits([1, 1], [2, 1], [3, 3], [4, 2], [5, 5], [0, 5])).toEqual([
+      'partition 0 from 1 to 2',
+      'partition 1 from 3 to 2, and 1 more',
+      'partition 0 from 5 to 0',
+    ])
+  })
+
+  it('have at most 10 lines per minute for moves backward', async () => {
+    const lines = await linesOfCommits(...Array.from({ length: 25 }, (_, i) => [25 - i]))
+    // A slow run may reach into a second minute.
+    expect([lines.length >= 10, lines.length <= 20]).toEqual([true, true])
+  })
+})
+
+describe('the end of a TTL', () => {
+  it.each([
+    ['list', 'purgeQueue'],
+    ['stream', 'deleteStream'],
+  ] as const)('has a line for a %s, and none for a value', async (setUp, action) => {
+    const [value, scene] = [sceneOf('owner'), sceneOf('owner')]
+    await Promise.all([setUps.value(value), setUps[setUp](scene)])
+    auditLines.length = 0
+    await scene.redis().pipeline().pexpire(value.name, 1).pexpire(scene.name, 2).exec()
+    await eventually(() => auditLines.length > 1)
+    expect(auditLines).toMatchObject([
+      { by: 'owner', action: 'expire' },
+      { by: 'the cluster', action, subject: scene.name, detail: 'its TTL has ended', result: 'done' },
+    ])
+  })
+
+  it('of many lists has limited lines, and hides no stream', () => {
+    const [lines, clock] = [[] as unknown[], { ms: 0 }]
+    const ignore = () => {}
+    const logger = { debug: ignore, info: ignore, error: ignore, warn: (_: string, line?: object) => lines.push(line) }
+    const log = new ExpiryLog(logger, () => clock.ms)
+    for (let i = 0; i < 200; i++) log.add('list', `reply-${i}`)
+    log.add('stream', 'orders')
+    clock.ms += 60_000
+    log.add('list', 'jobs')
+    expect(lines.slice(120)).toMatchObject([{ subject: 'orders' }, { subject: 'jobs', omitted: 80 }])
   })
 })
 

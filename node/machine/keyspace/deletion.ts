@@ -79,7 +79,12 @@ export function expireKey(context: ApplyContext, object: Queue | Stream): number
   clearKeyTtl(state, object)
   const isDeletable =
     object instanceof Stream ? object.asKey!.expiresInUse || !hasDependents(state, object) : listLength(object) > 0
-  if (isDeletable) removeKey(context, state.detached, object.name)
+  const { name } = object
+  if (isDeletable) removeKey(context, state.detached, name)
+  const remains = object instanceof Stream ? state.streams.has(name) : listLength(object) > 0
+  if (isDeletable && !remains) {
+    context.effects.push({ type: 'keyExpired', kind: object instanceof Stream ? 'stream' : 'list', name })
+  }
   return 1 + state.walked - walked
 }
 

@@ -172,8 +172,10 @@ export type Effect =
       readonly detail?: string
       readonly code?: string
       /** Clients can cause very many such lines, so the node limits them (node/gateway/session-audit.ts). */
-      readonly limit?: 'routine' | 'rejection'
+      readonly limit?: 'routine' | 'frequent' | 'rejection'
     }
+  /** A list or a stream was deleted because its TTL has ended. The leader writes that to its audit log. */
+  | { readonly type: 'keyExpired'; readonly kind: 'list' | 'stream'; readonly name: string }
   /** Messages in this queue have failed so often that they may be poison messages. */
   | { readonly type: 'failsOften'; readonly queue: string; readonly failures: number }
   /** The number of messages that this entry dead-lettered for this reason. */

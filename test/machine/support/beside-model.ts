@@ -228,6 +228,7 @@ function compareEffects(machine: Machine, model: Model, effects: readonly Effect
     'failsOften',
     'deadLettered',
     'audited',
+    'keyExpired',
     'acknowledged',
   ]
   const others = effects.filter((effect) => !apart.includes(effect.type) || isRepeat(effect)).map(withoutMeasures)
