@@ -225,7 +225,8 @@ export class Executor {
   /** Runs a blocked command again whenever it may succeed, until it does or its time is over. */
   async #wait(raw: RawClient, request: Request, first: Blocked): Promise<Reply> {
     const { signal } = this.#output
-    const waiter = this.#connection.services.waiters.add(first)
+    const { host, waiters } = this.#connection.services
+    const waiter = waiters.add(first, (name) => host.may(raw.session, 'queues', name))
     const startMs = systemClock.now()
     let isOver = false
     const timeOut = () => {

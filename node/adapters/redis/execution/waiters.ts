@@ -9,7 +9,7 @@ import { backgroundClock, nextTick } from '../../../base/clock.ts'
 import type { Keyspace } from '../../shared/keyspace.ts'
 import type { Args } from '../arguments.ts'
 
-/** No change is reported when the node installs a checkpoint, so all waiters are checked at this interval. */
+/** No change is reported when the node installs a checkpoint or a user loses a permission, so all waiters are checked at this interval. */
 const CHECK_MS = 1_000
 /** A blocked pop uses its queue so many times within `expiresMs`, but not more often than the shortest interval. */
 const RENEWALS_PER_EXPIRY = 3
@@ -45,6 +45,7 @@ export interface Waiter {
 
 interface Waiting {
   blocked: Blocked
+  readonly mayUse: (name: string) => boolean
   /** Undefined while its command runs. */
   wake: (() => void) | undefined
 }
@@ -71,9 +72,10 @@ export class Waiters {
     return this.#size
   }
 
-  add(first: Blocked): Waiter {
+  /** Once `mayUse` fails for one of its keys, the waiter is woken, so that its command gets the error. */
+  add(first: Blocked, mayUse: (name: string) => boolean): Waiter {
     const { names } = first
-    const waiting: Waiting = { blocked: first, wake: undefined }
+    const waiting: Waiting = { blocked: first, mayUse, wake: undefined }
     if (this.#size++ === 0) this.#checkLater()
     for (const name of names) {
       const known = this.#byName.get(name) ?? {
@@ -109,7 +111,10 @@ export class Waiters {
 
   #checkLater(): void {
     this.#cancelCheck = backgroundClock.setTimer(CHECK_MS, () => {
-      for (const name of this.#byName.keys()) this.#note(name)
+      for (const [name, { all }] of this.#byName) {
+        for (const waiting of all) if (!waiting.mayUse(name)) wake(waiting)
+        this.#note(name)
+      }
       this.#checkLater()
     })
   }
