@@ -54,12 +54,14 @@ export class StreamReads {
   async infoAt(name: string, wallMs: number): Promise<StreamInfo> {
     const info = this.#machine.stream(name)
     if (info === undefined) throw noSuchStreamError(name)
-    const offsetsAtTime: number[] = []
-    for (const [number, found] of this.#machine.findTime(name, wallMs)!.entries()) {
-      const offset = typeof found === 'number' ? found : await this.#options.segments().offsetAtTime(found, wallMs)
-      offsetsAtTime.push(Math.max(offset, info.partitions[number]!.first))
+    const offsets: number[] = []
+    for (const found of this.#machine.findTime(name, wallMs)!) {
+      offsets.push(typeof found === 'number' ? found : await this.#options.segments().offsetAtTime(found, wallMs))
     }
-    return { ...info, offsetsAtTime }
+    // The stream may have been trimmed, grown or replaced during the search.
+    const now = this.#machine.stream(name)
+    if (now?.identity !== info.identity || now.partitions.length !== offsets.length) return this.infoAt(name, wallMs)
+    return { ...now, offsetsAtTime: offsets.map((offset, number) => Math.max(offset, now.partitions[number]!.first)) }
   }
 
   /**
