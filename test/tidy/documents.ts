@@ -66,9 +66,13 @@ export function checkPaths(markdown: string, folder: string, exists: (file: stri
  */
 export function checkAnchors(markdown: string, read: (file: string) => string | undefined): string[] {
   const problems: string[] = []
-  for (const [, file, anchor] of markdown.matchAll(/\]\((?![a-z]+:)([^)#\s]*)#([^)\s]+)\)/g)) {
-    const target = file === '' ? markdown : read(file!)
-    if (target !== undefined && !anchorsOf(target).has(anchor!))
+  const anchorsByFile = new Map<string, ReadonlySet<string> | undefined>()
+  for (const [, file = '', anchor] of markdown.matchAll(/\]\((?![a-z]+:)([^)#\s]*)#([^)\s]+)\)/g)) {
+    if (!anchorsByFile.has(file)) {
+      const target = file === '' ? markdown : read(file)
+      anchorsByFile.set(file, target === undefined ? undefined : anchorsOf(target))
+    }
+    if (anchorsByFile.get(file)?.has(anchor!) === false)
       problems.push(`a link to ${file}#${anchor}: there is no such heading`)
   }
   return problems
@@ -96,10 +100,20 @@ function anchorsOf(markdown: string): ReadonlySet<string> {
  * `…` stands for the parts that vary.
  */
 export function checkQuotes(markdown: string, sources: Iterable<{ readonly text: string }>): string[] {
-  const source = [...sources].map(({ text }) => text.replaceAll(/\s+/g, ' ')).join('\n')
+  const texts = [...sources].map(onOneLine)
   const prose = markdown.replaceAll(/^ *```.*?^ *```$/gms, '').replaceAll(/\s+/g, ' ')
   const quotes = [...prose.matchAll(/`([A-Za-z…][A-Za-z ,:;'…-]*)`/g)].map(([, quote]) => quote!)
   const fragments = quotes.filter((quote) => !quote.startsWith('meshmq ')).flatMap((quote) => quote.split('…'))
   const parts = fragments.map((part) => part.trim()).filter((part) => part.split(' ').length >= 3)
-  return parts.filter((part) => !source.includes(part)).map((part) => `'${part}' is quoted, but no source contains it`)
+  return parts
+    .filter((part) => !texts.some((text) => text.includes(part)))
+    .map((part) => `'${part}' is quoted, but no source contains it`)
+}
+
+/** A cache: each document is compared with all sources. */
+const knownLines = new WeakMap<object, string>()
+
+function onOneLine(source: { readonly text: string }): string {
+  if (!knownLines.has(source)) knownLines.set(source, source.text.replaceAll(/\s+/g, ' '))
+  return knownLines.get(source)!
 }

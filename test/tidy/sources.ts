@@ -61,10 +61,11 @@ export function isIn(file: string, folder: string): boolean {
 }
 
 function parse(file: string, text: string): Source {
-  return { path: file, text, tree: ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true) }
+  const options = { languageVersion: ts.ScriptTarget.Latest, jsDocParsingMode: ts.JSDocParsingMode.ParseNone }
+  return { path: file, text, tree: ts.createSourceFile(file, text, options, true) }
 }
 
-/** A cache: many rules need the imports of each file, and finding them visits the whole syntax tree. */
+/** A cache: many rules need the imports of each file, and finding them searches the syntax tree. */
 const knownImports = new WeakMap<Source, readonly Import[]>()
 
 export function importsOf(source: Source): readonly Import[] {
@@ -84,9 +85,9 @@ function findImports(source: Source): Import[] {
     } else if (ts.isCallExpression(node) && node.expression.kind === ts.SyntaxKind.ImportKeyword) {
       if (node.arguments[0] !== undefined) add(node.arguments[0], ['*'])
     } else if (ts.isImportTypeNode(node) && ts.isLiteralTypeNode(node.argument)) add(node.argument.literal, ['*'])
-    ts.forEachChild(node, visit)
+    if (source.text.slice(node.pos, node.end).includes('import')) ts.forEachChild(node, visit)
   }
-  visit(source.tree)
+  ts.forEachChild(source.tree, visit)
   return found
 }
 
