@@ -52,17 +52,31 @@ const projects = [
     ),
     isolate: false,
   },
+  // These replace modules, clocks or other process-wide state.
+  {
+    name: 'processes-isolated',
+    include: files(
+      'adapters/{redis,sqs}/**/*',
+      'cli/check-lag',
+      'client/connection/sockets',
+      'peers/{peer-sockets,slow-links}',
+      'proof/upgrade',
+      '{deploy,runtimes,system}/**/*',
+    ),
+    ...withProcesses,
+  },
   // The files that need a port or a child process, in folders where the others do not.
   {
     name: 'processes-exceptions',
     include: files(
-      'client/{ws/{frame-writer,read-small-frames},connection/sockets}',
+      'client/ws/{frame-writer,read-small-frames}',
       'net/{certificate-renewal,frame-sockets}',
-      'peers/{dialer,mesh,peer-sockets,slow-links}',
+      'peers/{dialer,mesh}',
       'storage/{kill,shortage-retry,volume-space}',
       'testing/process',
       'integration/disk',
     ),
+    isolate: false,
     ...withProcesses,
   },
   // These observe or change process-wide state.
@@ -71,13 +85,13 @@ const projects = [
     include: files(
       'client/{closing-from-within,base/{logging,unawaited-promises}}',
       'group/body-reader',
-      '{config,logging,testing}/**/*',
+      'testing/two-packages',
     ),
   },
   {
     name: 'quick',
     include: files(
-      '{client,machine,raft,sim,storage,tidy,wire}/**/*',
+      '{client,config,logging,machine,raft,sim,storage,testing,tidy,wire}/**/*',
       '{auth,checkpointing,core,disk,gateway,group,listeners,members,net,peers,requests,streams}/**/*',
       'tidy',
       'adapters/amqp/{ack-timeouts,codec,errors,large-bodies,local-replies,login,message,queue-arguments,unknown-arguments}',
@@ -88,23 +102,25 @@ const projects = [
     ),
     isolate: false,
   },
-  { name: 'processes-shared', include: files('integration/**/*', 'jepsen/check/**/*'), isolate: false },
-  { name: 'processes', include: files('**/*'), ...withProcesses },
+  { name: 'processes', include: files('**/*'), isolate: false, ...withProcesses },
 ]
+
+const common = {
+  // These limits are for hangs. The longest random tests take 30 s on a slow machine whose cores are both busy,
+  // and ten times as long with all their runs.
+  testTimeout: process.env.MESHMQ_RUNS === 'all' ? 900_000 : 180_000,
+  hookTimeout: 90_000,
+  setupFiles: ['test/support/setup.ts'],
+  pool: 'forks',
+}
 
 export default defineConfig({
   test: {
-    // These limits are for hangs. The longest random tests take 30 s on a slow machine whose cores are both busy,
-    // and ten times as long with all their runs.
-    testTimeout: process.env.MESHMQ_RUNS === 'all' ? 900_000 : 180_000,
-    hookTimeout: 90_000,
-    setupFiles: ['test/support/setup.ts'],
-    pool: 'forks',
+    // Projects must not inherit this (by `extends`), since a project's own value overrides the flag `--maxWorkers`.
     maxWorkers: 2,
     reporters: ['default', new SlowestFiles(), ...(report === undefined ? [] : [json])],
     projects: projects.map((project, index) => ({
-      extends: true,
-      test: { ...project, exclude: projects.slice(0, index).flatMap(({ include }) => include) },
+      test: { ...common, ...project, exclude: projects.slice(0, index).flatMap(({ include }) => include) },
     })),
   },
 })

@@ -4,10 +4,13 @@ import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import os from 'node:os'
 import path from 'node:path'
-import { afterAll, inject } from 'vitest'
+import { inject } from 'vitest'
+import { perFile } from '../support/per-file.ts'
 
-const folder = mkdtempSync(path.join(os.tmpdir(), 'meshmq-cli-'))
-afterAll(() => rmSync(folder, { recursive: true, force: true }))
+const configHome = perFile(
+  () => mkdtempSync(path.join(os.tmpdir(), 'meshmq-cli-')),
+  (folder) => rmSync(folder, { recursive: true, force: true }),
+)
 
 /** The program to start with Node. */
 export const program = inject('cliProgram')
@@ -31,7 +34,7 @@ export class CliProcess {
   constructor(args: readonly string[], environment: Readonly<Record<string, string>> = {}, file = program) {
     this.child = spawn(process.execPath, [file, ...args], {
       // XDG_CONFIG_HOME hides the developer's own saved contexts.
-      env: { PATH: process.env.PATH, HOME: process.env.HOME, XDG_CONFIG_HOME: folder, ...environment },
+      env: { PATH: process.env.PATH, HOME: process.env.HOME, XDG_CONFIG_HOME: configHome(), ...environment },
       stdio: ['pipe', 'pipe', 'pipe'],
     })
     this.child.stdout!.setEncoding('utf8').on('data', (text: string) => {

@@ -18,6 +18,13 @@ function testFiles(): string[] {
     .filter((file) => /\.(test|spec)\.[cm]?[jt]sx?$/.test(file))
 }
 
+it('no project overrides the number of workers that a script asks for', async () => {
+  const vitest = await createVitest('test', { root, watch: false, maxWorkers: 3 })
+  onTestFinished(() => vitest.close())
+  const counts = vitest.projects.map(({ config }) => config.maxWorkers ?? vitest.config.maxWorkers)
+  expect(new Set(counts)).toEqual(new Set([3]))
+})
+
 it('every test file is run by exactly one stage of the full check', async () => {
   const vitest = await createVitest('test', { root, watch: false })
   onTestFinished(() => vitest.close())

@@ -1,37 +1,40 @@
 /** A real node and AMQP clients, for tests of channel methods. */
 import amqp, { type Channel, type ChannelModel, type ConfirmChannel, type GetMessage } from 'amqplib'
-import { afterAll, beforeAll } from 'vitest'
 import type { Client, ConnectOptions } from '../../../client/index.ts'
 import { TestMesh } from '../../integration/mesh.ts'
 import { metricOf } from '../../support/admin.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
+import { nextNumber, perFile } from '../../support/per-file.ts'
 import { type Introduction, RawClient } from './raw-client.ts'
 
-let mesh: TestMesh
-let names = 0
-let nodeOptions = {}
+const nodeOptions = perFile(
+  () => ({ amqp: { listen: '127.0.0.1:0' } }),
+  () => {},
+)
 
-beforeAll(async () => {
-  mesh = await TestMesh.start({ ...nodeOptions, amqp: { listen: '127.0.0.1:0' } }, 1)
-})
+/** The file's node starts when a test first needs it. */
+const startedMesh = perFile(
+  () => TestMesh.start(nodeOptions(), 1),
+  async (mesh) => (await mesh).close(),
+)
 
-afterAll(() => mesh.close())
+async function amqpPort(): Promise<number> {
+  return (await startedMesh()).node('n1').amqpPort!
+}
 
 /** Gives the node further options. Call it at the top level of the test file. */
 export function configureNode(options: Parameters<typeof TestMesh.start>[0] & object): void {
-  nodeOptions = options
+  Object.assign(nodeOptions(), options)
 }
 
 /** A name that no other test of the file uses. */
 export function newName(): string {
-  return `test.${++names}`
+  return `test.${nextNumber()}`
 }
 
 export async function connect(virtualHost = '/'): Promise<ChannelModel> {
-  const connection = await amqp.connect(
-    `amqp://127.0.0.1:${mesh.node('n1').amqpPort}/${encodeURIComponent(virtualHost)}`,
-  )
+  const connection = await amqp.connect(`amqp://127.0.0.1:${await amqpPort()}/${encodeURIComponent(virtualHost)}`)
   let isOpen = true
   connection.on('error', () => {}).on('close', () => (isOpen = false))
   closeAfterTest({ close: async () => void (isOpen && (await connection.close())) })
@@ -45,18 +48,19 @@ export async function openChannel(virtualHost?: string): Promise<ConfirmChannel>
 
 /** Opens a frame-level client, with channel 1 open. */
 export async function openRaw(introduction?: Introduction): Promise<RawClient> {
-  const client = closeAfterTest(await RawClient.open(mesh.node('n1').amqpPort!, introduction))
+  const client = closeAfterTest(await RawClient.open(await amqpPort(), introduction))
   await client.openChannel(1)
   return client
 }
 
 /** Connects an SDK client to the same node. */
-export function sdk(options?: Partial<ConnectOptions>): Promise<Client> {
-  return mesh.client('n1', options)
+export async function sdk(options?: Partial<ConnectOptions>): Promise<Client> {
+  return (await startedMesh()).client('n1', options)
 }
 
 /** Whether the node holds messages back because a client does not read. */
 export async function hasSlowClient(): Promise<boolean> {
+  const mesh = await startedMesh()
   return (await metricOf(mesh.url('n1'), 'meshmq_client_connections{state="slow"}')) === 1
 }
 

@@ -2,10 +2,9 @@
 import type { Channel, ChannelModel, ConfirmChannel, ConsumeMessage, Options } from 'amqplib'
 import { describe, expect, it } from 'vitest'
 import { eventually } from '../../support/eventually.ts'
+import { nextNumber } from '../../support/per-file.ts'
 
 type Arguments = Record<string, unknown>
-
-let names = 0
 
 /** A consumer that acknowledges nothing by itself. */
 export class Reading {
@@ -26,7 +25,7 @@ export class Reading {
 
 /** A stream with a new name, and a channel on a connection of its own. */
 export class Scene {
-  readonly name = `stream.${++names}`
+  readonly name = `stream.${nextNumber()}`
   readonly connection: ChannelModel
   readonly channel: ConfirmChannel
   /** The error with which the broker closes the channel or the connection. */

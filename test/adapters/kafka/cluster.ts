@@ -4,14 +4,13 @@ import { afterAll, beforeAll } from 'vitest'
 import { WireClient } from '../../../jepsen-lite/workloads/kafka/wire-client.ts'
 import { TestMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
+import { nextNumber } from '../../support/per-file.ts'
 
 export const KAFKA = { kafka: { listen: '127.0.0.1:0' } }
 
-let names = 0
-
 /** A name that no other test of the file uses. */
 export function newName(): string {
-  return `test.${++names}`
+  return `test.${nextNumber()}`
 }
 
 export function portOf(mesh: TestMesh, id = 'n1'): number {
