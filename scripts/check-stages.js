@@ -5,10 +5,19 @@
  * |-----------------|----------------------------------------------------------------------------------|
  * | `budgetSeconds` | the usual duration on two cores in `npm run check`. Exceeding it is not an error |
  * | `isRequired`    | a failure aborts the run                                                         |
- * | `isAlone`       | the stage uses both cores, so nothing runs concurrently                          |
- * | `isBackground`  | the stage runs at low priority, concurrently with stages that mostly wait        |
+ * | `lane`          | when the stage runs (see below). Default: `last`                                 |
  * | `hasTests`      | the stage writes a vitest report                                                 |
  * | `repeatOn`      | an exit code that causes one retry                                               |
+ *
+ * The stages of a lane run one after another.
+ *
+ * | Lane         | When it runs                   | Its stages                                                           |
+ * |--------------|--------------------------------|----------------------------------------------------------------------|
+ * | `first`      | alone                          | use both cores                                                       |
+ * | `processes`  | after `first`                  | often wait for timers and sockets                                    |
+ * | `beside`     | concurrently with `processes`  | need about one core, and leave the default ports (7101 to 7103) free |
+ * | `last`       | after `processes` and `beside` | need prompt CPU time, as fault runs do, or the default ports         |
+ * | `background` | after `first`, at low priority | only compute, so they use the CPU time that the others leave         |
  */
 
 /** The README's line for the tests. CI runs its two commands, with lint and types between them. */
@@ -33,7 +42,7 @@ export const buildStage = {
   command: 'npm run build',
   budgetSeconds: 30,
   isRequired: true,
-  isAlone: true,
+  lane: 'first',
 }
 
 export function stagesOf(isFull) {
@@ -42,20 +51,26 @@ export function stagesOf(isFull) {
   const withPrograms = (command) => `node scripts/install-programs.js && ${command}`
   const schedules = faults('faults-schedules', 'schedules', 'kill,partition,clock')
   return [
-    { name: 'install', command: INSTALL, budgetSeconds: 40, isRequired: true, isAlone: true },
-    { name: 'lint', command: 'npm run lint', budgetSeconds: 15, isRequired: true, isAlone: true },
-    { name: 'types', command: 'npm run types', budgetSeconds: 25, isRequired: true, isAlone: true },
-    { name: 'test', command: TEST, budgetSeconds: 100, isAlone: true, hasTests: true },
-    { name: 'scale', command: 'npm run test:scale', budgetSeconds: 100, isAlone: true, hasTests: true },
-    { name: 'processes', command: 'npm run test:processes', budgetSeconds: 320, hasTests: true },
-    { name: 'programs', command: withPrograms('npm run test:programs'), budgetSeconds: 50, hasTests: true },
+    { name: 'install', command: INSTALL, budgetSeconds: 40, isRequired: true, lane: 'first' },
+    { name: 'lint', command: 'npm run lint', budgetSeconds: 15, isRequired: true, lane: 'first' },
+    { name: 'types', command: 'npm run types', budgetSeconds: 25, isRequired: true, lane: 'first' },
+    { name: 'test', command: TEST, budgetSeconds: 80, lane: 'first', hasTests: true },
+    { name: 'scale', command: 'npm run test:scale', budgetSeconds: 100, lane: 'first', hasTests: true },
+    { name: 'processes', command: 'npm run test:processes', budgetSeconds: 450, lane: 'processes', hasTests: true },
+    {
+      name: 'programs',
+      command: withPrograms('npm run test:programs'),
+      budgetSeconds: 100,
+      lane: 'beside',
+      hasTests: true,
+    },
+    { name: 'guard', command: 'npm run bench:guard', budgetSeconds: 40, lane: 'beside' },
+    { name: 'examples', command: 'npm run examples', budgetSeconds: 60, lane: 'beside' },
+    { name: 'guide', command: 'node scripts/check-guide.js', budgetSeconds: 100, lane: 'beside' },
+    { name: 'api-docs', command: 'npm run docs:api -- --check', budgetSeconds: 30, lane: 'beside' },
+    { name: 'packaging', command: 'npm run packaging', budgetSeconds: 90, lane: 'beside' },
     { name: 'dashboard', command: withPrograms('npm run test:dashboard'), budgetSeconds: 70, hasTests: true },
-    { name: 'guard', command: 'npm run bench:guard', budgetSeconds: 20 },
     { name: 'start', command: 'node scripts/check-start.js', budgetSeconds: 15 },
-    { name: 'examples', command: 'npm run examples', budgetSeconds: 20 },
-    { name: 'guide', command: 'node scripts/check-guide.js', budgetSeconds: 30 },
-    { name: 'api-docs', command: 'npm run docs:api -- --check', budgetSeconds: 15 },
-    { name: 'packaging', command: 'npm run packaging', budgetSeconds: 45 },
     faults('faults-lost-writes', 'queue', 'lost-writes', MIXED_ON_SMALL_LOG),
     faults('faults-partition', 'linearizable', 'partition'),
     faults('faults-adapters', 'adapters', 'kill,partition', '', 20),
@@ -82,12 +97,12 @@ export function stagesOf(isFull) {
       differential('sqs', 'moto'),
       differential('redis', 'redis'),
       // This takes a minute if each mutation's recorded seed still finds it, and much longer otherwise.
-      { name: 'sim-selftest', command: 'npm run sim:selftest', isBackground: true },
+      { name: 'sim-selftest', command: 'npm run sim:selftest', lane: 'background' },
     ),
     // The minimum coverage applies only to runs with all seeds.
-    { name: 'system', command: `npm run system -- ${seeds(40, 200)}`, isBackground: true },
-    { name: 'system-protocols', command: `npm run system:protocols -- ${seeds(20, 200)}`, isBackground: true },
-    { name: 'sim', command: `npm run sim -- ${seeds(200, 1000)}`, isBackground: true },
+    { name: 'system', command: `npm run system -- ${seeds(40, 200)}`, lane: 'background' },
+    { name: 'system-protocols', command: `npm run system:protocols -- ${seeds(20, 200)}`, lane: 'background' },
+    { name: 'sim', command: `npm run sim -- ${seeds(200, 1000)}`, lane: 'background' },
   ]
 }
 

@@ -38,7 +38,6 @@ if (!readFileSync(path.join(root, 'README.md'), 'utf8').split('\n').includes(REA
 }
 
 const scratch = mkdtempSync(path.join(os.tmpdir(), 'meshmq-check-'))
-const report = path.join(scratch, 'vitest.json')
 const startedAt = process.hrtime.bigint()
 const running = new Set()
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
@@ -51,13 +50,11 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) {
 
 /** The required stage that has failed. */
 let abortedBy
-const results = await runAll(stages.filter(({ isAlone }) => isAlone))
-const lanes = [
-  stages.filter(({ isAlone, isBackground }) => !isAlone && !isBackground),
-  stages.filter(({ isBackground }) => isBackground),
-]
-results.push(...(await Promise.all(lanes.map(runAll))).flat())
-process.exitCode = summarise(results)
+const first = await runLane('first')
+const background = runLane('background')
+const concurrent = await Promise.all([runLane('processes'), runLane('beside')])
+const last = await runLane('last')
+process.exitCode = summarise([...first, ...concurrent.flat(), ...last, ...(await background)])
 rmSync(scratch, { recursive: true, force: true })
 
 /** Selects stages by name, or all of them. Budgets do not apply to the full check. */
@@ -77,10 +74,10 @@ function fail(reason) {
   process.exit(1)
 }
 
-/** Runs the stages one after another. Those that cannot run count as failed. */
-async function runAll(lane) {
+/** Runs the stages of a lane one after another. Those that cannot run count as failed. */
+async function runLane(name) {
   const all = []
-  for (const stage of lane) {
+  for (const stage of stages.filter(({ lane = 'last' }) => lane === name)) {
     const result = abortedBy === undefined ? await run(stage) : { name: stage.name, ok: false, passed: 0, failed: 1 }
     if (!result.ok && stage.isRequired) abortedBy ??= stage.name
     all.push(result)
@@ -88,22 +85,24 @@ async function runAll(lane) {
   return all
 }
 
-/** The output of a background stage is printed when the stage ends, so that its lines stay together. */
-async function run({ name, command, budgetSeconds, isBackground, hasTests, repeatOn }) {
+/** The output of a stage that runs beside others is printed when the stage ends, so that its lines stay together. */
+async function run({ name, command, budgetSeconds, lane, hasTests, repeatOn }) {
   const secondsMax =
     budgetSeconds === undefined ? HANG_SECONDS_UNBUDGETED : Math.max(HANG_SECONDS_MIN, HANG_FACTOR * budgetSeconds)
-  const output = isBackground ? [] : undefined
-  if (!isBackground) console.log(`\n=== ${name}: ${command}`)
+  const isBackground = lane === 'background'
+  const output = isBackground || lane === 'beside' ? [] : undefined
+  const report = path.join(scratch, `${name}.json`)
+  if (output === undefined) console.log(`\n=== ${name}: ${command}`)
   const from = process.hrtime.bigint()
-  let exit = await shell(command, secondsMax, output)
+  let exit = await shell(command, { secondsMax, output, report, isBackground })
   if (repeatOn !== undefined && exit.code === repeatOn) {
     console.log(`!!! ${name}: the run is inconclusive, so it is repeated once`)
-    exit = await shell(command, secondsMax, output)
+    exit = await shell(command, { secondsMax, output, report, isBackground })
   }
   const seconds = secondsSince(from)
-  if (isBackground) console.log(`\n--- ${name}: ${command}\n${Buffer.concat(output)}--- end of ${name}`)
+  if (output !== undefined) console.log(`\n--- ${name}: ${command}\n${Buffer.concat(output)}--- end of ${name}`)
   const problems = exit.problem === undefined ? [] : [exit.problem]
-  const tests = hasTests ? countTests(problems) : { passed: 0, failed: 0 }
+  const tests = hasTests ? countTests(report, problems) : { passed: 0, failed: 0 }
   if (seconds > budgetSeconds) console.log(`!!! ${name}: slow, ${seconds.toFixed(0)} s of ${budgetSeconds} s`)
   for (const each of problems) console.log(`!!! ${name}: ${each}`)
   const ok = problems.length === 0
@@ -114,22 +113,22 @@ async function run({ name, command, budgetSeconds, isBackground, hasTests, repea
 
 /**
  * Resolves with the exit `code`, and with a `problem` unless the command succeeded. The command gets its own process
- * group, so that all its processes can be killed. If `output` is an array, it collects the output, and the command runs at
- * low priority.
+ * group, so that all its processes can be killed. If `output` is an array, it collects the output. A background command
+ * runs at low priority.
  */
-function shell(command, secondsMax, output) {
+function shell(command, { secondsMax, output, report, isBackground }) {
   return new Promise((resolve) => {
     const env = { ...process.env, CI: 'true', MESHMQ_TEST_REPORT: report, NO_COLOR: '1', FORCE_COLOR: undefined }
     if (isFull) env.MESHMQ_RUNS = 'all'
     const stdio = output === undefined ? ['ignore', 'inherit', 'inherit'] : ['ignore', 'pipe', 'pipe']
     const shellCommand = ['bash', '-c', command]
-    const [program, ...args] = output === undefined ? shellCommand : ['nice', '-n', `${LOW_PRIORITY}`, ...shellCommand]
+    const [program, ...args] = isBackground ? ['nice', '-n', `${LOW_PRIORITY}`, ...shellCommand] : shellCommand
     const child = spawn(program, args, { cwd: root, env, detached: true, stdio })
     running.add(child)
     if (output !== undefined) {
       for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => output.push(chunk))
-      lowerGroupPriority(child)
     }
+    if (isBackground) lowerGroupPriority(child)
     let timedOut = false
     const timer = setTimeout(() => {
       timedOut = true
@@ -163,7 +162,7 @@ function killGroup(child) {
 }
 
 /** Reads the report of vitest's JSON reporter (vitest.config.ts). A skipped or unfinished test is a problem, not a pass. */
-function countTests(problems) {
+function countTests(report, problems) {
   if (!existsSync(report)) {
     problems.push('no test report was written')
     return { passed: 0, failed: 0 }
@@ -171,8 +170,6 @@ function countTests(problems) {
   const { numPassedTests, numFailedTests, numPendingTests, numTodoTests, success } = JSON.parse(
     readFileSync(report, 'utf8'),
   )
-  // The next stage writes its own report.
-  rmSync(report)
   if (numPassedTests === 0) problems.push('not one test passed')
   if (numPendingTests + numTodoTests > 0) problems.push(`${numPendingTests + numTodoTests} tests were skipped`)
   if (!success && problems.length === 0) problems.push('vitest reports a failure outside of the tests')

@@ -13,6 +13,7 @@ function check(args: string[], scripts: Record<string, string>) {
   for (const file of ['scripts/check.js', 'scripts/check-stages.js', 'README.md']) {
     cpSync(path.join(root, file), path.join(folder, file))
   }
+  writeFileSync(path.join(folder, 'scripts/install-programs.js'), '')
   // The trailing `#` comments out the arguments that a stage appends.
   const logged = Object.entries({ build: 'true', ...scripts }).map(([name, script]) => {
     return [name, `echo ${name}$MESHMQ_RUNS >> ran; ${script} #`]
@@ -48,6 +49,21 @@ it.each([
 it('does all runs in the full check, and goes on after a stage that is not required', () => {
   const result = check(['--full', 'faults-kill', 'guard'], { 'bench:guard': 'exit 1', jepsen: 'true' })
   expect(result).toMatchObject({ status: 1, ran: ['buildall', 'bench:guardall', 'jepsenall'] })
+})
+
+it('runs two lanes concurrently, each with its own report, and a fault run only after both', () => {
+  const awaiting = (file: string) => `for i in $(seq 600); do [ -e ${file} ] && break; sleep 0.1; done; [ -e ${file} ]`
+  const reporting = (passed: number) => {
+    return `echo '{"numPassedTests":${passed},"numFailedTests":0,"success":true}' > $MESHMQ_TEST_REPORT`
+  }
+  // Each of the two stages writes its report, and ends only when the other one has written its own.
+  const scripts = {
+    'test:processes': `${reporting(10)}; touch a; ${awaiting('b')} && touch a-ended`,
+    'test:programs': `${reporting(200)}; touch b; ${awaiting('a')} && touch b-ended`,
+    jepsen: '[ -e a-ended ] && [ -e b-ended ]',
+  }
+  const result = check(['faults-partition', 'processes', 'programs'], scripts)
+  expect(result).toMatchObject({ status: 0, last: '214 passed, 0 failed' })
 })
 
 it('lists the stages when given an unknown one', () => {
