@@ -32,6 +32,7 @@ import {
 } from '../lifecycle/queues.ts'
 import { unreadBy } from '../queries/groups.ts'
 import { countsOf } from '../queries/stats.ts'
+import { keepLists } from '../routing/keyspace.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
 import type { Rejection } from '../state/outcomes.ts'
@@ -260,7 +261,9 @@ function useRejection(state: State, queue: Queue, ifUnused: Value, ifEmpty: Valu
   return use && { code: 'Precondition', message: `the queue '${queue.name}' has ${use}` }
 }
 
+/** An AMQP client that has checked a queue publishes to it without a further check, so a list must stay from now on. */
 export const countMessages = onQueue(({ state }, queue) => {
+  keepLists(state, [queue])
   countUse(state, queue)
   return { result: countsWithUnread(state, queue) }
 })

@@ -8,12 +8,13 @@ import { type MessageMetadata, roundedSize, withDestination, withSize } from '..
 import type { MessageRun } from '../backlog/order-key.ts'
 import { messagePosition } from '../entry/entry.ts'
 import { rememberedOf, type StoredDestination, storedDestinationOf } from '../routing/dead-letters.ts'
+import { keepLists } from '../routing/keyspace.ts'
 import { isStored, type Takers } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { orderedIn } from '../state/priorities.ts'
 import { countSizes } from '../state/size-estimate.ts'
-import { type Queue, queuedCopies, type Route, type State, settingOf } from '../state/state.ts'
+import { type Queue, queuedCopies, type Route, type State } from '../state/state.ts'
 import { makeDeadLetters } from './dead-letters.ts'
 import { schedule, scheduleRejection } from './deliver-at.ts'
 import { afterEnqueue, enqueue, overflowOf, postpone, ttlOf } from './enqueue.ts'
@@ -80,6 +81,7 @@ export function store(
   const { state } = context
   const { queues, streams } = takers
   countPublished(state, queues, count, isStored(takers))
+  keepLists(state, queues)
   const plain = publishedRun(context, published, first, count)
   const known: { [M in StoredDestination]?: readonly Part[] } = {}
   let plainBySize: readonly MessageRun[] | undefined
@@ -180,19 +182,16 @@ export function finishAppend(
 ): void {
   countSizes(context.state, queues, published, first, count)
   countPublished(context.state, queues, count)
+  keepLists(context.state, queues)
   for (const queue of queues) afterEnqueue(context, queue, count)
 }
 
-function countPublished(state: State, queues: readonly Queue[], count: number, isRouted = queues.length > 0): void {
-  const { totals } = state
-  if (state.rules.keepsSharedLists) {
-    // A publish does not create its queue, as a push does. So the next one would be lost if the list were deleted.
-    for (const queue of queues) {
-      if (!queue.isTransient) continue
-      queue.isTransient = false
-      if (settingOf(state, queue, 'expiresMs') === undefined) state.timers.stop(queue.idleExpiry)
-    }
-  }
+function countPublished(
+  { totals }: State,
+  queues: readonly Queue[],
+  count: number,
+  isRouted = queues.length > 0,
+): void {
   totals.published += count
   if (!isRouted) totals.unroutable += count
   totals.routedCopies += count * queues.length

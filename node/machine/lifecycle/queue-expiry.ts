@@ -5,6 +5,7 @@
  */
 import { idleListKeptMs } from '../base/key-state.ts'
 import { DEAD_LETTERS } from '../delivery/dead-letters.ts'
+import { makePermanent } from '../routing/keyspace.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 
 /** Restarts the queue's expiry timer after a use, or stops it while the queue has consumers. */
@@ -16,9 +17,9 @@ export function countUse(state: State, queue: Queue): void {
   else state.timers.set(queue.idleExpiry, state.timeMs + expiresMs)
 }
 
-/** Makes a queue that a push has created stay, as a declaration does. Call it for a queue that later work relies on. */
+/** Call it for a queue that later work relies on. For a queue that a push has created, this also counts as use. */
 export function keepList(state: State, queue: Queue | undefined): void {
   if (!queue?.isTransient) return
-  queue.isTransient = false
+  makePermanent(state, queue)
   countUse(state, queue)
 }

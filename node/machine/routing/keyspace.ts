@@ -2,7 +2,7 @@
 import { VALUE_STORE } from '../../../wire/keyspace/operations.ts'
 import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import { KeyState } from '../base/key-state.ts'
-import { type Due, Queue, type State, type Stream, timerFor } from '../state/state.ts'
+import { type Due, Queue, type State, type Stream, settingOf, timerFor } from '../state/state.ts'
 import type { LatestRow } from '../stream/latest.ts'
 
 export function storeOf({ streams }: State): Stream | undefined {
@@ -34,6 +34,17 @@ export function keyExpiresMs(object: Queue | Stream | undefined): number {
 
 export function clearKeyTtl({ timers }: State, { asKey }: Queue | Stream): void {
   if (asKey !== undefined) timers.stop(asKey.expiry)
+}
+
+/** Makes a queue that a push has created stay when it is empty, as a declaration does. */
+export function makePermanent(state: State, queue: Queue): void {
+  queue.isTransient = false
+  if (settingOf(state, queue, 'expiresMs') === undefined) state.timers.stop(queue.idleExpiry)
+}
+
+/** For the queues of a publisher. A publish does not create its queue, as a push does, so it would be lost without the list. */
+export function keepLists(state: State, queues: readonly Queue[]): void {
+  if (state.rules.keepsSharedLists) for (const queue of queues) if (queue.isTransient) makePermanent(state, queue)
 }
 
 /** Call it when the queue or stream is new, or a value of its name is. */
