@@ -2,10 +2,11 @@
 import { readId } from '../../../wire/keyspace/entry-id.ts'
 import type { Operation } from '../../../wire/keyspace/operations.ts'
 import type { GroupRow, PendingRow, Result } from '../../../wire/keyspace/results.ts'
+import type { State } from '../state/state.ts'
 import type { Partition } from '../stream/partition.ts'
 import type { PendingEntry, PendingList, ReaderGroup } from '../stream/reader-group.ts'
 import { groupAt } from './groups.ts'
-import { type ReadScope, streamAt, streamLength } from './keys.ts'
+import { lengthFrom, type ReadScope, streamAt, streamLength } from './keys.ts'
 
 export function inspect({ state, nowMs }: ReadScope, operation: Operation<'inspect'>): Result<'inspect'> {
   const { name, depth, max = 0 } = operation
@@ -37,8 +38,8 @@ export function inspect({ state, nowMs }: ReadScope, operation: Operation<'inspe
     }
   }
   return {
-    length: streamLength(partition),
-    added: partition.next,
+    length: streamLength(state, partition),
+    added: storedBelow(state, partition, partition.next),
     lastId: partition.highestId,
     maxDeletedId: partition.maxDeletedId,
     groupCount: readerGroups.size,
@@ -47,15 +48,16 @@ export function inspect({ state, nowMs }: ReadScope, operation: Operation<'inspe
 }
 
 function progressOf(
-  { rules }: ReadScope['state'],
+  state: State,
   partition: Partition,
   { offset, lastId }: ReaderGroup,
 ): Pick<GroupRow, 'read' | 'lag'> {
   if (offset === undefined) return { read: undefined, lag: lastId >= partition.highestId ? 0 : undefined }
-  if (rules.countsConfirmedMessages) return { read: offset, lag: partition.countFrom(offset) }
-  const { first, deleted } = partition
-  const passed = Math.max(0, offset - first) - (deleted?.countBelow(offset) ?? 0)
-  return { read: offset, lag: streamLength(partition) - passed }
+  return { read: storedBelow(state, partition, offset), lag: lengthFrom(state, partition, offset) }
+}
+
+function storedBelow({ rules }: State, partition: Partition, offset: number): number {
+  return rules.countsConfirmedMessages ? partition.storedBelow(offset) : offset
 }
 
 export function listPending(scope: ReadScope, operation: Operation<'listPending'>): Result<'listPending'> {

@@ -89,13 +89,24 @@ export function subscribedNames({ exchanges }: State, { name, others = [], waitM
     : [name, ...others].filter((each) => exchanges.countTo(exchanges.absentQueue(each)) > 0)
 }
 
-export function streamLength({ first, next, deleted }: Partition): number {
-  return next - first - (deleted?.count ?? 0)
+/** The messages from this offset on that a trim counts, also those that wait behind an open transaction. */
+export function lengthFrom({ rules }: State, partition: Partition, offset: number): number {
+  return rules.countsConfirmedMessages ? partition.lengthFrom(offset) : undeletedFrom(partition, offset)
+}
+
+function undeletedFrom({ first, next, deleted }: Partition, offset: number): number {
+  return next - Math.max(first, offset) - (deleted?.countFrom(offset) ?? 0)
+}
+
+/** The messages that a range over the whole stream returns. */
+export function streamLength(state: State, partition: Partition): number {
+  const waiting = state.rules.countsConfirmedMessages ? partition.lengthFrom(partition.stable) : 0
+  return Math.max(0, lengthFrom(state, partition, partition.first) - waiting)
 }
 
 export function streamVersion(stream: Stream): string {
   const partition = stream.partitions[0]!
-  return `stream ${stream.id} ${partition.next} ${partition.stable} ${streamLength(partition)}${ttlVersion(stream)}`
+  return `stream ${stream.id} ${partition.next} ${partition.stable} ${undeletedFrom(partition, 0)}${ttlVersion(stream)}`
 }
 
 function ttlVersion(object: Queue | Stream): string {
@@ -136,7 +147,7 @@ function describeKind(
   const ttl = state.rules.expiresAllKeys && { ttlMs: Math.max(0, keyExpiresMs(objectAt(state, name)) - nowMs) }
   if (kind === 'stream') {
     const stream = state.streams.get(name)!
-    return { kind, version: streamVersion(stream), length: streamLength(stream.partitions[0]!), ...ttl }
+    return { kind, version: streamVersion(stream), length: streamLength(state, stream.partitions[0]!), ...ttl }
   }
   const queue = kind === 'list' ? state.queues.get(name)! : undefined
   const length = queue === undefined ? 0 : listLength(queue)

@@ -17,7 +17,7 @@ export function needsOf(state: State, { operations, sealed = [] }: Transaction):
     const stream = state.streams.get(name)
     if (stream === undefined || stream.partitions[0]!.segments.length === 0 || objectKindOf(state, name) !== 'stream')
       continue
-    if (!streams.has(stream)) streams.set(stream, new StreamNeeds(stream, sealed))
+    if (!streams.has(stream)) streams.set(stream, new StreamNeeds(state, stream, sealed))
     streams.get(stream)!.add(operation)
   }
   return [...streams.values()].flatMap((each) => each.all())
@@ -25,6 +25,7 @@ export function needsOf(state: State, { operations, sealed = [] }: Transaction):
 
 /** Follows the operations on one stream, to predict where each `take` begins. */
 class StreamNeeds {
+  readonly #state: State
   readonly #stream: Stream
   readonly #entries: Entries
   readonly #ids = new Set<bigint>()
@@ -44,7 +45,8 @@ class StreamNeeds {
   #displaced = 0
   #extraLeft = 4 * limits.batchMessagesMax
 
-  constructor(stream: Stream, sealed: readonly SealedIds[]) {
+  constructor(state: State, stream: Stream, sealed: readonly SealedIds[]) {
+    this.#state = state
     this.#stream = stream
     this.#entries = new Entries(stream, sealed)
     const { first } = this.#entries.partition
@@ -109,7 +111,7 @@ class StreamNeeds {
 
   #trim(operation: Operation<'trim'>): void {
     const [certain, likely] = this.#first
-    const after = (first: number) => trimmedPart(this.#entries, operation, first, this.#erased).end
+    const after = (first: number) => trimmedPart(this.#state, this.#entries, operation, first, this.#erased).end
     this.#first = [operation.isChained ? certain : after(certain), after(likely)]
     if (operation.length !== undefined) this.#displaced = this.#appended
   }

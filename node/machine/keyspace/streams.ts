@@ -14,7 +14,7 @@ import type { Route, State, Stream } from '../state/state.ts'
 import type { Partition } from '../stream/partition.ts'
 import { recountAsRouted } from './counters.ts'
 import { Entries } from './entries.ts'
-import { noKey, type ReadScope, rejected, streamAt, streamLength, streamVersion, type WriteScope } from './keys.ts'
+import { lengthFrom, noKey, type ReadScope, rejected, streamAt, streamVersion, type WriteScope } from './keys.ts'
 
 /** A new stream keeps its messages until they are trimmed. */
 export function streamFor(scope: WriteScope, name: string, creates: boolean): Stream | Failure {
@@ -79,26 +79,26 @@ export function trim(scope: WriteScope, operation: Operation<'trim'>): Result<'t
   if ('failure' in stream) return stream
   const entries = new Entries(stream, scope.sealed)
   const { partition } = entries
-  const { count, end } = trimmedPart(entries, operation, partition.first)
+  const { count, end } = trimmedPart(scope.state, entries, operation, partition.first)
   if (count > 0) change(scope, stream, () => partition.trim(end))
   return { count }
 }
 
 /** The messages that a trim removes, and the offset after them, if the stream begins at `first` and has lost `erased` more. */
 export function trimmedPart(
+  state: State,
   entries: Entries,
   { length, id, max = Number.POSITIVE_INFINITY }: Operation<'trim'>,
   first: number,
   erased = 0,
 ): { readonly count: number; readonly end: number } {
   const { partition } = entries
-  const { deleted } = partition
-  const below = (offset: number) => offset - partition.first - (deleted?.countBelow(offset) ?? 0)
-  const gone = below(first)
-  const byId = id === undefined ? 0 : below(entries.offsetOf(readId(id)))
-  const byLength = length === undefined ? 0 : streamLength(partition) - erased - length
-  const count = Math.min(Math.max(0, byId - gone, byLength - gone), max)
-  return { count, end: count === 0 ? first : (deleted?.advance(partition.first, gone + count) ?? first + count) }
+  const countFrom = (offset: number) => lengthFrom(state, partition, offset)
+  const present = countFrom(first)
+  const byId = id === undefined ? 0 : present - countFrom(entries.offsetOf(readId(id)))
+  const byLength = length === undefined ? 0 : present - erased - length
+  const count = Math.min(Math.max(0, byId, byLength), max)
+  return { count, end: count === 0 ? first : partition.offsetLeaving(present - count, countFrom) }
 }
 
 export function erase(scope: WriteScope, { name, ids }: Operation<'erase'>): Result<'erase'> {
@@ -113,6 +113,7 @@ export function erase(scope: WriteScope, { name, ids }: Operation<'erase'>): Res
     for (const id of ids.map(readId)) {
       const offset = entries.offsetOfEntry(id)
       if (offset === undefined) continue
+      if (scope.state.rules.reportsAllProtocols) partition.recordErased(offset, offset + 1)
       partition.delete(offset, offset + 1)
       // Otherwise the backlog of a group that has removed the message would subtract it twice.
       for (const { removed } of cursors) removed.take(0, offset, offset + 1)

@@ -25,7 +25,7 @@ function truncatedRange(scope: ReadScope, operations: readonly Operation[]): Rej
     if (deletesKey(operation)) removedBelow.set(name, Number.POSITIVE_INFINITY)
     else if (operation.type === 'trim') {
       const entries = new Entries(scope.state.streams.get(name)!, scope.sealed)
-      removedBelow.set(name, Math.max(below, trimmedPart(entries, operation, entries.partition.first).end))
+      removedBelow.set(name, Math.max(below, trimmedPart(scope.state, entries, operation, entries.partition.first).end))
     } else if (operation.type === 'range' && below > 0) {
       const result = range(scope, operation)
       if ('failure' in result || result.rest === undefined || result.rest[1] >= below) continue

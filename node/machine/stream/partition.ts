@@ -13,6 +13,9 @@ import { isInSpans, OffsetSet, type Span, spanAfter, spanAround } from './spans.
 import { type LoggedRun, Tail } from './tail.ts'
 import { PartitionTransactions } from './transactions.ts'
 
+/** How many spans of `erased` are kept below the first offset. */
+const ERASED_SPANS_KEPT = 128
+
 /** When the oldest segment or run may be removed by its age, and when its first message was stored. */
 interface OldestPart {
   readonly lastMs: number
@@ -28,6 +31,8 @@ export class Partition {
   maxDeletedId = 0n
   /** Undefined until a single message is deleted. No span begins at `first`. */
   deleted: OffsetSet | undefined
+  /** The deleted messages again, with the newest that `first` has passed, since no group has missed these. */
+  erased: OffsetSet | undefined
   /** Undefined until a transaction writes to the partition. */
   #transactions: PartitionTransactions | undefined
   #first: number
@@ -57,12 +62,12 @@ export class Partition {
 
   /** The offset after the newest message that can be read now. Without one, the oldest offset. */
   get readableEnd(): number {
-    return this.#offsetLeaving(this.countFrom(this.stable))
+    return this.offsetLeaving(this.countFrom(this.stable))
   }
 
   /** The offset after the newest confirmed message. It is above `stable` if that waits behind an open transaction. */
   get confirmedEnd(): number {
-    return this.#offsetLeaving(0)
+    return this.offsetLeaving(0)
   }
 
   /**
@@ -75,21 +80,40 @@ export class Partition {
     return this.next - from - (this.deleted?.countFrom(from) ?? 0) - (this.#transactions?.unconfirmedFrom(from) ?? 0)
   }
 
-  /** About when the first of these messages was stored. Infinity if there is none, or with the retention 'latest'. */
-  oldestMsFrom(offset: number): number {
-    const count = this.latest === undefined ? this.countFrom(offset) : 0
-    return count === 0 ? Number.POSITIVE_INFINITY : this.wallMsAt(this.#offsetLeaving(count - 1) - 1)
+  /** The same without the forgotten gaps. It is exact from offset 0 and behind these gaps, and an estimate among them. */
+  lengthFrom(offset: number): number {
+    const forgotten = this.#transactions?.forgottenFrom(Math.max(offset, this.#first)) ?? 0
+    return Math.max(0, this.countFrom(offset) - forgotten)
   }
 
-  /** The messages from this offset on that have been removed. */
+  /** The confirmed messages that were ever stored below this offset. */
+  storedBelow(offset: number): number {
+    const transactions = this.#transactions
+    if (transactions === undefined) return offset
+    const othersFrom = (from: number) => transactions.unconfirmedFrom(from) + transactions.forgottenFrom(from)
+    return Math.max(0, offset - othersFrom(0) + othersFrom(offset))
+  }
+
+  /** About when the first confirmed message from this offset on was stored. Infinity if there is none, or with the retention 'latest'. */
+  oldestMsFrom(offset: number): number {
+    const count = this.latest === undefined ? this.countFrom(offset) : 0
+    return count === 0 ? Number.POSITIVE_INFINITY : this.wallMsAt(this.offsetLeaving(count - 1) - 1)
+  }
+
+  /** The messages from this offset on that the retention or a trim has removed. */
   missedFrom(offset: number): number {
     return offset < this.#first ? this.#first - offset - this.gapsBetween(offset, this.#first) : 0
   }
 
-  /** The known markers and aborted messages from `first` on and below `end`. */
+  /** The known markers, aborted messages and deleted messages from `first` on and below `end`. */
   gapsBetween(first: number, end: number): number {
-    const gaps = this.#transactions?.gaps
-    return gaps === undefined ? 0 : gaps.countFrom(first) - gaps.countFrom(end)
+    const countIn = (set: OffsetSet | undefined) => (set === undefined ? 0 : set.countFrom(first) - set.countFrom(end))
+    return countIn(this.#transactions?.gaps) + countIn(this.erased)
+  }
+
+  recordErased(first: number, end: number): void {
+    this.erased ??= new OffsetSet()
+    this.erased.add(first, end)
   }
 
   get #oldestOffset(): number {
@@ -97,11 +121,11 @@ export class Partition {
   }
 
   /** The lowest offset from which at most this many confirmed messages are left. */
-  #offsetLeaving(count: number): number {
+  offsetLeaving(count: number, countFrom = (offset: number) => this.countFrom(offset)): number {
     let [low, high] = [this.#oldestOffset, this.next - count]
     // Without transactions the first probe is the last. Offsets may exceed the 32 bits of `partitionPoint`.
     for (let probe = high - 1; low < high; probe = Math.floor((low + high) / 2)) {
-      if (this.countFrom(probe) > count) low = probe + 1
+      if (countFrom(probe) > count) low = probe + 1
       else high = probe
     }
     return low
@@ -290,6 +314,9 @@ export class Partition {
     if (passed > 0) for (const segment of this.#segments.splice(0, passed)) this.#count(segment, -1)
     this.#dropRunsBelow(first)
     this.forgetAborted(first)
+    const { erased } = this
+    const excess = erased === undefined ? 0 : spanAfter(erased.spans, first) - ERASED_SPANS_KEPT
+    if (excess > 0) erased!.pass(erased!.spans[excess - 1]![0])
   }
 
   #dropRunsBelow(offset: number): void {

@@ -64,14 +64,4 @@ export class OffsetSet {
   countFrom(offset: number): number {
     return this.count - this.countBelow(offset)
   }
-
-  /** The offset after `count` offsets from `from` on that are in no span. No span may begin before `from`. */
-  advance(from: number, count: number): number {
-    let offset = from + count
-    for (const [first, end] of this.spans) {
-      if (first >= offset) break
-      offset += end - first
-    }
-    return offset
-  }
 }

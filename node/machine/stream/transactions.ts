@@ -16,6 +16,8 @@ export class PartitionTransactions {
    * which has missed nothing else has missed no message.
    */
   readonly gaps = new OffsetSet()
+  /** Of the older gaps only their number is kept, and the offset after the last one. */
+  forgotten = { count: 0, end: 0 }
   #openSpans = 0
   #openCount = 0
 
@@ -45,7 +47,16 @@ export class PartitionTransactions {
     if (!isCommitted) for (const [first, end] of this.open.get(producer) ?? []) gaps.add(first, end)
     gaps.add(marker, marker + 1)
     const kept = Math.max(GAPS_MIN, Math.min(GAPS_MAX, CLUSTER_GAPS_MAX - otherGaps))
-    if (gaps.spans.length > kept) gaps.pass(gaps.spans.at(-kept - 1)![0])
+    if (gaps.spans.length <= kept) return
+    const { count } = gaps
+    const end = Math.max(this.forgotten.end, gaps.pass(gaps.spans.at(-kept - 1)![0]))
+    this.forgotten = { count: this.forgotten.count + count - gaps.count, end }
+  }
+
+  /** The forgotten gaps from this offset on. For an offset among them it is an estimate, as if they were spread evenly. */
+  forgottenFrom(offset: number): number {
+    const { count, end } = this.forgotten
+    return offset >= end ? 0 : count - Math.floor((count * offset) / end)
   }
 
   add(producer: number, first: number, end: number): void {

@@ -16,6 +16,10 @@ const SEGMENT_TIMES = ['firstMs', 'lastMs', 'firstWallMs', 'lastWallMs', 'timest
 /** In place of a producer: the span is aborted, or is one of the gaps that lag does not count. */
 const ABORTED = -1
 const GAP = -2
+/** The span has the number of the forgotten gaps as its length, and ends where they do. */
+const FORGOTTEN = -3
+/** The messages were deleted one by one. */
+const ERASED = -4
 
 /** The bits of the number that precedes an envelope. 0: it is that of the row before. */
 const HAS_TOPIC = 1
@@ -56,11 +60,13 @@ export function captureStreams({ streams }: State, references: LiveMessages): Ro
         references.segments.push(segment)
       }
       if (partition.openSpans + partition.abortedSpans + partition.gapSpans > 0) {
-        const { open, aborted, gaps } = partition.transactions
+        const { open, aborted, gaps, forgotten } = partition.transactions
         for (const [producer, all] of [...open, [ABORTED, aborted] as const, [GAP, gaps.spans] as const]) {
           for (const [first, end] of all) spans.add([], [id, number, producer, first, end])
         }
+        if (forgotten.count > 0) spans.add([], [id, number, FORGOTTEN, forgotten.end - forgotten.count, forgotten.end])
       }
+      for (const [first, end] of partition.erased?.spans ?? []) spans.add([], [id, number, ERASED, first, end])
       const rowAt = (row: number) => {
         const run = tail.run(row)
         const back = run.previous === undefined ? 0 : run.offset - run.previous
@@ -234,11 +240,14 @@ export class StreamRestoration {
   }
 
   span(from: ChunkReader): void {
-    const { transactions, next } = known(this.#streamAt(from).partitions, from.integer())
+    const partition = known(this.#streamAt(from).partitions, from.integer())
     const [producer, first, end] = [from.number(), from.integer(), from.integer()]
-    if (first >= end || end > next) throw new CheckpointFormatError('a transaction is not in its partition')
+    if (first >= end || end > partition.next) throw new CheckpointFormatError('a transaction is not in its partition')
+    if (producer === ERASED) return partition.recordErased(first, end)
+    const { transactions } = partition
     if (producer === ABORTED) transactions.aborted.push([first, end])
     else if (producer === GAP) transactions.gaps.add(first, end)
+    else if (producer === FORGOTTEN) transactions.forgotten = { count: end - first, end }
     else transactions.add(producer, first, end)
   }
 
