@@ -30,6 +30,8 @@ export interface Connection {
   readonly services: Services
   readonly id: number
   readonly login: ConnectionLogin
+  /** The client's host and port. */
+  readonly peer: string
   /** The version of RESP. */
   version: 2 | 3
   database: number
@@ -79,6 +81,8 @@ export interface Plan {
     operation: Operation<Type> & { readonly type: Type },
     messages?: readonly Uint8Array[],
   ): () => Result<Type>
+  /** Call it if the command appends to the stream or reads its entries without a group (stream-registrations.ts). */
+  useStream(name: string): void
   /** What the key has when the command runs. */
   current(name: string): Promise<Current>
   /**

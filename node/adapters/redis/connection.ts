@@ -41,6 +41,7 @@ export class RedisConnection implements Connection {
   readonly services: Services
   readonly id: number
   readonly login: ConnectionLogin
+  readonly peer: string
   readonly watched = new Map<string, Condition>()
   readonly subscriptions: Subscriptions
   database = 0
@@ -76,6 +77,7 @@ export class RedisConnection implements Connection {
     this.services = services
     this.id = id
     this.#address = socket.remoteAddress
+    this.peer = `${socket.remoteAddress}:${socket.remotePort}`
     this.login = new ConnectionLogin(host, socket, () => this.#close())
     this.subscriptions = new Subscriptions(host.broadcasts, {
       may: (channel) => this.login.raw !== undefined && host.may(this.login.raw.session, 'subscribe', channel),
@@ -341,6 +343,7 @@ export class RedisConnection implements Connection {
     this.#releaseBudget()
     this.#socket.release()
     this.subscriptions.clear()
+    this.#executor.close()
     await this.login.dispose()
   }
 }

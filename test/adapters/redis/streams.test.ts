@@ -5,6 +5,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { SegmentReader } from '../../../node/streams/segment-reader.ts'
 import { limits } from '../../../wire/limits.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
+import { eventually } from '../../support/eventually.ts'
 import { connected, KAFKA, kafkaJsOf } from '../kafka/cluster.ts'
 import { errorOf, newKey, redisAt, untilBlocked, useCluster } from './cluster.ts'
 
@@ -168,8 +169,14 @@ it('A stream is one for Redis, Kafka and the SDK, and its entries reach a bound 
     expect.objectContaining({ group: 'billing', lag: 3 }),
   )
   await redis.xgroup('DESTROY', key, 'billing')
-  await client.stream(key).declare({ retention: 'forever', partitions: 2 })
-  expect(await errorOf(redis.xlen(key))).toMatch(/^WRONGTYPE/)
+  redis.disconnect()
+  await eventually(() =>
+    client
+      .stream(key)
+      .declare({ retention: 'forever', partitions: 2 })
+      .then(() => true),
+  )
+  expect(await errorOf(redisAt(mesh()).xlen(key))).toMatch(/^WRONGTYPE/)
 })
 
 describe('At the limits', () => {

@@ -233,7 +233,7 @@ export const nodeRows: NodeRows = {
       connection: 1,
       name: 's',
       user,
-      protocol: random.maybe(0.8, 'sdk', 'amqp'),
+      protocol: random.maybe(0.8, 'sdk', 'amqp', 'redis'),
       isLocal: random.maybe(0.5, true, true, false),
       ...delays,
       ...bootOf(model, random),

@@ -80,7 +80,9 @@ function range(isReversed: boolean): PlannedCommand {
         if (word(args[i]) !== 'COUNT') throw syntaxError
         count = Math.max(0, integer(args[i + 1]))
       }
-      const read = planRange(plan, plan.name(args[1]), { from, to, count, isReversed })
+      const name = plan.name(args[1])
+      plan.useStream(name)
+      const read = planRange(plan, name, { from, to, count, isReversed })
       return async () => {
         const { entries, version } = await read()
         return count === 0 && version !== '' ? NO_ARRAY : entries.map(replyOfEntry)
@@ -147,6 +149,7 @@ function read(plan: Plan, args: Args): Answer {
       return { from: 0n, to: ID_MAX, count: Number(mark === '+'), isReversed: true, findsEnd: true }
     return { from: entryId(id) + 1n, to: ID_MAX, count, mayEndEarly: true }
   })
+  for (const name of names) plan.useStream(name)
   const readers = ranges.map((each, i) => planRange(plan, names[i]!, each, names.length))
   return async () => {
     const [rows, size] = [[] as Reply[], new ReplySize()]

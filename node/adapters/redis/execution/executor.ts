@@ -8,12 +8,14 @@ import { MeshError } from '../../../../wire/errors.ts'
 import type { Condition, Transaction } from '../../../../wire/keyspace/operations.ts'
 import type { Need, PipelineResult, Stop } from '../../../../wire/keyspace/results.ts'
 import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
-import { systemClock } from '../../../base/clock.ts'
+import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
+import { backgroundClock, systemClock } from '../../../base/clock.ts'
 import { Aggregate, ErrorReply, NO_ARRAY, type Reply } from '../codec/replies.ts'
 import type { Connection, Request } from '../command.ts'
 import { errorOf } from '../errors.ts'
 import { Planner, type Step } from './planner.ts'
 import { Reads, ReplyTooLarge } from './reads.ts'
+import { StreamRegistrations } from './stream-registrations.ts'
 import { Blocked } from './waiters.ts'
 
 /** The most commands of one pipeline. */
@@ -22,6 +24,8 @@ const WINDOW_MAX = 4_096
 const ATTEMPTS_MAX = 100
 /** How often the ids of sealed entries are added to a transaction before it is sent. */
 const ROUNDS_MAX = 32
+/** The characters of a client's name that an error shows. */
+const CLIENT_NAME_MAX = 60
 
 const contended = errorOf({ code: 'Overloaded', message: 'other clients keep changing what the command reads' })
 const tooManyIds = errorOf({ code: 'LimitExceeded', message: 'the transaction would read too many entries from disk' })
@@ -55,6 +59,7 @@ export class Executor {
   readonly #output: Output
   /** It shrinks when a pipeline stops early, since the rest is then planned and sent in vain. */
   #window = WINDOW_MAX
+  #registrations: StreamRegistrations | undefined
 
   constructor(connection: Connection, output: Output) {
     this.#connection = connection
@@ -73,6 +78,11 @@ export class Executor {
   /** Runs the requests as one transaction, and replies to its EXEC. */
   transaction(raw: RawClient, requests: readonly Request[], watched: readonly Condition[]): Promise<void> {
     return this.#transaction(raw, requests, watched).finally(() => this.#unpin(raw))
+  }
+
+  /** Call it when the connection has ended. */
+  close(): void {
+    this.#registrations?.close()
   }
 
   #unpin({ session }: RawClient): void {
@@ -131,6 +141,8 @@ export class Executor {
           }
         })
         const { applied, stopped, stop } = outcome
+        const registering = this.#register(raw, applied)
+        if (registering.length > 0) await Promise.all(registering)
         if (applied.length > 0 || stop instanceof ErrorReply) return outcome
         if (stop !== undefined && stop.unmet < (watched?.length ?? 0)) return outcome
         if (stopped === undefined && watched === undefined) requests = requests.slice(0, 1)
@@ -141,6 +153,36 @@ export class Executor {
     } finally {
       release()
     }
+  }
+
+  /** Returns the new registrations. The replies wait for them, so that a client with a reply is never locked out. */
+  #register(raw: RawClient, applied: readonly Step[]): Promise<unknown>[] {
+    const registering: Promise<unknown>[] = []
+    for (const { streams } of applied) {
+      for (const name of streams) {
+        const id = this.#streamId(name)
+        const added = id === undefined ? undefined : this.#registrationsOf(raw).use(name, id)
+        if (added !== undefined) registering.push(added)
+      }
+    }
+    return registering
+  }
+
+  /** Undefined unless it is a stream that Redis can use, in a cluster that has registrations. */
+  #streamId(name: string): number | undefined {
+    const { replica } = this.#connection.services.host
+    const stream = replica.version < SHARING_VERSION ? undefined : replica.streamOutline(name)
+    return stream?.partitions === 1 && !stream.isCompacted && !stream.isStore ? stream.id : undefined
+  }
+
+  /** A new login has a new session. */
+  #registrationsOf(raw: RawClient): StreamRegistrations {
+    if (this.#registrations?.raw === raw) return this.#registrations
+    this.#registrations?.close()
+    const { name, peer } = this.#connection
+    const client = name?.length ? `${name.toString().slice(0, CLIENT_NAME_MAX)} at ${peer}` : peer
+    this.#registrations = new StreamRegistrations(raw, backgroundClock, client)
+    return this.#registrations
   }
 
   async #attempt(raw: RawClient, plan: Planner, watched: readonly Condition[] | undefined): Promise<Outcome> {
@@ -222,6 +264,12 @@ export class Executor {
     }
   }
 
+  #keepRegistered({ names }: Blocked, waiting: Promise<void>): Promise<void> {
+    if (this.#registrations === undefined) return waiting
+    const ids = names.flatMap((name) => this.#streamId(name) ?? [])
+    return this.#registrations.whileBlocked(ids, waiting)
+  }
+
   /** Runs a blocked command again whenever it may succeed, until it does or its time is over. */
   async #wait(raw: RawClient, request: Request, first: Blocked): Promise<Reply> {
     const { signal } = this.#output
@@ -240,7 +288,7 @@ export class Executor {
       this.#output.onBlocked()
       for (let blocked = first; ; ) {
         this.#unpin(raw)
-        if (!isOver && !signal.aborted) await waiter.next(blocked)
+        if (!isOver && !signal.aborted) await this.#keepRegistered(blocked, waiter.next(blocked))
         signal.throwIfAborted()
         if (isOver) return NO_ARRAY
         const again = { ...request, args: blocked.args, waitedMs: systemClock.now() - startMs }

@@ -43,6 +43,8 @@ export class Step {
   readonly messages: { readonly destination: string; readonly message: Uint8Array; readonly key?: string }[] = []
   /** `count`: the requests that the answer is for. `writes`: it must not say that they were not applied. */
   readonly answers: { readonly answer: Answer; readonly count: number; readonly writes: boolean }[] = []
+  /** The streams with which the connection registers when the step has been applied. */
+  readonly streams: string[] = []
   transaction: Transaction = { operations: this.operations, conditions: this.conditions }
   results: readonly Result[] = []
 
@@ -201,6 +203,10 @@ export class Planner implements Plan {
     const changes = this.#changes.get(name)
     if (changes === undefined) this.#changes.set(name, [change])
     else if (changes.at(-1) !== change) changes.push(change)
+  }
+
+  useStream(name: string): void {
+    this.#step.streams.push(name)
   }
 
   async current(name: string): Promise<Current> {

@@ -1,5 +1,6 @@
 /** The consumers of a stream that depend on its shape, and the changes that would lock them out. */
 import { limits } from '../../../../wire/limits.ts'
+import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
 import type { Fields } from '../../entry/msgpack-reader.ts'
 import { noSuchStream } from '../../routing/streams.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
@@ -11,7 +12,7 @@ const READERS_PER_SESSION_MAX = 256
 /** The most consumers that an error names. */
 const NAMED_MAX = 5
 
-/** Registers a reader that resumes by a single offset, until `removeStreamReader` or the end of its session. */
+/** Registers an AMQP consumer, or a Redis client without a group, until `removeStreamReader` or the end of its session. */
 export function addStreamReader({ state }: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { reader, name } = fields
   if (!isIn(reader, Number.MAX_SAFE_INTEGER) || typeof name !== 'string' || name.length > limits.nameBytesMax) {
@@ -36,13 +37,7 @@ export function removeStreamReader(_context: ApplyContext, session: Session, { r
 /** Redis reads only streams with one partition, and an AMQP consumer cannot resume at its offset in any other. */
 export function lockOutByPartitions(state: State, stream: Stream): Rejection | undefined {
   if (!state.rules.refusesLockOuts || stream.partitions.length > 1) return undefined
-  const consumers = redisGroupsOf(state, stream)
-  for (const { streamReaders, name: connection } of state.sessions.values()) {
-    state.walked += 1 + (streamReaders?.size ?? 0)
-    for (const reader of streamReaders?.values() ?? []) {
-      if (reader.stream === stream.id) consumers.push(`the AMQP consumer '${reader.name}' of '${connection}'`)
-    }
-  }
+  const consumers = [...redisGroupsOf(state, stream), ...readersOf(state, stream)]
   return lockOut(`more partitions in '${stream.name}'`, consumers)
 }
 
@@ -51,7 +46,23 @@ export function lockOutByCompaction(state: State, stream: Stream): Rejection | u
   if (!state.rules.refusesLockOuts) return undefined
   state.walked += stream.groups.size
   const groups = Array.from(stream.groups, ({ queue }) => `the group '${queue.name}'`)
-  return lockOut(`the compaction of '${stream.name}'`, [...redisGroupsOf(state, stream), ...groups])
+  const clients = readersOf(state, stream, Protocol.redis)
+  return lockOut(`the compaction of '${stream.name}'`, [...redisGroupsOf(state, stream), ...groups, ...clients])
+}
+
+/** The registered readers of all sessions, or of those with this protocol. */
+function readersOf(state: State, { id }: Stream, only?: string): string[] {
+  const readers: string[] = []
+  for (const { streamReaders, name: connection, protocol } of state.sessions.values()) {
+    state.walked += 1 + (streamReaders?.size ?? 0)
+    if (only !== undefined && protocol !== only) continue
+    for (const { stream, name } of streamReaders?.values() ?? []) {
+      if (stream !== id) continue
+      const isRedis = protocol === Protocol.redis
+      readers.push(isRedis ? `the Redis client '${name}'` : `the AMQP consumer '${name}' of '${connection}'`)
+    }
+  }
+  return readers
 }
 
 function redisGroupsOf(state: State, { readerGroups }: Stream): string[] {
