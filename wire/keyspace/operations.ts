@@ -55,7 +55,8 @@ export interface OperationFields {
   }
   /** `start` and `stop` are inclusive. They count from the left, or from the right if they are negative. */
   peek: { readonly start: number; readonly stop: number }
-  remove: { readonly messages: readonly MessageHandle[] }
+  /** `pushed`: messages that earlier pushes of the transaction have added, by their numbers in the frame. */
+  remove: { readonly messages: readonly MessageHandle[]; readonly pushed?: readonly number[] | undefined }
 
   /** `id` is that of the first message. With `isLowest`, a later one of the same millisecond will do. */
   append: {

@@ -1,7 +1,7 @@
 /** What a command is, and what it has to work with. */
 
 import type { RawClient } from '../../../client/raw/index.ts'
-import type { Condition, Operation, OperationType } from '../../../wire/keyspace/operations.ts'
+import type { Condition, ListEnd, Operation, OperationType } from '../../../wire/keyspace/operations.ts'
 import type { Result } from '../../../wire/keyspace/results.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
@@ -67,6 +67,18 @@ export interface Request {
 /** Makes the reply from the results. It may throw an error reply. */
 export type Answer = () => Reply | Blocked | Promise<Reply | Blocked>
 
+/** An element that a transaction pushes, with its number in the frame. */
+export interface PushedElement {
+  readonly number: number
+  readonly message: Uint8Array
+}
+
+export interface ListChanges {
+  readonly removed: MessageHandle[]
+  /** The pushed elements that are still there, for each end in the order of the pushes. */
+  readonly pushed: Record<ListEnd, PushedElement[]>
+}
+
 /** Collects the operations of commands (execution/planner.ts). */
 export interface Plan {
   readonly connection: Connection
@@ -86,10 +98,10 @@ export interface Plan {
   /** What the key has when the command runs. */
   current(name: string): Promise<Current>
   /**
-   * Call it before the command reads a list from the replica. Returns the messages that earlier commands of the transaction
+   * Call it before the command reads a list from the replica. Returns what the earlier commands of the transaction push and
    * remove. No other change of the list's elements may precede the command.
    */
-  earlierRemovals(name: string): MessageHandle[]
+  earlierChanges(name: string): ListChanges
   /** If it does not hold, the commands are planned again. */
   require(condition: Condition): void
   /** Takes the next requests for the same command while they pass the test. The answer must have a reply for each. */

@@ -6,6 +6,7 @@
 
 import { limits } from '../../../wire/limits.ts'
 import { roundedSize, withDestination, withSize } from '../backlog/message-metadata.ts'
+import type { MessageRun } from '../backlog/order-key.ts'
 import {
   FEED_AHEAD_BYTES,
   FEED_AHEAD_MESSAGES,
@@ -196,13 +197,13 @@ export function take(context: ApplyContext, { queue, cursor }: Group, run: Logge
   enqueueLogged(context, queue, run)
 }
 
-/** Enqueues messages of an earlier frame. Their places in the log do not rise, so they get order keys. */
+/** Enqueues messages of an earlier frame. Their places in the log do not rise, so they get order keys. Returns them with these keys. */
 export function enqueueLogged(
   context: ApplyContext,
   queue: Queue,
   run: LoggedRun,
   { orderIndex, orderNumber } = context.nextOrderKey(run.count),
-): void {
+): MessageRun {
   const { state } = context
   const { index, position, count, bytes, envelope } = run
   const ordered = orderedIn(state, queue.settings.maxPriority, envelope.key, envelope.priority)
@@ -211,6 +212,8 @@ export function enqueueLogged(
   const metadata =
     storedDestinationOf(state, queue) === 'nothing' ? sized : withDestination(sized, envelopeDestination(envelope))
   state.totals.joined += count
-  enqueue(context, queue, { index, position, count, attempts: 0, orderIndex, orderNumber, metadata })
+  const enqueued = { index, position, count, attempts: 0, orderIndex, orderNumber, metadata }
+  enqueue(context, queue, enqueued)
   if (!isSized) addSizes(queue, count, bytes)
+  return enqueued
 }

@@ -2,6 +2,7 @@
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { type KeyKind, type Operation, type SealedIds, VALUE_STORE } from '../../../wire/keyspace/operations.ts'
 import type { Failure, KeyDescription } from '../../../wire/keyspace/results.ts'
+import type { MessageRun } from '../backlog/order-key.ts'
 import { IDLE_LIST_KEPT_MS } from '../base/constants.ts'
 import { isIdleList } from '../lifecycle/queues.ts'
 import { clearKeyTtl, keyExpiresMs, objectAt, storeOf, valueAt } from '../routing/keyspace.ts'
@@ -23,6 +24,8 @@ export interface WriteScope extends ReadScope {
   readonly frame: PublishFrame
   /** The number of the operation's first message in the frame. */
   message: number
+  /** The messages that the transaction has pushed so far, in the order of their positions. */
+  readonly pushed: MessageRun[]
 }
 
 export const wrongKind: Failure = { failure: 'wrongKind' }

@@ -6,6 +6,7 @@ import { Protocol } from '../../../wire/model/protocol-defaults.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import { handleOf } from '../backlog/backlog.ts'
 import { frontKey, type MessageRun, type OrderKey, partOf } from '../backlog/order-key.ts'
+import { partitionPoint } from '../base/binary-search.ts'
 import { BLOCKED_NAMES_MAX } from '../base/constants.ts'
 import { mergeQueueDefaults } from '../commands/defaults.ts'
 import { declareQueue } from '../commands/queues.ts'
@@ -15,6 +16,7 @@ import { enqueueLogged } from '../delivery/groups.ts'
 import { countsBytes } from '../delivery/overflow.ts'
 import { transfer } from '../delivery/redrive.ts'
 import { runsOf } from '../delivery/streams.ts'
+import { messagePosition } from '../entry/entry.ts'
 import { blockPop } from '../lifecycle/blocked-pops.ts'
 import { countUse } from '../lifecycle/queue-expiry.ts'
 import { locate, removeWaiting } from '../lifecycle/single-messages.ts'
@@ -34,6 +36,7 @@ import {
   type WriteScope,
   wrongKind,
 } from './keys.ts'
+import { pushedOf } from './validate.ts'
 
 const wrongEnd: Failure = { failure: 'wrongEnd' }
 /** Each message at the front is a row of its own in a heap. */
@@ -46,7 +49,7 @@ export function push(scope: WriteScope, { name, end, count }: Operation<'push'>)
   // A move may have reached the queue earlier in this frame, so the messages need order keys.
   const isToFront = end !== queue.pushedAt
   for (const run of runsOf(context, frame, message, count, isToFront || countsBytes(state, queue)))
-    enqueueLogged(context, queue, run, isToFront ? nextFrontKey(scope, queue) : undefined)
+    scope.pushed.push(enqueueLogged(context, queue, run, isToFront ? nextFrontKey(scope, queue) : undefined))
   state.totals.published += count
   recountAsRouted(state, count)
   return { length: listLength(queue) }
@@ -238,12 +241,23 @@ export function isReady(queue: Queue | undefined, handle: MessageHandle): boolea
   return is === 'ready' || is === 'suspect'
 }
 
-export function remove({ state }: WriteScope, { name, messages }: Operation<'remove'>): Result<'remove'> {
+/** Empty unless the transaction has pushed the frame's message with this number. */
+function handlesOfPushed({ context, pushed }: WriteScope, message: number): MessageHandle[] {
+  const position = messagePosition(context.frame, message)
+  const run = pushed[partitionPoint(pushed.length, (each) => pushed[each]!.position <= position) - 1]
+  if (run === undefined || position >= run.position + run.count) return []
+  return [handleOf(partOf(run, position - run.position, 1))]
+}
+
+export function remove(scope: WriteScope, operation: Operation<'remove'>): Result<'remove'> {
+  const { state } = scope
+  const { name, messages } = operation
   const kind = kindOf(state, name)
   if (kind !== 'list') return kind === 'none' ? { count: 0 } : wrongKind
   const queue = state.queues.get(name)!
+  const pushed = pushedOf(state.rules, operation).flatMap((message) => handlesOfPushed(scope, message))
   let count = 0
-  for (const handle of messages) {
+  for (const handle of [...messages, ...pushed]) {
     const found = locate(queue, handle)
     if (found?.is !== 'ready' && found?.is !== 'suspect') continue
     removeWaiting(state, queue, found)

@@ -85,7 +85,17 @@ export function applyTransactions(
     const { operations, sealed = [] } = transaction
     for (const operation of operations) for (const name of namesOf(operation)) expireIfDue(context, name)
     const budget = new ByteBudget()
-    const scope: groups.GroupScope = { state, session, nowMs: state.timeMs, sealed, context, frame, message, budget }
+    const scope: groups.GroupScope = {
+      state,
+      session,
+      nowMs: state.timeMs,
+      sealed,
+      context,
+      frame,
+      message,
+      budget,
+      pushed: [],
+    }
     const work = workOf(state, transaction)
     context.routing -= Math.min(work, TRANSACTION_WORK_MAX)
     const growth = new Growth(scope, operations)

@@ -13,6 +13,7 @@ import {
 } from '../../../wire/keyspace/operations.ts'
 import { limits } from '../../../wire/limits.ts'
 import { queueNameProblem } from '../../../wire/model/names.ts'
+import type { Rules } from '../base/rules.ts'
 import { isHandle } from '../commands/messages.ts'
 import { isFields, type Value } from '../entry/msgpack-reader.ts'
 
@@ -75,7 +76,7 @@ const operationChecks: { readonly [Type in OperationType]: Checks<OperationField
     waitMs: checkedOnUse,
   },
   peek: { start: Number.isSafeInteger, stop: Number.isSafeInteger },
-  remove: { messages },
+  remove: { messages, pushed: checkedOnUse },
   append: { count, creates: flag, id: optional(id), isLowest: optional(flag) },
   trim: { length: optional(whole), id: optional(id), max: optional(whole) },
   erase: { ids },
@@ -141,6 +142,13 @@ const pipeline = listOf(
   }),
   ITEMS_MAX,
 )
+
+const pushed = listOf(upTo(limits.frameMessagesMax), limits.removedMessagesMax)
+
+/** The field `pushed` of the operation, if the machine version has that field and its value is valid. */
+export function pushedOf(rules: Rules, operation: Operation<'remove'>): readonly number[] {
+  return rules.usesBothListEnds && pushed(operation.pushed as Value) ? operation.pushed! : []
+}
 
 /** The number of the frame's messages that the operation uses. */
 export function messagesOf(operation: Operation): number {

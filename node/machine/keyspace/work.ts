@@ -14,6 +14,7 @@ import { Entries } from './entries.ts'
 import { LOOKS_PER_CLAIM } from './groups.ts'
 import { listLength } from './keys.ts'
 import { othersOf } from './streams.ts'
+import { pushedOf } from './validate.ts'
 
 /** The work for a name, and for a row that changes or is listed. A row that is only looked at counts 1. */
 const ROW_WORK = 8
@@ -51,7 +52,7 @@ function workOfOperation(state: State, operation: Operation, earlier: EarlierOpe
     case 'peek':
       return 2 * Math.min(lengthOf(operation.name), limits.peekedMessagesMax)
     case 'remove':
-      return SINGLE_MESSAGE_WORK * operation.messages.length
+      return SINGLE_MESSAGE_WORK * (operation.messages.length + pushedOf(state.rules, operation).length)
     case 'append': {
       const others = othersOf(state, operation.name)
       return others.cost + operation.count * (1 + ROW_WORK * countOf(others))

@@ -28,6 +28,24 @@ it('A worker acknowledges several jobs in one transaction, also equal ones', asy
   expect(repliesOf(await transaction.lrange(key, 0, -1).exec())).toEqual([1, 1, 1, 1, 0, ['c']])
 })
 
+it.for([
+  [1, ['b', 'a', 'c', 'a', 'd']],
+  [-2, ['a', 'b', 'c', 'd']],
+  [0, ['b', 'c', 'd']],
+] as const)('LREM with the count %i sees the earlier pushes of its transaction', async ([count, left]) => {
+  const [redis, key] = [redisAt(mesh()), newKey()]
+  await redis.rpush(key, 'a', 'c')
+  const pushed = redis.multi().rpush(newKey(), 'a').lpush(key, 'b', 'a').rpush(key, 'a', 'd')
+  const replies = await pushed.lrem(key, count, 'a').lrange(key, 0, -1).exec()
+  expect(repliesOf(replies)).toEqual([1, 4, 6, 6 - left.length, left])
+})
+
+it('LREM follows pushes to a new list, and other removals, in its transaction', async () => {
+  const [redis, key] = [redisAt(mesh()), newKey()]
+  const transaction = redis.multi().lpush(key, 'a', 'b', 'a').lrem(key, 1, 'a').lrem(key, 0, 'a').lrem(key, 0, 'a')
+  expect(repliesOf(await transaction.lrange(key, 0, -1).exec())).toEqual([3, 1, 1, 0, ['b']])
+})
+
 it('Other clients get a job that was given back first, also if they have sent it', async () => {
   const [redis, key] = [redisAt(mesh()), newKey()]
   const queue = (await sdk()).queue(key)

@@ -157,7 +157,10 @@ export class KeyspaceClient {
         waitMs: random.maybe(0.5, 30, 5000),
       }),
       peek: () => ({ start: random.oneOf(0, 1, -2), stop: random.oneOf(-1, -1, 0, 2) }),
-      remove: () => ({ messages: (this.handles.get(list) ?? []).filter(() => random.chance(0.5)) }),
+      remove: () => ({
+        messages: (this.handles.get(list) ?? []).filter(() => random.chance(0.5)),
+        pushed: random.maybe(0.5, [0], [1, 2, 4]),
+      }),
       append: () => ({
         count: random.oneOf(1, 1, 4),
         creates: random.chance(0.9),

@@ -84,7 +84,8 @@ it('Operations give the results of the model, through checkpoints, seals and com
         })
         used += messages.length
         const got = plain(results![i]!, operation, client, seen)
-        let expected: Expected = hasFailed && operation.isChained ? 'skipped' : model.apply(operation, messages)
+        const modelled = withPushedHandles(operation, world.entries.length)
+        let expected: Expected = hasFailed && operation.isChained ? 'skipped' : model.apply(modelled, messages)
         if (typeof expected !== 'string' && 'removable' in expected) expected = remove(model, operation, expected, got)
         const compared =
           typeof got === 'string' ? got : Object.fromEntries(Object.keys(expected).map((name) => [name, got[name]]))
@@ -102,6 +103,13 @@ it('Operations give the results of the model, through checkpoints, seals and com
   const failures = ['skipped', 'wrongKind', 'noKey', 'noGroup', 'groupExists', 'idTooLow']
   expect([...seen]).toEqual(expect.arrayContaining([...sealed, ...failures, 'remove', 'erase', 'trim', 'expire']))
 })
+
+/** The model knows a message by its place in the log, also one that the same entry has pushed. */
+function withPushedHandles(operation: Operation, index: number): Operation {
+  if (operation.type !== 'remove') return operation
+  const pushed = operation.pushed?.map((number) => ({ index, position: messagePosition(0, number) })) ?? []
+  return { ...operation, messages: [...operation.messages, ...pushed] }
+}
 
 /** A handle no longer names a message that has moved since, even within its list. So the machine says whether it has removed all. */
 function remove(model: KeyspaceModel, { name }: Operation, expected: Record<string, unknown>, got: Expected): Expected {

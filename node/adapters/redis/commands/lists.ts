@@ -124,27 +124,38 @@ function move(arity: number, isBlocking: boolean, ends: (args: Args) => readonly
 async function remove(plan: Plan, args: Args): Promise<Answer> {
   const { reads } = plan
   const [count, name] = [integer(args[2]), plan.name(args[1])]
-  const removed = new Set(plan.earlierRemovals(name).map(textOf))
+  const earlier = plan.earlierChanges(name)
+  const removed = new Set(earlier.removed.map(textOf))
   await reads.catchUp()
   const { messages } = succeeded(reads.one({ type: 'peek', name, start: 0, stop: -1 }))
   const { version } = reads.describe(name)
   const left = removed.size === 0 ? messages : messages.filter((each) => !removed.has(textOf(each)))
   const ordered = count < 0 ? left.toReversed() : left
   const most = Math.abs(count) || Number.POSITIVE_INFINITY
+  const equalPushedAt = (end: ListEnd) =>
+    earlier.pushed[end].filter(({ message }) => args[3]!.equals(stringOf(message))).map(({ number }) => number)
+  // The search passes the elements that were pushed at its own end, then the stored ones, then those at the other end.
+  const [near, far] = count < 0 ? (['right', 'left'] as const) : (['left', 'right'] as const)
+  const before = equalPushedAt(near).reverse().slice(0, most)
+  const storedMax = most - before.length
   const equal: MessageHandle[] = []
-  for (let first = 0; first < ordered.length && equal.length < most; first += COMPARED_MAX) {
+  const checkCount = (pushed: number) => {
+    if (removed.size + equal.length + pushed <= limits.removedMessagesMax) return
+    throw refusal(`LREM removes up to ${limits.removedMessagesMax} elements at once: give a count`)
+  }
+  for (let first = 0; first < ordered.length && equal.length < storedMax; first += COMPARED_MAX) {
     const part = ordered.slice(first, first + COMPARED_MAX)
     const values = await stringsOf(reads, part)
-    equal.push(...part.filter((_, i) => args[3]!.equals(values[i]!)).slice(0, most - equal.length))
-    if (removed.size + equal.length > limits.removedMessagesMax) {
-      throw refusal(`LREM removes up to ${limits.removedMessagesMax} elements at once: give a count`)
-    }
+    equal.push(...part.filter((_, i) => args[3]!.equals(values[i]!)).slice(0, storedMax - equal.length))
+    checkCount(before.length)
   }
+  const pushed = [...before, ...equalPushedAt(far).slice(0, storedMax - equal.length)]
+  checkCount(pushed.length)
   // Alone, it can take effect as of the read. In a transaction no other equal message may have come since.
-  const isComplete = equal.length === most || !plan.isTransaction
-  if (equal.length === 0 && isComplete) return () => 0
+  const isComplete = equal.length === storedMax || !plan.isTransaction
+  if (equal.length + pushed.length === 0 && isComplete) return () => 0
   plan.require({ name, messages: equal, version: isComplete ? undefined : version })
-  const result = plan.add({ type: 'remove', name, messages: equal })
+  const result = plan.add({ type: 'remove', name, messages: equal, ...(pushed.length > 0 && { pushed }) })
   return () => succeeded(result()).count
 }
 

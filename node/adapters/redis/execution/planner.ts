@@ -18,10 +18,10 @@ import {
 } from '../../../../wire/keyspace/operations.ts'
 import type { Result } from '../../../../wire/keyspace/results.ts'
 import { limits } from '../../../../wire/limits.ts'
-import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
+import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
 import type { Args } from '../arguments.ts'
 import { ErrorReply } from '../codec/replies.ts'
-import type { Answer, Connection, Plan, Request } from '../command.ts'
+import type { Answer, Connection, ListChanges, Plan, Request } from '../command.ts'
 import { error, errorOf, quoted, Refusal, refusal } from '../errors.ts'
 import { nameOf } from '../names.ts'
 import { type Change, MISSING, OTHER_CHANGE, type Prediction, predict, takesValue, UNREAD } from './predictions.ts'
@@ -242,13 +242,27 @@ export class Planner implements Plan {
     return { kind, current: await this.reads.current(key), hasTtl: Number.isFinite(ttlMs), isDeclared }
   }
 
-  earlierRemovals(name: string): MessageHandle[] {
+  earlierChanges(name: string): ListChanges {
     const isChange = (each: Operation) => !isRead(each) && namesOf(each).includes(name)
     if (this.steps.some(({ operations }) => operations.some(isChange))) dependOn(name)
-    return this.#step.operations.filter(isChange).flatMap((each) => {
-      if (each.type === 'remove') return each.messages
-      return each.type === 'expire' && !deletesKey(each) ? [] : dependOn(name)
-    })
+    const { operations, messages } = this.#step
+    const mayFollowPush = this.connection.services.host.replica.version >= SHARING_VERSION
+    const gone = new Set(operations.flatMap((each) => (each.type === 'remove' ? (each.pushed ?? []) : [])))
+    const changes: ListChanges = { removed: [], pushed: { left: [], right: [] } }
+    let end = 0
+    for (const each of operations) {
+      const first = end
+      if ('count' in each) end += each.count
+      if (!isChange(each) || (each.type === 'expire' && !deletesKey(each))) continue
+      if (each.type === 'remove') changes.removed.push(...each.messages)
+      else if (each.type !== 'push' || !mayFollowPush) dependOn(name)
+      else {
+        for (let number = first; number < end; number++) {
+          if (!gone.has(number)) changes.pushed[each.end].push({ number, message: messages[number]!.message })
+        }
+      }
+    }
+    return changes
   }
 
   require(condition: Condition): void {
