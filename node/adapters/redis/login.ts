@@ -89,7 +89,8 @@ export class ConnectionLogin {
   async #connect(login: Login, name: string, rejection: ErrorReply): Promise<RawClient> {
     let client: Client | undefined
     try {
-      client = await this.#host.logIn(this.#socket, login, `redis ${name}`.trim().slice(0, 60))
+      // One reply may exceed what the gateway lets a client leave unread. No further request runs until it is read.
+      client = await this.#host.logIn(this.#socket, login, `redis ${name}`.trim().slice(0, 60), { limitsOutput: true })
       await RawClient.of(client).require(STREAMS_VERSION, 'Redis adapter')
     } catch (error) {
       void client?.close().catch(() => {})

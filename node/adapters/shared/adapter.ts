@@ -188,8 +188,10 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
    * Authenticates the client on `socket` and returns an SDK client with its permissions, which the adapter must close.
    * `name` appears in the list of connections. Rejects with MeshError: `Unauthorized`, `Overloaded`, or `NoQuorum` if
    * the node does not become ready in time.
+   *
+   * The socket's unsent bytes count against the buffer of that client, unless the adapter `limitsOutput` itself.
    */
-  readonly logIn: (socket: Socket, login: Login, name: string) => Promise<Client>
+  readonly logIn: (socket: Socket, login: Login, name: string, options?: { limitsOutput: boolean }) => Promise<Client>
   /**
    * The user and the secret of an access key, from the replica. Undefined: no user has the key. Throws MeshError
    * `Precondition` if the node's `accessKeySecret` is missing, or is not the one with which the key was generated.

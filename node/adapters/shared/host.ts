@@ -92,8 +92,14 @@ function loginsFor(node: NodeContext, protocol: string): Pick<AdapterHost, 'logI
   return { logIn: logIn.bind(undefined, tagged), connectAs: connectAs.bind(undefined, tagged) }
 }
 
-async function logIn(node: NodeContext, socket: Socket, login: Login, name: string): Promise<Client> {
-  const remote = remoteOf(socket)
+async function logIn(
+  node: NodeContext,
+  socket: Socket,
+  login: Login,
+  name: string,
+  { limitsOutput = false } = {},
+): Promise<Client> {
+  const remote = limitsOutput ? unbuffered(socket.remoteAddress) : remoteOf(socket)
   // A node that has not caught up may not know the cluster's users yet.
   await untilReady(node)
   return node.connect({ ...credentialsOf(node.access, login, remote.address), name, ...CLIENT_SETTINGS }, remote)
@@ -105,7 +111,7 @@ async function connectAs(node: NodeContext, accessKeyId: string | undefined, nam
     throw new MeshError('Unauthorized', 'the cluster needs the access key of a user')
   }
   // The requests of many sockets share the client, so none of them may hold it back.
-  const remote = { accessKeyId, address: undefined, bufferedBytes: 0, onDrain: () => () => {} }
+  const remote = { ...unbuffered(undefined), accessKeyId }
   return node.connect({ name, ...CLIENT_SETTINGS }, remote)
 }
 
@@ -117,6 +123,10 @@ function untilReady({ ready }: NodeContext): Promise<void> {
       reject(cause instanceof MeshError ? cause : new MeshError('NoQuorum', 'this node has failed', { cause }))
     ready().then(resolve, failed).finally(backgroundClock.setTimer(READY_TIMEOUT_MS, timeOut))
   })
+}
+
+function unbuffered(address: string | undefined): RemoteClient {
+  return { address, bufferedBytes: 0, onDrain: () => () => {} }
 }
 
 function remoteOf(socket: Socket): RemoteClient {

@@ -1,5 +1,6 @@
-/** A reply that is made long after its messages were removed. */
-import { expect, it } from 'vitest'
+/** Replies that a client reads slowly, or that are made long after their messages were removed. */
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { ClientSession } from '../../../node/gateway/client-session.ts'
 import { limits } from '../../../wire/limits.ts'
 import { statusOf } from '../../support/admin.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
@@ -12,6 +13,20 @@ const mesh = useCluster(1, {
   checkpointBytes: MIB,
   trailingLogBytesMax: MIB,
   entryCacheBytes: MIB,
+  clientBufferBytesMax: 2 * MIB,
+})
+
+it('A reply that is larger than the buffer of a client may take longer than a heartbeat to read', async () => {
+  const reader = redisAt(mesh())
+  await reader.set('slow', 'x'.repeat(MIB))
+  reader.stream.pause()
+  const length = reader.mget(Array(32).fill('slow')).then(({ length }) => length, String)
+  await eventually(() => reader.stream.readableLength > 0)
+  const heartbeats = vi.spyOn(ClientSession.prototype, 'heartbeat')
+  onTestFinished(() => heartbeats.mockRestore())
+  await eventually(() => heartbeats.mock.calls.length > 0)
+  reader.stream.resume()
+  expect([await length, await reader.del('slow').catch(String)]).toEqual([32, 1])
 })
 
 it.for([['DEL'], ['XTRIM', 'MAXLEN', '0']])(
