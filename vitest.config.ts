@@ -118,6 +118,8 @@ export default defineConfig({
   test: {
     // Projects must not inherit this (by `extends`), since a project's own value overrides the flag `--maxWorkers`.
     maxWorkers: 2,
+    // Otherwise each project of each run would transform the sources again. The key is a file's content.
+    experimental: { fsModuleCache: true },
     reporters: ['default', new SlowestFiles(), ...(report === undefined ? [] : [json])],
     projects: projects.map((project, index) => ({
       test: { ...common, ...project, exclude: projects.slice(0, index).flatMap(({ include }) => include) },
