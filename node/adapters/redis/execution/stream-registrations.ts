@@ -3,7 +3,7 @@
  * change after which Redis could not use them. Pooled connections live for days, so a registration ends when it is idle.
  */
 import type { RawClient } from '../../../../client/raw/index.ts'
-import type { Clock } from '../../../../raft/index.ts'
+import type { NodeClock } from '../../../base/clock.ts'
 
 /** A registration ends this long after the last use of its stream, or up to `CHECK_MS` later. */
 export const REGISTRATION_IDLE_MS = 300_000
@@ -12,7 +12,7 @@ const CHECK_MS = 10_000
 /** The registrations of one session. They also end with that session. */
 export class StreamRegistrations {
   readonly raw: RawClient
-  readonly #clock: Clock
+  readonly #clock: NodeClock
   readonly #client: string
   /** The time of the last use, by the id of the stream. That id is also the number of the reader. */
   readonly #usedMs = new Map<number, number>()
@@ -21,7 +21,7 @@ export class StreamRegistrations {
   #awaited: readonly number[] = []
 
   /** `client` is the name that errors give the connection. */
-  constructor(raw: RawClient, clock: Clock, client: string) {
+  constructor(raw: RawClient, clock: NodeClock, client: string) {
     this.raw = raw
     this.#clock = clock
     this.#client = client
