@@ -90,7 +90,7 @@ export interface MessageMetadata {
   readonly firstTakenMs: number
   /** Takes get the message after those that were enqueued up to the entry with this index. 0: it was not moved back. */
   readonly movedBackAt: number
-  /** Only for a dead letter whose last failure was in a take. */
+  /** Only for a dead letter whose last failure was in a take. A redrive or a move keeps its `id`. */
   readonly source: TakenSource | undefined
 }
 

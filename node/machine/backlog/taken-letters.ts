@@ -1,6 +1,6 @@
 /**
- * Indexes of the ready dead letters of a queue that have a `source`. The messages themselves are in the other lists of
- * the backlog, so a checkpoint stores nothing of this.
+ * Indexes of the ready messages of a queue that have a `source`: dead letters, also after a redrive or a move. The
+ * messages themselves are in the other lists of the backlog, so a checkpoint stores nothing of this.
  */
 import { deadLetterKey } from './dead-letter-lists.ts'
 import { hasKey } from './keyed-messages.ts'
@@ -19,7 +19,7 @@ export class TakenDeadLetters {
     const { id } = metadata.source!
     if (change < 0) this.bySourceId.delete(id)
     else if (id !== '') this.bySourceId.set(id, run)
-    if (!hasKey(metadata)) return
+    if (!metadata.isDead || !hasKey(metadata)) return
     const list = deadLetterKey(metadata)
     if (change > 0) this.keyed.requeue(list, run)
     else for (let i = 0; i < run.count; i++) this.keyed.find(list, partOf(run, i, 1))!.remove()

@@ -65,16 +65,22 @@ export function movesBack({ rules }: State, { isTake, batchesKeys, queue }: Cons
 
 /** The `source` of a message that has failed in the take for the last time, and goes to the dead-letter queue `to`. */
 export function sourceOf(
-  { rules }: State,
+  { rules, streamDeadLetters }: State,
   { queue, batchesKeys }: Consumer,
   run: MessageRun,
   to: Queue,
   isNamed: boolean,
 ): TakenSource {
-  const isIndexed = (to.backlog.takenDeadLetters?.bySourceId.size ?? 0) < INDEXED_DEAD_LETTERS_MAX
+  // A dead letter for a stream has the default dead-letter queue as `to`.
+  const isIndexed = hasIndexCapacity(to) && (isNamed || streamDeadLetters.count < INDEXED_DEAD_LETTERS_MAX)
   // Dead letters have no priorities, but the lists of keys would apply them.
   const keepsKey = rules.ordersDeadLettersByKey && batchesKeys && isNamed && !hasPriority(run.metadata!)
   return { id: isIndexed ? copyId(queue, run) : '', keepsKey }
+}
+
+/** Whether another message of the queue may be indexed by the id of its `source`. */
+export function hasIndexCapacity({ backlog }: Queue): boolean {
+  return (backlog.takenDeadLetters?.bySourceId.size ?? 0) < INDEXED_DEAD_LETTERS_MAX
 }
 
 function hasPriority({ priority, given }: MessageMetadata): boolean {

@@ -22,6 +22,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { reordered } from '../state/priorities.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
 import type { Queue, Redrive, State } from '../state/state.ts'
+import { hasIndexCapacity } from './detach.ts'
 import { endReservation, hasExpired, watchRemoval } from './dispatch.ts'
 import { enqueue } from './enqueue.ts'
 import { capacityOf } from './overflow.ts'
@@ -167,7 +168,10 @@ function movedMetadata(
 ): MessageMetadata | undefined {
   if (!rules.tracksTransfers) return resetForMove(metadata)
   const isBack = !isMove && target.name === at
-  return withTransfer((isBack ? returnedDead(metadata!) : undefined) ?? resetForMove(metadata), NO_HOPS)
+  const moved = withTransfer((isBack ? returnedDead(metadata!) : undefined) ?? resetForMove(metadata), NO_HOPS)
+  // The worker that had the message last may still delete it.
+  const id = metadata?.source?.id
+  return id && hasIndexCapacity(target) ? { ...moved, source: { id, keepsKey: false } } : moved
 }
 
 function takeWaiting(state: State, { queue, mayStop }: Redrive, first: MessageRun, most: number): MessageRun {

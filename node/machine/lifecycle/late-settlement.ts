@@ -1,6 +1,7 @@
 /**
  * Settles a message by a receipt whose delivery is over. The message may be back in its queue, in another take, or a dead
- * letter. A message that a session holds is left to that session.
+ * letter, which may have been redriven since. A message that a session holds is left to that session, and one that a
+ * stream has stored stays there.
  */
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -14,7 +15,7 @@ import { SINGLE_MESSAGE_WORK } from '../base/constants.ts'
 import { deadLetterQueue } from '../delivery/dead-letters.ts'
 import { copyId, forgetRequest, indexDelivery } from '../delivery/detach.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
-import type { Consumer, Queue, State } from '../state/state.ts'
+import { type Consumer, type Queue, type State, settingOf } from '../state/state.ts'
 import { startConsumer } from './consumers.ts'
 import { settleRun } from './settle-run.ts'
 import { type Located, locate, removeWaiting } from './single-messages.ts'
@@ -89,16 +90,36 @@ function settleDeadLetter(
   settlement: DetachedSettlement,
   mayBeLate: boolean,
 ): Unsettled | undefined {
-  const queue = deadLetterQueue(context.state, source, 'failed')
-  if (queue === undefined) return Unsettled.gone
-  const ready = queue.backlog.takenDeadLetters?.bySourceId.get(id)
-  const found = ready ? locate(queue, handleOf(ready)) : inTake(queue, id, (run) => run.metadata!.source?.id === id)
-  const { index, position } = settlement.message
-  if (found?.run.index !== index || found.run.position !== position) return Unsettled.gone
+  const { state } = context
+  const setting = settingOf(state, source, 'deadLetter')
+  const stream = typeof setting === 'string' ? state.streams.get(setting) : undefined
+  const forStream = stream && state.streamDeadLetters.withSource(stream.id, id)
+  const inQueue = forStream === undefined ? findDeadLetter(state, source, id) : undefined
+  const run = forStream ?? inQueue?.found.run
+  if (run?.index !== settlement.message.index || run.position !== settlement.message.position) return Unsettled.gone
   if (!mayBeLate) return Unsettled.requeued
   if (settlement.action !== 'ackLate') return undefined
-  if (found.is !== 'in-flight') return ackWaiting(context.state, queue, found)
+  if (inQueue === undefined) {
+    state.streamDeadLetters.withdraw(stream!.id, run)
+    // The leader may be waiting for its copy of this dead letter to take effect.
+    context.effects.push({ type: 'feedable', queue: stream!.id })
+    return undefined
+  }
+  const { queue, found } = inQueue
+  if (found.is !== 'in-flight') return ackWaiting(state, queue, found)
   return settleOpen(context, found.consumer, found.consumer.open.deliveryAt(found.row), settlement)
+}
+
+/** Looks in the dead-letter queue, and in the queues to which a redrive or a move may have taken the dead letter. */
+function findDeadLetter(state: State, source: Queue, id: string): { queue: Queue; found: Located } | undefined {
+  const targets = Array.from(state.redrives.values(), ({ to }) => to)
+  for (const queue of [deadLetterQueue(state, source, 'failed'), source, ...targets]) {
+    if (queue === undefined) continue
+    const ready = queue.backlog.takenDeadLetters?.bySourceId.get(id)
+    const found = ready ? locate(queue, handleOf(ready)) : inTake(queue, id, (run) => run.metadata!.source?.id === id)
+    if (found !== undefined) return { queue, found }
+  }
+  return undefined
 }
 
 function ackWaiting(state: State, queue: Queue, message: Waiting): undefined {

@@ -2,9 +2,16 @@
 import type { MessageRun } from '../backlog/order-key.ts'
 import { SortedMessages } from '../backlog/sorted-messages.ts'
 
+interface Waiting<Stream> {
+  readonly stream: Stream
+  readonly messages: SortedMessages
+  /** Those whose last failure was in a take, by the id of their `source`. */
+  readonly bySourceId: Map<string, MessageRun>
+}
+
 export class StreamDeadLetters<Stream extends { readonly id: number }> {
   /** By the id of the stream. No list is empty. */
-  readonly #lists = new Map<number, { readonly stream: Stream; readonly messages: SortedMessages }>()
+  readonly #lists = new Map<number, Waiting<Stream>>()
   #count = 0
 
   /** In all streams together. */
@@ -24,17 +31,35 @@ export class StreamDeadLetters<Stream extends { readonly id: number }> {
   }
 
   add(stream: Stream, run: MessageRun): void {
-    if (!this.#lists.has(stream.id)) this.#lists.set(stream.id, { stream, messages: new SortedMessages() })
-    this.#lists.get(stream.id)!.messages.push(0, run)
+    const waiting = this.#lists.get(stream.id) ?? { stream, messages: new SortedMessages(), bySourceId: new Map() }
+    this.#lists.set(stream.id, waiting)
+    waiting.messages.push(0, run)
+    const sourceId = run.metadata?.source?.id
+    if (sourceId) waiting.bySourceId.set(sourceId, run)
     this.#count += run.count
   }
 
   /** Takes the oldest one. There must be one. */
   take(id: number): MessageRun {
-    const { messages } = this.#lists.get(id)!
-    if (messages.length === 1) this.#lists.delete(id)
+    return this.#removed(id, this.#lists.get(id)!.messages.take())
+  }
+
+  withSource(id: number, sourceId: string): MessageRun | undefined {
+    return this.#lists.get(id)?.bySourceId.get(sourceId)
+  }
+
+  /** Removes a dead letter that `withSource` has found. */
+  withdraw(id: number, run: MessageRun): void {
+    this.#lists.get(id)!.messages.find(run, 0)!.remove()
+    this.#removed(id, run)
+  }
+
+  #removed(id: number, run: MessageRun): MessageRun {
+    const { messages, bySourceId } = this.#lists.get(id)!
+    bySourceId.delete(run.metadata?.source?.id ?? '')
+    if (messages.length === 0) this.#lists.delete(id)
     this.#count--
-    return messages.take()
+    return run
   }
 
   clear(id: number): void {

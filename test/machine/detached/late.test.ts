@@ -70,6 +70,36 @@ describe('the receipt of a message that has become a dead letter', () => {
     expect(counts(DEAD_LETTERS)).toEqual(EMPTY)
   })
 
+  describe.each([
+    ['a redrive to its queue', { type: 'redrive', queue: DEAD_LETTERS }, 'q'],
+    ['a redrive to another queue', { type: 'redrive', queue: DEAD_LETTERS, to: 'other' }, 'other'],
+    ['a move', { type: 'move', queue: DEAD_LETTERS, to: 'other' }, 'other'],
+  ] as const)('after %s', (_, command, queue) => {
+    it.each([false, true])('still deletes it (in a take: %s)', (isTaken) => {
+      const { world, client, configure, runTimers, former, take, settle, counts } = lateScene({ maxAttempts: 1 })
+      configure('other')
+      client.control(command)
+      runTimers(world.timeMs + 10)
+      expect(counts(queue).ready).toBe(2)
+      if (isTaken) take({ queue })
+      expect(settle('extend', former, 10)).toEqual({})
+      expect([settle('ackLate', [...former, former[0]!]), counts(queue)]).toEqual([{ 2: gone }, EMPTY])
+    })
+  })
+
+  it('withdraws it while it waits for a stream', () => {
+    const { world, client, configure, send, take, settle } = takeScene()
+    client.control({ type: 'declareStream', stream: 's', retention: {} })
+    configure('q', { maxAttempts: 1, deadLetter: 's' })
+    send('q', {}, {}, {})
+    const receipts = take()
+    world.advance(TIMEOUT_MS)
+    expect(settle('ackLate', [receipts[1]!, receipts[1]!])).toEqual({ 1: gone })
+    const { letters } = world.machine.planCopies(world.machine.streamOutline('s')!.id, 10)!
+    expect(letters.map(({ position }) => position)).toEqual([0, 2])
+    expect([settle('ackLate', receipts), world.machine.streamDeadLetters.streamIds]).toEqual([{ 1: gone }, []])
+  })
+
   it('leaves other messages, and the copy of another queue', () => {
     const { world, client, configure, take, settle } = takeScene()
     for (const queue of ['other', 'q']) {

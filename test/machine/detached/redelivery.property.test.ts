@@ -14,6 +14,8 @@ const states: Readonly<Record<string, (model: ModelState) => boolean>> = {
   'a message with a key was moved back': ({ messages }) => messages.some(({ movedBackAt, key }) => movedBackAt && key),
   'a dead letter that keeps its key is in flight': ({ messages }) =>
     messages.filter(isOpen).some(({ source, key }) => source?.keepsKey && key),
+  'a redriven message has its source': ({ messages }) => messages.some(({ source, isDead }) => source && !isDead),
+  'a dead letter for a stream was withdrawn': ({ streams }) => streams.some(({ sources }) => sources?.size === 0),
   'a delivery was resumed': ({ consumers }) => consumers.some(({ served, take }) => served && take && !take.servedMs),
   'a message of a batch waits for a retry': (model) =>
     model.queues.some((queue) => nextOf(model, queue, true) !== nextOf(model, queue)),

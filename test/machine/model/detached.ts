@@ -129,9 +129,16 @@ function settle(
   const mayBeLate = model.machineVersion >= 6 && (action === 'ackLate' || isLateChange)
   if (!model.messages.includes(message)) {
     const letter = deadLetterOf(model, message)
-    if (letter === undefined) return GONE
+    const setting = model.settingOf(queue, 'deadLetter')
+    const stream = model.streams.find(({ name, sources }) => name === setting && sources?.has(message))
+    if (letter === undefined && stream === undefined) return GONE
     if (!mayBeLate) return REQUEUED
-    return isLateChange ? undefined : ack(model, letter)
+    if (isLateChange) return undefined
+    if (stream === undefined) return ack(model, letter!)
+    stream.sources!.delete(message)
+    stream.deadLetters = stream.deadLetters! - 1 || undefined
+    model.fedGroups.add(stream.id)
+    return undefined
   }
   if (isOpen(message)) {
     const { consumer, delivery } = message.state
@@ -153,13 +160,19 @@ function settle(
   return ack(model, message)
 }
 
-/** The dead letter that the message has become, if it is ready or detached in the queue's present dead-letter queue. */
+/**
+ * The dead letter that the message has become, if it is ready or detached in the queue's present dead-letter queue, back
+ * in its queue, or in the target of a listed redrive.
+ */
 function deadLetterOf(model: ModelState, message: ModelMessage): ModelMessage | undefined {
   const setting = model.settingOf(message.queue, 'deadLetter')
   const name = !setting || setting === message.queue.name ? DEAD_LETTERS : setting
-  return model.messages.find(({ source, queue, state }) => {
-    const isFound = state.is === 'ready' || (state.is === 'open' && state.consumer.session === NO_SESSION)
-    return source?.message === message && queue.name === name && isFound
+  return model.messages.find((each) => {
+    const { source, queue, state } = each
+    const isFound =
+      state.is === 'open' ? state.consumer.session === NO_SESSION : state.is === 'ready' && !isSuspect(each)
+    const isSearched = queue.name === name || queue === message.queue || model.redrives.some(({ to }) => to === queue)
+    return source?.message === message && isSearched && isFound
   })
 }
 

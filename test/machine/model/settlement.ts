@@ -201,6 +201,7 @@ export function sendDeadLetter(
   for (const stream of streams) {
     if (stream.deadLetters === undefined) model.fedGroups.add(stream.id)
     stream.deadLetters = (stream.deadLetters ?? 0) + 1
+    if (source !== undefined) stream.sources = (stream.sources ?? new Set()).add(source.message)
   }
   // The attempt that a failure ends is counted already.
   const death: ModelDeath = {
@@ -380,7 +381,8 @@ export function moveBack(
   const former = isBack ? letter.deaths.find(({ queue }) => queue === letter.deaths[0]!.origin) : undefined
   const deaths = former === undefined ? letter.deaths : [former, ...letter.deaths.filter((each) => each !== former)]
   const trail = model.machineVersion >= 5 ? { queues: [], copies: 1 } : undefined
-  move(model, letter, target, { deaths, trail, isDead: former !== undefined })
+  const source = letter.source && { ...letter.source, keepsKey: false }
+  move(model, letter, target, { deaths, trail, isDead: former !== undefined, source })
 }
 
 function originOf({ deaths }: Pick<ModelMessage, 'deaths'>): string {

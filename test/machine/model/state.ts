@@ -366,7 +366,9 @@ export interface ModelStream {
   config?: string | undefined
   readonly createdMs: number
   /** The dead letters that wait for a leader to copy them. No leader of these logs does. */
-  deadLetters?: number
+  deadLetters?: number | undefined
+  /** The messages that some of them were when they failed in a take. */
+  sources?: Set<ModelMessage>
   readonly id: number
   readonly epoch: number
   readonly name: string

@@ -3,6 +3,7 @@ import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { Draw } from './draws.ts'
 
 const DEAD = 'taken-dead'
+const ARCHIVE = 'taken-archive'
 
 export function redeliveryFrame(draw: Draw) {
   const { random, model } = draw
@@ -20,6 +21,11 @@ export function redeliveryFrame(draw: Draw) {
 function commandFor({ random, model }: Draw, queue: string): ControlCommand {
   const [known, isOrdered] = [model.queueNamed(queue), queue !== 'unordered']
   if (model.queueNamed(DEAD) === undefined) return { type: 'declareQueue', queue: DEAD }
+  const hasArchive = model.streamNamed(ARCHIVE) !== undefined
+  if (!hasArchive && random.chance(0.1)) return { type: 'declareStream', stream: ARCHIVE, retention: {} }
+  if (hasArchive && known !== undefined && queue !== DEAD && random.chance(0.03)) {
+    return { type: 'configureQueue', queue, settings: { deadLetter: random.oneOf(ARCHIVE, DEAD) } }
+  }
   if (known === undefined) {
     const settings = {
       deadLetter: DEAD,
@@ -41,6 +47,7 @@ function commandFor({ random, model }: Draw, queue: string): ControlCommand {
     return { type: 'settleDetached', queue, settlements }
   }
   if (queue === DEAD && random.chance(0.1)) return { type: 'redrive', queue }
+  if (queue === DEAD && random.chance(0.1)) return { type: 'move', queue, to: random.oneOf('ordered', 'unordered') }
   const options = {
     queue,
     max: random.oneOf(1, 2, 3),
