@@ -188,7 +188,12 @@ export const invariants: readonly Invariant[] = [
         }
         if (!inOrder(runs.sort(byOrder)) || !inOrder(waiting.sort(byOrder))) yield nameOf(queue)
         const last = new Map<string | number, MessageRun>()
-        for (const run of runs) if (!run.metadata?.movedBackAt) last.set(groupOf(run), run)
+        for (const run of runs) {
+          // A take may have passed the earlier messages of the key.
+          const mayHavePassed =
+            state.rules.takesIgnoreKeyOrder && hasKey(run.metadata) && run.metadata!.firstTakenMs > 0
+          if (!mayHavePassed && !run.metadata?.movedBackAt) last.set(groupOf(run), run)
+        }
         for (const run of waiting) {
           // Of several messages of a key in flight, the first may return unhandled, and then has no attempt.
           if (run.metadata?.key !== undefined && (queue.policy?.perKey?.concurrency ?? 1) > 1) continue
@@ -466,8 +471,8 @@ export const invariants: readonly Invariant[] = [
         for (const { metadata } of runs) {
           if (hasKey(metadata)) expected.set(metadata!.key!, (expected.get(metadata!.key!) ?? 0) + 1)
         }
-        for (const { key, busy: counted, length, limiter } of queue.backlog.keys) {
-          const isUsed = length > 0 || counted > 0 || limiter !== undefined
+        for (const { key, busy: counted, front, limiter } of queue.backlog.keys) {
+          const isUsed = front.length > 0 || counted > 0 || limiter !== undefined
           if (counted !== (expected.get(key) ?? 0) || !isUsed) yield `the key '${key}' of ${nameOf(queue)}`
           expected.delete(key)
         }

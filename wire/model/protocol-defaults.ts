@@ -11,7 +11,7 @@ export const SHARING_VERSION = 6
 export const Protocol = { sdk: 'sdk', amqp: 'amqp', kafka: 'kafka', sqs: 'sqs', redis: 'redis' } as const
 
 /** Any of these settings can be unset without invalidating the others. */
-export const QUEUE_DEFAULTS = ['deadLetter', 'deleteExpired', 'maxPriority', 'ttlMs'] as const
+export const QUEUE_DEFAULTS = ['deadLetter', 'deleteExpired', 'maxPriority', 'perKey', 'ttlMs'] as const
 export const RETENTION_LIMITS = ['ageMs', 'bytes', 'count'] as const
 /** `binding` stands for the presence or absence of a binding to the stream's own name. */
 export const STREAM_DEFAULTS = [...RETENTION_LIMITS, 'binding'] as const

@@ -22,7 +22,7 @@ import type { KeyGroup } from './key-group.ts'
 import { isBefore } from './key-round-robin.ts'
 import { type CapturedKeyed, hasKey, KeyedMessages } from './keyed-messages.ts'
 import { expiresMs, isSuspect, type MessageMetadata, MOMENT_MS } from './message-metadata.ts'
-import { byOrder, type MessageRun } from './order-key.ts'
+import { byOrder, enqueuedAt, type MessageRun } from './order-key.ts'
 import { listKey, PriorityLevel } from './priority-level.ts'
 import { PriorityLevelOrder } from './priority-level-order.ts'
 import type { CapturedList } from './ready-list.ts'
@@ -102,6 +102,11 @@ export class Backlog {
   get hasNext(): boolean {
     if (this.#defaultLevel.length > 0) return true
     return this.#turns > 0 && (this.#inOtherLevels > 0 || this.#keyed?.next !== undefined)
+  }
+
+  /** Whether a take that ignores the order of keys could get a message with a key now. */
+  get hasUnordered(): boolean {
+    return (this.#keyed?.nextUnordered ?? this.#keyed?.firstMovedBack) !== undefined
   }
 
   /** Whether a take with `retriesKeys` could get a message of a busy key now. */
@@ -313,14 +318,6 @@ export class Backlog {
     if (hasKey(metadata)) this.#keyed!.release(metadata!, count)
   }
 
-  /** Call it for messages in flight that are moved back. From now on they share the turns of those without a key. */
-  leaveKey(run: MessageRun): void {
-    if (!hasKey(run.metadata)) return
-    this.release(run.metadata, run.count)
-    const level = this.#levelOf(run)
-    if (level.length === 0) level.turn = ++this.#turns
-  }
-
   /** Whether an earlier message with the key of this one, which is in flight, is ready. */
   hasReadyBefore(run: MessageRun): boolean {
     return this.#keyed!.hasReadyBefore(run)
@@ -350,8 +347,16 @@ export class Backlog {
   }
 
   /** Takes the next message, and those that follow it directly, at most `most` in all. `hasNext` must be true. */
-  take(most: number, nowMs: number, isSqsReceive = false): MessageRun {
-    return this.#countBytes(this.#takeNext(most, nowMs, isSqsReceive), -1)
+  take(most: number, nowMs: number): MessageRun {
+    return this.#countBytes(this.#takeNext(most, nowMs), -1)
+  }
+
+  /**
+   * The same for a take, which passes messages that were moved back. With `ignoresKeyOrder` it also gets the messages of
+   * busy keys, and it is enough that `hasUnordered` is true.
+   */
+  takeDetached(most: number, nowMs: number, ignoresKeyOrder: boolean): MessageRun {
+    return this.#countBytes(this.#takeDetached(most, nowMs, ignoresKeyOrder), -1)
   }
 
   /** Takes the message for which `hasRetry` is true. */
@@ -407,16 +412,29 @@ export class Backlog {
     return group !== undefined && (level === undefined || byOrder(group.head, level.first!) < 0) ? group : level
   }
 
-  #takeNext(most: number, nowMs: number, isSqsReceive: boolean): MessageRun {
-    if (this.#turns === 0)
-      return isSqsReceive ? this.#defaultLevel.takeForSqsReceive(most) : this.#defaultLevel.take(most)
+  #takeNext(most: number, nowMs: number): MessageRun {
+    if (this.#turns === 0) return this.#defaultLevel.take(most)
     const group = this.#keyed?.next
     const level = this.#firstLevel
     this.#turns++
     if (group !== undefined && precedes(group, level)) return this.#keyed!.take(group, this.#turns, nowMs)
     level!.turn = this.#turns
+    return this.#count(level!, level!.take(group?.priority === level!.priority ? 1 : most), -1)
+  }
+
+  #takeDetached(most: number, nowMs: number, ignoresKeyOrder: boolean): MessageRun {
+    const [keyed, level] = [this.#keyed, this.#firstLevel]
+    const group = ignoresKeyOrder ? keyed?.nextUnordered : keyed?.next
+    const unmoved = level?.firstUnmoved
+    const isKeyNext = group !== undefined && (unmoved === undefined || precedes(group, level, unmoved))
+    const moved = earlierMovedBack(level?.firstMovedBack, ignoresKeyOrder ? keyed?.firstMovedBack : undefined)
+    const isMovedNext = moved !== undefined && goesBefore(moved, isKeyNext ? group.head : unmoved)
+    if (this.#turns > 0) this.#turns++
+    if (isMovedNext && hasKey(moved.metadata)) return keyed!.takeMovedBack(this.#turns, nowMs)
+    if (!isMovedNext && isKeyNext) return keyed!.take(group, this.#turns, nowMs)
+    level!.turn = this.#turns
     const count = group?.priority === level!.priority ? 1 : most
-    return this.#count(level!, isSqsReceive ? level!.takeForSqsReceive(count) : level!.take(count), -1)
+    return this.#count(level!, isMovedNext ? level!.takeMovedBack() : level!.takeUnmoved(count), -1)
   }
 
   /** Takes messages that expire next. There must be some. */
@@ -526,18 +544,9 @@ export class Backlog {
   }
 
   #findReady(wanted: MessageRun, { key, level: priority = defaults.priority, list }: MessageHandle): Found | undefined {
-    if (key !== undefined) return this.#keyed?.find(key, wanted) ?? this.#findMovedBack(wanted, list)
+    if (key !== undefined) return this.#keyed?.find(key, wanted)
     const level = priority === defaults.priority ? this.#defaultLevel : this.#byPriority[priority]
     return afterRemoval(level?.find(list, wanted), (run) => this.#count(level!, run, -1))
-  }
-
-  /** A message leaves the list of its key when it is moved back. A handle with a key names no level. */
-  #findMovedBack(wanted: MessageRun, list: string | undefined): Found | undefined {
-    for (const level of this.#levels) {
-      const found = level.findMovedBack(list, wanted)
-      if (found !== undefined) return afterRemoval(found, (run) => this.#count(level, run, -1))
-    }
-    return undefined
   }
 
   /** Returns ready messages with a key. The result includes the `most` oldest ones. */
@@ -582,7 +591,7 @@ export class Backlog {
     const { metadata } = run
     if (metadata === undefined) return run
     this.#waitingBytes += change * run.count * metadata.bytes
-    if (metadata.movedBackAt > 0) this.#levelOf(run).indexMovedBack(run, change)
+    if (metadata.movedBackAt > 0) (hasKey(metadata) ? this.#keys() : this.#levelOf(run)).indexMovedBack(run, change)
     if (metadata.source !== undefined) {
       this.#takenDeadLetters ??= new TakenDeadLetters()
       this.#takenDeadLetters.update(run, change)
@@ -634,14 +643,27 @@ export class Backlog {
   }
 }
 
-/** Whether the key is served before the messages without a key. */
-function precedes(group: KeyGroup, level: PriorityLevel | undefined): boolean {
+/** Of two messages that were moved back, the one that a take gets first. */
+function earlierMovedBack(a: MessageRun | undefined, b: MessageRun | undefined): MessageRun | undefined {
+  if (a === undefined || b === undefined) return a ?? b
+  const lead = levelOf(a.metadata) - levelOf(b.metadata)
+  return (-lead || a.metadata!.movedBackAt - b.metadata!.movedBackAt || byOrder(a, b)) < 0 ? a : b
+}
+
+/** Whether a message that was moved back goes before `next`: it has a higher priority, or `next` came after the move. */
+function goesBefore(moved: MessageRun, next: MessageRun | undefined): boolean {
+  if (next === undefined) return true
+  const lead = levelOf(moved.metadata) - levelOf(next.metadata)
+  return lead === 0 ? enqueuedAt(next) > moved.metadata!.movedBackAt : lead > 0
+}
+
+/** Whether the key is served before the messages without a key. `first` replaces the first of these. */
+function precedes(group: KeyGroup, level: PriorityLevel | undefined, first?: MessageRun): boolean {
   if (level === undefined) return true
   if (group.priority !== level.priority) return group.priority > level.priority
   // Dead letters that do not keep their keys may have this key too, so the older one comes first.
-  const other = group.head.metadata!.isDead ? level.first : undefined
-  const isByAge = other?.metadata?.isDead === true && other.metadata.movedBackAt === 0
-  return isByAge ? byOrder(group.head, other) < 0 : group.turn <= level.turn
+  const other = group.head.metadata!.isDead ? (first ?? level.first) : undefined
+  return other?.metadata?.isDead ? byOrder(group.head, other) < 0 : group.turn <= level.turn
 }
 
 /** The priority level by which a ready message is delivered. */

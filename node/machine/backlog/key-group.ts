@@ -4,11 +4,20 @@
  */
 
 import type { RateLimiter } from '../base/rate-limiter.ts'
-import type { MessageRun } from './order-key.ts'
+import { byOrder, type MessageRun } from './order-key.ts'
 
-/** The messages with one key. The group exists while it has messages, is busy, or has a rate limiter. */
+/**
+ * The messages with one key. The group exists while it has messages, is busy, or has a rate limiter.
+ *
+ * Its messages that were moved back are in a second list, so that takes can pass them. That list is a `KeyGroup` too, but
+ * `busy`, `batched` and `limiter` are only in its `owner`.
+ */
 export class KeyGroup {
   readonly key: string
+  /** The group of the key: this one, unless this is its `movedBack`. */
+  readonly owner: KeyGroup
+  /** Undefined if no ready message of the key was moved back. */
+  movedBack: KeyGroup | undefined
   /** Among keys with the same priority, the lowest turn is served next. 0: a message was requeued unhandled. */
   turn: number
   /** Number of messages that are in flight, wait for a retry, or are suspects. */
@@ -17,7 +26,7 @@ export class KeyGroup {
   batched: MessageRun[] | undefined
   /** Undefined if no rate applies, or if the key was not used for long enough. */
   limiter: RateLimiter | undefined
-  /** Number of ready messages with this key. */
+  /** Number of ready messages in this list. */
   length = 0
   /** The first run of messages. Valid while `length` is above 0. */
   head!: MessageRun
@@ -32,14 +41,22 @@ export class KeyGroup {
   after: KeyGroup | undefined
   /** Positions in the heaps that may contain the key. -1: not in that heap. */
   turnSlot = -1
+  unorderedSlot = -1
   retrySlot = -1
   checkSlot = -1
   ageSlot = -1
   idleSlot = -1
   expirySlot = -1
 
-  constructor(key: string, turn: number) {
+  constructor(key: string, turn: number, owner?: KeyGroup) {
     this.key = key
+    this.owner = owner ?? this
     this.turn = turn
+  }
+
+  /** Of the two lists of the key, the one with the oldest message. */
+  get front(): KeyGroup {
+    const { movedBack } = this
+    return movedBack !== undefined && (this.length === 0 || byOrder(movedBack.head, this.head) < 0) ? movedBack : this
   }
 }

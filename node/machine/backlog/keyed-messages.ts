@@ -4,11 +4,15 @@
  *
  * Most keys have one run of messages at a time, so the first run is stored in the `KeyGroup`. The other runs share a
  * pool. Heaps order the rate-limited keys by their next check, and the messages with a TTL by their expiry.
+ *
+ * The round robin and the heaps by age hold the `front` list of each key. Takes that ignore the order of keys have their
+ * own round robin, and an index of the messages that were moved back.
  */
 
 import { firstSorted } from '../../../wire/collections/first-sorted.ts'
 import type { PerKeyRule } from '../../../wire/model/queue-settings.ts'
 import { partitionPoint } from '../base/binary-search.ts'
+import { UNORDERED_CONCURRENCY } from '../base/constants.ts'
 import { Heap } from '../base/heap.ts'
 import { InvariantError } from '../base/invariant-error.ts'
 import { RateLimiter } from '../base/rate-limiter.ts'
@@ -18,6 +22,7 @@ import { expiresMs, isSameMetadata, type MessageMetadata } from './message-metad
 import { MessagePool, type PoolView, type RowTest } from './message-pool.ts'
 import { afterFirst, byOrder, isBehind, type MessageRun, partOf, withMetadata } from './order-key.ts'
 import { type Found, messageIn, runsAround } from './single-message.ts'
+import { SortedMessages } from './sorted-messages.ts'
 
 /** `find` samples one of this many rows of the pool. */
 const SAMPLED_ROWS = 1024
@@ -72,12 +77,22 @@ function expiresBefore(a: MessageRun, b: MessageRun): boolean {
 }
 
 /** Whether the key has messages, and all of them are ready. */
-function isIdle({ length, busy }: KeyGroup): boolean {
-  return length > 0 && busy === 0
+function isIdle({ length, owner }: KeyGroup): boolean {
+  return length > 0 && owner.busy === 0
+}
+
+/** Whether a take that ignores the order of keys may get the first message of the key that was not moved back. */
+function hasUnordered({ length, busy }: KeyGroup): boolean {
+  return length > 0 && busy < UNORDERED_CONCURRENCY
+}
+
+/** Sorts messages that were moved back by priority, and then by the time of the move. Log indexes are below 2^44. */
+function movedBackRank({ priority, movedBackAt }: MessageMetadata): number {
+  return movedBackAt - priority * 2 ** 44
 }
 
 /** Whether the first ready message of a busy key was requeued from a batch, of which only later ones are in flight. */
-function hasRetry({ batched, busy, head }: KeyGroup): boolean {
+function hasRetry({ owner: { batched, busy }, head }: KeyGroup): boolean {
   return batched?.length === busy && byOrder(head, batched[0]!) < 0
 }
 
@@ -93,6 +108,10 @@ export class KeyedMessages {
   #rule: PerKeyRule = {}
   #length = 0
   readonly #turns = new KeyRoundRobin()
+  /** The keys for which `hasUnordered` holds, in round-robin order. Created when a take first needs it. */
+  #unordered: Heap<KeyGroup> | undefined
+  /** An index of the messages that were moved back, with `movedBackRank` as their due time. */
+  readonly #movedBack = new SortedMessages()
   /** The busy keys for which `hasRetry` holds, in round-robin order. */
   readonly #retries = new Heap<KeyGroup>(
     {
@@ -148,6 +167,24 @@ export class KeyedMessages {
     return this.#turns.first
   }
 
+  /** The same for a take that ignores the order of keys, among the messages that were not moved back. */
+  get nextUnordered(): KeyGroup | undefined {
+    this.#unordered ??= this.#sorted('unorderedSlot', this.#keys.values(), hasUnordered, isBefore)
+    return this.#unordered.first
+  }
+
+  /** Of the messages that were moved back, the one that such a take gets first. */
+  get firstMovedBack(): MessageRun | undefined {
+    return this.#movedBack.first
+  }
+
+  /** Call it after messages that were moved back have become ready, or have stopped being ready. */
+  indexMovedBack(run: MessageRun, change: 1 | -1): void {
+    const rank = movedBackRank(run.metadata!)
+    if (change > 0) this.#movedBack.push(rank, run)
+    else for (let i = 0; i < run.count; i++) this.#movedBack.find(partOf(run, i, 1), rank)!.remove()
+  }
+
   /** The busy key that a take with `retriesKeys` may be served from next. */
   get nextRetry(): KeyGroup | undefined {
     return this.#retries.first
@@ -171,14 +208,24 @@ export class KeyedMessages {
   }
 
   #sortedByAge(field: 'ageSlot' | 'idleSlot', isIn: (group: KeyGroup) => boolean): Heap<KeyGroup> {
+    const fronts = Array.from(this.#keys.values(), ({ front }) => front)
+    return this.#sorted(field, fronts, isIn, (a, b) => byOrder(a.head, b.head) < 0)
+  }
+
+  #sorted(
+    field: 'ageSlot' | 'idleSlot' | 'unorderedSlot',
+    groups: Iterable<KeyGroup>,
+    isIn: (group: KeyGroup) => boolean,
+    isFirst: (a: KeyGroup, b: KeyGroup) => boolean,
+  ): Heap<KeyGroup> {
     const positions = {
       of: (group: KeyGroup) => group[field],
       set(group: KeyGroup, slot: number) {
         group[field] = slot
       },
     }
-    const heap = new Heap(positions, (a, b) => byOrder(a.head, b.head) < 0)
-    for (const group of this.#keys.values()) if (isIn(group)) heap.put(group)
+    const heap = new Heap(positions, isFirst)
+    for (const group of groups) if (isIn(group)) heap.put(group)
     return heap
   }
 
@@ -203,7 +250,7 @@ export class KeyedMessages {
   append(run: MessageRun, turn: number): void {
     const { key } = run.metadata!
     const known = this.#keys.get(key!)
-    if (known !== undefined && known.length === 0 && known.busy === 0) known.turn = turn
+    if (known !== undefined && known.front.length === 0 && known.busy === 0) known.turn = turn
     this.#append(known ?? this.addKey(key!, turn), run)
   }
 
@@ -215,17 +262,21 @@ export class KeyedMessages {
 
   /** Adds messages from a checkpoint, in their order. */
   restore(run: MessageRun): void {
-    this.#append(this.#known(run.metadata), run)
+    this.#append(this.#listOf(run), run)
   }
 
   /** Returns a delivered message to its original position. */
   requeue(run: MessageRun): void {
-    const group = this.#known(run.metadata)
+    const group = this.#listOf(run)
     if (group.length === 0) return this.#append(group, run)
     const { head } = group
     if (!isBehind(run, head)) {
       this.#insert(group, head, 0)
       this.#begin(group, run)
+    } else if (group !== group.owner) {
+      // Any number of messages may have been moved back.
+      const after = this.#rowAt(group, run)
+      this.#insert(group, run, after === 0 ? group.lastRow : this.#pool.previous(after))
     } else {
       let before = 0
       for (let row = group.firstRow; row !== 0 && isBehind(run, this.#pool.runAt(row)); row = this.#pool.next(row)) {
@@ -238,12 +289,12 @@ export class KeyedMessages {
 
   /** The key, if it has a ready message that its rate limit allows. It may be busy. */
   readyGroup(key: string): KeyGroup | undefined {
-    const group = this.#keys.get(key)
-    return group !== undefined && group.length > 0 && group.limiter?.isThrottled !== true ? group : undefined
+    const group = this.#keys.get(key)?.front
+    return group !== undefined && group.length > 0 && group.owner.limiter?.isThrottled !== true ? group : undefined
   }
 
   /** Whether a batch holds a message between this one and the first ready one of the key. */
-  hasBatchedAfter({ batched, head }: KeyGroup, run: MessageRun): boolean {
+  hasBatchedAfter({ owner: { batched }, head }: KeyGroup, run: MessageRun): boolean {
     return batched !== undefined && countBefore(batched, head) > countBefore(batched, run)
   }
 
@@ -259,13 +310,28 @@ export class KeyedMessages {
   }
 
   hasReadyBefore(run: MessageRun): boolean {
-    const group = this.#known(run.metadata)
+    const group = this.#known(run.metadata).front
     return group.length > 0 && byOrder(group.head, run) < 0
   }
 
   /** Takes the first message of the key, which is busy from then on and has its next turn at `turn`. */
   take(group: KeyGroup, turn: number, nowMs: number): MessageRun {
     const { head } = group
+    this.#countTaken(group.owner, turn, nowMs)
+    this.#removeHead(group, 1)
+    return head.count === 1 ? head : partOf(head, 0, 1)
+  }
+
+  /** The same for `firstMovedBack`. */
+  takeMovedBack(turn: number, nowMs: number): MessageRun {
+    const run = this.firstMovedBack!
+    const group = this.#known(run.metadata)
+    this.#countTaken(group, turn, nowMs)
+    this.#findIn(group.movedBack, run)!.remove()
+    return run
+  }
+
+  #countTaken(group: KeyGroup, turn: number, nowMs: number): void {
     const { rate } = this.#rule
     this.#turns.remove(group)
     group.turn = turn
@@ -275,8 +341,6 @@ export class KeyedMessages {
       group.limiter.use(1, rate, nowMs)
       this.#checks.put(group)
     }
-    this.#removeHead(group, 1)
-    return head.count === 1 ? head : partOf(head, 0, 1)
   }
 
   /** Removes the first message of the key, and those that follow it directly, at most `most`. */
@@ -294,13 +358,17 @@ export class KeyedMessages {
     const run = row === undefined ? undefined : this.#pool.runAt(row)
     if (group !== undefined && (run === undefined || expiresBefore(group.head, run))) return this.drop(group, most)
     const count = Math.min(run!.count, most)
-    this.#removeRow(this.#known(run!.metadata), row!, run!, count)
+    this.#removeRow(this.#listOf(run!), row!, run!, count)
     return partOf(run!, 0, count)
   }
 
   /** Finds a ready message of the key. */
   find(key: string, wanted: MessageRun): Found | undefined {
     const group = this.#keys.get(key)
+    return this.#findIn(group, wanted) ?? this.#findIn(group?.movedBack, wanted)
+  }
+
+  #findIn(group: KeyGroup | undefined, wanted: MessageRun): Found | undefined {
     if (group === undefined || group.length === 0) return undefined
     const row = isBehind(wanted, group.head) ? this.#rowAt(group, wanted) : 0
     const whole = row === 0 ? group.head : this.#pool.runAt(row)
@@ -320,7 +388,8 @@ export class KeyedMessages {
       // The offset varies, so that keys which take turns are all sampled.
       const sample = first + ((Math.imul(first, 0x9e3779b1) >>> 16) % SAMPLED_ROWS)
       const run = pool.runAt(sample)
-      if (run.metadata?.key === group.key && isBehind(wanted, run) && isBehind(run, pool.runAt(row))) row = sample
+      const isInList = run.metadata?.key === group.key && run.metadata.movedBackAt > 0 === (group !== group.owner)
+      if (isInList && isBehind(wanted, run) && isBehind(run, pool.runAt(row))) row = sample
     }
     while (row !== 0 && isBehind(wanted, pool.runAt(row))) row = pool.next(row)
     return row
@@ -384,7 +453,7 @@ export class KeyedMessages {
   longestWaiting(most: number): MessageRun[] {
     // Each of these messages belongs to one of the keys whose first messages have waited for longest.
     const groups = firstSorted(
-      this.#keys.values(),
+      this.#lists(),
       most,
       (a, b) => byOrder(a.head, b.head),
       ({ length }) => length > 0,
@@ -405,7 +474,7 @@ export class KeyedMessages {
   capture(): CapturedKeyed {
     const heads: MessageRun[] = []
     const firstRows: number[] = []
-    for (const { length, head, firstRow } of this.#keys.values()) {
+    for (const { length, head, firstRow } of this.#lists()) {
       if (length === 0) continue
       heads.push(head)
       firstRows.push(firstRow)
@@ -420,6 +489,22 @@ export class KeyedMessages {
     this.#keys.set(key, group)
     if (limiter !== undefined) this.#checks.put(group)
     return group
+  }
+
+  /** Both lists of all keys. */
+  *#lists(): Iterable<KeyGroup> {
+    for (const group of this.#keys.values()) {
+      yield group
+      if (group.movedBack !== undefined) yield group.movedBack
+    }
+  }
+
+  /** The list that the messages belong to. If it is new, the caller must add them. */
+  #listOf({ metadata }: MessageRun): KeyGroup {
+    const group = this.#known(metadata)
+    if (metadata!.movedBackAt === 0) return group
+    group.movedBack ??= new KeyGroup(group.key, group.turn, group)
+    return group.movedBack
   }
 
   #known(metadata: MessageMetadata | undefined): KeyGroup {
@@ -500,28 +585,43 @@ export class KeyedMessages {
   #count(group: KeyGroup, more: number): void {
     group.length += more
     this.#length += more
-    this.#changed(group)
+    this.#changed(group.owner)
   }
 
   /** Updates the key's membership in the round robin and the heaps. Deletes the key if it is unused. */
   #changed(group: KeyGroup): void {
     const { concurrency = 1 } = this.#rule
-    if (group.length > 0) this.#byAge?.put(group)
-    else this.#byAge?.remove(group)
-    if (isIdle(group)) this.#idleByAge?.put(group)
-    else this.#idleByAge?.remove(group)
-    const isReady = group.length > 0 && group.limiter?.isThrottled !== true
+    if (group.movedBack !== undefined) this.#leaveHeaps(group, group.movedBack)
+    const { front } = group
+    if (front.length > 0) this.#byAge?.put(front)
+    else this.#byAge?.remove(front)
+    if (isIdle(front)) this.#idleByAge?.put(front)
+    else this.#idleByAge?.remove(front)
+    const isReady = front.length > 0 && group.limiter?.isThrottled !== true
     const isFree = group.busy < concurrency && isReady
-    if (isReady && !isFree && hasRetry(group)) this.#retries.put(group)
-    else if (group.retrySlot >= 0) this.#retries.remove(group)
-    if (isFree) this.#turns.put(group)
-    else this.#turns.remove(group)
-    if (group.length === 0 && group.busy === 0 && group.limiter === undefined) this.#keys.delete(group.key)
+    if (isReady && !isFree && hasRetry(front)) this.#retries.put(front)
+    else if (front.retrySlot >= 0) this.#retries.remove(front)
+    if (isFree) this.#turns.put(front)
+    else this.#turns.remove(front)
+    if (this.#unordered !== undefined) {
+      if (hasUnordered(group)) this.#unordered.put(group)
+      else this.#unordered.remove(group)
+    }
+    if (front.length === 0 && group.busy === 0 && group.limiter === undefined) this.#keys.delete(group.key)
+  }
+
+  /** Removes both lists of a key from the heaps, since the other one may be in front now. Drops an empty second list. */
+  #leaveHeaps(group: KeyGroup, movedBack: KeyGroup): void {
+    for (const list of [group, movedBack]) {
+      for (const heap of [this.#turns, this.#retries, this.#byAge, this.#idleByAge]) heap?.remove(list)
+    }
+    movedBack.turn = group.turn
+    if (movedBack.length === 0) group.movedBack = undefined
   }
 }
 
 /** Whether messages with this metadata belong to a key. Most dead letters are delivered by age alone. */
 export function hasKey(metadata: MessageMetadata | undefined): boolean {
-  if (metadata === undefined || metadata.key === undefined || metadata.movedBackAt > 0) return false
+  if (metadata === undefined || metadata.key === undefined) return false
   return !metadata.isDead || metadata.source?.keepsKey === true
 }

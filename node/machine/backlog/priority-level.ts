@@ -1,7 +1,7 @@
 /** The messages of a queue that have no key and the same priority. They are delivered in the order of enqueuing. */
 import { deadLetterKey } from './dead-letter-lists.ts'
 import { expiresMs } from './message-metadata.ts'
-import { byOrder, enqueuedAt, type MessageRun, partOf } from './order-key.ts'
+import { byOrder, type MessageRun, partOf } from './order-key.ts'
 import { type CapturedList, ReadyList } from './ready-list.ts'
 import { ReadyLists } from './ready-lists.ts'
 import type { Found } from './single-message.ts'
@@ -71,17 +71,27 @@ export class PriorityLevel {
     return this.#list.takeLast()
   }
 
-  /** Like `take`, but messages that were moved back come after those that were enqueued until then. */
-  takeForSqsReceive(most: number): MessageRun {
-    const moved = this.#movedBack?.first
-    if (moved === undefined) return this.take(most)
-    const lists = this.#lists!
-    const [plain, other] = [this.#list.first, lists.firstUnmoved]
-    const first = plain !== undefined && (other === undefined || byOrder(plain, other) < 0) ? plain : other
-    if (first !== undefined && enqueuedAt(first) <= moved.metadata!.movedBackAt) {
-      return first === plain ? this.#list.take(most) : lists.takeOf(listKey(first)!, most)
-    }
-    lists.find(listKey(moved)!, moved)!.remove()
+  /** The first of the messages that were not moved back. */
+  get firstUnmoved(): MessageRun | undefined {
+    const [plain, other] = [this.#list.first, this.#lists?.firstUnmoved]
+    return plain !== undefined && (other === undefined || byOrder(plain, other) < 0) ? plain : other
+  }
+
+  /** Like `take`, from that message on. There must be one. */
+  takeUnmoved(most: number): MessageRun {
+    if (this.firstMovedBack === undefined) return this.take(most)
+    const key = listKey(this.firstUnmoved!)
+    return key === undefined ? this.#list.take(most) : this.#lists!.takeOf(key, most)
+  }
+
+  /** The message that was moved back first. */
+  get firstMovedBack(): MessageRun | undefined {
+    return this.#movedBack?.first
+  }
+
+  takeMovedBack(): MessageRun {
+    const moved = this.firstMovedBack!
+    this.#lists!.find(listKey(moved)!, moved)!.remove()
     return moved
   }
 
@@ -101,11 +111,7 @@ export class PriorityLevel {
   /** Finds the message in the list with this key, which is from `listKey`. It may have been moved back since. */
   find(key: string | undefined, wanted: MessageRun): Found | undefined {
     const found = key === undefined ? this.#list.find(wanted) : this.#lists?.find(key, wanted)
-    return found ?? this.findMovedBack(key, wanted)
-  }
-
-  findMovedBack(previousKey: string | undefined, wanted: MessageRun): Found | undefined {
-    return this.#lists?.find((previousKey ?? '') + MOVED_BACK, wanted)
+    return found ?? this.#lists?.find((key ?? '') + MOVED_BACK, wanted)
   }
 
   clear(): void {

@@ -120,7 +120,7 @@ export const SINGLE_MESSAGE_SCAN_MAX = 16_384
 /** A message that fails in a take moves to the back of its queue from this attempt on. */
 export const MOVE_BACK_ATTEMPTS = 3
 
-/** With this `perKey.concurrency`, the highest one, a key orders nothing. */
+/** With this `perKey.concurrency`, the highest one, a key orders nothing. It is the default for takes without `batchesKeys`. */
 export const UNORDERED_CONCURRENCY = 1000
 
 /** The deliveries of takes for up to this many messages are indexed (backlog/queue-takes.ts). */

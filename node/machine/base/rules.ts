@@ -149,6 +149,8 @@ const firstVersions = {
   hasDetachedDeliveries: 5,
   /** A message that fails in takes again and again goes to the back of its queue, for takes only. */
   movesFailingMessagesBack: 6,
+  /** A take without `batchesKeys` gets the messages of busy keys too, unless the queue has `perKey` or `singleActive`. */
+  takesIgnoreKeyOrder: 6,
   /** A take with `batchesKeys` may get a message again while later ones of its key are in flight. */
   retriesWithinBatches: 6,
   /** A receipt can settle its message after further deliveries, and delete it when it has become a dead letter. */

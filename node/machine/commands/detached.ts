@@ -2,7 +2,6 @@
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
 import { type DetachedSettlement, detachedActions, Unsettled } from '../../../wire/model/detached.ts'
-import { takesOf } from '../backlog/queue-takes.ts'
 import { DETACHED_DROPPED_MAX } from '../base/constants.ts'
 import { releaseDedupIds } from '../delivery/dedup.ts'
 import { repeatedTake, takenRows } from '../delivery/detach.ts'
@@ -13,6 +12,7 @@ import { settleLate, settleOpen } from '../lifecycle/late-settlement.ts'
 import { openDeliveries } from '../lifecycle/resume.ts'
 import { isHeld, reportAcknowledgement, settleRun } from '../lifecycle/settle-run.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
+import { waitingTakesOf } from '../state/consumer-ring.ts'
 import { type Consumer, currentAttachment, type Queue, type Session, type State } from '../state/state.ts'
 import { consumerRejection, receiveRejection } from './consumers.ts'
 import { isHandle } from './messages.ts'
@@ -36,7 +36,7 @@ export const take = onQueue((context, queue, session, fields) => {
   consumer.isTake = true
   consumer.batchesKeys = batchesKeys
   consumer.retriesKeys = batchesKeys && state.rules.retriesWithinBatches
-  if (consumer.retriesKeys && consumer.next !== undefined) takesOf(queue).retrying.put(consumer)
+  if (consumer.next !== undefined) waitingTakesOf(consumer)?.put(consumer)
   consumer.requestId = requestId
   return { result: { consumer: consumer.id } }
 })

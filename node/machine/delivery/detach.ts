@@ -56,11 +56,20 @@ export function indexedIds({ queue, prefetch }: Consumer, run: MessageRun): stri
   return source ? [copyId(queue, run), source] : [copyId(queue, run)]
 }
 
+/**
+ * Whether the queue's takes without `batchesKeys` get the messages of a key in any order, and many at a time, as in a
+ * standard queue of SQS. They do unless a setting asks for an order or a limit.
+ */
+export function hasUnorderedTakes({ rules }: State, { policy }: Queue): boolean {
+  if (!rules.takesIgnoreKeyOrder || policy?.singleActive === true) return false
+  const perKey = policy?.perKey
+  return perKey === undefined || (perKey.concurrency === UNORDERED_CONCURRENCY && perKey.rate === undefined)
+}
+
 /** Whether messages that have failed go to the back of their queue. Those that a key orders or limits never do. */
-export function movesBack({ rules }: State, { isTake, batchesKeys, queue }: Consumer, run: MessageRun): boolean {
-  if (!rules.movesFailingMessagesBack || !isTake || batchesKeys || run.attempts < MOVE_BACK_ATTEMPTS) return false
-  const { concurrency, rate } = queue.policy?.perKey ?? {}
-  return !hasKey(run.metadata) || (concurrency === UNORDERED_CONCURRENCY && rate === undefined)
+export function movesBack(state: State, { isTake, batchesKeys, queue }: Consumer, run: MessageRun): boolean {
+  if (!state.rules.movesFailingMessagesBack || !isTake || batchesKeys || run.attempts < MOVE_BACK_ATTEMPTS) return false
+  return !hasKey(run.metadata) || hasUnorderedTakes(state, queue)
 }
 
 /** The `source` of a message that has failed in the take for the last time, and goes to the dead-letter queue `to`. */

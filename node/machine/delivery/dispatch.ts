@@ -14,7 +14,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { advanceRing, joinRing, leaveRing, nextInRing, ringMembers } from '../state/consumer-ring.ts'
 import { countDelivered, rateCapacityOf, setThrottleTimer } from '../state/dispatch-policy.ts'
 import { type Channel, type Consumer, currentAttachment, type Queue, type State, settingOf } from '../state/state.ts'
-import { detach, takenRows } from './detach.ts'
+import { detach, hasUnorderedTakes, takenRows } from './detach.ts'
 
 /** Marks the queue for dispatch before the entry ends. */
 export function markDirty(state: State, queue: Queue): void {
@@ -173,7 +173,7 @@ export function isDispatchable(state: State, queue: Queue): boolean {
   if (queue.isPaused) return false
   // Due messages that are not yet requeued come first, and expired messages must be removed first.
   if (backlog.returnsMs <= state.timeMs || (queue.expiry.slot >= 0 && backlog.expiresMs <= state.timeMs)) return false
-  const hasNext = backlog.hasNext || retryingTake(queue) !== undefined
+  const hasNext = backlog.hasNext || (retryingTake(queue) ?? unorderedTake(state, queue)) !== undefined
   if (candidate !== undefined && hasNext && rateCapacityOf(queue, state.timeMs) > 0) return true
   return backlog.suspects > 0 && (reserved === undefined ? candidate !== undefined : isIdle(reserved))
 }
@@ -181,6 +181,18 @@ export function isDispatchable(state: State, queue: Queue): boolean {
 /** The take that would get a message which was requeued from a batch while later ones of its key are in flight. */
 function retryingTake({ takes, backlog, policy }: Queue): Consumer | undefined {
   return takes !== undefined && backlog.hasRetry && policy?.singleActive !== true ? takes.retrying.first : undefined
+}
+
+/** The take that gets a message of a busy key when no other message can be delivered. */
+function unorderedTake(state: State, queue: Queue): Consumer | undefined {
+  const take = queue.takes?.unordered.first
+  return take !== undefined && hasUnorderedTakes(state, queue) && queue.backlog.hasUnordered ? take : undefined
+}
+
+/** Takes the next messages for the consumer, at most `most`. */
+function takeFor(state: State, { isTake, batchesKeys, queue }: Consumer, most: number): MessageRun {
+  if (!isTake) return queue.backlog.take(most, state.timeMs)
+  return queue.backlog.takeDetached(most, state.timeMs, !batchesKeys && hasUnorderedTakes(state, queue))
 }
 
 /** Whether the consumer can take a suspect. */
@@ -249,7 +261,8 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
   while (used < budget && capacity > 0 && !(mayExpire && hasExpired(state, queue))) {
     const retrying = retryingTake(queue)
     const isRetry = retrying !== undefined && backlog.isRetryNext
-    const consumer = isRetry ? retrying : backlog.hasNext ? nextConsumer(queue) : undefined
+    const isInTurn = !isRetry && backlog.hasNext
+    const consumer = isInTurn ? nextConsumer(queue) : isRetry ? retrying : unorderedTake(state, queue)
     if (consumer === undefined) break
     if (batch?.consumer !== consumer) batch = batchFor(state, consumer, batches)
     if (batch === undefined) {
@@ -262,7 +275,7 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
     const isAlone = consumer.next === consumer || queue.active === consumer
     let most = isAlone && retrying === undefined ? Math.min(budget - used, creditOf(consumer), capacity) : 1
     do {
-      const run = isRetry ? backlog.takeRetry(state.timeMs) : backlog.take(most, state.timeMs, consumer.isTake)
+      const run = isRetry ? backlog.takeRetry(state.timeMs) : takeFor(state, consumer, most)
       let delivered = deliver(state, batch, run, counts)
       if (consumer.batchesKeys) {
         delivered += deliverFollowing(state, batch, run, Math.min(budget - used, capacity) - delivered, counts, isRetry)
@@ -274,7 +287,7 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
     } while (most > 0 && backlog.hasNext && !(mayExpire && hasExpired(state, queue)))
     if (consumer.open.size >= consumer.prefetch) leaveRing(consumer)
     // If the channel has become full, its consumers have left their rings already.
-    else if (!isRetry) advanceRing(consumer)
+    else if (isInTurn) advanceRing(consumer)
   }
   count(state, queue, counts)
   if (mayExpire) watchExpiry(state, queue)

@@ -150,10 +150,7 @@ function fail(
     state.totals.failedOften += run.count
     context.effects.push({ type: 'failsOften', queue: queue.name, failures })
   }
-  if (movesBack(state, consumer, run)) {
-    queue.backlog.leaveKey(run)
-    metadata = { ...metadata, movedBackAt: context.index }
-  }
+  if (movesBack(state, consumer, run)) metadata = { ...metadata, movedBackAt: context.index }
   if (rule === undefined) {
     requeue(context, queue, withMetadata(run, metadata), how.dueMs)
     return

@@ -114,8 +114,10 @@ async function started(...steps: Step[]): Promise<string> {
 }
 
 async function settingsOf(name: string) {
-  const { deadLetter, ttlMs, deleteExpired, maxPriority, maxAttempts, maxLength } = await sdk.queue(name).stats()
-  return { deadLetter, ttlMs, deleteExpired, maxPriority, maxAttempts, maxLength }
+  const { deadLetter, ttlMs, deleteExpired, maxPriority, maxAttempts, maxLength, perKey } = await sdk
+    .queue(name)
+    .stats()
+  return { deadLetter, ttlMs, deleteExpired, maxPriority, maxAttempts, maxLength, perKey }
 }
 
 async function messagesIn(name: string) {
@@ -133,6 +135,17 @@ describe('a queue has what was chosen, and keeps its dead letters', () => {
     const [job] = await sdk.queue(name).receive()
     await job!.reject()
     expect(await sdk.queue('meshmq.dead-letters').remove(job!.id)).toBe(true)
+  })
+})
+
+describe('a standard queue orders a key for the SDK, and not for SQS', () => {
+  it.each(pairsOf(queueStarts).filter(([title]) => title.includes('SQS')))('%s', async (title, first, second) => {
+    const name = await started(first[1], second[1])
+    const queue = queueAt(sqsAt(endpointOf(mesh())), name)
+    if (title.includes('RPUSH')) await queue.delete((await queue.receive())[0])
+    for (const body of ['a', 'b', 'c']) await queue.send(body, { MessageGroupId: 'tenant' })
+    const jobs = await sdk.queue(name).receive({ max: 10 })
+    expect([jobs.map(({ body }) => body), await queue.bodies()]).toEqual([['a'], ['b', 'c']])
   })
 })
 

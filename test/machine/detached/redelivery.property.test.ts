@@ -12,6 +12,8 @@ const LOGS_MAX = 200
 
 const states: Readonly<Record<string, (model: ModelState) => boolean>> = {
   'a message with a key was moved back': ({ messages }) => messages.some(({ movedBackAt, key }) => movedBackAt && key),
+  'a session holds a message with a key that was moved back': ({ messages }) =>
+    messages.filter(isOpen).some(({ movedBackAt, key, state }) => movedBackAt && key && !state.consumer.take),
   'a dead letter that keeps its key is in flight': ({ messages }) =>
     messages.filter(isOpen).some(({ source, key }) => source?.keepsKey && key),
   'a redriven message has its source': ({ messages }) => messages.some(({ source, isDead }) => source && !isDead),

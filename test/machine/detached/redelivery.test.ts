@@ -47,6 +47,40 @@ describe('a message that has failed in three takes', () => {
     expect(fail(scene, 4, options)).toBe(expected)
   })
 
+  it.each([
+    ['the same key', keyed('aaaaa'), {}, '000123'],
+    ['the same key, with the highest concurrency', keyed('aaaaa'), { perKey: { concurrency: 1000 } }, '000123'],
+    ['another key', keyed('abbbbbb'), {}, '01020345'],
+    ['a key, unlike itself', [{}, ...keyed('bbbbbb')], {}, '01020345'],
+  ])('waits for all older messages that have %s', (_, messages, settings, expected) => {
+    const { send, take, settle } = takeScene(settings)
+    send('q', ...messages)
+    const numbers = Array.from({ length: expected.length + 2 }, () => {
+      const receipts = take({ max: 1 })
+      settle(numbersOf(receipts)[0] === 0 ? 'release' : 'ack', receipts)
+      return numbersOf(receipts)
+    })
+    expect(numbers.join('')).toBe(`${expected}${messages.length - 1}0`)
+  })
+
+  it('stays first in its key for other consumers, and keeps the key busy', () => {
+    const scene = takeScene()
+    scene.send('q', ...keyed('aaa'))
+    expect(fail(scene, 6)).toBe('000111')
+    scene.client.consume('q')
+    expect(scene.world.machine.inFlight('q', 10)).toMatchObject([{ position: 0 }])
+    expect(numbersOf(scene.take())).toEqual([2, 1])
+  })
+
+  it('keeps its position in its key among thousands that were moved back', () => {
+    const { world, send, take, settle } = takeScene({}, new World())
+    for (let i = 0; i < 3; i++) send('q', ...keyed('a'.repeat(1000)))
+    for (let i = 0; i < 130; i++) settle('release', take({ max: 100 }).reverse())
+    const order = take({ max: 1000, batchesKeys }).map(({ message }) => 1000 * message.index + message.position)
+    expect([order.length, order]).toEqual([1000, order.map((_, i) => order[0]! + i)])
+    expect(world.machine.queueStats('q')).toMatchObject({ ready: 2000 })
+  })
+
   it('stays first for other consumers, and in machine version 5', () => {
     const [scene, former] = [takeScene(), takeScene({}, undefined, 5)]
     for (const { send } of [scene, former]) send('q', {}, {})
@@ -84,6 +118,27 @@ describe('a message that has failed in three takes', () => {
     scene.settle('release', first)
     fail(scene, 3)
     expect([scene.settle('ackLate', first), scene.counts().ready]).toEqual([{}, 0])
+  })
+})
+
+describe('a busy key', () => {
+  it.each([
+    ['does not hold back a take', {}, 6, [1, 2]],
+    ['holds it back with perKey', { perKey: { concurrency: 2 } }, 6, [1]],
+    ['holds it back in machine version 5', {}, 5, []],
+  ])('%s', (_, settings, version, expected) => {
+    const { client, send, take } = takeScene(settings, undefined, version)
+    send('q', ...keyed('aaa'))
+    client.control({ type: 'receive', queue: 'q', max: 1, waitMs: 0, visibilityTimeoutMs: TIMEOUT_MS })
+    expect(numbersOf(take())).toEqual(expected)
+  })
+
+  it('gives its next message to a waiting take, and not to a consumer that has waited for longer', () => {
+    const { client, send } = takeScene()
+    client.consume('q')
+    send('q', ...keyed('a'))
+    client.control(takeCommand({ waitMs: 1000 }))
+    expect(numbersOf(receiptsOf(send('q', ...keyed('aa'))))).toEqual([0, 1])
   })
 })
 

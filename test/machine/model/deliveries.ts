@@ -195,6 +195,7 @@ function deliverInOrder(
   for (const suspect of order) suspect.state = got.get(suspect)!
   let follower: ModelMessage | undefined
   let isInRetry = false
+  const served: ModelConsumer[] = []
   const retryingTake = () => {
     if (model.settingOf(queue, 'singleActive')) return undefined
     return takers.find(({ consumer, credit, got }) => {
@@ -203,7 +204,9 @@ function deliverInOrder(
   }
   while (order.length < got.size || follower !== undefined) {
     const retrying = retryingTake()
-    const next: ModelMessage | undefined = follower ?? chosen(model, nextOf(model, queue, retrying !== undefined), got)
+    const retry = retrying && nextOf(model, queue, true)
+    const isRetryNext = retry !== undefined && isRetry(model, retry)
+    const next: ModelMessage | undefined = follower ?? (isRetryNext ? retry : chosen(model, queue, got, served))
     const state: OpenState | undefined = next && got.get(next)
     if (follower !== undefined && state?.consumer !== got.get(order.at(-1)!)!.consumer) {
       problems.push(`${follower.index}/${follower.position} did not follow the message before it`)
@@ -213,7 +216,8 @@ function deliverInOrder(
       problems.push(next === undefined ? 'a message had to wait' : `${next.index}/${next.position} was overtaken`)
       return order
     }
-    if (follower === undefined) isInRetry = isRetry(model, next)
+    if (follower === undefined) isInRetry = isRetryNext
+    if (follower === undefined && !isInRetry) served.push(state.consumer)
     if (isInRetry && state.consumer !== retrying) problems.push('a retry did not go to the oldest take that may get it')
     countTurn(model, next)
     next.state = state
@@ -223,24 +227,34 @@ function deliverInOrder(
     if (isInRetry && follower !== laterOfKey(model, next)[0]) follower = undefined
   }
   if (retryingTake() !== undefined && nextOf(model, queue, true) !== undefined) problems.push('a take got too little')
+  const isUnorderedIdle = (each: Taker) => each.consumer.take?.batchesKeys === false && isIdle(each)
+  const hasOnlyBusyKeys = nextOf(model, queue) === undefined && nextForTake(model, queue, false) !== undefined
+  if (hasOnlyBusyKeys && takers.some(isUnorderedIdle) && !model.waitingIn(queue, 'ready').some(isSuspect))
+    problems.push('a busy key holds back a take')
   return order
 }
 
-/** Takes pass a message that was moved back. So the next message depends on the consumer that the machine has chosen. */
+/**
+ * The next message depends on the consumer that the machine has chosen. Returns one that its consumer may get now. Among
+ * several, the consumers take turns. `served` has the consumer of each turn so far.
+ */
 function chosen(
   model: ModelState,
-  first: ModelMessage | undefined,
+  queue: ModelQueue,
   got: ReadonlyMap<ModelMessage, OpenState>,
+  served: readonly ModelConsumer[],
 ): ModelMessage | undefined {
-  if (first === undefined) return undefined
-  const forTake = nextForTake(model, first)
-  const state = got.get(first)
-  if (state === undefined || state.consumer.take !== undefined)
-    return got.get(forTake)?.consumer.take ? forTake : undefined
-  const isBehindOthers = [...got].some(([each, { consumer, delivery }]) => {
-    return each.state.is === 'ready' && consumer === state.consumer && delivery < state.delivery
-  })
-  return isBehindOthers ? forTake : first
+  const first = nextOf(model, queue)
+  const turnsOf = (consumer: ModelConsumer) => served.filter((each) => each === consumer).length
+  const left = [...got].filter(([{ state }]) => state.is === 'ready')
+  const consumers = [...new Set(left.map(([, { consumer }]) => consumer))]
+  if (first === undefined) consumers.sort((a, b) => a.id - b.id)
+  else consumers.sort((a, b) => b.priority - a.priority || turnsOf(a) - turnsOf(b))
+  for (const consumer of consumers) {
+    const next = consumer.take === undefined ? first : nextForTake(model, queue, consumer.take.batchesKeys)
+    if (left.find(([, state]) => state.consumer === consumer)![0] === next) return next
+  }
+  return consumers.every(({ take }) => take === undefined) ? first : undefined
 }
 
 /**
@@ -312,6 +326,8 @@ function checkFairness(ready: readonly ModelMessage[], takers: readonly Taker[],
     for (const b of takers) {
       const [most, least] = [a.got.length, b.got.length]
       const lead = b.consumer.priority - a.consumer.priority
+      // Only a take can get the messages of busy keys.
+      if (a.consumer.take?.batchesKeys === false && a.got.some(({ key }) => key !== undefined)) continue
       const isUnfair =
         lead === 0
           ? most > least + 1 && !a.consumer.take?.batchesKeys

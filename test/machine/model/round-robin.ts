@@ -22,8 +22,8 @@ export function priorityOf({ isDead, priority, queue: { settings } }: ModelMessa
   return maxPriority === undefined ? (priority ?? DEFAULT_PRIORITY) : Math.min(priority ?? 0, maxPriority)
 }
 
-export function hasKey({ isDead, key, source, movedBackAt }: ModelMessage): boolean {
-  return key !== undefined && movedBackAt === undefined && (!isDead || source?.keepsKey === true)
+export function hasKey({ isDead, key, source }: ModelMessage): boolean {
+  return key !== undefined && (!isDead || source?.keepsKey === true)
 }
 
 /**
@@ -86,21 +86,41 @@ export function laterOfKey(model: ModelState, message: ModelMessage): ModelMessa
   })
 }
 
-/** The message that a take gets when other consumers would get this one. */
-export function nextForTake(model: ModelState, message: ModelMessage): ModelMessage {
-  if (message.movedBackAt === undefined) return message
-  const rankOf = ({ movedBackAt, enqueuedAt }: ModelMessage) =>
-    movedBackAt === undefined ? enqueuedAt! : movedBackAt + 0.5
-  const others = waiting(model, message.queue).filter((each) => groupOf(each) === groupOf(message))
-  return others.sort((a, b) => rankOf(a) - rankOf(b))[0]!
+/** Whether takes without `batchesKeys` are not held back by the keys of this queue. */
+export function hasUnorderedTakes(model: ModelState, queue: ModelQueue): boolean {
+  const { concurrency, rate } = model.settingOf(queue, 'perKey') ?? { concurrency: 1000 }
+  const isChosen = concurrency !== 1000 || rate !== undefined || model.settingOf(queue, 'singleActive') === true
+  return model.machineVersion >= 6 && !isChosen
+}
+
+/** The message that a take gets next. One that was moved back goes only before a newer one, or a lower priority. */
+export function nextForTake(model: ModelState, queue: ModelQueue, batchesKeys: boolean): ModelMessage | undefined {
+  if (throttleEndMs(model, queue) > model.timeMs) return undefined
+  const isUnordered = !batchesKeys && hasUnorderedTakes(model, queue)
+  const isPassed = (each: ModelMessage) => each.movedBackAt !== undefined && (isUnordered || !hasKey(each))
+  const all = waiting(model, queue)
+  const others = all.filter((each) => !isPassed(each))
+  const next = nextAmong(model, queue, others, false, isUnordered ? 1000 : undefined)
+  const [moved] = all.filter(isPassed).sort((a, b) => priorityOf(b) - priorityOf(a) || a.movedBackAt! - b.movedBackAt!)
+  if (moved === undefined || next === undefined) return moved ?? next
+  return (priorityOf(moved) - priorityOf(next) || next.enqueuedAt! - moved.movedBackAt!) > 0 ? moved : next
 }
 
 /** The message that must be delivered next. Undefined: none may be delivered now. */
 export function nextOf(model: ModelState, queue: ModelQueue, withRetries = false): ModelMessage | undefined {
-  const { concurrency = 1 } = model.settingOf(queue, 'perKey') ?? {}
   if (throttleEndMs(model, queue) > model.timeMs) return undefined
+  return nextAmong(model, queue, waiting(model, queue), withRetries)
+}
+
+function nextAmong(
+  model: ModelState,
+  queue: ModelQueue,
+  messages: readonly ModelMessage[],
+  withRetries: boolean,
+  concurrency = model.settingOf(queue, 'perKey')?.concurrency ?? 1,
+): ModelMessage | undefined {
   const firsts = new Map<string, ModelMessage>()
-  for (const message of waiting(model, queue)) {
+  for (const message of messages) {
     const group = groupOf(message)
     if (!firsts.has(group)) firsts.set(group, message)
   }
@@ -114,7 +134,7 @@ export function nextOf(model: ModelState, queue: ModelQueue, withRetries = false
   free.sort(([a, first], [b, second]) => priorityOf(second) - priorityOf(first) || turnOf(a) - turnOf(b))
   const [keyed, other] = [true, false].map((isKeyed) => free.find(([, first]) => hasKey(first) === isKeyed)?.[1])
   if (keyed === undefined || other === undefined || priorityOf(keyed) !== priorityOf(other)) return free[0]?.[1]
-  const isByAge = keyed.isDead && other.isDead && other.movedBackAt === undefined
+  const isByAge = keyed.isDead && other.isDead
   const rankOf = (each: ModelMessage) => (isByAge ? model.messages.indexOf(each) : turnOf(groupOf(each)))
   return rankOf(keyed) <= rankOf(other) ? keyed : other
 }

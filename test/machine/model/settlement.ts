@@ -6,7 +6,7 @@ import { isFull, sizeOnLeaving } from './capacity.ts'
 import { deadLetterTargetOf, lastingPriority, trailAfter, withDeath } from './dead-letters.ts'
 import { endJob, forgetFailure } from './results.ts'
 import { mayHaveLettersOf } from './rights.ts'
-import { busy, hasKey, isSuspect, joinTurns, undoTurn } from './round-robin.ts'
+import { busy, hasKey, hasUnorderedTakes, isSuspect, joinTurns, undoTurn } from './round-robin.ts'
 import { backoffMs } from './settings.ts'
 import {
   DEAD_LETTERS,
@@ -133,12 +133,9 @@ function takeOf(model: ModelState, { state }: ModelMessage): ModelConsumer['take
 }
 
 function moveBackForTakes(model: ModelState, message: ModelMessage): void {
-  const { concurrency, rate } = model.settingOf(message.queue, 'perKey') ?? {}
-  const hadKey = hasKey(message)
-  const isOrdered = hadKey && (concurrency !== 1000 || rate !== undefined)
+  const isOrdered = hasKey(message) && !hasUnorderedTakes(model, message.queue)
   if (takeOf(model, message)?.batchesKeys !== false || message.attempts < 3 || isOrdered) return
   message.movedBackAt = model.index
-  if (hadKey) joinTurns(model, message)
 }
 
 function sourceOf(model: ModelState, message: ModelMessage): ModelMessage['source'] {

@@ -40,7 +40,7 @@ export const commandRows: Rows<ModelCommand> = {
     const present = known?.settings.protocol ?? null
     const ifProtocol = random.maybe(0.15, present, present, null, { name: 'redis', values: {} })
     const settings = same ?? drawSettings(random, known === undefined ? 1 : 0.7)
-    const names = ['deadLetter', 'deleteExpired', 'maxPriority', 'ttlMs'] as const
+    const names = ['deadLetter', 'deleteExpired', 'maxPriority', 'perKey', 'ttlMs'] as const
     const defaults = random.maybe(0.5, {
       protocol: random.oneOf('amqp', 'sqs'),
       names: names.filter(() => random.chance(0.8)),

@@ -31,7 +31,7 @@ function commandFor({ random, model }: Draw, queue: string): ControlCommand {
       deadLetter: DEAD,
       maxAttempts: isOrdered ? random.oneOf(1, 2, 3) : random.oneOf(4, 6),
       retry: { initialMs: random.oneOf(0, 0, 0, 10) },
-      perKey: { concurrency: isOrdered ? random.oneOf(1, 1, 2) : 1000 },
+      ...(random.chance(0.5) && { perKey: { concurrency: isOrdered ? random.oneOf(1, 1, 2) : 1000 } }),
     }
     return { type: 'configureQueue', queue, settings }
   }
@@ -54,6 +54,6 @@ function commandFor({ random, model }: Draw, queue: string): ControlCommand {
     waitMs: random.oneOf(0, 30),
     visibilityTimeoutMs: random.oneOf(10, 60),
   }
-  if (random.chance(0.1)) return { type: 'receive', ...options }
+  if (random.chance(isOrdered ? 0.1 : 0.2)) return { type: 'receive', ...options }
   return { type: 'take', ...options, batchesKeys: isOrdered && random.chance(0.95) }
 }

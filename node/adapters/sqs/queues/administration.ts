@@ -15,7 +15,10 @@ import { addTags, tagMap } from './tags.ts'
 
 const PAGE_MAX = 1_000
 const DEFAULT_RETENTION_MS = 4 * 24 * 60 * 60 * 1000
-/** In a standard queue a message group orders nothing. It only takes turns with the others. */
+/**
+ * In a standard queue a message group orders nothing. It only takes turns with the others.
+ * Receives need no setting for that since machine version 6, so this one yields to a second protocol.
+ */
 const UNORDERED = { perKey: { concurrency: 1_000 } }
 /** Programs expect a new account to have no queues, and to be able to delete all that it lists. */
 const UNLISTED = 'meshmq.dead-letters'
@@ -66,7 +69,7 @@ async function create(
     protocol: protocolOf(stored),
   }
   const retention = parsed.has('MessageRetentionPeriod') ? [] : (['ttlMs'] as const)
-  const defaults: ProtocolDefaults = { protocol: Protocol.sqs, names: ['deleteExpired', ...retention] }
+  const defaults: ProtocolDefaults = { protocol: Protocol.sqs, names: ['deleteExpired', 'perKey', ...retention] }
   await call.client.command({ type: 'configureQueue', queue: name, settings, defaults, mustMatch: true })
 }
 
