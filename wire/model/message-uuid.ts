@@ -1,15 +1,26 @@
 /**
  * The id of a message in the form of a UUID, for protocols whose clients expect one. It has 16 bits of a hash of the
  * cluster's prefix, the session and the sequence with 53 bits each, and the marks of version 4, which validators accept.
+ *
+ * Where each queue must see its own id for a shared message, the highest bit of the hash is inverted, and the upper 20 bits of
+ * the sequence are a hash of the queue.
  */
 const PART_BITS = 53n
 const PART_MASK = (1n << PART_BITS) - 1n
 /** The bits that follow the mark of the variant. */
 const LOW_BITS = 62n
+const COPY_FLAG = 1n << 15n
+/** The bits that are left for the sequence in the id of a copy. */
+const COPY_SEQUENCE_BITS = 33
+export const COPY_HASHES = 2 ** 20
 const UUID = /^([\da-f]{8})-([\da-f]{4})-4([\da-f]{3})-([89ab][\da-f]{3})-([\da-f]{12})$/i
 
-export function messageUuid(prefix: string, session: number, sequence: number): string {
-  const bits = (((tagOf(prefix) << PART_BITS) | BigInt(session)) << PART_BITS) | BigInt(sequence)
+/** `copy` is the hash of a queue, below `COPY_HASHES`. It is left out if the sequence needs its bits. */
+export function messageUuid(prefix: string, session: number, sequence: number, copy?: number): string {
+  const isCopy = copy !== undefined && sequence < 2 ** COPY_SEQUENCE_BITS
+  const tag = isCopy ? tagOf(prefix) ^ COPY_FLAG : tagOf(prefix)
+  const last = isCopy ? copy * 2 ** COPY_SEQUENCE_BITS + sequence : sequence
+  const bits = (((tag << PART_BITS) | BigInt(session)) << PART_BITS) | BigInt(last)
   const high = (bits >> LOW_BITS).toString(16).padStart(15, '0')
   const low = (BigInt.asUintN(Number(LOW_BITS), bits) | (2n << LOW_BITS)).toString(16)
   return `${high.slice(0, 8)}-${high.slice(8, 12)}-4${high.slice(12)}-${low.slice(0, 4)}-${low.slice(4)}`
@@ -21,8 +32,10 @@ export function idOfUuid(text: string, prefix: string): { session: number; seque
   if (parts === undefined) return undefined
   const high = BigInt(`0x${parts.slice(0, 3).join('')}`)
   const bits = (high << LOW_BITS) | BigInt.asUintN(Number(LOW_BITS), BigInt(`0x${parts.slice(3).join('')}`))
-  if (bits >> (2n * PART_BITS) !== tagOf(prefix)) return undefined
-  return { session: Number((bits >> PART_BITS) & PART_MASK), sequence: Number(bits & PART_MASK) }
+  const flag = (bits >> (2n * PART_BITS)) ^ tagOf(prefix)
+  if (flag !== 0n && flag !== COPY_FLAG) return undefined
+  const sequence = flag === 0n ? bits & PART_MASK : BigInt.asUintN(COPY_SEQUENCE_BITS, bits)
+  return { session: Number((bits >> PART_BITS) & PART_MASK), sequence: Number(sequence) }
 }
 
 function tagOf(prefix: string): bigint {

@@ -10,6 +10,7 @@ import type { ClientPool } from './clients.ts'
 import { AwsError, quoted } from './codec/errors.ts'
 import { parseForm, readForm } from './codec/form.ts'
 import { JSON_TYPE, jsonError, readJson, writeJson } from './codec/json.ts'
+import { acceptsOnlyJson, QUERY_JSON_TYPE, queryJsonError, writeQueryJson } from './codec/query-json.ts'
 import { writeXml, XML_TYPE, xmlError } from './codec/xml.ts'
 import { type ServiceName, serviceOf, services } from './handlers.ts'
 import { type Caller, callerOf } from './login.ts'
@@ -41,6 +42,8 @@ export class PendingRequest {
   readonly #id = randomUUID()
   /** The header that names the operation in the JSON protocol. Undefined in the query protocol. */
   readonly #target: string | undefined
+  /** The media type of the response. */
+  #type: string
   #service: ServiceName = 'sqs'
   #action = ''
   readonly #signal: AbortSignal
@@ -51,6 +54,8 @@ export class PendingRequest {
     this.#request = request
     this.#outgoing = outgoing
     this.#target = request.headers['x-amz-target'] as string | undefined
+    const queryType = acceptsOnlyJson(request.headers.accept) ? QUERY_JSON_TYPE : XML_TYPE
+    this.#type = this.#target === undefined ? queryType : JSON_TYPE
   }
 
   /** Never rejects. */
@@ -84,12 +89,17 @@ export class PendingRequest {
     const form = parseForm(query === undefined ? body.toString() : `${query}&${body}`)
     const action = form.children.get('Action')?.value
     if (!action && this.#request.method === 'GET') {
+      // As in SQS, whatever the request accepts.
+      this.#type = XML_TYPE
       throw new AwsError('UnknownOperationException', 'This port serves SQS and SNS. The request names no action.', 404)
     }
     if (!action) throw new AwsError('MissingAction', 'This port serves SQS and SNS. The request names no action.')
     this.#service = serviceOf(action, form.children.get('Version')?.value)
     const operation = this.#operation(action)
-    const encode = (result: object) => writeXml(this.#service, action, result, operation.output, this.#id)
+    const encode = (result: object) =>
+      this.#type === XML_TYPE
+        ? writeXml(this.#service, action, result, operation.output, this.#id)
+        : writeQueryJson(action, result, operation.output, this.#id)
     return await this.#call(caller, path, operation, readForm(form, operation.input), encode)
   }
 
@@ -127,15 +137,17 @@ export class PendingRequest {
   }
 
   #errorResponse(error: AwsError): Response {
-    if (this.#target === undefined) return this.#response(error.status, xmlError(this.#service, error, this.#id))
+    if (this.#target === undefined) {
+      const encode = this.#type === XML_TYPE ? xmlError : queryJsonError
+      return this.#response(error.status, encode(this.#service, error, this.#id))
+    }
     const formerCode = `${error.codeIn('sqs')};${error.isSendersFault ? 'Sender' : 'Receiver'}`
     return this.#response(error.status, jsonError(error), { 'x-amzn-query-error': formerCode })
   }
 
   #response(status: number, body: string, more?: OutgoingHttpHeaders): Response {
-    const type = this.#target === undefined ? XML_TYPE : JSON_TYPE
     const headers = {
-      'content-type': type,
+      'content-type': this.#type,
       'content-length': Buffer.byteLength(body),
       'x-amzn-RequestId': this.#id,
       ...more,

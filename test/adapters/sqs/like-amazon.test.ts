@@ -1,7 +1,10 @@
 /** Redeliveries, late calls and details of responses in which Amazon's SQS is stricter or more lenient than moto. */
 import { get } from 'node:http'
 import { expect, it } from 'vitest'
+import { closeAfterTest } from '../../support/close-after-test.ts'
+import { eventually } from '../../support/eventually.ts'
 import { endpointOf, errorOf, FIFO, newQueue, sqsAt, useCluster } from './cluster.ts'
+import { FIFO_TOPIC, newTopic, RAW, snsAt } from './topics.ts'
 
 const mesh = useCluster()
 const newSqs = () => sqsAt(endpointOf(mesh()))
@@ -150,4 +153,72 @@ it.each([
     ).on('error', reject)
   })
   expect(found).toBe(status)
+})
+
+it('The query protocol answers in JSON if a request accepts nothing else', async () => {
+  const { QueueUrl, arn } = await newQueue(newSqs())
+  const post = (body: string, accept = 'application/json') =>
+    fetch(QueueUrl, { method: 'POST', headers: { accept }, body })
+  const resultOf = async (action: string, more = '') =>
+    JSON.parse(await (await post(`Action=${action}&${more}`)).text())[`${action}Response`][`${action}Result`]
+  expect(await resultOf('ReceiveMessage')).toEqual({ messages: null })
+  expect(await resultOf('SendMessage', 'MessageBody=job')).toMatchObject({ SequenceNumber: null })
+  expect(await resultOf('ReceiveMessage')).toMatchObject({ messages: [{ Body: 'job', Attributes: null }] })
+  expect(await resultOf('GetQueueAttributes', 'AttributeName.1=QueueArn')).toEqual({
+    Attributes: [{ Name: 'QueueArn', Value: arn.replace('eu-west-1', 'us-east-1') }],
+  })
+  const { TopicArn } = await resultOf('CreateTopic', 'Name=in-json')
+  expect(await resultOf('GetTopicAttributes', `TopicArn=${TopicArn}`)).toMatchObject({ Attributes: { TopicArn } })
+  const refused = await post('Action=SendMessage')
+  expect([refused.status, refused.headers.get('content-type')]).toEqual([400, 'application/json'])
+  expect(await refused.json()).toMatchObject({ Error: { Code: 'MissingParameter', Type: 'Sender' } })
+  expect(await (await post('Action=ReceiveMessage', 'application/json, */*')).text()).toContain('<?xml')
+})
+
+it.each([RAW, {}])(
+  'Each queue of a topic has its own MessageId, also in a shared dead-letter queue: %j',
+  async (form) => {
+    const sqs = newSqs()
+    const [topic, dead] = [await newTopic(snsAt(endpointOf(mesh())), sqs), await newQueue(sqs)]
+    const RedrivePolicy = JSON.stringify({ deadLetterTargetArn: dead.arn, maxReceiveCount: 1 })
+    const queues = [await topic.subscriber(form, { RedrivePolicy }), await topic.subscriber(form, { RedrivePolicy })]
+    await topic.publish('event')
+    const ids: string[] = []
+    for (const queue of queues) ids.push((await queue.receive({ VisibilityTimeout: 0 }))[0]!.MessageId!)
+    expect(ids[0]).not.toBe(ids[1])
+    const sdk = closeAfterTest(await mesh().client('n1'))
+    expect(await sdk.queue(dead.name).get(ids[0]!)).toBeDefined()
+    expect((await dead.receive()).map(({ MessageId }) => MessageId)).toEqual(ids)
+  },
+)
+
+it.each(['', '.fifo'])('The name of a topic may have 256 characters, with the suffix %j', async (suffix) => {
+  const [sns, queue] = [snsAt(endpointOf(mesh())), await newQueue(newSqs())]
+  const create = (end: string) =>
+    sns.createTopic({ Name: (end + suffix).padStart(255 + end.length, 'n'), Attributes: suffix ? FIFO_TOPIC : {} })
+  const { TopicArn } = await create('a')
+  expect(TopicArn).toMatch(new RegExp(`:n{${255 - suffix.length}}a${suffix}$`))
+  expect([(await create('a')).TopicArn, await errorOf(create('ab'))]).toEqual([TopicArn, 'InvalidParameterException'])
+  expect((await create('b')).TopicArn).not.toBe(TopicArn)
+  expect((await sns.listTopics()).Topics).toContainEqual({ TopicArn })
+  const { SubscriptionArn } = await sns.subscribe({ TopicArn, Protocol: 'sqs', Endpoint: queue.arn })
+  await sns.publish({ TopicArn, Message: 'event', ...(suffix && { MessageGroupId: 'g', MessageDeduplicationId: 'd' }) })
+  const UnsubscribeURL = expect.stringContaining(SubscriptionArn!)
+  expect(JSON.parse((await queue.bodies())[0]!)).toMatchObject({ TopicArn, UnsubscribeURL })
+  await sns.unsubscribe({ SubscriptionArn })
+  expect((await sns.listSubscriptionsByTopic({ TopicArn })).Subscriptions).toEqual([])
+})
+
+it('A late delete removes a message that a move task has returned', async () => {
+  const sqs = newSqs()
+  const dead = await newQueue(sqs)
+  const queue = await newQueue(sqs, {
+    RedrivePolicy: JSON.stringify({ deadLetterTargetArn: dead.arn, maxReceiveCount: 1 }),
+  })
+  await queue.send('job')
+  const [job] = await queue.receive({ VisibilityTimeout: 0 })
+  await sqs.startMessageMoveTask({ SourceArn: dead.arn })
+  await eventually(async () => (await queue.counts())[0] === 1)
+  await queue.delete(job)
+  expect(await queue.counts()).toEqual([0, 0, 0])
 })

@@ -4,7 +4,7 @@
  */
 import { z } from 'zod'
 import type { Taken } from '../../../../client/raw/index.ts'
-import { identityOf } from '../subscription-identity.ts'
+import { exchangeNameOf, identityOf } from '../subscription-identity.ts'
 import { type SqsMessage, sequenceNumberOf } from './mapping.ts'
 
 /**
@@ -30,9 +30,9 @@ export function completeEnvelope(message: SqsMessage, queue: string, { delivery,
   const context = message.envelope === undefined ? undefined : contextSchema.safeParse(message.envelope).data
   if (context === undefined || !message.body.endsWith('}')) return message
   const { baseUrl, topicArn, copy, redrives } = context
-  const firstQueue = delivery.deaths?.at(-1)?.queue ?? queue
+  const firstQueue = firstQueueOf(queue, delivery)
   const { id } = identityOf(
-    topicArn.slice(topicArn.lastIndexOf(':') + 1),
+    exchangeNameOf(topicArn.slice(topicArn.lastIndexOf(':') + 1)),
     new Map(redrives).get(firstQueue) ?? firstQueue,
   )
   const { index, position } = receipt.message
@@ -41,6 +41,11 @@ export function completeEnvelope(message: SqsMessage, queue: string, { delivery,
     UnsubscribeURL: `${baseUrl}/?Action=Unsubscribe&SubscriptionArn=${topicArn}:${id}`,
   })
   return { ...message, body: `${message.body.slice(0, -1)},${fields.slice(1)}` }
+}
+
+/** The queue to which a message of this queue was sent or published. */
+export function firstQueueOf(queue: string, { deaths }: Taken['delivery']): string {
+  return deaths?.find(({ isFirst }) => isFirst)?.queue ?? deaths?.at(-1)?.queue ?? queue
 }
 
 /** As in SNS, the number of a message in its topic differs from the one in a queue. Both rise with the log. */

@@ -20,6 +20,8 @@ interface Extras {
   readonly sender?: string | undefined
   /** The context of an envelope of SNS. envelope.ts checks its type. */
   readonly envelope?: unknown
+  /** A topic has stored the message once for several queues, each of which gives it another `MessageId`. */
+  readonly isShared?: boolean | undefined
 }
 
 export interface SqsMessage extends Extras {
@@ -77,6 +79,7 @@ export function decodeSqsMessage(message: Uint8Array): SqsMessage {
     traceHeader: textIn(sqs?.traceHeader),
     sender: textIn(sqs?.sender),
     envelope: sqs?.envelope,
+    isShared: sqs?.isShared === true,
   }
 }
 

@@ -2,7 +2,7 @@
 
 import type { Taken } from '../../../../client/raw/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
-import { messageUuid } from '../../../../wire/model/message-uuid.ts'
+import { COPY_HASHES, messageUuid } from '../../../../wire/model/message-uuid.ts'
 import { AwsError, quoted } from '../codec/errors.ts'
 import { integer, list, structure, text, type ValueOf } from '../codec/shapes.ts'
 import { ACCOUNT, type Call, checkedId, inRange, operation } from '../operation.ts'
@@ -10,7 +10,7 @@ import { attributeMap } from '../queues/administration.ts'
 import { attributeOf, VISIBILITY_SECONDS_MAX, visibilityMsOf, WAIT_SECONDS_MAX } from '../queues/attributes.ts'
 import { isFifo, queueArn, queueAt, queueNamed } from '../queues/names.ts'
 import { attributeValuesOf, md5Of, md5OfAttributes } from './attributes.ts'
-import { completeEnvelope } from './envelope.ts'
+import { completeEnvelope, firstQueueOf } from './envelope.ts'
 import { decodeSqsMessage, type SqsMessage, sequenceNumberOf } from './mapping.ts'
 import { receiptHandleOf } from './receipt-handle.ts'
 import { messageAttributeMap } from './send.ts'
@@ -150,7 +150,7 @@ function messageOf(
     if (value !== undefined && (systemNames.includes('All') || systemNames.includes(name))) system.set(name, `${value}`)
   }
   return {
-    MessageId: idOf(call, delivery),
+    MessageId: idOf(call, queue, delivery, decoded),
     ReceiptHandle: receiptHandleOf(receipt),
     MD5OfBody: md5Of(decoded.body),
     Body: decoded.body,
@@ -160,8 +160,11 @@ function messageOf(
   }
 }
 
-function idOf({ client }: Call, { session, sequence }: Taken['delivery']): string {
-  return messageUuid(client.idPrefix, session, sequence)
+/** A message keeps its id as a dead letter, and after a move task. */
+function idOf({ client }: Call, queue: string, delivery: Taken['delivery'], { isShared }: SqsMessage): string {
+  const digest = isShared ? md5Of(firstQueueOf(queue, delivery)) : undefined
+  const copy = digest === undefined ? undefined : Number.parseInt(digest.slice(0, 8), 16) % COPY_HASHES
+  return messageUuid(client.idPrefix, delivery.session, delivery.sequence, copy)
 }
 
 function matches(pattern: string, name: string): boolean {
@@ -174,7 +177,7 @@ function systemAttributesOf(call: Call, queue: string, { delivery, receipt }: Ta
   const [death] = delivery.deaths ?? []
   const source = sourceAttempts === undefined ? undefined : death
   // As in SQS, so that a program can send a dead letter back within the interval of deduplication.
-  const deduplicationId = death === undefined ? decoded.deduplicationId : idOf(call, delivery)
+  const deduplicationId = death === undefined ? decoded.deduplicationId : idOf(call, queue, delivery, decoded)
   return {
     SenderId: decoded.sender ?? ACCOUNT,
     SentTimestamp: Math.floor(delivery.wallMs),

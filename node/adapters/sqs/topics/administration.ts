@@ -7,6 +7,7 @@ import { ACCOUNT, type Call, operation, pageOf, required } from '../operation.ts
 import { isFifo } from '../queues/names.ts'
 import type { Stored } from '../queues/stored.ts'
 import { addTags, removeTags, tagsOf } from '../queues/tags.ts'
+import { exchangeNameOf } from '../subscription-identity.ts'
 import {
   type AttributeTable,
   attributeMap,
@@ -20,6 +21,7 @@ import { defaultPolicy, effectiveDeliveryPolicy } from './default-policies.ts'
 import { ignoreNotFound, limitAs } from './errors.ts'
 import { subscribersOf } from './subscribers.ts'
 import {
+  FULL_NAME,
   findTopic,
   protocolWith,
   storedIn,
@@ -53,7 +55,8 @@ export const createTopic = operation({
   input: { Name: text, Attributes: attributeMap, Tags: tagList, DataProtectionPolicy: text },
   output: { TopicArn: text },
   async handle(call, { Name, Attributes = new Map<string, string>(), Tags = [], DataProtectionPolicy }) {
-    const name = required('Name', Name)
+    const fullName = required('Name', Name)
+    const name = exchangeNameOf(fullName)
     if (DataProtectionPolicy) throw invalidParameter('meshmq does not support DataProtectionPolicy.')
     const changed = (stored: Stored) => {
       const result = withAttributes(tableOf(name), stored, Attributes)
@@ -61,8 +64,8 @@ export const createTopic = operation({
       return result
     }
     if (findTopic(call, name, TO_SEE) === undefined) {
-      checkNewName(name, Attributes.get('FifoTopic')?.toLowerCase() === 'true')
-      await declare(call, name, changed(new Map()))
+      checkNewName(fullName, Attributes.get('FifoTopic')?.toLowerCase() === 'true')
+      await declare(call, name, changed(new Map(name === fullName ? [] : [[FULL_NAME, fullName]])))
     }
     // Another call may have come first.
     const topic = findTopic(call, name, TO_SEE)
@@ -75,8 +78,8 @@ export const createTopic = operation({
 })
 
 function checkNewName(name: string, wantsFifo: boolean): void {
-  if (name.length > 255 || !/^[\w-]+(\.fifo)?$/.test(name)) {
-    throw invalidParameter('The name of a topic must have 1 to 255 letters, digits, hyphens and underscores.')
+  if (name.length > 256 || !/^[\w-]+(\.fifo)?$/.test(name)) {
+    throw invalidParameter('The name of a topic must have 1 to 256 letters, digits, hyphens and underscores.')
   }
   if (isFifo(name) === wantsFifo) return
   throw invalidParameter('The name of a topic ends with .fifo if its attribute FifoTopic is true, and only then.')

@@ -116,8 +116,9 @@ function requireFifoIds({ protocol }: Topic, input: NotificationInput): void {
 export function encodeRaw(
   { user: sender, traceHeader }: Call,
   { body, attributes, deduplicationId }: Notification,
+  isShared: boolean,
 ): Uint8Array {
-  return encodeSqsMessage({ body, attributes, deduplicationId, sender, traceHeader })
+  return encodeSqsMessage({ body, attributes, deduplicationId, sender, traceHeader, isShared })
 }
 
 /** `body` is from `envelopeOf`. */
@@ -126,8 +127,9 @@ export function encodeEnvelope(
   { deduplicationId }: Notification,
   body: string,
   envelope: EnvelopeContext,
+  isShared: boolean,
 ): Uint8Array {
-  return encodeSqsMessage({ body, attributes: new Map(), deduplicationId, sender, traceHeader, envelope })
+  return encodeSqsMessage({ body, attributes: new Map(), deduplicationId, sender, traceHeader, envelope, isShared })
 }
 
 /** The envelope without the fields that a receive adds. As in SNS, that of a FIFO topic has no signature. */

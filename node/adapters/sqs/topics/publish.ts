@@ -7,6 +7,7 @@ import { limits } from '../../../../wire/limits.ts'
 import { headersText } from '../../../../wire/message/header-text.ts'
 import { exchangeDestination } from '../../../../wire/model/destination.ts'
 import { checkDestination } from '../../../../wire/model/name-checks.ts'
+import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
 import { checkedEntries, failedEntry, runBatch } from '../batch.ts'
 import { AwsError, invalidParameter } from '../codec/errors.ts'
 import { list, structure, text, type Values } from '../codec/shapes.ts'
@@ -168,7 +169,11 @@ function messagesOf(
     size += Buffer.byteLength(destination)
     if (size > DESTINATIONS_BYTES_MAX) throw invalidParameter('The exchange of the topic has too many bindings.')
     const context = { ...origin, ...(isFifo(exchange) && { copy }), ...(redrives.length > 0 && { redrives }) }
-    const bytes = isRaw ? encodeRaw(call, notification) : encodeEnvelope(call, notification, envelope, context)
+    // Nodes of release 0.3.0 ignore the mark, so the id would depend on the node that receives the message.
+    const isShared = keys.length > 1 && call.host.replica.version >= SHARING_VERSION
+    const bytes = isRaw
+      ? encodeRaw(call, notification, isShared)
+      : encodeEnvelope(call, notification, envelope, context, isShared)
     storedBytes += bytes.length
     if (storedBytes > limits.frameBytesMax) {
       throw invalidParameter(

@@ -6,7 +6,7 @@ import { userArn } from '../identity.ts'
 import { ACCOUNT, type Call, operation, pageOf, required } from '../operation.ts'
 import { checkPermission, mayUse, nameInArn, queueArn } from '../queues/names.ts'
 import { retryConflicts, type Stored } from '../queues/stored.ts'
-import { identityOf } from '../subscription-identity.ts'
+import { exchangeNameOf, identityOf } from '../subscription-identity.ts'
 import { PAGE_SIZE } from './administration.ts'
 import { attributeMap, attributesIn, differenceOf, subscriptionAttributes, withAttributes } from './attributes.ts'
 import { checkEndpoint, suspendsSubscriptions } from './endpoint.ts'
@@ -94,10 +94,11 @@ async function bind(call: Call, topic: string, queue: string, stored: Stored, fo
 
 /** Throws unless the caller may use both the topic and the queue. */
 function findSubscription(call: Call, arn = ''): { topic: string; subscription: Subscription | undefined } {
-  const [, topic, id] = /^arn:[\w-]+:sns:[^:]*:[^:]*:([^:]+):([^:]+)$/.exec(arn) ?? []
-  if (topic === undefined) {
+  const [, name, id] = /^arn:[\w-]+:sns:[^:]*:[^:]*:([^:]+):([^:]+)$/.exec(arn) ?? []
+  if (name === undefined) {
     throw invalidParameter(`SubscriptionArn must be the ARN of a subscription, and is ${quoted(arn)}.`)
   }
+  const topic = exchangeNameOf(name)
   const subscription = findTopic(call, topic, TO_MANAGE) && subscribersOf(call, topic).subscriptions.get(id!)
   if (subscription !== undefined) checkPermission(call, subscription.queue)
   return { topic, subscription }

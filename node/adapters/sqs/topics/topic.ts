@@ -3,11 +3,15 @@ import type { ProtocolSettings } from '../../../../wire/model/queue-settings.ts'
 import { AwsError, invalidParameter, quoted } from '../codec/errors.ts'
 import { ACCOUNT, type Call } from '../operation.ts'
 import { retryConflicts, type Stored } from '../queues/stored.ts'
+import { exchangeNameOf } from '../subscription-identity.ts'
 
 const PROTOCOL = 'sns'
+/** The stored value that has the name of a topic whose exchange has a shortened one. */
+export const FULL_NAME = 'fullName'
 
 /** A topic, as the replica had it. */
 export interface Topic {
+  /** The name of its exchange. */
   readonly name: string
   readonly protocol: ProtocolSettings
 }
@@ -20,15 +24,18 @@ export const TO_PUBLISH: Rights = ['publish']
 /** Publishers find the ARN of a topic by creating it, or by listing the topics. */
 export const TO_SEE: Rights = ['queues', 'publish']
 
-export function topicArn({ region }: Call, name: string): string {
+export function topicArn({ region, host }: Call, exchange: string): string {
+  const fullName = host.replica.exchangeProtocol(exchange)?.values[FULL_NAME]
+  // Any client may have written the stored value.
+  const name = typeof fullName === 'string' && exchangeNameOf(fullName) === exchange ? fullName : exchange
   return `arn:aws:sns:${region}:${ACCOUNT}:${name}`
 }
 
-/** Only the name counts, since programs have Amazon's ARNs in their code. */
+/** Returns the name of the exchange. Only the name counts, since programs have Amazon's ARNs in their code. */
 export function topicNameIn(parameter: string, arn = ''): string {
   const name = /^arn:[\w-]+:sns:[^:]*:[^:]*:([^:]{1,256})$/.exec(arn)?.[1]
   if (name === undefined) throw invalidParameter(`${parameter} must be the ARN of a topic, and is ${quoted(arn)}.`)
-  return name
+  return exchangeNameOf(name)
 }
 
 function hasRight({ host, client }: Call, name: string, rights: Rights): boolean {
