@@ -143,10 +143,20 @@ export class RedisClient extends TextClient {
 }
 
 export class SqsClient extends TextClient {
-  async call<T>(action: string, input: object): Promise<T> {
-    const body = JSON.stringify(input)
-    const headers = `host: sqs\r\nx-amz-target: AmazonSQS.${action}\r\ncontent-type: application/x-amz-json-1.0`
-    this.socket.write(`POST / HTTP/1.1\r\n${headers}\r\ncontent-length: ${body.length}\r\n\r\n${body}`)
+  call<T>(action: string, input: object): Promise<T> {
+    const headers = `x-amz-target: AmazonSQS.${action}\r\ncontent-type: application/x-amz-json-1.0`
+    return this.#post(action, headers, JSON.stringify(input))
+  }
+
+  /** A call of SNS, which has only the query protocol. */
+  async query<T>(Action: string, parameters: Readonly<Record<string, string>>): Promise<T> {
+    const body = `${new URLSearchParams({ Action, ...parameters })}`
+    const response = await this.#post<Record<string, Record<string, T>>>(Action, 'accept: application/json', body)
+    return response[`${Action}Response`]![`${Action}Result`]!
+  }
+
+  async #post<T>(action: string, headers: string, body: string): Promise<T> {
+    this.socket.write(`POST / HTTP/1.1\r\nhost: sqs\r\n${headers}\r\ncontent-length: ${body.length}\r\n\r\n${body}`)
     const head = await this.readUntil('\r\n\r\n')
     const text = await this.read(Number(/content-length: (\d+)/i.exec(head)![1]))
     if (head.startsWith('HTTP/1.1 500')) throw new Violation('an adapter has no internal error', `${action}: ${text}`)

@@ -17,6 +17,7 @@ const operations = {
   expiries: 2_400,
   sharedNames: 600,
   sqsSends: 8_100,
+  snsPublishes: 500,
   sqsReceives: 5_200,
   lateDeletes: 660,
   sdkWrites: 6_000,

@@ -1,6 +1,6 @@
 /**
- * One run of the whole-system simulator in which the nodes run their real adapters, and clients of Kafka, Redis, SQS and
- * the SDK use the same names. Upgrades begin at release 0.3.0.
+ * One run of the whole-system simulator in which the nodes run their real adapters, and clients of Kafka, Redis, SQS, SNS
+ * and the SDK use the same names. Upgrades begin at release 0.3.0.
  *
  * These runs have seeds of their own, so that a new operation here changes no recorded seed of the other runs.
  */
@@ -19,7 +19,7 @@ import { installationsWithAdapters, RELEASED_MACHINE_VERSION } from './programs.
 import { redisExpirer, redisMember, redisWorker, redisWriter } from './redis.ts'
 import { actorOf } from './role.ts'
 import { deadLetterWriter, sdkWorker, sdkWriter } from './sdk.ts'
-import { sqsReceiver, sqsSender } from './sqs.ts'
+import { snsPublisher, sqsReceiver, sqsSender } from './sqs.ts'
 
 const roles = {
   kafkaProducer,
@@ -41,6 +41,8 @@ const roles = {
 }
 /** Each run leaves some roles out, since the calls of one role can hide a bug from another. */
 const ROLE_CHANCE = 0.7
+/** One seed in this many may have a publisher of SNS. */
+const SNS_SEEDS = 4
 
 export async function runProtocolSeed(
   seed: number,
@@ -58,7 +60,7 @@ export async function runProtocolSeed(
         history.isUpgraded ||= shared.isUpgraded()
         return shared.isBusy
       }
-      for (const [name, role] of Object.entries(roles)) {
+      for (const [name, role] of Object.entries(seed % SNS_SEEDS === 0 ? { ...roles, snsPublisher } : roles)) {
         if (!random.chance(ROLE_CHANCE)) continue
         const onFailure = ({ message }: Error) => {
           history.counts.failedCalls++

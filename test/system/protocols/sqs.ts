@@ -1,4 +1,4 @@
-/** The clients of SQS: a sender, and receivers that delete their messages in time, late, or never. */
+/** The clients of SQS and SNS: a sender, a publisher, and receivers that delete their messages in time, late, or never. */
 import type { Written } from './history.ts'
 import { type Context, JOBS, once, type Role, several } from './role.ts'
 
@@ -40,6 +40,51 @@ export const sqsSender: Role = (context) => {
   return async () => {
     await declare()
     await sendWithSqs(context, create(...several(random, 3, [random.pick([JOBS, TASKS, FIFO])])))
+  }
+}
+
+/** Each subscription has a filter that selects the messages for its queue. So a copy in another queue is a violation. */
+export const snsPublisher: Role = (context) => {
+  const { sqs, history, random, create } = context
+  const [queues, TopicArn] = [[JOBS, TASKS], 'arn:aws:sns:us-east-1:000000000000:notices']
+  const declare = once(async () => {
+    await createQueues(context)
+    await sqs.use((client) => client.query('CreateTopic', { Name: 'notices' }))
+    for (const queue of queues) {
+      const subscription = {
+        TopicArn,
+        Protocol: 'sqs',
+        Endpoint: `arn:aws:sqs:us-east-1:000000000000:${queue}`,
+        'Attributes.entry.1.key': 'RawMessageDelivery',
+        'Attributes.entry.1.value': 'true',
+        'Attributes.entry.2.key': 'FilterPolicy',
+        'Attributes.entry.2.value': JSON.stringify({ queue: [queue] }),
+      }
+      await sqs.use((client) => client.query('Subscribe', subscription))
+    }
+  })
+  return async () => {
+    await declare()
+    const messages = create(...several(random, 3, queues))
+    const entries = messages.flatMap(({ body, target }, i) => {
+      const fields = {
+        Id: `${i}`,
+        Message: body,
+        ...(random.chance(0.5) && { MessageGroupId: 'a' }),
+        'MessageAttributes.entry.1.Name': 'queue',
+        'MessageAttributes.entry.1.Value.DataType': 'String',
+        'MessageAttributes.entry.1.Value.StringValue': target,
+      }
+      return Object.entries(fields).map(([name, value]) => [
+        `PublishBatchRequestEntries.member.${i + 1}.${name}`,
+        value,
+      ])
+    })
+    const { Successful } = await sqs.use((client) =>
+      client.query<{ Successful: { Id: string }[] }>('PublishBatch', { TopicArn, ...Object.fromEntries(entries) }),
+    )
+    history.confirm(Successful.map(({ Id }) => messages[Number(Id)]!))
+    history.counts.snsPublishes += Successful.length
   }
 }
 
