@@ -22,7 +22,7 @@ import type { KeyGroup } from './key-group.ts'
 import { isBefore } from './key-round-robin.ts'
 import { type CapturedKeyed, hasKey, KeyedMessages } from './keyed-messages.ts'
 import { expiresMs, isSuspect, type MessageMetadata, MOMENT_MS } from './message-metadata.ts'
-import { byOrder, enqueuedAt, type MessageRun } from './order-key.ts'
+import { byArrival, byOrder, enqueuedAt, isAtFront, type MessageRun, partOf } from './order-key.ts'
 import { listKey, PriorityLevel } from './priority-level.ts'
 import { PriorityLevelOrder } from './priority-level-order.ts'
 import type { CapturedList } from './ready-list.ts'
@@ -177,15 +177,31 @@ export class Backlog {
 
   /** The next expiry by the queue's TTL alone. That TTL is equal for all messages, so the oldest one expires first. */
   get #oldestExpiresMs(): number {
-    const first = this.#isSuspectOldest ? this.firstSuspect : this.oldest
+    const first = this.#isSuspectOldest ? this.firstSuspect : this.#longestWaiting
     return first === undefined ? Number.POSITIVE_INFINITY : this.#queueExpiresMs(first.metadata)
   }
 
   get #isSuspectOldest(): boolean {
     const { firstSuspect } = this
     if (firstSuspect === undefined) return false
-    const { oldest } = this
-    return oldest === undefined || byOrder(firstSuspect, oldest) < 0
+    const oldest = this.#longestWaiting
+    return oldest === undefined || this.#hasWaitedLonger(firstSuspect, oldest)
+  }
+
+  /** The same as `oldest`, unless that message was pushed to the front, ahead of earlier ones. */
+  get #longestWaiting(): MessageRun | undefined {
+    let longest = this.oldest
+    if (longest === undefined || !isAtFront(longest)) return longest
+    for (const run of [this.#keyed?.oldest?.head, ...this.#levels.flatMap((level) => level.earliest)]) {
+      if (run !== undefined && this.#hasWaitedLonger(run, longest)) longest = run
+    }
+    return longest
+  }
+
+  #hasWaitedLonger(a: MessageRun, b: MessageRun): boolean {
+    if (!isAtFront(a) && !isAtFront(b)) return byOrder(a, b) < 0
+    const [aMs, bMs] = [this.#queueExpiresMs(a.metadata), this.#queueExpiresMs(b.metadata)]
+    return aMs === bMs ? byArrival(a, b) < 0 : aMs < bMs
   }
 
   /** Machine time at which an enqueued message expires, by its own TTL or by that of the queue. */
@@ -382,6 +398,14 @@ export class Backlog {
     return this.#takeFrom(this.#oldestIn(this.#keyed?.oldest)!, most)
   }
 
+  /** Like `takeOldest`, but a message that was pushed to the front counts from its arrival. */
+  takeLongestWaiting(most: number): MessageRun {
+    if (!isAtFront(this.oldest!)) return this.takeOldest(most)
+    const message = partOf(this.#longestWaiting!, 0, 1)
+    this.#findReady(message, handleOf(message))!.remove()
+    return this.#countBytes(message, -1)
+  }
+
   /** Like `takeOldest`, but skips busy keys: in another queue their messages would overtake the one in flight. */
   takeMovable(most: number): MessageRun {
     return this.#takeFrom(this.#oldestIn(this.#keyed?.oldestIdle)!, most)
@@ -440,7 +464,7 @@ export class Backlog {
   /** Takes messages that expire next. There must be some. */
   takeExpiring(most: number): MessageRun {
     if (this.#ttl !== undefined && this.#oldestExpiresMs <= this.#ownExpiresMs) {
-      return this.#isSuspectOldest ? this.#released(this.takeSuspect()) : this.takeOldest(most)
+      return this.#isSuspectOldest ? this.#released(this.takeSuspect()) : this.takeLongestWaiting(most)
     }
     const source = this.#expiresFirst()
     const run = source.takeExpiring(most)

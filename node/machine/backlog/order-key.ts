@@ -85,6 +85,13 @@ export function byOrder(a: MessageRun, b: MessageRun): number {
   return enqueuedAt(a) - enqueuedAt(b) || numberOf(a) - numberOf(b)
 }
 
+/** Like `byOrder`, but a message that was pushed to the front counts by its place in the log. */
+export function byArrival(a: MessageRun, b: MessageRun): number {
+  if (isAtFront(a) && isAtFront(b)) return b.orderNumber - a.orderNumber
+  const arrived = (run: MessageRun) => (isAtFront(run) ? run.index : enqueuedAt(run))
+  return arrived(a) - arrived(b) || a.position - b.position
+}
+
 /** Whether the run sorts after every message of the run `before`. */
 export function isBehind(run: MessageRun, before: MessageRun): boolean {
   const isSameEntry = enqueuedAt(run) === enqueuedAt(before)

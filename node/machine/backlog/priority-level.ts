@@ -61,6 +61,11 @@ export class PriorityLevel {
     return this.#isListFirst ? this.#list.take(most) : this.#lists!.take(most)
   }
 
+  /** One of these messages has waited longest. */
+  get earliest(): readonly (MessageRun | undefined)[] {
+    return [...this.#list.earliest, this.#lists?.first]
+  }
+
   /** The number of ordinary messages without a TTL. */
   get plainLength(): number {
     return this.#list.length

@@ -1,10 +1,10 @@
 /**
- * A list of ready messages: first the requeued ones in their original order, then those that were never delivered.
- * Messages are taken from the front.
+ * A list of ready messages: first those that were pushed to the front, then the requeued ones in their original order,
+ * then those that were never delivered. Messages are taken from the front.
  */
 
 import { type CapturedMessages, MessageFifo } from './message-fifo.ts'
-import type { MessageRun } from './order-key.ts'
+import { isAtFront, type MessageRun } from './order-key.ts'
 import type { Found } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
@@ -15,15 +15,22 @@ export interface CapturedList {
 }
 
 export class ReadyList {
+  /** The messages with a key from `frontKey`. Undefined if there never was one, as in most lists. */
+  #front: SortedMessages | undefined
   readonly #returned = new SortedMessages()
   readonly #ready = new MessageFifo()
 
   get length(): number {
-    return this.#ready.length + this.#returned.length
+    return this.#ready.length + this.#returned.length + (this.#front?.length ?? 0)
   }
 
   get first(): MessageRun | undefined {
-    return this.#returned.first ?? this.#ready.first
+    return this.#front?.first ?? this.#returned.first ?? this.#ready.first
+  }
+
+  /** The earliest message that was pushed to the front, and the first of the others. One of them has waited longest. */
+  get earliest(): readonly (MessageRun | undefined)[] {
+    return [this.#front?.last, this.#returned.first ?? this.#ready.first]
   }
 
   /** Appends messages that were never delivered. */
@@ -33,29 +40,36 @@ export class ReadyList {
 
   /** Returns delivered messages to their original positions. */
   requeue(run: MessageRun): void {
-    this.#returned.push(0, run)
+    if (!isAtFront(run)) return this.#returned.push(0, run)
+    this.#front ??= new SortedMessages()
+    this.#front.push(0, run)
   }
 
   /** Takes the first message, and those that follow it directly, at most `most` in all. The list must not be empty. */
   take(most: number): MessageRun {
+    if (this.#front?.length) return this.#front.take()
     return this.#returned.length > 0 ? this.#returned.take() : this.#ready.take(most)
   }
 
   /** The list must not be empty. */
   takeLast(): MessageRun {
-    return (this.#ready.length > 0 ? this.#ready : this.#returned).takeLast()
+    if (this.#ready.length > 0) return this.#ready.takeLast()
+    return (this.#returned.length > 0 ? this.#returned : this.#front!).takeLast()
   }
 
   find(wanted: MessageRun): Found | undefined {
+    if (isAtFront(wanted)) return this.#front?.find(wanted, 0)
     return this.#returned.find(wanted, 0) ?? this.#ready.find(wanted)
   }
 
   clear(): void {
+    this.#front = undefined
     this.#returned.clear()
     this.#ready.clear()
   }
 
   capture(): CapturedList {
-    return { returned: this.#returned.capture(), ready: this.#ready.capture() }
+    const returned = this.#front === undefined ? this.#returned.capture() : this.#front.captureWith(this.#returned)
+    return { returned, ready: this.#ready.capture() }
   }
 }

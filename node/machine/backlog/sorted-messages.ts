@@ -18,7 +18,7 @@ import { type Found, messageIn, runsAround } from './single-message.ts'
 
 /** With the spare row of a heap, this is a power of two. The columns then take 24 KiB. */
 const HEAP_ROWS_MAX = 1023
-/** Only a scan finds the last row of a heap, so `takeLast` first halves the heap until it has no more rows than this. */
+/** Only a scan finds the last row of a heap, so the heap is first halved until it has no more rows than this. */
 const SCANNED_ROWS_MAX = 16
 
 export class SortedMessages {
@@ -74,8 +74,19 @@ export class SortedMessages {
     return run
   }
 
+  /** The last message. Undefined if the list is empty. */
+  get last(): MessageRun | undefined {
+    return this.#length === 0 ? undefined : this.#findLast().message
+  }
+
   /** Takes the last message. The list must not be empty. */
   takeLast(): MessageRun {
+    const { row, message } = this.#findLast()
+    this.#remove(this.#heaps.length - 1, row, message)
+    return message
+  }
+
+  #findLast(): { readonly row: number; readonly message: MessageRun } {
     const heap = this.#heaps.at(-1)!
     while (heap.rowCount > SCANNED_ROWS_MAX) {
       this.#heaps.splice(-1, 0, heap.splitOff(heap.rowCount >> 1))
@@ -85,9 +96,7 @@ export class SortedMessages {
     for (let row = 1; row < heap.rowCount; row++)
       if (heap.comesBefore(last, heap.dueAt(row), heap.runAt(row))) last = row
     const run = heap.runAt(last)
-    const message = partOf(run, run.count - 1, 1)
-    this.#remove(this.#heaps.length - 1, last, message)
-    return message
+    return { row: last, message: partOf(run, run.count - 1, 1) }
   }
 
   /** Finds the message if it has this due time. Without a due time the whole list is scanned. */
@@ -143,6 +152,16 @@ export class SortedMessages {
     copy.#heaps = this.#heaps.map((heap) => heap.capture())
     copy.#beginnings = this.#beginnings.slice()
     copy.#length = this.#length
+    return copy
+  }
+
+  /** The same for this list followed by another, whose messages must all come later. */
+  captureWith(later: SortedMessages): SortedMessages | undefined {
+    const [copy, rest] = [this.capture(), later.capture()]
+    if (copy === undefined || rest === undefined) return copy ?? rest
+    copy.#heaps = copy.#heaps.concat(rest.#heaps)
+    copy.#beginnings = copy.#beginnings.concat(rest.dueMs, rest.#beginnings)
+    copy.#length += rest.#length
     return copy
   }
 

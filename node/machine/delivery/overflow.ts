@@ -159,7 +159,7 @@ export function dropFrom(context: ApplyContext, queue: Queue, most: number): num
   while (dropped < most && isOverLimit(context.state, queue)) {
     const maxLength = settingOf(context.state, queue, 'maxLength') ?? Number.POSITIVE_INFINITY
     const excess = Math.max(1, queue.backlog.waiting - maxLength)
-    const run = queue.backlog.takeOldest(Math.min(excess, most - dropped))
+    const run = queue.backlog.takeLongestWaiting(Math.min(excess, most - dropped))
     dropped += run.count
     queue.settled += run.count
     context.state.totals.died += run.count

@@ -157,6 +157,57 @@ it('A list keeps its direction while a worker has its last job, but not for ever
   expect(exists()).toBe(false)
 })
 
+describe('A push to the front', () => {
+  const pushToFront: Operation = { ...push, end: 'right' }
+  /** Pushes at each of these ends, 100 ms apart. Returns a function that lists a queue by the numbers of the pushes. */
+  function pushed({ world, run }: ReturnType<typeof keyspace>, ...operations: Operation[]) {
+    const indexes = operations.map((operation) => {
+      world.advance(100)
+      run(operation)
+      return world.entries.length
+    })
+    return (queue: string) => {
+      const [{ messages }] = run({ type: 'peek', name: queue, start: 0, stop: -1 }) as [
+        { messages: { index: number }[] },
+      ]
+      return messages.map(({ index }) => indexes.indexOf(index))
+    }
+  }
+
+  it('leaves each message its own time to live', () => {
+    const made = keyspace()
+    made.configure(name, { ttlMs: 1000 })
+    const list = pushed(made, push, pushToFront, push, pushToFront, pushToFront)
+    made.world.advance(550)
+    const left = [1, 2, 3, 4, 5].map(() => {
+      made.world.advance(100)
+      return list(name)
+    })
+    expect(left).toEqual([[2, 1, 3, 4], [2, 3, 4], [3, 4], [4], []])
+  })
+
+  it('of a full list makes a dead letter of the message that has waited longest', () => {
+    const made = keyspace()
+    made.configure(name, { maxLength: 2, overflow: 'drop-oldest' })
+    const list = pushed(made, push, push, pushToFront, pushToFront, push, pushToFront)
+    expect([list(name), list(DEAD_LETTERS)]).toEqual([
+      [4, 5],
+      [0, 1, 2, 3],
+    ])
+  })
+
+  it('does not delay the expiry of messages with keys or priorities', () => {
+    const { world, run, configure, send, ready } = keyspace()
+    configure(name, { ttlMs: 1000 })
+    run(push)
+    send(name, { key: 'a' }, { priority: 9 })
+    world.advance(500)
+    run(pushToFront)
+    world.advance(600)
+    expect(ready(name, DEAD_LETTERS)).toEqual([1, 3])
+  })
+})
+
 describe('A blocked pop', () => {
   it.for(['timeout', 'session', 'next command'])('keeps its list, also through a deletion, until its %s', (end) => {
     const { world, run, runAs, exists } = keyspace()
