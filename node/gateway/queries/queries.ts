@@ -169,6 +169,7 @@ export class Queries implements QueryHandler {
         else ready(() => this.#valueOf(session, due))
       })
     if (query.consistent !== true) return answer()
+    if (query.waitMs !== undefined) this.jobs.expect(query)
     this.#group.barrier().then(answer, (failure) => fail(new MeshError('NoQuorum', String(failure))))
   }
 

@@ -43,6 +43,8 @@ export class JobWaits {
   readonly #source: MessageSource
   readonly #lacksMessages: () => boolean
   readonly #watches = new Map<string, Watch>()
+  /** For each poll that waits for the replica to catch up, the watch that began with its arrival or earlier. */
+  readonly #expected = new WeakMap<Query, Watch>()
   /** The watches without a poll, with the times at which they end. Oldest first. */
   readonly #lingering = new Map<Watch, number>()
   /** The running sweep of each queue. They take turns, so a long one does not hold up the others. */
@@ -56,13 +58,30 @@ export class JobWaits {
     this.#lacksMessages = lacksMessages
   }
 
+  /**
+   * Call it when a poll arrives that must first wait for the replica to catch up. The entries of that wait may store the
+   * job's result and evict it again.
+   */
+  expect(query: Query): void {
+    const { name = '', message: id, isRepeated } = query
+    if (id === undefined) return
+    const known = this.#watches.get(watchKey(name, id))
+    const isUsable = known !== undefined && (!known.isOver || (isRepeated === true && known.outcome !== undefined))
+    const watch = isUsable ? known : this.#watch(name, id)
+    this.#expected.set(query, watch)
+    this.#lingering.delete(watch)
+    if (watch.polls.size === 0) this.#linger(watch)
+  }
+
   /** Calls `done` as soon as the query has a result or an error, and after its `waitMs` at the latest. */
-  whenEnded({ name = '', message: id, waitMs = 0, isRepeated }: Query, done: (outcome?: JobOutcome) => void): void {
+  whenEnded(query: Query, done: (outcome?: JobOutcome) => void): void {
+    const { name = '', message: id, waitMs = 0, isRepeated } = query
     if (id === undefined) return done()
     const { machine, clock } = this.#source
     const jobs = machine.jobs(name)
     const known = this.#watches.get(watchKey(name, id))
-    const outcome = jobs?.result(id) ?? (isRepeated === true ? known?.outcome : undefined)
+    const outcome =
+      jobs?.result(id) ?? this.#expected.get(query)?.outcome ?? (isRepeated === true ? known?.outcome : undefined)
     if (jobs === undefined || outcome !== undefined) return done(outcome)
     const watch = known === undefined || known.isOver ? this.#watch(name, id) : known
     const end = () => {
