@@ -54,8 +54,11 @@ export class DryRun {
     for (const { creator } of state.consumerGroups.byName.values()) copy.users.queues.add(creator, 1)
     yield* copyUsers(state, copy)
     const stranger = new Session(0, '', 0, 0, 0)
-    yield* copyQueues(state, copy, (owner) => (owner === session ? run.#session : stranger))
+    const queues = [...state.queues.values()]
+    yield* copyQueues(queues, copy, (owner) => (owner === session ? run.#session : stranger))
     yield* copyStreams(state, copy, stranger)
+    // Settings name other queues and streams.
+    yield* copySettings(queues, copy)
     yield* copyExchanges(state, copy)
     return run
   }
@@ -83,15 +86,20 @@ function* copyUsers({ users }: State, { users: copies }: State): Generator<undef
   }
 }
 
-function* copyQueues(state: State, copy: State, ownerFor: (owner: Session) => Session): Generator<undefined> {
-  const queues = [...state.queues.values()]
+function* copyQueues(
+  queues: readonly Queue[],
+  copy: State,
+  ownerFor: (owner: Session) => Session,
+): Generator<undefined> {
   for (const { id, name, durable, owner, creator, defaults } of queues) {
     const queue = Object.assign(new Queue(id, name, durable, owner && ownerFor(owner)), { creator, defaults })
     copy.queues.set(name, queue)
     copy.users.queues.add(creator, 1)
     yield
   }
-  // Settings name other queues.
+}
+
+function* copySettings(queues: readonly Queue[], copy: State): Generator<undefined> {
   for (const { name, settings, bindings } of queues) {
     const queue = copy.queues.get(name)!
     changeSettings(copy, queue, settings)
