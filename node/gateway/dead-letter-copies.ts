@@ -1,7 +1,7 @@
 /** Reads dead letters from the log, and makes the feed frames that copy them into a stream with their records. */
 import type { Clock, Entry } from '../../raft/index.ts'
 import type { DeadLetterNotice, OutgoingDelivery } from '../../wire/frames/deliver.ts'
-import { historyOf, joinedDeaths, withHistory } from '../../wire/message/dead-letter-history.ts'
+import { allDeaths, historyOf, withHistory } from '../../wire/message/dead-letter-history.ts'
 import { type BodyReader, MessageReader } from '../group/body-reader.ts'
 import {
   type CopyPlan,
@@ -90,7 +90,7 @@ function copyOf(
 ): Parameters<typeof encodeFeedFrame>[2] {
   const { session, sequence, wallMs, topic, exchange, key, priority } = delivery
   const previous = historyOf(delivery.message)
-  const deaths = previous === undefined ? delivery.deaths! : joinedDeaths(delivery.deaths, previous)
+  const deaths = allDeaths(delivery.message, delivery.deaths!)
   const [before, now] = [previous?.copies ?? 1, metadata!.transfer?.copies ?? 1]
   const isTooMany =
     deaths.length > DEAD_LETTER_RECORDS_MAX || (before > 1 && now > 1 && before * now > DEAD_LETTER_COPIES_MAX)

@@ -14,7 +14,7 @@
  */
 import type { ByteParts } from '../collections/byte-parts.ts'
 import { FrameKind, PROTOCOL_VERSION, viewOf } from '../frame.ts'
-import { historyOf, joinedDeaths } from '../message/dead-letter-history.ts'
+import { allDeaths } from '../message/dead-letter-history.ts'
 import type { OutgoingDelivery } from '../model/delivery.ts'
 import { decode, encode } from '../values/msgpack.ts'
 
@@ -179,9 +179,8 @@ export function decodeDeliverFrame(frame: Uint8Array): { consumer: number; deliv
             dispatchTopic: valueAt(extras.dispatchTopic, i),
           },
     )
-    const history = historyOf(message)
-    if (history !== undefined)
-      deliveries[i] = { ...deliveries[i]!, deaths: joinedDeaths(deliveries[i]!.deaths, history) }
+    const deaths = allDeaths(message, deliveries[i]!.deaths)
+    if (deaths !== deliveries[i]!.deaths) deliveries[i] = { ...deliveries[i]!, deaths }
     start = end
   }
   return { consumer, deliveries }

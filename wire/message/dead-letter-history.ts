@@ -40,12 +40,14 @@ export function historyOf(message: Uint8Array): DeadLetterHistory | undefined {
   }
 }
 
-/** The records since the message has left its stream, and then those that it had there. */
-export function joinedDeaths(
-  later: readonly DeadLetterNotice[] = [],
-  { deaths }: DeadLetterHistory,
-): DeadLetterNotice[] {
-  return [...later.map(({ isFirst: _isFirst, ...death }) => death), ...deaths]
+/** All records of a message: the `later` ones that its queue keeps, and then those that it had in a stream. */
+export function allDeaths<Later extends readonly DeadLetterNotice[] | undefined>(
+  message: Uint8Array,
+  later: Later,
+): Later | DeadLetterNotice[] {
+  const history = historyOf(message)
+  if (history === undefined) return later
+  return [...(later ?? []).map(({ isFirst: _isFirst, ...death }) => death), ...history.deaths]
 }
 
 function isNotice(death: DeadLetterNotice): boolean {

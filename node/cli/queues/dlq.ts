@@ -7,6 +7,8 @@ import type {
   DeathReason,
   LocatedDeadLetterCount,
   StoredMessage,
+  Stream,
+  StreamMessage,
 } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { deathReasons } from '../../../wire/frames/deliver.ts'
@@ -14,7 +16,7 @@ import { addSessionOptions, type SessionOptions, withClient, withStoppableClient
 import { confirm } from '../io/confirm.ts'
 import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
 import { collectList, parseInteger } from '../io/parse.ts'
-import { addPrintOptions, type PrintOptions, printerOf } from '../io/print-message.ts'
+import { addPrintOptions, type PrintOptions, printerOf, printStreamMessage } from '../io/print-message.ts'
 import { PEEKED_MAX } from '../messages/peek.ts'
 import { describeDeadLetter, errorIn, stackLines } from './message-format.ts'
 import { addMovingOptions, withProgress } from './move.ts'
@@ -27,6 +29,11 @@ interface DlqOptions extends SessionOptions {
 export interface Filter {
   readonly origin?: string
   readonly reason?: DeathReason
+}
+
+interface ShowOptions extends DlqOptions, Filter, PrintOptions {
+  readonly max: number
+  readonly stack?: boolean
 }
 
 interface RedriveOptions extends DlqOptions, Filter {
@@ -53,7 +60,7 @@ export function addDlqCommands(program: Command): void {
     .description('print dead letters with their errors, without consuming them')
     .option('--max <n>', 'maximum number of messages', parseInteger(1, PEEKED_MAX), 10)
     .option('--stack', 'also print the name and the stack trace of each error')
-    .addHelpText('after', example('meshmq dlq show --origin billing --max 3'))
+    .addHelpText('after', example('meshmq dlq show --origin billing --max 3', '--queue may also name a stream.'))
   addFilter(addQueueOption(addPrintOptions(show))).action(showDeadLetters)
   const redrive = dlq
     .command('redrive')
@@ -112,11 +119,13 @@ async function listDeadLetters({ queue, json, ...options }: DlqOptions): Promise
   await printTable(['ORIGIN', 'REASON', 'MESSAGES', 'QUEUE'], rows)
 }
 
-async function showDeadLetters(
-  options: DlqOptions & Filter & PrintOptions & { readonly max: number; readonly stack?: boolean },
-): Promise<void> {
-  const messages: StoredMessage[] = []
+async function showDeadLetters(options: ShowOptions): Promise<void> {
+  const messages: (StoredMessage | StreamMessage)[] = []
   await withClient(options, async (client) => {
+    if (options.queue !== undefined && (await isStream(client, options.queue))) {
+      messages.push(...(await readDeadLetters(client.stream(options.queue), options)))
+      return
+    }
     for (const [queue, filter] of await sourcesOf(client, options)) {
       const max = options.max - messages.length
       if (max > 0) messages.push(...(await client.queue(queue).peek({ max, ...filter })))
@@ -124,10 +133,30 @@ async function showDeadLetters(
   })
   const print = printerOf(options)
   for (const message of messages) {
-    await print(message)
+    await ('offset' in message ? printStreamMessage(message, options) : print(message))
     if (!options.json && !options.raw) await printDeadLetterRecords(message, options.stack === true)
   }
   if (messages.length === 0 && !options.json) printNote('no such dead letters')
+}
+
+/** Any error counts as no, since the peek that follows reports it. */
+function isStream(client: Client, name: string): Promise<boolean> {
+  return client
+    .stream(name)
+    .stats()
+    .then(
+      () => true,
+      () => false,
+    )
+}
+
+async function readDeadLetters(stream: Stream, options: ShowOptions): Promise<StreamMessage[]> {
+  const messages: StreamMessage[] = []
+  for await (const message of stream.read({ follow: false })) {
+    const record = message.deadLetters?.[0]
+    if (record !== undefined && matches(record, options) && messages.push(message) === options.max) break
+  }
+  return messages
 }
 
 /**
@@ -145,7 +174,10 @@ async function sourcesOf(client: Client, options: DlqOptions & Filter): Promise<
   return others.length === counts.length ? sources : [[DEFAULT_DEAD_LETTER_QUEUE, filterOf(options)], ...sources]
 }
 
-async function printDeadLetterRecords({ deadLetters }: StoredMessage, withStack: boolean): Promise<void> {
+async function printDeadLetterRecords(
+  { deadLetters = [] }: StoredMessage | StreamMessage,
+  withStack: boolean,
+): Promise<void> {
   for (const record of deadLetters) {
     // In a pipe the line stays as scripts know it, without the error's name.
     const line = `  ${describeDeadLetter(record, withStack || process.stdout.isTTY === true)}`
@@ -209,7 +241,7 @@ export function filterOf({ origin, reason }: Filter): Filter {
   return { ...(origin !== undefined && { origin }), ...(reason !== undefined && { reason }) }
 }
 
-function matches({ queue, reason }: DeadLetterCount, filter: Filter): boolean {
+function matches({ queue, reason }: Pick<DeadLetterCount, 'queue' | 'reason'>, filter: Filter): boolean {
   return (filter.origin ?? queue) === queue && (filter.reason ?? reason) === reason
 }
 

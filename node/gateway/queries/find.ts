@@ -6,6 +6,7 @@ import { type Clock, type Entry, EntryType } from '../../../raft/index.ts'
 import { FrameKind, logHeader, viewOf } from '../../../wire/frame.ts'
 import type { FoundCopy, FoundMessage, MessageSearch } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
+import { allDeaths } from '../../../wire/message/dead-letter-history.ts'
 import { runInSlices } from '../../base/time-slice.ts'
 import { type BodyReader, MessageReader } from '../../group/body-reader.ts'
 import { entryIndexOf, type Machine, type MessageCopy, messagePosition, StoredFrame } from '../../machine/index.ts'
@@ -180,8 +181,15 @@ export function framesOf(entry: Entry, sessions: ReadonlySet<number>, kinds = KI
   return frames
 }
 
+/** Completes the dead-letter records of the copies with their errors, and with the records from a stream. */
 async function withErrors(bodies: BodyReader, copies: readonly MessageCopy[]): Promise<FoundCopy[]> {
   const all: FoundCopy[] = []
-  for (const copy of copies) all.push({ ...copy, deaths: await readDeaths(bodies, copy.deaths) })
+  const reader = new MessageReader()
+  for (const { index, position, ...copy } of copies) {
+    const deaths = await readDeaths(bodies, copy.deaths)
+    const entry = await bodies.entryAt(index)
+    const stored = entry && reader.read(entry, position, 1)
+    all.push({ ...copy, deaths: stored === undefined ? deaths : allDeaths(stored.message, deaths) })
+  }
   return all
 }

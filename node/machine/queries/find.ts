@@ -15,6 +15,9 @@ import { wallOf } from './stats.ts'
 /** A message in one queue. */
 export interface MessageCopy extends Omit<FoundCopy, 'deaths'> {
   readonly deaths: readonly DeadLetterRecord[]
+  /** The place of the message in the log. */
+  readonly index: number
+  readonly position: number
 }
 
 /** A run of messages of one queue. `describe` returns their state if the message is among them. */
@@ -35,7 +38,7 @@ export function* findCopies(state: State, wanted: LogPositions): Generator<undef
       if (position < run.position || position >= run.position + run.count) continue
       const { attempts, metadata } = run
       const about = { isDead: metadata?.isDead ?? false, deaths: metadata?.deaths ?? [] }
-      copies.push({ queue: queue.name, attempt: attempts + 1, ...about, ...describe() })
+      copies.push({ queue: queue.name, index: run.index, position, attempt: attempts + 1, ...about, ...describe() })
     }
   })
   return copies

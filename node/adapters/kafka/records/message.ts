@@ -8,8 +8,9 @@
  */
 import { isUtf8 } from 'node:buffer'
 import { createHash } from 'node:crypto'
-import type { OutgoingDelivery } from '../../../../wire/frames/deliver.ts'
+import type { DeadLetterNotice, OutgoingDelivery } from '../../../../wire/frames/deliver.ts'
 import { limits } from '../../../../wire/limits.ts'
+import { historyOf } from '../../../../wire/message/dead-letter-history.ts'
 import { COUNTS_BODY_ONLY, HAS_PROPERTIES, PROPERTIES_AT } from '../../../../wire/message/layout.ts'
 import { encodeProperties, type MessageProperties } from '../../../../wire/message/message.ts'
 import { convertMessage } from '../../shared/body.ts'
@@ -125,6 +126,26 @@ function* readHeaders(bytes: Buffer): Iterable<readonly [string, Buffer | null]>
 
 /** Never throws, whatever the publisher has sent. A message without bytes is a tombstone. */
 export function recordOf(row: Pick<OutgoingDelivery, 'message' | 'key' | 'wallMs'>): KafkaRecord {
+  const record = publishedRecordOf(row)
+  const death = historyOf(row.message)?.deaths[0]
+  return death === undefined ? record : { ...record, headers: withDeadLetterHeaders(record.headers, death) }
+}
+
+/** Appends headers that tell from where and why a dead letter has come to its stream. */
+function withDeadLetterHeaders(headers: Uint8Array, { queue, reason, attempts, error }: DeadLetterNotice): Uint8Array {
+  const added = Object.entries({ queue, reason, attempts, error }).filter(([, value]) => value !== undefined)
+  const from = new ByteReader(Buffer.from(headers.buffer, headers.byteOffset, headers.length))
+  const out = new ByteWriter()
+  out.varint(from.varint() + added.length)
+  out.put(from.take(from.left))
+  for (const [name, value] of added) {
+    writeField(out, Buffer.from(`meshmq-dead-letter-${name}`))
+    writeField(out, Buffer.from(String(value)))
+  }
+  return out.written
+}
+
+function publishedRecordOf(row: Pick<OutgoingDelivery, 'message' | 'key' | 'wallMs'>): KafkaRecord {
   const key = row.key === undefined ? null : Buffer.from(row.key)
   const wallMs = Math.floor(row.wallMs)
   const stored = storedRecordOf(row.message, key, wallMs)

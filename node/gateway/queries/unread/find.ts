@@ -30,8 +30,8 @@ export async function findUnread(
   if (!machine.groupNames().some(({ queue, stream }) => stream === name && seesQueue(queue))) return { copies: [] }
   const { messages, ...rest } = await locateUnread(source, machine.unread('stream', name)!, [message!], { after })
   const visible = messages.filter(({ queue }) => seesQueue(queue))
-  const copies = visible.map(({ queue, untilMs }): FoundCopy => {
-    const copy = { queue, attempt: 1, isDead: false, deaths: [] }
+  const copies = visible.map(({ queue, untilMs, deaths = [] }): FoundCopy => {
+    const copy = { queue, attempt: 1, isDead: false, deaths }
     return untilMs === undefined ? { ...copy, state: 'waiting' } : { ...copy, state: 'delayed', untilMs }
   })
   const [first] = visible

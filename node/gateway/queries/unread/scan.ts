@@ -158,11 +158,14 @@ function rowOf(
   { handle, ...copy }: UnreadCopy,
   withBody: boolean,
 ): UnreadPage['messages'][number] {
+  // A client that gets the message reads its dead-letter records from it.
+  const deaths = withBody ? undefined : historyOf(message.message)?.deaths
   return {
     ...message,
     ...copy,
     // A view would keep its whole entry or page in memory.
     message: withBody ? new Uint8Array(message.message) : new Uint8Array(0),
+    ...(deaths && { deaths }),
     state: copy.untilMs === undefined ? 'ready' : 'delayed',
     handle: { index: 0, position: 0, unread: handle },
     isDead: false,
