@@ -6,7 +6,8 @@
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
-import { integer, rejectUnknown } from '../base/options.ts'
+import { UNREAD_MESSAGES_VERSION } from '../../wire/model/queued-message.ts'
+import { flag, integer, rejectUnknown } from '../base/options.ts'
 import { sleep } from '../base/timeouts.ts'
 import type { OnResult } from '../publish/pending-items.ts'
 import type { Session } from '../session.ts'
@@ -40,6 +41,11 @@ export interface MoveOptions extends TransferOptions {
   readonly to: string
   /** The maximum number of messages to move, the oldest first, from 1 to 1,000,000,000. Default: all. */
   readonly max?: number | undefined
+  /**
+   * For a group: also move the messages that it has not taken from its stream yet, up to the size of its backlog at the
+   * start. Other queues ignore the option. Default false.
+   */
+  readonly unread?: boolean | undefined
 }
 
 /** The machine version that introduced redrives. */
@@ -61,7 +67,7 @@ const REDRIVE_OPTIONS: readonly (keyof RedriveOptions)[] = [
   'onProgress',
   'signal',
 ]
-const MOVE_OPTIONS: readonly (keyof MoveOptions)[] = ['to', 'max', 'perSecond', 'onProgress', 'signal']
+const MOVE_OPTIONS: readonly (keyof MoveOptions)[] = ['to', 'max', 'unread', 'perSecond', 'onProgress', 'signal']
 
 export async function redrive(
   queue: string,
@@ -89,7 +95,8 @@ export async function move(queue: string, options: MoveOptions, session: Session
   if (to === undefined) throw new MeshError('Validation', 'move needs the option `to`, the name of a queue')
   checkQueueName(to)
   const fields = { to, ...(max !== undefined && { max: integer('max', max, 1, MOVED_MAX) }), ...rateOf(options) }
-  return await transfer({ type: 'move', queue, ...fields, mayStop: true }, options, session, timeoutMs)
+  const unread = flag('unread', options.unread, false) && { unread: true }
+  return await transfer({ type: 'move', queue, ...fields, ...unread, mayStop: true }, options, session, timeoutMs)
 }
 
 function rateOf({ perSecond }: TransferOptions): Pick<TransferOptions, 'perSecond'> {
@@ -104,7 +111,9 @@ async function transfer(
   timeoutMs: number,
 ): Promise<number> {
   const { type, queue } = command
-  const leftMs = await session.machineVersion.until(REDRIVE_VERSION, `'${type}'`, timeoutMs, signal)
+  const [version, feature] =
+    'unread' in command ? [UNREAD_MESSAGES_VERSION, 'moving unread messages'] : [REDRIVE_VERSION, `'${type}'`]
+  const leftMs = await session.machineVersion.until(version, feature, timeoutMs, signal)
   const end = (redrive: number) =>
     session.publisher.command({ type: 'endRedrive', queue, redrive }, timeoutMs).catch(() => {})
   const onResult: OnResult = ({ redrive }, isLate) => {

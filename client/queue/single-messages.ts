@@ -12,7 +12,7 @@ import {
   type MessagePage,
   type MessageRef,
   type QueuedMessage,
-  REMOVE_UNREAD_VERSION,
+  UNREAD_MESSAGES_VERSION,
 } from '../../wire/model/queued-message.ts'
 import { defined, isOptions, rejectUnknown } from '../base/options.ts'
 import type { Result } from '../publish/pending-items.ts'
@@ -85,7 +85,7 @@ export class SingleMessageCall {
       if (rows.length === 0) return removed > 0
       if (rows.some(isUnread)) {
         const feature = "'remove' of a message that its group has not read yet"
-        await this.#session.machineVersion.until(REMOVE_UNREAD_VERSION, feature, this.#timeoutMs, this.#signal)
+        await this.#session.machineVersion.until(UNREAD_MESSAGES_VERSION, feature, this.#timeoutMs, this.#signal)
       }
       const id = idOf(rows[0]!)
       // A further try follows this message, even if its dedupId names another one by then.

@@ -1,6 +1,5 @@
 /** The operator's actions on a queue: send, pause, resume, move, purge and delete. */
 import type { QueueStats } from '../../client/browser.ts'
-import { unreadOf } from '../../wire/model/queue-stats.ts'
 import { counted } from '../format.ts'
 import { SendToQueue } from '../messages/publish.tsx'
 import { Action } from '../parts/action.tsx'
@@ -17,8 +16,6 @@ interface QueueActionsProps {
 
 export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
   const { queue: name, ready, delayed, unsettled, consumers } = stats
-  const unread = unreadOf(stats)
-  const unreadNote = unread > 0 ? ` This leaves ${counted(unread, 'unread message')} in the stream.` : ''
   const may = useMay()
   const queue = useClient().queue(name)
   const resume = async () => {
@@ -33,7 +30,7 @@ export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
   }
   const move = async (values: FormData) => {
     const to = String(values.get('to'))
-    const moved = await queue.move({ to })
+    const moved = await queue.move({ to, unread: stats.group !== undefined })
     refresh()
     return `${counted(moved, 'message')} moved to ${to}.`
   }
@@ -63,7 +60,7 @@ export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
       {may('queues', name) && (
         <Action
           label="Move messages"
-          question={`Moves ${counted(ready - unread, 'ready message')} of ${name} to the end of another queue.${unreadNote}`}
+          question={`Moves ${counted(ready, 'ready message')} of ${name} to the end of another queue.`}
           fields={<TextField label="Queue to move to" name="to" isRequired />}
           run={move}
         />

@@ -588,18 +588,20 @@ export const invariants: readonly Invariant[] = [
         if (queues.has(name) || partitions.length === 0 || delayed !== stream.delayed) yield `the stream '${name}'`
         if (waiting.some((each) => isRunning(each.timer) !== each.runs.size > 0)) yield `the delays of '${name}'`
         for (const partition of partitions) {
-          const { first, next, segments, tail } = partition
+          const { first, next, segments, tail, grace = { sinceMs: 0, end: 0 } } = partition
           totals.count(partition, 1)
           totals.countCompacted(stream, partition.latest, 1)
-          if (first === next ? partition.bytes + tail.runs > 0 : next - first > retention.count) {
+          if (first === next ? partition.bytes + tail.runs > 0 : next - Math.max(first, grace.end) > retention.count) {
             yield `a partition of '${name}'`
           }
           if (segments.some((each, i) => each.next !== (segments[i + 1] ?? tail).first)) yield `a segment of '${name}'`
           if (first === next) continue
           const oldest = segments[0] ?? tail.oldest(1)
           const isHeld = oldest.first <= first && first < oldest.next
-          if (!isHeld || partition.bytes - oldest.bytes >= retention.bytes) yield `the oldest messages of '${name}'`
-          const latestMs = Math.max(partition.oldest!.lastMs + retention.ageMs, timeMs) + AGE_CHECK_MS_MIN
+          const isTooLarge = first >= grace.end && partition.bytes - oldest.bytes >= retention.bytes
+          if (!isHeld || isTooLarge) yield `the oldest messages of '${name}'`
+          const latestMs =
+            Math.max(Math.max(partition.oldest!.lastMs, grace.sinceMs) + retention.ageMs, timeMs) + AGE_CHECK_MS_MIN
           if (stream.ageCheck.atMs > latestMs) yield `the age of '${name}'`
         }
         for (const { runs } of waiting) totals.delayedRuns += runs.size

@@ -7,6 +7,7 @@ import { type Client, connect, type Stream } from '../../client/index.ts'
 import { RawClient } from '../../client/raw/index.ts'
 import { TestMesh } from '../integration/mesh.ts'
 import { closeAfterTest } from '../support/close-after-test.ts'
+import { eventually } from '../support/eventually.ts'
 import { realDiskFolder } from '../support/place.ts'
 import { runCli } from './run-cli.ts'
 
@@ -36,6 +37,25 @@ afterAll(async () => {
   await cluster.close()
 })
 
+it('moves the unread messages of a group only on request', async () => {
+  await Promise.all([orders.group('stuck').declare(), client.queue('parking').declare()])
+  const move = (...flags: string[]) => mesh('queue', 'move', 'orders.stuck', 'parking', '--yes', ...flags)
+  expect(await move()).toMatchObject({ stdout: 'moved 0 messages\n', stderr: expect.stringContaining('--unread') })
+  expect(await move('--unread')).toEqual({ code: 0, stdout: 'moved 4 messages\n', stderr: '' })
+})
+
+it('shows the dead letters in a stream with their records', async () => {
+  const jobs = client.queue('jobs')
+  await jobs.declare({ deadLetter: 'orders' })
+  await jobs.send('late')
+  await (await jobs.receive())[0]!.reject({ error: 'broken' })
+  await eventually(async () => (await orders.stats()).messages === 5)
+  const show = async (...flags: string[]) => (await mesh('dlq', 'show', '--queue', 'orders', ...flags)).stdout
+  expect(await show()).toMatch(/^0:4 jobs late\n.*jobs.*broken\n$/)
+  expect(await show('--reason', 'expired')).toBe('')
+  await jobs.delete()
+})
+
 it('declares a group, and shows its lag', async () => {
   const declared = await mesh(...'group declare orders fraud --offset 1 --match paid --match x.#'.split(' '))
   expect(declared).toEqual({ code: 0, stdout: '', stderr: '' })
@@ -46,9 +66,9 @@ it('declares a group, and shows its lag', async () => {
     linesOf('ls', 'orders', '--json'),
     linesOf('ls', 'other'),
   ])
-  expect(listed[1]).toMatch(/^orders fraud 2 \d+ 0 1 0 paid x\.#$/)
-  expect(lag).toEqual(expect.arrayContaining(['lag 2', 'missed 1', 'blocked no', expect.stringMatching(/^ ?0 2 4 2$/)]))
-  expect(JSON.parse(json.join(''))).toMatchObject([{ group: 'fraud', queue: 'orders.fraud', lag: 2, offsets: [2] }])
+  expect(listed[1]).toMatch(/^orders fraud 1 \d+ 0 1 0 paid x\.#$/)
+  expect(lag).toEqual(expect.arrayContaining(['lag 1', 'missed 1', 'blocked no', expect.stringMatching(/^ ?0 2 4 1$/)]))
+  expect(JSON.parse(json.join(''))).toMatchObject([{ group: 'fraud', queue: 'orders.fraud', lag: 1, offsets: [2] }])
   expect(none).toEqual(["no groups of a stream 'other'"])
 })
 

@@ -124,7 +124,9 @@ describe.each(['the tail', 'segments'])('a group that reads from %s', (source) =
     const seen: unknown[] = []
     await group.consume(({ body }) => void seen.push(body))
     expect(await group.receive()).toEqual([])
-    expect(await group.stats()).toMatchObject({ ready: 3, group: { offsets: [0], unread: [3] } })
+    // The filler counts only if it was sealed before the group could see its topic.
+    const ready = source === 'segments' ? 3 : 2
+    expect(await group.stats()).toMatchObject({ ready, group: { offsets: [0], unread: [ready] } })
     await mesh.advance(500)
     expect(seen).toEqual([0, 1])
   })
@@ -155,6 +157,23 @@ describe.each(['the tail', 'segments'])('a group that reads from %s', (source) =
     expect(await group.move({ to: 'other' })).toBe(2)
     await orders.delete()
     expect(await drain(other)).toMatchObject([1, 2].map((body) => ({ id: ids[body], body })))
+  })
+
+  it('moves its unread messages on request, also while it is paused, and only those that match', async () => {
+    await fill([{}, { key: 'x' }, {}, {}, {}])
+    const other = client.queue('other')
+    await other.declare()
+    await (await group.receive())[0]!.ack()
+    await group.seek('first')
+    await group.pause()
+    const move = async (options: object) => {
+      const moving = group.move({ to: 'other', unread: true, ...options })
+      await mesh.advance(5_000)
+      return await moving
+    }
+    expect([await move({ max: 2, perSecond: 1 }), (await other.stats()).ready]).toEqual([2, 2])
+    expect([await move({}), (await group.stats()).ready]).toEqual([3, 0])
+    expect(bodiesOf(await drain(other))).toEqual([0, 1, 2, 3, 4])
   })
 
   it('acknowledges in a transaction, which fails as a whole after a seek', async () => {

@@ -40,7 +40,7 @@ describe.each([
   it('is removed once, and from this group alone', async () => {
     for (const n of [4, 0]) expect(await group.remove(ids[n]!)).toBe(true)
     expect(await Promise.all([2, 2, 5].map((n) => group.remove(ids[n]!)))).toEqual([true, false, false])
-    expect((await group.lag()).messages).toBe(3)
+    expect((await group.lag()).messages).toBe(2)
     expect((await client.find(ids[2]!)).copies).toMatchObject([{ queue: 's.other', state: 'waiting' }])
     expect([await drain(), await drain(stream.group('other'))]).toEqual([
       [1, 3],

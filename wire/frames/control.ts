@@ -160,6 +160,8 @@ export type ControlCommand =
       readonly to: string
       readonly perSecond?: number
       readonly max?: number
+      /** True: a move from a group includes the messages that it has not taken yet. Since machine version 6. */
+      readonly unread?: boolean
       /**
        * True: the move stops at a full target, and skips the messages of busy keys. Since machine version 5. Older
        * clients would mistake such an end for a success.

@@ -41,8 +41,8 @@ export interface MessageHandle {
   readonly unread?: UnreadHandle
 }
 
-/** The machine version from which `removeMessages` takes the handles of unread messages. */
-export const REMOVE_UNREAD_VERSION = 6
+/** The machine version from which the unread messages of a group can be removed and moved. */
+export const UNREAD_MESSAGES_VERSION = 6
 
 /** Where a message is in a stream. A delayed one has no offset yet, so its position in the log names it. */
 export type UnreadPosition =

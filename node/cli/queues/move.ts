@@ -9,6 +9,7 @@ import { Progress } from '../io/progress.ts'
 
 interface MoveCommandOptions extends SessionOptions {
   readonly max?: number
+  readonly unread?: boolean
   readonly rate?: number
   readonly yes?: boolean
   readonly json?: boolean
@@ -27,6 +28,7 @@ export function addMoveCommand(queue: Command): void {
     .argument('<from>', 'name of the queue')
     .argument('<to>', 'name of the other queue')
     .option('--max <n>', 'maximum number of messages, the oldest first', parseInteger(1))
+    .option('--unread', 'for a group: also move the messages that it has not taken from its stream')
   addMovingOptions(move).addHelpText('after', example('meshmq queue move billing parking', 'Ctrl-C ends the move.'))
   addSessionOptions(move).action(moveMessages)
 }
@@ -39,16 +41,17 @@ export function addMovingOptions(command: Command): Command {
 }
 
 async function moveMessages(from: string, to: string, options: MoveCommandOptions): Promise<void> {
-  const { max, rate, yes } = options
+  const { max, rate, unread, yes } = options
   await withStoppableClient(options, async (client, stop) => {
     const queue = client.queue(from)
     const stats = await queue.stats({ consistent: true, signal: stop })
-    const unread = unreadOf(stats)
-    if (unread > 0) printNote(`${unread} unread messages of the group '${from}' stay in its stream, and do not move`)
-    const ready = stats.ready - unread
+    const left = unread ? 0 : unreadOf(stats)
+    if (left > 0)
+      printNote(`${left} unread messages of the group '${from}' stay in its stream; --unread moves them too`)
+    const ready = stats.ready - left
     const count = Math.min(ready, max ?? ready)
     if (!yes && count > 0) await confirm(`Move ${count} messages of the queue '${from}' to '${to}'?`)
-    const choice = { to, ...(max !== undefined && { max }), ...(rate !== undefined && { perSecond: rate }) }
+    const choice = { to, max, unread, perSecond: rate }
     await withProgress(count, options.json, stop, (progressOptions) => queue.move({ ...choice, ...progressOptions }))
   })
 }

@@ -27,10 +27,11 @@ export function applyFeed(context: ApplyContext, bytes: Uint8Array, view: DataVi
   if (next <= from || next - from < missed + count || next > (stream.partitions[partition]?.next ?? 0)) return
   const firstFed = Math.max(next - count, stream.partitions[partition]!.first)
   const removed = cursor.removed.take(partition, firstFed, next)
-  cursor.moveTo(partition, next)
   const kept = Math.max(0, next - stream.partitions[partition]!.first)
   const gone = Math.max(missed, next - from - kept)
-  cursor.missed += gone - stream.partitions[partition]!.gapsBetween(from, from + gone)
+  const gaps = stream.partitions[partition]!.gapsBetween(from, from + gone)
+  cursor.missed += gone - gaps - cursor.unmatched.count(partition, from, from + gone)
+  cursor.moveTo(partition, next)
   cursor.fedMs = context.state.timeMs
   cursor.turn = (partition + 1) % stream.partitions.length
   context.markDispatched(group)

@@ -162,6 +162,13 @@ export const REFILL_WORK_PER_ENTRY_MAX = 16_384
 /** Checking this many partitions for the next messages of a group is one unit of work, in any budget. */
 export const PARTITIONS_PER_WORK = 8
 
+/** The runs whose topics one entry may check for the backlogs of groups. It counts like the work of refills. */
+export const MATCHING_WORK_PER_ENTRY_MAX = 16_384
+
+/** A group records this many spans of unmatched messages at most, and no more than its share of the second limit. */
+export const UNMATCHED_SPANS_PER_GROUP_MAX = 4_096
+export const UNMATCHED_SPANS_MAX = 100_000
+
 /** The leader feeds a group that has ready messages until it holds this much. */
 export const FEED_AHEAD_MESSAGES = 20_000
 export const FEED_AHEAD_BYTES = 8 * 1024 * 1024

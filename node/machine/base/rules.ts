@@ -145,6 +145,10 @@ const firstVersions = {
   announcesResults: 6,
   /** `removeMessages` may name messages that a group has not taken from its stream yet. */
   removesUnreadMessages: 6,
+  /** A move from a group may include the messages that the group has not taken from its stream yet. */
+  movesUnreadMessages: 6,
+  /** The backlog and the missed messages of a group leave out those that its `match` is known to exclude. */
+  countsMatchingMessages: 6,
   /** A purge may include detached deliveries, and a change of settings may depend on the former `protocol`. */
   hasDetachedDeliveries: 5,
   /** A message that fails in takes again and again goes to the back of its queue, for takes only. */

@@ -312,6 +312,7 @@ export const storedRedrives = stored<Redrive>()(
     isTargetDeleted: since(5, flag, false),
     mayStop: since(5, flag, false),
     inOrder: since(5, flag, false),
+    movesUnread: since(6, flag, false),
   },
   [],
 )

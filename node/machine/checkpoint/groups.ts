@@ -11,6 +11,7 @@ export function captureGroups({ groups }: State): Rows[] {
   const cursors = new TableRows(Section.groups, FIELDS.length, groups.size, 3)
   const offsets = new TableRows(Section.groupOffsets, 2)
   const removed = new TableRows(Section.removedUnread, 4)
+  const unmatched = new TableRows(Section.unmatchedUnread, 4)
   for (const { queue, stream, cursor } of groups.values()) {
     cursors.row()
     for (const text of [queue.name, stream.name, cursor.match.join(SEPARATOR)]) cursors.text(text)
@@ -24,8 +25,11 @@ export function captureGroups({ groups }: State): Rows[] {
       for (const [key, values] of sets.entries())
         for (const value of values) removed.add([], [queue.id, kind, key, value])
     }
+    for (const [partition, { offsets: set, checkedEnd }] of cursor.unmatched.partitions) {
+      for (const span of [...set.spans, [checkedEnd, checkedEnd]]) unmatched.add([], [queue.id, partition, ...span])
+    }
   }
-  return [cursors, offsets, removed]
+  return [cursors, offsets, removed, unmatched]
 }
 
 export function restoreGroup(state: State, from: ChunkReader): void {
@@ -45,6 +49,15 @@ export function restoreRemovedUnread({ groups }: State, from: ChunkReader): void
   if (sets === undefined || sets.has(key, value))
     throw new CheckpointFormatError('a removed message does not fit its group')
   sets.add(key, value)
+}
+
+export function restoreUnmatchedUnread({ groups }: State, from: ChunkReader): void {
+  const [group, partition, first, end] = [groups.get(from.integer()), from.integer(), from.integer(), from.integer()]
+  const next = group?.stream.partitions[partition]?.next ?? -1
+  if (end > next || end < first || first < group!.cursor.unmatched.checkedEnd(partition)) {
+    throw new CheckpointFormatError('unmatched messages do not fit their group')
+  }
+  group!.cursor.unmatched.add(partition, first, end)
 }
 
 export function restoreGroupOffset({ groups }: State, from: ChunkReader): void {

@@ -59,13 +59,13 @@ import {
   restoreVirtualHost,
 } from './exchanges.ts'
 import { CHECKPOINT_VERSION, CheckpointFormatError, type ChunkReader, Section } from './format.ts'
-import { restoreGroup, restoreGroupOffset, restoreRemovedUnread } from './groups.ts'
+import { restoreGroup, restoreGroupOffset, restoreRemovedUnread, restoreUnmatchedUnread } from './groups.ts'
 import { keyspaceSections, restorePendingEntries } from './keyspace.ts'
 import { MessageColumnReader, type MessageColumns } from './message-columns.ts'
 import { producerSections, restoreTransactionRuns } from './producers.ts'
 import { restoreResults, restoreRunningJobs } from './results.ts'
 import { restoreSchedule } from './schedules.ts'
-import { restoreDefaults, restoreStreamReader } from './sharing.ts'
+import { restoreDefaults, restoreRetentionGrace, restoreStreamReader } from './sharing.ts'
 import { restoreStreamDeclaration } from './streams/declarations.ts'
 import {
   restoreCompactedPartition,
@@ -216,6 +216,10 @@ export class Restoration {
         return restoreGroup(this.state, from)
       case Section.groupOffsets:
         return restoreGroupOffset(this.state, from)
+      case Section.unmatchedUnread:
+        return restoreUnmatchedUnread(this.state, from)
+      case Section.retentionGrace:
+        return restoreRetentionGrace(this.state, from)
       case Section.removedUnread:
         return restoreRemovedUnread(this.state, from)
       case Section.consumerGroups:

@@ -20,7 +20,24 @@ export function* captureSharing({ queues, streams, sessions }: State, steps: Cap
       for (const value of [id, number, stream]) readers.put(value)
     }
   })
-  return [rows, readers]
+  return [rows, readers, captureRetentionGrace(streams)]
+}
+
+function captureRetentionGrace(streams: State['streams']): Rows {
+  const rows = new TableRows(Section.retentionGrace, 3, 0, 1)
+  for (const { name, partitions } of streams.values()) {
+    for (const [number, { grace }] of partitions.entries()) {
+      if (grace !== undefined) rows.add([name], [number, grace.sinceMs, grace.end])
+    }
+  }
+  return rows
+}
+
+export function restoreRetentionGrace({ streams }: State, from: ChunkReader): void {
+  const partition = streams.get(from.text())?.partitions[from.integer()]
+  if (partition === undefined)
+    throw new CheckpointFormatError('a grace period belongs to a partition that is not there')
+  partition.grace = { sinceMs: from.integer(), end: from.integer() }
 }
 
 export function restoreDefaults({ queues, streams }: State, from: ChunkReader): void {

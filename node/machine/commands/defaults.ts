@@ -92,7 +92,7 @@ export function mergeQueueDefaults(context: ApplyContext, queue: Queue, protocol
 
 /**
  * `defaults` names the limits of `wanted` that nobody chose. With `mayExtend`, the longer of two choices wins. A
- * declaration never removes messages, so a chosen limit does not shorten a default if the stream has exceeded that limit.
+ * declaration never removes messages: if the stream has outgrown a chosen limit, its messages count as stored just now.
  */
 export function mergeRetention(
   state: State,
@@ -104,11 +104,21 @@ export function mergeRetention(
   const merged = (limit: keyof Retention) => {
     const [present, other] = [stream.retention[limit], wanted[limit]]
     const isChosen = !defaults.includes(limit)
-    if (isDefault(stream, limit))
-      return isChosen && !hasExceeded(state, stream, limit, other) ? other : Math.max(present, other)
+    if (isDefault(stream, limit)) return isChosen ? other : Math.max(present, other)
     return isChosen && mayExtend ? Math.max(present, other) : present
   }
-  stream.retention = { ageMs: merged('ageMs'), bytes: merged('bytes'), count: merged('count') }
+  const retention = { ageMs: merged('ageMs'), bytes: merged('bytes'), count: merged('count') }
+  const exceeded = RETENTION_LIMITS.filter((limit) => {
+    return retention[limit] < stream.retention[limit] && hasExceeded(state, stream, limit, retention[limit])
+  })
+  for (const partition of exceeded.length > 0 ? stream.partitions : []) {
+    const { sinceMs = 0, end = 0 } = partition.grace ?? {}
+    partition.grace = {
+      sinceMs: exceeded.includes('ageMs') ? state.timeMs : sinceMs,
+      end: exceeded.some((limit) => limit !== 'ageMs') ? partition.next : end,
+    }
+  }
+  stream.retention = retention
   markChosen(
     stream,
     RETENTION_LIMITS.filter((limit) => !defaults.includes(limit)),

@@ -4,6 +4,7 @@ import { patternProblem, queueNameProblem } from '../../../wire/model/names.ts'
 import { replacedStreamText } from '../../../wire/model/stream.ts'
 import { SEEK_IN_FLIGHT_MAX } from '../base/constants.ts'
 import { moveCursor } from '../delivery/groups.ts'
+import { recordUnmatched } from '../delivery/unmatched.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { purgeQueue } from '../lifecycle/queues.ts'
 import { removeInFlight } from '../lifecycle/single-messages.ts'
@@ -37,12 +38,17 @@ export const declareGroup = onStream((context, stream, session, fields) => {
   if (rejection !== undefined) return rejection
   // Taking over an exclusive group that is not durable deletes it, and makes a new queue.
   const queue = state.queues.get(name)!
-  const { cursor } = queue.group ?? addGroup(state, queue, stream)
+  const group = queue.group ?? addGroup(state, queue, stream)
+  const { cursor } = group
   suspendBindings(state, queue)
   if (queue !== known) cursor.offsets = 'code' in start ? known!.group!.cursor.offsets : start
   const patterns = match === undefined ? cursor.match : [...new Set(match as string[])].sort()
-  if (patterns.join('\0') !== cursor.match.join('\0')) cursor.revision++
+  if (patterns.join('\0') !== cursor.match.join('\0')) {
+    cursor.revision++
+    cursor.unmatched.clear()
+  }
   cursor.match = patterns
+  recordUnmatched(context, group)
   return undefined
 })
 
@@ -63,6 +69,7 @@ export const seekGroup = onQueue((context, queue, _session, fields) => {
   removeInFlight(context, queue)
   purgeQueue(state, queue)
   moveCursor(state, group, offsets)
+  recordUnmatched(context, group)
   context.markDispatched(group)
   return { result }
 })

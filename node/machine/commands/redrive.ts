@@ -6,6 +6,7 @@ import { REDRIVES_MAX } from '../base/constants.ts'
 import { endRedrive, freeRedriveSlot } from '../delivery/redrive.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { keepList } from '../lifecycle/queue-expiry.ts'
+import { readyIn } from '../queries/groups.ts'
 import { onlyFromStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type Queue, Redrive, type Session } from '../state/state.ts'
@@ -22,10 +23,10 @@ export const redrive = onQueue((context, queue, session, { to, origin, reason, p
   return begin(context, queue, session, { to, origin, reason, perSecond, mayStop, inOrder }, false)
 })
 
-export const move = onQueue((context, queue, session, { to, perSecond, max, mayStop, inOrder }) => {
+export const move = onQueue((context, queue, session, { to, perSecond, max, mayStop, inOrder, unread }) => {
   if (to === undefined) return invalid('a move has no queue to go to')
   if (max !== undefined && !isIn(max, MOVED_MAX)) return invalid(`max is not from 1 to ${MOVED_MAX}`)
-  return begin(context, queue, session, { to, perSecond, max, mayStop, inOrder }, true)
+  return begin(context, queue, session, { to, perSecond, max, mayStop, inOrder, unread }, true)
 })
 
 function begin(context: ApplyContext, queue: Queue, session: Session, fields: Fields, isMove: boolean): CommandResult {
@@ -48,18 +49,22 @@ function begin(context: ApplyContext, queue: Queue, session: Session, fields: Fi
   if (to?.group !== undefined && origin !== to.name) return onlyFromStream(to.name)
   if (!freeRedriveSlot(state)) return limitExceeded(`${REDRIVES_MAX} redrives are under way already`)
   const { orderIndex: endIndex, orderNumber: endNumber } = context.nextOrderKey(0)
+  const movesUnread = state.rules.movesUnreadMessages && fields.unread === true && queue.group !== undefined
+  if (movesUnread) state.walked += queue.group!.stream.partitions.length
+  const most = movesUnread ? readyIn(queue) : Number.POSITIVE_INFINITY
   const begun = new Redrive({
     id: context.generateId(),
     queue,
     isMove,
     mayStop: state.rules.movesByQueueRules && fields.mayStop === true,
     inOrder: state.rules.movesByQueueRules && fields.inOrder === true,
+    movesUnread,
     to,
     origin: (origin as string | undefined) ?? '',
     user: isMove ? '' : redriveUser(state, session, { ...fields, queue: queue.name }),
     reason,
     perSecond: perSecond ?? 0,
-    max: (max as number | undefined) ?? Number.POSITIVE_INFINITY,
+    max: Math.min(most, (max as number | undefined) ?? most),
     endIndex,
     endNumber,
   })

@@ -27,6 +27,7 @@ import { isMarker, type LoggedRun } from '../stream/tail.ts'
 import { dispatch, markDirty, nextConsumer } from './dispatch.ts'
 import { enqueue, ttlOf } from './enqueue.ts'
 import { countsBytes, settleArrivals } from './overflow.ts'
+import { recordUnmatched } from './unmatched.ts'
 
 /**
  * Call it at the end of an entry. The groups that exceed the entry's budget stay among the dirty queues. Returns their
@@ -61,6 +62,7 @@ export function refillGroups(context: ApplyContext): number {
   // Those that got nothing come first in the next entry.
   for (const { queue } of [...waiting.filter((group) => !served.has(group)), ...waiting]) markDirty(state, queue)
   for (const group of seen) if (feedSizeOf(state, group) > 0) context.markFeedable(group)
+  for (const stream of context.changedStreams) for (const group of stream.groups) recordUnmatched(context, group)
   return state.dirtyQueues.size - undispatched
 }
 
@@ -71,13 +73,15 @@ export function scanWorkOf({ stream }: Group): number {
 
 /** Whether a consumer waits or a take retries, and the tail of some partition has messages for the group. */
 export function canRefill(state: State, group: Group, isRetrying = false): boolean {
-  const { queue, stream, cursor } = group
-  if (!isOpen(queue) || !(isRetrying || isStarved(queue))) return false
-  const hasMore = stream.partitions.some(({ first, stable, tail }, number) => {
+  const { queue } = group
+  return isOpen(queue) && (isRetrying || isStarved(queue)) && hasUnreadInTail(group) && roomIn(state, group) > 0
+}
+
+export function hasUnreadInTail({ stream, cursor }: Group): boolean {
+  return stream.partitions.some(({ first, stable, tail }, number) => {
     const offset = Math.max(first, cursor.offsetOf(number))
     return offset >= tail.first && offset < stable
   })
-  return hasMore && roomIn(state, group) > 0
 }
 
 /** Whether a consumer has credit, and the queue has nothing for it. */
@@ -115,14 +119,20 @@ export function sealedPartitionOf({ stream: { partitions }, cursor }: Group): nu
 }
 
 /** Makes the group continue at these offsets. Feeds that are under way take no effect. */
-export function moveCursor(state: State, { stream, cursor }: Group, offsets: number[]): void {
+export function moveCursor(state: State, group: Group, offsets: number[]): void {
+  const { stream, cursor } = group
   state.walked += stream.partitions.length
-  for (const [number, partition] of stream.partitions.entries()) {
-    cursor.missed += partition.missedFrom(cursor.offsetOf(number))
-  }
+  for (const number of stream.partitions.keys()) cursor.missed += missedIn(group, number)
   cursor.offsets = offsets
   cursor.revision++
+  cursor.unmatched.clear()
   for (const [number, offset] of offsets.entries()) cursor.removed.take(number, 0, offset)
+}
+
+/** The messages of the partition that were removed ahead of the cursor, and that `cursor.missed` does not count yet. */
+export function missedIn({ stream, cursor }: Group, number: number): number {
+  const [partition, offset] = [stream.partitions[number]!, cursor.offsetOf(number)]
+  return Math.max(0, partition.missedFrom(offset) - cursor.unmatched.count(number, offset, partition.first))
 }
 
 function isOpen({ deleted, isPaused }: Queue): boolean {
@@ -140,12 +150,14 @@ export function roomIn(state: State, { queue, cursor }: Group): number {
   return isFull ? 0 : Math.max(0, most - length)
 }
 
-function refill(context: ApplyContext, group: Group): void {
+/** Takes up to `most` messages from the tails, or a little more than `REFILL_MESSAGES` if that is less. */
+export function refill(context: ApplyContext, group: Group, most = Number.POSITIVE_INFINITY): void {
   const { stream, cursor } = group
   const { partitions } = stream
   let [taken, work] = [0, 0]
   let last = { topic: undefined as string | undefined, isMatch: false }
-  const isDone = () => taken >= REFILL_MESSAGES || work >= REFILL_WORK_MAX || roomIn(context.state, group) === 0
+  const isDone = () =>
+    taken >= Math.min(most, REFILL_MESSAGES) || work >= REFILL_WORK_MAX || roomIn(context.state, group) === 0
   for (let i = 0; i < partitions.length && !isDone(); i++) {
     const number = cursor.turn % partitions.length
     const partition = partitions[number]!
@@ -153,7 +165,7 @@ function refill(context: ApplyContext, group: Group): void {
     let offset = Math.max(first, cursor.offsetOf(number))
     cursor.turn = (number + 1) % partitions.length
     if (offset < tail.first || offset >= stable) continue
-    cursor.missed += partition.missedFrom(cursor.offsetOf(number))
+    cursor.missed += missedIn(group, number)
     for (let row = tail.numberAt(offset); offset < stable && !isDone(); ) {
       const run = tail.run(row)
       const { topic } = run.envelope
@@ -162,7 +174,7 @@ function refill(context: ApplyContext, group: Group): void {
       const skipped = offset - run.offset
       const isTaken = last.isMatch && !isMarker(run) && !partition.isSkipped(offset)
       const alike = Math.min(run.count - skipped, partition.deletionEnd(offset) - offset)
-      const count = isTaken ? Math.min(alike, roomIn(context.state, group)) : alike
+      const count = isTaken ? Math.min(alike, most - taken, roomIn(context.state, group)) : alike
       offset += count
       if (skipped + count === run.count) row++
       if (!isTaken) continue

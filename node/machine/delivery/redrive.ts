@@ -3,6 +3,9 @@
  * of a queue to another one. Either may last for hours, so it runs on a timer, a few messages at a time. It takes only
  * the messages that were present at its start, so a message that is dead-lettered again is not moved again.
  *
+ * A move from a group may include its unread messages. It takes them from the stream as it needs them, also while the
+ * group is paused. They get new order keys, so only the size of the backlog at its start limits such a move.
+ *
  * A full target that rejects publishes also stops a transfer. The remaining messages stay in the source queue.
  */
 
@@ -16,15 +19,16 @@ import {
   withTransfer,
 } from '../backlog/message-metadata.ts'
 import { byOrder, isBefore, type MessageRun } from '../backlog/order-key.ts'
-import { REDRIVES_MAX } from '../base/constants.ts'
+import { FEED_WAIT_MS, REDRIVES_MAX } from '../base/constants.ts'
 import { mayHaveDeadLettersOf } from '../routing/authorize.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { reordered } from '../state/priorities.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
-import type { Queue, Redrive, State } from '../state/state.ts'
+import type { Group, Queue, Redrive, State } from '../state/state.ts'
 import { hasIndexCapacity } from './detach.ts'
 import { endReservation, hasExpired, watchRemoval } from './dispatch.ts'
 import { enqueue } from './enqueue.ts'
+import { hasUnreadInTail, refill, roomIn, scanWorkOf, sealedPartitionOf } from './groups.ts'
 import { capacityOf } from './overflow.ts'
 
 /** A redrive with a limit moves messages this often in a second, or less often if its limit is lower. */
@@ -56,6 +60,7 @@ export function continueRedrive(
   let steps = 0
   let isDone = false
   let mustWait = false
+  let awaitsFeed = false
   while (moved < limit && steps < most && !isDone && !mustWait && !hasExpired(state, queue)) {
     let target = redrive.to ?? state.queues.get(redrive.at)
     if (target === undefined && redrive.at !== '' && state.rules.keepsSharedLists) {
@@ -64,6 +69,17 @@ export function continueRedrive(
       target = recreate(firstOf(state, redrive))
     }
     const first = target === undefined || target === queue ? undefined : firstOf(state, redrive)
+    const group = first === undefined && redrive.movesUnread ? queue.group! : undefined
+    if (group !== undefined && roomIn(state, group) > 0) {
+      steps += scanWorkOf(group)
+      if (hasUnreadInTail(group)) {
+        mustWait = context.refills <= 0
+        if (!mustWait) refill(context, group, limit - moved)
+        continue
+      }
+      awaitsFeed = sealedPartitionOf(group) !== undefined
+      if (awaitsFeed) break
+    }
     const count = first === undefined ? 0 : moveNext(context, redrive, target!, first, limit - moved)
     moved += count
     steps += Math.max(1, count)
@@ -76,10 +92,24 @@ export function continueRedrive(
   }
   redrive.moved += moved
   if (moved > 0) watchRemoval(state, queue)
+  if (awaitsFeed) context.markFeedable(queue.group!)
   if (isDone || redrive.moved === max) endRedrive(state, redrive)
+  else if (awaitsFeed && (perSecond === 0 || moved === 0)) timers.set(redrive.next, timeMs + FEED_WAIT_MS)
+  else if (mustWait && moved === 0 && redrive.movesUnread) timers.set(redrive.next, timeMs + 1)
   else if (perSecond > 0) timers.set(redrive.next, timeMs + Math.ceil((moved * 1000) / perSecond))
   else if (mustWait) timers.set(redrive.next, timeMs + 1)
   return steps
+}
+
+/** How many messages the leader should feed to the group for a move that has run out of them. */
+export function feedSizeForMoves(state: State, group: Group): number {
+  for (const move of state.redrives.values()) {
+    if (move.queue !== group.queue || !move.movesUnread || move.isDone || firstOf(state, move) !== undefined) continue
+    // The group's TTL counts from the feed, so a slow move gets only the messages of one second.
+    const wanted = Math.min(move.max - move.moved, move.perSecond || Number.POSITIVE_INFINITY)
+    return sealedPartitionOf(group) === undefined ? 0 : Math.min(wanted, roomIn(state, group))
+  }
+  return 0
 }
 
 export function endRedrive(state: State, redrive: Redrive): void {
@@ -118,7 +148,7 @@ function firstOf(state: State, redrive: Redrive): MessageRun | undefined {
   const first = isMove
     ? older(redrive.mayStop ? backlog.oldestMovable : backlog.oldest, backlog.firstSuspect)
     : backlog.deadLetters?.firstOf(at, reason)
-  if (first === undefined || !isBefore(first, redrive)) return undefined
+  if (first === undefined || !(redrive.movesUnread || isBefore(first, redrive))) return undefined
   return user === '' || mayHaveDeadLettersOf(state, user, at, first.metadata?.deaths[0]?.owner) ? first : undefined
 }
 

@@ -227,9 +227,10 @@ export function applyRetention(state: State, stream: Stream): number {
   for (const partition of stream.partitions) {
     state.streamTotals.count(partition, -1)
     trimBySize(stream, partition)
-    partition.trim(partition.offsetAfter(state.timeMs - ageMs))
+    const sinceMs = partition.grace?.sinceMs ?? 0
+    if (state.timeMs - ageMs >= sinceMs) partition.trim(partition.offsetAfter(state.timeMs - ageMs))
     state.streamTotals.count(partition, 1)
-    oldestMs = Math.min(oldestMs, partition.oldest?.lastMs ?? oldestMs)
+    oldestMs = Math.min(oldestMs, Math.max(sinceMs, partition.oldest?.lastMs ?? oldestMs))
   }
   if (oldestMs + ageMs === Number.POSITIVE_INFINITY) state.timers.stop(stream.ageCheck)
   else state.timers.set(stream.ageCheck, Math.max(oldestMs + ageMs, state.timeMs + AGE_CHECK_MS_MIN))
@@ -239,6 +240,8 @@ export function applyRetention(state: State, stream: Stream): number {
 }
 
 function trimBySize({ retention: { count, bytes } }: Stream, partition: Partition): void {
-  partition.trim(partition.next - count)
-  if (partition.bytes >= bytes) partition.trim(partition.offsetKeeping(bytes))
+  const graceEnd = partition.grace?.end ?? 0
+  if (partition.next - count >= graceEnd) partition.trim(partition.next - count)
+  const first = partition.bytes >= bytes ? partition.offsetKeeping(bytes) : -1
+  if (first >= graceEnd) partition.trim(first)
 }

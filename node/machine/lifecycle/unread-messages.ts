@@ -13,6 +13,7 @@ export function isUnread({ stream, cursor }: Group, place: UnreadPosition): bool
     const { partition: number, offset } = place
     const partition = stream.partitions[number]
     if (partition === undefined || offset < Math.max(partition.first, cursor.offsetOf(number))) return false
+    if (cursor.unmatched.count(number, offset, offset + 1) > 0) return false
     return offset < partition.next && !partition.isSkipped(offset) && !cursor.removed.has(number, offset)
   }
   const { index, position, dueMs, isByClock } = place

@@ -1,6 +1,7 @@
 /** Read-only views of groups: their lag, and what the leader must feed next. */
 import type { GroupStats } from '../../../wire/model/stream.ts'
-import { feedSizeOf, roomIn, sealedPartitionOf } from '../delivery/groups.ts'
+import { feedSizeOf, missedIn, roomIn, sealedPartitionOf } from '../delivery/groups.ts'
+import { feedSizeForMoves } from '../delivery/redrive.ts'
 import type { Feed } from '../entry/feed-frame.ts'
 import type { Group, Queue, State } from '../state/state.ts'
 import { type SealedRange, sealedRange } from './streams/streams.ts'
@@ -10,11 +11,17 @@ export function readyIn({ backlog, group }: Queue): number {
   return backlog.ready + backlog.suspects + (group === undefined ? 0 : sumOf(unreadByPartition(group)))
 }
 
-/** The messages that the group has not taken yet. Those that its `match` will leave out count too. */
+/**
+ * The messages that the group has not taken yet, or would have to take from other offsets. It is an upper bound if the
+ * group has a `match`, since not all topics are known.
+ */
 function unreadByPartition({ stream, cursor }: Group, offsets: readonly number[] = cursor.offsets): number[] {
   return stream.partitions.map((partition, number) => {
     const offset = Math.max(partition.first, offsets[number] ?? 0)
-    return Math.max(0, partition.countFrom(offset) - cursor.removed.countFrom(number, offset))
+    const recorded = offsets === cursor.offsets ? cursor.unmatched.count(number, offset) : 0
+    // Deleted messages may be among the unmatched ones, and must not be subtracted twice.
+    const unmatched = recorded === 0 ? 0 : Math.max(0, recorded - (partition.deleted?.countFrom(offset) ?? 0))
+    return Math.max(0, partition.countFrom(offset) - cursor.removed.countFrom(number, offset) - unmatched)
   })
 }
 
@@ -30,9 +37,12 @@ function sumOf(counts: readonly number[]): number {
 
 /** About when the oldest message of the group's backlog was stored in the stream. Infinity: there is none. */
 export function oldestMsOf({ queue, stream, cursor }: Group): number {
-  if (cursor.removed.size > 0 && readyIn(queue) === 0) return Number.POSITIVE_INFINITY
+  if (cursor.removed.size + cursor.unmatched.spans > 0 && readyIn(queue) === 0) return Number.POSITIVE_INFINITY
   return stream.partitions.reduce(
-    (oldestMs, partition, number) => Math.min(oldestMs, partition.oldestMsFrom(cursor.offsetOf(number))),
+    (oldestMs, partition, number) => {
+      const offset = cursor.unmatched.skip(number, Math.max(partition.first, cursor.offsetOf(number)))
+      return Math.min(oldestMs, partition.oldestMsFrom(offset))
+    },
     queue.backlog.ready > 0 ? cursor.takenMs : Number.POSITIVE_INFINITY,
   )
 }
@@ -40,8 +50,7 @@ export function oldestMsOf({ queue, stream, cursor }: Group): number {
 export function groupStatsOf(state: State, group: Group): GroupStats {
   const { queue, stream, cursor } = group
   const [unread, oldestMs] = [unreadByPartition(group), oldestMsOf(group)]
-  const missed =
-    cursor.missed + sumOf(stream.partitions.map((each, number) => each.missedFrom(cursor.offsetOf(number))))
+  const missed = cursor.missed + sumOf(stream.partitions.map((_, number) => missedIn(group, number)))
   const offsets = stream.partitions.map(({ first }, number) => Math.max(first, cursor.offsetOf(number)))
   return {
     stream: stream.name,
@@ -63,7 +72,7 @@ export interface FeedPlan extends Pick<Feed, 'queue' | 'revision' | 'from'>, Sea
 }
 
 export function planFeed(state: State, group: Group): FeedPlan | undefined {
-  const room = feedSizeOf(state, group)
+  const room = feedSizeOf(state, group) || feedSizeForMoves(state, group)
   if (room === 0) return undefined
   const { queue, stream, cursor } = group
   const { revision, match } = cursor

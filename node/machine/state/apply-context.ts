@@ -9,6 +9,7 @@ import {
   ASSIGNMENTS_PER_ENTRY_MAX,
   COMMAND_WORK_PER_ENTRY_MAX,
   DEAD_LETTER_ROUTING_PER_ENTRY_MAX,
+  MATCHING_WORK_PER_ENTRY_MAX,
   REFILL_WORK_PER_ENTRY_MAX,
   ROUTING_PER_ENTRY_MAX,
   WORK_PER_ENTRY_MAX,
@@ -20,7 +21,10 @@ import type { Group, Queue, State, Stream } from './state.ts'
 
 /** The work of one entry, beside that of reading its frames. base/constants.ts has a bound for each kind. */
 export type EntryWork = Readonly<
-  Record<'background' | 'routing' | 'deadLetterRouting' | 'commands' | 'settles' | 'assignments' | 'refills', number>
+  Record<
+    'background' | 'routing' | 'deadLetterRouting' | 'commands' | 'settles' | 'assignments' | 'refills' | 'matching',
+    number
+  >
 >
 
 interface Receipt {
@@ -57,6 +61,8 @@ export class ApplyContext {
   assignments = ASSIGNMENTS_PER_ENTRY_MAX
   /** Remaining budget for refills of groups. May go below 0 by one refill. */
   refills = REFILL_WORK_PER_ENTRY_MAX
+  /** Remaining budget for checking which unread messages match their groups. May go below 0 by one check. */
+  matching = MATCHING_WORK_PER_ENTRY_MAX
   /** Queues that may have exceeded their length limits. Their oldest messages are dropped at the end of the entry. */
   readonly overLimit = new Set<Queue>()
   /** Queues that got messages with a TTL of 0, which expire unless this entry delivers them. Mostly undefined. */
@@ -96,6 +102,7 @@ export class ApplyContext {
       settles: this.settled,
       assignments: ASSIGNMENTS_PER_ENTRY_MAX - this.assignments,
       refills: REFILL_WORK_PER_ENTRY_MAX - this.refills,
+      matching: MATCHING_WORK_PER_ENTRY_MAX - this.matching,
     }
   }
 

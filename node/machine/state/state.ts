@@ -439,6 +439,8 @@ export class Redrive {
   readonly mayStop: boolean
   /** True: it waits while messages of the queue are in flight or wait for a retry. */
   readonly inOrder: boolean
+  /** True: the queue is a group, and the move includes the messages that the group has not taken yet. */
+  readonly movesUnread: boolean
   /** Undefined: each goes to the queue that it came from, or the target was deleted. */
   to: Queue | undefined
   /** Only those that came from the queue of this name; empty: all. */
@@ -473,6 +475,7 @@ export class Redrive {
     this.isMove = fields.isMove
     this.mayStop = fields.mayStop
     this.inOrder = fields.inOrder
+    this.movesUnread = fields.movesUnread
     this.to = fields.to
     this.origin = fields.origin
     this.user = fields.user

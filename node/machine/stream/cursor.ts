@@ -2,6 +2,7 @@
 import { topicMatches } from '../../../wire/model/topic-match.ts'
 import { NumberSets } from '../base/number-sets.ts'
 import type { DelayedRun } from './delayed-runs.ts'
+import { UnmatchedOffsets } from './unmatched.ts'
 
 export class Cursor {
   /** The next offset of each partition. A partition that was added later begins at 0. */
@@ -25,6 +26,7 @@ export class Cursor {
   readonly removed = new NumberSets()
   /** The same for delayed messages, which have no offsets yet: for each log index, their positions. */
   readonly removedDelayed = new NumberSets()
+  readonly unmatched = new UnmatchedOffsets()
 
   offsetOf(partition: number): number {
     return this.offsets[partition] ?? 0
@@ -34,6 +36,7 @@ export class Cursor {
     while (this.offsets.length < partition) this.offsets.push(0)
     this.offsets[partition] = offset
     this.removed.take(partition, 0, offset)
+    this.unmatched.forgetBelow(partition, offset)
   }
 
   /** Moves the marks of a delayed run to its offsets, which begin at `offset`. */

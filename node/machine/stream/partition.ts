@@ -29,6 +29,11 @@ export class Partition {
   /** The id of the last message in the keyspace. Undefined until the keyspace changes the partition. */
   lastId: bigint | undefined
   maxDeletedId = 0n
+  /**
+   * Set when a declaration has replaced a default retention that the partition had outgrown. Ages count from `sinceMs`
+   * at the earliest, and the limits of count and bytes apply once the messages from the offset `end` on reach them.
+   */
+  grace: { readonly sinceMs: number; readonly end: number } | undefined
   /** Undefined until a single message is deleted. No span begins at `first`. */
   deleted: OffsetSet | undefined
   /** The deleted messages again, with the newest that `first` has passed, since no group has missed these. */

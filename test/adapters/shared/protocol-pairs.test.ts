@@ -205,10 +205,19 @@ describe('defaults', () => {
     expect((await sdk.stream(name).stats()).retention).toEqual({ ageMs: HOUR_MS })
   })
 
+  it('yield to a chosen limit that the stream has outgrown, which counts from the declaration', async () => {
+    const name = await started(xadd, xadd, xadd, (each) => sdk.stream(each).declare({ retention: { count: 2 } }))
+    expect(await sdk.stream(name).stats()).toMatchObject({ retention: { count: 2 }, messages: 3 })
+    await xadd(name)
+    expect(await redis.xlen(name)).toBe(4)
+    await xadd(name)
+    expect(await redis.xlen(name)).toBe(2)
+  })
+
   it('of Kafka outlast reads and unrelated changes, but no write of AMQP', async () => {
     const name = await started(
       produce,
-      (each) => createTopic(each, { 'retention.ms': '5' }),
+      (each) => createTopic(each),
       (each) => redis.xgroup('CREATE', each, 'g', '0'),
     )
     await alter(name, 'segment.ms', '1000')
@@ -384,5 +393,32 @@ describe('a dead letter', () => {
     await letter!.ack()
     expect(letter!.deadLetters.map(({ queue }) => queue)).toEqual([`${b}.g`, `${a}.g`])
     expect([(await messagesIn(a)).length, (await messagesIn(b)).length]).toEqual([1, 1])
+  })
+})
+
+it('Kafka, find and the groups of a stream see the records of its dead letters', async () => {
+  const name = await started((each) => sdk.stream(each).declare({ retention: 'forever' }))
+  const [jobs, group] = [sdk.queue(`${name}-jobs`), sdk.stream(name).group('g')]
+  await Promise.all([jobs.declare({ deadLetter: name }), group.declare()])
+  const { id } = await jobs.send('x', { headers: { own: '1' } })
+  await (await jobs.receive())[0]!.reject({ error: 'broken' })
+  await eventually(async () => (await sdk.stream(name).stats()).messages === 1)
+
+  const copies = [{ queue: group.name, deadLetters: [{ queue: jobs.name, reason: 'rejected', error: 'broken' }] }]
+  expect(await sdk.find(id)).toMatchObject({ copies })
+  expect(await group.receive()).toHaveLength(1)
+  expect(await sdk.find(id)).toMatchObject({ copies })
+
+  const consumer = await connected(kafkaJsOf(mesh(), ['n1']).consumer({ groupId: name, maxWaitTimeInMs: 100 }))
+  await consumer.subscribe({ topic: name, fromBeginning: true })
+  const headers = await new Promise<object>((resolve) => {
+    void consumer.run({ eachMessage: async ({ message }) => resolve(message.headers!) })
+  })
+  expect(Object.fromEntries(Object.entries(headers).map(([header, value]) => [header, String(value)]))).toEqual({
+    own: '1',
+    'meshmq-dead-letter-queue': jobs.name,
+    'meshmq-dead-letter-reason': 'rejected',
+    'meshmq-dead-letter-attempts': '1',
+    'meshmq-dead-letter-error': 'broken',
   })
 })

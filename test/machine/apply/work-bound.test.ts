@@ -33,6 +33,7 @@ function expectBounded({ lastWork }: Machine, settleFrames = 0, overrun = 0, has
     settles: settleFrames * (SIZE + 1) + 2 * lastWork!.commands,
     assignments: constants.ASSIGNMENTS_PER_ENTRY_MAX,
     refills: constants.REFILL_WORK_PER_ENTRY_MAX + OVERRUN,
+    matching: constants.MATCHING_WORK_PER_ENTRY_MAX + OVERRUN,
   }
   expect(Object.entries(lastWork!).filter(([kind, work]) => work > bounds[kind as keyof typeof bounds])).toEqual([])
 }

@@ -264,7 +264,9 @@ function redrive(
   const { to: name, perSecond } = command
   const isMove = command.type === 'move'
   const { origin, reason } = isMove ? {} : command
-  const max = isMove ? command.max : undefined
+  const movesUnread = model.machineVersion >= 6 && isMove && command.unread === true && queue.group !== undefined
+  const chosenMax = isMove ? command.max : undefined
+  const max = movesUnread ? Math.min(chosenMax ?? Infinity, countsOf(model, queue).ready) : chosenMax
   const problem = name && queueNameProblem(name)
   if (problem) return invalid(problem)
   const to = name === undefined ? undefined : model.queueNamed(name)
@@ -283,7 +285,7 @@ function redrive(
   const user = isMove || mayRedriveAll(model, session, command) ? undefined : session.user
   const mayStop = model.machineVersion >= 5 && command.mayStop === true
   const inOrder = model.machineVersion >= 5 && command.inOrder === true
-  const choice = { queue, user, isMove, mayStop, inOrder, max, to, origin, reason, perSecond, letters }
+  const choice = { queue, user, isMove, mayStop, inOrder, movesUnread, max, to, origin, reason, perSecond, letters }
   model.redrives.push({
     id: model.generatedId(),
     ...choice,

@@ -48,14 +48,19 @@ export function shareRetention(
     const areChosen = [!stream.origin?.unchosen.has(limit), !unchosen.includes(limit)]
     const chosen = values.filter((_, i) => areChosen[i]).slice(0, mayExtend ? 2 : 1)
     if (chosen.length > 0) stream.origin?.unchosen.delete(limit)
+    const value = Math.max(...(chosen.length > 0 ? chosen : values))
     const isExceeded =
-      !areChosen[0] &&
+      value < values[0]! &&
       stream.partitions.some(({ messages, first }) => {
         if (limit === 'count') return messages.length > values[1]!
         if (limit === 'ageMs') return messages.length > 0 && model.wallMs - stream.createdMs >= values[1]!
         return messages.slice(first).reduce((sum, { bytes }) => sum + bytes, 0) > values[1]!
       })
-    return [limit, Math.max(...(chosen.length > 0 && !isExceeded ? chosen : values))]
+    for (const partition of isExceeded ? stream.partitions : []) {
+      const grace = limit === 'ageMs' ? { sinceMs: model.timeMs } : { end: partition.messages.length }
+      partition.grace = { ...partition.grace, ...grace }
+    }
+    return [limit, value]
   })
   stream.retention = Object.fromEntries(limits.filter(([, value]) => value !== Infinity))
 }

@@ -34,7 +34,7 @@ type CommandOf<T extends ControlCommand['type']> = Extract<ControlCommand, { rea
 /** The next offset of a partition in the machine's cursor, after the entry. */
 export type CursorOf = (group: ModelGroup, partition: number) => number
 
-const FEED_WAIT_MS = 100
+export const FEED_WAIT_MS = 100
 const FEED_STALL_MS = 20_000
 
 function rejected(code: NonNullable<CommandResult['code']>): CommandResult {
@@ -70,6 +70,8 @@ export function declareGroup(
   const patterns = [...new Set(match ?? queue.group.match)].sort()
   if (patterns.join() !== queue.group.match.join()) queue.group.revision++
   queue.group.match = patterns
+  queue.group.hasFiltered ||= patterns.length > 0
+  queue.group.isChecked = model.machineVersion >= 6
   return undefined
 }
 
@@ -78,7 +80,7 @@ export function seekGroup(model: ModelState, queue: ModelQueue, command: Command
   if (group === undefined) return rejected('Precondition')
   const offsets = offsetsOf(group.stream, command)
   if (!Array.isArray(offsets)) return offsets
-  const result = { before: lagOf(model, group), after: unreadBy({ ...group, offsets }) }
+  const result = { before: lagOf(model, group), after: unreadBy({ ...group, offsets, unmatched: 0 }) }
   if (command.dryRun) return { result }
   const consumers = model.consumers.filter((each) => each.queue === queue)
   for (const message of consumers.flatMap((each) => model.openOf(each))) drop(model, message)
@@ -118,10 +120,32 @@ export function nextOffsetsOf({ stream, offsets }: Pick<ModelGroup, 'stream' | '
 }
 
 export function unreadBy(group: ModelGroup): number {
-  const unread = nextOffsetsOf(group).flatMap((offset, number) =>
-    group.stream.partitions[number]!.messages.slice(offset),
-  )
-  return unread.filter((message) => !isRemoved(group, message)).length
+  return unreadIn(group).length - (group.unmatched ?? 0)
+}
+
+/** The unread messages, whether or not they match. */
+export function unreadIn(group: ModelGroup, where: 'stream' | 'tail' = 'stream'): LoggedMessage[] {
+  const unread = nextOffsetsOf(group).flatMap((offset, number) => {
+    const { messages, sealed } = group.stream.partitions[number]!
+    return messages.slice(where === 'tail' ? Math.max(offset, sealed) : offset)
+  })
+  return unread.filter((message) => !isRemoved(group, message))
+}
+
+/** Takes up to `most` messages for a move. Returns what the move must do next. */
+export function refillForMove(model: ModelState, group: ModelGroup, most: number): 'retry' | 'wait' | 'end' {
+  if (roomIn(model, group) === 0) return 'end'
+  const offsets = nextOffsetsOf(group)
+  const { partitions } = group.stream
+  if (!partitions.some(({ sealed, messages }, i) => offsets[i]! >= sealed && offsets[i]! < messages.length)) {
+    return isInSegment(group) ? 'wait' : 'end'
+  }
+  refill(model, group, most)
+  return 'retry'
+}
+
+export function isInSegment(group: ModelGroup): boolean {
+  return nextOffsetsOf(group).some((offset, i) => offset < group.stream.partitions[i]!.sealed)
 }
 
 export function missedOf(group: ModelGroup): number {
@@ -244,23 +268,25 @@ export function followRefills(model: ModelState, cursorOf: CursorOf): boolean {
 }
 
 /** Takes what the tails have, partitions in turn, while there is room. */
-function refill(model: ModelState, group: ModelGroup): void {
+function refill(model: ModelState, group: ModelGroup, most = Infinity): void {
+  const room = () => Math.min(most, roomIn(model, group))
   const { partitions } = group.stream
-  for (let i = 0; i < partitions.length && roomIn(model, group) > 0; i++) {
+  for (let i = 0; i < partitions.length && room() > 0; i++) {
     const number = group.turn % partitions.length
     const { messages, sealed } = partitions[number]!
     let offset = nextOffsetsOf(group)[number]!
     group.turn = (number + 1) % partitions.length
     if (offset < sealed || offset === messages.length) continue
     group.missed += offset - (group.offsets[number] ?? 0)
-    while (offset < messages.length && roomIn(model, group) > 0) {
+    while (offset < messages.length && room() > 0) {
       let [start, end] = [offset, offset + 1]
       while (start > 0 && isInBatch(messages, start)) start--
       while (end < messages.length && isInBatch(messages, end)) end++
-      const count = isMatch(group, messages[offset]!) ? Math.min(end - offset, roomIn(model, group)) : 0
+      const count = isMatch(group, messages[offset]!) ? Math.min(end - offset, room()) : 0
       const bytes = sumOf(messages.slice(start, end).map((each) => each.bytes))
       if (count > 0)
         takeKept(model, group, messages.slice(offset, offset + count), Math.ceil((bytes * count) / (end - start)))
+      most -= count
       offset = count > 0 ? offset + count : end
       if (offset < end) break
     }
@@ -276,7 +302,7 @@ function isOpen(model: ModelState, group: ModelGroup): boolean {
 
 /** No log is long enough for feeds to get as far ahead as they may. With a TTL, see `mayBeStarved`. */
 export function needsFeed(model: ModelState, group: ModelGroup): boolean {
-  return isOpen(model, group) && nextOffsetsOf(group).some((offset, i) => offset < group.stream.partitions[i]!.sealed)
+  return isOpen(model, group) && isInSegment(group)
 }
 
 /** Whether the group has nothing ready, and a consumer that would certainly get a message. */

@@ -213,7 +213,12 @@ export class Model extends ModelState {
     const command = frame.kind === 'control' ? frame.command : undefined
     if (frame.kind === 'feed' || command?.type === 'declareGroup' || command?.type === 'seekGroup')
       return this.streams.length > 0
-    if (command?.type === 'purgeQueue' || command?.type === 'deleteQueue' || command?.type === 'countQueue')
+    if (
+      command?.type === 'purgeQueue' ||
+      command?.type === 'deleteQueue' ||
+      command?.type === 'countQueue' ||
+      command?.type === 'move'
+    )
       return this.queueNamed(command.queue)?.group !== undefined
     const topics =
       frame.kind === 'publish' ? frame.topics : frame.kind === 'fire' ? [frame.message?.destination ?? 'none'] : []

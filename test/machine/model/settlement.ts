@@ -4,6 +4,7 @@ import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import { isFull, sizeOnLeaving } from './capacity.ts'
 import { deadLetterTargetOf, lastingPriority, trailAfter, withDeath } from './dead-letters.ts'
+import { FEED_WAIT_MS, refillForMove } from './groups.ts'
 import { endJob, forgetFailure } from './results.ts'
 import { mayHaveLettersOf } from './rights.ts'
 import { busy, hasKey, hasUnorderedTakes, isSuspect, joinTurns, undoTurn } from './round-robin.ts'
@@ -317,9 +318,16 @@ export function continueRedrive(model: ModelState, redrive: ModelRedrive): void 
   const most = Math.min(batchMax, max - redrive.moved)
   let moved = 0
   let mustWait = false
+  let awaitsFeed = false
   while (moved < most && !mustWait && !redrive.isDone) {
     const letter = nextToMove(model, redrive)
     const target = letter && targetOf(model, redrive, letter)
+    if (letter === undefined && redrive.movesUnread) {
+      const next = refillForMove(model, redrive.queue.group!, most - moved)
+      if (next === 'retry') continue
+      awaitsFeed = next === 'wait'
+      if (awaitsFeed) break
+    }
     if (letter === undefined || target === undefined) {
       redrive.isDone = true
       break
@@ -339,6 +347,9 @@ export function continueRedrive(model: ModelState, redrive: ModelRedrive): void 
   redrive.moved += moved
   redrive.isDone ||= redrive.moved === max
   redrive.nextMs = model.timeMs + (perSecond === undefined ? 1 : Math.ceil((moved * 1000) / perSecond))
+  if (!awaitsFeed) return
+  model.fedGroups.add(redrive.queue.id)
+  if (perSecond === undefined || moved === 0) redrive.nextMs = model.timeMs + FEED_WAIT_MS
 }
 
 function targetOf(model: ModelState, redrive: ModelRedrive, letter: ModelMessage): ModelQueue | undefined {
@@ -346,11 +357,13 @@ function targetOf(model: ModelState, redrive: ModelRedrive, letter: ModelMessage
   return target === redrive.queue ? undefined : target
 }
 
-function nextToMove(model: ModelState, redrive: ModelRedrive): ModelMessage | undefined {
+export function nextToMove(model: ModelState, redrive: ModelRedrive): ModelMessage | undefined {
   const { queue, isMove, letters, reached } = redrive
   if (isMove) {
     const mayGo = (each: ModelMessage) => !redrive.mayStop || isSuspect(each) || busy(model, each) === 0
-    return model.waitingIn(queue, 'ready').find((each) => letters.includes(each) && mayGo(each))
+    return model
+      .waitingIn(queue, 'ready')
+      .find((each) => (redrive.movesUnread || letters.includes(each)) && mayGo(each))
   }
   const left = deadLettersIn(model, queue).filter((each) => {
     return letters.includes(each) && originOf(each) >= reached && targetOf(model, redrive, each) !== undefined

@@ -209,6 +209,12 @@ export interface ModelGroup {
   held: readonly [count: number, bytes: number]
   /** The messages that were removed before the group took them, by their places in the log. */
   removed?: Set<string>
+  /** How many unread messages the machine knows that `match` excludes, as of the last entry. */
+  unmatched?: number
+  /** It has had a `match`, so the machine may know that some of the missed messages were not for it. */
+  hasFiltered?: boolean
+  /** It was declared under rules that check the topics in the tails. */
+  isChecked?: boolean
   /** When a feed last moved the cursor. */
   fedMs?: number
   /** After the last entry a consumer waited for a feed. */
@@ -300,6 +306,7 @@ export interface ModelRedrive {
   readonly isMove: boolean
   readonly mayStop: boolean
   readonly inOrder: boolean
+  readonly movesUnread: boolean
   readonly max: number | undefined
   readonly queue: ModelQueue
   /** Undefined: each dead letter goes back to the queue that it came from. */
@@ -359,6 +366,8 @@ export interface ModelPartition {
   firstMax: number
   /** The messages below it are in segments. The machine chooses when it seals them. */
   sealed: number
+  /** Set if a declaration has lowered the retention: older messages count as stored at this time, and at this offset. */
+  grace?: { readonly sinceMs?: number; readonly end?: number } | undefined
 }
 
 export interface ModelStream {

@@ -75,6 +75,7 @@ export function applyStreamCommand(
       if (!isRetention(command.retention)) return rejected('Validation')
       if (isStore(stream)) return rejected('Precondition')
       stream.retention = command.retention
+      for (const partition of stream.partitions) partition.grace = undefined
       for (const limit of LIMITS) stream.origin?.unchosen.delete(limit)
       retain(model, stream, 0)
       return undefined
@@ -266,11 +267,16 @@ function retain(model: ModelState, { partitions, retention, segmentBytes }: Mode
   const { ageMs = Infinity, bytes = Infinity, count = Infinity } = retention
   for (const partition of partitions) {
     const { messages } = partition
-    const olderThan = (ms: number) => messages.filter(({ timeMs }) => model.timeMs - timeMs >= ms).length
-    const first = Math.max(messages.length - count, firstKeeping(partition, bytes), olderThan(ageMs + slackMs))
+    const { sinceMs = 0, end = 0 } = partition.grace ?? {}
+    const olderThan = (ms: number) =>
+      messages.filter(({ timeMs }) => model.timeMs - Math.max(timeMs, sinceMs) >= ms).length
+    const [byCount, byBytes] = [messages.length - count, firstKeeping(partition, bytes)].map((at) =>
+      at < end ? 0 : at,
+    )
+    const first = Math.max(byCount!, byBytes!, olderThan(ageMs + slackMs))
     // Age and bytes remove whole segments. An invariant of the machine bounds what they leave.
     const mayBeSealed = segmentBytes < SEGMENT_BYTES || partition.sealed > partition.first
-    partition.first = Math.max(partition.first, mayBeSealed ? messages.length - count : first)
+    partition.first = Math.max(partition.first, mayBeSealed ? byCount! : first)
     partition.firstMax = Math.max(partition.firstMax, first, olderThan(ageMs))
   }
 }

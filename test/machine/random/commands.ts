@@ -3,6 +3,7 @@
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { deathReasons } from '../../../wire/frames/deliver.ts'
 import { isFull } from '../model/capacity.ts'
+import { groupsOf, unreadBy } from '../model/groups.ts'
 import { type ModelCommand, type ModelMessage, NO_SESSION } from '../model/state.ts'
 import { consumerGroupRows } from './consumer-groups.ts'
 import { detachedRows } from './detached.ts'
@@ -88,8 +89,10 @@ export const commandRows: Rows<ModelCommand> = {
   },
   move: (draw) => {
     const { random, model } = draw
+    const group = random.maybe(0.5, ...groupsOf(model).filter((each) => unreadBy(each) > 0))
     return {
-      queue: random.maybe(0.7, ...model.messages)?.queue.name ?? queueOf(draw),
+      queue: (group ?? random.maybe(0.7, ...model.messages))?.queue.name ?? queueOf(draw),
+      unread: random.maybe(group === undefined ? 0.2 : 0.9, true),
       to: queueOf(draw),
       perSecond: random.maybe(0.5, 3, 40),
       max: random.maybe(0.4, 1, 3),

@@ -69,6 +69,9 @@ const queueStates: Readonly<Record<string, (queue: ModelQueue, model: Model) => 
     ]),
   ),
   'a result has no value': ({ results = [] }) => results.some(({ value }) => typeof value === 'string'),
+  'a move has taken unread messages': (queue, model) =>
+    model.redrives.some((each) => each.queue === queue && each.movesUnread && each.moved > 0),
+  'a group knows that unread messages do not match': ({ group }) => (group?.unmatched ?? 0) > 0,
   'a redrive is running': (queue, model) =>
     model.redrives.some((each) => each.queue === queue && each.moved > 0 && !each.isDone),
 }
@@ -81,6 +84,7 @@ const scheduleStates: Readonly<Record<string, (schedule: ModelSchedule) => boole
 }
 
 const streamStates: Readonly<Record<string, (stream: ModelStream, model: Model) => boolean>> = {
+  'a declaration has lowered an exceeded retention': ({ partitions }) => partitions[0]!.grace !== undefined,
   ...Object.fromEntries(
     ['ageMs', 'bytes', 'count'].map((limit) => [
       `a stream has removed messages by ${limit} alone`,

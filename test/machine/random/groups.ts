@@ -49,8 +49,14 @@ export function drawUnread({ random, model }: Pick<Draw, 'random' | 'model'>) {
       isByClock: clock === 'clockMs',
     })),
   ]
+  // Whether the machine knows that a message does not match depends on when it was sealed.
+  const known = places.filter((place) => {
+    const message = 'offset' in place ? stream.partitions[place.partition]!.messages[place.offset] : undefined
+    return message === undefined || isMatch(group, message)
+  })
+  if (known.length === 0) return undefined
   const messages = Array.from({ length: random.oneOf(1, 2, 4) }, () => {
-    return { index: 0, position: 0, unread: { ...random.pick(places)!, queue: random.maybe(0.05, 5) ?? queue.id } }
+    return { index: 0, position: 0, unread: { ...random.pick(known)!, queue: random.maybe(0.05, 5) ?? queue.id } }
   })
   return { queue: queue.name, messages, release: undefined }
 }

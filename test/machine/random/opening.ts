@@ -6,6 +6,7 @@
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { exchangeDestination } from '../../../wire/model/destination.ts'
 import { exchangeKinds } from '../../../wire/model/exchange.ts'
+import { STREAM_DEFAULTS } from '../../../wire/model/protocol-defaults.ts'
 import type { Model } from '../model/model.ts'
 import type { ModelSession } from '../model/state.ts'
 import type { TestFrame } from '../support/frames.ts'
@@ -130,6 +131,7 @@ export function* openingOfVersion4(model: Model, random: Chooser): Iterable<Test
 function* firstStreams(model: Model, random: Chooser): Iterable<TestFrame> {
   const { id, to, lastSequence } = model.sessions.at(-1)!
   const sender = { session: id, epoch: to!.epoch, seen: 0 }
+  const isDeclaredAgain = random.chance(0.4)
   for (const [i, stream] of ['s', 'b.s'].entries()) {
     const bind = i === 0 ? ['v', random.oneOf('x.#', '*.y', 'w')] : [random.oneOf('#', 'x.z', 'v')]
     const settings = { retention: drawRetention(random), partitions: random.oneOf(1, 3), bind, segmentBytes: 16_384 }
@@ -137,7 +139,13 @@ function* firstStreams(model: Model, random: Chooser): Iterable<TestFrame> {
       kind: 'control',
       ...sender,
       sequence: lastSequence + 1 + i,
-      command: { type: 'declareStream', stream, ...settings, ...random.maybe(0.4, { amqp: {} }) },
+      command: {
+        type: 'declareStream',
+        stream,
+        ...settings,
+        ...random.maybe(0.4, { amqp: {} }),
+        ...random.maybe(isDeclaredAgain ? 1 : 0.2, { defaults: { protocol: 'kafka', names: STREAM_DEFAULTS } }),
+      },
     }
   }
   const attributes = [{}, {}, { delayMs: 5003 }, { delayMs: 5003 }]
@@ -146,6 +154,8 @@ function* firstStreams(model: Model, random: Chooser): Iterable<TestFrame> {
   yield { kind: 'publish', ...sender, sequence: lastSequence + 3, topics, attributes, sizes }
   // This queue gets every topic. Without its copies, only streams keep these messages in the log.
   yield { kind: 'control', ...sender, sequence: lastSequence + 7, command: { type: 'purgeQueue', queue: 'b.c' } }
+  const command = { type: 'declareStream', stream: 's', retention: random.oneOf({ count: 1 }, { bytes: 3 }) } as const
+  if (isDeclaredAgain) yield { kind: 'control', ...sender, sequence: lastSequence + 8, command }
 }
 
 /** The newest session declares a stream with keys and a store, and each gets two keys. */

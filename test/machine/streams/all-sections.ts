@@ -1,4 +1,7 @@
-/** Adds to the state of a random log a stream that has a registered reader and a waiting dead letter. */
+/**
+ * Adds to the state of a random log a stream with a registered reader and a waiting dead letter, and one that has
+ * outgrown its retention and has a group with unmatched messages.
+ */
 import { Section } from '../../../node/machine/checkpoint/format.ts'
 import { generateId } from '../../../node/machine/entry/entry.ts'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
@@ -7,12 +10,26 @@ import { type Restart, restart } from '../random/restarts.ts'
 import { bytesOf } from '../support/checkpoints.ts'
 import { encodeFrame, entryOf, type TestFrame } from '../support/frames.ts'
 
-export const SHARING_SECTIONS = [Section.protocolDefaults, Section.streamReaders, Section.streamDeadLetters]
+export const SHARING_SECTIONS = [
+  Section.protocolDefaults,
+  Section.streamReaders,
+  Section.streamDeadLetters,
+  Section.unmatchedUnread,
+  Section.retentionGrace,
+]
 
 const commands: ControlCommand[] = [
   { type: 'declareStream', stream: 'archive', retention: {} },
   { type: 'addStreamReader', stream: 'archive', reader: 1, name: 'r' },
   { type: 'configureQueue', queue: 'archived', settings: { ttlMs: 0, deadLetter: 'archive' } },
+  {
+    type: 'declareStream',
+    stream: 'outgrown',
+    retention: {},
+    bind: ['outgrown'],
+    defaults: { protocol: 'redis', names: ['count'] },
+  },
+  { type: 'declareGroup', stream: 'outgrown', queue: 'outgrown.g', match: ['other'] },
 ]
 
 export function withSharing(checkpoint: Restart): Restart {
@@ -23,7 +40,13 @@ export function withSharing(checkpoint: Restart): Restart {
   const frames: TestFrame[] = [
     opening(9),
     ...commands.map((command, i) => ({ kind: 'control' as const, ...stamp, sequence: i + 1, command })),
-    { kind: 'publish', ...stamp, sequence: commands.length + 1, topics: ['#archived'] },
+    { kind: 'publish', ...stamp, sequence: commands.length + 1, topics: ['#archived', 'outgrown', 'outgrown'] },
+    {
+      kind: 'control',
+      ...stamp,
+      sequence: commands.length + 4,
+      command: { type: 'declareStream', stream: 'outgrown', retention: { count: 1 } },
+    },
   ]
   machine.apply(
     index,

@@ -22,7 +22,7 @@ import { opening, openingOfVersion4 } from '../random/opening.ts'
 import { compareBindings } from './bindings.ts'
 import { compareConsumerGroups } from './consumer-groups.ts'
 import { encodeFrame, entryOf, partsOf, type TestFrame, WALL_AHEAD_MS } from './frames.ts'
-import { compareFeedable, compareGroups } from './groups.ts'
+import { compareFeedable, compareGroups, followUnmatched } from './groups.ts'
 import { compareListings, handleIn } from './listings.ts'
 import { compareResults } from './results.ts'
 import { compareStreams, followRetention, followSeal } from './streams.ts'
@@ -136,6 +136,7 @@ function write(log: readonly LogEntry[], upgrades: Upgrades, after: Observer): A
       effects.push(machine.apply(entries.length, 1, entry))
       compareEffects(machine, model, effects.at(-1)!)
       followDeaths(machine, model, effects.at(-1)!)
+      followUnmatched(machine, model)
       applied = [...model.messages]
       after(machine, model, entries.length)
     }

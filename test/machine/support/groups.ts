@@ -1,8 +1,11 @@
 /** Compares the groups of a machine with those of the model. */
 import type { Effect, Machine } from '../../../node/machine/index.ts'
+import { unreadOf } from '../../../wire/model/queue-stats.ts'
 import { expectEqual, expectFields } from '../../support/equal.ts'
 import {
   groupsOf,
+  isInSegment,
+  isMatch,
   isStarved,
   lagOf,
   mayBeStarved,
@@ -10,7 +13,9 @@ import {
   needsFeed,
   nextOffsetsOf,
   roomIn,
+  unreadIn,
 } from '../model/groups.ts'
+import { nextToMove } from '../model/settlement.ts'
 import type { ModelState } from '../model/state.ts'
 
 /** Expects that the leader is woken by each feed and for each group that begins to starve, and else only with a cause. */
@@ -28,6 +33,17 @@ export function compareFeedable(model: ModelState, effects: readonly Effect[]): 
   expectEqual({ notWoken: required.filter((id) => !woken.includes(id)) }, { notWoken: [] })
 }
 
+/** Adopts the machine's count of unmatched messages. It must include those in the tails, and no matching one. */
+export function followUnmatched(machine: Machine, model: ModelState): void {
+  for (const group of groupsOf(model).filter(({ hasFiltered }) => hasFiltered)) {
+    const unmatchedIn = (where: 'stream' | 'tail') =>
+      unreadIn(group, where).filter((each) => !isMatch(group, each)).length
+    group.unmatched = unreadIn(group).length - unreadOf(machine.queueStats(group.queue.name)!)
+    const isComplete = !group.isChecked || group.removed !== undefined || group.unmatched >= unmatchedIn('tail')
+    expectEqual({ isComplete, isSound: group.unmatched <= unmatchedIn('stream') }, { isComplete: true, isSound: true })
+  }
+}
+
 export function compareGroups(machine: Machine, model: ModelState): void {
   const groups = groupsOf(model)
   expectEqual(
@@ -37,8 +53,9 @@ export function compareGroups(machine: Machine, model: ModelState): void {
   for (const group of groups) {
     const { queue, stream, match, revision } = group
     const offsets = nextOffsetsOf(group)
-    const stats = { stream: stream.name, match, offsets, lag: lagOf(model, group), missed: missedOf(group) }
-    expectFields(machine.queueStats(queue.name)!.group!, stats)
+    const stats = machine.queueStats(queue.name)!.group!
+    const missed = group.hasFiltered ? Math.min(stats.missed, missedOf(group)) : missedOf(group)
+    expectFields(stats, { stream: stream.name, match, offsets, lag: lagOf(model, group), missed })
     expectEqual(machine.cursorOf(queue.id, 0), { revision, offset: group.offsets[0] ?? 0 })
     const hasMore = stream.partitions.some(
       ({ sealed, messages }, i) => offsets[i]! >= sealed && offsets[i]! < messages.length,
@@ -48,7 +65,11 @@ export function compareGroups(machine: Machine, model: ModelState): void {
     const isFed = plan !== undefined
     const runsAhead = model.settingOf(queue, 'ttlMs') === undefined
     const isWanted = runsAhead || isStarved(model, group) || (isFed && mayBeStarved(model, group))
-    expectEqual({ isFed }, { isFed: isWanted && needsFeed(model, group) })
+    const isMoving = model.redrives.some((each) => {
+      return each.queue === queue && each.movesUnread && !each.isDone && nextToMove(model, each) === undefined
+    })
+    const feedsMove = isMoving && isInSegment(group) && roomIn(model, group) > 0
+    expectEqual({ isFed }, { isFed: feedsMove || (isWanted && needsFeed(model, group)) })
     if (plan === undefined) continue
     const { partition, segment, offset } = plan
     const room = Math.min(roomIn(model, group), 100_000)

@@ -124,6 +124,7 @@ function changeRetention(state: State, stream: Stream, retention: Value, default
   if (stream.isCompacted && (retention as RetentionLimits).count !== undefined) return noCount(stream.name)
   clearKeyTtl(state, stream)
   const previous = stream.retention
+  for (const partition of stream.partitions) partition.grace = undefined
   stream.retention = retentionOf(retention as RetentionLimits)
   markChosen(
     stream,

@@ -1,0 +1,52 @@
+/**
+ * Records which unread messages of a group its `match` excludes, so that a group without consumers does not count them
+ * as backlog. The machine knows topics only while their messages are in the tail, so it checks them at the end of each
+ * entry and before a seal. The cursor does not move: a later change of `match` may still select these messages.
+ */
+import { PARTITIONS_PER_WORK, UNMATCHED_SPANS_MAX, UNMATCHED_SPANS_PER_GROUP_MAX } from '../base/constants.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Group, Stream } from '../state/state.ts'
+import { matchesAny } from '../stream/cursor.ts'
+import { isMarker } from '../stream/tail.ts'
+
+/** Checks all partitions of the group. What exceeds the entry's budget is checked after the stream's next change. */
+export function recordUnmatched(context: ApplyContext, group: Group): void {
+  if (!needsCheck(context, group)) return
+  const { length } = group.stream.partitions
+  context.matching -= Math.ceil(length / PARTITIONS_PER_WORK)
+  for (let number = 0; number < length; number++) checkTail(context, group, number)
+}
+
+export function recordUnmatchedBeforeSeal(context: ApplyContext, stream: Stream, number: number): void {
+  for (const group of stream.groups) {
+    if (context.matching <= 0) return
+    context.matching--
+    if (needsCheck(context, group)) checkTail(context, group, number)
+  }
+}
+
+function needsCheck({ state, matching }: ApplyContext, { cursor }: Group): boolean {
+  return cursor.match.length > 0 && matching > 0 && state.rules.countsMatchingMessages
+}
+
+function checkTail(context: ApplyContext, { stream, cursor }: Group, number: number): void {
+  const partition = stream.partitions[number]!
+  const { first, stable, tail } = partition
+  const { unmatched, removed, match } = cursor
+  let offset = Math.max(first, tail.first, cursor.offsetOf(number), unmatched.checkedEnd(number))
+  if (offset >= stable) return
+  const spansMax = Math.min(UNMATCHED_SPANS_PER_GROUP_MAX, UNMATCHED_SPANS_MAX / context.state.groups.size)
+  let last = { topic: undefined as string | undefined, isMatch: false }
+  for (let row = tail.numberAt(offset); offset < stable && context.matching > 0 && unmatched.spans < spansMax; row++) {
+    const run = tail.run(row)
+    const { topic } = run.envelope
+    const end = run.offset + run.count
+    context.matching -= topic === last.topic ? 1 : 1 + match.length
+    if (topic !== last.topic) last = { topic, isMatch: matchesAny(match, topic) }
+    // The backlog leaves out markers, aborted and removed messages already.
+    const hasRemoved = removed.countFrom(number, offset) > removed.countFrom(number, end)
+    const isUnmatched = !last.isMatch && !isMarker(run) && !partition.isAborted(offset) && !hasRemoved
+    unmatched.add(number, isUnmatched ? offset : end, end)
+    offset = end
+  }
+}

@@ -1,0 +1,63 @@
+/**
+ * The offsets ahead of a group's cursor whose messages its `match` excludes. They are no part of its backlog. Offsets
+ * that are not recorded here count as unread until the cursor passes them.
+ */
+import { OffsetSet, spanAround } from './spans.ts'
+
+interface UnmatchedPartition {
+  readonly offsets: OffsetSet
+  /** The topics of the messages below this offset have been checked, or cannot be checked any more. */
+  checkedEnd: number
+}
+
+export class UnmatchedOffsets {
+  /** By the number of the partition. */
+  readonly partitions = new Map<number, UnmatchedPartition>()
+  #spans = 0
+
+  /** The number of spans in all partitions. */
+  get spans(): number {
+    return this.#spans
+  }
+
+  checkedEnd(partition: number): number {
+    return this.partitions.get(partition)?.checkedEnd ?? 0
+  }
+
+  /** Records that the messages up to `end` are checked, and that those from `first` to `end` do not match. */
+  add(partition: number, first: number, end: number): void {
+    const known = this.partitions.get(partition) ?? { offsets: new OffsetSet(), checkedEnd: 0 }
+    this.partitions.set(partition, known)
+    known.checkedEnd = end
+    if (first === end) return
+    this.#spans -= known.offsets.spans.length
+    known.offsets.add(first, end)
+    this.#spans += known.offsets.spans.length
+  }
+
+  /** Counts the unmatched offsets from `first` on and below `end`. */
+  count(partition: number, first: number, end = Number.POSITIVE_INFINITY): number {
+    const offsets = this.partitions.get(partition)?.offsets
+    return offsets === undefined || end <= first ? 0 : offsets.countBelow(end) - offsets.countBelow(first)
+  }
+
+  /** Returns the first offset at or after `offset` that may match. */
+  skip(partition: number, offset: number): number {
+    if (this.count(partition, offset, offset + 1) === 0) return offset
+    return spanAround(this.partitions.get(partition)!.offsets.spans, offset)[1]
+  }
+
+  /** Forgets the spans that end at or before `offset`. */
+  forgetBelow(partition: number, offset: number): void {
+    const offsets = this.partitions.get(partition)?.offsets
+    if (offsets === undefined) return
+    this.#spans -= offsets.spans.length
+    offsets.pass(spanAround(offsets.spans, offset)[0] - 1)
+    this.#spans += offsets.spans.length
+  }
+
+  clear(): void {
+    this.partitions.clear()
+    this.#spans = 0
+  }
+}

@@ -1,0 +1,59 @@
+/** A group without consumers does not count the messages that its `match` excludes. */
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import type { Client, Group, Stream } from '../../client/index.ts'
+import { TestMesh } from '../../node/testing/index.ts'
+
+let mesh: TestMesh
+let client: Client
+let stream: Stream
+let group: Group
+
+beforeEach(async () => {
+  mesh = await TestMesh.start()
+  client = await mesh.connect({ logger: false })
+  stream = client.stream('s')
+  group = stream.group('g')
+  await stream.declare({ retention: 'forever', segmentBytes: 16_384, partitions: 2 })
+})
+
+afterEach(() => mesh.close())
+
+/** Twenty of these messages fill a tail, so most of them are sealed in the entry that appends them. */
+const append = (topic: string, count: number) =>
+  Promise.all(Array.from({ length: count }, (_, i) => stream.append(topic, 'x'.repeat(200), { key: topic + i })))
+
+it('has only the matching messages as backlog, with their age', async () => {
+  await group.declare({ match: 'paid' })
+  await append('created', 300)
+  await mesh.advance(60_000)
+  expect(await group.lag()).toEqual({ messages: 0, ms: 0, missed: 0 })
+  await stream.append('paid', 1)
+  await append('created', 3)
+  await mesh.advance(1_000)
+  expect(await group.lag()).toEqual({ messages: 1, ms: 1_000, missed: 0 })
+  await append('created', 300)
+  expect((await group.stats()).ready).toBe(1)
+  expect((await group.receive({ max: 10 })).map(({ body }) => body)).toEqual([1])
+})
+
+it('misses only the matching messages that the retention removes', async () => {
+  await group.declare({ match: 'paid' })
+  await append('created', 100)
+  await append('paid', 3)
+  await append('created', 100)
+  await stream.setRetention({ count: 30 })
+  expect(await group.lag()).toMatchObject({ messages: 0, missed: 3 })
+  expect((await Promise.all([group.receive(), mesh.advance(1_000)]))[0]).toEqual([])
+  expect(await group.lag()).toMatchObject({ messages: 0, missed: 3 })
+})
+
+it('checks the tail at its creation and after a seek, and still gets these messages with a wider match', async () => {
+  await Promise.all([append('created', 4), append('paid', 2)])
+  await group.declare({ match: 'paid' })
+  expect((await group.lag()).messages).toBe(2)
+  await group.seek('first')
+  expect((await group.lag()).messages).toBe(2)
+  await group.declare({ match: ['paid', 'created'] })
+  expect((await group.lag()).messages).toBe(6)
+  expect(await group.receive({ max: 10 })).toHaveLength(6)
+})
