@@ -52,7 +52,7 @@ function asking({ barrier = () => Promise.resolve(0), status = () => ({}) as unk
     for (let i = 0; i < TURNS; i++) await turn()
     return socket.values(FrameKind.answer)
   }
-  return { world, socket, ask, answers }
+  return { world, queries, socket, ask, answers }
 }
 
 describe('a query', () => {
@@ -156,6 +156,21 @@ describe('a query', () => {
       expect(socket.failures).toEqual([])
     },
   )
+
+  it('gets the result of a job that is evicted while the barrier is pending', async () => {
+    let catchUp = () => {}
+    const { world, queries, ask, answers } = asking({
+      barrier: () => new Promise((resolve) => (catchUp = () => resolve(0))),
+    })
+    world.machine.raise(6)
+    world.open().control({ type: 'configureQueue', queue: 'q', settings: { results: { ttlMs: 1, max: 1 } } })
+    const job = { session: 7, sequence: 1 }
+    ask({ id: 1, what: 'job', name: 'q', message: job, waitMs: 1_000, consistent: true })
+    const result = { state: 'completed', attempt: 1, wallMs: 0, value: undefined } as const
+    queries.jobs.wake('q', { type: 'resultStored', queue: 'q', ...job, evicted: 0, result })
+    catchUp()
+    expect(await answers()).toMatchObject([{ id: 1, value: [{ ...job, state: 'completed' }] }])
+  })
 
   it('fails with NoQuorum when the barrier fails', async () => {
     const { ask, answers } = asking({ barrier: () => Promise.reject(new Error('no majority')) })

@@ -36,23 +36,6 @@ it.each([1_000, 2_499, 2_500, 2_501])('gets a result that results.max evicts at 
   expect(await late).toBe('NoResult')
 })
 
-it('gets a result that is evicted while its first poll waits for the replica to catch up', async () => {
-  await jobs.declare({ results: { ...results, max: 1 } })
-  const [{ id }] = await Promise.all([jobs.send(1), jobs.send(2)])
-  const messages = await jobs.receive({ max: 2 })
-  const caller = await mesh.connect({ logger: false })
-  const acknowledged = Promise.all(messages.map((message) => message.ack()))
-  const outcome = caller
-    .queue('jobs')
-    .result(id)
-    .then(
-      () => 'completed',
-      ({ code }: MeshError) => code,
-    )
-  await Promise.all([acknowledged, mesh.advance(5_000)])
-  expect(await outcome).toBe('completed')
-})
-
 it('gets a result that is evicted between two polls', async () => {
   await jobs.declare({ results: { ...results, max: 1 } })
   const [{ id }] = await Promise.all([jobs.send(1), jobs.send(2)])
