@@ -1,107 +1,75 @@
 /**
- * Runs every example of docs/guide/ as a reader would. Each becomes its own file and runs against one cluster that
- * `meshmq dev` started. The first string of each console.log call must appear in the output.
+ * Runs every example of the guide and of the SDK's reference as a reader would. One run of the compiler checks the types
+ * of all examples. Then each runs as its own process, against one cluster that `meshmq dev` started. The first string of
+ * each console.log call must appear in the output. Meanwhile, check-tutorial.js follows the tutorial with its own cluster.
  *
- * The language of a program's fence says how to run it: `js` in Node; `js browser` with the package's browser
- * build; `ts` in Node, after the compiler has checked its types.
+ * An example is a code block in the language `ts`. With `ts browser`, it runs with the package's browser build.
  */
-import { spawn } from 'node:child_process'
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import os from 'node:os'
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import process from 'node:process'
+import { compile, makeProject, readBlocks, serversAt, Terminal } from './manual.js'
 import { expect, root, runChecks, succeed } from './run.js'
 
 const PORT = 7241
-const READY_SECONDS_MAX = 60
 /** The first port of `meshmq dev`, as the examples have it. */
 const GUIDE_PORT = 7101
 
-const guide = path.join(root, 'docs/guide')
-const programs = readdirSync(guide).sort().flatMap(readPrograms)
-/** The folder for the cluster's data. The programs run in it. */
-const scratch = mkdtempSync(path.join(os.tmpdir(), 'meshmq-guide-'))
-const tool = (name) => path.join(root, 'node_modules', name)
-const dev = ['dist/bin/meshmq.js', 'dev', '--port', String(PORT), '--data', path.join(scratch, 'cluster')]
-const cluster = spawn(process.execPath, dev, { cwd: root, stdio: ['ignore', 'pipe', 'inherit'] })
-const ended = new Promise((resolve) => cluster.on('close', resolve))
+const pages = [...readdirSync(path.join(root, 'docs/guide')).map((page) => `docs/guide/${page}`), ...referencePages()]
+const examples = pages.flatMap(readExamples)
+const project = makeProject()
+const cluster = new Terminal(`node_modules/.bin/meshmq dev --port ${PORT}`, { cwd: project })
+const tutorial = new Terminal('node scripts/check-tutorial.js', { cwd: root })
 
 try {
   await runChecks([
-    ['the cluster', ready],
-    ['there are programs', () => expect(programs.length > 10, `docs/guide/ has ${programs.length} programs`)],
-    ...programs.map((program) => [program.heading, () => runProgram(program)]),
+    [`the types of ${examples.length} examples`, compileExamples],
+    ['the cluster', () => cluster.waitFor('Ctrl-C')],
+    ...examples.map((example) => [example.title, () => runExample(example)]),
+    ['docs/TUTORIAL.md', async () => expect((await tutorial.ended) === 0, tutorial.printed)],
   ])
 } finally {
-  cluster.kill('SIGTERM')
-  await ended
-  rmSync(scratch, { recursive: true, force: true })
+  await Promise.all([cluster.stop(), tutorial.stop()])
+  rmSync(project, { recursive: true, force: true })
 }
 
-function readPrograms(page) {
-  const text = readFileSync(path.join(guide, page), 'utf8')
-  const found = []
-  let heading
-  for (const [, title, language, program] of text.matchAll(/^#+ ([^\n]*)$|^```((?:js|ts)\b[^\n]*)\n(.*?)^```$/gms)) {
-    if (title !== undefined) heading = `${page}: ${title}`
-    else found.push({ heading, language, program })
+/** The pages in the table of the reference's index that is headed "The SDK". */
+function referencePages() {
+  const index = readFileSync(path.join(root, 'docs/reference/README.md'), 'utf8')
+  const section = index.split(/^## /m).find((each) => each.startsWith('The SDK\n'))
+  return [...section.matchAll(/^\| \[.*?\]\((.*?)\)/gm)].map(([, page]) => path.join('docs/reference', page))
+}
+
+function readExamples(page) {
+  const blocks = readBlocks(page).filter(({ language }) => /^(js|ts)\b/.test(language))
+  // The compiler's errors name the file, so its name tells the page.
+  const name = page.replace(/^docs\/|\.md$/g, '').replaceAll('/', '-')
+  return blocks.map((block, i) => ({ ...block, title: `${page}: ${block.heading}`, name: `${name}-${i + 1}` }))
+}
+
+async function compileExamples() {
+  expect(examples.length > 30, 'the examples were not found')
+  for (const { name, text } of examples) {
+    const moved = text.replaceAll(/(?<=127\.0\.0\.1:)710[1-3]/g, (port) => PORT + Number(port) - GUIDE_PORT)
+    writeFileSync(path.join(project, `${name}.ts`), moved)
   }
-  return found
+  await compile(project)
 }
 
-async function ready() {
-  let printed = ''
-  const isReady = new Promise((resolve) => {
-    cluster.stdout.setEncoding('utf8').on('data', (text) => {
-      printed += text
-      if (printed.includes('Ctrl-C')) resolve(true)
-    })
-  })
-  const late = new Promise((resolve) => setTimeout(resolve, READY_SECONDS_MAX * 1000, false).unref())
-  expect(await Promise.race([isReady, late, ended.then(() => false)]), `the cluster is not ready\n${printed}`)
-}
-
-async function runProgram({ language, program }) {
-  // The file is in the root, so that `meshmq` means this package, by its own `exports`.
-  const file = path.join(root, `.guide-program.${language === 'ts' ? 'mts' : 'mjs'}`)
-  writeFileSync(
-    file,
-    program.replaceAll(/(?<=127\.0\.0\.1:)710[1-3]/g, (port) => PORT + Number(port) - GUIDE_PORT),
-  )
-  try {
-    if (language === 'ts') await checkTypes(file)
-    const servers = [0, 1, 2].map((i) => `ws://127.0.0.1:${PORT + i}`).join(',')
-    const options = { cwd: scratch, env: { MESHMQ_SERVERS: servers }, timeoutMs: 30_000 }
-    const { stdout, stderr } = await succeed(process.execPath, [...flagsFor(language), file], options)
-    expect(stderr === '', `unexpected output on standard error\n${stderr}`)
-    for (const [, words] of program.matchAll(/console\.log\('([^']+)'/g)) {
-      expect(stdout.includes(words), `it does not print '${words}'\n${stdout}`)
-    }
-    expect(stdout !== '', 'it prints nothing')
-  } finally {
-    rmSync(file, { force: true })
+async function runExample({ name, language, text }) {
+  expect(language.startsWith('ts'), 'examples are written in TypeScript')
+  const options = { cwd: project, env: { MESHMQ_SERVERS: serversAt(PORT) }, timeoutMs: 30_000 }
+  const flags = language === 'ts browser' ? browserFlags() : []
+  const { stdout, stderr } = await succeed(process.execPath, [...flags, `out/${name}.js`], options)
+  expect(stderr === '', `unexpected output on standard error\n${stderr}`)
+  for (const [, words] of text.matchAll(/console\.log\('([^']+)'/g)) {
+    expect(stdout.includes(words), `it does not print '${words}'\n${stdout}`)
   }
+  expect(stdout !== '', 'it prints nothing')
 }
 
-function flagsFor(language) {
-  if (language === 'ts') return [tool('tsx/dist/cli.mjs')]
-  if (language === 'js') return []
+function browserFlags() {
   // Before version 22 Node has the browsers' WebSocket only behind a flag, and prints a warning.
   const socket = globalThis.WebSocket === undefined ? ['--experimental-websocket', '--no-warnings'] : []
   return ['--conditions', 'browser', ...socket]
-}
-
-function checkTypes(file) {
-  const flags = [
-    '--noEmit',
-    '--strict',
-    '--skipLibCheck',
-    '--module',
-    'nodenext',
-    '--target',
-    'es2023',
-    '--types',
-    'node',
-  ]
-  return succeed(process.execPath, [tool('typescript/bin/tsc'), ...flags, '--ignoreConfig', file])
 }

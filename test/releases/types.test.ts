@@ -3,7 +3,7 @@
  * release: the output of `tsc -p tsconfig.build.json --emitDeclarationOnly --removeComments` for that commit.
  */
 import { spawnSync } from 'node:child_process'
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import path from 'node:path'
 import ts from 'typescript'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
@@ -88,8 +88,10 @@ describe('the package', () => {
     expect(hidden.map(({ name }) => name)).toEqual([])
   })
 
-  it('exports every type that the guide links to', () => {
-    const pages = [...readText('docs/GUIDE.md').matchAll(/\]\((guide\/[\w-]+\.md)\)/g)].map(([, page]) => page)
+  it('exports every type that the guide and the reference link to', () => {
+    const pages = ['guide', 'reference'].flatMap((folder) =>
+      readdirSync(path.join(import.meta.dirname, '../../docs', folder)).map((page) => `${folder}/${page}`),
+    )
     const links = pages.flatMap((page) => [...readText(`docs/${page}`).matchAll(/\[`([A-Z]\w+)`\]\(\.\.\/api\//g)])
     const exported = documented.flat().flatMap(({ name, isExported }) => (isExported ? [name] : []))
     expect(links.length).toBeGreaterThan(10)

@@ -110,8 +110,8 @@ const ways: Readonly<Record<string, Way>> = {
   },
 }
 
-it('The guide lists the same ways', () => {
-  expect(tableRows(readText('docs/guide/queues.md'), 'Way')!.map(([way]) => way)).toEqual(
+it('The reference lists the same ways', () => {
+  expect(tableRows(readText('docs/reference/queues.md'), 'Way')!.map(([way]) => way)).toEqual(
     Object.keys(ways).map((way) => expect.stringContaining(way.slice(0, 5))),
   )
 })
