@@ -12,6 +12,7 @@ import vm from 'node:vm'
 import { build } from 'esbuild'
 import { packedTarball } from '../test/proof/packed.ts'
 import { freePorts, realDiskFolder } from '../test/support/place.ts'
+import { checkAnchors, checkPaths } from '../test/tidy/documents.ts'
 import { checkReadmeProgram } from './readme.js'
 import { expect, root, run, runChecks, succeed } from './run.js'
 
@@ -19,6 +20,7 @@ const scratch = mkdtempSync(path.join(os.tmpdir(), 'meshmq-packaging-'))
 const project = path.join(scratch, 'project')
 const installed = path.join(project, 'node_modules/meshmq')
 const service = path.join(scratch, 'service')
+const installedClient = path.join(service, 'node_modules/meshmq-client')
 const tool = (name) => path.join(root, 'node_modules/.bin', name)
 const { version } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8'))
 let tarball
@@ -30,6 +32,7 @@ try {
   await runChecks([
     ['npm pack, npm install of the tarball into an empty project', packAndInstall],
     ['the tarball holds what users need and nothing else', contents],
+    ['the README and the guide have no dead links', () => checkLinks(installed, manualPages())],
     ['ESM: import, start a node, publish, receive', () => runCleanly(process.execPath, ['use.mjs'])],
     [
       'CommonJS: require without a warning, start a node, publish, receive',
@@ -43,6 +46,7 @@ try {
     ['publint --strict', () => succeed(tool('publint'), [tarball, '--strict'])],
     ['attw --profile esm-only', () => succeed(tool('attw'), [tarball, '--profile', 'esm-only', '--no-emoji'])],
     ['meshmq-client: npm install gets the SDK and its three dependencies', installClient],
+    ['meshmq-client: its README has no dead links', () => checkLinks(installedClient, ['README.md'])],
     ["meshmq-client: the README's program", runWithClient],
     ['meshmq-client: TypeScript, strict, without Node types', checkClientTypes],
     ['meshmq-client: its types mix with those of meshmq', checkMixedTypes],
@@ -57,7 +61,7 @@ async function packAndInstall() {
   expect(!existsSync(path.join(project, 'node_modules/typescript')), 'a development dependency was installed')
 }
 
-/** The tarball must hold compiled code, declarations and documents, but no sources, tests or scripts. */
+/** The tarball must hold compiled code, declarations and the manual with its examples, but no sources, tests or scripts. */
 async function contents() {
   const files = readdirSync(installed, { recursive: true, withFileTypes: true })
     .filter((entry) => entry.isFile())
@@ -67,13 +71,34 @@ async function contents() {
   for (const needed of ['LICENSE', 'README.md', 'CHANGELOG.md', ...compiled, ...monitoring]) {
     expect(files.includes(needed), `${needed} is missing`)
   }
-  const unexpected = files.filter(
-    (file) =>
-      !/^(dist\/.*(\.js|\.d\.ts)|dist\/bin\/.*\.js\.map|dist\/dashboard\/.*\.(html|css|svg)|monitoring\/.*\.(yml|json)|[A-Z]+(\.md)?|package\.json)$/.test(
-        file,
-      ),
-  )
+  const expected = [
+    /^dist\/(.*(\.js|\.d\.ts)|bin\/.*\.js\.map|dashboard\/.*\.(html|css|svg))$/,
+    /^monitoring\/.*\.(yml|json)$/,
+    /^(docs|bench|jepsen-lite)\/.*\.(md|png|svg)$/,
+    /^examples\/.*\.ts$/,
+    /^([A-Z]+(\.md)?|package\.json)$/,
+  ]
+  const unexpected = files.filter((file) => !expected.some((pattern) => pattern.test(file)))
   expect(unexpected.length === 0, `files that users do not need: ${unexpected.join(', ')}`)
+}
+
+/** The README, and the pages that a user of the SDK reads next. Pages for maintainers link to sources, which are not packed. */
+function manualPages() {
+  const guide = readdirSync(path.join(installed, 'docs/guide')).map((page) => `docs/guide/${page}`)
+  return ['README.md', 'docs/TUTORIAL.md', 'docs/CONCEPTS.md', 'docs/GUIDE.md', ...guide, 'docs/reference/README.md']
+}
+
+/** Every relative link of these pages must lead to a file and a heading within the installed package. */
+function checkLinks(packageFolder, pages) {
+  const exists = (file) => existsSync(path.join(packageFolder, file))
+  const read = (file) => (exists(file) ? readFileSync(path.join(packageFolder, file), 'utf8') : undefined)
+  const problems = pages.flatMap((page) => {
+    const folder = path.dirname(page)
+    const deadFiles = checkPaths(read(page), folder, exists)
+    const deadAnchors = checkAnchors(read(page), (target) => read(path.join(folder, target)))
+    return [...deadFiles, ...deadAnchors].map((problem) => `${page}: ${problem}`)
+  })
+  expect(problems.length === 0, problems.join('\n'))
 }
 
 /** Runs a program of the project. It must end with exit code 0 and print nothing on standard error, where Node's warnings go. */

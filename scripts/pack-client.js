@@ -29,7 +29,8 @@ await client.publish('orders.created', { order: 1 })
 await client.close()
 \`\`\`
 
-It has the same API as the package \`meshmq\`, whose guide applies. \`meshmq/node\` and \`meshmq/testing\` are only in that package.
+It has the same API as the package \`meshmq\`, which also contains the manual, in its folder \`docs\`.
+\`meshmq/node\` and \`meshmq/testing\` are only in that package.
 The values and types of both packages mix, so tests can install \`meshmq\` of the same version as a development dependency.
 `
 

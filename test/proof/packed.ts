@@ -41,7 +41,12 @@ const inputs = [
   'tsconfig.json',
   'tsconfig.build.json',
   '.npmrc',
+  'docs',
+  'examples',
+  'bench/README.md',
+  'bench/curves/curves.svg',
   'README.md',
+  'CONTRIBUTING.md',
   'CHANGELOG.md',
   'LICENSE',
 ]
