@@ -1,0 +1,41 @@
+/** The manual stays short enough to read from front to back, and every page of its reference can be found. */
+import { readdirSync } from 'node:fs'
+import path from 'node:path'
+import { expect, it } from 'vitest'
+import { readText } from './sources.ts'
+
+const WORDS_MAX = 28_000
+
+function pagesIn(folder: string): string[] {
+  const files = readdirSync(path.join(import.meta.dirname, '../..', folder), { recursive: true, encoding: 'utf8' })
+  return files.filter((file) => file.endsWith('.md')).map((file) => path.posix.join(folder, file))
+}
+
+/** Counts as `wc -w` does, so code and the bars of tables count too. */
+function wordsOf(page: string): number {
+  return readText(page).match(/\S+/g)?.length ?? 0
+}
+
+it('the pages that a user reads from front to back have at most 28,000 words', () => {
+  const inDocs = (...names: string[]) => names.map((name) => `docs/${name}.md`)
+  const pages = [
+    'README.md',
+    ...inDocs('TUTORIAL', 'CONCEPTS', 'GUIDE'),
+    ...pagesIn('docs/guide'),
+    ...inDocs('RABBITMQ', 'KAFKA', 'SQS', 'REDIS', 'CELERY'),
+    ...inDocs('OPERATIONS', 'DEPLOYMENT', 'SECURITY', 'MONITORING', 'DASHBOARD'),
+    ...pagesIn('docs/operations'),
+    'bench/README.md',
+  ]
+  const total = pages.reduce((sum, page) => sum + wordsOf(page), 0)
+  const counts = pages.map((page) => `${wordsOf(page)} ${page}`).join('\n')
+  expect(total, `Move details to docs/reference/. The pages have:\n${counts}\n`).toBeLessThanOrEqual(WORDS_MAX)
+})
+
+it("the reference's index links to every page of the reference", () => {
+  const index = 'docs/reference/README.md'
+  const links = [...readText(index).matchAll(/\]\(([^)#]+)/g)]
+  const linked = links.map(([, target]) => path.posix.join('docs/reference', target!))
+  const pages = [...pagesIn('docs/reference'), 'docs/BODIES.md', 'docs/CLI.md']
+  expect(pages.filter((page) => page !== index && !linked.includes(page))).toEqual([])
+})
