@@ -1,7 +1,7 @@
 /**
  * Runs every example of the guide and of the SDK's reference as a reader would. One run of the compiler checks the types
  * of all examples. Then each runs as its own process, against one cluster that `meshmq dev` started. The first string of
- * each console.log call must appear in the output. Meanwhile, check-tutorial.js follows the tutorial with its own cluster.
+ * each console.log call must appear in the output. Meanwhile, tutorial.js follows the tutorial with its own cluster.
  *
  * An example is a code block in the language `ts`. With `ts browser`, it runs with the package's browser build.
  */
@@ -10,6 +10,7 @@ import path from 'node:path'
 import process from 'node:process'
 import { compile, makeProject, readBlocks, serversAt, Terminal } from './manual.js'
 import { expect, root, runChecks, succeed } from './run.js'
+import { checkTutorial } from './tutorial.js'
 
 const PORT = 7241
 /** The first port of `meshmq dev`, as the examples have it. */
@@ -19,17 +20,16 @@ const pages = [...readdirSync(path.join(root, 'docs/guide')).map((page) => `docs
 const examples = pages.flatMap(readExamples)
 const project = makeProject()
 const cluster = new Terminal(`node_modules/.bin/meshmq dev --port ${PORT}`, { cwd: project })
-const tutorial = new Terminal('node scripts/check-tutorial.js', { cwd: root })
+const tutorial = checkTutorial()
 
 try {
   await runChecks([
     [`the types of ${examples.length} examples`, compileExamples],
     ['the cluster', () => cluster.waitFor('Ctrl-C')],
     ...examples.map((example) => [example.title, () => runExample(example)]),
-    ['docs/TUTORIAL.md', async () => expect((await tutorial.ended) === 0, tutorial.printed)],
   ])
 } finally {
-  await Promise.all([cluster.stop(), tutorial.stop()])
+  await Promise.all([cluster.stop(), tutorial])
   rmSync(project, { recursive: true, force: true })
 }
 

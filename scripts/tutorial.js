@@ -1,6 +1,6 @@
 /**
  * Follows docs/TUTORIAL.md: saves its files, checks their types, and runs its commands, including the test and the
- * killed leader. check-guide.js starts this script.
+ * killed leader.
  *
  * Three things differ from what a reader does. The packages are linked and not installed (check-packaging.js installs
  * the tarball). The cluster has other ports. And the leader is killed after a certain order instead of after a sleep.
@@ -11,20 +11,23 @@ import process from 'node:process'
 import { compile, makeProject, readBlocks, serversAt, Terminal } from './manual.js'
 import { expect, run, runChecks, succeed } from './run.js'
 
+const PAGE = 'docs/TUTORIAL.md'
 const PORT = 7245
 
-const blocks = readBlocks('docs/TUTORIAL.md')
+const blocks = readBlocks(PAGE)
 const blocksIn = (wanted) => blocks.filter(({ language }) => language === wanted).map(({ text }) => text.trim())
 const commands = blocksIn('sh').slice(1) // the first block installs the packages
 const [startCluster, startServices, placeOrder, runTest, killLeader, showStatus] = commands
-const project = makeProject()
-// With these settings npx fails if a command is not installed, instead of downloading it.
-const options = { cwd: project, env: { MESHMQ_SERVERS: serversAt(PORT), npm_config_offline: 'true' } }
-const cluster = new Terminal(`${startCluster} --port ${PORT}`, options)
+/** The project's folder, and the environment of the commands that run in it. */
+let options
+let cluster
 let services
 
-try {
-  await runChecks([
+export async function checkTutorial() {
+  // In offline mode npx fails if a command is not installed, instead of downloading it.
+  options = { cwd: makeProject(), env: { MESHMQ_SERVERS: serversAt(PORT), npm_config_offline: 'true' } }
+  cluster = new Terminal(`${startCluster} --port ${PORT}`, options)
+  const checks = [
     ['this script knows all commands', () => expect(commands.length === 6, commands.join('\n'))],
     ['the types of the files', saveAndCompile],
     [startCluster, () => cluster.waitFor('Ctrl-C')],
@@ -33,10 +36,13 @@ try {
     [runTest, passTest],
     ['a killed leader loses no order', placeOrdersAndKillLeader],
     [showStatus, reportKilledNode],
-  ])
-} finally {
-  await Promise.all([services?.stop(), cluster.stop()])
-  rmSync(project, { recursive: true, force: true })
+  ]
+  try {
+    await runChecks(checks.map(([name, check]) => [`${PAGE}: ${name}`, check]))
+  } finally {
+    await Promise.all([services?.stop(), cluster.stop()])
+    rmSync(options.cwd, { recursive: true, force: true })
+  }
 }
 
 /** The first line of each block is a comment with the name of its file. */
@@ -44,9 +50,9 @@ async function saveAndCompile() {
   for (const text of blocksIn('ts')) {
     const name = /^\/\/ ([\w.]+\.ts)\n/.exec(text)?.[1]
     expect(name !== undefined, `this block names no file:\n${text}`)
-    writeFileSync(path.join(project, name), text)
+    writeFileSync(path.join(options.cwd, name), text)
   }
-  await compile(project)
+  await compile(options.cwd)
 }
 
 async function openShop() {
