@@ -1,6 +1,6 @@
 /**
- * The differences from RabbitMQ that a scenario could show. Each is deliberate, and docs/RABBITMQ.md describes it under
- * the same title. A step that would show one is left out.
+ * The differences from RabbitMQ that a scenario could show. Each is deliberate, and docs/reference/rabbitmq.md
+ * describes it under the same title. A step that would show one is left out.
  */
 import type { Table } from '../../node/adapters/amqp/codec/types.ts'
 import type { Action } from './channel.ts'

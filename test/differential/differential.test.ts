@@ -30,8 +30,11 @@ beforeAll(async () => {
 
 afterAll(() => Promise.all([rabbitmq?.close(), mesh?.close()]))
 
-it('docs/RABBITMQ.md describes each difference that the test leaves out', () => {
-  const page = readFileSync(new URL('../../docs/RABBITMQ.md', import.meta.url), 'utf8').replaceAll(/\s+/g, ' ')
+it('docs/reference/rabbitmq.md describes each difference that the test leaves out', () => {
+  const page = readFileSync(new URL('../../docs/reference/rabbitmq.md', import.meta.url), 'utf8').replaceAll(
+    /\s+/g,
+    ' ',
+  )
   expect(differences.map(({ title }) => title).filter((title) => !page.includes(`**${title}`))).toEqual([])
 })
 

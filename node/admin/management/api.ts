@@ -1,6 +1,6 @@
 /**
- * The read-only part of RabbitMQ's management HTTP API, below `/api/` (docs/rabbitmq/management-api.md). Every node
- * answers from its own replica of the state.
+ * The read-only part of RabbitMQ's management HTTP API, below `/api/` (docs/reference/rabbitmq-management-api.md).
+ * Every node answers from its own replica of the state.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { setTimeout } from 'node:timers/promises'

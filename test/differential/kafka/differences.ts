@@ -1,4 +1,7 @@
-/** The differences from Kafka that a sequence can show. Each is deliberate, and docs/KAFKA.md has it in the same words. */
+/**
+ * The differences from Kafka that a sequence can show. Each is deliberate, and docs/reference/kafka.md has it in the same
+ * words.
+ */
 import { isDeepStrictEqual } from 'node:util'
 import { Code } from '../../../node/adapters/kafka/errors.ts'
 import { describe, isCommitting } from './groups.ts'
