@@ -36,7 +36,12 @@ const programs = {
   zsh: 'zsh',
 }
 /** Module of Debian's Python → Debian package. */
-const modules = { celery: 'python3-celery', pika: 'python3-pika' }
+const modules = {
+  celery: 'python3-celery',
+  pika: 'python3-pika',
+  redis: 'python3-redis',
+  sqlalchemy: 'python3-sqlalchemy',
+}
 const needs = [
   ...Object.entries(programs).map(([name, debian]) => ({ name, debian, isInstalled: () => hasProgram(name) })),
   ...Object.entries(modules).map(([name, debian]) => ({ name, debian, isInstalled: () => hasModule(name) })),
