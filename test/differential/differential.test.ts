@@ -31,10 +31,8 @@ beforeAll(async () => {
 afterAll(() => Promise.all([rabbitmq?.close(), mesh?.close()]))
 
 it('docs/reference/rabbitmq.md describes each difference that the test leaves out', () => {
-  const page = readFileSync(new URL('../../docs/reference/rabbitmq.md', import.meta.url), 'utf8').replaceAll(
-    /\s+/g,
-    ' ',
-  )
+  const file = new URL('../../docs/reference/rabbitmq.md', import.meta.url)
+  const page = readFileSync(file, 'utf8').replaceAll(/\s+/g, ' ')
   expect(differences.map(({ title }) => title).filter((title) => !page.includes(`**${title}`))).toEqual([])
 })
 
