@@ -1,4 +1,5 @@
-# A cluster of three nodes. Clients in the same namespace connect to ws://meshmq:7101.
+# A cluster of three nodes. Clients in the same namespace connect to ws://meshmq:7101, or to the port of their
+# protocol on that host.
 
 # Names for the members: meshmq-0.meshmq-members and so on.
 apiVersion: v1
@@ -15,7 +16,8 @@ spec:
     - name: meshmq
       port: 7101
 ---
-# For clients: any node that is ready.
+# The load balancer for clients: any node that is ready. For clients outside of Kubernetes, add `type: LoadBalancer`,
+# and put the external address into --kafka-advertise below.
 apiVersion: v1
 kind: Service
 metadata:
@@ -26,6 +28,14 @@ spec:
   ports:
     - name: meshmq
       port: 7101
+    - name: amqp
+      port: 5672
+    - name: kafka
+      port: 9092
+    - name: sqs
+      port: 9324
+    - name: redis
+      port: 6379
 ---
 # One of three nodes may be down. With two down, there is no quorum.
 apiVersion: policy/v1
@@ -77,20 +87,40 @@ spec:
             - --listen=0.0.0.0:7101
             - --data=/data
             - --cluster=meshmq-0=ws://meshmq-0.meshmq-members:7101,meshmq-1=ws://meshmq-1.meshmq-members:7101,meshmq-2=ws://meshmq-2.meshmq-members:7101
+            - --amqp=0.0.0.0:5672
+            - --kafka=0.0.0.0:9092
+            # All nodes advertise the Service, so Kafka's clients see one broker.
+            - --kafka-advertise=meshmq.$(POD_NAMESPACE).svc:9092
+            - --sqs=0.0.0.0:9324
+            - --redis=0.0.0.0:6379
             - --json
           env:
             - name: POD_NAME
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
+            - name: POD_NAMESPACE
+              valueFrom:
+                fieldRef: { fieldPath: metadata.namespace }
             - name: MESHMQ_SECRET
               valueFrom:
                 secretKeyRef: { name: meshmq, key: secret }
             - name: MESHMQ_TOKENS
               valueFrom:
                 secretKeyRef: { name: meshmq, key: tokens }
+            - name: MESHMQ_ACCESS_KEY_SECRET
+              valueFrom:
+                secretKeyRef: { name: meshmq, key: access-key-secret, optional: true }
           ports:
             - name: meshmq
               containerPort: 7101
+            - name: amqp
+              containerPort: 5672
+            - name: kafka
+              containerPort: 9092
+            - name: sqs
+              containerPort: 9324
+            - name: redis
+              containerPort: 6379
           # A node reads its data before it listens.
           startupProbe:
             httpGet: { path: /livez, port: meshmq }

@@ -1,4 +1,4 @@
-# Fill in both values. Without them the nodes refuse to start.
+# Fill in the first two values. Without them the nodes refuse to start.
 apiVersion: v1
 kind: Secret
 metadata:
@@ -8,3 +8,5 @@ stringData:
   secret: ''
   # The tokens with which clients log in, separated by commas.
   tokens: ''
+  # Only for clients of SQS and SNS, whose access keys derive from it: openssl rand -hex 32
+  access-key-secret: ''

@@ -9,6 +9,7 @@ import type { Pod, Secret, Service } from 'kubernetes-types/core/v1.js'
 import type { PodDisruptionBudget } from 'kubernetes-types/policy/v1.js'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { parse, parseAllDocuments } from 'yaml'
+import { adapters } from '../../node/adapters/list.ts'
 import { addStartCommand } from '../../node/cli/local/start.ts'
 import { gatherOptions } from '../../node/cli/local/start-options.ts'
 import { type NodeConfig, parseNodeOptions } from '../../node/config/config.ts'
@@ -26,10 +27,32 @@ async function configOf(args: readonly string[]): Promise<NodeConfig> {
   addStartCommand(program)
   let config: NodeConfig | undefined
   program.commands[0]!.action((options) => {
-    config = parseNodeOptions({ ...gatherOptions(options), logger: false })
+    config = parseNodeOptions({ ...gatherOptions(options), logger: false }, adapters)
   })
   await program.parseAsync(args, { from: 'user' })
   return config!
+}
+
+/** The files use the usual port of every protocol that a node has. */
+const adapterPorts = Object.entries(adapters).map(([name, { defaultPort }]) => ({ name, port: defaultPort }))
+
+/** Checks that the node serves every protocol to other machines, and tells Kafka's clients this host. */
+function expectAllAdapters(config: NodeConfig, advertisedHost: string): void {
+  const expected = adapterPorts.map(({ name, port }) => {
+    const listen = { host: '0.0.0.0', port }
+    return [name, name === 'kafka' ? { listen, advertise: `${advertisedHost}:${port}` } : { listen }]
+  })
+  expect(config.adapters).toEqual(Object.fromEntries(expected))
+}
+
+const haproxy = read('haproxy.cfg').replace(/^ *#.*$/gm, '')
+const balanced = {
+  ports: [.../^ *bind (.*)$/m.exec(haproxy)![1]!.matchAll(/:(\d+)/g)].map(([, port]) => Number(port)),
+  checkedPort: Number(/ check port (\d+)/.exec(haproxy)![1]),
+  checkedPath: /httpchk GET (\S+)/.exec(haproxy)![1]!,
+  servers: [...haproxy.matchAll(/^ *server (\w+) "\$\{(\w+)-(.*)\}"$/gm)].map(([, id, variable, host]) => {
+    return { id: id!, variable: variable!, host: host! }
+  }),
 }
 
 beforeEach(() => {
@@ -47,11 +70,33 @@ interface ComposeService {
   readonly environment: Readonly<Record<string, string>>
 }
 
+describe('the configuration for systemd', () => {
+  const [, command, file] = /^ExecStart=\S+ (start --config) \/etc\/meshmq\/(\S+)$/m.exec(read('meshmq.service'))!
+  const args = [...command!.split(' '), path.join(root, 'deploy', file!)]
+
+  it('serves every protocol, and keeps its data in the directory of the unit', async () => {
+    const config = await configOf(args)
+    expectAllAdapters(config, 'mq.example.com')
+    expect(read('meshmq.service')).toContain(`RequiresMountsFor=${config.dataDir}\n`)
+  })
+
+  it('has a load balancer for every port of every member', async () => {
+    const { cluster, listen } = await configOf(args)
+    expect(balanced.ports).toEqual([listen.port, ...adapterPorts.map(({ port }) => port)])
+    const checked = balanced.servers.map(({ id, host }) => [id, `ws://${host}:${balanced.checkedPort}`])
+    expect(Object.fromEntries(checked)).toEqual(cluster)
+  })
+})
+
 describe('the compose file', () => {
-  const { services, volumes } = parse(read('compose.yaml'), { merge: true }) as {
-    services: Record<string, ComposeService>
-    volumes: object
+  /** Reads the file as Compose does, which replaces each optional variable by its value in `.env` or by its default. */
+  function composeWith(env: Readonly<Record<string, string>>) {
+    const text = read('compose.yaml').replace(/\$\{(\w+):-(.*?)\}/g, (_, name, fallback) => env[name] ?? fallback)
+    const file = parse(text, { merge: true }) as { services: Record<string, ComposeService>; volumes: object }
+    const { balancer, ...services } = file.services
+    return { balancer: balancer!, services, volumes: file.volumes }
   }
+  const { balancer, services, volumes } = composeWith({})
 
   it('runs three members that find each other by the names of their services', async () => {
     expect(Object.keys(services)).toHaveLength(3)
@@ -63,7 +108,20 @@ describe('the compose file', () => {
       expect(service.ports[0]!.endsWith(`:${listen.port}`)).toBe(true)
       const urls = Object.keys(services).map((other) => [other, `ws://${other}:${listen.port}`])
       expect(cluster).toEqual(Object.fromEntries(urls))
-      expect(Object.keys(service.environment)).toEqual(['MESHMQ_SECRET', 'MESHMQ_TOKENS'])
+      expect(Object.keys(service.environment)).toEqual(['MESHMQ_SECRET', 'MESHMQ_TOKENS', 'MESHMQ_ACCESS_KEY_SECRET'])
+    }
+  })
+
+  it('publishes every protocol on the host through the load balancer', async () => {
+    for (const { command } of Object.values(services)) expectAllAdapters(await configOf(command), '127.0.0.1')
+    expect(balancer.ports).toEqual(adapterPorts.map(({ port }) => `127.0.0.1:${port}:${port}`))
+    expect(balanced.servers.map(({ variable }) => balancer.environment[variable])).toEqual(Object.keys(services))
+    expect(balancer.volumes).toEqual(['./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro'])
+  })
+
+  it("can advertise the load balancer to Kafka's clients in other containers", async () => {
+    for (const { command } of Object.values(composeWith({ KAFKA_ADVERTISE: 'balancer:9092' }).services)) {
+      expectAllAdapters(await configOf(command), 'balancer')
     }
   })
 
@@ -88,6 +146,16 @@ describe('the Kubernetes manifests', () => {
   const { template, serviceName, replicas, volumeClaimTemplates } = set.spec!
   const container = template.spec!.containers[0]!
 
+  /** The arguments as Kubernetes passes them to a pod in the namespace `shop`. */
+  function argsOf(pod: string): string[] {
+    const fields: Record<string, string> = { 'metadata.name': pod, 'metadata.namespace': 'shop' }
+    const expand = (reference: string, name: string) => {
+      const field = container.env!.find((variable) => variable.name === name)?.valueFrom?.fieldRef?.fieldPath
+      return fields[field ?? ''] ?? reference
+    }
+    return container.args!.map((arg) => arg.replace(/\$\((\w+)\)/g, expand))
+  }
+
   it('have only fields that Kubernetes knows, with values of their types', async () => {
     const modules: Record<string, string> = {
       Secret: 'core/v1',
@@ -107,8 +175,7 @@ describe('the Kubernetes manifests', () => {
   it('run members that find each other by the names of their pods', async () => {
     const pods = Array.from({ length: replicas! }, (_, i) => `${set.metadata!.name}-${i}`)
     for (const pod of pods) {
-      const args = container.args!.map((arg) => arg.replace('$(POD_NAME)', pod))
-      const { cluster, dataDir, id, listen } = await configOf(args)
+      const { cluster, dataDir, id, listen } = await configOf(argsOf(pod))
       expect(id).toBe(pod)
       expect(cluster).toEqual(
         Object.fromEntries(pods.map((other) => [other, `ws://${other}.${serviceName}:${listen.port}`])),
@@ -116,6 +183,19 @@ describe('the Kubernetes manifests', () => {
       expect(container.ports![0]!.containerPort).toBe(listen.port)
       expect(container.volumeMounts).toEqual([{ name: volumeClaimTemplates![0]!.metadata!.name, mountPath: dataDir }])
     }
+  })
+
+  it('serve every protocol through the Service for clients', async () => {
+    const config = await configOf(argsOf('meshmq-0'))
+    expectAllAdapters(config, `${clients.metadata!.name}.shop.svc`)
+    const ports = [{ name: 'meshmq', port: config.listen.port }, ...adapterPorts]
+    expect(clients.spec!.ports).toEqual(ports)
+    expect(container.ports!.map(({ name, containerPort }) => ({ name, port: containerPort }))).toEqual(ports)
+  })
+
+  it('run without a secret for access keys', async () => {
+    vi.stubEnv('MESHMQ_ACCESS_KEY_SECRET', secret.stringData!['access-key-secret'])
+    expect((await configOf(argsOf('meshmq-0'))).accessKeySecret).toBeUndefined()
   })
 
   it('belong together', () => {
@@ -145,12 +225,11 @@ describe('the Kubernetes manifests', () => {
   it('refuse to run with the secrets as they are in the repository', async () => {
     vi.stubEnv('MESHMQ_SECRET', secret.stringData!.secret)
     vi.stubEnv('MESHMQ_TOKENS', secret.stringData!.tokens)
-    await expect(configOf(container.args!.map((arg) => arg.replace('$(POD_NAME)', 'meshmq-0')))).rejects.toThrow(
-      'secret: must be given',
-    )
+    await expect(configOf(argsOf('meshmq-0'))).rejects.toThrow('secret: must be given')
   })
 
   it('probe paths that a ready node answers', async () => {
+    expect(balanced.checkedPath).toBe(container.readinessProbe!.httpGet!.path)
     const mesh = closeAfterTest(await TestMesh.start({}, 1))
     for (const probe of [container.startupProbe, container.livenessProbe, container.readinessProbe]) {
       const response = await fetch(new URL(probe!.httpGet!.path!, mesh.url('n1').replace('ws', 'http')))
@@ -183,6 +262,11 @@ it('systemd never gives up restarting a node', () => {
 it('commands in a container connect to the port that the image exposes', () => {
   const [, port] = /^EXPOSE (\d+)$/m.exec(read('Dockerfile'))!
   expect(read('Dockerfile')).toMatch(new RegExp(`^ENV MESHMQ_SERVERS=ws://127\\.0\\.0\\.1:${port}$`, 'm'))
+})
+
+it('the image exposes the port of every protocol', () => {
+  const exposed = [...read('Dockerfile').matchAll(/^EXPOSE (.*)$/gm)].flatMap(([, ports]) => ports!.split(' '))
+  expect(exposed.map(Number)).toEqual(balanced.ports)
 })
 
 describe('the health check of the image', () => {
