@@ -9,7 +9,7 @@ import { FrameKind } from '../wire/frame.ts'
 import { limits } from '../wire/limits.ts'
 import { Extension } from '../wire/values/value-types.ts'
 import { areas, checkArrows, checkFolderSizes } from './tidy/arrows.ts'
-import { checkAnchors, checkPaths, checkQuotes, checkTable, tableRows } from './tidy/documents.ts'
+import { checkAnchors, checkLimits, checkPaths, checkQuotes, checkTable, tableRows } from './tidy/documents.ts'
 import { checkPurity } from './tidy/purity.ts'
 import {
   checkDeadExports,
@@ -193,8 +193,7 @@ describe('the documents', () => {
   })
 
   it('list every limit with its value', () => {
-    const expected = Object.entries(limits).map(([name, value]) => [name, [value.toLocaleString('en')]] as const)
-    expect(checkTable(protocol, 'Limit', Object.fromEntries(expected))).toEqual([])
+    expect(checkLimits(readText('docs/reference/limits.md'), limits)).toEqual([])
   })
 
   it('list every folder of the product', () => {
@@ -221,7 +220,23 @@ describe('the documents', () => {
       ).toBe(true)
   })
 
-  const quoting = [...markdownIn('docs/operations'), 'docs/SECURITY.md', 'docs/internals/STORAGE.md']
+  const quotingReferences = [
+    'authentication',
+    'backups',
+    'capacity',
+    'cluster',
+    'failures',
+    'http',
+    'logs',
+    'node-configuration',
+    'permissions',
+  ]
+  const quoting = [
+    ...markdownIn('docs/operations'),
+    ...quotingReferences.map((page) => `docs/reference/${page}.md`),
+    'docs/SECURITY.md',
+    'docs/internals/STORAGE.md',
+  ]
   it.each(quoting)('%s quotes messages as nodes write them', (file) => {
     const product = [...sources.values()].filter(({ path }) => isProduct(path))
     expect(checkQuotes(readText(file), product)).toEqual([])

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { checkArrows, checkCycles, checkFolderSizes, FOLDER_FILES_MAX } from './arrows.ts'
-import { checkAnchors, checkPaths, checkQuotes, checkTable } from './documents.ts'
+import { checkAnchors, checkLimits, checkPaths, checkQuotes, checkTable } from './documents.ts'
 import { checkPurity } from './purity.ts'
 import {
   checkDeadExports,
@@ -218,6 +218,20 @@ describe('the checks of documents', () => {
     expect(checkTable(table, 'Code', { A: ['first'] })).toHaveLength(1)
     expect(checkTable(table, 'Code', { A: ['first'], B: ['second'], C: ['third'] })).toHaveLength(1)
     expect(checkTable(table, 'Limit', {})).toHaveLength(1)
+  })
+
+  it('compare limits with the code, in their units, in every table and both ways', () => {
+    const limitsTable = (...rows: string[]) => `| Limit | Value | Constant |\n|---|---|---|\n${rows.join('\n')}\n\n`
+    const page =
+      limitsTable('| Size | 1 MiB + 2 KiB | `size` |', '| Other | about 7 | |') +
+      limitsTable('| Time | 1,000 days | `time` |')
+    const code = { size: 1_050_624, time: 86_400_000_000 }
+    expect(checkLimits(page, code)).toEqual([])
+    expect(checkLimits(page, { ...code, time: 1_000 })).toHaveLength(1)
+    expect(checkLimits(page, { ...code, count: 1 })).toHaveLength(1)
+    expect(checkLimits(page, { size: code.size })).toHaveLength(1)
+    expect(checkLimits(page + limitsTable('| Size again | 1 MiB | `size` |'), code)).toHaveLength(1)
+    expect(checkLimits(page.replace('1,000 days', '1,000 weeks'), code)).toHaveLength(1)
   })
 
   it('find links to and names of files that do not exist', () => {

@@ -46,6 +46,49 @@ export function checkTable(
   return problems
 }
 
+const UNITS: Readonly<Record<string, number>> = {
+  '': 1,
+  bytes: 1,
+  characters: 1,
+  KiB: 1024,
+  MiB: 1024 ** 2,
+  GiB: 1024 ** 3,
+  ms: 1,
+  minutes: 60_000,
+  day: 86_400_000,
+  days: 86_400_000,
+}
+
+/** Converts a text such as `16 MiB + 64 KiB` or `7 days` to bytes or milliseconds. Returns NaN for any other text. */
+function quantityOf(text: string): number {
+  const terms = text.split(' + ').map((term) => {
+    const [, number, unit] = /^([\d,]+) ?(\w*)$/.exec(term) ?? []
+    return Number(number?.replaceAll(',', '')) * (UNITS[unit!] ?? Number.NaN)
+  })
+  return terms.reduce((sum, term) => sum + term)
+}
+
+/**
+ * Returns the differences between a document's limits and the code. It reads all tables whose last column is headed
+ * `Constant`, and whose second column has the value. A constant may stand in several rows, and a row may have none.
+ */
+export function checkLimits(markdown: string, limits: Readonly<Record<string, number>>): string[] {
+  const tables = markdown.split('\n\n').map((block) => block.split('\n').map(cellsOf))
+  const rows = tables.flatMap(([header, , ...body]) => (header!.at(-1) === 'Constant' ? body : []))
+  const problems: string[] = []
+  const undocumented = new Set(Object.keys(limits))
+  for (const row of rows) {
+    const [name, value] = [row.at(-1), row[1]!]
+    if (!name) continue
+    undocumented.delete(name)
+    if (!(name in limits)) problems.push(`'${name}' is in a table but not in the code`)
+    else if (quantityOf(value) !== limits[name]) {
+      problems.push(`${name}: the table says '${value}', the code ${limits[name]}`)
+    }
+  }
+  return [...problems, ...[...undocumented].map((name) => `'${name}' is in no table`)]
+}
+
 /** Returns the files that a document links to or names in back-ticks, but that do not exist. `folder` is the document's own. */
 export function checkPaths(markdown: string, folder: string, exists: (file: string) => boolean): string[] {
   const problems: string[] = []
