@@ -366,11 +366,11 @@ describe('/metrics', () => {
     expect(answer.body).toMatch(/^process_resident_memory_bytes \d+$/m)
   })
 
-  it('has no metric that is missing on the page about monitoring', async () => {
+  it('has no metric that is missing in the reference of metrics', async () => {
     const { body } = await (await serve(new HandMadeSource()))('/metrics')
     const names = [...body.matchAll(/^# TYPE (meshmq_\w+)/gm)].map(([, name]) => name!)
     expect(names).toContain('meshmq_queues')
-    const page = readFileSync(new URL('../../docs/MONITORING.md', import.meta.url), 'utf8')
+    const page = readFileSync(new URL('../../docs/reference/metrics.md', import.meta.url), 'utf8')
     const spelt = page.replaceAll(/(meshmq_\w*)\{([\w,]+)\}(\w*)/g, (_, before: string, parts: string, after: string) =>
       parts
         .split(',')

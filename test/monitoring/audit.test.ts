@@ -1,4 +1,4 @@
-/** The audit lines that docs/SECURITY.md promises, for each protocol. */
+/** The audit lines that docs/reference/logs.md promises, for each protocol. */
 import { describe, expect, it } from 'vitest'
 import { SessionAudit } from '../../node/gateway/session-audit.ts'
 import { ExpiryLog } from '../../node/logging/audit.ts'
