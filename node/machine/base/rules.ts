@@ -115,13 +115,13 @@ const firstVersions = {
   /** The cluster may have streams, and a message may name one. */
   hasStreams: 5,
   /**
-   * A partition records the offsets of markers and aborted messages, and lag counts only confirmed messages. The purge
+   * A partition records the offsets of markers and aborted messages, and lag and lengths count only confirmed messages. The purge
    * of a group, and a reader group that starts at the end, stop at an open transaction.
    */
   countsConfirmedMessages: 6,
   /** A value keeps its name when a queue or a stream gets it too, and deleting the key spares that queue or stream. */
   sharesKeyNames: 6,
-  /** A list may be pushed and popped at both ends. */
+  /** A list may be pushed and popped at both ends. Its TTL and its length limit go by arrival, not by position. */
   usesBothListEnds: 6,
   /** Lists and streams of the keyspace may have a TTL. */
   expiresAllKeys: 6,
@@ -129,13 +129,13 @@ const firstVersions = {
   hasStrictTransactions: 6,
   /** A pop that waits for a message is part of the state, and counts as use of its lists. */
   recordsBlockedPops: 6,
-  /** A list that a push has created stays after a publish to it, and a redrive of its dead letters creates it again. */
+  /** A list that a push has created stays after a publish to it or a passive declaration, and a redrive of its dead letters creates it again. */
   keepsSharedLists: 6,
   /** Streams get dead letters, and `deadLetter` may name a stream. */
   deadLettersReachStreams: 6,
   /** The defaults of the protocol that has created a queue or stream yield to a second protocol. */
   mergesDefaults: 6,
-  /** A stream gets neither more partitions nor compaction while it has consumers that could not read it then. */
+  /** A stream gets neither more partitions nor compaction while it has consumers or Redis clients that could not use it then. */
   refusesLockOuts: 6,
   /** The cluster may have consumer groups, and nodes may report which members they have heard. */
   hasConsumerGroups: 5,

@@ -17,6 +17,7 @@ import { join } from './settlement.ts'
 import { drop } from './single-messages.ts'
 import {
   ANY_TEXT,
+  FEED_WAIT_MS,
   type LoggedMessage,
   type ModelConsumer,
   type ModelGroup,
@@ -34,7 +35,6 @@ type CommandOf<T extends ControlCommand['type']> = Extract<ControlCommand, { rea
 /** The next offset of a partition in the machine's cursor, after the entry. */
 export type CursorOf = (group: ModelGroup, partition: number) => number
 
-export const FEED_WAIT_MS = 100
 const FEED_STALL_MS = 20_000
 
 function rejected(code: NonNullable<CommandResult['code']>): CommandResult {

@@ -22,7 +22,7 @@ import { lastingPriority, rememberedBy } from './dead-letters.ts'
 import { isForeign, LIMITS, noteDefaults, shareQueue, shareRetention } from './defaults.ts'
 import { acceptDeliveries, endReceives } from './deliveries.ts'
 import { queuesReached, rejectionOfExchange, streamsReached } from './exchanges.ts'
-import { applyFeed, type CursorOf, followRefills } from './groups.ts'
+import { applyFeed, type CursorOf, followRefills, refillForMove } from './groups.ts'
 import { dropOldest, hasArrivals } from './limits.ts'
 import { destinedExchange, destinedQueue, exchangeDestination, queueNameProblem, topicProblem } from './names.ts'
 import { type CommandResult, create, deleteQueue, endConsumer, isTarget, use } from './queues.ts'
@@ -263,7 +263,8 @@ export class Model extends ModelState {
     }
     for (const redrive of this.redrives) {
       const { id, nextMs, isDone } = redrive
-      if (!isDone) all.push({ atMs: nextMs, kind: 5, id, happen: () => continueRedrive(this, redrive) })
+      const refill = (most: number) => refillForMove(this, redrive.queue.group!, most)
+      if (!isDone) all.push({ atMs: nextMs, kind: 5, id, happen: () => continueRedrive(this, redrive, refill) })
     }
     for (const queue of this.queues) {
       const throttleMs = nextThrottleEndMs(this, queue)

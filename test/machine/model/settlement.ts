@@ -4,7 +4,6 @@ import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import { type SettleItem, SettleOutcome } from '../../../wire/frames/settle.ts'
 import { isFull, sizeOnLeaving } from './capacity.ts'
 import { deadLetterTargetOf, lastingPriority, trailAfter, withDeath } from './dead-letters.ts'
-import { FEED_WAIT_MS, refillForMove } from './groups.ts'
 import { endJob, forgetFailure } from './results.ts'
 import { mayHaveLettersOf } from './rights.ts'
 import { busy, hasKey, hasUnorderedTakes, isSuspect, joinTurns, undoTurn } from './round-robin.ts'
@@ -12,6 +11,7 @@ import { backoffMs } from './settings.ts'
 import {
   DEAD_LETTERS,
   type ErrorLocation,
+  FEED_WAIT_MS,
   type ModelConsumer,
   type ModelDeath,
   type ModelMessage,
@@ -307,7 +307,11 @@ export function deadLettersIn(model: ModelState, queue: ModelQueue): ModelMessag
  * Moves the next dead letters of a redrive, oldest first, one origin after the other. With a rate limit it moves a
  * batch ten times a second, or one message at a time if the rate is lower.
  */
-export function continueRedrive(model: ModelState, redrive: ModelRedrive): void {
+export function continueRedrive(
+  model: ModelState,
+  redrive: ModelRedrive,
+  refill: (most: number) => 'retry' | 'wait' | 'end',
+): void {
   const { perSecond, isMove, max = Number.POSITIVE_INFINITY } = redrive
   const isAway = ({ queue, state }: ModelMessage) => queue === redrive.queue && ['open', 'delayed'].includes(state.is)
   if (redrive.inOrder && model.messages.some(isAway)) {
@@ -323,7 +327,7 @@ export function continueRedrive(model: ModelState, redrive: ModelRedrive): void 
     const letter = nextToMove(model, redrive)
     const target = letter && targetOf(model, redrive, letter)
     if (letter === undefined && redrive.movesUnread) {
-      const next = refillForMove(model, redrive.queue.group!, most - moved)
+      const next = refill(most - moved)
       if (next === 'retry') continue
       awaitsFeed = next === 'wait'
       if (awaitsFeed) break

@@ -194,6 +194,9 @@ export interface ModelQueue {
   group?: ModelGroup
 }
 
+/** How long a receive or a move waits before it looks again for the messages of a feed. */
+export const FEED_WAIT_MS = 100
+
 export interface ModelGroup {
   readonly queue: ModelQueue
   readonly stream: ModelStream
