@@ -56,7 +56,7 @@ const projects = [
   {
     name: 'processes-isolated',
     include: files(
-      'adapters/{redis,sqs}/**/*',
+      'adapters/redis/expiry',
       'cli/check-lag',
       'client/connection/sockets',
       'peers/{peer-sockets,slow-links}',

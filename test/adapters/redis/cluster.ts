@@ -6,14 +6,13 @@ import { afterAll, beforeAll } from 'vitest'
 import { TestMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
+import { nextNumber } from '../../support/per-file.ts'
 
 export const REDIS_PORT = { redis: { listen: '127.0.0.1:0' } }
 
-let names = 0
-
 /** A key that no other test of the file uses. */
 export function newKey(): string {
-  return `test-${++names}`
+  return `test-${nextNumber()}`
 }
 
 /** Call it at the top level of a test file. The result is usable within the tests. */

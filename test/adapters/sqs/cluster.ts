@@ -4,6 +4,7 @@ import { type Message, type ReceiveMessageRequest, SQS } from '@aws-sdk/client-s
 import { afterAll, beforeAll } from 'vitest'
 import { TestMesh } from '../../integration/mesh.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
+import { nextNumber } from '../../support/per-file.ts'
 
 process.env.AWS_EC2_METADATA_DISABLED = 'true'
 process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED = 'true'
@@ -12,11 +13,9 @@ export const SQS_PORT = { sqs: { listen: '127.0.0.1:0' } }
 export const FIFO = { FifoQueue: 'true', ContentBasedDeduplication: 'true' }
 const ANY_KEY = { accessKeyId: 'any', secretAccessKey: 'any' }
 
-let names = 0
-
 /** A name that no other test of the file uses. */
 export function newName(suffix = ''): string {
-  return `test-${++names}${suffix}`
+  return `test-${nextNumber()}${suffix}`
 }
 
 export function endpointOf(mesh: TestMesh, id = 'n1'): string {
