@@ -38,15 +38,18 @@ const projects = [
     ...withProcesses,
   },
   // These fill the machine or the log to its limits, or count the work of that. Each takes seconds of CPU time.
-  { name: 'scale-isolated', include: files('machine/{growth,apply/work-count,producers/limits}', 'storage/stalls') },
+  {
+    name: 'scale-isolated',
+    include: files('machine/{growth,apply/work-count,kafka/producers/limits}', 'storage/stalls'),
+  },
   {
     name: 'scale',
     include: files(
-      'group/send-window',
+      'replica/send-window',
       'machine/{limits,machine.property,rest,checkpoint/checkpoint,streams/limits}',
       'machine/{apply/{bounded-work,work-bound},delivery/{dead-letter-bounds,dedup-release}}',
-      'machine/coordinator/limits',
-      'machine/{keyspace,producers}/random',
+      'machine/kafka/groups/limits',
+      'machine/{redis,kafka/producers}/random',
       'releases/machine',
       'storage/{compaction-bound,compaction-cuts,level-store}',
     ),
@@ -84,7 +87,7 @@ const projects = [
     name: 'quick-isolated',
     include: files(
       'client/{closing-from-within,base/{logging,unawaited-promises}}',
-      'group/body-reader',
+      'replica/body-reader',
       'testing/two-packages',
     ),
   },
@@ -92,7 +95,7 @@ const projects = [
     name: 'quick',
     include: files(
       '{client,config,logging,machine,raft,sim,storage,testing,tidy,wire}/**/*',
-      '{auth,checkpointing,core,disk,gateway,group,listeners,members,net,peers,requests,streams}/**/*',
+      '{auth,checkpointing,core,disk,gateway,listeners,members,net,peers,replica,requests,streams}/**/*',
       'tidy',
       'adapters/amqp/{ack-timeouts,codec,errors,large-bodies,local-replies,login,message,queue-arguments,unknown-arguments}',
       'adapters/amqp/definitions/*',

@@ -12,6 +12,14 @@ export type { QueueConsumer, QueueRates, UserInfo } from '../wire/frames/session
 export type { Headers } from '../wire/message/message.ts'
 export type { ExchangeKind, ExchangeSettings, ExchangeSource, ExchangeTarget } from '../wire/model/exchange.ts'
 export type {
+  AccessKey,
+  DeniedPatterns,
+  PatternRight,
+  Permissions,
+  PlainRight,
+  UserRights,
+} from '../wire/model/permissions.ts'
+export type {
   AmqpDeclaration,
   ChangeableSettings,
   DeadLetterRoute,
@@ -27,14 +35,6 @@ export type {
 } from '../wire/model/queue-settings.ts'
 export type { MessageState } from '../wire/model/queued-message.ts'
 export type { Quota, QuotaChanges, QuotaUsage, UserQuotas } from '../wire/model/quotas.ts'
-export type {
-  AccessKey,
-  DeniedPatterns,
-  PatternRight,
-  Permissions,
-  PlainRight,
-  UserRights,
-} from '../wire/model/rights.ts'
 export type { MissedPolicy, ScheduleDefinition, ScheduleProblemKind } from '../wire/model/schedule.ts'
 export type { Admin, ConsumerGroupsOptions, QueueOverride } from './admin/admin.ts'
 export type { ClusterMember, ClusterStatus } from './admin/cluster-status.ts'

@@ -1,7 +1,7 @@
 /** The layout of all pages: the name of the node, the navigation, and the login. */
 import type { ComponentType } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
-import type { Right } from '../wire/model/rights.ts'
+import type { Right } from '../wire/model/permissions.ts'
 import { Down } from './down.tsx'
 import { Login } from './login.tsx'
 import { FindMessage } from './messages/find-message.tsx'

@@ -146,7 +146,7 @@ export const limits = {
   /** The listeners for broadcasts at one node, and their different patterns. */
   broadcastListenersMax: 100_000,
   broadcastPatternsMax: 1_024,
-  /** In the keyspace (keyspace/operations.ts): the reader groups of all streams, their consumers and pending entries. */
+  /** In the keyspace (redis/operations.ts): the reader groups of all streams, their consumers and pending entries. */
   readerGroupsMax: 10_000,
   readerConsumersMax: 100_000,
   pendingEntriesMax: 1_000_000,

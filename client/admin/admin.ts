@@ -5,13 +5,13 @@ import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { BackupCursor, BackupPart, HistoryRow, Query, UserInfo } from '../../wire/frames/session.ts'
 import type { ConsumerGroupStats } from '../../wire/model/consumer-group.ts'
 import { checkPattern, checkQueueName, checkStreamName } from '../../wire/model/name-checks.ts'
+import type { AccessKey } from '../../wire/model/permissions.ts'
 import {
   type ChangeableSettings,
   type QueueSettingName,
   queueSettings,
   type SettingChanges,
 } from '../../wire/model/queue-settings.ts'
-import type { AccessKey } from '../../wire/model/rights.ts'
 import type { StreamInfo } from '../../wire/model/stream.ts'
 import { type CallOptions, signalOf } from '../base/abort.ts'
 import { deeplyDefined, defined, flag, rejectUnknown, type Settings } from '../base/options.ts'

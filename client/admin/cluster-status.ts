@@ -1,5 +1,5 @@
 /** The types of `admin.cluster`. */
-import type { Permissions } from '../../wire/model/rights.ts'
+import type { Permissions } from '../../wire/model/permissions.ts'
 
 /**
  * The status of the cluster, as one node sees it. It has the fields of that node's `/status`. A user without the

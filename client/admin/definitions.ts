@@ -17,6 +17,15 @@ import {
   rejectProblem,
 } from '../../wire/model/name-checks.ts'
 import {
+  type AccessKeyChanges,
+  type DeniedPatterns,
+  loginNameProblem,
+  PASSWORD_HASH,
+  TOKEN_DIGEST,
+  type UserRights,
+  WRAPPED_PASSWORD_HASH,
+} from '../../wire/model/permissions.ts'
+import {
   type AmqpDeclaration,
   type ChangeableSettings,
   isQueueSetting,
@@ -25,15 +34,6 @@ import {
   queueSettings,
 } from '../../wire/model/queue-settings.ts'
 import type { QuotaChanges } from '../../wire/model/quotas.ts'
-import {
-  type AccessKeyChanges,
-  type DeniedPatterns,
-  loginNameProblem,
-  PASSWORD_HASH,
-  TOKEN_DIGEST,
-  type UserRights,
-  WRAPPED_PASSWORD_HASH,
-} from '../../wire/model/rights.ts'
 import { type ScheduleDefinition, scheduleDefinitionProblem } from '../../wire/model/schedule.ts'
 import type { CallOptions } from '../base/abort.ts'
 import { rejectUnknown } from '../base/options.ts'

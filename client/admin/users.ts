@@ -4,7 +4,6 @@ import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { UserInfo } from '../../wire/frames/session.ts'
 import { rejectProblem } from '../../wire/model/name-checks.ts'
-import { QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
 import {
   type AccessKey,
   accessKeyProblem,
@@ -15,7 +14,8 @@ import {
   plainRights,
   rightProblem,
   type UserRights,
-} from '../../wire/model/rights.ts'
+} from '../../wire/model/permissions.ts'
+import { QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
 import { type CallOptions, signalOf } from '../base/abort.ts'
 import { defined, rejectUnknown, type Settings } from '../base/options.ts'
 import type { Session } from '../session.ts'

@@ -3,7 +3,7 @@
  * silently passes them over. So the client polls its permissions while the application waits for such a `closed`.
  */
 import { MeshError } from '../../wire/errors.ts'
-import { covers, overlaps, type PatternRight, type Permissions } from '../../wire/model/rights.ts'
+import { covers, overlaps, type PatternRight, type Permissions } from '../../wire/model/permissions.ts'
 import type { Clock } from '../base/clock.ts'
 import type { ClosedPromise } from '../base/closed-promise.ts'
 

@@ -299,7 +299,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     rule: 'the next run follows from the due time of the last one, so a failover leaves none out',
     edits: [
       {
-        file: 'node/group/schedule-runner.js',
+        file: 'node/replica/schedule-runner.js',
         find: 'fire(runMs, calendar.next(runMs))',
         replace: 'fire(runMs, calendar.next(nowMs))',
       },

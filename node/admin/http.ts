@@ -17,7 +17,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { MeshError } from '../../wire/errors.ts'
-import type { Right } from '../../wire/model/rights.ts'
+import type { Right } from '../../wire/model/permissions.ts'
 import { Access, type User } from '../auth/access.ts'
 import { logAudit } from '../logging/audit.ts'
 import type { Logger } from '../logging/logger.ts'

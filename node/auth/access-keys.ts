@@ -8,7 +8,7 @@
  */
 import { createHmac, randomBytes } from 'node:crypto'
 import { MeshError } from '../../wire/errors.ts'
-import type { AccessKey } from '../../wire/model/rights.ts'
+import type { AccessKey } from '../../wire/model/permissions.ts'
 
 /** Unlike Amazon's prefixes, so that nobody takes the key for one of theirs. */
 const PREFIX = 'MQ'

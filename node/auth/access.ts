@@ -16,7 +16,7 @@ import {
   missingRight,
   type Permissions,
   type Right,
-} from '../../wire/model/rights.ts'
+} from '../../wire/model/permissions.ts'
 import { systemClock } from '../base/clock.ts'
 import { type AuditEntry, FailedLoginLog, logAudit } from '../logging/audit.ts'
 import type { Logger } from '../logging/logger.ts'

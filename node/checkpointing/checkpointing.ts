@@ -13,11 +13,11 @@ import {
   type RaftDriver,
   type SnapshotMark,
 } from '../../raft/index.ts'
-import type { EntrySource } from '../group/body-reader.ts'
-import type { CheckpointKeeper } from '../group/ports.ts'
 import { CheckpointReader, IndexSet, type Machine, type RestoredState, type Segment } from '../machine/index.ts'
 import type { FetchRequest, FetchResponse } from '../peers/fetch-codec.ts'
 import type { FetchInbox } from '../peers/ports.ts'
+import type { EntrySource } from '../replica/body-reader.ts'
+import type { CheckpointKeeper } from '../replica/ports.ts'
 import { BodyFetcher } from './body-fetcher.ts'
 import { BodyRepair } from './body-repair.ts'
 import { Checkpointer, type CheckpointerOptions } from './checkpointer.ts'

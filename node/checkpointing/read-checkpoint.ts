@@ -1,7 +1,7 @@
 /** Reads back the state of the current checkpoint, chunk by chunk, when a node starts. */
 import { invariant } from '../../raft/index.ts'
-import type { RecoveredState } from '../group/group.ts'
 import { CheckpointFormatError, CheckpointReader } from '../machine/index.ts'
+import type { RecoveredState } from '../replica/replica.ts'
 import type { CheckpointStore } from './ports.ts'
 
 /**

@@ -8,10 +8,10 @@
  * still tracks them (raft/roles/follower.ts).
  */
 import type { RaftDriver } from '../../raft/index.ts'
-import type { DoubtKeeper } from '../group/ports.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { Machine } from '../machine/index.ts'
 import type { BootWitness } from '../peers/ports.ts'
+import type { DoubtKeeper } from '../replica/ports.ts'
 import type { NodeStorage } from '../storage/open-storage.ts'
 
 export interface DataLossGuardOptions {

@@ -4,8 +4,8 @@
 import type { Clock, RoleChange } from '../../raft/index.ts'
 import type { NodeConfig } from '../config/config.ts'
 import type { Gateway } from '../gateway/gateway.ts'
-import type { Group } from '../group/group.ts'
-import type { GroupObserver, MemberRole } from '../group/ports.ts'
+import type { GroupObserver, MemberRole } from '../replica/ports.ts'
+import type { Group } from '../replica/replica.ts'
 
 export interface ReadinessOptions {
   readonly config: NodeConfig

@@ -2,7 +2,6 @@
 import type { Clock, Entry } from '../../raft/index.ts'
 import type { DeadLetterNotice, OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import { allDeaths, historyOf, withHistory } from '../../wire/message/dead-letter-history.ts'
-import { type BodyReader, MessageReader } from '../group/body-reader.ts'
 import {
   type CopyPlan,
   DEAD_LETTER_COPIES_MAX,
@@ -10,6 +9,7 @@ import {
   encodeFeedFrame,
   envelopeDestination,
 } from '../machine/index.ts'
+import { type BodyReader, MessageReader } from '../replica/body-reader.ts'
 import { deadLetterInfo, withDeaths } from './dead-letter-info.ts'
 
 /** How long the feeds of other streams and groups wait for an entry that is fetched from a peer. */

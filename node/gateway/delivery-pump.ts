@@ -20,10 +20,10 @@ import {
 import type { HandlerError } from '../../wire/frames/error-table.ts'
 import { encodeSessionFrame } from '../../wire/frames/session.ts'
 import { limits } from '../../wire/limits.ts'
-import { type BodyReader, MessageReader } from '../group/body-reader.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { DeadLetterRecord, Effect } from '../machine/index.ts'
 import { type FrameSocket, sendParts } from '../net/frame-socket.ts'
+import { type BodyReader, MessageReader } from '../replica/body-reader.ts'
 import { deadLetterInfo, deathBytes, withDeaths } from './dead-letter-info.ts'
 import { type Bindings, withDispatchTopic } from './dispatch-topic.ts'
 

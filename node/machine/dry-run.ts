@@ -6,8 +6,8 @@
 
 import { LOG_HEADER_BYTES, viewOf } from '../../wire/frame.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
+import { lackOfRight } from './commands/permissions.ts'
 import { invalid } from './commands/result.ts'
-import { lackOfRight } from './commands/rights.ts'
 import { declareStream } from './commands/streams/streams.ts'
 import { commandOf } from './commands/table.ts'
 import { readFields } from './entry/msgpack-reader.ts'

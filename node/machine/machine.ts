@@ -42,20 +42,18 @@ import { CheckpointFormatError } from './checkpoint/format.ts'
 import type { RestoredState } from './checkpoint/reader.ts'
 import { captureForHash, type Hashing, hashState } from './checkpoint/state-hash.ts'
 import { recordExistingDefaults } from './commands/defaults.ts'
-import { keepsDeadLetters } from './commands/rights.ts'
-import { removeAllMembers } from './coordinator/rebalance.ts'
+import { keepsDeadLetters } from './commands/permissions.ts'
 import { createDeadLetterQueue } from './delivery/dead-letters.ts'
 import { dispatch } from './delivery/dispatch.ts'
 import { refillGroups } from './delivery/groups.ts'
 import { lastOffsetOf } from './delivery/key-writes.ts'
 import { settleArrivals } from './delivery/overflow.ts'
-import { forgetTransactionalIds, releaseBeforePublishes } from './delivery/transactions.ts'
 import { applyTtl } from './delivery/ttl.ts'
 import { DryRun } from './dry-run.ts'
 import { type EntryReader, type EntryStamp, encodeEntry, readEntry } from './entry/entry.ts'
 import { type Boot, encodeNodeCommand } from './entry/node-command.ts'
-import { brokenInvariants } from './invariants.ts'
-import { KeyspaceView } from './keyspace/view.ts'
+import { removeAllMembers } from './kafka/rules/rebalance.ts'
+import { forgetTransactionalIds, releaseBeforePublishes } from './kafka/rules/transactions.ts'
 import { endConsumer } from './lifecycle/consumers.ts'
 import { owedEffects, resumeEffects } from './lifecycle/resume.ts'
 import { closeSession } from './lifecycle/sessions.ts'
@@ -97,8 +95,9 @@ import { extraCopyBytes } from './queries/streams/copies.ts'
 import { latestOffsetsAtTime, placeOf, planLatest, type StoreView, storeViewOf } from './queries/streams/keys.ts'
 import { identityOf, outlineOf, planRead, type ReadPlan, streamInfoOf } from './queries/streams/streams.ts'
 import { contentsOf, virtualHostRows } from './queries/virtual-hosts.ts'
+import { markSharedNames } from './redis/rules/key-names.ts'
+import { KeyspaceView } from './redis/view.ts'
 import { mayHaveDeadLettersOf } from './routing/authorize.ts'
-import { markSharedNames } from './routing/keyspace.ts'
 import { detachedListenersOf, listenersOf } from './routing/responders.ts'
 import { route } from './routing/route.ts'
 import { isStored } from './routing/streams.ts'
@@ -771,9 +770,9 @@ export class Machine {
     return captureForHash(this.#state)
   }
 
-  /** The violated invariants (invariants.ts), normally none. Scans the whole state, like `stateHash`. */
-  brokenInvariants(): string[] {
-    return brokenInvariants(this.#state)
+  /** Passes the state to a function that must not change it. The tests check their invariants in this way. */
+  inspect<Result>(read: (state: State) => Result): Result {
+    return read(this.#state)
   }
 
   /** Captures the state as of the last applied entry. It can be encoded later, while further entries are applied. */

@@ -8,9 +8,9 @@
 import type { ChangeRejection, Clock, Membership, MembershipChange, RaftStatus } from '../../raft/index.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { every } from '../base/clock.ts'
-import type { VersionRegister } from '../group/ports.ts'
 import type { Logger } from '../logging/logger.ts'
 import type { MachineVersions, PeerIdentity } from '../peers/handshake.ts'
+import type { VersionRegister } from '../replica/ports.ts'
 
 const POLL_MS = 1_000
 /** How long the leader waits after it last saw an older release, milliseconds. */

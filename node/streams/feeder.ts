@@ -7,7 +7,6 @@
  */
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
-import type { GroupFeeder } from '../group/ports.ts'
 import {
   byOrder,
   type CopyPlan,
@@ -19,6 +18,7 @@ import {
   matchesAny,
   spanAround,
 } from '../machine/index.ts'
+import type { GroupFeeder } from '../replica/ports.ts'
 import type { SegmentRead, SegmentReader } from './segment-reader.ts'
 
 /** The limits of one feed. A larger message is alone in its feed. */

@@ -5,7 +5,6 @@
 import type { Clock, Entry } from '../../raft/index.ts'
 import { FrameKind, logHeader, viewOf } from '../../wire/frame.ts'
 import { nextTurn, TimeSlice } from '../base/time-slice.ts'
-import { BodyReader, type EntrySource } from '../group/body-reader.ts'
 import {
   entryWallMs,
   isMarker,
@@ -17,6 +16,7 @@ import {
   StoredFrame,
   type StreamRun,
 } from '../machine/index.ts'
+import { BodyReader, type EntrySource } from '../replica/body-reader.ts'
 import type { StreamFiles } from '../storage/stream-files.ts'
 import { type PageRange, PageWriter, pageBytes } from './page.ts'
 import type { PeerEntries } from './peer-entries.ts'

@@ -16,7 +16,6 @@ import { every } from '../base/clock.ts'
 import { PIN_MS } from '../checkpointing/install-source.ts'
 import { otherMembers } from '../checkpointing/lost-entries.ts'
 import type { SegmentKeeper } from '../checkpointing/ports.ts'
-import type { SealWriter } from '../group/ports.ts'
 import {
   isSegmentName,
   type Machine,
@@ -27,6 +26,7 @@ import {
   type StreamRun,
 } from '../machine/index.ts'
 import { FETCH_PAGES_MAX, type FetchAnswer, type PagesQuery } from '../peers/fetch-codec.ts'
+import type { SealWriter } from '../replica/ports.ts'
 import { PageStore, type PageStoreOptions, PULLS_MAX } from './page-store.ts'
 import { type ScrubberOptions, scrub } from './scrubber.ts'
 import { Sealer, type SealerOptions } from './sealer.ts'

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { Access, type KnownUser, type UserDirectory } from '../../node/auth/access.ts'
 import { digestToken, hashPassword } from '../../node/auth/passwords.ts'
-import type { Right, UserRights } from '../../wire/model/rights.ts'
+import type { Right, UserRights } from '../../wire/model/permissions.ts'
 
 const rights: readonly Right[] = ['publish', 'subscribe', 'respond', 'queues', 'observe', 'manage', 'admin']
 

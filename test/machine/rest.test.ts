@@ -1,11 +1,13 @@
 /**
  * A cluster without clients becomes idle: after a bounded number of entries it has no timer left, whatever was set up.
  */
+
 import { expect, it } from 'vitest'
 import { generateId } from '../../node/machine/entry/entry.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
 import type { SettingChanges } from '../../wire/model/queue-settings.ts'
 import { fc, runs } from '../support/property.ts'
+import { brokenInvariants } from './invariants/invariants.ts'
 import { logAndUpgrades } from './random/restarts.ts'
 import { applyToBoth } from './support/beside-model.ts'
 import { encodeFrame, entryOf, type TestFrame, WALL_AHEAD_MS } from './support/frames.ts'
@@ -66,7 +68,7 @@ it('After any log, the timers of a cluster that has lost its clients end', () =>
       apply(machine.timeMs, { kind: 'node', command: { type: 'nodeLost', node, bootId } })
     for (let i = 0; i < ENTRIES_MAX && Number.isFinite(nextMs()); i++)
       apply(Math.max(machine.timeMs, Math.ceil(nextMs())))
-    expect([nextMs(), machine.brokenInvariants()]).toEqual([Infinity, []])
+    expect([nextMs(), machine.inspect(brokenInvariants)]).toEqual([Infinity, []])
   })
   fc.assert(property, { numRuns: runs(150), endOnFailure: true })
 })

@@ -1,8 +1,8 @@
 /** The pages that the sealer writes, and what the reader finds in them. */
 import { createHash } from 'node:crypto'
 import { expect, it } from 'vitest'
-import { MessageReader } from '../../node/group/body-reader.ts'
 import { PAGE_BYTES, RECORD_HEADER_BYTES, type Segment } from '../../node/machine/index.ts'
+import { MessageReader } from '../../node/replica/body-reader.ts'
 import { PAYLOAD_BYTES } from '../../node/streams/page.ts'
 import { exchangeDestination } from '../../wire/model/destination.ts'
 import { fc, runs } from '../support/property.ts'

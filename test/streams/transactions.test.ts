@@ -1,8 +1,8 @@
 /** The transactions of producers in segments, with the sealer, the reader and the feeder. */
 import { expect, it, onTestFinished } from 'vitest'
-import { MessageReader } from '../../node/group/body-reader.ts'
+import { MessageReader } from '../../node/replica/body-reader.ts'
 import { Feeder } from '../../node/streams/feeder.ts'
-import { producerScene } from '../machine/producers/scene.ts'
+import { producerScene } from '../machine/kafka/producers/scene.ts'
 import { entryOf } from '../machine/support/frames.ts'
 import { deliveriesOf } from '../machine/support/world.ts'
 import { NodeClock } from '../simulation/node-clock.ts'

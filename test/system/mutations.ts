@@ -23,12 +23,12 @@ function under(rates: FaultRates): Patch {
 
 const router: readonly Mutation[] = [
   mutate('let go of a frame once it is sent', 'a gateway keeps frames until it sees them applied', [
-    'node/group/router.ts',
+    'node/replica/router.ts',
     '    frames.sequenced.push({ frame, last })\n',
     '',
   ]),
   mutate('forget node commands when the leader changes', 'node commands are held until they take effect', [
-    'node/group/router.ts',
+    'node/replica/router.ts',
     '    for (const { frame, backoff } of this.#commands.values()) {\n      backoff.reset()\n',
     '    this.#commands.clear()\n    for (const { frame, backoff } of this.#commands.values()) {\n      backoff.reset()\n',
   ]),
@@ -77,7 +77,7 @@ const sdk: readonly Mutation[] = [
 
 const machine: readonly Mutation[] = [
   mutate('forget the timers when leadership moves', 'timers live in the state, and each leader arms them (trap 33)', [
-    'node/group/group.ts',
+    'node/replica/replica.ts',
     '      this.proposer.begin(this.machine)\n      this.#watchTimers()\n',
     '      this.proposer.begin(this.machine)\n',
   ]),
@@ -118,7 +118,7 @@ const machine: readonly Mutation[] = [
     '',
   ]),
   mutate("let the wall clock drive the machine's time", 'no wall clock moves a timer (trap 31)', [
-    'node/group/proposer.ts',
+    'node/replica/proposer.ts',
     'return base.timeMs + (this.#options.clock.now() - base.sinceMs)',
     'return base.timeMs + Math.max(0, this.#options.wallNow() - 1_700_000_000_000 - 0 * base.sinceMs)',
   ]),
@@ -126,7 +126,7 @@ const machine: readonly Mutation[] = [
 
 const storage: readonly Mutation[] = [
   mutate('jump to a later state and tell nobody', 'after an install the sessions here hear where they stand', [
-    'node/group/group.ts',
+    'node/replica/replica.ts',
     '    this.#node.gateway.resync(effects)\n    this.#node.requests.resync()\n',
     '',
   ]),
@@ -187,7 +187,7 @@ const versions: readonly Mutation[] = [
     ['node/members/machine-upgrade.ts', 'return { version: inForce(), known,', 'return { version: known, known,'],
   ),
   mutate('miss a raise while catching up after a start', 'the rules change at the same entry on each member', [
-    'node/group/group.ts',
+    'node/replica/replica.ts',
     'if (machineVersion !== undefined) this.machine.raise(machineVersion)',
     'if (machineVersion !== undefined && this.#registered) this.machine.raise(machineVersion)',
   ]),

@@ -4,8 +4,10 @@
  *
  * The guarantees of a single log or vote are checked by test/sim, which sees every message and every write.
  */
+
 import type { Machine } from '../../node/machine/index.ts'
 import type { Entry, LogIndex, RecoveredLog, Role, Term } from '../../raft/index.ts'
+import { brokenInvariants } from '../machine/invariants/invariants.ts'
 import { contentHash } from '../simulation/log-model.ts'
 import { Violation } from '../simulation/violation.ts'
 
@@ -94,7 +96,7 @@ export class Oracle {
   compare(id: string, machine: Machine): void {
     const { appliedIndex } = machine
     // The released program has no such check.
-    const [broken] = machine.brokenInvariants?.() ?? []
+    const [broken] = machine.inspect?.(brokenInvariants) ?? []
     if (broken !== undefined) {
       throw new Violation('the machine keeps its invariants', `${id} at ${appliedIndex}: ${broken}`)
     }

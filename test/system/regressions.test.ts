@@ -7,7 +7,7 @@ import { runSeed } from './run.ts'
  * direct test, which the comments name.
  */
 const found: readonly (readonly [bug: string, seed: number])[] = [
-  // test/group/body-reader.test.ts
+  // test/replica/body-reader.test.ts
   ['entries that were read ahead and then replaced by another leader were returned as bodies', 570],
   // test/raft/bootstrap.test.ts
   ['a cluster was never bootstrapped once a crash had torn the first write of a member', 345],

@@ -15,8 +15,8 @@ interface Area {
   /** Names of the areas that its files may import, besides itself. */
   readonly may: readonly string[]
   /**
-   * Its subfolders and files, lowest first: each may import only those before it. `.` stands for everything that is
-   * not listed.
+   * Its subfolders and files, lowest first: each may import only those before it. `+` joins places into one
+   * layer, and `.` stands for everything that is not listed. The longest match decides.
    */
   readonly layers?: readonly string[]
   /** Package → the files and folders of this area that may import it. `node` stands for Node's built-ins. */
@@ -51,7 +51,7 @@ export const areas: readonly Area[] = [
     name: 'wire',
     folder: 'wire',
     may: [],
-    layers: words('. collections model keyspace values message frames'),
+    layers: words('. collections model redis values message frames'),
     packages: { msgpackr: ['wire/values/msgpack.ts'] },
   },
   // The client for Node and the nodes read and write their WebSockets in the same way.
@@ -93,8 +93,9 @@ export const areas: readonly Area[] = [
     folder: 'node/machine',
     may: ['wire'],
     layers: words(
-      'base entry backlog stream coordinator/consumer-group.ts state routing coordinator delivery lifecycle queries ' +
-        'checkpoint commands keyspace apply .',
+      'base entry backlog+sqs/state stream kafka/state redis/state state routing+redis/rules/key-names.ts ' +
+        'delivery+kafka/rules+sqs/rules/receive.ts lifecycle+redis/rules+sqs/rules queries checkpoint ' +
+        'commands+kafka/commands+sqs/commands.ts redis apply+kafka/produce.ts+redis/pipeline.ts .',
     ),
     index: 'node/machine/index.ts',
   },
@@ -114,18 +115,18 @@ export const areas: readonly Area[] = [
     },
   }),
   nodeArea('disk', 'peers'),
-  nodeArea('group', 'machine storage peers disk', { packages: { croner: ['node/group/cron-times.ts'] } }),
-  nodeArea('members', 'peers group'),
-  nodeArea('checkpointing', 'machine storage peers group'),
-  nodeArea('streams', 'machine storage peers group checkpointing', { packages: { node: ['node/streams/page.ts'] } }),
-  nodeArea('gateway', 'ws machine net group streams', { packages: { zod: ['node'] } }),
+  nodeArea('replica', 'machine storage peers disk', { packages: { croner: ['node/replica/cron-times.ts'] } }),
+  nodeArea('members', 'peers replica'),
+  nodeArea('checkpointing', 'machine storage peers replica'),
+  nodeArea('streams', 'machine storage peers replica checkpointing', { packages: { node: ['node/streams/page.ts'] } }),
+  nodeArea('gateway', 'ws machine net replica streams', { packages: { zod: ['node'] } }),
   nodeArea('admin', 'machine members', {
     packages: { node: ['node'], 'prom-client': ['node'], zod: ['node/admin/cluster.ts'] },
     index: 'node/admin/index.ts',
   }),
   nodeArea('backup', 'machine storage gateway checkpointing streams', { packages: { node: ['node'] } }),
-  nodeArea('requests', 'ws machine peers group gateway', { packages: { node: ['node/requests/nonces.ts'] } }),
-  nodeArea('core', 'machine storage peers disk group members gateway checkpointing streams admin backup requests'),
+  nodeArea('requests', 'ws machine peers replica gateway', { packages: { node: ['node/requests/nonces.ts'] } }),
+  nodeArea('core', 'machine storage peers disk replica members gateway checkpointing streams admin backup requests'),
   nodeArea('listeners', 'ws client net peers gateway admin', { packages: { node: ['node'], ws: ['node'] } }),
   nodeArea('adapter-shared', 'net listeners', {
     folder: 'node/adapters/shared',
@@ -171,7 +172,7 @@ export const areas: readonly Area[] = [
   }),
   nodeArea(
     'server',
-    'client storage net peers disk group members gateway checkpointing admin backup requests core listeners offline ' +
+    'client storage net peers disk replica members gateway checkpointing admin backup requests core listeners offline ' +
       'adapter-shared adapter-list',
     { folder: 'node', packages: { node: ['node'], nanoid: ['node/server.ts'] }, index: 'node/index.ts' },
   ),
@@ -279,7 +280,9 @@ function fileProblem(source: Source, file: string, table: readonly Area[]): stri
 }
 
 function layerProblem({ folder, layers = [] }: Area, importer: string, imported: string): string | undefined {
-  const layerOf = (file: string) => layers.find((layer) => isIn(file, `${folder}/${layer}`)) ?? '.'
+  const places = layers.flatMap((layer) => layer.split('+').map((place) => ({ place, layer })))
+  places.sort((a, b) => b.place.length - a.place.length)
+  const layerOf = (file: string) => places.find(({ place }) => isIn(file, `${folder}/${place}`))?.layer ?? '.'
   const [from, to] = [layerOf(importer), layerOf(imported)]
   return layers.indexOf(to) > layers.indexOf(from) ? `${folder}/${to} is above ${folder}/${from}` : undefined
 }

@@ -64,7 +64,7 @@ describe('the check of imports', () => {
     ['node/adapters/shared/x.ts', "import '../one/adapter.ts'", 'adapter-shared may not import adapter'],
     ['node/adapters/one/definition.ts', "import { a } from './adapter.ts'", 'import it in `load`'],
     ['node/adapters/list.ts', "import { a } from './one/adapter.ts'", 'import it in `load`'],
-    ['node/group/router.ts', "import { WebSocket } from 'ws'", 'ws is not for this file'],
+    ['node/replica/router.ts', "import { WebSocket } from 'ws'", 'ws is not for this file'],
   ])('rejects %s with %s', (file, text, problem) => {
     expect(checkArrows(sourcesOf({ ...clean, [file]: text })).join('\n')).toContain(problem)
   })

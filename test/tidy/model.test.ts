@@ -24,7 +24,10 @@ describe('the check of the model', () => {
   })
 
   it.each([
-    ["import { type Right, covers } from '../../../wire/model/rights.ts'", 'covers from wire/model/rights.ts'],
+    [
+      "import { type Right, covers } from '../../../wire/model/permissions.ts'",
+      'covers from wire/model/permissions.ts',
+    ],
     ["import * as names from '../../../wire/model/names.ts'", '* from wire/model/names.ts'],
     [
       "export { retryBackoffMs } from '../../../node/machine/delivery/backoff.ts'",

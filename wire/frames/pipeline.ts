@@ -1,5 +1,5 @@
 /**
- * The section of a pipeline: a publish frame whose messages are used by operations on the keyspace (wire/keyspace/). It
+ * The section of a pipeline: a publish frame whose messages are used by operations on the keyspace (wire/redis/). It
  * takes the place of the deliveries of a transaction (transaction-acks.ts). Pipelines exist since machine version 5.
  *
  *     u32 PIPELINE_MARK | u32 bytes of the rest | MessagePack: the list of transactions
@@ -7,7 +7,7 @@
  * The message of a value goes to its store, and has its name as the key. That of a list goes to the queue, and that of a
  * stream has its name as the topic. A pipeline without messages has one empty message with an empty topic.
  */
-import type { Transaction } from '../keyspace/operations.ts'
+import type { Transaction } from '../redis/operations.ts'
 import { encode } from '../values/msgpack.ts'
 
 /** No transaction has this many deliveries, and batches have another mark. */

@@ -5,7 +5,7 @@
  */
 import { DEFAULT_EXCHANGE } from './exchange.ts'
 import { decodeName, encodeName } from './name-escape.ts'
-import { covers, overlaps, type Permissions } from './rights.ts'
+import { covers, overlaps, type Permissions } from './permissions.ts'
 
 /** The machine version that introduced virtual hosts, the further exchange types and the higher limits. */
 export const VIRTUAL_HOSTS_VERSION = 5

@@ -1,6 +1,6 @@
 /** What the handler of a request gets beside the request. */
 import type { RawClient } from '../../../client/raw/index.ts'
-import type { Right } from '../../../wire/model/rights.ts'
+import type { Right } from '../../../wire/model/permissions.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import type { Brokers } from './brokers.ts'
 import type { ApiName, Request, Response } from './codec/types.ts'

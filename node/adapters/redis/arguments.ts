@@ -1,5 +1,5 @@
 /** Reads the arguments of commands. Each function throws an error reply if its argument is invalid. */
-import { ID_MAX, ID_PART_MAX } from '../../../wire/keyspace/entry-id.ts'
+import { ID_MAX, ID_PART_MAX } from '../../../wire/redis/entry-id.ts'
 import type { ErrorReply } from './codec/replies.ts'
 import { error, notAnInteger, syntaxError } from './errors.ts'
 

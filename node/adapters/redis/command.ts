@@ -1,9 +1,9 @@
 /** What a command is, and what it has to work with. */
 
 import type { RawClient } from '../../../client/raw/index.ts'
-import type { Condition, ListEnd, Operation, OperationType } from '../../../wire/keyspace/operations.ts'
-import type { Result } from '../../../wire/keyspace/results.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
+import type { Condition, ListEnd, Operation, OperationType } from '../../../wire/redis/operations.ts'
+import type { Result } from '../../../wire/redis/results.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import type { Args } from './arguments.ts'
 import type { Reply } from './codec/replies.ts'

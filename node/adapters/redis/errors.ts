@@ -1,6 +1,6 @@
 /** The errors of commands, in the words that clients of Redis look for. */
 import type { ErrorCode } from '../../../wire/errors.ts'
-import type { Failure } from '../../../wire/keyspace/results.ts'
+import type { Failure } from '../../../wire/redis/results.ts'
 import { ErrorReply } from './codec/replies.ts'
 
 export function error(text: string): ErrorReply {

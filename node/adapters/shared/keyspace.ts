@@ -1,6 +1,6 @@
-/** The node's services for an adapter that uses the keyspace (wire/keyspace/operations.ts). */
-import type { Transaction } from '../../../wire/keyspace/operations.ts'
-import type { Entry, EntryRun, KeyDescription, LogRange, Need, PipelineResult } from '../../../wire/keyspace/results.ts'
+/** The node's services for an adapter that uses the keyspace (wire/redis/operations.ts). */
+import type { Transaction } from '../../../wire/redis/operations.ts'
+import type { Entry, EntryRun, KeyDescription, LogRange, Need, PipelineResult } from '../../../wire/redis/results.ts'
 
 /** Reads from the node's replica, which may lag. It checks no permission. */
 interface KeyspaceReplica {

@@ -1,6 +1,6 @@
 /** The virtual hosts, queues and streams that the user of a request may see. */
 import { decodeName } from '../../../wire/model/name-escape.ts'
-import { missingRight } from '../../../wire/model/rights.ts'
+import { missingRight } from '../../../wire/model/permissions.ts'
 import {
   isConfinedToHosts,
   mayUseHost,

@@ -5,20 +5,20 @@ import { type Command, InvalidArgumentError } from 'commander'
 import type { AccessKey, Client, UserChanges, UserInfo, UserRights } from '../../../client/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { rejectProblem } from '../../../wire/model/name-checks.ts'
-import { QUOTAS, type Quota, type QuotaChanges, quotaNouns } from '../../../wire/model/quotas.ts'
 import {
   type PatternRight,
   type PlainRight,
   patternRights,
   plainRights,
   rightProblem,
-} from '../../../wire/model/rights.ts'
+} from '../../../wire/model/permissions.ts'
+import { QUOTAS, type Quota, type QuotaChanges, quotaNouns } from '../../../wire/model/quotas.ts'
 import { addSessionOptions, muteWarnings, type SessionOptions, withClient } from '../connect/connect.ts'
 import { confirm } from '../io/confirm.ts'
 import { example, printJson, printLine, printNote, printTable } from '../io/output.ts'
 import { readNewPassword } from '../io/password-prompt.ts'
 import { parseSize } from '../io/size.ts'
-import { allow, deny } from './user-rights.ts'
+import { allow, deny } from './user-permissions.ts'
 
 const TOKEN_BYTES = 32
 

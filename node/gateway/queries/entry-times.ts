@@ -1,8 +1,8 @@
 /** Caches the timestamps of log entries. An entry is read once, since its timestamp never changes. */
 import type { Clock } from '../../../raft/index.ts'
 import { viewOf } from '../../../wire/frame.ts'
-import type { BodyReader } from '../../group/body-reader.ts'
 import { entryTimeMs, entryWallMs } from '../../machine/index.ts'
+import type { BodyReader } from '../../replica/body-reader.ts'
 
 const KNOWN_MAX = 10_000
 /** The longest wait for entries that are read from disk, milliseconds. */

@@ -8,8 +8,8 @@ import type { FoundCopy, FoundMessage, MessageSearch } from '../../../wire/frame
 import { limits } from '../../../wire/limits.ts'
 import { allDeaths } from '../../../wire/message/dead-letter-history.ts'
 import { runInSlices } from '../../base/time-slice.ts'
-import { type BodyReader, MessageReader } from '../../group/body-reader.ts'
 import { entryIndexOf, type Machine, type MessageCopy, messagePosition, StoredFrame } from '../../machine/index.ts'
+import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
 import { SEARCH_MS } from './message-source.ts'
 import { readDeaths } from './peek.ts'
 

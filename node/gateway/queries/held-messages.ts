@@ -1,7 +1,7 @@
 /** Looks up the ids and topics of in-flight messages. The machine stores only their positions in the log. */
 import type { HeldMessage } from '../../../wire/frames/session.ts'
-import { type BodyReader, MessageReader } from '../../group/body-reader.ts'
 import type { InFlightMessage } from '../../machine/index.ts'
+import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
 
 /** The maximum number of messages of one answer. */
 export const HELD_MESSAGES_MAX = 1_000

@@ -2,8 +2,8 @@
 import type { Clock } from '../../../raft/index.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
-import type { BodyReader } from '../../group/body-reader.ts'
 import type { Machine } from '../../machine/index.ts'
+import type { BodyReader } from '../../replica/body-reader.ts'
 import type { PartitionReads } from './partition-reads.ts'
 
 /** The time budget of one query, milliseconds. */

@@ -3,8 +3,8 @@
  * entry is retained while the answer waits to be sent.
  */
 import type { OutgoingDelivery, DeadLetterNotice as ToldDeath } from '../../../wire/frames/deliver.ts'
-import { type BodyReader, MessageReader } from '../../group/body-reader.ts'
 import type { DeadLetterRecord, PeekedMessages } from '../../machine/index.ts'
+import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
 import { deadLetterInfo, deathBytes, withDeaths } from '../dead-letter-info.ts'
 
 /** The maximum number of messages of one answer. */

@@ -19,8 +19,6 @@ import type { ExchangeSource, ExchangeTarget } from '../../../wire/model/exchang
 import { exchangeNameProblem, queueNameProblem, routingKeyProblem, topicProblem } from '../../../wire/model/names.ts'
 import { virtualHostProblem } from '../../../wire/model/virtual-host.ts'
 import { Access, type User } from '../../auth/access.ts'
-import type { BodyReader } from '../../group/body-reader.ts'
-import type { Group } from '../../group/group.ts'
 import type {
   DeadLetterFilter,
   Destinations,
@@ -29,9 +27,11 @@ import type {
   MessageCopy,
   QueueStats,
 } from '../../machine/index.ts'
+import type { BodyReader } from '../../replica/body-reader.ts'
+import type { Group } from '../../replica/replica.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
 import type { ClientSession, QueryHandler } from '../client-session.ts'
-import { Keyspace } from '../keyspace/keyspace.ts'
+import { Keyspace } from '../redis/keyspace.ts'
 import { QueryAudit } from './audit.ts'
 import { DryRuns } from './dry-runs.ts'
 import { findMessage } from './find.ts'
@@ -44,7 +44,7 @@ import { locateMessages } from './locate.ts'
 import type { MessageSource } from './message-source.ts'
 import { PartitionReads } from './partition-reads.ts'
 import { PEEK_MESSAGES_MAX, readPeeked } from './peek.ts'
-import { QueryRights } from './rights.ts'
+import { QueryRights } from './permissions.ts'
 import { listSchedules, nextRuns } from './schedules.ts'
 import { noSuchStreamError, StreamReads } from './stream-reads.ts'
 import { findUnread, withStreams } from './unread/find.ts'

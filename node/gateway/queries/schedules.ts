@@ -2,8 +2,8 @@
 import { MeshError } from '../../../wire/errors.ts'
 import type { Query } from '../../../wire/frames/session.ts'
 import type { ScheduleInfo, SchedulePage, ScheduleProblem } from '../../../wire/model/schedule.ts'
-import { Calendar } from '../../group/calendar.ts'
 import type { Machine, Schedule } from '../../machine/index.ts'
+import { Calendar } from '../../replica/calendar.ts'
 import type { ClientSession } from '../client-session.ts'
 
 /** The maximum number of schedules in one answer. */

@@ -5,8 +5,8 @@
  */
 import { logHeader } from '../../../wire/frame.ts'
 import { auditOf } from '../commands/audit.ts'
+import { lackOfRight } from '../commands/permissions.ts'
 import { invalid } from '../commands/result.ts'
-import { lackOfRight } from '../commands/rights.ts'
 import { commandOf } from '../commands/table.ts'
 import { settleArrivals } from '../delivery/overflow.ts'
 import { readFields } from '../entry/msgpack-reader.ts'

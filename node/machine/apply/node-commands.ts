@@ -5,12 +5,12 @@
 
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
+import { loginNameProblem } from '../../../wire/model/permissions.ts'
 import { isProtocolTag } from '../../../wire/model/protocol-defaults.ts'
-import { loginNameProblem } from '../../../wire/model/rights.ts'
 import { isRun } from '../base/ranges.ts'
-import { hearMembers, noteDisruption } from '../coordinator/rebalance.ts'
 import { type Fields, isFields, readFields, type Value } from '../entry/msgpack-reader.ts'
 import type { NodeCommand } from '../entry/node-command.ts'
+import { hearMembers, noteDisruption } from '../kafka/rules/rebalance.ts'
 import {
   type AttachRejection,
   attachSession,

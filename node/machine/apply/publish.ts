@@ -26,6 +26,8 @@ import {
 import { dedupPrefix, dedupProblem, duplicateOf, remember, retainsId } from '../delivery/dedup.ts'
 import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
 import { findFull, mayReject } from '../delivery/overflow.ts'
+import { applyBatch } from '../kafka/produce.ts'
+import { applyPipeline } from '../redis/pipeline.ts'
 import { appendRoute } from '../routing/append.ts'
 import { publishAuthorizer } from '../routing/authorize.ts'
 import type { RoutingRejection } from '../routing/exchanges.ts'
@@ -44,8 +46,6 @@ import {
   sendOutcome,
 } from '../state/outcomes.ts'
 import type { Queue, Route, Session } from '../state/state.ts'
-import { applyBatch } from './batch.ts'
-import { applyPipeline } from './pipeline.ts'
 import { positionOf, reportOffsets } from './receipts.ts'
 import { applyTransaction, rejectTransaction } from './transaction.ts'
 

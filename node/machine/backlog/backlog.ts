@@ -17,8 +17,9 @@ import type { PerKeyRule } from '../../../wire/model/queue-settings.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import { SINGLE_MESSAGE_SCAN_MAX } from '../base/constants.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
+import { TakenDeadLetters } from '../sqs/state/dead-letters.ts'
 import { DeadLetterLists } from './dead-letter-lists.ts'
-import type { KeyGroup } from './key-group.ts'
+import type { KeyGroup } from './key-queue.ts'
 import { isBefore } from './key-round-robin.ts'
 import { type CapturedKeyed, hasKey, KeyedMessages } from './keyed-messages.ts'
 import { expiresMs, isSuspect, type MessageMetadata, MOMENT_MS } from './message-metadata.ts'
@@ -28,7 +29,6 @@ import { PriorityLevelOrder } from './priority-level-order.ts'
 import type { CapturedList } from './ready-list.ts'
 import { afterRemoval, type Found } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
-import { TakenDeadLetters } from './taken-letters.ts'
 
 /** A copy of a backlog, made by `capture`. An undefined list has no messages. The lists can be read only once. */
 export interface CapturedBacklog extends CapturedDelayed {

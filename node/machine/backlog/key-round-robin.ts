@@ -5,7 +5,7 @@
  * time. Keys that are added out of order are in a heap.
  */
 import { Heap } from '../base/heap.ts'
-import type { KeyGroup } from './key-group.ts'
+import type { KeyGroup } from './key-queue.ts'
 import { byOrder } from './order-key.ts'
 
 /** Two keys have the same turn only if both have turn 0. */

@@ -5,8 +5,8 @@
  */
 
 import type { DeadLetterNotice as ToldDeath } from '../../../wire/frames/deliver.ts'
-import type { ListEnd } from '../../../wire/keyspace/operations.ts'
 import { defaults } from '../../../wire/limits.ts'
+import type { ListEnd } from '../../../wire/redis/operations.ts'
 import { DEAD_LETTER_RECORDS_MAX } from '../base/constants.ts'
 
 /**

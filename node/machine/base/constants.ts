@@ -21,7 +21,7 @@ export const TIMER_RUN_MAX = 4096
  */
 export const ROUTING_PER_ENTRY_MAX = 1_048_576
 
-/** One transaction of the keyspace may look at all pending entries, and do a little more (keyspace/work.ts). */
+/** One transaction of the keyspace may look at all pending entries, and do a little more (redis/checks/work.ts). */
 export const TRANSACTION_WORK_MAX = ROUTING_PER_ENTRY_MAX + 65_536
 /** The markers and gaps that one operation passes over in a stream. */
 export const SKIPPED_RUNS_MAX = 1_000
@@ -123,7 +123,7 @@ export const MOVE_BACK_ATTEMPTS = 3
 /** With this `perKey.concurrency`, the highest one, a key orders nothing. It is the default for takes without `batchesKeys`. */
 export const UNORDERED_CONCURRENCY = 1000
 
-/** The deliveries of takes for up to this many messages are indexed (backlog/queue-takes.ts). */
+/** The deliveries of takes for up to this many messages are indexed (sqs/state/receives.ts). */
 export const INDEXED_TAKE_MAX = 10
 
 /** A dead letter can be found by a receipt of its source queue if fewer such dead letters were ready when it came. */

@@ -30,14 +30,14 @@ import {
   storedRedrives,
   storedSessions,
 } from './columns.ts'
-import { captureConsumerGroups } from './consumer-groups.ts'
 import { DedupRows } from './dedup-ids.ts'
 import { captureExchanges } from './exchanges.ts'
 import { CHECKPOINT_VERSION, inSectionOrder, Section } from './format.ts'
 import { captureGroups } from './groups.ts'
-import { captureKeyspace } from './keyspace.ts'
+import { captureConsumerGroups } from './kafka/groups.ts'
+import { captureProducers } from './kafka/producers.ts'
 import { MessageColumnWriter } from './message-columns.ts'
-import { captureProducers } from './producers.ts'
+import { captureKeyspace } from './redis.ts'
 import { captureResults } from './results.ts'
 import { HeapRows, KeyedRows, OpenRows, OutcomeRows, ReadyRows, type Rows, TableRows } from './rows.ts'
 import { captureSchedules } from './schedules.ts'

@@ -14,10 +14,10 @@ import { ATTEMPTS_MAX } from '../base/constants.ts'
 import type { Run } from '../base/ranges.ts'
 import { type Burst, RateLimiter } from '../base/rate-limiter.ts'
 import type { Timer } from '../base/timers.ts'
-import { indexDelivery, rememberRequest } from '../delivery/detach.ts'
 import { restoreTtl } from '../delivery/ttl.ts'
 import { LiveEntrySet } from '../entry/live-messages.ts'
 import { countSettings } from '../lifecycle/queues.ts'
+import { indexDelivery, rememberRequest } from '../sqs/rules/receive.ts'
 import { joinRing } from '../state/consumer-ring.ts'
 import { restorePolicy } from '../state/dispatch-policy.ts'
 import {
@@ -44,12 +44,6 @@ import {
   storedRedrives,
   storedSessions,
 } from './columns.ts'
-import {
-  restoreCommittedOffset,
-  restoreConsumerGroup,
-  restoreMember,
-  restoreMemberProtocol,
-} from './consumer-groups.ts'
 import { restoreDedupIds } from './dedup-ids.ts'
 import {
   restoreBinding,
@@ -60,9 +54,10 @@ import {
 } from './exchanges.ts'
 import { CHECKPOINT_VERSION, CheckpointFormatError, type ChunkReader, Section } from './format.ts'
 import { restoreGroup, restoreGroupOffset, restoreRemovedUnread, restoreUnmatchedUnread } from './groups.ts'
-import { keyspaceSections, restorePendingEntries } from './keyspace.ts'
+import { restoreCommittedOffset, restoreConsumerGroup, restoreMember, restoreMemberProtocol } from './kafka/groups.ts'
+import { producerSections, restoreTransactionRuns } from './kafka/producers.ts'
 import { MessageColumnReader, type MessageColumns } from './message-columns.ts'
-import { producerSections, restoreTransactionRuns } from './producers.ts'
+import { keyspaceSections, restorePendingEntries } from './redis.ts'
 import { restoreResults, restoreRunningJobs } from './results.ts'
 import { restoreSchedule } from './schedules.ts'
 import { restoreDefaults, restoreRetentionGrace, restoreStreamReader } from './sharing.ts'

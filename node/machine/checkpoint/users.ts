@@ -1,8 +1,9 @@
 /**
  * The users in a checkpoint, and the sessions that belong to them. Clusters without users have none of these sections.
  */
+
+import { type PatternRight, type PlainRight, patternRights, plainRights } from '../../../wire/model/permissions.ts'
 import { QUOTAS } from '../../../wire/model/quotas.ts'
-import { type PatternRight, type PlainRight, patternRights, plainRights } from '../../../wire/model/rights.ts'
 import type { Session, State } from '../state/state.ts'
 import type { StoredUser, Users } from '../state/users.ts'
 import { CheckpointFormatError, type ChunkReader, Section } from './format.ts'

@@ -5,10 +5,10 @@
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { limits } from '../../../wire/limits.ts'
-import { accessKeyProblem } from '../../../wire/model/rights.ts'
+import { accessKeyProblem } from '../../../wire/model/permissions.ts'
 import { settingsText } from '../checkpoint/settings.ts'
-import { isListOfMaps } from '../coordinator/fields.ts'
 import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
+import { isListOfMaps } from '../kafka/rules/group-fields.ts'
 import { isSubscription } from '../routing/authorize.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'

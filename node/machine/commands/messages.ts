@@ -8,16 +8,16 @@ import { watchRemoval } from '../delivery/dispatch.ts'
 import { capacityOf } from '../delivery/overflow.ts'
 import { transfer } from '../delivery/redrive.ts'
 import { isFields, type Value } from '../entry/msgpack-reader.ts'
-import { recreateList } from '../lifecycle/recreate-list.ts'
 import { type Located, locate, promoteMessage, removeMessage } from '../lifecycle/single-messages.ts'
 import { removeUnread } from '../lifecycle/unread-messages.ts'
+import { recreateList } from '../redis/rules/recreate-list.ts'
 import { lackOfQueue, mayHaveDeadLettersOf } from '../routing/authorize.ts'
 import { onlyFromStream } from '../routing/streams.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
 import type { Queue, Session, State } from '../state/state.ts'
+import { redriveUser } from './permissions.ts'
 import { invalid, noSuchQueue, notYours, onQueue } from './result.ts'
-import { redriveUser } from './rights.ts'
 
 export const removeMessages = onQueue((context, queue, session, { messages, release }) => {
   if (release !== undefined && !isRememberedId(release)) return invalid('release is not a dedupId with its message')

@@ -32,7 +32,8 @@ import {
 } from '../lifecycle/queues.ts'
 import { unreadBy } from '../queries/groups.ts'
 import { countsOf } from '../queries/stats.ts'
-import { keepLists } from '../routing/keyspace.ts'
+import { keepLists } from '../redis/rules/key-names.ts'
+import { dropDetached } from '../sqs/commands.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
 import type { Rejection } from '../state/outcomes.ts'
@@ -47,7 +48,6 @@ import {
   readDefaults,
   recordDefaults,
 } from './defaults.ts'
-import { dropDetached } from './detached.ts'
 import {
   boundGroup,
   type CommandResult,

@@ -10,8 +10,8 @@ import { readyIn } from '../queries/groups.ts'
 import { onlyFromStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type Queue, Redrive, type Session } from '../state/state.ts'
+import { redriveUser } from './permissions.ts'
 import { type CommandResult, invalid, isIn, limitExceeded, noSuchQueue, notYours, onQueue } from './result.ts'
-import { redriveUser } from './rights.ts'
 
 /** The maximum `perSecond` of a redrive. */
 const PER_SECOND_MAX = 1_000_000

@@ -1,7 +1,7 @@
 /** Commands that set, remove and run schedules. They check their own rights, which depend on the schedule's owner. */
 
 import { limits } from '../../../wire/limits.ts'
-import { loginNameProblem } from '../../../wire/model/rights.ts'
+import { loginNameProblem } from '../../../wire/model/permissions.ts'
 import { type ScheduleDefinition, scheduleDefinitionProblem, scheduleIdProblem } from '../../../wire/model/schedule.ts'
 import type { Fields } from '../entry/msgpack-reader.ts'
 import { keepList } from '../lifecycle/queue-expiry.ts'

@@ -5,20 +5,20 @@
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
-import { deleteConsumerGroup } from '../coordinator/lifecycle.ts'
-import { joinConsumerGroup, leaveConsumerGroup, syncConsumerGroup } from '../coordinator/members.ts'
-import { commitOffsets, deleteOffsets } from '../coordinator/offsets.ts'
 import type { Value } from '../entry/msgpack-reader.ts'
+import { joinConsumerGroup, leaveConsumerGroup, syncConsumerGroup } from '../kafka/commands/members.ts'
+import { addToTransaction, commitInTransaction, finishTransaction, initProducer } from '../kafka/commands/producers.ts'
+import { deleteConsumerGroup } from '../kafka/rules/group-lifecycle.ts'
+import { commitOffsets, deleteOffsets } from '../kafka/rules/offsets.ts'
 import { closeSession } from '../lifecycle/sessions.ts'
+import { settleDetached, take } from '../sqs/commands.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Session } from '../state/state.ts'
 import { cancel, consume, limitChannel, receive } from './consumers.ts'
-import { settleDetached, take } from './detached.ts'
 import { bindExchange, configureExchange, declareExchange, deleteExchange, unbindExchange } from './exchanges.ts'
 import { declareGroup, seekGroup } from './groups.ts'
 import { promoteMessages, redriveMessages, removeMessages } from './messages.ts'
 import { overrideSettings } from './overrides.ts'
-import { addToTransaction, commitInTransaction, finishTransaction, initProducer } from './producers.ts'
 import {
   addBinding,
   configureQueue,

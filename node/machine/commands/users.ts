@@ -3,7 +3,6 @@
  * generate a random salt nor run a slow hash function.
  */
 import { limits } from '../../../wire/limits.ts'
-import { QUOTAS, type QuotaChanges, quotaProblem, type UserQuotas } from '../../../wire/model/quotas.ts'
 import {
   accessKeyProblem,
   type DeniedPatterns,
@@ -14,7 +13,8 @@ import {
   TOKEN_DIGEST,
   type UserRights,
   WRAPPED_PASSWORD_HASH,
-} from '../../../wire/model/rights.ts'
+} from '../../../wire/model/permissions.ts'
+import { QUOTAS, type QuotaChanges, quotaProblem, type UserQuotas } from '../../../wire/model/quotas.ts'
 import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
 import { endForbidden } from '../lifecycle/revocation.ts'
 import type { ApplyContext } from '../state/apply-context.ts'

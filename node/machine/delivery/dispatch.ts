@@ -9,12 +9,12 @@
 import { type DeadLetterRecord, isSuspect, type MessageMetadata, withTake } from '../backlog/message-metadata.ts'
 import { type MessageRun, withMetadata } from '../backlog/order-key.ts'
 import { ATTEMPTS_MAX } from '../base/constants.ts'
-import { idleListKeptMs } from '../base/key-state.ts'
+import { idleListKeptMs } from '../redis/state/key-state.ts'
+import { detach, hasUnorderedTakes, takenRows } from '../sqs/rules/receive.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { advanceRing, joinRing, leaveRing, nextInRing, ringMembers } from '../state/consumer-ring.ts'
 import { countDelivered, rateCapacityOf, setThrottleTimer } from '../state/dispatch-policy.ts'
 import { type Channel, type Consumer, currentAttachment, type Queue, type State, settingOf } from '../state/state.ts'
-import { detach, hasUnorderedTakes, takenRows } from './detach.ts'
 
 /** Marks the queue for dispatch before the entry ends. */
 export function markDirty(state: State, queue: Queue): void {

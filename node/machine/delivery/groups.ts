@@ -17,7 +17,6 @@ import {
   REFILL_WORK_MAX,
 } from '../base/constants.ts'
 import { storedDestinationOf } from '../routing/dead-letters.ts'
-import { recordUnmatched } from '../routing/unmatched.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { orderedIn } from '../state/priorities.ts'
 import { addSizes } from '../state/size-estimate.ts'
@@ -28,6 +27,7 @@ import { isMarker, type LoggedRun } from '../stream/tail.ts'
 import { dispatch, markDirty, nextConsumer } from './dispatch.ts'
 import { enqueue, ttlOf } from './enqueue.ts'
 import { countsBytes, settleArrivals } from './overflow.ts'
+import { recordUnmatched } from './unmatched.ts'
 
 /**
  * Call it at the end of an entry. The groups that exceed the entry's budget stay among the dirty queues. Returns their

@@ -8,7 +8,7 @@ import type { Rejection } from '../state/outcomes.ts'
 import type { Route, State, Stream } from '../state/state.ts'
 import { envelopeOf } from '../stream/envelope.ts'
 import { partitionOf } from '../stream/partitioner.ts'
-import { charactersMaxOf, latestKeyOf } from './latest.ts'
+import { charactersMaxOf, latestKeyOf } from './compaction.ts'
 
 /** The most keys without messages that one message frees. */
 const FORGOTTEN_KEYS_MAX = 16

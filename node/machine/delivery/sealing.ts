@@ -13,10 +13,10 @@ import {
   TAIL_RUNS_MAX,
 } from '../base/constants.ts'
 import { PAGE_BYTES, pagesFor, type Segment, segmentName } from '../base/segment.ts'
-import { recordUnmatchedBeforeSeal } from '../routing/unmatched.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { State, Stream } from '../state/state.ts'
 import type { Tail } from '../stream/tail.ts'
+import { recordUnmatchedBeforeSeal } from './unmatched.ts'
 
 /** A tail is sealed when it has this share of a segment. */
 const TAIL_SHARE = 1 / 4

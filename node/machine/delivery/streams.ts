@@ -15,8 +15,8 @@ import { type Envelope, envelopeOf } from '../stream/envelope.ts'
 import type { Partition } from '../stream/partition.ts'
 import { partitionOf } from '../stream/partitioner.ts'
 import { type LoggedRun, MARKER, RUN_BYTES_MAX } from '../stream/tail.ts'
+import { compact, expireLatest, latestKeyOf, putLatest } from './compaction.ts'
 import { markDirty } from './dispatch.ts'
-import { compact, expireLatest, latestKeyOf, putLatest } from './latest.ts'
 import { sealIfDue } from './sealing.ts'
 
 export const tooManyDelayed: Rejection = {

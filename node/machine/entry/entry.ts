@@ -28,7 +28,7 @@ export interface EntryStamp {
   readonly timeMs: number
   /**
    * The cluster's wall clock, for message timestamps. It does not advance while the real clock is slightly behind the
-   * last stamp, and before machine version 5 while it is behind at all (node/group/proposer.ts).
+   * last stamp, and before machine version 5 while it is behind at all (node/replica/proposer.ts).
    */
   readonly wallMs: number
   /** The unadjusted wall clock, which may go back. Scheduled messages use it. Undefined: the same as `wallMs`. */

@@ -3,9 +3,10 @@
  * consumer, including receives, or a blocked pop. Declaring it, changing its settings and counting its messages also count
  * as use. A queue that a push has created is checked in the same way, and deleted only if it is empty.
  */
-import { idleListKeptMs } from '../base/key-state.ts'
+
 import { DEAD_LETTERS } from '../delivery/dead-letters.ts'
-import { makePermanent } from '../routing/keyspace.ts'
+import { makePermanent } from '../redis/rules/key-names.ts'
+import { idleListKeptMs } from '../redis/state/key-state.ts'
 import { type Queue, type State, settingOf } from '../state/state.ts'
 
 /** Restarts the queue's expiry timer after a use, or stops it while the queue has consumers. */

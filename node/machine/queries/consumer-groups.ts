@@ -1,10 +1,10 @@
 /** The lag of consumer groups, and of the reader groups of the keyspace. */
 
 import type { ConsumerGroupStats } from '../../../wire/model/consumer-group.ts'
-import type { ConsumerGroup } from '../coordinator/consumer-group.ts'
+import type { ConsumerGroup } from '../kafka/state/groups.ts'
+import type { ReaderGroup } from '../redis/state/group.ts'
 import type { State, Stream } from '../state/state.ts'
 import { missedAt } from '../stream/group-progress.ts'
-import type { ReaderGroup } from '../stream/reader-group.ts'
 
 /**
  * Yields the rows of each group whose name comes after `after`, in the order of names. `only` names one stream. Entries

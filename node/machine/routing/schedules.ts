@@ -1,6 +1,6 @@
 /** Where the messages of a schedule go, with the rights of its owner. */
 
-import { missingRight } from '../../../wire/model/rights.ts'
+import { missingRight } from '../../../wire/model/permissions.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { destinationOf, type Schedule } from '../state/schedules.ts'
 import type { Route, State } from '../state/state.ts'

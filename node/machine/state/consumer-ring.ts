@@ -3,8 +3,9 @@
  * delivery does not depend on the number of consumers. Most consumers have priority 0. Their ring begins at
  * `Queue.ring`, and the other rings at `Queue.otherRings`.
  */
-import { takesOf } from '../backlog/queue-takes.ts'
+
 import type { Heap } from '../base/heap.ts'
+import { takesOf } from '../sqs/state/receives.ts'
 import type { Consumer, Queue } from './state.ts'
 
 /** Returns the consumer that is served next, from the ring with the highest priority. */

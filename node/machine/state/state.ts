@@ -6,37 +6,37 @@
  * deterministic, also in a restored state that is filled in that order (trap 31).
  *
  * This file has only data and simple accessors. The rules are in the other folders, and the invariants in
- * invariants.ts.
+ * test/machine/invariants/invariants.ts.
  */
 
 import { Deque } from '../../../wire/collections/deque.ts'
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
-import type { ListEnd } from '../../../wire/keyspace/operations.ts'
 import { limits } from '../../../wire/limits.ts'
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { ProtocolDefaults } from '../../../wire/model/protocol-defaults.ts'
 import type { AmqpDeclaration, ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
+import type { ListEnd } from '../../../wire/redis/operations.ts'
 import { Backlog } from '../backlog/backlog.ts'
-import type { QueueTakes } from '../backlog/queue-takes.ts'
 import { UnackedDeliveries } from '../backlog/unacked.ts'
-import { BlockedPops } from '../base/blocked-pops.ts'
 import { Endpoints } from '../base/endpoints.ts'
 import type { Heap } from '../base/heap.ts'
-import type { KeyState } from '../base/key-state.ts'
 import type { Runs } from '../base/ranges.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
 import { rulesOf } from '../base/rules.ts'
 import { Timer, Timers } from '../base/timers.ts'
-import { type ConsumerGroupDue, ConsumerGroups } from '../coordinator/consumer-group.ts'
+import { type ConsumerGroupDue, ConsumerGroups } from '../kafka/state/groups.ts'
+import { type Producer, Producers } from '../kafka/state/producers.ts'
+import { BlockedPops } from '../redis/state/blocked-pops.ts'
+import { type ReaderGroup, ReaderTotals } from '../redis/state/group.ts'
+import type { KeyState } from '../redis/state/key-state.ts'
+import type { QueueTakes } from '../sqs/state/receives.ts'
+import { Latest } from '../stream/compacted.ts'
 import { Cursor } from '../stream/cursor.ts'
 import { type DelayedRun, DelayedSum, delayedRuns } from '../stream/delayed-runs.ts'
 import { KeyOffsets } from '../stream/key-offsets.ts'
-import { Latest } from '../stream/latest.ts'
 import type { Partition } from '../stream/partition.ts'
-import { type Producer, Producers } from '../stream/producers.ts'
-import { type ReaderGroup, ReaderTotals } from '../stream/reader-group.ts'
 import { StreamTotals } from '../stream/totals.ts'
 import { DedupIds } from './dedup/ids.ts'
 import type { Attachment } from './effect.ts'
@@ -281,7 +281,7 @@ export class Consumer {
   timedOutMs = Number.POSITIVE_INFINITY
   /** A receive that has got its messages. It ends when all of them are settled or requeued. */
   served = false
-  /** A receive whose deliveries are detached (delivery/detach.ts). */
+  /** A receive whose deliveries are detached (sqs/rules/receive.ts). */
   isTake = false
   /** A take that gets several messages of a key at once. */
   batchesKeys = false

@@ -3,7 +3,7 @@
  * access key, of which it has only the id. Each session belongs to its user, or to no user if its client logged in with
  * a token of the configuration.
  */
-import type { UserQuotas } from '../../../wire/model/quotas.ts'
+
 import {
   type DeniedPatterns,
   isAllowed,
@@ -12,7 +12,8 @@ import {
   plainRights,
   type Right,
   type UserRights,
-} from '../../../wire/model/rights.ts'
+} from '../../../wire/model/permissions.ts'
+import type { UserQuotas } from '../../../wire/model/quotas.ts'
 import { ROUTES_CACHED_MAX } from '../base/constants.ts'
 import { Tally } from '../base/tally.ts'
 

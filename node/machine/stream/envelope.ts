@@ -1,8 +1,8 @@
 /** What a stream stores about a message beside its bytes. All messages of a run have the same envelope. */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
-import { idAtTime } from '../../../wire/keyspace/entry-id.ts'
 import { deliveredDestination, exchangeDestination } from '../../../wire/model/destination.ts'
+import { idAtTime } from '../../../wire/redis/entry-id.ts'
 import { ID_BYTES, MESSAGE_HEADER_BYTES, PREVIOUS_BYTES, RECORD_HEADER_BYTES } from '../base/segment.ts'
 
 export interface Envelope {

@@ -5,10 +5,10 @@
  * Transactions give a partition several ends. All protocols take them from here: `stable`, `readableEnd`, `confirmedEnd`,
  * and `countFrom` for lag.
  */
-import { ID_MAX, idAtTime } from '../../../wire/keyspace/entry-id.ts'
+import { ID_MAX, idAtTime } from '../../../wire/redis/entry-id.ts'
 import { partitionPoint } from '../base/binary-search.ts'
 import type { Segment } from '../base/segment.ts'
-import type { Latest } from './latest.ts'
+import type { Latest } from './compacted.ts'
 import { isInSpans, OffsetSet, type Span, spanAfter, spanAround } from './spans.ts'
 import { type LoggedRun, Tail } from './tail.ts'
 import { PartitionTransactions } from './transactions.ts'

@@ -1,5 +1,5 @@
 /** Sums over all streams, for their limits. */
-import type { Latest } from './latest.ts'
+import type { Latest } from './compacted.ts'
 import type { Partition } from './partition.ts'
 
 export class StreamTotals {

@@ -1,6 +1,6 @@
 /** A read of sealed entries, while another client moves its group between each attempt and the log. */
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { Keyspace } from '../../../node/gateway/keyspace/keyspace.ts'
+import { Keyspace } from '../../../node/gateway/redis/keyspace.ts'
 import { limits } from '../../../wire/limits.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { newKey, redisAt, useCluster } from './cluster.ts'

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { ASSIGNMENTS_PER_ENTRY_MAX, TIMER_RUN_MAX, WORK_PER_ENTRY_MAX } from '../../../node/machine/base/constants.ts'
 import type { Effect } from '../../../node/machine/index.ts'
 import { limits } from '../../../wire/limits.ts'
+import { brokenInvariants } from '../invariants/invariants.ts'
 import { MirroredWorld } from '../support/checkpoints.ts'
 import { encodeFrame, entryOf, type TestFrame } from '../support/frames.ts'
 import { type Client, codeOf, deliveriesOf, messagesOf, receivedOf, staleOf, World } from '../support/world.ts'
@@ -238,7 +239,7 @@ describe('more due messages than one entry may process', () => {
     expect(world.machine.nextTimerMs()).toBe(world.machine.timeMs + 1)
     const rest: Effect[] = []
     while (stats().delayed > 0) {
-      expect(world.machine.brokenInvariants()).toEqual([])
+      expect(world.machine.inspect(brokenInvariants)).toEqual([])
       expect(rest).toEqual([])
       rest.push(...world.advance(1))
     }

@@ -1,7 +1,7 @@
 /** Dead letters that a publish frame causes, in a queue that also gets messages of that frame. */
 import { describe, expect, it } from 'vitest'
-import { MessageReader } from '../../../node/group/body-reader.ts'
 import { compactEntry, messagePosition, TRANSACTION_ERRORS_AT } from '../../../node/machine/index.ts'
+import { MessageReader } from '../../../node/replica/body-reader.ts'
 import { EntryType } from '../../../raft/index.ts'
 import { bytesOf, restoredFrom } from '../support/checkpoints.ts'
 import { listAll } from '../support/listings.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
-import type { Operation } from '../../../wire/keyspace/operations.ts'
-import { pipelineFrame } from '../keyspace/client.ts'
+import type { Operation } from '../../../wire/redis/operations.ts'
+import { pipelineFrame } from '../redis/client.ts'
 import { MirroredWorld } from '../support/checkpoints.ts'
 import { scene } from '../support/scene.ts'
 import { codeOf } from '../support/world.ts'

@@ -1,7 +1,9 @@
 /** The opaque setting in which adapters keep what their protocol knows about a queue. */
+
 import { expect, it } from 'vitest'
 import { limits } from '../../../wire/limits.ts'
 import type { ProtocolSettings } from '../../../wire/model/queue-settings.ts'
+import { brokenInvariants } from '../invariants/invariants.ts'
 import { scene } from '../support/scene.ts'
 import { codeOf, typesOf, World } from '../support/world.ts'
 
@@ -65,7 +67,7 @@ it('shares a limit with those of other queues, which small ones do not count tow
   expect([set('last', free + left + 1), set('last', free + left)]).toEqual(['LimitExceeded', 'ok'])
   expect([set('new', free + 1), set('new', free), set('q0', most)]).toEqual(['LimitExceeded', 'ok', 'ok'])
   client.control({ type: 'deleteQueue', queue: 'q0' })
-  expect([set('new', most), world.machine.brokenInvariants()]).toEqual(['ok', []])
+  expect([set('new', most), world.machine.inspect(brokenInvariants)]).toEqual(['ok', []])
 })
 
 it.each(['of its owner', 'without a right'])('counts as work of small commands %s that read it', (whose) => {

@@ -1,4 +1,5 @@
 /** Single messages in queues that are longer than those of the random logs: blocks, heaps and pools are split. */
+
 import { describe, expect, it } from 'vitest'
 import { SINGLE_MESSAGE_SCAN_MAX } from '../../../node/machine/base/constants.ts'
 import type { QueuedCopy } from '../../../node/machine/index.ts'
@@ -6,6 +7,7 @@ import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import type { MessageState } from '../../../wire/model/queued-message.ts'
 import { expectEqual } from '../../support/equal.ts'
 import { Random } from '../../support/random.ts'
+import { brokenInvariants } from '../invariants/invariants.ts'
 import { bytesOf, hexOf, restoredFrom } from '../support/checkpoints.ts'
 import { finish, listAll } from '../support/listings.ts'
 import { DEAD_LETTERS, scene } from '../support/scene.ts'
@@ -47,7 +49,7 @@ describe('a long queue', () => {
       left = left.filter((each) => !chosen.includes(each))
     }
     expectEqual(namesOf(list(state)), namesOf(left))
-    expectEqual(world.machine.brokenInvariants(), [])
+    expectEqual(world.machine.inspect(brokenInvariants), [])
     expect(twin.stateHash()).toBe(world.machine.stateHash())
     expect(hexOf(bytesOf(captured)) === before).toBe(true)
   })

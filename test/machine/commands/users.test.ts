@@ -1,10 +1,12 @@
 /** The machine authorizes log frames by the rights of their users. */
+
 import { beforeEach, describe, expect, it } from 'vitest'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { limits } from '../../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { exchangeDestination, queueDestination } from '../../../wire/model/destination.ts'
-import type { UserRights } from '../../../wire/model/rights.ts'
+import type { UserRights } from '../../../wire/model/permissions.ts'
+import { brokenInvariants } from '../invariants/invariants.ts'
 import { bytesOf, hexOf, restoredFrom } from '../support/checkpoints.ts'
 import { type Client, codeOf, World } from '../support/world.ts'
 
@@ -115,7 +117,7 @@ describe('a command', () => {
     expect(codeOf(ann.control(command))).toBe('Forbidden')
     setRights('ann', { queues: [], subscribe: [], respond: [], manage: false, ...enough })
     expect(codeOf(ann.control(command))).toBe('ok')
-    expect(world.machine.brokenInvariants()).toEqual([])
+    expect(world.machine.inspect(brokenInvariants)).toEqual([])
   })
 })
 
@@ -199,7 +201,7 @@ describe('a subscription', () => {
         reason: expect.stringContaining("'subscribe' for 'a.b'"),
       }),
     )
-    expect(world.machine.brokenInvariants()).toEqual([])
+    expect(world.machine.inspect(brokenInvariants)).toEqual([])
   })
 
   it('ends without a line in the audit log', () => {
@@ -315,7 +317,7 @@ it('A checkpoint has the users and who owns which session', () => {
   const chunks = bytesOf(world.machine.checkpoint())
   const restored = restoredFrom(chunks)
   expect(hexOf(restored.checkpoint().chunks())).toBe(hexOf(chunks))
-  expect(restored.brokenInvariants()).toEqual([])
+  expect(restored.inspect(brokenInvariants)).toEqual([])
   expect(restored.userWithToken(digestOf('a'))?.rights).toEqual(world.machine.user('ann')!.rights)
   const forbidden = ann.publishFrame('c')
   const outcome = codeOf(world.apply(forbidden))
@@ -339,7 +341,7 @@ describe('access keys', () => {
     expect([1, 2].map((number) => restored.userWithAccessKey(idOf(number))?.name)).toEqual(['bob', 'ann'])
     operator.control({ type: 'removeUser', user: 'ann' })
     expect(world.machine.userWithAccessKey(idOf(2))).toBeUndefined()
-    expect(world.machine.brokenInvariants()).toEqual([])
+    expect(world.machine.inspect(brokenInvariants)).toEqual([])
   })
 
   it('are validated and limited', () => {

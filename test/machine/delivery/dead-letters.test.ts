@@ -1,8 +1,10 @@
 /** Dead letters: where they go, what they record, and how they are redriven. */
+
 import { describe, expect, it } from 'vitest'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { SettingChanges } from '../../../wire/model/queue-settings.ts'
+import { brokenInvariants } from '../invariants/invariants.ts'
 import { WALL_AHEAD_MS } from '../support/frames.ts'
 import { type Client, codeOf, deliveriesOf, messagesOf, resultOf, World } from '../support/world.ts'
 
@@ -133,7 +135,7 @@ describe('A dead letter', () => {
     const [effect] = deliveriesOf(client.consume(DEAD_LETTERS).effects)
     const died = effect!.deaths![0]!.map(({ queue }) => queue)
     expect(died).toEqual([...queues.slice(7).reverse(), 'q0'])
-    expect(world.machine.brokenInvariants()).toEqual([])
+    expect(world.machine.inspect(brokenInvariants)).toEqual([])
   })
 })
 

@@ -2,6 +2,7 @@
  * Messages that are enqueued other than by a publish sort after all earlier messages, though their bodies are older.
  * The tests move messages in the state itself, between two entries, as apply would.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import { describe, expect, it } from 'vitest'
 import { publishedNumber } from '../../../node/machine/backlog/order-key.ts'
@@ -13,6 +14,7 @@ import { Queue, State } from '../../../node/machine/state/state.ts'
 import { limits } from '../../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { fc, runs } from '../../support/property.ts'
+import { brokenInvariants } from '../invariants/invariants.ts'
 import { bytesOf, hexOf } from '../support/checkpoints.ts'
 import { type Client, deliveriesOf, World } from '../support/world.ts'
 
@@ -49,7 +51,7 @@ class MovingWorld extends World {
 
   override applyBytes(entry: Uint8Array): Effect[] {
     const effects = super.applyBytes(entry)
-    expect(this.machine.brokenInvariants()).toEqual([])
+    expect(this.machine.inspect(brokenInvariants)).toEqual([])
     expect(isDeepStrictEqual(this.#twin.apply(this.entries.length, 1, entry), effects)).toBe(true)
     expect(this.#twin.stateHash()).toBe(this.machine.stateHash())
     return effects

@@ -1,4 +1,5 @@
 /** Reports in settle frames, the limits of results, and their values in the log. */
+
 import { describe, expect, it } from 'vitest'
 import { addResult } from '../../../node/machine/delivery/results.ts'
 import {
@@ -18,6 +19,7 @@ import {
   withoutValues,
 } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
+import { brokenInvariants } from '../invariants/invariants.ts'
 import { bytesOf, restoredFrom } from '../support/checkpoints.ts'
 import { encodeFrame, entryOf } from '../support/frames.ts'
 import { scene } from '../support/scene.ts'
@@ -70,7 +72,7 @@ describe('a settle frame with reports', () => {
       const machine = restoredFrom(chunks)
       const damaged = frame.with(at, frame[at]! ^ 0xff)
       machine.apply(100, 1, entryOf(world.timeMs, [damaged, withoutValues(damaged)]))
-      expect(restoredFrom(bytesOf(machine.checkpoint())).brokenInvariants()).toEqual([])
+      expect(restoredFrom(bytesOf(machine.checkpoint())).inspect(brokenInvariants)).toEqual([])
     }
   })
 
@@ -140,7 +142,7 @@ describe('the limits of results', () => {
     const { machine } = world
     expect(['q', 'large'].map((queue) => machine.queueStats(queue)!.storedResults)).toEqual([2, count - 1])
     expect(machine.jobs('large')!.result({ session: 9, sequence: 1 })).toBeUndefined()
-    expect(machine.brokenInvariants()).toEqual([])
+    expect(machine.inspect(brokenInvariants)).toEqual([])
   })
 
   it('spread the expiry of many results over entries, also across a checkpoint', () => {
@@ -160,7 +162,7 @@ describe('the limits of results', () => {
     expect(count).toBeGreaterThan(0)
     expect(count).toBeLessThan(5000)
     const twin = restoredFrom(bytesOf(world.machine.checkpoint()))
-    expect([twin.nextTimerMs(), twin.brokenInvariants()]).toEqual([world.machine.nextTimerMs(), []])
+    expect([twin.nextTimerMs(), twin.inspect(brokenInvariants)]).toEqual([world.machine.nextTimerMs(), []])
     runTimers(world.timeMs + 10)
     expect(world.machine.resultTotals).toEqual({ count: 0, bytes: 0 })
   })

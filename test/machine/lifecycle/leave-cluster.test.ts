@@ -1,6 +1,8 @@
 /** A state that continues in another cluster: no client and no node of the former one is left in it. */
+
 import { expect, it } from 'vitest'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
+import { brokenInvariants } from '../invariants/invariants.ts'
 import { bytesOf, restoredFrom } from '../support/checkpoints.ts'
 import { World } from '../support/world.ts'
 
@@ -16,7 +18,7 @@ it('All sessions end gracefully, and their messages are requeued in order', () =
   const index = machine.appliedIndex + 2 ** 30
   expect(machine.inFlight('jobs', 9)).toHaveLength(2)
   machine.leaveCluster(index)
-  expect(machine.brokenInvariants()).toEqual([])
+  expect(machine.inspect(brokenInvariants)).toEqual([])
   expect(machine.queueNames()).toEqual(['jobs', 'meshmq.dead-letters'])
   expect(machine.queueStats('jobs')).toMatchObject({ ready: 3, unsettled: 0, consumers: 0 })
   const { positions, attempts } = machine.peek('jobs', 9)!
@@ -43,7 +45,7 @@ it.each([3, MACHINE_VERSION])(
     second.detach()
     const { machine } = world
     machine.leaveCluster(2 ** 30)
-    expect(machine.brokenInvariants()).toEqual([])
+    expect(machine.inspect(brokenInvariants)).toEqual([])
     expect(machine.queueStats('own')).toBeUndefined()
     const restored = restoredFrom(bytesOf(machine.checkpoint()))
     expect(restored.queueStats('jobs')).toMatchObject({ durable: false, ready: 3, unsettled: 0, consumers: 0 })

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { limits } from '../../../wire/limits.ts'
 import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { queueDestination } from '../../../wire/model/destination.ts'
+import { brokenInvariants } from '../invariants/invariants.ts'
 import { codeOf, deliveriesOf, messagesOf, resultOf, typesOf, World } from '../support/world.ts'
 
 describe('a queue', () => {
@@ -335,7 +336,7 @@ describe('an exclusive queue whose owner was killed', () => {
     expect(owner.attach()).toMatchObject([{ type: 'attached', consumers: [] }])
     owner.control({ type: 'closeSession' })
     expect(world.machine.queueNames()).toEqual(['meshmq.dead-letters', 'q'])
-    expect(world.machine.brokenInvariants()).toEqual([])
+    expect(world.machine.inspect(brokenInvariants)).toEqual([])
   })
 
   it('stays with its owner by the rules of version 3, and if the next client wants another queue', () => {
@@ -394,6 +395,6 @@ describe('a queue that is purged', () => {
     expect(world.machine.queueStats('q')).toMatchObject({ ready: 0, delayed: 0, unsettled: 2 })
     client.settle(consumer, 2, 1, 'released', 500)
     expect(messagesOf(world.advance(500))).toHaveLength(1)
-    expect(world.machine.brokenInvariants()).toEqual([])
+    expect(world.machine.inspect(brokenInvariants)).toEqual([])
   })
 })

@@ -1,5 +1,5 @@
 /** Which rights a user of the reference model has, by its patterns and by those that are denied. */
-import type { Right, UserRights } from '../../../wire/model/rights.ts'
+import type { Right, UserRights } from '../../../wire/model/permissions.ts'
 import { type ModelSession, type ModelState, matches } from './state.ts'
 
 /** By definition: one of the patterns must match every topic that the subject matches. */

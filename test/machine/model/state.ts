@@ -12,14 +12,14 @@ import type { ConsumerGroupState, MemberProtocol, PartitionOffset } from '../../
 import type { TakenRow } from '../../../wire/model/detached.ts'
 import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
 import type { Omission } from '../../../wire/model/job.ts'
+import type { DeniedPatterns, UserRights } from '../../../wire/model/permissions.ts'
 import type { AmqpDeclaration, ChangeableSettings, StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import type { UserQuotas } from '../../../wire/model/quotas.ts'
-import type { DeniedPatterns, UserRights } from '../../../wire/model/rights.ts'
 import type { ScheduleDefinition } from '../../../wire/model/schedule.ts'
 import type { RetentionLimits } from '../../../wire/model/stream.ts'
 
-/** These commands have a model of their own (test/machine/producers/). */
+/** These commands have a model of their own (test/machine/kafka/producers/). */
 export const PRODUCER_COMMANDS = [
   ...(['initProducer', 'addToTransaction', 'commitInTransaction', 'endTransaction'] as const),
   ...(['configureStream', 'growStream', 'trimStream'] as const),

@@ -7,6 +7,7 @@ import { CheckpointReader, type Effect, Machine } from '../../../node/machine/in
 import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { expectEqual } from '../../support/equal.ts'
 import { fc } from '../../support/property.ts'
+import { brokenInvariants } from '../invariants/invariants.ts'
 import type { Applied, Upgrade } from '../support/beside-model.ts'
 import { bytesOf, hexOf } from '../support/checkpoints.ts'
 import { consumerGroupsOf } from '../support/consumer-groups.ts'
@@ -52,7 +53,7 @@ export function restart(chunks: readonly Uint8Array[]): Restart & { readonly mac
   for (const chunk of chunks) reader.push(chunk)
   const machine = new Machine()
   machine.restore(reader.finish())
-  expectEqual(machine.brokenInvariants(), [])
+  expectEqual(machine.inspect(brokenInvariants), [])
   expectEqual(hexOf(bytesOf(machine.checkpoint())), hexOf(chunks))
   return { chunks, sections: reader.sections, version: machine.version, machine }
 }

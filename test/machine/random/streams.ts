@@ -66,7 +66,7 @@ export const streamRows: Rows<StreamCommand> = {
       ifAbsent: random.maybe(0.3, true, true, false),
       mustBeNew: random.maybe(0.1, true, false),
       validateOnly: random.maybe(0.06, true, false),
-      // Only the logs of producers (test/machine/producers/) have compacted streams.
+      // Only the logs of producers (test/machine/kafka/producers/) have compacted streams.
       compacted: random.maybe(0.1, false),
       config: random.maybe(0.3, '', 'a=1'),
       partitions: random.maybe(hasKeys ? 0.1 : 0.5, 1, 2, 2, 3, 3, 5, 0),

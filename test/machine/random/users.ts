@@ -1,7 +1,7 @@
 /** Users in random logs: the commands about them. */
 import type { ControlCommand } from '../../../wire/frames/control.ts'
+import type { AccessKeyChanges, DeniedPatterns, UserRights } from '../../../wire/model/permissions.ts'
 import { QUOTAS, type Quota, type QuotaChanges } from '../../../wire/model/quotas.ts'
-import type { AccessKeyChanges, DeniedPatterns, UserRights } from '../../../wire/model/rights.ts'
 import { ACCESS_KEYS, HASHES, WRAPPED_HASH } from '../model/users.ts'
 import { type Chooser, type Rows, withoutUndefined } from './draws.ts'
 

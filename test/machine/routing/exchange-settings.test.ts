@@ -1,8 +1,10 @@
 /** What adapters need of exchanges: their own settings, bindings that replace others, and ids that belong to an exchange. */
+
 import { describe, expect, it } from 'vitest'
 import { limits } from '../../../wire/limits.ts'
 import { exchangeDestination } from '../../../wire/model/destination.ts'
 import type { ProtocolSettings } from '../../../wire/model/queue-settings.ts'
+import { brokenInvariants } from '../invariants/invariants.ts'
 import { scene } from '../support/scene.ts'
 import { codeOf, World } from '../support/world.ts'
 
@@ -44,7 +46,7 @@ describe('the setting protocol', () => {
     expect([declare('y'), grow(), codeOf(configure('r', { protocol }))]).toEqual(Array(3).fill('LimitExceeded'))
     for (const type of ['bindExchange', 'unbindExchange'] as const)
       client.control({ type, exchange: 'x1', queue: 'q', key: '' })
-    expect([grow(), world.machine.brokenInvariants()]).toEqual(['ok', []])
+    expect([grow(), world.machine.inspect(brokenInvariants)]).toEqual(['ok', []])
   })
 })
 

@@ -3,6 +3,7 @@ import type { ControlCommand, ExchangeBinding } from '../../../wire/frames/contr
 import { headersText } from '../../../wire/message/header-text.ts'
 import { exchangeDestination } from '../../../wire/model/destination.ts'
 import type { ExchangeKind, ExchangeSettings } from '../../../wire/model/exchange.ts'
+import { brokenInvariants } from '../invariants/invariants.ts'
 import { newestWorld, publishAttributed } from '../support/attributed.ts'
 import { bytesOf, hexOf, restoredFrom } from '../support/checkpoints.ts'
 import { encodeFrame, entryOf } from '../support/frames.ts'
@@ -249,6 +250,6 @@ describe('a checkpoint', () => {
     expect(restored.queueStats('a')).toMatchObject({ ready: 1 })
     expect(restored.queueStats('b')).toMatchObject({ ready: 1 })
     expect(restored.stateHash()).toBe(machine.stateHash())
-    expect(restored.brokenInvariants()).toEqual([])
+    expect(restored.inspect(brokenInvariants)).toEqual([])
   })
 })

@@ -1,7 +1,9 @@
 /** The binding of a subscription outlives its queue. The machine is restored from a checkpoint after every entry. */
+
 import { expect, it } from 'vitest'
 import { exchangeDestination } from '../../../wire/model/destination.ts'
-import { pipelineFrame } from '../keyspace/client.ts'
+import { brokenInvariants } from '../invariants/invariants.ts'
+import { pipelineFrame } from '../redis/client.ts'
 import { MirroredWorld } from '../support/checkpoints.ts'
 import { scene } from '../support/scene.ts'
 import { codeOf } from '../support/world.ts'
@@ -69,5 +71,5 @@ it('A suspended subscription is deleted with its exchange', () => {
   const { world, client, configure } = afterDeletion()
   client.control({ type: 'deleteExchange', exchange: 'topic' })
   configure('s.q')
-  expect([world.machine.queueStats('s.q')!.boundTo, world.machine.brokenInvariants()]).toEqual([undefined, []])
+  expect([world.machine.queueStats('s.q')!.boundTo, world.machine.inspect(brokenInvariants)]).toEqual([undefined, []])
 })

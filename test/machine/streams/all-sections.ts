@@ -5,7 +5,7 @@
 import { Section } from '../../../node/machine/checkpoint/format.ts'
 import { generateId } from '../../../node/machine/entry/entry.ts'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
-import { opening } from '../producers/client.ts'
+import { opening } from '../kafka/producers/client.ts'
 import { type Restart, restart } from '../random/restarts.ts'
 import { bytesOf } from '../support/checkpoints.ts'
 import { encodeFrame, entryOf, type TestFrame } from '../support/frames.ts'

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { brokenInvariants } from '../invariants/invariants.ts'
 import type { TestFrame } from '../support/frames.ts'
 import { DEAD_LETTERS, scene } from '../support/scene.ts'
 import { codeOf, World } from '../support/world.ts'
@@ -67,7 +68,7 @@ describe('dead letters for a stream', () => {
     expect(world.machine.queueStats(DEAD_LETTERS)!.delayed).toBeGreaterThan(0)
     runTimers()
     expect(counts()).toEqual({ waiting: 150_000, stored: 0, kept: 0 })
-    expect(world.machine.brokenInvariants()).toEqual([])
+    expect(world.machine.inspect(brokenInvariants)).toEqual([])
   })
 
   it('keep it from being deleted while a queue names it, and count as its messages', () => {

@@ -1,8 +1,10 @@
 /** The limits of streams, and the bounds on the work that they cause in one entry. */
+
 import { describe, expect, it } from 'vitest'
 import { ALL_TAILS_RUNS_MAX, ROUTING_PER_ENTRY_MAX, WORK_PER_ENTRY_MAX } from '../../../node/machine/base/constants.ts'
 import type { Effect } from '../../../node/machine/index.ts'
 import { limits } from '../../../wire/limits.ts'
+import { brokenInvariants } from '../invariants/invariants.ts'
 import { restoredFrom } from '../support/checkpoints.ts'
 import { small, streamScene } from '../support/stream-scene.ts'
 import { readAll } from '../support/streams.ts'
@@ -78,7 +80,7 @@ describe('all streams together', () => {
     client.control({ type: 'deleteStream', stream: 's.1' })
     expect(codesOf(transact('other'))).toEqual([])
     expect(machine.streamTotals.delayedRuns).toBe(limits.delayedBatchesMax - most)
-    expect(machine.brokenInvariants()).toEqual([])
+    expect(machine.inspect(brokenInvariants)).toEqual([])
   })
 
   it('seal their long tails together when they have too many runs, and leave a slow stream in the log', () => {
@@ -95,7 +97,7 @@ describe('all streams together', () => {
     expect(effects.filter(({ type }) => type === 'seal')).toHaveLength(100)
     expect(machine.streamTotals.segments).toBe(100)
     expect(machine.streamTotals.tailRuns / ALL_TAILS_RUNS_MAX).toBeCloseTo(0.5)
-    expect(machine.brokenInvariants()).toEqual([])
+    expect(machine.inspect(brokenInvariants)).toEqual([])
   })
 })
 

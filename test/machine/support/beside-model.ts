@@ -10,6 +10,7 @@ import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { type ChangeableSettings, type QueueSettingName, queueSettings } from '../../../wire/model/queue-settings.ts'
 import { unreadOf } from '../../../wire/model/queue-stats.ts'
 import { expectEqual, expectFields } from '../../support/equal.ts'
+import { brokenInvariants } from '../invariants/invariants.ts'
 import { followTies } from '../model/deliveries.ts'
 import { type CursorOf, unreadBy } from '../model/groups.ts'
 import { Model } from '../model/model.ts'
@@ -264,7 +265,7 @@ function followDeaths(machine: Machine, model: Model, effects: readonly Effect[]
 }
 
 function compareStates(machine: Machine, model: Model): void {
-  expectEqual(machine.brokenInvariants(), [])
+  expectEqual(machine.inspect(brokenInvariants), [])
   compareQueues(machine, model)
   compareStreams(machine, model)
   compareBindings(machine, model)

@@ -2,9 +2,11 @@
  * What the tests of checkpoints need: the bytes of one, a machine made from them, and a world whose machine is restored
  * all the time.
  */
+
 import { isDeepStrictEqual } from 'node:util'
 import { expect } from 'vitest'
 import { CheckpointReader, type Effect, Machine, type MachineCheckpoint } from '../../../node/machine/index.ts'
+import { brokenInvariants } from '../invariants/invariants.ts'
 import { World } from './world.ts'
 
 export function bytesOf(checkpoint: MachineCheckpoint): Uint8Array[] {
@@ -38,7 +40,7 @@ export class MirroredWorld extends World {
   override applyBytes(entry: Uint8Array): Effect[] {
     const effects = super.applyBytes(entry)
     const { machine } = this
-    expect(machine.brokenInvariants()).toEqual([])
+    expect(machine.inspect(brokenInvariants)).toEqual([])
     // A diff of thousands of effects is unreadable and takes minutes, so only equality is checked.
     expect(isDeepStrictEqual(this.#twin.apply(this.entries.length, 1, entry), effects)).toBe(true)
     expect(this.#twin.stateHash()).toBe(machine.stateHash())

@@ -11,7 +11,7 @@ const without = (rule: keyof Rules) => ruleFrom(Number.POSITIVE_INFINITY, rule)
 
 export const mutations: readonly Mutation[] = [
   mutate('store a resent batch again', 'an idempotent producer may resend a batch at any node', [
-    'node/machine/apply/batch.ts',
+    'node/machine/kafka/produce.ts',
     '  if (former !== undefined) {',
     "  if (former !== undefined && 'code' in former) {",
   ]),
@@ -21,17 +21,17 @@ export const mutations: readonly Mutation[] = [
     'withAborted: true',
   ]),
   mutate('confirm a commit and abort the transaction', 'a confirmed message stays readable', [
-    'node/machine/commands/producers.ts',
+    'node/machine/kafka/commands/producers.ts',
     'const isCommitted = commit === true',
     'const isCommitted = false',
   ]),
   mutate('restore no committed offset from a checkpoint', 'a group keeps its committed offset', [
-    'node/machine/checkpoint/consumer-groups.ts',
+    'node/machine/checkpoint/kafka/groups.ts',
     '{ stream: stream.name, partition, offset, metadata }',
     '{ stream: stream.name, partition, offset: 0, metadata }',
   ]),
   mutate('claim no pending entry', "an entry of Redis's group can be claimed until it is acknowledged", [
-    'node/machine/keyspace/groups.ts',
+    'node/machine/redis/commands/groups.ts',
     'LOOKS_PER_CLAIM * max + 1',
     '0',
   ]),

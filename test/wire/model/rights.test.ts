@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { covers, includesRight, loginNameProblem, missingRight, rightProblem } from '../../../wire/model/rights.ts'
+import { covers, includesRight, loginNameProblem, missingRight, rightProblem } from '../../../wire/model/permissions.ts'
 import { fc } from '../../support/property.ts'
 
 it.each([

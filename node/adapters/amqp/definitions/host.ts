@@ -1,6 +1,6 @@
 /** A virtual host while it is translated: its items in the file, its names in the cluster, and what was left out. */
 
-import { overlaps } from '../../../../wire/model/rights.ts'
+import { overlaps } from '../../../../wire/model/permissions.ts'
 import { allOf, Namespace } from '../../../../wire/model/virtual-host.ts'
 import { Expression } from './expression.ts'
 import type { FileHost } from './file.ts'

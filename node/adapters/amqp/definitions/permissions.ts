@@ -7,7 +7,7 @@
 import { limits } from '../../../../wire/limits.ts'
 import { builtInExchanges, TOPICS_EXCHANGE } from '../../../../wire/model/exchange.ts'
 import { patternProblem } from '../../../../wire/model/names.ts'
-import { covers, overlaps } from '../../../../wire/model/rights.ts'
+import { covers, overlaps } from '../../../../wire/model/permissions.ts'
 import { allOf } from '../../../../wire/model/virtual-host.ts'
 import type { Expression } from './expression.ts'
 import { beginsWithWildcard, DEAD_LETTERS, type Host } from './host.ts'

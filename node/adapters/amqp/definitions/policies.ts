@@ -6,8 +6,8 @@
  */
 import { isDeepStrictEqual } from 'node:util'
 import { limits } from '../../../../wire/limits.ts'
+import { covers } from '../../../../wire/model/permissions.ts'
 import type { ChangeableSettings, QueueSettings } from '../../../../wire/model/queue-settings.ts'
-import { covers } from '../../../../wire/model/rights.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Table, Value } from '../codec/types.ts'
 import type { Expression } from './expression.ts'

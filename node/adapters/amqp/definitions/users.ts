@@ -3,8 +3,14 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { setImmediate } from 'node:timers/promises'
 import type { Definitions } from '../../../../client/index.ts'
+import {
+  covers,
+  isAllowed,
+  loginNameProblem,
+  overlaps,
+  WRAPPED_PASSWORD_HASH,
+} from '../../../../wire/model/permissions.ts'
 import { quotaProblem } from '../../../../wire/model/quotas.ts'
-import { covers, isAllowed, loginNameProblem, overlaps, WRAPPED_PASSWORD_HASH } from '../../../../wire/model/rights.ts'
 import { allOf } from '../../../../wire/model/virtual-host.ts'
 import { DIGEST_SALT_BYTES, type SaltedDigest, wrapDigest } from '../../../auth/passwords.ts'
 import type { FileUser } from './file.ts'

@@ -1,5 +1,5 @@
 /** Commands whose replies follow from the descriptions of their keys. */
-import type { KeyDescription } from '../../../../wire/keyspace/results.ts'
+import type { KeyDescription } from '../../../../wire/redis/results.ts'
 import type { Args } from '../arguments.ts'
 import type { Reply } from '../codec/replies.ts'
 import type { PlannedCommand } from '../command.ts'

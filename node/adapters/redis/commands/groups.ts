@@ -1,9 +1,9 @@
 /** Commands on consumer groups, which are the reader groups of the keyspace. */
 
-import { ID_MAX, idText } from '../../../../wire/keyspace/entry-id.ts'
-import type { Operation } from '../../../../wire/keyspace/operations.ts'
-import type { EntryRun, Failure } from '../../../../wire/keyspace/results.ts'
 import { limits } from '../../../../wire/limits.ts'
+import { ID_MAX, idText } from '../../../../wire/redis/entry-id.ts'
+import type { Operation } from '../../../../wire/redis/operations.ts'
+import type { EntryRun, Failure } from '../../../../wire/redis/results.ts'
 import { type Args, entryId, integer, looseId, rangeEnd, word } from '../arguments.ts'
 import { Aggregate, ErrorReply, NO_ARRAY, OK, type Reply } from '../codec/replies.ts'
 import { type Answer, type Commands, type Plan, writing } from '../command.ts'

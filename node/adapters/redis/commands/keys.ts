@@ -1,8 +1,8 @@
 /** Commands on keys of any type, and on their TTLs. */
 
-import type { Operation } from '../../../../wire/keyspace/operations.ts'
-import type { KeyDescription, Result } from '../../../../wire/keyspace/results.ts'
 import { limits } from '../../../../wire/limits.ts'
+import type { Operation } from '../../../../wire/redis/operations.ts'
+import type { KeyDescription, Result } from '../../../../wire/redis/results.ts'
 import { systemClock } from '../../../base/clock.ts'
 import { runInSlices } from '../../../base/time-slice.ts'
 import { type Args, integer, word } from '../arguments.ts'

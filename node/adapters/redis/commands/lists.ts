@@ -1,8 +1,8 @@
 /** Commands on lists, which are queues. */
 
-import type { ListEnd, Operation } from '../../../../wire/keyspace/operations.ts'
 import { limits } from '../../../../wire/limits.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
+import type { ListEnd, Operation } from '../../../../wire/redis/operations.ts'
 import { type Args, integer, timeoutMs, word } from '../arguments.ts'
 import { NO_ARRAY } from '../codec/replies.ts'
 import type { Answer, Commands, Plan, PlannedCommand } from '../command.ts'

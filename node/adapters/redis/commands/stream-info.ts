@@ -1,6 +1,6 @@
 /** Commands that describe streams, their groups and their pending entries. */
-import { ID_MAX, idText } from '../../../../wire/keyspace/entry-id.ts'
-import type { ConsumerRow, GroupRow, Results } from '../../../../wire/keyspace/results.ts'
+import { ID_MAX, idText } from '../../../../wire/redis/entry-id.ts'
+import type { ConsumerRow, GroupRow, Results } from '../../../../wire/redis/results.ts'
 import { type Args, integer, rangeEnd, word } from '../arguments.ts'
 import { mapOf, NO_ARRAY, type Reply } from '../codec/replies.ts'
 import type { Answer, Commands, Plan } from '../command.ts'

@@ -1,7 +1,8 @@
 /** Commands that read streams without a group, and the parts that all reads of streams share. */
-import { ID_MAX, idText } from '../../../../wire/keyspace/entry-id.ts'
-import type { Entry } from '../../../../wire/keyspace/results.ts'
+
 import { limits } from '../../../../wire/limits.ts'
+import { ID_MAX, idText } from '../../../../wire/redis/entry-id.ts'
+import type { Entry } from '../../../../wire/redis/results.ts'
 import { type Args, entryId, integer, rangeEnd, word } from '../arguments.ts'
 import { Aggregate, NO_ARRAY, type Reply } from '../codec/replies.ts'
 import type { Answer, Commands, Plan, PlannedCommand } from '../command.ts'

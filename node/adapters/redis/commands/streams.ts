@@ -1,7 +1,7 @@
 /** Commands that add to streams and remove from them. */
 
-import { idText } from '../../../../wire/keyspace/entry-id.ts'
-import type { Operation } from '../../../../wire/keyspace/operations.ts'
+import { idText } from '../../../../wire/redis/entry-id.ts'
+import type { Operation } from '../../../../wire/redis/operations.ts'
 import { type Args, entryId, integer, word } from '../arguments.ts'
 import { Aggregate } from '../codec/replies.ts'
 import { type Answer, type Commands, type Plan, writing } from '../command.ts'

@@ -1,6 +1,6 @@
 /** Commands on strings. */
 
-import type { Operation } from '../../../../wire/keyspace/operations.ts'
+import type { Operation } from '../../../../wire/redis/operations.ts'
 import { type Args, int64, integer, required, word } from '../arguments.ts'
 import { OK } from '../codec/replies.ts'
 import { type Answer, type Commands, type Plan, type PlannedCommand, writing } from '../command.ts'

@@ -1,6 +1,7 @@
 /** MULTI and WATCH. The connection passes the queued commands of an EXEC to its executor. */
-import type { Condition } from '../../../../wire/keyspace/operations.ts'
+
 import { limits } from '../../../../wire/limits.ts'
+import type { Condition } from '../../../../wire/redis/operations.ts'
 import { word } from '../arguments.ts'
 import { ErrorReply, OK, type Reply, Status } from '../codec/replies.ts'
 import type { Commands, Connection, QueuedCommands, Request } from '../command.ts'

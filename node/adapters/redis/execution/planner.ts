@@ -6,6 +6,8 @@
  */
 import { encodePipeline } from '../../../../wire/frames/pipeline.ts'
 import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
+import { limits } from '../../../../wire/limits.ts'
+import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
 import {
   type Condition,
   deletesKey,
@@ -15,10 +17,8 @@ import {
   type Operation,
   type OperationType,
   type Transaction,
-} from '../../../../wire/keyspace/operations.ts'
-import type { Result } from '../../../../wire/keyspace/results.ts'
-import { limits } from '../../../../wire/limits.ts'
-import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
+} from '../../../../wire/redis/operations.ts'
+import type { Result } from '../../../../wire/redis/results.ts'
 import type { Args } from '../arguments.ts'
 import { ErrorReply } from '../codec/replies.ts'
 import type { Answer, Connection, ListChanges, Plan, Request } from '../command.ts'

@@ -1,5 +1,5 @@
 /** Predicts what a key has after operations that are planned but not applied yet. */
-import type { KeyKind, Operation } from '../../../../wire/keyspace/operations.ts'
+import type { KeyKind, Operation } from '../../../../wire/redis/operations.ts'
 import type { Current } from './reads.ts'
 
 export interface Prediction {

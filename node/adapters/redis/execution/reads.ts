@@ -1,6 +1,6 @@
 /** Reads keys and messages from this node, for the commands of one plan. */
 import { MeshError } from '../../../../wire/errors.ts'
-import type { Operation, ReadType, Transaction } from '../../../../wire/keyspace/operations.ts'
+import type { Operation, ReadType, Transaction } from '../../../../wire/redis/operations.ts'
 import type {
   Entry,
   EntryRun,
@@ -8,7 +8,7 @@ import type {
   LogRange,
   PipelineResult,
   Result,
-} from '../../../../wire/keyspace/results.ts'
+} from '../../../../wire/redis/results.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
 import type { Keyspace } from '../../shared/keyspace.ts'
 import { ErrorReply } from '../codec/replies.ts'

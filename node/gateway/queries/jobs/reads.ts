@@ -7,7 +7,6 @@ import type { Query } from '../../../../wire/frames/session.ts'
 import { settleReports } from '../../../../wire/frames/settle.ts'
 import { type JobRow, LISTED_JOBS_MAX } from '../../../../wire/model/job.ts'
 import { queueNameProblem } from '../../../../wire/model/names.ts'
-import type { BodyReader } from '../../../group/body-reader.ts'
 import {
   type Machine,
   positionFrame,
@@ -17,6 +16,7 @@ import {
   StoredFrame,
   type StoredJob,
 } from '../../../machine/index.ts'
+import type { BodyReader } from '../../../replica/body-reader.ts'
 import type { JobOutcome } from './waits.ts'
 
 /** A list ends when its values have this many bytes. */

@@ -2,7 +2,7 @@
 import type { StoreKeys, StreamCursor } from '../../../../wire/model/stream.ts'
 import type { Segment } from '../../base/segment.ts'
 import type { Stream } from '../../state/state.ts'
-import type { Latest, LatestMessage, LatestRow } from '../../stream/latest.ts'
+import type { Latest, LatestMessage, LatestRow } from '../../stream/compacted.ts'
 import type { StreamRun } from '../../stream/tail.ts'
 import type { PlannedRun, ReadPlan, Wanted } from './streams.ts'
 

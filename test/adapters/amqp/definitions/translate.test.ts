@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import type { Definitions } from '../../../../client/index.ts'
 import { isRabbitFile, readRabbitFile, translate } from '../../../../node/adapters/amqp/definitions/translate.ts'
 import { limits } from '../../../../wire/limits.ts'
-import { isAllowed, type PatternRight } from '../../../../wire/model/rights.ts'
+import { isAllowed, type PatternRight } from '../../../../wire/model/permissions.ts'
 
 type Json = Record<string, unknown>
 

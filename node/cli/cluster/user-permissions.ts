@@ -1,0 +1,79 @@
+/** Computes the changes to a user's permissions (`rights`) for `meshmq user allow` and `meshmq user deny`. */
+import type { UserChanges, UserInfo, UserRights } from '../../../client/index.ts'
+import { MeshError } from '../../../wire/errors.ts'
+import {
+  covers,
+  includesRight,
+  isPatternRight,
+  overlaps,
+  type PatternRight,
+  type Right,
+} from '../../../wire/model/permissions.ts'
+
+export interface RightChanges {
+  readonly changes: UserChanges
+  /** Warnings for the operator about the result. */
+  readonly notes: readonly string[]
+}
+
+/** The patterns of one permission, and the exceptions to them. */
+interface Patterns {
+  readonly allowed: readonly string[]
+  readonly denied: readonly string[]
+}
+
+/** Throws MeshError Precondition if a denied pattern would still block a part of the requested permissions. */
+export function allow(user: UserInfo, requested: UserRights): RightChanges {
+  const changes = changesOf(user, requested, true, (right, { allowed, denied }, patterns) => {
+    const left = denied.filter((each) => !patterns.some((pattern) => covers(pattern, each)))
+    for (const each of left) {
+      const blocked = patterns.find((pattern) => overlaps(each, pattern))
+      if (blocked === undefined) continue
+      const advice = `allow '${each}' first, then deny the patterns that '${user.user}' must not use`
+      throw new MeshError('Precondition', `--${right} '${blocked}' falls under the denied pattern '${each}': ${advice}`)
+    }
+    return { allowed: [...new Set([...allowed, ...patterns])], denied: left }
+  })
+  return { changes, notes: [] }
+}
+
+/** Removes the allowed patterns that the denied ones cover. A pattern under a wider allowed one becomes an exception. */
+export function deny(user: UserInfo, requested: UserRights): RightChanges {
+  const notes: string[] = []
+  const changes = changesOf(user, requested, false, (right, { allowed, denied }, patterns) => {
+    const left = allowed.filter((each) => !patterns.some((pattern) => covers(pattern, each)))
+    const isGiven = (by: readonly string[], pattern: string) => by.some((each) => overlaps(each, pattern))
+    for (const pattern of patterns.filter((each) => !isGiven(allowed, each))) {
+      notes.push(`'${user.user}' had no right '${right}' for '${pattern}'`)
+    }
+    return { allowed: left, denied: [...new Set([...denied, ...patterns.filter((each) => isGiven(left, each))])] }
+  })
+  for (const right of (Object.keys(requested) as Right[]).filter((each) => !isPatternRight(each))) {
+    if (includesRight({ ...user.rights, ...changes.rights }, right)) {
+      notes.push(`'${user.user}' still has the right '${right}', since 'manage' and 'admin' include it: deny these too`)
+    } else if (!includesRight(user.rights, right)) notes.push(`'${user.user}' had no right '${right}'`)
+  }
+  return { changes, notes }
+}
+
+function changesOf(
+  user: UserInfo,
+  requested: UserRights,
+  isGiven: boolean,
+  change: (right: PatternRight, former: Patterns, patterns: readonly string[]) => Patterns,
+): UserChanges {
+  const rights: Record<string, boolean | readonly string[]> = {}
+  const exceptions: Record<string, readonly string[]> = {}
+  for (const right of Object.keys(requested)) {
+    if (!isPatternRight(right)) {
+      rights[right] = isGiven
+      continue
+    }
+    const former = { allowed: user.rights[right] ?? [], denied: user.denied?.[right] ?? [] }
+    const { allowed, denied } = change(right, former, requested[right] ?? [])
+    rights[right] = allowed
+    // Denied patterns need machine version 5, so they are sent only if they change.
+    if (denied.length !== former.denied.length) exceptions[right] = denied
+  }
+  return { rights, denied: exceptions }
+}

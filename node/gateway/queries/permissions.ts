@@ -1,0 +1,189 @@
+/** The right that each query of a client needs, and which part of the answer its user may see. */
+import { MeshError } from '../../../wire/errors.ts'
+import type { Query } from '../../../wire/frames/session.ts'
+import { exclusiveMessagesText } from '../../../wire/model/permissions.ts'
+import { DEAD_LETTERS, type Machine, type MessageCopy, type QueueStats } from '../../machine/index.ts'
+import type { ClientSession } from '../client-session.ts'
+
+/** Evaluates the current rights and state on each call. */
+export class QueryRights {
+  readonly #session: ClientSession
+  readonly #machine: Machine
+
+  constructor(session: ClientSession, machine: Machine) {
+    this.#session = session
+    this.#machine = machine
+  }
+
+  /** Throws MeshError Forbidden. A query that is not named here needs the right to see everything. */
+  check({ what, name = '', origin }: Query): void {
+    const session = this.#session
+    switch (what) {
+      // Every client queries the machine version. `status` filters out the rest.
+      case 'cluster':
+        return
+      // A publisher learns the same from a publish that requires a queue.
+      case 'isRouted':
+        return
+      // The answer is filtered by the schedules' owners.
+      case 'schedules':
+        return
+      // Only a user who can set a schedule may make the node search the calendar.
+      case 'nextRuns':
+        if (!session.may('queues') && !session.may('admin')) session.require('publish')
+        return
+      // Each command of a dry run needs its own right. A user who can declare nothing must not make the node copy its
+      // state.
+      case 'dryRun':
+        if (!session.may('queues')) session.require('manage')
+        return
+      // The answer is filtered by the user's rights.
+      case 'queues':
+      case 'streams':
+      case 'consumerGroups':
+      case 'queuePage':
+      case 'exchanges':
+      case 'find':
+        if (!session.may('queues')) session.require('observe')
+        return
+      // A publisher to an exchange queries whether the exchange routes by headers.
+      case 'exchange':
+        if (!session.may('publish', name) && !this.seesExchange(name)) session.require('queues', name)
+        return
+      case 'peek':
+      case 'list':
+      case 'locate':
+        if (this.reads(name)) return
+        if (!this.#hasDeadLettersIn(name)) return this.#refuseMessages(name)
+        if (origin !== undefined && !this.seesOrigin(origin)) this.#refuseMessages(origin)
+        return
+      case 'job':
+      case 'jobs':
+        if (!this.reads(name)) this.#refuseMessages(name)
+        return
+      case 'queue':
+      case 'deadLetters':
+        if (!this.seesQueue(name) && !this.#hasDeadLettersIn(name)) this.#refuseStats(name)
+        return
+      case 'inFlight':
+      case 'consumers':
+        if (!this.seesQueue(name)) this.#refuseStats(name)
+        return
+      case 'history':
+        if (name === '') session.require('observe')
+        else if (!this.seesQueue(name)) this.#refuseStats(name)
+        return
+      case 'stream':
+        if (!session.may('observe')) session.require('queues', name)
+        return
+      case 'readStream':
+      case 'storeValue':
+      case 'storeKeys':
+        return session.require('queues', name)
+      case 'hashPassword':
+        // Each user may change its own password.
+        if (session.user.kind !== 'user') session.require('admin')
+        return
+      case 'backup':
+      case 'definitions':
+      case 'users':
+      case 'digestToken':
+      case 'generateAccessKey':
+        return session.require('admin')
+      default:
+        session.require('observe')
+    }
+  }
+
+  /** Whether the user may read all messages of the queue. */
+  reads(queue: string): boolean {
+    const owner = this.#machine.ownerOf(queue)
+    if (owner === undefined) return this.#session.may('queues', queue)
+    return owner === this.#session.attachment.session || this.#session.may('admin')
+  }
+
+  /** Whether the user may see the name and the stats of the queue. */
+  seesQueue(queue: string): boolean {
+    return this.#session.may('observe') || this.reads(queue)
+  }
+
+  /** Whether the user may see the offsets that a consumer group has in a stream. */
+  seesOffsets(group: string, stream: string): boolean {
+    return this.#session.may('observe') || [group, stream].every((name) => this.#session.may('queues', name))
+  }
+
+  seesExchange(exchange: string): boolean {
+    return this.#session.may('observe') || this.#session.may('queues', exchange)
+  }
+
+  /** Whether the queue is exclusive to another session, and the user may not know of it. */
+  isHidden(queue: string): boolean {
+    return this.#machine.ownerOf(queue) !== undefined && !this.seesQueue(queue)
+  }
+
+  /** Whether the user may have the dead letters that came from this queue, in whichever queue they are. */
+  seesOrigin(origin: string, formerOwner?: string): boolean {
+    return this.#machine.mayHaveDeadLettersOf(this.#session.user.name, origin, formerOwner)
+  }
+
+  seesCopy({ queue, isDead, deaths: [last] }: MessageCopy): boolean {
+    if (this.seesQueue(queue)) return true
+    return (
+      isDead && last !== undefined && this.#machine.keepsDeadLetters(queue) && this.seesOrigin(last.queue, last.owner)
+    )
+  }
+
+  /**
+   * The stats that the user may see. For a queue that only stores the user's dead letters: their count and the user's
+   * redrives.
+   */
+  stats(stats: QueueStats): QueueStats {
+    const { queue, durable, exclusive, paused } = stats
+    if (this.seesQueue(queue)) return stats
+    const ready = this.deadLetters(queue).reduce((sum, { messages }) => sum + messages, 0)
+    const redrives = this.#redrivesIn(stats)
+    const none = { unsettled: 0, delayed: 0, consumers: 0, bindings: [] }
+    const counters = { published: 0, delivered: 0, settled: 0, redelivered: 0, deadLettered: 0 }
+    return { queue, durable, exclusive, paused, ready, ...none, ...counters, ...(redrives.length > 0 && { redrives }) }
+  }
+
+  /** The counts of dead letters in the queue that the user may see. */
+  deadLetters(queue: string): ReturnType<Machine['deadLetters']> {
+    const counts = this.#machine.deadLetters(queue)
+    return this.seesQueue(queue) ? counts : counts.filter((count) => this.seesOrigin(count.queue))
+  }
+
+  /** What the user may see of the node's status, and the user's own permissions. */
+  status(status: unknown): unknown {
+    const { kind, name } = this.#session.user
+    const user = kind === 'user' ? this.#machine.user(name) : undefined
+    const own = user && { permissions: { rights: user.rights, denied: user.denied } }
+    if (this.#session.may('observe')) return own === undefined ? status : { ...(status as object), ...own }
+    const { node, version, machine } = status as Readonly<Record<string, unknown>>
+    return { node, version, machine, ...own }
+  }
+
+  /** Whether dead letters of the user's queues are in this queue, or may be routed to it. */
+  #hasDeadLettersIn(queue: string): boolean {
+    const machine = this.#machine
+    if (!this.#session.may('queues') || !machine.keepsDeadLetters(queue)) return false
+    if (queue === DEAD_LETTERS || this.#redrivesIn(machine.queueFigures(queue)!).length > 0) return true
+    const origins = [...machine.deadLetters(queue).map((count) => count.queue), ...machine.deadLetterSources(queue)]
+    return origins.some((origin) => this.seesOrigin(origin))
+  }
+
+  #redrivesIn({ redrives = [] }: Pick<QueueStats, 'redrives'>): NonNullable<QueueStats['redrives']> {
+    return redrives.filter(({ user }) => user === this.#session.user.name)
+  }
+
+  #refuseMessages(queue: string): never {
+    this.#session.require('queues', queue)
+    throw new MeshError('Forbidden', exclusiveMessagesText(queue))
+  }
+
+  /** The error is the same as for a command on the queue, so AMQP clients get RESOURCE_LOCKED. */
+  #refuseStats(queue: string): never {
+    this.#session.require('queues', queue)
+    throw new MeshError('Precondition', `the queue '${queue}' is exclusive to another session`)
+  }
+}

@@ -1,0 +1,52 @@
+/**
+ * Keeps the messages of results on disk until their replies are made. A result names them by their places, and the same
+ * entry or the next one may remove them from the state.
+ */
+import type { LogRange, PipelineResult, Result } from '../../../wire/redis/results.ts'
+import { LiveMessages, type Segment } from '../../machine/index.ts'
+
+export class Pins {
+  readonly #results = new Map<number, PipelineResult[]>()
+  readonly #segments = new Set<readonly Segment[]>()
+
+  begin(session: number): void {
+    this.#results.set(session, [])
+  }
+
+  /** It has an effect only between `begin` and `end`. */
+  add(session: number, result: PipelineResult): void {
+    this.#results.get(session)?.push(result)
+  }
+
+  end(session: number): void {
+    this.#results.delete(session)
+  }
+
+  async during<T>(segments: readonly Segment[], read: () => Promise<T>): Promise<T> {
+    this.#segments.add(segments)
+    try {
+      return await read()
+    } finally {
+      this.#segments.delete(segments)
+    }
+  }
+
+  /** What a compaction of the log, or the removal of segment files, must keep now. */
+  references(): LiveMessages[] {
+    const live = new LiveMessages()
+    const segments = new Set([...this.#segments].flat())
+    for (const result of [...this.#results.values()].flat().flatMap(({ results }) => results.flat())) {
+      for (const { index, position, count } of placesOf(result)) live.add(index, position, count)
+      if ('runs' in result) for (const { segment } of result.runs) if (segment) segments.add(segment as Segment)
+    }
+    for (const segment of segments) live.segments.push(segment)
+    return live.size + segments.size > 0 ? [live] : []
+  }
+}
+
+function placesOf(result: Result): readonly LogRange[] {
+  if ('places' in result) return result.places
+  if ('runs' in result) return result.runs.flatMap(({ place }) => place ?? [])
+  if ('messages' in result) return result.messages.map(({ index, position }) => ({ index, position, count: 1 }))
+  return 'place' in result && result.place !== undefined ? [result.place] : []
+}

@@ -1,0 +1,155 @@
+/** Reads sealed messages with their ids, and finds the ids that the machine needs for a transaction. */
+import { MeshError } from '../../../wire/errors.ts'
+import { limits } from '../../../wire/limits.ts'
+import { idText } from '../../../wire/redis/entry-id.ts'
+import type { IdRun, SealedIds } from '../../../wire/redis/operations.ts'
+import type { Entry, Need } from '../../../wire/redis/results.ts'
+import { idAt, type Segment } from '../../machine/index.ts'
+import type { StoredRun } from '../../streams/record.ts'
+import type { SegmentReader } from '../../streams/segment-reader.ts'
+
+const READ_BYTES_MAX = 512 * 1024
+/** A step of a search reads so many bytes for each of its ids, since one read is cheaper than many small ones. */
+const SEARCH_BYTES_PER_ID = 1024
+/** A reader goes on after the last id that it got, and deletes those that it got. Their offsets need no search. */
+const REMEMBERED_MAX = 65_536
+/** The ids of more messages are provided than are needed, since other consumers move the group meanwhile. */
+const EXTRA_IDS = 64
+/** When the runs of one stream have so many ids or bytes, a transaction gets only `EXTRA_IDS` for each further need. */
+const IDS_MAX = 30_000
+const BYTES_MAX = 2 * limits.returnedBytesMax
+
+export class SealedReads {
+  readonly #reader: () => SegmentReader
+  readonly #isRemoved: (segment: Segment) => boolean
+  /** Offsets by segment and id. Oldest first. */
+  readonly #offsets = new Map<string, number>()
+  /** The bytes of the messages of each run that a transaction has. */
+  readonly #bytes = new WeakMap<IdRun, number>()
+
+  constructor(reader: () => SegmentReader, isRemoved: (segment: Segment) => boolean) {
+    this.#isRemoved = isRemoved
+    this.#reader = reader
+  }
+
+  async entries(segment: Segment, first: number, count: number): Promise<Entry[]> {
+    const entries: Entry[] = []
+    for await (const run of this.#runs(segment, first, first + count)) {
+      const end = run.isMarker ? 0 : Math.min(first + count, run.offset + run.count)
+      for (let offset = Math.max(first, run.offset); offset < end; offset++) {
+        const id = idAt(run, offset)
+        entries.push({ id, message: run.messages![offset - run.offset]! })
+        this.#remember(segment, id, offset)
+      }
+    }
+    return entries
+  }
+
+  /** Returns `known` with what the need asks for. `attempt` counts the times that the machine has asked. */
+  async meet(need: Need, segments: readonly Segment[], known: SealedIds, attempt: number): Promise<SealedIds> {
+    if ('ids' in need) {
+      const found = [...(await this.#offsetsOf(segments, need.ids))]
+      return { ...known, offsets: known.offsets.concat(found.map(([id, offset]) => [idText(id), offset] as const)) }
+    }
+    const runs = new Map(known.runs.map((run) => [run[0], run]))
+    let ids = known.runs.reduce((sum, [, count]) => sum + count, 0)
+    let bytes = known.runs.reduce((sum, run) => sum + (this.#bytes.get(run) ?? 0), 0)
+    const wanted = Math.min(IDS_MAX - ids, (need.count + EXTRA_IDS) * 2 ** attempt)
+    const end = need.offset + (known.isFull ? EXTRA_IDS : wanted)
+    const bytesMax = known.isFull ? bytes + READ_BYTES_MAX : BYTES_MAX
+    for (const segment of segments) {
+      if (segment.next <= need.offset || segment.first >= end || bytes >= bytesMax) continue
+      for await (const run of this.#runs(segment, Math.max(need.offset, segment.first), Math.min(end, segment.next))) {
+        if (runs.has(run.offset)) continue
+        const provided: IdRun = [run.offset, run.count, run.isMarker ? '' : idText(idAt(run, run.offset))]
+        const size = run.messages!.reduce((sum, { length }) => sum + length, 0)
+        runs.set(run.offset, provided)
+        this.#bytes.set(provided, size)
+        ids += run.count
+        bytes += size
+        if (bytes >= bytesMax) break
+      }
+    }
+    const isFull = ids >= IDS_MAX || bytes >= BYTES_MAX
+    return { ...known, runs: [...runs.values()].sort((a, b) => a[0] - b[0]), isFull }
+  }
+
+  async #offsetsOf(segments: readonly Segment[], ids: readonly bigint[]): Promise<Map<bigint, number>> {
+    if (segments.length === 0) return new Map(ids.map((id) => [id, 0]))
+    const [found, unknown] = [new Map<bigint, number>(), [] as bigint[]]
+    for (const id of ids) {
+      const same = this.#offsets.get(keyOf(segments[0]!, id))
+      const before = this.#offsets.get(keyOf(segments[0]!, id - 1n))
+      if (same !== undefined || before !== undefined) found.set(id, same ?? before! + 1)
+      else unknown.push(id)
+    }
+    unknown.sort((a, b) => (a < b ? -1 : Number(a > b)))
+    const { first } = segments[0]!
+    await this.#search(segments, unknown, [first, first, segments.at(-1)!.next], found)
+    return found
+  }
+
+  /**
+   * A binary search of the runs for all these ids together, which are in order. Lost messages count as lower, so that they
+   * do not keep readers from the later ones.
+   */
+  async #search(
+    segments: readonly Segment[],
+    ids: readonly bigint[],
+    [low, middle, high]: readonly [number, number, number],
+    found: Map<bigint, number>,
+  ): Promise<void> {
+    if (low >= high) for (const id of ids) found.set(id, low)
+    if (low >= high || ids.length === 0) return
+    const within = (part: readonly bigint[], first: number, end: number) =>
+      this.#search(segments, part, [first, Math.floor((first + end) / 2), end], found)
+    const segment = segments.findLast(({ first }) => first <= middle)!
+    const bytes = Math.min(READ_BYTES_MAX, SEARCH_BYTES_PER_ID * ids.length)
+    const read = await this.#reader().read(segment, middle, bytes, high - middle)
+    if (!('runs' in read)) return within(ids, Math.max(middle + 1, read.lostUntil), high)
+    const [first, last] = [read.runs[0]!, read.runs.at(-1)!]
+    const firstId = idAt(first, first.offset)
+    const lower = ids.filter((id) => id < firstId)
+    let i = lower.length
+    for (const run of read.runs) {
+      const runId = idAt(run, run.offset)
+      for (; i < ids.length && ids[i]! < runId + BigInt(run.count); i++) {
+        const id = ids[i]!
+        found.set(id, run.offset + Math.max(0, Number(id - runId)))
+        if (id >= runId) this.#remember(segment, id, found.get(id)!)
+      }
+    }
+    await within(lower, low, first.offset)
+    await within(ids.slice(i), last.offset + last.count, high)
+  }
+
+  async *#runs(segment: Segment, first: number, end: number): AsyncIterable<StoredRun> {
+    const size = segment.bytes / (segment.next - segment.first)
+    for (let offset = first; offset < end; ) {
+      const bytes = Math.min(READ_BYTES_MAX, Math.ceil((end - offset) * (size + 128)))
+      const read = await this.#reader().read(segment, offset, bytes, end - offset)
+      if (!('runs' in read)) {
+        // A disk that lacks space does not keep pinned files.
+        if (this.#isRemoved(segment)) throw new MeshError('Overloaded', 'the entries were trimmed while they were read')
+        throw new MeshError('OffsetGone', `the offsets ${offset} to ${read.lostUntil - 1} are damaged on all nodes`)
+      }
+      for (const run of read.runs) {
+        if (offset < end) yield run
+        offset = run.offset + run.count
+      }
+    }
+  }
+
+  #remember(segment: Segment, id: bigint, offset: number): void {
+    // Dropping half at a time is cheaper than finding the first key of a Map again and again.
+    if (this.#offsets.size >= REMEMBERED_MAX) {
+      for (const key of [...this.#offsets.keys()].slice(0, REMEMBERED_MAX / 2)) this.#offsets.delete(key)
+    }
+    this.#offsets.set(keyOf(segment, id), offset)
+  }
+}
+
+/** The name of a segment begins with the id of its stream. */
+function keyOf({ name }: Segment, id: bigint): string {
+  return `${name.slice(0, name.indexOf('-'))} ${id.toString(32)}`
+}

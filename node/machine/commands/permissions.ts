@@ -1,0 +1,290 @@
+/**
+ * The right (permission) that each command needs. A command that is missing here does not compile. Invalid fields are
+ * left for the command to reject, so that no error text contains arbitrary client input.
+ */
+
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
+import { exchangeNameProblem, patternProblem, queueNameProblem, streamNameProblem } from '../../../wire/model/names.ts'
+import { exclusiveMessagesText } from '../../../wire/model/permissions.ts'
+import { queueSettingProblem } from '../../../wire/model/queue-settings.ts'
+import { allOf } from '../../../wire/model/virtual-host.ts'
+import { DEAD_LETTERS } from '../delivery/dead-letters.ts'
+import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
+import { isWanted } from '../lifecycle/queues.ts'
+import {
+  isOwn,
+  isSubscription,
+  lack,
+  lackInRoot,
+  lackOfQueue,
+  lackOfSource,
+  mayHaveDeadLettersOf,
+} from '../routing/authorize.ts'
+import type { Rejection } from '../state/outcomes.ts'
+import type { Session, State } from '../state/state.ts'
+import { sourceNames } from './settings.ts'
+
+type Need = (state: State, session: Session, fields: Fields) => Rejection | undefined
+
+const nothing: Need = () => undefined
+const useQueue: Need = (state, session, { queue }) => useOf(state, session, queue)
+
+const useStream: Need = (state, session, { stream }) => {
+  const isName = typeof stream === 'string' && streamNameProblem(stream) === undefined
+  return isName ? lack(state, session, 'queues', stream) : undefined
+}
+
+const manageOrUseStream: Need = (state, session, fields) =>
+  lack(state, session, 'manage') && useStream(state, session, fields)
+
+const useExchange: Need = (state, session, { exchange }) => lackOfExchange(state, session, exchange)
+
+/**
+ * A session may manage its exclusive queues. A subscription that ends deletes its queue, which may already have been
+ * deleted with its consumer.
+ */
+const manageQueue: Need = (state, session, { queue }) => {
+  const isFree = typeof queue === 'string' && (isOwn(state, session, queue) || isSubscription(state, queue))
+  return isFree ? undefined : lack(state, session, 'manage')
+}
+
+const needs: Readonly<Record<ControlCommand['type'], Need>> = {
+  declareQueue: (state, session, fields) => {
+    const { queue, exclusive } = fields
+    const isForItself = exclusive === true && typeof queue === 'string' && isSubscription(state, queue)
+    return isForItself ? undefined : useQueue(state, session, fields)
+  },
+  configureQueue: (state, session, fields) =>
+    useQueue(state, session, fields) ?? lackOfDeadLetterTarget(state, session, fields),
+  overrideSettings: (state, session, fields) =>
+    lack(state, session, 'manage') ??
+    lackOfDeadLetterTarget(state, session, fields) ??
+    lackOfOrigins(state, session, fields),
+  deleteQueue: (state, session, fields) =>
+    (sourceNames(state, fields.sources) ?? []).reduce(
+      (rejection, name) => rejection ?? useOf(state, session, name),
+      manageQueue(state, session, fields),
+    ),
+  countQueue: useQueue,
+  purgeQueue: (state, session, fields) => {
+    const rejection = manageQueue(state, session, fields)
+    return rejection !== undefined && state.rules.hasSelfService ? useQueue(state, session, fields) : rejection
+  },
+  pauseQueue: manageQueue,
+  resumeQueue: manageQueue,
+  redrive: (state, session, fields) => {
+    const rejection = lackOfFullRedrive(state, session, fields)
+    return rejection !== undefined && state.rules.hasSelfService ? lackOfOwnRedrive(state, session, fields) : rejection
+  },
+  move: (state, session, fields) => useQueue(state, session, fields) ?? useOf(state, session, fields.to),
+  endRedrive: (state, session, fields) => {
+    const isItsOwn = typeof fields.redrive === 'number' && state.redrives.get(fields.redrive)?.user === session.user
+    return isItsOwn ? undefined : useQueue(state, session, fields)
+  },
+  // A user without the right to the queue may name the dead letters of its own queues. The commands check that.
+  removeMessages: lackOfOwnLetters,
+  promoteMessages: lackOfOwnLetters,
+  redriveMessages: (state, session, fields) =>
+    lackOfOwnLetters(state, session, fields) ?? useOf(state, session, fields.to),
+  // These depend on the schedule's owner, and are checked in schedules.ts.
+  setSchedule: nothing,
+  removeSchedule: nothing,
+  runSchedule: nothing,
+  // streams.ts checks the right to subscribe to each pattern.
+  declareStream: useStream,
+  bindStream: useStream,
+  unbindStream: useStream,
+  addStreamReader: useStream,
+  removeStreamReader: nothing,
+  setRetention: manageOrUseStream,
+  configureStream: manageOrUseStream,
+  growStream: manageOrUseStream,
+  trimStream: manageOrUseStream,
+  // A producer belongs to its user. producers.ts checks that, and the rights to streams and groups.
+  initProducer: nothing,
+  addToTransaction: nothing,
+  commitInTransaction: nothing,
+  endTransaction: nothing,
+  deleteStream: (state, session) => lack(state, session, 'manage'),
+  declareGroup: (state, session, fields) =>
+    useStream(state, session, fields) ?? needs.configureQueue(state, session, fields),
+  // A seek reads the stream anew, which the right to one of its groups does not allow.
+  seekGroup: (state, session, fields) => {
+    const stream = typeof fields.queue === 'string' ? state.queues.get(fields.queue)?.group?.stream.name : undefined
+    return useQueue(state, session, fields) ?? useStream(state, session, { stream })
+  },
+  bind: (state, session, fields) =>
+    useQueue(state, session, fields) ?? lackOfPattern(state, session, 'subscribe', fields),
+  unbind: useQueue,
+  // coordinator/ checks the right to the group, and to the stream of each offset.
+  joinConsumerGroup: nothing,
+  syncConsumerGroup: nothing,
+  leaveConsumerGroup: nothing,
+  commitOffsets: nothing,
+  deleteOffsets: nothing,
+  deleteConsumerGroup: nothing,
+  declareExchange: (state, session, fields) =>
+    useExchange(state, session, fields) ?? lackOfTarget(state, session, fields.alternate, '#'),
+  configureExchange: useExchange,
+  deleteExchange: useExchange,
+  bindExchange: lackOfBinding,
+  // Like `unbind`, it needs only the queue, so that a user can remove a binding whose source it may no longer read.
+  unbindExchange: (state, session, fields) =>
+    state.rules.hasSelfService && fields.queue !== undefined
+      ? useQueue(state, session, fields)
+      : lackOfBinding(state, session, fields),
+  addVirtualHost: (state, session) => lack(state, session, 'admin'),
+  removeVirtualHost: (state, session) => lack(state, session, 'admin'),
+  consume: useQueue,
+  receive: useQueue,
+  take: useQueue,
+  settleDetached: useQueue,
+  reportPositions: nothing,
+  cancel: nothing,
+  limitChannel: nothing,
+  listen: (state, session, fields) => lackOfPattern(state, session, 'respond', fields),
+  unlisten: nothing,
+  closeSession: nothing,
+  setUser: (state, session, fields) =>
+    isOwnPassword(state, session, fields) ? undefined : lack(state, session, 'admin'),
+  removeUser: (state, session) => lack(state, session, 'admin'),
+}
+
+/** Says which right the session lacks for the command. */
+export function lackOfRight(state: State, session: Session, fields: Fields): Rejection | undefined {
+  if (session.user === '') return undefined
+  return needs[fields.type as ControlCommand['type']](state, session, fields)
+}
+
+/** Whether the queue is the dead-letter queue of other queues. */
+export function keepsDeadLetters(state: State, name: string): boolean {
+  const queue = state.queues.get(name)
+  return queue !== undefined && (name === DEAD_LETTERS || isWanted(state, queue))
+}
+
+/** The user to whose dead letters a permitted redrive is restricted. Empty: it takes all that its fields select. */
+export function redriveUser(state: State, session: Session, fields: Fields): string {
+  return lackOfFullRedrive(state, session, fields) === undefined ? '' : session.user
+}
+
+/** Says which right the session lacks to redrive dead letters whatever queues they came from. */
+function lackOfFullRedrive(state: State, session: Session, fields: Fields): Rejection | undefined {
+  const { to, origin } = fields
+  const rejection = useQueue(state, session, fields)
+  if (rejection !== undefined) return rejection
+  // Without a target and an origin the messages go back to whatever queues they came from.
+  return to === undefined && origin === undefined ? lack(state, session, 'manage') : useOf(state, session, to ?? origin)
+}
+
+/** The same for a redrive that takes only the dead letters of the user's queues. */
+function lackOfOwnRedrive(state: State, session: Session, fields: Fields): Rejection | undefined {
+  const { to, origin } = fields
+  const rejection = lackOfOwnLetters(state, session, fields) ?? useOf(state, session, to)
+  if (rejection !== undefined || typeof origin !== 'string' || queueNameProblem(origin) !== undefined) return rejection
+  if (mayHaveDeadLettersOf(state, session.user, origin)) return undefined
+  return lack(state, session, 'queues', origin) ?? exclusiveMessages(origin)
+}
+
+/** Says which right the session lacks to reach the dead letters of its user's queues in this queue. */
+function lackOfOwnLetters(state: State, session: Session, fields: Fields): Rejection | undefined {
+  const { queue } = fields
+  const isOpen = typeof queue === 'string' && keepsDeadLetters(state, queue) && !lack(state, session, 'queues')
+  return isOpen ? undefined : useQueue(state, session, fields)
+}
+
+function exclusiveMessages(queue: string): Rejection {
+  return { code: 'Forbidden', message: exclusiveMessagesText(queue) }
+}
+
+/** Whether the command gives the session's user a new password, and changes nothing else. */
+function isOwnPassword({ rules, users }: State, session: Session, fields: Fields): boolean {
+  const { user, password, tokens = {}, accessKeys = {}, rights = {}, denied = {}, quotas = {} } = fields
+  if (!rules.hasSelfService || user !== session.user || users.get(user) === undefined) return false
+  const isEmpty = (value: Value) => isFields(value) && Object.keys(value).length === 0
+  return typeof password === 'string' && [tokens, accessKeys, rights, denied, quotas].every(isEmpty)
+}
+
+/**
+ * Says which right an operator lacks for the queues whose dead letters are redirected. Otherwise `manage` would be
+ * enough to route the messages of any queue to a place where the operator can read them.
+ */
+function lackOfOrigins(state: State, session: Session, { queues: pattern, settings }: Fields): Rejection | undefined {
+  const to = isFields(settings) ? settings.deadLetter : undefined
+  if (!state.rules.protectsDeadLetterOrigins || to === undefined || to === null) return undefined
+  if (typeof pattern !== 'string' || patternProblem(pattern) !== undefined) return undefined
+  if (queueSettingProblem('deadLetter', to) !== undefined || (isFields(to) && 'drop' in to)) return undefined
+  // With `false`, messages that fail too often go to the default dead-letter queue.
+  if (to === false && lack(state, session, 'queues', DEAD_LETTERS) !== undefined) return undefined
+  const rejection = lack(state, session, 'queues', pattern)
+  if (rejection !== undefined || state.queues.get(pattern)?.owner === undefined) return rejection
+  return mayHaveDeadLettersOf(state, session.user, pattern) ? undefined : exclusiveMessages(pattern)
+}
+
+function useOf(state: State, session: Session, queue: Value): Rejection | undefined {
+  if (typeof queue !== 'string' || queueNameProblem(queue) !== undefined) return undefined
+  return lackOfQueue(state, session, queue)
+}
+
+/** The names of exchanges need the same right as those of queues. */
+function lackOfExchange(state: State, session: Session, name: Value): Rejection | undefined {
+  if (typeof name !== 'string' || exchangeNameProblem(name) !== undefined) return undefined
+  return lack(state, session, 'queues', name)
+}
+
+/**
+ * Says which right the session lacks to bind the named exchange. Binding from `amq.topic` needs the right of a
+ * subscriber, and binding to it that of a publisher.
+ */
+function lackOfBinding(state: State, session: Session, fields: Fields): Rejection | undefined {
+  const { exchange, toExchange, queue, key } = fields
+  // The command rejects what is not valid.
+  if (typeof exchange !== 'string' || exchangeNameProblem(exchange) !== undefined) return undefined
+  if (typeof key !== 'string') return undefined
+  const from = lackOfSource(state, session, exchange, key)
+  if (from !== undefined) return from
+  const pattern = patternProblem(key) === undefined ? key : '#'
+  const kind = state.exchanges.get(exchange)?.kind
+  const passed = kind === 'topic' || kind === 'direct' ? pattern : '#'
+  return useOf(state, session, queue) ?? lackOfTarget(state, session, toExchange, passed)
+}
+
+/** Says which right the session lacks to route messages with keys that match the pattern to this exchange. */
+function lackOfTarget(state: State, session: Session, exchange: Value, pattern: string): Rejection | undefined {
+  return exchange === TOPICS_EXCHANGE
+    ? lack(state, session, 'publish', pattern)
+    : lackOfExchange(state, session, exchange)
+}
+
+function lackOfPattern(
+  state: State,
+  session: Session,
+  right: 'subscribe' | 'respond',
+  { pattern }: Fields,
+): Rejection | undefined {
+  if (typeof pattern !== 'string' || patternProblem(pattern) !== undefined) return undefined
+  return lack(state, session, right, pattern)
+}
+
+/** Says which right the session lacks for the dead-letter destination in the settings. */
+function lackOfDeadLetterTarget(state: State, session: Session, { settings }: Fields): Rejection | undefined {
+  const to = isFields(settings) ? settings.deadLetter : undefined
+  if (to === undefined || queueSettingProblem('deadLetter', to) !== undefined) return undefined
+  if (!isFields(to)) return useOf(state, session, to)
+  const { exchange, topic, key = '#' } = to
+  if (typeof topic === 'string') return lack(state, session, 'publish', topic)
+  // The dead letters of an AMQP queue keep their keys within `/`, so denied virtual hosts are out of their reach.
+  const staysInRoot = key === '#' && isFields(settings) && isFields(settings.amqp)
+  if (staysInRoot && exchange === '') return lackInRoot(state, session, 'queues')
+  if (staysInRoot && exchange === TOPICS_EXCHANGE) return lackInRoot(state, session, 'publish')
+  if (exchange === '') return key === '#' ? lack(state, session, 'queues', '#') : useOf(state, session, key)
+  if (typeof exchange !== 'string') return undefined
+  const host = state.exchanges.hostOfDefault(exchange)
+  if (host !== undefined) {
+    return key === '#'
+      ? lack(state, session, 'queues', allOf(host.prefix!))
+      : useOf(state, session, host.fullName(String(key)))
+  }
+  const isTopic = exchange === TOPICS_EXCHANGE && typeof key === 'string' && patternProblem(key) === undefined
+  return lack(state, session, 'publish', isTopic ? key : exchange)
+}

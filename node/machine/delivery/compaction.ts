@@ -1,0 +1,149 @@
+/**
+ * Writes to streams with the retention 'latest', and removes what they need no longer. A store has limits of its own.
+ * All compacted streams share theirs, and may also have a retention by age and size.
+ */
+import { limits } from '../../../wire/limits.ts'
+import {
+  AGE_CHECK_MS_MIN,
+  ALL_REPLACED_MAX,
+  REPLACED_KEPT_MIN,
+  REPLACED_KEPT_MS,
+  TOMBSTONE_KEPT_MS,
+  TOMBSTONES_EXTRA,
+} from '../base/constants.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { State, Stream } from '../state/state.ts'
+import type { Latest, LatestMessage, LatestRow } from '../stream/compacted.ts'
+import type { Envelope } from '../stream/envelope.ts'
+import type { Partition } from '../stream/partition.ts'
+
+const NEVER = Number.POSITIVE_INFINITY
+/** The rows that one write may settle and drop. The timer does the rest. */
+const WRITE_WORK_MAX = 16
+
+export type Value = Omit<LatestMessage, 'offset' | 'key' | 'timeMs' | 'wallMs'>
+
+/** The topic stands for the key of a message that has none. */
+export function latestKeyOf({ key, topic }: Envelope): string {
+  return key ?? topic
+}
+
+/** The most characters of the keys of a stream. */
+export function charactersMaxOf({ maxKeys }: Stream): number {
+  return limits.charactersPerKey * maxKeys + limits.keyCharactersExtra
+}
+
+/** Gives the key a value, or deletes it. The limits are checked before (key-writes.ts). */
+export function putLatest(
+  context: ApplyContext,
+  stream: Stream,
+  partition: Partition,
+  key: string,
+  value?: Value,
+): void {
+  const { streamTotals, timeMs, wallMs } = context.state
+  const latest = partition.latest!
+  const offset = partition.takeOffset()
+  streamTotals.countCompacted(stream, latest, -1)
+  if (value !== undefined) latest.add({ offset, key, ...value, timeMs, wallMs })
+  // A needless tombstone could displace one that a reader needs.
+  else if (latest.get(key) !== undefined) {
+    const place = { index: 0, position: 0, bytes: 0 }
+    latest.add({ offset, key, ...place, isTombstone: true, timeMs, wallMs, timestampMs: wallMs, expiresMs: NEVER })
+  }
+  streamTotals.countCompacted(stream, latest, 1)
+  // The caller has counted the row itself.
+  context.routing -= Math.max(0, compact(context, stream, partition) - 1)
+}
+
+/** Settles and drops a few rows, and sets the timer for the rest. Returns their number. */
+export function compact(context: ApplyContext, stream: Stream, partition: Partition): number {
+  const { state } = context
+  const most = WRITE_WORK_MAX
+  let done = 0
+  while (done < most && step(state, stream, partition)) done++
+  state.timers.setNoLater(stream.ageCheck, done === most ? state.timeMs : dueMsOf(state, stream, partition.latest!))
+  context.markChanged(stream)
+  return done
+}
+
+/** Does what is due in all partitions, for up to `most` rows. Returns their number. */
+export function expireLatest(context: ApplyContext, stream: Stream, most: number): number {
+  const { state } = context
+  const { timers, timeMs } = state
+  let [done, dueMs] = [0, NEVER]
+  for (const partition of stream.partitions) {
+    const latest = partition.latest!
+    for (; done < most; done++) {
+      const { first: expiring } = latest.expiring
+      if (expiring !== undefined && expiring.expiresMs <= timeMs) putLatest(context, stream, partition, expiring.key)
+      else if (!step(state, stream, partition, timeMs)) break
+    }
+    dueMs = Math.min(dueMs, done === most ? timeMs : dueMsOf(state, stream, latest))
+  }
+  if (dueMs === NEVER) timers.stop(stream.ageCheck)
+  else timers.set(stream.ageCheck, dueMs)
+  return done + (stream.partitions.length >> 4)
+}
+
+/** A value expires on time. Old rows are dropped in batches, since each check of an idle cluster takes a log entry. */
+export function dueMsOf({ timeMs }: State, { retention }: Stream, latest: Latest): number {
+  const { expiring, oldestReplaced, oldestTombstone, oldestPending, rows } = latest
+  const replacedMs = (oldestReplaced?.replacedMs ?? NEVER) + REPLACED_KEPT_MS
+  const tombstoneMs = (oldestTombstone?.timeMs ?? NEVER) + TOMBSTONE_KEPT_MS
+  const oldMs = rows.first === oldestPending ? NEVER : rows.first!.timeMs + retention.ageMs
+  const dropMs = Math.max(Math.min(replacedMs, tombstoneMs, oldMs), timeMs + AGE_CHECK_MS_MIN)
+  return Math.min(expiring.first?.expiresMs ?? NEVER, dropMs)
+}
+
+/** Settles or drops one row. Rows are dropped by their age only if the time is given. False: there is nothing to do. */
+function step(state: State, stream: Stream, partition: Partition, nowMs = Number.NEGATIVE_INFINITY): boolean {
+  const latest = partition.latest!
+  const { oldestPending: pending } = latest
+  const isStable = pending !== undefined && pending.offset < partition.stable
+  const row = isStable ? undefined : (removedRow(stream, latest, nowMs) ?? needlessRow(state, stream, latest, nowMs))
+  if (!isStable && row === undefined) return false
+  state.streamTotals.countCompacted(stream, latest, -1)
+  state.streamTotals.count(partition, -1)
+  if (row !== undefined) latest.drop(row)
+  else {
+    latest.settle(partition.isAborted(pending!.offset))
+    partition.forgetAborted(pending!.offset + 1)
+  }
+  state.streamTotals.count(partition, 1)
+  state.streamTotals.countCompacted(stream, latest, 1)
+  return true
+}
+
+/** Returns the oldest row if the retention does not keep it, and moves `first` behind it. */
+function removedRow({ retention }: Stream, latest: Latest, nowMs: number): LatestRow | undefined {
+  const { first: row } = latest.rows
+  if (row === undefined || row === latest.oldestPending) return undefined
+  const isRemoved = row.timeMs + retention.ageMs <= nowMs || latest.bytes - row.bytes >= retention.bytes
+  if (isRemoved) latest.first = Math.max(latest.first, row.offset + 1)
+  return row.offset < latest.first ? row : undefined
+}
+
+/** A replaced message or a tombstone that is old, or for which the limits leave no room. */
+function needlessRow({ streamTotals }: State, stream: Stream, latest: Latest, nowMs: number): LatestRow | undefined {
+  const { oldestReplaced: replaced, oldestTombstone: tombstone } = latest
+  const { compactedRows, compactedBytes, compactedReplaced } = streamTotals
+  const hasTooManyKeys = stream.isCompacted
+    ? compactedRows - compactedReplaced > limits.compactedKeysMax
+    : exceedsKeys(stream, latest, 0)
+  const isTooLarge = stream.isCompacted ? compactedBytes > limits.compactedBytesMax : latest.bytes > stream.maxBytes
+  if (replaced !== undefined) {
+    const hasTooMany = stream.isCompacted && compactedReplaced > ALL_REPLACED_MAX && latest.replaced > REPLACED_KEPT_MIN
+    if (hasTooManyKeys || isTooLarge || hasTooMany || replaced.replacedMs + REPLACED_KEPT_MS <= nowMs) return replaced
+  }
+  // The rows that a tombstone has replaced are gone by now.
+  if (tombstone === undefined) return undefined
+  const isOld = tombstone.timeMs + TOMBSTONE_KEPT_MS <= nowMs
+  const hasNoRoom = stream.isCompacted ? hasTooManyKeys : exceedsKeys(stream, latest, TOMBSTONES_EXTRA)
+  return hasNoRoom || isOld || (isTooLarge && tombstone.bytes > 0) ? tombstone : undefined
+}
+
+/** Whether the rows of a store exceed its limits by more than `extra` keys of the greatest length. */
+function exceedsKeys(stream: Stream, { rows, characters }: Latest, extra: number): boolean {
+  return rows.size > stream.maxKeys + extra || characters > charactersMaxOf(stream) + extra * limits.nameBytesMax
+}

@@ -1,0 +1,217 @@
+/** The commands with which members join a consumer group, get their assignments, and leave. */
+import { limits } from '../../../../wire/limits.ts'
+import {
+  type ConsumerGroupCommand,
+  type MemberProtocol,
+  memberRejection,
+} from '../../../../wire/model/consumer-group.ts'
+import type { Fields, Value } from '../../entry/msgpack-reader.ts'
+import type { ApplyContext } from '../../state/apply-context.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import type { Session, State } from '../../state/state.ts'
+import {
+  invalid,
+  isDuration,
+  isInteger,
+  isListOfMaps,
+  isShortText,
+  opaqueRejection,
+  readIdentity,
+} from '../rules/group-fields.ts'
+import { addConsumerGroup, excess, excessOfCharacters, excessOfGroups } from '../rules/group-lifecycle.ts'
+import { commonProtocols, electProtocol, finishChange, removeMembers, startRebalance } from '../rules/rebalance.ts'
+import { type ConsumerGroup, charactersOf, type Member } from '../state/groups.ts'
+
+type Join = Omit<Extract<ConsumerGroupCommand, { readonly type: 'joinConsumerGroup' }>, 'type'>
+
+export function joinConsumerGroup(context: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
+  const { state } = context
+  const join = readJoin(state, session, fields)
+  if ('code' in join) return join
+  const known = state.consumerGroups.byName.get(join.group)
+  if (known === undefined && !join.isNew) return memberRejection(known, join)
+  const rejection = protocolRejection(state, known, join)
+  if (rejection !== undefined) return rejection
+  const isReserved = join.instance === undefined && known?.pending.has(join.member)
+  return join.isNew || isReserved ? admit(context, session, known, join) : rejoin(context, known!, join)
+}
+
+export function syncConsumerGroup(context: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
+  const { state } = context
+  const identity = readIdentity(state, session, fields)
+  if ('code' in identity) return identity
+  if (!isInteger(fields.generation)) return invalid('the generation is not a whole number')
+  const assignments = readAssignments(state, fields.assignments)
+  if ('code' in assignments) return assignments
+  const group = state.consumerGroups.byName.get(identity.group)
+  const rejection = memberRejection(group, identity, fields.generation)
+  if (group === undefined || rejection !== undefined) return rejection
+  const { protocolType = group.protocolType, protocol = group.protocol } = fields
+  if (protocolType !== group.protocolType || protocol !== group.protocol) {
+    return { code: 'InconsistentProtocol', message: 'the consumer group uses another protocol' }
+  }
+  if (group.state === 'joining') return { code: 'Rebalancing', message: 'the member must join again' }
+  if (group.state === 'syncing' && group.leader === identity.member) {
+    const tooMuch = assignAll(context, group, assignments)
+    if (tooMuch !== undefined) return tooMuch
+  }
+  const member = group.members.get(identity.member)!
+  member.mustSync = false
+  member.heardMs = state.timeMs
+  return undefined
+}
+
+export function leaveConsumerGroup(context: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
+  const { state } = context
+  const identity = readIdentity(state, session, fields)
+  if ('code' in identity) return identity
+  const { instance } = identity
+  const group = state.consumerGroups.byName.get(identity.group)
+  const id = identity.member || (group?.instances.get(instance ?? '')?.id ?? '')
+  const pending = group?.pending.get(id)
+  const rejection = pending === undefined ? memberRejection(group, { member: id, instance }) : undefined
+  if (group === undefined || rejection !== undefined) return rejection
+  removeMembers(state, group, [pending ?? group.members.get(id)!])
+  finishChange(context, group)
+  return undefined
+}
+
+/** Adds a member or reserves its id. It takes the place of its reservation, or of the member that has its instance. */
+function admit(
+  context: ApplyContext,
+  session: Session,
+  known: ConsumerGroup | undefined,
+  join: Join,
+): Rejection | undefined {
+  const { state } = context
+  const { consumerGroups } = state
+  const { member: id, instance, client, host, sessionTimeoutMs, rebalanceTimeoutMs } = join
+  if (join.isNew && (known?.members.has(id) || known?.pending.has(id))) return invalid('the id of the member is in use')
+  const former = instance === undefined ? known?.pending.get(id) : known?.instances.get(instance)
+  const protocols = join.isPending ? [] : join.protocols
+  const added = Number(former === undefined)
+  const rejection =
+    (known === undefined ? excessOfGroups(state, session.user) : undefined) ??
+    excess(known?.size ?? 0, added, limits.membersPerConsumerGroupMax, 'members in the consumer group') ??
+    excess(consumerGroups.members.size, added, limits.consumerGroupMembersMax, 'members in all consumer groups') ??
+    excessOfCharacters(state, known, charactersOf(protocols) - charactersOf(former?.protocols ?? []))
+  if (rejection !== undefined) return rejection
+
+  const group = known ?? addConsumerGroup(state, join.group, session.user)
+  const member: Member = {
+    ...{ number: context.generateId(), id, instance, client, host, protocols, sessionTimeoutMs, rebalanceTimeoutMs },
+    ...{ assignment: former?.assignment ?? '', heardMs: state.timeMs, isJoining: false, mustSync: false },
+  }
+  const isLeader = former?.id === group.leader
+  if (former !== undefined) consumerGroups.removeMember(group, former)
+  consumerGroups.addMember(group, member, join.isPending === true)
+  if (isLeader) group.leader = id
+  // A static member that has restarted keeps its assignment, and the others do not notice.
+  const isRestart = former?.instance !== undefined && group.state === 'stable'
+  if (!join.isPending && !(isRestart && electProtocol(state, group) === group.protocol)) {
+    group.protocolType = join.protocolType
+    member.isJoining = true
+    startRebalance(state, group)
+  }
+  finishChange(context, group)
+  return undefined
+}
+
+function rejoin(context: ApplyContext, group: ConsumerGroup, join: Join): Rejection | undefined {
+  const { state } = context
+  const member = group.members.get(join.member)
+  const rejection =
+    memberRejection(group, join) ??
+    excessOfCharacters(state, group, charactersOf(join.protocols) - charactersOf(member!.protocols))
+  if (member === undefined || rejection !== undefined) return rejection
+  member.heardMs = state.timeMs
+  // A member that has missed its answer only asks again. The leader of a stable group joins to assign anew.
+  const mayRepeat = group.state === 'syncing' || (group.state === 'stable' && group.leader !== member.id)
+  if (mayRepeat && isSame(member.protocols, join.protocols)) return undefined
+  state.consumerGroups.setProtocols(member, join.protocols)
+  member.sessionTimeoutMs = join.sessionTimeoutMs
+  member.rebalanceTimeoutMs = join.rebalanceTimeoutMs
+  member.isJoining = true
+  startRebalance(state, group)
+  finishChange(context, group)
+  return undefined
+}
+
+/** A member that the leader has left out gets an empty assignment. */
+function assignAll(
+  context: ApplyContext,
+  group: ConsumerGroup,
+  assignments: ReadonlyMap<string, string>,
+): Rejection | undefined {
+  const { state } = context
+  const members = [...group.members.values()]
+  state.walked += members.length
+  const characters = members.reduce((sum, { id }) => sum + (assignments.get(id)?.length ?? 0), 0)
+  const rejection = excessOfCharacters(state, group, characters)
+  if (rejection !== undefined) return rejection
+  for (const member of members) state.consumerGroups.assign(member, assignments.get(member.id) ?? '')
+  group.state = 'stable'
+  finishChange(context, group)
+  return undefined
+}
+
+function protocolRejection(state: State, group: ConsumerGroup | undefined, join: Join): Rejection | undefined {
+  const names = join.protocols.map(({ name }) => name)
+  const fits =
+    group === undefined || group.members.size === 0
+      ? join.protocolType !== '' && names.length > 0
+      : join.protocolType === group.protocolType && commonProtocols(state, group, names).length > 0
+  if (fits) return undefined
+  return { code: 'InconsistentProtocol', message: 'the member has no protocol that all members of the group support' }
+}
+
+function isSame(a: readonly MemberProtocol[], b: readonly MemberProtocol[]): boolean {
+  return a.length === b.length && a.every(({ name, metadata }, i) => name === b[i]!.name && metadata === b[i]!.metadata)
+}
+
+function readJoin(state: State, session: Session, fields: Fields): Join | Rejection {
+  const identity = readIdentity(state, session, fields)
+  if ('code' in identity) return identity
+  const { client, host, protocolType, sessionTimeoutMs, rebalanceTimeoutMs } = fields
+  const [isNew, isPending] = [fields.isNew === true, fields.isPending === true]
+  if (identity.member === '') return invalid('the id of the member is empty')
+  if (isPending && (!isNew || identity.instance !== undefined)) {
+    return invalid('only a new member without an instance can be pending')
+  }
+  if (!isShortText(client) || !isShortText(host) || !isShortText(protocolType)) {
+    return invalid(`client, host and protocolType must be strings of up to ${limits.nameBytesMax} characters`)
+  }
+  if (!isDuration(sessionTimeoutMs, limits.delayMsMax) || !isDuration(rebalanceTimeoutMs, limits.delayMsMax)) {
+    return invalid(`the timeouts of a member must be from 1 to ${limits.delayMsMax} milliseconds`)
+  }
+  const protocols = readProtocols(fields.protocols)
+  if ('code' in protocols) return protocols
+  return { ...identity, isNew, isPending, client, host, protocolType, sessionTimeoutMs, rebalanceTimeoutMs, protocols }
+}
+
+function readProtocols(value: Value): MemberProtocol[] | Rejection {
+  const most = limits.protocolsPerMemberMax
+  if (!isListOfMaps(value, most)) return invalid(`the protocols must be a list of up to ${most}`)
+  const protocols: MemberProtocol[] = []
+  for (const { name, metadata } of value) {
+    if (!isShortText(name)) return invalid(`the name of a protocol has up to ${limits.nameBytesMax} characters`)
+    const rejection = opaqueRejection(metadata, 'the metadata of a member')
+    if (rejection !== undefined) return rejection
+    protocols.push({ name, metadata: metadata as string })
+  }
+  return protocols
+}
+
+function readAssignments(state: State, value: Value): Map<string, string> | Rejection {
+  const most = limits.membersPerConsumerGroupMax
+  if (!isListOfMaps(value, most)) return invalid(`the assignments must be a list of up to ${most}`)
+  state.walked += value.length
+  const assignments = new Map<string, string>()
+  for (const { member, assignment } of value) {
+    if (typeof member !== 'string') return invalid('an assignment names no member')
+    const rejection = opaqueRejection(assignment, 'an assignment')
+    if (rejection !== undefined) return rejection
+    assignments.set(member, assignment as string)
+  }
+  return assignments
+}

@@ -1,0 +1,163 @@
+/** Commands that create idempotent producers, and begin and end their transactions. */
+import { limits } from '../../../../wire/limits.ts'
+import { streamNameProblem } from '../../../../wire/model/names.ts'
+import { PRODUCER_EPOCH_MAX } from '../../base/constants.ts'
+import { type Command, type CommandResult, invalid, isIn, precondition } from '../../commands/result.ts'
+import type { Fields, Value } from '../../entry/msgpack-reader.ts'
+import { lack, publishAuthorizer } from '../../routing/authorize.ts'
+import { noSuchStream } from '../../routing/streams.ts'
+import type { ApplyContext } from '../../state/apply-context.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import type { Due, Session, State } from '../../state/state.ts'
+import { excessOfGroups } from '../rules/group-lifecycle.ts'
+import { addProducer, ensureCapacity, fenced, lackOfProducer } from '../rules/idempotence.ts'
+import { checkCommit, excessOfCommits } from '../rules/offsets.ts'
+import { endTransaction, lackOfTransactionRows, openTransaction, raiseEpoch, rowsOf } from '../rules/transactions.ts'
+import { type Producer, partitionKey, rowsOfOffsets, type Transaction } from '../state/producers.ts'
+
+/** Without a name, each call makes a new producer. With one, it aborts the open transaction, and fences its producer. */
+export function initProducer(context: ApplyContext, session: Session, fields: Fields): CommandResult {
+  const { state } = context
+  const { name, timeoutMs, producer: id, epoch } = fields
+  if (name === undefined) return newProducer(context, session, '', 0)
+  if (!isName(name)) return invalid(`a transactional id must have 1 to ${limits.nameBytesMax} characters`)
+  if (!isIn(timeoutMs, limits.transactionMsMax)) {
+    return invalid(`the timeout of a transaction must be from 1 to ${limits.transactionMsMax} milliseconds`)
+  }
+  const known = state.producers.byName.get(name)
+  if (known === undefined) return newProducer(context, session, name, timeoutMs)
+  const forbidden = lackOfProducer(state, session, known)
+  if (forbidden !== undefined) return forbidden
+  if (id === known.id && epoch === known.formerEpoch && known.formerEpoch >= 0) return resultOf(known)
+  if (id !== undefined && (id !== known.id || epoch !== known.epoch)) return fenced(known.id)
+  state.walked += raiseEpoch(context, known)
+  if (known.epoch >= PRODUCER_EPOCH_MAX || (session.user !== '' && session.user !== known.user)) {
+    state.producers.remove(known)
+    return newProducer(context, session, name, timeoutMs)
+  }
+  if (id !== undefined) known.formerEpoch = known.epoch - 1
+  known.timeoutMs = timeoutMs
+  state.producers.touch(known, state.timeMs)
+  return resultOf(known)
+}
+
+/** Lets the transaction write to partitions, and commit offsets of a consumer group. It begins with the first call. */
+export const addToTransaction = onProducer(({ state }, producer, session, { partitions = [], group }) => {
+  const keys = partitionKeysOf(state, session, partitions)
+  if ('code' in keys) return keys
+  if (group !== undefined && !isName(group)) return invalid('the group has no valid id')
+  const added = keys.filter((key) => !producer.transaction?.partitions.has(key))
+  const isNewGroup = group !== undefined && !producer.transaction?.offsets.has(group)
+  const excess = lackOfTransactionRows(state, added.length + Number(isNewGroup))
+  if (excess !== undefined) return excess
+  const transaction = openTransaction(state, producer, state.timeMs + producer.timeoutMs)
+  for (const key of added) transaction.partitions.add(key)
+  if (isNewGroup) transaction.offsets.set(group, new Map())
+  state.producers.transactionRows += added.length + Number(isNewGroup)
+  return undefined
+})
+
+/** The offsets take effect with the commit. */
+export const commitInTransaction = onProducer(({ state }, { transaction, user }, session, fields) => {
+  const offsets = transaction?.offsets.get(fields.group as string)
+  if (offsets === undefined) return precondition('the producer has not added the group to a transaction')
+  const checked = checkCommit(state, session, fields)
+  if ('code' in checked) return checked
+  const replaced = checked.offsets.flatMap((each) => offsets.get(partitionKey(each.stream, each.partition)) ?? [])
+  const rows = rowsOfOffsets(checked.offsets) - rowsOfOffsets(replaced)
+  const addsGroup = offsets.size === 0 && rows > 0 && !state.consumerGroups.byName.has(checked.group)
+  const excess =
+    lackOfTransactionRows(state, rows) ??
+    (addsGroup ? excessOfGroups(state, user, countNewGroups(state, transaction!) + 1) : undefined)
+  if (excess !== undefined) return excess
+  for (const offset of checked.offsets) offsets.set(partitionKey(offset.stream, offset.partition), offset)
+  state.producers.transactionRows += rows
+  return undefined
+})
+
+/**
+ * A repeated command succeeds. Offsets reserve nothing, so the commit checks their limits again. If it is rejected, the
+ * transaction stays open.
+ */
+export const finishTransaction = onProducer((context, producer, _session, { commit }) => {
+  const isCommitted = commit === true
+  const excess = isCommitted ? excessOfOffsets(context.state, producer) : undefined
+  if (excess !== undefined) return excess
+  if (producer.transaction !== undefined) context.state.walked += endTransaction(context, producer, isCommitted)
+  if (producer.ended === (isCommitted ? 'committed' : 'aborted')) return undefined
+  return precondition(`the producer has no open transaction to ${isCommitted ? 'commit' : 'abort'}`)
+})
+
+/** The consumer groups that the commit would create. */
+function countNewGroups(state: State, { offsets }: Transaction<Due>): number {
+  state.walked += offsets.size
+  let count = 0
+  for (const [group, { size }] of offsets) if (size > 0 && !state.consumerGroups.byName.has(group)) count++
+  return count
+}
+
+function excessOfOffsets(state: State, { transaction, user }: Producer<Due>): Rejection | undefined {
+  if (transaction === undefined || transaction.offsets.size === 0) return undefined
+  state.walked += rowsOf(transaction)
+  const commits = [...transaction.offsets].map(([group, offsets]) => ({ group, offsets: [...offsets.values()] }))
+  return excessOfCommits(state, user, commits)
+}
+
+function onProducer(
+  command: (context: ApplyContext, producer: Producer<Due>, session: Session, fields: Fields) => CommandResult,
+): Command {
+  return (context, session, fields) => {
+    const { state } = context
+    const producer = typeof fields.name === 'string' ? state.producers.byName.get(fields.name) : undefined
+    if (producer === undefined || producer.id !== fields.producer) {
+      return { code: 'UnknownProducer', message: 'the transactional id is unknown, or has another producer' }
+    }
+    const forbidden = lackOfProducer(state, session, producer)
+    if (forbidden !== undefined) return forbidden
+    if (fields.epoch !== producer.epoch) return fenced(producer.id)
+    state.producers.touch(producer, state.timeMs)
+    return command(context, producer, session, fields)
+  }
+}
+
+function newProducer(context: ApplyContext, session: Session, name: string, timeoutMs: number): CommandResult {
+  const { state } = context
+  const id = context.generateId()
+  // A client may have made up this id for its batches.
+  const madeUp = state.producers.get(id)
+  if (madeUp !== undefined) state.producers.remove(madeUp)
+  const excess = ensureCapacity(state, 1)
+  if (excess !== undefined) return excess
+  const producer = addProducer(state, id, session.user, name)
+  producer.timeoutMs = timeoutMs
+  return resultOf(producer)
+}
+
+function resultOf({ id, epoch }: Producer<Due>): CommandResult {
+  return { result: { producer: id, epoch } }
+}
+
+function partitionKeysOf(state: State, session: Session, partitions: Value): string[] | Rejection {
+  if (!Array.isArray(partitions) || partitions.length > limits.partitionsMax) {
+    return invalid(`partitions must be a list of up to ${limits.partitionsMax} pairs of a stream and a number`)
+  }
+  state.walked += partitions.length
+  const keys = new Set<string>()
+  const authorize = publishAuthorizer(state, session)
+  for (const pair of partitions) {
+    const [name, number] = Array.isArray(pair) ? pair : []
+    if (typeof name !== 'string' || !Number.isInteger(number))
+      return invalid('a partition is no pair of name and number')
+    if (streamNameProblem(name) !== undefined) return noSuchStream(name)
+    // The marker is a write, so it needs the rights of a batch.
+    const forbidden = authorize?.(name) ?? lack(state, session, 'queues', name)
+    if (forbidden !== undefined) return { code: forbidden.code, message: forbidden.message }
+    if (state.streams.get(name)?.partitions[number] === undefined) return noSuchStream(name)
+    keys.add(partitionKey(name, number))
+  }
+  return [...keys]
+}
+
+function isName(value: Value): value is string {
+  return typeof value === 'string' && value !== '' && value.length <= limits.nameBytesMax
+}

@@ -1,0 +1,178 @@
+/**
+ * Applies batches (wire/frames/batch.ts). A batch is validated and stored as a whole, and has one outcome: its first
+ * offset. It goes to the partition that it names, and to all queues and other streams of its topic.
+ */
+import type { BatchHeader } from '../../../wire/frames/batch.ts'
+import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import { limits } from '../../../wire/limits.ts'
+import { streamNameProblem } from '../../../wire/model/names.ts'
+import { Protocol } from '../../../wire/model/protocol-defaults.ts'
+import { keyWriteOf, readKeyWrite } from '../../../wire/model/stream.ts'
+import { inParts, rejectTransaction } from '../apply/transaction.ts'
+import { ROUTING_PER_ENTRY_MAX } from '../base/constants.ts'
+import { Capacity } from '../commands/capacity.ts'
+import { addDefaultBinding } from '../commands/defaults.ts'
+import { capacityIn, rejectionWhenFull, store } from '../delivery/admit.ts'
+import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
+import { countsBytes, mayReject } from '../delivery/overflow.ts'
+import { appendRun, runsOf } from '../delivery/streams.ts'
+import { clearKeyTtl } from '../redis/rules/key-names.ts'
+import { lack, publishAuthorizer } from '../routing/authorize.ts'
+import { route } from '../routing/route.ts'
+import { countOf, isStored, noSuchStream } from '../routing/streams.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Attachment } from '../state/effect.ts'
+import { canRetainOutcome, type Rejection, retainOutcome } from '../state/outcomes.ts'
+import type { Route, Session, State, Stream } from '../state/state.ts'
+import { checkSequence, rememberBatch } from './rules/idempotence.ts'
+import { lackOfTransactionRows } from './rules/transactions.ts'
+import { partitionKey, type StoredBatch } from './state/producers.ts'
+
+const DELETION = { keyWrite: keyWriteOf({ expected: undefined, kind: 'delete' }) }
+
+/** Returns the number of the first message that was not processed. Either all messages are processed, or none. */
+export function applyBatch(
+  context: ApplyContext,
+  session: Session,
+  to: Attachment,
+  frame: PublishFrame,
+  from: number,
+): number {
+  const { count } = frame
+  if (from === count || context.routing <= 0 || !canRetainOutcome(context.state, session)) return from
+  const outcome = from > 0 ? inParts : storeBatch(context, session, frame)
+  if ('code' in outcome) return rejectTransaction(context, session, to, from, count, outcome)
+  const result = { firstOffset: outcome.offset, wallMs: outcome.wallMs }
+  retainOutcome(context, session, to, { sequence: session.lastSequence + 1, result })
+  session.lastSequence += count
+  return count
+}
+
+function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame): StoredBatch | Rejection {
+  const { state } = context
+  const { count, batch } = frame
+  if (batch === undefined || !frame.hasOneTopic) return { code: 'Validation', message: 'the batch is malformed' }
+  const { producer, timestampMs } = batch
+  const topic = frame.topic(0)
+  const stream = streamOf(state, session, topic, batch)
+  if ('code' in stream) return stream
+  const place = { key: partitionKey(topic, batch.partition), stream: stream.id, count }
+  const former = producer && checkSequence(state, session, producer, place)
+  if (former !== undefined) {
+    if (!('code' in former)) state.totals.duplicates += count
+    return former
+  }
+  if (producer?.isTransactional === false && stream.partitions[batch.partition]!.transactions.open.has(producer.id)) {
+    return { code: 'Precondition', message: `the producer ${producer.id} has an open transaction in the partition` }
+  }
+  const routed = route(state, topic)
+  if ('code' in routed) return routed
+  const streams = routed.streams?.filter((each) => each !== stream) ?? []
+  const others: Route = { ...routed, streams: streams.length > 0 ? streams : undefined }
+  const runs = runsOf(
+    context,
+    frame,
+    0,
+    count,
+    [stream, ...streams].some(({ latest }) => latest !== undefined),
+  )
+  const transaction = producer?.isTransactional ? state.producers.get(producer.id)!.transaction : undefined
+  const rejection =
+    lackOfRoom(context, session, frame, runs.length, stream, others, batch.partition) ??
+    (transaction && lackOfRoomInTransaction(state, stream, others, count, runs.length))
+  if (rejection !== undefined) return rejection
+
+  clearKeyTtl(state, stream)
+  addDefaultBinding(state, session, stream, Protocol.kafka)
+  const partition = stream.partitions[batch.partition]!
+  const stored = { sequence: producer?.sequence ?? 0, count, offset: partition.next, wallMs: state.wallMs }
+  if (transaction !== undefined) {
+    state.streamTotals.count(partition, -1)
+    partition.transactions.add(producer!.id, stored.offset, stored.offset + count)
+    state.streamTotals.count(partition, 1)
+  }
+  for (let i = 0, number = 0; i < count; i += runs[number++]!.count) {
+    const run = runs[number]!
+    appendRun(context, stream, batch.partition, run, { timestampMs, isTombstone: deletesKey(stream, frame, i) })
+    if (transaction === undefined && isStored(others)) store(context, others, frame, i, run.count, undefined)
+    else state.totals.published += run.count
+    if (transaction === undefined || !isStored(others)) continue
+    transaction.held.push(run)
+    state.producers.transactionRows++
+    state.producers.heldMessages += run.count
+  }
+  if (producer !== undefined) rememberBatch(state, session, producer, place, stored)
+  return stored
+}
+
+function streamOf(state: State, session: Session, name: string, { partition }: BatchHeader): Stream | Rejection {
+  if (streamNameProblem(name) !== undefined) return noSuchStream(name)
+  const forbidden = publishAuthorizer(state, session)?.(name) ?? lack(state, session, 'queues', name)
+  if (forbidden !== undefined) return { code: forbidden.code, message: forbidden.message }
+  const stream = state.streams.get(name)
+  if (stream === undefined) return noSuchStream(name)
+  if (partition < stream.partitions.length) return stream
+  return { code: 'NotFound', message: `the stream '${name}' has no partition ${partition}` }
+}
+
+function deletesKey({ latest }: Stream, frame: PublishFrame, i: number): boolean {
+  return latest !== undefined && readKeyWrite(frame.commonAttributesOf(i)?.keyWrite ?? 0).kind === 'delete'
+}
+
+/** Charges the routing budget, and checks the limits of the stream and of all other queues and streams. */
+function lackOfRoom(
+  context: ApplyContext,
+  session: Session,
+  frame: PublishFrame,
+  runs: number,
+  stream: Stream,
+  others: Route,
+  partition: number,
+): Rejection | undefined {
+  const { state } = context
+  const { queues } = others
+  const all: Route = { ...others, streams: [stream, ...(others.streams ?? [])], target: stream }
+  const [hasKeys, mayBeFull] = [keepsKeys(all), mayReject(state, queues)]
+  const maySplit = queues.length > 0 && (countsBytes(state, queues[0]!) || state.exchanges.useHeaders)
+  const cost = others.cost + (hasKeys || mayBeFull || maySplit ? frame.count : runs) * countOf(all)
+  if (cost > ROUTING_PER_ENTRY_MAX) {
+    context.routing -= others.cost + runs
+    const takers = `${countOf(all)} queues and streams`
+    return { code: 'PayloadTooLarge', message: `the batch has too many messages for the ${takers} of its topic` }
+  }
+  context.routing -= cost
+  if (capacityIn(state, queues) < frame.count && queues.length > 0) return rejectionWhenFull(state, { queues })
+  if (!hasKeys && !mayBeFull) return undefined
+  const [keys, capacity] = [new KeyWrites(state, partition), new Capacity(context, session, [])]
+  for (let i = 0; i < frame.count; i++) {
+    const rejection =
+      keys.take(all, frame, i, deletesKey(stream, frame, i) ? DELETION : undefined, false) ??
+      capacity.take(others, frame.countedSize(i), false)
+    if (rejection !== undefined) return rejection
+  }
+  return undefined
+}
+
+function lackOfRoomInTransaction(
+  state: State,
+  { name, maxKeys }: Stream,
+  others: Route,
+  count: number,
+  runs: number,
+): Rejection | undefined {
+  const { queues } = others
+  if (maxKeys > 0)
+    return { code: 'Validation', message: `'${name}' keeps its keys, and takes no transactional batches` }
+  // A commit cannot fail, so the queues must have room for all messages that may still reach them.
+  if (queues.length > 0 && capacityIn(state, queues) < state.producers.heldMessages + count) {
+    return { code: 'QueueFull', message: 'the open transactions have more messages than the queues have room for' }
+  }
+  const { openSpans, abortedSpans } = state.streamTotals
+  if (openSpans >= limits.openBatchesMax) {
+    return { code: 'LimitExceeded', message: `the open transactions have ${limits.openBatchesMax} batches already` }
+  }
+  if (openSpans + abortedSpans < limits.abortedBatchesMax)
+    return lackOfTransactionRows(state, isStored(others) ? runs : 0)
+  const most = `${limits.abortedBatchesMax} batches of aborted transactions`
+  return { code: 'LimitExceeded', message: `the streams hold ${most}; delete their older messages` }
+}

@@ -1,0 +1,57 @@
+/** Validates the fields that several commands about consumer groups share. No error text quotes invalid input. */
+import { limits } from '../../../../wire/limits.ts'
+import type { MemberIdentity } from '../../../../wire/model/consumer-group.ts'
+import { queueNameProblem } from '../../../../wire/model/names.ts'
+import { type Fields, isFields, type Value } from '../../entry/msgpack-reader.ts'
+import { lack } from '../../routing/authorize.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import type { Session, State } from '../../state/state.ts'
+
+/** Only ASCII, so that the length of a value bounds its row in a checkpoint. */
+const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/
+
+export function invalid(message: string): Rejection {
+  return { code: 'Validation', message }
+}
+
+/** Returns the name of the group, if it is valid and the session may use it. */
+export function readGroupName(state: State, session: Session, { group }: Fields): string | Rejection {
+  if (typeof group !== 'string' || queueNameProblem(group) !== undefined) {
+    return invalid('the name of a consumer group must have the form of a queue name')
+  }
+  return lack(state, session, 'queues', group) ?? group
+}
+
+export function readIdentity(state: State, session: Session, fields: Fields): MemberIdentity | Rejection {
+  const group = readGroupName(state, session, fields)
+  if (typeof group !== 'string') return group
+  const { member, instance } = fields
+  if (isShortText(member) && (instance === undefined || (isShortText(instance) && instance !== ''))) {
+    return { group, member, instance }
+  }
+  return invalid(`the ids of a member and of its instance must be strings of up to ${limits.nameBytesMax} characters`)
+}
+
+export function isShortText(value: Value): value is string {
+  return typeof value === 'string' && value.length <= limits.nameBytesMax
+}
+
+export function isInteger(value: Value): value is number {
+  return Number.isSafeInteger(value)
+}
+
+export function isDuration(value: Value, maxMs: number): value is number {
+  return isInteger(value) && value >= 1 && value <= maxMs
+}
+
+export function isListOfMaps(value: Value, most: number): value is readonly Fields[] {
+  return Array.isArray(value) && value.length <= most && value.every(isFields)
+}
+
+/** Says why the value is not the metadata or the assignment of a member. */
+export function opaqueRejection(value: Value, what: string): Rejection | undefined {
+  if (typeof value !== 'string' || !BASE64.test(value)) return invalid(`${what} is not in base64`)
+  const padding = value.endsWith('==') ? 2 : Number(value.endsWith('='))
+  if ((3 * value.length) / 4 - padding <= limits.memberDataBytesMax) return undefined
+  return { code: 'PayloadTooLarge', message: `${what} has more than ${limits.memberDataBytesMax} bytes` }
+}

@@ -1,0 +1,116 @@
+/** Creates and deletes consumer groups, checks their limits, and computes when their timers must run. */
+import { limits } from '../../../../wire/limits.ts'
+import { EMPTY_CONSUMER_GROUP_KEPT_MS } from '../../base/constants.ts'
+import type { Timer } from '../../base/timers.ts'
+import type { Fields } from '../../entry/msgpack-reader.ts'
+import type { ApplyContext } from '../../state/apply-context.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import { quotaRejection } from '../../state/quotas.ts'
+import { type Session, type State, timerFor } from '../../state/state.ts'
+import { ConsumerGroup, type ConsumerGroupDue, charactersOf, type Member } from '../state/groups.ts'
+import { readGroupName } from './group-fields.ts'
+
+/** The caller must start its timer. */
+export function addConsumerGroup(state: State, name: string, creator: string): ConsumerGroup {
+  const { consumerGroups } = state
+  const timer = timerFor({ type: 'consumerGroup', group: name }, ++consumerGroups.made) as Timer<ConsumerGroupDue>
+  const group = new ConsumerGroup(name, creator, timer)
+  group.usedMs = state.timeMs
+  consumerGroups.byName.set(name, group)
+  state.users.queues.add(creator, 1)
+  return group
+}
+
+export function removeConsumerGroup(state: State, group: ConsumerGroup): void {
+  const { consumerGroups } = state
+  state.walked += group.size
+  for (const member of group.everyone()) consumerGroups.removeMember(group, member)
+  for (const stream of group.offsets.keys()) state.walked += consumerGroups.deleteOffsetsOf(group, stream)
+  state.timers.stop(group.timer)
+  state.users.queues.add(group.creator, -1)
+  consumerGroups.byName.delete(group.name)
+  if (consumerGroups.byName.size === 0) consumerGroups.disruptedMs = 0
+}
+
+export function deleteConsumerGroup({ state }: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
+  const group = existingGroup(state, session, fields)
+  if ('code' in group) return group
+  if (group.state !== 'empty')
+    return { code: 'Precondition', message: `the consumer group '${group.name}' has members` }
+  removeConsumerGroup(state, group)
+  return undefined
+}
+
+export function existingGroup(state: State, session: Session, fields: Fields): ConsumerGroup | Rejection {
+  const name = readGroupName(state, session, fields)
+  if (typeof name !== 'string') return name
+  return state.consumerGroups.byName.get(name) ?? { code: 'NotFound', message: `there is no consumer group '${name}'` }
+}
+
+/** Says why the user cannot create so many more groups. */
+export function excessOfGroups(state: State, user: string, more = 1): Rejection | undefined {
+  if (more === 0) return undefined
+  const { size } = state.consumerGroups.byName
+  return excess(size, more, limits.consumerGroupsMax, 'consumer groups') ?? quotaRejection(state, user, 'queues', more)
+}
+
+/** `moreInAll` also counts what the same change adds to other groups. */
+export function excessOfCharacters(
+  state: State,
+  group: ConsumerGroup | undefined,
+  more: number,
+  moreInAll = more,
+): Rejection | undefined {
+  const { characters } = state.consumerGroups
+  const [what, most] = ['characters in the metadata and assignments of', limits.charactersPerConsumerGroupMax]
+  // A group has no more than all groups, so its own characters rarely need counting.
+  const present = group !== undefined && more > 0 && characters + more > most ? charactersIn(state, group) : 0
+  return (
+    excess(present, more, most, `${what} the consumer group`) ??
+    excess(characters, moreInAll, limits.consumerGroupCharactersMax, `${what} consumer groups`)
+  )
+}
+
+function charactersIn(state: State, group: ConsumerGroup): number {
+  let characters = 0
+  state.walked += group.size
+  for (const { protocols, assignment } of group.everyone()) characters += charactersOf(protocols) + assignment.length
+  for (const partitions of group.offsets.values()) {
+    state.walked += partitions.size
+    for (const { metadata } of partitions.values()) characters += metadata.length
+  }
+  return characters
+}
+
+/** A change that adds nothing is allowed even beyond the limit. */
+export function excess(present: number, more: number, most: number, what: string): Rejection | undefined {
+  if (more <= 0 || present + more <= most) return undefined
+  return { code: 'LimitExceeded', message: `there would be more than ${most} ${what}` }
+}
+
+/**
+ * The machine time at which a silent member is removed. When a node fails, its members need time to find another one, so
+ * their timeouts start again. A member gains one timeout at most, or a node that restarts again and again would keep a
+ * dead member for ever.
+ */
+export function expiryOf({ consumerGroups }: State, { heardMs, sessionTimeoutMs }: Member): number {
+  return Math.max(heardMs, Math.min(consumerGroups.disruptedMs, heardMs + sessionTimeoutMs)) + sessionTimeoutMs
+}
+
+/** The machine time at which the group is deleted. Infinity while it is in use. */
+export function endOf(group: ConsumerGroup): number {
+  if (group.size > 0) return Number.POSITIVE_INFINITY
+  return group.usedMs + (group.offsets.size > 0 ? group.retentionMs : EMPTY_CONSUMER_GROUP_KEPT_MS)
+}
+
+export function dueMsOf(state: State, group: ConsumerGroup): number {
+  let dueMs = Math.min(group.deadlineMs, endOf(group))
+  for (const member of group.everyone()) dueMs = Math.min(dueMs, expiryOf(state, member))
+  return dueMs
+}
+
+/** Call it when a deadline may have come closer. A heartbeat only moves one away, so it leaves the timer as it is. */
+export function resetTimer(state: State, group: ConsumerGroup): void {
+  state.walked += group.size
+  state.timers.set(group.timer, dueMsOf(state, group))
+}

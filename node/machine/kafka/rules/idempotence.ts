@@ -1,0 +1,133 @@
+/** Checks the sequences of idempotent producers, and forgets those that are idle. */
+import { type BatchProducer, SEQUENCE_END } from '../../../../wire/frames/batch.ts'
+import { limits } from '../../../../wire/limits.ts'
+import {
+  AGE_CHECK_MS_MIN,
+  BATCHES_REMEMBERED,
+  NAMED_PRODUCER_KEPT_MS,
+  PRODUCER_KEPT_MS,
+  PRODUCER_KEPT_MS_MIN,
+} from '../../base/constants.ts'
+import { lack } from '../../routing/authorize.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import type { Due, Session, State } from '../../state/state.ts'
+import { Producer, type StoredBatch, splitPartitionKey } from '../state/producers.ts'
+
+export function fenced(id: number): Rejection {
+  return { code: 'Fenced', message: `the producer ${id} has a later epoch` }
+}
+
+/** A producer whose user has been removed may be taken over. One that was made with a node's token needs `manage`. */
+export function lackOfProducer(state: State, session: Session, { user }: Producer<Due>): Rejection | undefined {
+  if (session.user === '' || session.user === user) return undefined
+  const isFree = user === '' ? lack(state, session, 'manage') === undefined : state.users.get(user) === undefined
+  return isFree ? undefined : { code: 'Forbidden', message: 'the producer belongs to another user' }
+}
+
+/** Returns the batch if it is stored already, or why it cannot be. Undefined: it is the next one. */
+export function checkSequence(
+  state: State,
+  session: Session,
+  { id, epoch, sequence, isTransactional }: BatchProducer,
+  to: { readonly key: string; readonly stream: number; readonly count: number },
+): StoredBatch | Rejection | undefined {
+  const producer = state.producers.get(id)
+  const forbidden = producer && lackOfProducer(state, session, producer)
+  if (forbidden !== undefined) return forbidden
+  if (producer !== undefined && producer.name !== '' && epoch !== producer.epoch) return fenced(id)
+  const known = producer?.partitions.get(to.key)
+  const isCurrent = known?.stream === to.stream
+  if (isCurrent && epoch < known.epoch) return fenced(id)
+  const batches = isCurrent && epoch === known.epoch ? known.batches : []
+  if (isTransactional && producer?.transaction?.partitions.has(to.key) !== true) {
+    return { code: 'Precondition', message: `the producer ${id} has not added the partition to a transaction` }
+  }
+  const stored = batches.find((each) => each.sequence === sequence && each.count === to.count)
+  if (stored !== undefined) return stored
+  const last = batches.at(-1)
+  const expected = last === undefined ? 0 : (last.sequence + last.count) % SEQUENCE_END
+  const mayStartAnywhere = known === undefined ? (producer?.wasForgotten ?? true) : !isCurrent
+  if (sequence !== expected && !mayStartAnywhere) {
+    return { code: 'OutOfSequence', message: `the producer ${id} has sent the sequence ${sequence}, not ${expected}` }
+  }
+  if (known !== undefined) return undefined
+  // The producer must not free capacity by its own removal.
+  if (producer !== undefined) state.producers.touch(producer, state.timeMs)
+  return ensureCapacity(state, 2)
+}
+
+/** Call it when the batch has passed `checkSequence`, and is stored. */
+export function rememberBatch(
+  state: State,
+  session: Session,
+  { id, epoch }: BatchProducer,
+  { key, stream }: { readonly key: string; readonly stream: number },
+  batch: StoredBatch,
+): void {
+  let producer = state.producers.get(id)
+  if (producer === undefined) {
+    producer = addProducer(state, id, session.user, '')
+    producer.wasForgotten = true
+  }
+  const known = producer.partitions.get(key)
+  if (known === undefined) state.producers.rows++
+  const earlier = known?.stream === stream && known.epoch === epoch ? known.batches.slice(1 - BATCHES_REMEMBERED) : []
+  producer.partitions.set(key, { stream, epoch, batches: [...earlier, batch] })
+  if (producer.partitions.size >= 2 * limits.partitionsMax) forgetDeletedStreams(state, producer)
+  state.producers.touch(producer, state.timeMs)
+}
+
+/** A producer that stays active is never forgotten, so it must not collect the rows of all streams that ever existed. */
+function forgetDeletedStreams({ streams, producers }: State, { partitions }: Producer<Due>): void {
+  for (const [key, { stream }] of partitions) {
+    if (streams.get(splitPartitionKey(key)[0])?.id === stream) continue
+    partitions.delete(key)
+    producers.rows--
+  }
+}
+
+export function addProducer(state: State, id: number, user: string, name: string): Producer<Due> {
+  const producer = new Producer<Due>(id, user, name)
+  producer.usedMs = state.timeMs
+  state.producers.add(producer)
+  state.timers.setNoLater(state.producerExpiry, forgottenAtMs(producer))
+  return producer
+}
+
+/** Forgets idle producers until so many more rows fit. Returns a rejection if they do not. */
+export function ensureCapacity(state: State, rows: number): Rejection | undefined {
+  const { producers, timeMs } = state
+  for (const list of [producers.plain, producers.named]) {
+    for (const producer of list.values()) {
+      const isIdle = producer.usedMs + PRODUCER_KEPT_MS_MIN <= timeMs && producer.transaction === undefined
+      if (producers.rows + rows <= limits.producerRowsMax || !isIdle) break
+      producers.remove(producer)
+    }
+  }
+  if (producers.rows + rows <= limits.producerRowsMax) return undefined
+  const most = `${limits.producerRowsMax} producers and partitions of producers`
+  return { code: 'Overloaded', message: `the cluster has ${most} that were used in the last 15 minutes` }
+}
+
+/** Forgets up to `most` producers that have been idle for long. Returns their number. */
+export function expireProducers({ producers, timers, producerExpiry, timeMs }: State, most: number): number {
+  let [done, nextMs] = [0, Number.POSITIVE_INFINITY]
+  for (const list of [producers.plain, producers.named]) {
+    for (const producer of list.values()) {
+      const atMs = forgottenAtMs(producer)
+      if (atMs > timeMs || done >= most || producer.transaction !== undefined) {
+        nextMs = Math.min(nextMs, done >= most ? timeMs : Math.max(atMs, timeMs + AGE_CHECK_MS_MIN))
+        break
+      }
+      producers.remove(producer)
+      done++
+    }
+  }
+  if (nextMs === Number.POSITIVE_INFINITY) timers.stop(producerExpiry)
+  else timers.set(producerExpiry, nextMs)
+  return done
+}
+
+function forgottenAtMs({ name, usedMs }: Producer<Due>): number {
+  return usedMs + (name === '' ? PRODUCER_KEPT_MS : NAMED_PRODUCER_KEPT_MS)
+}

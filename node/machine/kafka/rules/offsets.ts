@@ -1,0 +1,212 @@
+/** The committed offsets of consumer groups. A commit is fenced here, so no former member can overwrite an offset. */
+import { limits } from '../../../../wire/limits.ts'
+import { memberRejection, type PartitionOffset, staleGeneration } from '../../../../wire/model/consumer-group.ts'
+import { streamNameProblem } from '../../../../wire/model/names.ts'
+import { OFFSETS_KEPT_MS } from '../../base/constants.ts'
+import type { Fields, Value } from '../../entry/msgpack-reader.ts'
+import { lack } from '../../routing/authorize.ts'
+import { noSuchStream } from '../../routing/streams.ts'
+import type { ApplyContext } from '../../state/apply-context.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import type { Session, State, Stream } from '../../state/state.ts'
+import { advanced, type GroupProgress, missedAt, NO_PROGRESS } from '../../stream/group-progress.ts'
+import type { ConsumerGroup } from '../state/groups.ts'
+import { invalid, isDuration, isInteger, isListOfMaps, readIdentity } from './group-fields.ts'
+import {
+  addConsumerGroup,
+  excess,
+  excessOfCharacters,
+  excessOfGroups,
+  existingGroup,
+  resetTimer,
+} from './group-lifecycle.ts'
+
+/** `streamId` tells the stream from a later one of the same name. */
+export interface CommittedOffset extends PartitionOffset {
+  readonly streamId: number
+}
+
+interface Commit {
+  readonly group: string
+  readonly offsets: CommittedOffset[]
+}
+
+export function commitOffsets(context: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
+  const { state } = context
+  const { retentionMs = OFFSETS_KEPT_MS } = fields
+  const commit = checkCommit(state, session, fields, false)
+  if ('code' in commit) return commit
+  if (!isDuration(retentionMs, limits.ttlMsMax)) return invalid(`retentionMs must be from 1 to ${limits.ttlMsMax}`)
+  storeOffsets(context, commit.group, commit.offsets, session.user, retentionMs)
+  const group = state.consumerGroups.byName.get(commit.group)
+  if (group === undefined || commit.offsets.length === 0) return undefined
+  const member = group.members.get(fields.member as string)
+  if (member === undefined) resetTimer(state, group)
+  else member.heardMs = state.timeMs
+  return undefined
+}
+
+/**
+ * Validates and fences `{ group, generation, member, instance, offsets }`, with the session's rights and the limits. It
+ * changes nothing. A transaction may commit while the group waits for assignments, and without naming a member.
+ */
+export function checkCommit(state: State, session: Session, fields: Fields, isTransaction = true): Commit | Rejection {
+  const identity = readIdentity(state, session, fields)
+  if ('code' in identity) return identity
+  const { generation } = fields
+  if (!isInteger(generation)) return invalid('the generation is not a whole number')
+  const offsets = readOffsets(state, session, fields.offsets)
+  if ('code' in offsets) return offsets
+  const group = state.consumerGroups.byName.get(identity.group)
+  if (group === undefined && generation >= 0) return staleGeneration(group)
+  const isAnonymous = identity.member === '' && identity.instance === undefined
+  const needsNoMember = generation < 0 && ((group?.state ?? 'empty') === 'empty' || (isTransaction && isAnonymous))
+  const rejection = needsNoMember ? undefined : memberRejection(group, identity, generation)
+  if (rejection !== undefined) return rejection
+  if (group?.state === 'syncing' && !isTransaction) {
+    return { code: 'Rebalancing', message: 'the consumer group waits for its assignments' }
+  }
+  const commit = { group: identity.group, offsets }
+  return excessOfCommits(state, session.user, [commit]) ?? commit
+}
+
+/**
+ * Stores offsets that `checkCommit` has accepted, in this entry or an earlier one. Creates the group if need be, for the
+ * quota of `creator`, and skips the streams that were deleted since. The caller checks the limits (`excessOfCommits`).
+ */
+export function storeOffsets(
+  { state }: ApplyContext,
+  name: string,
+  offsets: readonly CommittedOffset[],
+  creator = '',
+  retentionMs = OFFSETS_KEPT_MS,
+): void {
+  state.walked += offsets.length
+  const current = currentOf(state, offsets)
+  if (current.length === 0) return
+  const group = state.consumerGroups.byName.get(name) ?? addConsumerGroup(state, name, creator)
+  for (const offset of current) state.consumerGroups.setOffset(group, offset, progressAfter(state, group, offset))
+  // The offsets of a group expire together, so only a commit that replaces all of them may shorten the retention.
+  if (retentionMs >= group.retentionMs || countOffsets(state, group) === current.length) group.retentionMs = retentionMs
+  group.usedMs = state.timeMs
+  if (group.size === 0) resetTimer(state, group)
+}
+
+/** Where a group began to read is unknown, so the counts begin at its first commit. */
+function progressAfter(state: State, group: ConsumerGroup, commit: PartitionOffset): GroupProgress {
+  if (!state.rules.reportsAllProtocols) return NO_PROGRESS
+  const partition = state.streams.get(commit.stream)!.partitions[commit.partition]!
+  const { offset = -1, progress = NO_PROGRESS } = group.offsets.get(commit.stream)?.get(commit.partition) ?? {}
+  const isForward = offset >= 0 && commit.offset > offset
+  const read = isForward ? partition.countFrom(offset) - partition.countFrom(commit.offset) : 0
+  return advanced(partition, progress, offset, read)
+}
+
+/** Another partition takes over the counts, since Prometheus would take a lower sum for a reset and a new loss. */
+function deleteOffset(state: State, group: ConsumerGroup, stream: string, number: number): void {
+  const deleted = group.offsets.get(stream)?.get(number)
+  state.consumerGroups.deleteOffset(group, stream, number)
+  const [other] = group.offsets.get(stream)?.values() ?? []
+  if (deleted === undefined || other === undefined || !state.rules.reportsAllProtocols) return
+  const missed = missedAt(state.streams.get(stream)!.partitions[number]!, deleted.progress, deleted.offset)
+  const { progress } = other
+  other.progress = { ...progress, read: progress.read + deleted.progress.read, missed: progress.missed + missed }
+}
+
+export function deleteOffsets({ state }: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
+  const group = existingGroup(state, session, fields)
+  if ('code' in group) return group
+  const { partitions } = fields
+  if (!isListOfMaps(partitions, limits.partitionsMax)) return tooManyPartitions()
+  state.walked += partitions.length
+  for (const each of partitions) {
+    const stream = streamOf(state, session, each)
+    if ('code' in stream) return stream
+  }
+  if (fields.generation !== group.generation) return staleGeneration(group)
+  for (const { stream, partition } of partitions) deleteOffset(state, group, stream as string, partition as number)
+  resetTimer(state, group)
+  return undefined
+}
+
+/** Call it when the stream is deleted: a later one of the same name starts without offsets. */
+export function forgetOffsetsOf(state: State, { name }: Stream): void {
+  const { consumerGroups } = state
+  state.walked += consumerGroups.byName.size
+  for (const group of consumerGroups.byName.values()) {
+    if (!group.offsets.has(name)) continue
+    state.walked += consumerGroups.deleteOffsetsOf(group, name)
+    if (group.size === 0) resetTimer(state, group)
+  }
+}
+
+/** Of several offsets for one partition, the last one counts. */
+function readOffsets(state: State, session: Session, value: Value): CommittedOffset[] | Rejection {
+  if (!isListOfMaps(value, limits.partitionsMax)) return tooManyPartitions()
+  state.walked += value.length
+  const offsets = new Map<string, CommittedOffset>()
+  for (const fields of value) {
+    const stream = streamOf(state, session, fields)
+    if ('code' in stream) return stream
+    const { offset, metadata } = fields
+    if (!isInteger(offset) || typeof metadata !== 'string') {
+      return invalid('an offset must be a whole number, and its metadata a string')
+    }
+    if (metadata.length > limits.offsetMetadataCharactersMax) {
+      const message = `the metadata of an offset has more than ${limits.offsetMetadataCharactersMax} characters`
+      return { code: 'PayloadTooLarge', message }
+    }
+    // A checkpoint stores -0 as 0.
+    const numbers = { streamId: stream.id, partition: (fields.partition as number) + 0, offset: offset + 0 }
+    offsets.set(`${stream.id} ${numbers.partition}`, { stream: stream.name, ...numbers, metadata })
+  }
+  return [...offsets.values()]
+}
+
+/** Returns the stream, if the session may use it and it has the partition. */
+function streamOf(state: State, session: Session, { stream: name, partition }: Fields): Stream | Rejection {
+  if (typeof name !== 'string' || !isInteger(partition)) return invalid('an offset names no stream or no partition')
+  const stream = state.streams.get(name)
+  const problem = stream === undefined ? streamNameProblem(name) : undefined
+  const rejection = problem === undefined ? lack(state, session, 'queues', name) : invalid(problem)
+  if (rejection !== undefined || stream === undefined) return rejection ?? noSuchStream(name)
+  if (partition >= 0 && partition < stream.partitions.length) return stream
+  return { code: 'NotFound', message: `the stream '${name}' has no partition ${partition}` }
+}
+
+/** Says why the user cannot store all of these commits, each of which is for another group. */
+export function excessOfCommits(state: State, user: string, commits: readonly Commit[]): Rejection | undefined {
+  const { consumerGroups } = state
+  let [addedGroups, addedOffsets, addedCharacters] = [0, 0, 0]
+  for (const commit of commits) {
+    const [group, offsets] = [consumerGroups.byName.get(commit.group), currentOf(state, commit.offsets)]
+    if (group === undefined && offsets.length > 0) addedGroups++
+    let characters = 0
+    for (const { stream, partition, metadata } of offsets) {
+      const former = group?.offsets.get(stream)?.get(partition)
+      if (former === undefined) addedOffsets++
+      characters += metadata.length - (former?.metadata.length ?? 0)
+    }
+    addedCharacters += characters
+    const rejection = excessOfCharacters(state, group, characters, addedCharacters)
+    if (rejection !== undefined) return rejection
+  }
+  return (
+    excessOfGroups(state, user, addedGroups) ??
+    excess(consumerGroups.offsets, addedOffsets, limits.committedOffsetsMax, 'committed offsets')
+  )
+}
+
+/** Leaves out the offsets of streams that have been deleted. */
+function currentOf({ streams }: State, offsets: readonly CommittedOffset[]): CommittedOffset[] {
+  return offsets.filter(({ stream, streamId }) => streams.get(stream)?.id === streamId)
+}
+
+function countOffsets(state: State, { offsets }: ConsumerGroup): number {
+  state.walked += offsets.size
+  return [...offsets.values()].reduce((sum, { size }) => sum + size, 0)
+}
+
+function tooManyPartitions(): Rejection {
+  return invalid(`the partitions must be a list of up to ${limits.partitionsMax}`)
+}

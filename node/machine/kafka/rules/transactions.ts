@@ -1,0 +1,121 @@
+/**
+ * The transactions of producers. Their messages get offsets at once, and readers stop before the first open one. One
+ * entry ends a transaction in all its partitions, and stores its offsets. Queues and other streams get its messages only
+ * after the commit.
+ */
+
+import { limits } from '../../../../wire/limits.ts'
+import { COMMITTED_ROUTING_COST } from '../../base/constants.ts'
+import { enqueueLogged } from '../../delivery/groups.ts'
+import { appendMarker, appendRun } from '../../delivery/streams.ts'
+import { route } from '../../routing/route.ts'
+import type { ApplyContext } from '../../state/apply-context.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import { type Due, type State, timerFor } from '../../state/state.ts'
+import { partitionOf } from '../../stream/partitioner.ts'
+import { type Producer, rowsOfOffsets, splitPartitionKey, type Transaction } from '../state/producers.ts'
+import { storeOffsets } from './offsets.ts'
+
+/** Returns the open transaction of the producer, and begins one if there is none. */
+export function openTransaction(state: State, producer: Producer<Due>, timeoutAtMs: number): Transaction<Due> {
+  if (producer.transaction !== undefined) return producer.transaction
+  const timeout = timerFor({ type: 'transactionTimeout', producer }, producer.id)
+  state.timers.set(timeout, timeoutAtMs)
+  state.producers.active.add(producer)
+  producer.transaction = { partitions: new Set(), offsets: new Map(), held: [], timeout }
+  return producer.transaction
+}
+
+/** Says why open transactions cannot have so many more rows. */
+export function lackOfTransactionRows({ producers }: State, rows: number): Rejection | undefined {
+  if (producers.transactionRows + producers.committed.size + rows <= limits.transactionRowsMax) return undefined
+  const most = `${limits.transactionRowsMax} partitions, offsets and batches for queues`
+  return { code: 'LimitExceeded', message: `the open transactions would have more than ${most}` }
+}
+
+export function rowsOf({ partitions, offsets, held }: Transaction<Due>): number {
+  return [...offsets.values()].reduce(
+    (sum, each) => sum + 1 + rowsOfOffsets(each.values()),
+    partitions.size + held.length,
+  )
+}
+
+/** Ends the open transaction. Returns the work that it did. */
+export function endTransaction(context: ApplyContext, producer: Producer<Due>, isCommitted: boolean): number {
+  const { state } = context
+  const { producers } = state
+  const transaction = producer.transaction!
+  let work = rowsOf(transaction)
+  producers.transactionRows -= work
+  producers.active.delete(producer)
+  state.timers.stop(transaction.timeout)
+  producer.transaction = undefined
+  producer.ended = isCommitted ? 'committed' : 'aborted'
+  for (const key of transaction.partitions) {
+    const [name, number] = splitPartitionKey(key)
+    const stream = state.streams.get(name)
+    if (stream?.partitions[number] !== undefined)
+      work += appendMarker(context, stream, number, producer.id, isCommitted)
+  }
+  if (!isCommitted) {
+    for (const { count } of transaction.held) producers.heldMessages -= count
+    return work
+  }
+  for (const [group, offsets] of transaction.offsets) storeOffsets(context, group, [...offsets.values()], producer.user)
+  for (const run of transaction.held) producers.committed.push(run)
+  if (producers.committed.size > 0) state.timers.setNoLater(state.committedRelease, state.timeMs)
+  return work
+}
+
+/** Aborts the open transaction, if there is one, and fences the present epoch. Returns the work that it did. */
+export function raiseEpoch(context: ApplyContext, producer: Producer<Due>): number {
+  const work = producer.transaction === undefined ? 1 : endTransaction(context, producer, false)
+  producer.epoch++
+  producer.formerEpoch = -1
+  producer.ended = 'none'
+  return work
+}
+
+/**
+ * Call it before the frames of an entry. What the timer has left of earlier commits uses up the routing budget first, so
+ * that no later publish overtakes it.
+ */
+export function releaseBeforePublishes(context: ApplyContext): void {
+  if (context.state.producers.committed.size === 0) return
+  context.routing -= COMMITTED_ROUTING_COST * releaseCommitted(context, context.routing / COMMITTED_ROUTING_COST)
+}
+
+/**
+ * Aborts all open transactions, and forgets the transactional ids. Their producers may have gone on since this state, so no
+ * epoch could tell their transactions from the ones in it.
+ */
+export function forgetTransactionalIds(context: ApplyContext): void {
+  const { producers } = context.state
+  for (const producer of [...producers.named.values()]) {
+    if (producer.transaction !== undefined) endTransaction(context, producer, false)
+    producers.remove(producer)
+  }
+}
+
+/** Gives committed messages to the queues and other streams of their topics, whatever their limits. Returns the work. */
+export function releaseCommitted(context: ApplyContext, most: number): number {
+  const { state } = context
+  const { committed } = state.producers
+  let work = 0
+  while (work < most && committed.size > 0) {
+    const run = committed.shift()!
+    state.producers.heldMessages -= run.count
+    const { topic, key } = run.envelope
+    const routed = route(state, topic)
+    work += 1 + (routed.cost ?? 0)
+    if ('code' in routed) continue
+    for (const queue of routed.queues) enqueueLogged(context, queue, run)
+    for (const stream of routed.streams ?? []) {
+      if (stream.name === topic) continue
+      const partition = partitionOf(key, 0, stream.partitions.length)
+      appendRun(context, stream, partition, run)
+    }
+  }
+  if (committed.size === 0) state.timers.stop(state.committedRelease)
+  return work
+}

@@ -1,0 +1,96 @@
+/** Checks the messages of a transaction against the limits of their stores, queues and streams. */
+import type { Operation } from '../../../../wire/redis/operations.ts'
+import { Capacity } from '../../commands/capacity.ts'
+import { KeyWrites } from '../../delivery/key-writes.ts'
+import { isStored } from '../../routing/streams.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import { withEstimatedSize } from '../../state/size-estimate.ts'
+import { Queue, type Route } from '../../state/state.ts'
+import { listLength, objectKindOf, type WriteScope } from '../commands/keys.ts'
+import { othersOf } from '../commands/streams.ts'
+import { ensureStore } from '../commands/values.ts'
+import { storeOf } from '../rules/key-names.ts'
+import { messagesOf } from './validate.ts'
+
+export function capacityRejection(scope: WriteScope, operations: readonly Operation[]): Rejection | undefined {
+  const { state, context, frame } = scope
+  const [keys, lists] = [new KeyWrites(state), new ListCapacity(scope)]
+  let i = scope.message
+  for (const operation of operations) {
+    const { type, name } = operation
+    const end = i + messagesOf(operation)
+    let rejection: Rejection | undefined
+    if (type === 'put') {
+      rejection = ensureStore(context)
+      const target = storeOf(state)!
+      rejection ??= keys.take({ queues: [], target, cost: 0 }, frame, i, undefined, false)
+    } else if (type === 'push') {
+      for (; i < end; i++) rejection ??= lists.push(name, frame.countedSize(i))
+    } else if (type === 'append') {
+      const others = othersOf(state, name)
+      for (; isStored(others) && i < end; i++) {
+        rejection ??= keys.take(others, frame, i, undefined, false) ?? lists.route(others, frame.countedSize(i))
+      }
+    } else if (type === 'pop' && operation.to !== undefined) rejection = lists.move(operation, operation.to.name)
+    if (rejection !== undefined) return rejection
+    i = end
+  }
+  return undefined
+}
+
+/** Reserves capacity in lists, including those that the transaction creates or fills. */
+class ListCapacity {
+  readonly #scope: WriteScope
+  readonly #capacity: Capacity
+  /** The number of messages that each list has got so far, and the size of the largest. */
+  #added: Map<string, { readonly count: number; readonly bytes: number }> | undefined
+  /** Queues that are not in the state, and have the overrides of the lists that will be created. */
+  #placeholders: Map<string, Queue> | undefined
+
+  constructor(scope: WriteScope) {
+    this.#scope = scope
+    this.#capacity = new Capacity(scope.context, scope.session, [])
+  }
+
+  route(route: Route, bytes: number): Rejection | undefined {
+    for (const { name } of route.queues) this.#add(name, bytes)
+    return this.#capacity.take(route, bytes, false)
+  }
+
+  push(name: string, bytes: number): Rejection | undefined {
+    const { queues, overrides } = this.#scope.state
+    const queue = queues.get(name) ?? (overrides.size > 0 ? this.#placeholder(name) : undefined)
+    if (queue !== undefined) return this.route({ queues: [queue], cost: 0 }, bytes)
+    this.#add(name, bytes)
+    return this.#capacity.takeInNewQueue()
+  }
+
+  /** Any of the sources may be the one that it takes from. The oldest message of a list stands for the size of all. */
+  move({ name: first, others = [], max }: Operation<'pop'>, to: string): Rejection | undefined {
+    const { state } = this.#scope
+    let [count, bytes] = [0, 0]
+    for (const name of [first, ...others]) {
+      if (name === to) continue
+      const source = objectKindOf(state, name) === 'list' ? state.queues.get(name)! : undefined
+      const added = this.#added?.get(name)
+      const oldest = source && withEstimatedSize(source, source.backlog.oldest?.metadata)
+      count = Math.max(count, (source === undefined ? 0 : listLength(source)) + (added?.count ?? 0))
+      bytes = Math.max(bytes, oldest?.bytes ?? 0, added?.bytes ?? 0)
+    }
+    let rejection: Rejection | undefined
+    for (let moved = 0; moved < Math.min(max, count); moved++) rejection ??= this.push(to, bytes)
+    return rejection
+  }
+
+  #add(name: string, bytes: number): void {
+    this.#added ??= new Map()
+    const before = this.#added.get(name)
+    this.#added.set(name, { count: (before?.count ?? 0) + 1, bytes: Math.max(bytes, before?.bytes ?? 0) })
+  }
+
+  #placeholder(name: string): Queue {
+    this.#placeholders ??= new Map()
+    if (!this.#placeholders.has(name)) this.#placeholders.set(name, new Queue(0, name, true, undefined))
+    return this.#placeholders.get(name)!
+  }
+}

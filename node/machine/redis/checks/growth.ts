@@ -1,0 +1,103 @@
+/** Checks what a transaction may add to the state against the cluster's limits and its user's quotas. */
+
+import { limits } from '../../../../wire/limits.ts'
+import type { Operation } from '../../../../wire/redis/operations.ts'
+import { limitExceeded } from '../../commands/result.ts'
+import { partitionCount } from '../../commands/streams/streams.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import { quotaRejection } from '../../state/quotas.ts'
+import { subscribedNames, type WriteScope } from '../commands/keys.ts'
+import { storeOf } from '../rules/key-names.ts'
+import { EarlierOperations } from './earlier-operations.ts'
+
+/** The most that a transaction may add to the state. It counts operations that will fail, too. */
+export class Growth {
+  queues = 0
+  streams = 0
+  /** It writes a value, and the store of the values is missing. */
+  needsStore = false
+  readonly #scope: WriteScope
+  #groups = 0
+  #consumers = 0
+  #pending = 0
+  #spans = 0
+
+  constructor(scope: WriteScope, operations: readonly Operation[]) {
+    this.#scope = scope
+    const { state } = scope
+    const planned = new Map<string, 'queue' | 'stream' | undefined>()
+    const plan = (name: string, kind: 'queue' | 'stream') => {
+      const present = state.queues.has(name) ? 'queue' : state.streams.has(name) ? 'stream' : undefined
+      if ((planned.has(name) ? planned.get(name) : present) !== kind) this[`${kind}s`]++
+      planned.set(name, kind)
+    }
+    const earlier = new EarlierOperations()
+    for (const operation of operations) {
+      const { name } = operation
+      const stream = state.streams.get(name)
+      const group = 'group' in operation ? stream?.readerGroups.get(operation.group as string) : undefined
+      const expiresNow = operation.type === 'expire' && operation.ttlMs === 0 && state.rules.expiresAllKeys
+      if (operation.type === 'delete' || expiresNow) planned.set(name, undefined)
+      else if (operation.type === 'put') this.needsStore = storeOf(state) === undefined
+      else if (operation.type === 'push') plan(name, 'queue')
+      else if (operation.type === 'pop' && operation.to !== undefined) plan(operation.to.name, 'queue')
+      else if (operation.type === 'erase') this.#spans += operation.ids.length
+      else if (operation.type === 'claim' && operation.isForced) this.#pending += operation.ids.length
+      else if (operation.type === 'take' && operation.holds) {
+        this.#pending += Math.min(operation.max, earlier.unread(stream, group))
+      }
+      if ((operation.type === 'append' || operation.type === 'createGroup') && operation.creates) plan(name, 'stream')
+      if (operation.type === 'pop') for (const each of subscribedNames(state, operation)) plan(each, 'queue')
+      if (operation.type === 'createGroup' && group === undefined) this.#groups++
+      if (addsConsumer(operation) && !group?.consumers.has(operation.consumer)) this.#consumers++
+      earlier.add(operation)
+    }
+  }
+
+  /** The number of ids that it may use up. */
+  get ids(): number {
+    return this.queues + this.streams + Number(this.needsStore)
+  }
+
+  rejection(): Rejection | undefined {
+    const { state, session } = this.#scope
+    const { queues, streams } = this
+    const { groups, consumers, pending } = state.readerTotals
+    return (
+      excess(0, this.ids, limits.createdKeysMax, 'new lists and streams in one transaction') ??
+      excess(state.queues.size, queues, limits.queuesMax, 'queues') ??
+      excess(
+        streams && partitionCount(state),
+        streams && streams + Number(this.needsStore),
+        limits.partitionsMax,
+        'streams and partitions',
+      ) ??
+      (queues + streams > 0 ? quotaRejection(state, session.user, 'queues', queues + streams) : undefined) ??
+      (streams > 0 ? quotaRejection(state, session.user, 'partitions', streams) : undefined) ??
+      excess(groups, this.#groups, limits.readerGroupsMax, 'reader groups') ??
+      excess(
+        consumers,
+        this.#consumers,
+        limits.readerConsumersMax,
+        'consumers in reader groups; delete those that have ended',
+      ) ??
+      excess(pending, this.#pending, limits.pendingEntriesMax, 'pending entries; acknowledge them') ??
+      excess(
+        state.streamTotals.deletedSpans,
+        this.#spans,
+        limits.deletedSpansMax,
+        'gaps of deleted messages; trim the streams',
+      )
+    )
+  }
+}
+
+function addsConsumer(
+  operation: Operation,
+): operation is Operation<'addConsumer' | 'take' | 'retake' | 'claim' | 'claimIdle'> {
+  return ['addConsumer', 'take', 'retake', 'claim', 'claimIdle'].includes(operation.type)
+}
+
+function excess(present: number, more: number, max: number, what: string): Rejection | undefined {
+  return more > 0 && present + more > max ? limitExceeded(`there would be more than ${max} ${what}`) : undefined
+}

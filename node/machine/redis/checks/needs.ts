@@ -1,0 +1,163 @@
+/** Finds the ids of sealed messages that a transaction needs, and that its sender has not provided. */
+
+import { limits } from '../../../../wire/limits.ts'
+import { readId } from '../../../../wire/redis/entry-id.ts'
+import type { Operation, SealedIds, Transaction } from '../../../../wire/redis/operations.ts'
+import type { Need } from '../../../../wire/redis/results.ts'
+import type { State, Stream } from '../../state/state.ts'
+import { ByteBudget, Entries } from '../commands/entries.ts'
+import { objectKindOf } from '../commands/keys.ts'
+import { trimmedPart } from '../commands/streams.ts'
+
+export function needsOf(state: State, { operations, sealed = [] }: Transaction): Need[] {
+  if (state.streamTotals.segments === 0) return []
+  const streams = new Map<Stream, StreamNeeds>()
+  for (const operation of operations) {
+    const { name } = operation
+    const stream = state.streams.get(name)
+    if (stream === undefined || stream.partitions[0]!.segments.length === 0 || objectKindOf(state, name) !== 'stream')
+      continue
+    if (!streams.has(stream)) streams.set(stream, new StreamNeeds(state, stream, sealed))
+    streams.get(stream)!.add(operation)
+  }
+  return [...streams.values()].flatMap((each) => each.all())
+}
+
+/** Follows the operations on one stream, to predict where each `take` begins. */
+class StreamNeeds {
+  readonly #state: State
+  readonly #stream: Stream
+  readonly #entries: Entries
+  readonly #ids = new Set<bigint>()
+  /** The numbers of ids by their first offset. The takes that stop at one offset need their ids together. */
+  readonly #counts = new Map<number, number>()
+  /** Whether the groups exist that earlier operations create or delete. */
+  readonly #exists = new Map<string, boolean>()
+  /** The next offsets of the groups that earlier operations move. Undefined: it is not sealed, or not known yet. */
+  readonly #positions = new Map<string, number | undefined>()
+  /** Where their last takes end, if the chained trims are applied. */
+  readonly #likelyEnds = new Map<string, number>()
+  /** The first offset after the trims so far: without those that a failure before them would skip, and with them. */
+  #first: readonly [certain: number, likely: number]
+  #erased = 0
+  #appended = 0
+  /** The appended messages that may have made a trim remove more. */
+  #displaced = 0
+  #extraLeft = 4 * limits.batchMessagesMax
+
+  constructor(state: State, stream: Stream, sealed: readonly SealedIds[]) {
+    this.#state = state
+    this.#stream = stream
+    this.#entries = new Entries(stream, sealed)
+    const { first } = this.#entries.partition
+    this.#first = [first, first]
+  }
+
+  all(): Need[] {
+    const { name, id: streamId } = this.#stream
+    const ids = this.#ids.size === 0 ? [] : [{ name, streamId, ids: [...this.#ids] }]
+    return [...ids, ...[...this.#counts].map(([offset, count]) => ({ name, streamId, offset, count }))]
+  }
+
+  add(operation: Operation): void {
+    const isKnown = idsOf(operation).map((id) => this.#find(id) !== undefined)
+    switch (operation.type) {
+      case 'append':
+        this.#appended += operation.count
+        break
+      case 'erase':
+        this.#erased += operation.ids.length
+        break
+      case 'trim':
+        if (isKnown.every(Boolean)) this.#trim(operation)
+        break
+      case 'createGroup':
+      case 'moveGroup': {
+        const { type, group, after } = operation
+        const offset = after === undefined ? undefined : this.#find(readId(after) + 1n)
+        const exists = this.#exists.get(group) ?? this.#stream.readerGroups.has(group)
+        if (exists !== (type === 'moveGroup')) break
+        this.#exists.set(group, true)
+        this.#positions.set(group, offset)
+        this.#likelyEnds.delete(group)
+        break
+      }
+      case 'deleteGroup':
+        this.#exists.set(operation.group, false)
+        this.#positions.set(operation.group, undefined)
+        break
+      case 'claim': {
+        const { group, after } = operation
+        const start = after === undefined ? undefined : this.#positionOf(group)
+        if (start !== undefined) this.#positions.set(group, Math.max(start, this.#find(readId(after!) + 1n) ?? start))
+        break
+      }
+      case 'take':
+        this.#take(operation)
+    }
+  }
+
+  #find(id: bigint): number | undefined {
+    const offset = this.#entries.find(id)
+    if (offset === undefined) this.#ids.add(id)
+    return offset
+  }
+
+  #positionOf(name: string): number | undefined {
+    if (this.#positions.has(name)) return this.#positions.get(name)
+    const group = this.#stream.readerGroups.get(name)
+    return group && (group.offset ?? this.#find(group.lastId + 1n))
+  }
+
+  #trim(operation: Operation<'trim'>): void {
+    const [certain, likely] = this.#first
+    const after = (first: number) => trimmedPart(this.#state, this.#entries, operation, first, this.#erased).end
+    this.#first = [operation.isChained ? certain : after(certain), after(likely)]
+    if (operation.length !== undefined) this.#displaced = this.#appended
+  }
+
+  #take({ group, max }: Operation<'take'>): void {
+    const position = this.#positionOf(group)
+    if (position === undefined) return
+    const [certain = 0, likely = 0] = this.#first.map((first) => Math.max(first, position))
+    const likelyStart = Math.max(likely, this.#likelyEnds.get(group) ?? 0)
+    this.#positions.set(group, this.#walk(certain, max))
+    if (likelyStart > certain) this.#likelyEnds.set(group, this.#walk(likelyStart, max))
+  }
+
+  /** Returns the offset after `max` messages. It asks for more ids where earlier operations may have removed messages. */
+  #walk(start: number, max: number): number {
+    const entries = this.#entries
+    const { stable, tail } = entries.partition
+    if (start >= tail.first) return start
+    // An erased message counts twice: a trim was predicted to end earlier for it, and the take passes over it.
+    const extra = 2 * this.#erased + this.#displaced
+    const walk = entries.walk(start, stable, max, { needsIds: true })
+    // All takes together look at no more than so many extra messages, since their work does not count them.
+    const more = Math.min(extra, this.#extraLeft)
+    this.#extraLeft -= more
+    const options = { needsIds: true, budget: new ByteBudget(Number.POSITIVE_INFINITY) }
+    const { next, needsIds } = walk.needsIds || more === 0 ? walk : entries.walk(start, stable, max + more, options)
+    if (needsIds) this.#counts.set(next, (this.#counts.get(next) ?? 0) + max + more)
+    return walk.next
+  }
+}
+
+/** The ids whose offsets the operation looks up. A message has an id if the next id has a higher offset. */
+function idsOf(operation: Operation): bigint[] {
+  const withNext = (ids: readonly string[]) => ids.map(readId).flatMap((id) => [id, id + 1n])
+  switch (operation.type) {
+    case 'range':
+      return operation.rest === undefined ? [readId(operation.from), readId(operation.to) + 1n] : []
+    case 'trim':
+      return operation.id === undefined ? [] : [readId(operation.id)]
+    case 'erase':
+      return withNext(operation.ids)
+    case 'claim': {
+      const { isForced, ids, after } = operation
+      return [...(isForced ? withNext(ids) : []), ...(after === undefined ? [] : [readId(after) + 1n])]
+    }
+    default:
+      return []
+  }
+}

@@ -1,0 +1,67 @@
+/** Checks a strict transaction for outcomes that its sender cannot foresee, and by which it would lose messages. */
+import { deletesKey, isRead, namesOf, type Operation, type Transaction } from '../../../../wire/redis/operations.ts'
+import { precondition } from '../../commands/result.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import type { State } from '../../state/state.ts'
+import { Entries } from '../commands/entries.ts'
+import { isSharedName, objectKindOf, type ReadScope, visibleKindOf } from '../commands/keys.ts'
+import { range, trimmedPart } from '../commands/streams.ts'
+
+const writtenKinds = { put: 'value', push: 'list', append: 'stream' } as const
+
+export function strictRejection(scope: ReadScope, { operations, isStrict }: Transaction): Rejection | undefined {
+  if (isStrict !== true || !scope.state.rules.hasStrictTransactions) return undefined
+  return refusedWrite(scope.state, operations) ?? truncatedRange(scope, operations)
+}
+
+/** The rest of a long range is read after the transaction, so the transaction must not remove it. */
+function truncatedRange(scope: ReadScope, operations: readonly Operation[]): Rejection | undefined {
+  /** For each stream, the offset below which the later operations remove all messages. */
+  const removedBelow = new Map<string, number>()
+  for (const operation of operations.toReversed()) {
+    const { name } = operation
+    if (visibleKindOf(scope.state, name) !== 'stream') continue
+    const below = removedBelow.get(name) ?? 0
+    if (deletesKey(operation)) removedBelow.set(name, Number.POSITIVE_INFINITY)
+    else if (operation.type === 'trim') {
+      const entries = new Entries(scope.state.streams.get(name)!, scope.sealed)
+      removedBelow.set(name, Math.max(below, trimmedPart(scope.state, entries, operation, entries.partition.first).end))
+    } else if (operation.type === 'range' && below > 0) {
+      const result = range(scope, operation)
+      if ('failure' in result || result.rest === undefined || result.rest[1] >= below) continue
+      const returned = result.runs.reduce((sum, { count }) => sum + count, 0)
+      if (returned < operation.max || operation.isContinued === true) {
+        return precondition(
+          `one transaction cannot read and then remove so many entries of '${name}': use a smaller count`,
+        )
+      }
+    }
+  }
+  return undefined
+}
+
+/** Finds a write that would fail, although its key looks as if it could take it. */
+function refusedWrite(state: State, operations: readonly Operation[]): Rejection | undefined {
+  const mayBeGone = new Set<string>()
+  for (const operation of operations) {
+    const { type, name } = operation
+    if (type === 'put' || type === 'push' || type === 'append') {
+      if (!isRefused(state, name, writtenKinds[type], mayBeGone.has(name))) continue
+      const present = state.queues.has(name) ? 'queue' : 'stream'
+      return precondition(
+        `'${name}' is the name of a ${present} that cannot be written as a key of the type ${writtenKinds[type]}`,
+      )
+    }
+    if (!isRead(operation)) for (const each of namesOf(operation)) mayBeGone.add(each)
+  }
+  return undefined
+}
+
+function isRefused(state: State, name: string, written: 'value' | 'list' | 'stream', mayBeGone: boolean): boolean {
+  const [object, visible] = [objectKindOf(state, name), visibleKindOf(state, name)]
+  if (visible === 'other') return true
+  if (written === 'value') return (visible === 'list' || visible === 'stream') && !mayBeGone
+  if (object === 'none' || object === written) return false
+  const outlivesKey = isSharedName(state, name) || state.queues.get(name)?.isTransient === false
+  return mayBeGone ? outlivesKey : visible === 'none'
+}

@@ -1,0 +1,176 @@
+/** Validates a pipeline, whose bytes may be anything. */
+import type { PublishFrame } from '../../../../wire/frames/publish.ts'
+import { limits } from '../../../../wire/limits.ts'
+import { queueNameProblem } from '../../../../wire/model/names.ts'
+import { isIdText } from '../../../../wire/redis/entry-id.ts'
+import {
+  keyKinds,
+  listEnds,
+  messageDestination,
+  type Operation,
+  type OperationFields,
+  type OperationType,
+  type Transaction,
+  ttlConditions,
+} from '../../../../wire/redis/operations.ts'
+import type { Rules } from '../../base/rules.ts'
+import { isHandle } from '../../commands/messages.ts'
+import { isFields, type Value } from '../../entry/msgpack-reader.ts'
+
+type Check = (value: Value) => boolean
+type Checks<Fields> = { readonly [Name in keyof Fields]-?: Check }
+
+const upTo =
+  (max: number): Check =>
+  (value) =>
+    Number.isSafeInteger(value) && (value as number) >= 0 && (value as number) <= max && !Object.is(value, -0)
+const optional =
+  (check: Check): Check =>
+  (value) =>
+    value === undefined || check(value)
+const oneOf =
+  (values: readonly Value[]): Check =>
+  (value) =>
+    values.includes(value)
+const listOf =
+  (check: Check, max: number): Check =>
+  (value) =>
+    Array.isArray(value) && value.length <= max && value.every(check)
+const tuple =
+  (...checks: Check[]): Check =>
+  (value) =>
+    Array.isArray(value) && value.length === checks.length && checks.every((check, i) => check(value[i]))
+
+function fields(checks: Readonly<Record<string, Check>>): Check {
+  const entries = Object.entries(checks)
+  return (value) => isFields(value) && entries.every(([name, check]) => check(value[name]))
+}
+
+const ITEMS_MAX = limits.batchMessagesMax
+const flag = oneOf([true, false])
+const whole = upTo(Number.MAX_SAFE_INTEGER)
+const ttlMs = upTo(limits.ttlMsMax)
+const count: Check = (value) => value !== 0 && whole(value)
+const name: Check = (value) => typeof value === 'string' && queueNameProblem(value) === undefined
+const label: Check = (value) => typeof value === 'string' && value !== '' && value.length <= limits.nameBytesMax
+const end = oneOf(listEnds)
+const id: Check = isIdText
+const ids = listOf(id, ITEMS_MAX)
+const max = upTo(limits.returnedMessagesMax)
+const messages = listOf(isHandle, limits.removedMessagesMax)
+/** For a field that machine version 5 ignores, whatever its value. */
+const checkedOnUse: Check = () => true
+const [group, consumer] = [label, label]
+
+const operationChecks: { readonly [Type in OperationType]: Checks<OperationFields[Type]> } = {
+  describe: {},
+  put: { ttlMs: optional((value) => value === 'kept' || (value !== 0 && ttlMs(value))), count: oneOf([1]) },
+  expire: { ttlMs: optional(ttlMs), when: listOf(oneOf(ttlConditions), ttlConditions.length) },
+  delete: {},
+  push: { end, count },
+  pop: {
+    others: optional(listOf(name, ITEMS_MAX)),
+    end,
+    max,
+    to: optional(fields({ name, end })),
+    waitMs: checkedOnUse,
+  },
+  peek: { start: Number.isSafeInteger, stop: Number.isSafeInteger },
+  remove: { messages, pushed: checkedOnUse },
+  append: { count, creates: flag, id: optional(id), isLowest: optional(flag) },
+  trim: { length: optional(whole), id: optional(id), max: optional(whole) },
+  erase: { ids },
+  range: {
+    from: id,
+    to: id,
+    max,
+    isReversed: optional(flag),
+    rest: optional(tuple(whole, whole, whole)),
+    isContinued: checkedOnUse,
+  },
+  inspect: { depth: upTo(2), group: optional(group), max: optional(whole) },
+  createGroup: { group, after: optional(id), creates: flag },
+  moveGroup: { group, after: optional(id) },
+  deleteGroup: { group },
+  addConsumer: { group, consumer },
+  deleteConsumer: { group, consumer },
+  take: { group, consumer, max, holds: flag },
+  retake: { group, consumer, from: id, max },
+  acknowledge: { group, ids },
+  listPending: { group, from: id, to: id, max: whole, minIdleMs: whole, consumer: optional(consumer) },
+  claim: {
+    group,
+    consumer,
+    ids,
+    minIdleMs: whole,
+    delivers: flag,
+    idleMs: optional(upTo(2 ** 48)),
+    deliveries: optional(whole),
+    isForced: optional(flag),
+    after: optional(id),
+  },
+  claimIdle: { group, consumer, from: id, max, minIdleMs: whole, delivers: flag },
+}
+
+const byType = new Map<Value, Check>(
+  Object.entries(operationChecks).map(([type, checks]) => [
+    type,
+    fields({ name, isChained: optional(flag), ...checks }),
+  ]),
+)
+const operation: Check = (value) => isFields(value) && byType.get(value.type)?.(value) === true
+const condition = fields({
+  name,
+  version: optional((value) => typeof value === 'string'),
+  kinds: optional(listOf(oneOf(keyKinds), keyKinds.length)),
+  messages: optional(messages),
+})
+const sealedIds = fields({
+  streamId: whole,
+  offsets: listOf(tuple(id, whole), 2 * ITEMS_MAX),
+  runs: listOf(
+    tuple(whole, upTo(limits.frameMessagesMax), (value) => value === '' || id(value)),
+    ITEMS_MAX,
+  ),
+  isFull: optional(flag),
+})
+const pipeline = listOf(
+  fields({
+    operations: listOf(operation, ITEMS_MAX),
+    conditions: optional(listOf(condition, ITEMS_MAX)),
+    sealed: optional(listOf(sealedIds, limits.partitionsMax)),
+  }),
+  ITEMS_MAX,
+)
+
+const pushed = listOf(upTo(limits.frameMessagesMax), limits.removedMessagesMax)
+
+/** The field `pushed` of the operation, if the machine version has that field and its value is valid. */
+export function pushedOf(rules: Rules, operation: Operation<'remove'>): readonly number[] {
+  return rules.usesBothListEnds && pushed(operation.pushed as Value) ? operation.pushed! : []
+}
+
+/** The number of the frame's messages that the operation uses. */
+export function messagesOf(operation: Operation): number {
+  return operation.type === 'put' || operation.type === 'push' || operation.type === 'append' ? operation.count : 0
+}
+
+/** Undefined unless the value is a pipeline, and the frame has its messages with their destinations and keys. */
+export function transactionsOf(value: Value, frame: PublishFrame): readonly Transaction[] | undefined {
+  if (!pipeline(value)) return undefined
+  const transactions = value as unknown as readonly Transaction[]
+  let i = 0
+  for (const { operations } of transactions) {
+    for (const operation of operations) {
+      const { type, name } = operation
+      const end = i + messagesOf(operation)
+      if (end > frame.count) return undefined
+      const destination = messageDestination(operation)
+      for (; i < end; i++) {
+        const isKeyRight = frame.keyOf(i) === (type === 'put' ? name : undefined) && frame.priorityOf(i) === undefined
+        if (frame.topic(frame.topicNumber(i)) !== destination || !isKeyRight) return undefined
+      }
+    }
+  }
+  return transactions
+}

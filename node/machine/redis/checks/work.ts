@@ -1,0 +1,102 @@
+/**
+ * Estimates the work of a transaction before it is applied, in the units of the routing budget. The estimate follows from
+ * lengths and counts alone, so it is the same on all replicas.
+ */
+
+import { limits } from '../../../../wire/limits.ts'
+import { readId } from '../../../../wire/redis/entry-id.ts'
+import { namesOf, type Operation, type Transaction } from '../../../../wire/redis/operations.ts'
+import { SINGLE_MESSAGE_WORK, SKIPPED_RUNS_MAX } from '../../base/constants.ts'
+import { countOf } from '../../routing/streams.ts'
+import type { State, Stream } from '../../state/state.ts'
+import { Entries } from '../commands/entries.ts'
+import { LOOKS_PER_CLAIM } from '../commands/groups.ts'
+import { listLength } from '../commands/keys.ts'
+import { othersOf } from '../commands/streams.ts'
+import { EarlierOperations } from './earlier-operations.ts'
+import { pushedOf } from './validate.ts'
+
+/** The work for a name, and for a row that changes or is listed. A row that is only looked at counts 1. */
+const ROW_WORK = 8
+
+export function workOf(state: State, { operations, conditions = [] }: Transaction): number {
+  const earlier = new EarlierOperations()
+  let work = 0
+  for (const { messages = [] } of conditions) work += ROW_WORK + SINGLE_MESSAGE_WORK * messages.length
+  for (const operation of operations) {
+    work += ROW_WORK * namesOf(operation).length + workOfOperation(state, operation, earlier)
+    earlier.add(operation)
+  }
+  return work
+}
+
+function workOfOperation(state: State, operation: Operation, earlier: EarlierOperations): number {
+  const { added } = earlier
+  const lengthOf = (name: string) => {
+    const queue = state.queues.get(name)
+    return added + (queue === undefined ? 0 : listLength(queue))
+  }
+  const stream = state.streams.get(operation.name)
+  const partition = stream?.partitions[0]
+  const offsets = added + (partition === undefined ? 0 : partition.next - partition.first)
+  const spans = partition?.deleted?.spans.length ?? 0
+  const group = 'group' in operation ? stream?.readerGroups.get(operation.group as string) : undefined
+  const pending = offsets + (group?.pending.size ?? 0)
+  switch (operation.type) {
+    case 'push':
+      return operation.count
+    case 'pop':
+      return (
+        ROW_WORK * namesOf(operation).reduce((most, name) => Math.max(most, Math.min(operation.max, lengthOf(name))), 0)
+      )
+    case 'peek':
+      return 2 * Math.min(lengthOf(operation.name), limits.peekedMessagesMax)
+    case 'remove':
+      return SINGLE_MESSAGE_WORK * (operation.messages.length + pushedOf(state.rules, operation).length)
+    case 'append': {
+      const others = othersOf(state, operation.name)
+      return others.cost + operation.count * (1 + ROW_WORK * countOf(others))
+    }
+    case 'trim':
+    case 'erase':
+      return (
+        (stream?.groups.size ?? 0) + (operation.type === 'erase' ? operation.ids.length : 1) * (ROW_WORK + (spans >> 8))
+      )
+    case 'range':
+      return workOfWalk(operation.max, added + (stream === undefined ? 0 : offsetsIn(stream, operation)))
+    case 'take':
+      return workOfWalk(operation.max, earlier.unread(stream, group))
+    case 'inspect': {
+      const { depth, max = 0 } = operation
+      const groups = depth === 0 ? [] : group ? [group] : [...(stream?.readerGroups.values() ?? [])]
+      const rows = groups.reduce((sum, each) => sum + 1 + (depth > 1 ? each.consumers.size : 0), 0)
+      const entries = groups.reduce((sum, each) => sum + each.pending.size, 0)
+      return ROW_WORK * (rows + Math.min(rows * max, 2 * entries)) + groups.length * (spans >> 4)
+    }
+    case 'deleteConsumer':
+      return group?.consumers.get(operation.consumer)?.pending.size ?? 0
+    case 'retake':
+      return ROW_WORK * Math.min(operation.max, pending)
+    case 'acknowledge':
+    case 'claim':
+      return ROW_WORK * operation.ids.length
+    case 'listPending':
+      return operation.minIdleMs > 0 ? (group?.pending.size ?? 0) + added : Math.min(operation.max, pending)
+    case 'claimIdle':
+      return Math.min(LOOKS_PER_CLAIM * operation.max, pending) + ROW_WORK * Math.min(operation.max, pending)
+    default:
+      return 0
+  }
+}
+
+function workOfWalk(max: number, offsets: number): number {
+  return ROW_WORK * Math.min(max, offsets) + Math.min(SKIPPED_RUNS_MAX, offsets)
+}
+
+/** The most offsets that the range may have. A sealed id counts as the farthest that it may be. */
+function offsetsIn(stream: Stream, { from, to, rest }: Operation<'range'>): number {
+  const entries = new Entries(stream, [])
+  const { first, next } = entries.partition
+  const start = Math.max(first, rest?.[1] ?? entries.find(readId(from)) ?? first)
+  return Math.max(0, Math.min(next, rest?.[2] ?? entries.offsetOf(readId(to) + 1n)) - start)
+}

@@ -1,0 +1,95 @@
+/** Deletes keys of any kind: at once, or at the end of their TTLs. */
+import type { Operation } from '../../../../wire/redis/operations.ts'
+import type { Result } from '../../../../wire/redis/results.ts'
+import { precondition } from '../../commands/result.ts'
+import { deleteStream, streamDeletionRejection } from '../../commands/streams/streams.ts'
+import { deleteQueue, isIdleList, purgeQueue, purgeReady } from '../../lifecycle/queues.ts'
+import { lack } from '../../routing/authorize.ts'
+import type { ApplyContext } from '../../state/apply-context.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import { type Queue, type Session, type State, Stream } from '../../state/state.ts'
+import { hasDependents } from '../checks/permissions.ts'
+import { clearKeyTtl, isUsedAsKey, keyExpiresMs, keyStateOf, objectAt, valueAt } from '../rules/key-names.ts'
+import { isSharedName, listLength, rejected, resetIfEmpty, visibleKindOf, type WriteScope, wrongKind } from './keys.ts'
+import { writeValue } from './values.ts'
+
+export function deleteKey({ context, session }: WriteScope, { name }: Operation<'delete'>): Result<'delete'> {
+  return removeKey(context, session, name)
+}
+
+function removeKey(context: ApplyContext, session: Session, name: string): Result<'delete'> {
+  const { state } = context
+  const kind = visibleKindOf(state, name)
+  if (kind === 'other') return wrongKind
+  const queue = isSharedName(state, name) ? undefined : state.queues.get(name)
+  const count = Number(kind === 'list' ? listLength(queue!) > 0 : kind !== 'none')
+  if (kind === 'stream' && state.rules.sharesKeyNames && state.streams.get(name)!.partitions[0]!.openSpans > 0) {
+    return rejected(precondition(`the stream '${name}' has records of an open Kafka transaction`))
+  }
+  const result = kind === 'stream' ? deleteStream(context, session, { stream: name }) : undefined
+  if (result !== undefined && 'code' in result) return rejected(result)
+  if (queue !== undefined) {
+    if (state.rules.sharesKeyNames) purgeReady(state, queue)
+    else purgeQueue(state, queue)
+    resetIfEmpty(state, queue)
+    if (isIdleList(state, queue) && state.blockedPops.countOn(name) === 0) deleteQueue(state, queue)
+  }
+  if (valueAt(state, name) !== undefined) writeValue(context, name, undefined)
+  return { count }
+}
+
+export function expire({ state, context, session }: WriteScope, operation: Operation<'expire'>): Result<'expire'> {
+  const { name, ttlMs = Number.POSITIVE_INFINITY, when } = operation
+  const kind = visibleKindOf(state, name)
+  if (kind === 'none' || (kind === 'list' && listLength(state.queues.get(name)!) === 0)) return { count: 0 }
+  if (kind === 'other' || (kind !== 'value' && !state.rules.expiresAllKeys)) return wrongKind
+  const [row, object] = [kind === 'value' ? valueAt(state, name) : undefined, objectAt(state, name)]
+  const [formerMs, expiresMs] = [row?.expiresMs ?? keyExpiresMs(object), state.timeMs + ttlMs]
+  const hasTtl = Number.isFinite(formerMs)
+  const holds = { none: !hasTtl, some: hasTtl, longer: expiresMs > formerMs, shorter: expiresMs < formerMs }
+  if (!when.every((each) => holds[each])) return { count: 0 }
+  const rejection = row === undefined && Number.isFinite(ttlMs) ? expiryRejection(state, object!) : undefined
+  if (rejection !== undefined) return rejected(rejection)
+  if (row !== undefined) writeValue(context, name, ttlMs === 0 ? undefined : { ...row, expiresMs })
+  else if (ttlMs === 0) return removeKey(context, session, name)
+  else if (ttlMs === Number.POSITIVE_INFINITY) clearKeyTtl(state, object!)
+  else {
+    const key = keyStateOf(object!)
+    key.expiresInUse = lack(state, session, 'manage') === undefined
+    state.timers.set(key.expiry, expiresMs)
+  }
+  return { count: 1 }
+}
+
+/** A program that sends `INCR` and `EXPIRE` together means a value, and must not delete the topic that has this name. */
+function expiryRejection(state: State, object: Queue | Stream): Rejection | undefined {
+  if (!isUsedAsKey(object)) return precondition(`only other protocols have used '${object.name}', so it cannot expire`)
+  if (!(object instanceof Stream)) return undefined
+  state.walked += object.groups.size
+  return streamDeletionRejection(state, object)
+}
+
+/**
+ * Deletes a list or a stream whose TTL is over. It only loses its TTL if the user who set that could not delete it now.
+ * Returns the work that it did.
+ */
+export function expireKey(context: ApplyContext, object: Queue | Stream): number {
+  const { state } = context
+  const { walked } = state
+  clearKeyTtl(state, object)
+  const isDeletable =
+    object instanceof Stream ? object.asKey!.expiresInUse || !hasDependents(state, object) : listLength(object) > 0
+  const { name } = object
+  if (isDeletable) removeKey(context, state.detached, name)
+  const remains = object instanceof Stream ? state.streams.has(name) : listLength(object) > 0
+  if (isDeletable && !remains) {
+    context.effects.push({ type: 'keyExpired', kind: object instanceof Stream ? 'stream' : 'list', name })
+  }
+  return 1 + state.walked - walked
+}
+
+/** The timers may be behind if many keys expire together, and would then delete what an operation adds now. */
+export function expireIfDue(context: ApplyContext, name: string): void {
+  const object = objectAt(context.state, name)
+  if (keyExpiresMs(object) <= context.state.timeMs) expireKey(context, object!)
+}

@@ -1,0 +1,181 @@
+/** Finds the messages of a stream by their ids and offsets. The ids of sealed messages come with the transaction. */
+
+import { limits } from '../../../../wire/limits.ts'
+import { readId } from '../../../../wire/redis/entry-id.ts'
+import type { SealedIds } from '../../../../wire/redis/operations.ts'
+import type { EntryRun } from '../../../../wire/redis/results.ts'
+import { partitionPoint } from '../../base/binary-search.ts'
+import { SKIPPED_RUNS_MAX } from '../../base/constants.ts'
+import type { Stream } from '../../state/state.ts'
+import { idAt } from '../../stream/envelope.ts'
+import type { Partition } from '../../stream/partition.ts'
+import { isMarker } from '../../stream/tail.ts'
+import type { ReaderGroup } from '../state/group.ts'
+
+export interface Walk {
+  readonly runs: EntryRun[]
+  /** The offset at which it has stopped. Going backwards, the one after the next message. */
+  readonly next: number
+  /** It has stopped at a sealed message whose id is not known, and the sender is to add it. */
+  readonly needsIds: boolean
+}
+
+interface WalkOptions {
+  readonly isReversed?: boolean | undefined
+  /** Each run must have its id. */
+  readonly needsIds?: boolean
+  /** It is charged with the messages. By default the walk has one of its own. */
+  readonly budget?: ByteBudget
+}
+
+/**
+ * The bytes of messages that the operations of one transaction may return. After `returnedBytesMax` each operation still
+ * gets one message, since an empty result says that there is none. After three times as much it gets nothing.
+ */
+export class ByteBudget {
+  #left: number
+
+  constructor(bytes: number = limits.returnedBytesMax) {
+    this.#left = bytes
+  }
+
+  /** How many more messages of this size an operation may return. `isFirst`: it has none so far. */
+  fitting(size: number, isFirst: boolean): number {
+    if (this.#left > 0) return Math.ceil(this.#left / Math.max(1, size))
+    return Number(isFirst && this.#left > -2 * limits.returnedBytesMax)
+  }
+
+  hasCapacity(isFirst: boolean): boolean {
+    return this.fitting(1, isFirst) > 0
+  }
+
+  charge(bytes: number): void {
+    this.#left -= bytes
+  }
+}
+
+export class Entries {
+  readonly partition: Partition
+  readonly #sealed: SealedIds | undefined
+  #offsets: Map<bigint, number> | undefined
+
+  constructor({ id, partitions }: Stream, sealed: readonly SealedIds[]) {
+    this.partition = partitions[0]!
+    this.#sealed = sealed.find(({ streamId }) => streamId === id)
+  }
+
+  /** The first offset whose id is this one or higher. Undefined: it may be sealed, and the sender has not provided it. */
+  find(id: bigint): number | undefined {
+    const { first, next, tail, highestId } = this.partition
+    if (id > highestId) return next
+    if (id <= 1n) return first
+    const runsBelow = partitionPoint(tail.runs, (number) => {
+      const run = tail.run(number)
+      return idAt(run, run.offset) <= id
+    })
+    if (runsBelow > 0) {
+      const run = tail.run(runsBelow - 1)
+      return Math.max(first, run.offset + Math.min(run.count, Number(id - idAt(run, run.offset))))
+    }
+    if (first >= tail.first) return first
+    this.#offsets ??= new Map(this.#sealed?.offsets.map(([text, offset]) => [readId(text), offset]))
+    const provided = this.#offsets.get(id)
+    return provided === undefined ? undefined : Math.max(first, Math.min(provided, tail.first))
+  }
+
+  /** The same after the transaction was checked. An id that was not provided then was above all sealed ones. */
+  offsetOf(id: bigint): number {
+    return this.find(id) ?? this.partition.tail.first
+  }
+
+  /** Undefined unless a message that readers see has this id. */
+  offsetOfEntry(id: bigint): number | undefined {
+    const offset = this.offsetOf(id)
+    return this.offsetOf(id + 1n) > offset && this.exists(offset) ? offset : undefined
+  }
+
+  exists(offset: number): boolean {
+    const { partition } = this
+    const { first, stable, tail } = partition
+    if (offset < first || offset >= stable || partition.isSkipped(offset)) return false
+    return offset < tail.first || !isMarker(tail.run(tail.numberAt(offset)))
+  }
+
+  /** The group's next offset. */
+  startOf({ offset, lastId }: ReaderGroup): number {
+    return Math.max(this.partition.first, offset ?? this.offsetOf(lastId + 1n))
+  }
+
+  /** The message that was read at this offset with this id. */
+  runAt(offset: number, id: bigint, budget?: ByteBudget): EntryRun {
+    if (!this.exists(offset)) return { offset, count: 1, id }
+    const { size, runAt } = this.#rangeAt(offset, false)!
+    budget?.charge(size)
+    return { ...runAt!(offset, 1), id }
+  }
+
+  /** Lists up to `max` messages from `first` on and below `end`, as far as they fit into one result. */
+  walk(first: number, end: number, max: number, options: WalkOptions = {}): Walk {
+    const { isReversed = false, needsIds = false, budget = new ByteBudget() } = options
+    const runs: EntryRun[] = []
+    let [left, skipsLeft] = [max, SKIPPED_RUNS_MAX]
+    while (first < end && left > 0 && budget.hasCapacity(runs.length === 0) && skipsLeft > 0) {
+      const range = this.#rangeAt(isReversed ? end - 1 : first, needsIds)
+      if (range === undefined)
+        return { runs, next: first, needsIds: runs.length === 0 || this.#sealed?.isFull !== true }
+      const { size, runAt } = range
+      const whole = Math.min(end, range.end) - Math.max(first, range.first)
+      const count = runAt === undefined ? whole : Math.min(whole, left, budget.fitting(size, runs.length === 0))
+      if (runAt === undefined) skipsLeft--
+      else {
+        runs.push(runAt(isReversed ? end - count : first, count))
+        left -= count
+        budget.charge(count * size)
+      }
+      if (isReversed) end -= count
+      else first += count
+    }
+    return { runs, next: isReversed ? end : first, needsIds: false }
+  }
+
+  /** The neighbours of this offset that are stored with it, or are all skipped. Undefined: their ids are not known. */
+  #rangeAt(at: number, needsIds: boolean): OffsetRange | undefined {
+    const { partition } = this
+    const { tail } = partition
+    const [first, end] = partition.alikeAround(at)
+    if (partition.isSkipped(at)) return { first, end, size: 0 }
+    const within = (from: number, count: number) => ({ first: Math.max(first, from), end: Math.min(end, from + count) })
+    if (at >= tail.first) {
+      const run = tail.run(tail.numberAt(at))
+      const runAt = (offset: number, count: number) => {
+        const place = { index: run.index, position: run.position + offset - run.offset, count }
+        return { offset, count, id: idAt(run, offset), place }
+      }
+      return { ...within(run.offset, run.count), size: run.bytes / run.count, runAt: isMarker(run) ? undefined : runAt }
+    }
+    const segment = partition.segmentAt(at)!
+    const whole = within(segment.first, segment.next - segment.first)
+    const size = segment.bytes / (segment.next - segment.first)
+    if (!needsIds) return { ...whole, size, runAt: (offset, count) => ({ offset, count, id: undefined, segment }) }
+    const provided = this.#sealed?.runs ?? []
+    const [from = 0, length = 0, id = ''] =
+      provided[partitionPoint(provided.length, (each) => provided[each]![0] <= at) - 1] ?? []
+    if (at < from || at >= from + length) return undefined
+    const runAt = (offset: number, count: number) => ({
+      offset,
+      count,
+      id: readId(id) + BigInt(offset - from),
+      segment,
+    })
+    return { first: at, end: Math.min(whole.end, from + length), size, runAt: id === '' ? undefined : runAt }
+  }
+}
+
+interface OffsetRange {
+  readonly first: number
+  readonly end: number
+  /** The average size of its messages. */
+  readonly size: number
+  /** Undefined: readers skip these offsets. */
+  readonly runAt?: ((offset: number, count: number) => EntryRun) | undefined
+}

@@ -1,0 +1,194 @@
+/** Operations that change reader groups and their pending entries (redis/state/group.ts). */
+import { readId } from '../../../../wire/redis/entry-id.ts'
+import type { Operation, OperationType } from '../../../../wire/redis/operations.ts'
+import type { EntryRun, Failure, Result } from '../../../../wire/redis/results.ts'
+import { reportAcknowledgement } from '../../lifecycle/settle-run.ts'
+import type { Stream } from '../../state/state.ts'
+import { idAt } from '../../stream/envelope.ts'
+import { recordProgress } from '../counters.ts'
+import { type GroupConsumer, type PendingEntry, ReaderGroup } from '../state/group.ts'
+import { type ByteBudget, Entries } from './entries.ts'
+import { type ReadScope, streamAt, type WriteScope } from './keys.ts'
+import { streamFor } from './streams.ts'
+
+/** `claimIdle` looks at this many entries for each one that it may claim. */
+export const LOOKS_PER_CLAIM = 10
+
+export interface GroupScope extends WriteScope {
+  readonly budget: ByteBudget
+}
+
+interface Found {
+  readonly stream: Stream
+  readonly group: ReaderGroup
+  readonly entries: Entries
+}
+
+export function groupAt({ state, sealed }: ReadScope, name: string, groupName: string): Found | Failure {
+  const stream = streamAt(state, name)
+  if ('failure' in stream) return stream
+  const group = stream.readerGroups.get(groupName)
+  return group === undefined ? { failure: 'noGroup' } : { stream, group, entries: new Entries(stream, sealed) }
+}
+
+function onGroup<Type extends OperationType>(
+  apply: (scope: GroupScope, found: Found, operation: Operation<Type>) => Result<Type>,
+): (scope: GroupScope, operation: Operation<Type> & { readonly name: string; readonly group: string }) => Result<Type> {
+  return (scope, operation) => {
+    const found = groupAt(scope, operation.name, operation.group)
+    return 'failure' in found ? found : apply(scope, found, operation)
+  }
+}
+
+export function createGroup(scope: WriteScope, operation: Operation<'createGroup'>): Result<'createGroup'> {
+  const stream = streamFor(scope, operation.name, operation.creates)
+  if ('failure' in stream) return stream
+  if (stream.readerGroups.has(operation.group)) return { failure: 'groupExists' }
+  const group = new ReaderGroup(operation.group, scope.state.readerTotals)
+  stream.readerGroups.set(group.name, group)
+  moveTo(scope, { stream, group, entries: new Entries(stream, scope.sealed) }, operation.after)
+  return {}
+}
+
+export const moveGroup = onGroup<'moveGroup'>((scope, found, { after }) => {
+  moveTo(scope, found, after)
+  return {}
+})
+
+function moveTo({ context }: WriteScope, { stream, group, entries }: Found, after: string | undefined): void {
+  recordProgress(context.state, entries.partition, group)
+  const { highestId, stable, next, tail } = entries.partition
+  if (after === undefined && stable < next && context.state.rules.countsConfirmedMessages) {
+    // The messages of an open transaction are new at its commit. The offset decides, so a sealed id is not needed.
+    group.lastId = stable > tail.first ? idAt(tail.run(tail.numberAt(stable - 1)), stable - 1) : 0n
+    group.offset = stable
+  } else {
+    group.lastId = after === undefined ? highestId : readId(after)
+    group.offset = group.lastId > highestId ? undefined : entries.offsetOf(group.lastId + 1n)
+  }
+  context.markChanged(stream)
+}
+
+export const deleteGroup = onGroup<'deleteGroup'>(({ state, context }, { stream, group }) => {
+  stream.readerGroups.delete(group.name)
+  state.readerTotals.count(group, -1)
+  context.markChanged(stream)
+  return { count: 1 }
+})
+
+export const addConsumer = onGroup<'addConsumer'>(({ nowMs }, { group }, { consumer }) => {
+  if (group.consumers.has(consumer)) return { count: 0 }
+  group.addConsumer(consumer, nowMs)
+  return { count: 1 }
+})
+
+export const deleteConsumer = onGroup<'deleteConsumer'>((_scope, { group }, operation) => {
+  const consumer = group.consumers.get(operation.consumer)
+  const count = consumer?.pending.size ?? 0
+  if (consumer !== undefined) group.deleteConsumer(consumer)
+  return { count }
+})
+
+function see(group: ReaderGroup, name: string, nowMs: number): GroupConsumer {
+  const consumer = group.consumers.get(name) ?? group.addConsumer(name, nowMs)
+  consumer.seenMs = nowMs
+  return consumer
+}
+
+export const take = onGroup<'take'>(({ state, nowMs, budget }, { group, entries }, { consumer: name, max, holds }) => {
+  const consumer = see(group, name, nowMs)
+  const { stable, highestId } = entries.partition
+  if (group.lastId > highestId) return { runs: [] }
+  const { runs, next } = entries.walk(entries.startOf(group), stable, max, { needsIds: true, budget })
+  const read = runs.reduce((sum, { count }) => sum + count, 0)
+  recordProgress(state, entries.partition, group, read)
+  group.offset = next
+  for (const { offset, count, id } of runs) {
+    group.lastId = id! + BigInt(count - 1)
+    for (let i = 0; holds && i < count; i++) {
+      group.hold({ id: id! + BigInt(i), offset: offset + i, consumer, deliveredMs: nowMs, deliveries: 1 })
+    }
+  }
+  if (holds && runs.length > 0) consumer.activeMs = nowMs
+  return { runs }
+})
+
+export const retake = onGroup<'retake'>(({ nowMs, budget }, { group, entries }, { consumer, from, max }) => {
+  const runs: EntryRun[] = []
+  for (const entry of see(group, consumer, nowMs).pending.slice(readId(from), max)) {
+    if (!budget.hasCapacity(runs.length === 0)) break
+    runs.push(entries.runAt(entry.offset, entry.id, budget))
+    if (entries.exists(entry.offset)) group.hold({ ...entry, deliveredMs: nowMs, deliveries: oneMore(entry) })
+  }
+  return { runs }
+})
+
+function oneMore({ deliveries }: PendingEntry): number {
+  return Math.min(deliveries + 1, Number.MAX_SAFE_INTEGER)
+}
+
+export const acknowledge = onGroup<'acknowledge'>(({ context, session }, { group }, { ids }) => {
+  const first = ids.length > 0 ? group.pending.get(readId(ids[0]!)) : undefined
+  if (first !== undefined) reportAcknowledgement(context, session, first.deliveredMs)
+  let count = 0
+  for (const id of ids) if (group.release(readId(id))) count++
+  return { count }
+})
+
+/** A claim that is no delivery is for the ids alone. */
+function budgetOf({ budget }: GroupScope, delivers: boolean): ByteBudget | undefined {
+  return delivers ? budget : undefined
+}
+
+export const claim = onGroup<'claim'>((scope, found, operation) => {
+  const { nowMs } = scope
+  const { group, entries } = found
+  const { ids, minIdleMs, delivers, idleMs = 0, deliveries, isForced, after } = operation
+  if (after !== undefined && readId(after) > group.lastId) moveTo(scope, found, after)
+  const consumer = see(group, operation.consumer, nowMs)
+  const runs: EntryRun[] = []
+  const budget = budgetOf(scope, delivers)
+  for (const id of ids.map(readId)) {
+    if (budget?.hasCapacity(runs.length === 0) === false) break
+    const pending = group.pending.get(id)
+    const offset = pending?.offset ?? (isForced ? entries.offsetOfEntry(id) : undefined)
+    if (offset === undefined) continue
+    if (!entries.exists(offset)) group.release(id)
+    else if (pending === undefined || nowMs - pending.deliveredMs >= minIdleMs) {
+      const entry = { id, offset, consumer, deliveredMs: nowMs - idleMs, deliveries: pending?.deliveries ?? 1 }
+      group.hold({ ...entry, deliveries: deliveries ?? (delivers ? oneMore(entry) : entry.deliveries) })
+      consumer.activeMs = nowMs
+      runs.push(entries.runAt(offset, id, budget))
+    }
+  }
+  return { runs }
+})
+
+export const claimIdle = onGroup<'claimIdle'>((scope, { group, entries }, operation) => {
+  const { nowMs } = scope
+  const { from, max, minIdleMs, delivers } = operation
+  const budget = budgetOf(scope, delivers)
+  const consumer = see(group, operation.consumer, nowMs)
+  const runs: EntryRun[] = []
+  const dropped: bigint[] = []
+  for (const [number, entry] of group.pending.slice(readId(from), LOOKS_PER_CLAIM * max + 1).entries()) {
+    const { id, offset } = entry
+    const isFull = runs.length + dropped.length === max || budget?.hasCapacity(runs.length === 0) === false
+    if (isFull || number === LOOKS_PER_CLAIM * max) return { runs, dropped, next: id }
+    if (!entries.exists(offset)) {
+      group.release(id)
+      dropped.push(id)
+    } else if (nowMs - entry.deliveredMs >= minIdleMs) {
+      group.hold({
+        id,
+        offset,
+        consumer,
+        deliveredMs: nowMs,
+        deliveries: delivers ? oneMore(entry) : entry.deliveries,
+      })
+      consumer.activeMs = nowMs
+      runs.push(entries.runAt(offset, id, budget))
+    }
+  }
+  return { runs, dropped, next: 0n }
+})

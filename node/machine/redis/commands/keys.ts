@@ -1,0 +1,161 @@
+/** What a name stands for in the keyspace (wire/redis/operations.ts), and what operations have to work with. */
+import type { PublishFrame } from '../../../../wire/frames/publish.ts'
+import { type KeyKind, type Operation, type SealedIds, VALUE_STORE } from '../../../../wire/redis/operations.ts'
+import type { Failure, KeyDescription } from '../../../../wire/redis/results.ts'
+import type { MessageRun } from '../../backlog/order-key.ts'
+import { IDLE_LIST_KEPT_MS } from '../../base/constants.ts'
+import { isIdleList } from '../../lifecycle/queues.ts'
+import type { ApplyContext } from '../../state/apply-context.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import { type Queue, type Session, type State, type Stream, settingOf } from '../../state/state.ts'
+import type { Partition } from '../../stream/partition.ts'
+import { clearKeyTtl, keyExpiresMs, objectAt, storeOf, valueAt } from '../rules/key-names.ts'
+
+export interface ReadScope {
+  readonly state: State
+  readonly session: Session
+  /** In machine time. */
+  readonly nowMs: number
+  readonly sealed: readonly SealedIds[]
+}
+
+export interface WriteScope extends ReadScope {
+  readonly context: ApplyContext
+  readonly frame: PublishFrame
+  /** The number of the operation's first message in the frame. */
+  message: number
+  /** The messages that the transaction has pushed so far, in the order of their positions. */
+  readonly pushed: MessageRun[]
+}
+
+export const wrongKind: Failure = { failure: 'wrongKind' }
+export const noKey: Failure = { failure: 'noKey' }
+
+export function rejected({ code, message }: Rejection): Failure {
+  return { failure: 'rejected', code, message }
+}
+
+/** Whether the key is a value, present or not, although a queue or a stream has its name. */
+export function isSharedName(state: State, name: string): boolean {
+  return objectAt(state, name)?.asKey?.sharesName === true
+}
+
+/** An operation has used the queue or stream as such, so it is the key from now on. */
+export function endSharedName(state: State, name: string): void {
+  const key = objectAt(state, name)?.asKey
+  if (key !== undefined) key.sharesName = false
+}
+
+export function kindOf(state: State, name: string): KeyKind {
+  const kind = objectKindOf(state, name)
+  return (kind === 'none' || isSharedName(state, name)) && valueAt(state, name) !== undefined ? 'value' : kind
+}
+
+/** The kind of the queue or stream of this name, whether or not a value has the name too. */
+export function objectKindOf(state: State, name: string): KeyKind {
+  if (name === VALUE_STORE) return 'other'
+  const stream = state.streams.get(name)
+  if (stream !== undefined) return stream.partitions.length === 1 && stream.latest === undefined ? 'stream' : 'other'
+  const queue = state.queues.get(name)
+  if (queue === undefined || isIdleList(state, queue)) return 'none'
+  return queue.group === undefined && queue.owner === undefined ? 'list' : 'other'
+}
+
+/** The kind for operations on values and on keys of any kind. They see neither an empty list nor the queue or stream that shares a value's name. */
+export function visibleKindOf(state: State, name: string): KeyKind {
+  const kind = kindOf(state, name)
+  if (kind === 'value' || !state.rules.sharesKeyNames) return kind
+  return isSharedName(state, name) || (kind === 'list' && listLength(state.queues.get(name)!) === 0) ? 'none' : kind
+}
+
+export function streamAt(state: State, name: string): Stream | Failure {
+  const kind = kindOf(state, name)
+  return kind === 'stream' ? state.streams.get(name)! : kind === 'none' ? noKey : wrongKind
+}
+
+/** Delayed messages and those in flight are not in the list. */
+export function listLength({ backlog }: Queue): number {
+  return backlog.ready + backlog.suspects
+}
+
+/** Call it after a removal. Other clients may fill a declared queue next, and then a pop may use either end. */
+export function resetIfEmpty(state: State, queue: Queue): void {
+  if (listLength(queue) > 0) return
+  if (!queue.isTransient) queue.pushedAt = undefined
+  clearKeyTtl(state, queue)
+}
+
+/** The names of a blocking pop that have suspended subscriptions. The pop creates these lists, or no message could come. */
+export function subscribedNames({ exchanges }: State, { name, others = [], waitMs }: Operation<'pop'>): string[] {
+  return waitMs === undefined
+    ? []
+    : [name, ...others].filter((each) => exchanges.countTo(exchanges.absentQueue(each)) > 0)
+}
+
+/** The messages from this offset on that a trim counts, also those that wait behind an open transaction. */
+export function lengthFrom({ rules }: State, partition: Partition, offset: number): number {
+  return rules.countsConfirmedMessages ? partition.lengthFrom(offset) : undeletedFrom(partition, offset)
+}
+
+function undeletedFrom({ first, next, deleted }: Partition, offset: number): number {
+  return next - Math.max(first, offset) - (deleted?.countFrom(offset) ?? 0)
+}
+
+/** The messages that a range over the whole stream returns. */
+export function streamLength(state: State, partition: Partition): number {
+  const waiting = state.rules.countsConfirmedMessages ? partition.lengthFrom(partition.stable) : 0
+  return Math.max(0, lengthFrom(state, partition, partition.first) - waiting)
+}
+
+export function streamVersion(stream: Stream): string {
+  const partition = stream.partitions[0]!
+  return `stream ${stream.id} ${partition.next} ${partition.stable} ${undeletedFrom(partition, 0)}${ttlVersion(stream)}`
+}
+
+function ttlVersion(object: Queue | Stream): string {
+  return Number.isFinite(keyExpiresMs(object)) ? ` ${keyExpiresMs(object)}` : ''
+}
+
+export function describe(scope: Pick<ReadScope, 'state' | 'nowMs'>, name: string): KeyDescription {
+  const { state } = scope
+  const key = describeKind(scope, name, kindOf(state, name))
+  if (key.kind !== 'none' && key.kind === visibleKindOf(state, name)) return key
+  if (!state.rules.sharesKeyNames) return key
+  const queue = state.queues.get(name)
+  const shadowed = isSharedName(state, name) ? key : undefined
+  return { kind: 'none', version: '', length: 0, shadowed, expiresMs: queue && unusedMsMax(state, queue) }
+}
+
+function unusedMsMax(state: State, queue: Queue): number | undefined {
+  if (state.blockedPops.countOn(queue.name) > 0) return undefined
+  return settingOf(state, queue, 'expiresMs') ?? (isIdleList(state, queue) ? IDLE_LIST_KEPT_MS : undefined)
+}
+
+function describeKind(
+  { state, nowMs }: Pick<ReadScope, 'state' | 'nowMs'>,
+  name: string,
+  kind: KeyKind,
+): KeyDescription {
+  if (kind === 'value') {
+    const { offset, index, position, expiresMs } = valueAt(state, name)!
+    const place = { index, position, count: 1 }
+    return {
+      kind,
+      version: `value ${storeOf(state)!.id} ${offset}`,
+      length: 0,
+      ttlMs: Math.max(0, expiresMs - nowMs),
+      place,
+    }
+  }
+  const ttl = state.rules.expiresAllKeys && { ttlMs: Math.max(0, keyExpiresMs(objectAt(state, name)) - nowMs) }
+  if (kind === 'stream') {
+    const stream = state.streams.get(name)!
+    return { kind, version: streamVersion(stream), length: streamLength(state, stream.partitions[0]!), ...ttl }
+  }
+  const queue = kind === 'list' ? state.queues.get(name)! : undefined
+  const length = queue === undefined ? 0 : listLength(queue)
+  const version = length === 0 ? '' : `list ${queue!.id} ${queue!.published} ${length}${ttlVersion(queue!)}`
+  if (queue === undefined) return { kind, version, length }
+  const isDeclared = !queue.isTransient && !state.rules.sharesKeyNames
+  return { kind, version, length, ...ttl, expiresMs: unusedMsMax(state, queue), isDeclared }
+}

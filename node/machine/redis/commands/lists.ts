@@ -1,0 +1,276 @@
+/** Operations on lists. A pop is a delivery that is acknowledged at once, so the settings of the queue apply to it. */
+
+import { limits } from '../../../../wire/limits.ts'
+import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
+import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
+import type { ListEnd, Operation } from '../../../../wire/redis/operations.ts'
+import type { Failure, Result } from '../../../../wire/redis/results.ts'
+import { handleOf } from '../../backlog/backlog.ts'
+import { frontKey, type MessageRun, type OrderKey, partOf } from '../../backlog/order-key.ts'
+import { partitionPoint } from '../../base/binary-search.ts'
+import { BLOCKED_NAMES_MAX } from '../../base/constants.ts'
+import { mergeQueueDefaults } from '../../commands/defaults.ts'
+import { declareQueue } from '../../commands/queues.ts'
+import { isIn, limitExceeded } from '../../commands/result.ts'
+import { endReservation, hasExpired, watchRemoval } from '../../delivery/dispatch.ts'
+import { enqueueLogged } from '../../delivery/groups.ts'
+import { countsBytes } from '../../delivery/overflow.ts'
+import { transfer } from '../../delivery/redrive.ts'
+import { runsOf } from '../../delivery/streams.ts'
+import { messagePosition } from '../../entry/entry.ts'
+import { countUse } from '../../lifecycle/queue-expiry.ts'
+import { locate, removeWaiting } from '../../lifecycle/single-messages.ts'
+import { oldestRuns } from '../../queries/peek.ts'
+import { countDelivered, rateCapacityOf, setThrottleTimer } from '../../state/dispatch-policy.ts'
+import type { Queue, State } from '../../state/state.ts'
+import { pushedOf } from '../checks/validate.ts'
+import { recountAsPopped, recountAsRouted } from '../counters.ts'
+import { blockPop } from '../rules/blocked-pops.ts'
+import { keyExpiresMs, keyStateOf } from '../rules/key-names.ts'
+import {
+  endSharedName,
+  kindOf,
+  listLength,
+  type ReadScope,
+  rejected,
+  resetIfEmpty,
+  subscribedNames,
+  type WriteScope,
+  wrongKind,
+} from './keys.ts'
+
+const wrongEnd: Failure = { failure: 'wrongEnd' }
+/** Each message at the front is a row of its own in a heap. */
+const FRONT_PUSH_WORK = 8
+
+export function push(scope: WriteScope, { name, end, count }: Operation<'push'>): Result<'push'> {
+  const { state, context, frame, message } = scope
+  const queue = pushFailure(state, name, end) ?? queueFor(scope, name, end)
+  if ('failure' in queue) return queue
+  // A move may have reached the queue earlier in this frame, so the messages need order keys.
+  const isToFront = end !== queue.pushedAt
+  for (const run of runsOf(context, frame, message, count, isToFront || countsBytes(state, queue)))
+    scope.pushed.push(enqueueLogged(context, queue, run, isToFront ? nextFrontKey(scope, queue) : undefined))
+  state.totals.published += count
+  recountAsRouted(state, count)
+  return { length: listLength(queue) }
+}
+
+function nextFrontKey({ context }: WriteScope, queue: Queue): OrderKey {
+  context.routing -= FRONT_PUSH_WORK
+  return frontKey(keyStateOf(queue).frontPushes++)
+}
+
+function pushFailure(state: State, name: string, end: ListEnd): Failure | undefined {
+  const kind = kindOf(state, name)
+  if (kind !== 'list') return kind === 'none' ? undefined : wrongKind
+  if (state.rules.usesBothListEnds) return undefined
+  const queue = state.queues.get(name)!
+  return listLength(queue) > 0 && (queue.pushedAt ?? end) !== end ? wrongEnd : undefined
+}
+
+/**
+ * The first push into an empty list shows which end is the back of the queue. But a push at the end of the last pop
+ * returns a message to the front.
+ */
+function chooseDirection(queue: Queue, end: ListEnd): void {
+  const { asKey, pushedAt } = queue
+  if (pushedAt !== undefined && listLength(queue) > 0) return
+  queue.pushedAt = asKey?.poppedAt !== end ? end : opposite(end)
+  if (asKey !== undefined) asKey.poppedAt = undefined
+}
+
+function opposite(end: ListEnd): ListEnd {
+  return end === 'left' ? 'right' : 'left'
+}
+
+function queueFor({ state, context, session }: WriteScope, name: string, end: ListEnd): Queue | Failure {
+  const isNew = !state.queues.has(name)
+  const result = isNew ? declareQueue(context, session, { queue: name }) : undefined
+  if (result !== undefined && 'code' in result) return rejected(result)
+  const queue = state.queues.get(name)!
+  chooseDirection(queue, end)
+  endSharedName(state, name)
+  if (isNew) {
+    queue.isTransient = true
+    countUse(state, queue)
+    context.nextId()
+  }
+  mergeQueueDefaults(context, queue, Protocol.redis)
+  return queue
+}
+
+/** How many messages a pop could take now, if none had a key. */
+export function poppable(state: State, queue: Queue): number {
+  const { backlog, policy, consumers, receives } = queue
+  const isTaken = queue.exclusiveConsumers > 0 || (policy?.singleActive === true && consumers.size > receives)
+  // Requeued messages come first, and expired ones must be removed first.
+  const mustWait = queue.returning > 0 || backlog.returnsMs <= state.timeMs || hasExpired(state, queue)
+  if (isTaken || mustWait || queue.isPaused) return 0
+  return Math.min(backlog.suspects + (backlog.hasNext ? backlog.ready : 0), rateCapacityOf(queue, state.timeMs))
+}
+
+export function pop(scope: WriteScope, operation: Operation<'pop'>): Result<'pop'> {
+  const { state, session } = scope
+  const { rules, blockedPops } = state
+  const { name: first, others = [], end, max, to, waitMs } = operation
+  const names = [first, ...others]
+  for (const name of names) {
+    const kind = kindOf(state, name)
+    const queue = kind === 'list' || (kind === 'none' && rules.recordsBlockedPops) ? state.queues.get(name) : undefined
+    if (queue !== undefined) countUse(state, queue)
+  }
+  for (const name of names) {
+    const kind = kindOf(state, name)
+    if (kind === 'none') continue
+    if (kind !== 'list') return wrongKind
+    const queue = state.queues.get(name)!
+    const isFromBack = queue.pushedAt === end
+    if (listLength(queue) > 0 && isFromBack && !rules.usesBothListEnds) return wrongEnd
+    if (listLength(queue) > 1 && isFromBack && !queue.backlog.isPlainList) return wrongEnd
+    if (max === 0 && listLength(queue) > 0) return { name, places: [] }
+    if (poppable(state, queue) === 0) continue
+    if (!isFromBack && rules.usesBothListEnds)
+      Object.assign(keyStateOf(queue), { poppedAt: end, wasPopAMove: to !== undefined })
+    const target = to && (pushFailure(state, to.name, to.end) ?? queueFor(scope, to.name, to.end))
+    if (target !== undefined && 'failure' in target) return target
+    endSharedName(state, name)
+    const runs = takeFrom(state, queue, max, isFromBack)
+    if (target === undefined) countAcknowledged(state, runs)
+    else moveTo(scope, queue, target, to!.end, runs)
+    afterPop(scope, queue)
+    return { name, places: runs.map(({ index, position, count }) => ({ index, position, count })) }
+  }
+  for (const name of subscribedNames(state, operation)) {
+    if (!state.queues.has(name)) queueFor(scope, name, opposite(end))
+  }
+  if (
+    rules.recordsBlockedPops &&
+    isIn(waitMs, limits.ttlMsMax) &&
+    blockedPops.names + names.length <= BLOCKED_NAMES_MAX
+  ) {
+    blockPop(state, session, names, state.timeMs + waitMs)
+  }
+  return { name: undefined, places: [] }
+}
+
+function takeFrom(state: State, queue: Queue, max: number, isFromBack: boolean): MessageRun[] {
+  const { backlog } = queue
+  const places: MessageRun[] = []
+  for (let left = Math.min(max, countThatFits(queue)); left > 0 && poppable(state, queue) > 0; ) {
+    const most = Math.min(left, rateCapacityOf(queue, state.timeMs))
+    const last = isFromBack && backlog.isPlainList ? backlog.takeLast() : undefined
+    const run = last ?? (backlog.suspects > 0 ? backlog.takeSuspect() : backlog.take(most, state.timeMs))
+    backlog.release(run.metadata, run.count)
+    countDelivered(state, queue, run.count)
+    left -= run.count
+    queue.delivered += run.count
+    queue.settled += run.count
+    places.push(run)
+  }
+  return places
+}
+
+function countAcknowledged({ totals }: State, runs: readonly MessageRun[]): void {
+  for (const { count } of runs) {
+    totals.delivered += count
+    totals.acked += count
+  }
+}
+
+function moveTo(scope: WriteScope, queue: Queue, target: Queue, end: ListEnd, runs: readonly MessageRun[]): void {
+  const { state, context } = scope
+  const [source, expiresMs] = [{ queue, isMove: true, at: '' }, keyExpiresMs(queue)]
+  for (const run of runs) {
+    if (end === target.pushedAt) transfer(context, source, target, run)
+    else
+      for (let i = 0; i < run.count; i++)
+        transfer(context, source, target, partOf(run, i, 1), nextFrontKey(scope, target))
+    recountAsPopped(state, 'moved', run.count)
+    recountAsRouted(state, run.count)
+  }
+  // A list whose only message was rotated has never been empty.
+  if (target === queue && Number.isFinite(expiresMs)) state.timers.set(queue.asKey!.expiry, expiresMs)
+}
+
+function afterPop({ state }: WriteScope, queue: Queue): void {
+  if (queue.backlog.suspects === 0) endReservation(state, queue)
+  if (queue.policy !== undefined) setThrottleTimer(state, queue)
+  watchRemoval(state, queue)
+  countUse(state, queue)
+  resetIfEmpty(state, queue)
+}
+
+/** The number of messages of the average size that one result may have. */
+function countThatFits({ backlog, unsizedBytes, unsizedCount }: Queue): number {
+  const bytes = Math.max(1, unsizedBytes / Math.max(1, unsizedCount), backlog.waitingBytes / Math.max(1, backlog.ready))
+  return Math.ceil(limits.returnedBytesMax / bytes)
+}
+
+/** The numbers of the wanted messages, counted from the oldest, and whether that one is at the right. */
+function peekedPart(queue: Queue, { start, stop }: Operation<'peek'>) {
+  const length = listLength(queue)
+  const first = start < 0 ? Math.max(0, length + start) : start
+  const end = Math.min(length, (stop < 0 ? length + stop : stop) + 1)
+  const isReversed = queue.pushedAt === 'left'
+  if (first >= end) return { first: 0, end: 0, isReversed }
+  return isReversed ? { first: length - end, end: length - first, isReversed } : { first, end, isReversed }
+}
+
+export function peek({ state }: ReadScope, operation: Operation<'peek'>): Result<'peek'> {
+  const kind = kindOf(state, operation.name)
+  if (kind !== 'list') return kind === 'none' ? { messages: [] } : wrongKind
+  const queue = state.queues.get(operation.name)!
+  const { first, end, isReversed } = peekedPart(queue, operation)
+  if (end > limits.peekedMessagesMax) {
+    return rejected(
+      limitExceeded(`only the oldest ${limits.peekedMessagesMax} messages of a list can be read in place`),
+    )
+  }
+  const messages: MessageHandle[] = []
+  let number = 0
+  for (const run of end === 0 ? [] : oldestRuns(queue, end)) {
+    const last = Math.min(run.count, end - number)
+    for (let i = Math.max(0, first - number); i < last; i++) messages.push(handleOf(partOf(run, i, 1)))
+    number += run.count
+  }
+  return { messages: isReversed ? messages.reverse() : messages }
+}
+
+export function isReady(queue: Queue | undefined, handle: MessageHandle): boolean {
+  const is = queue && locate(queue, handle)?.is
+  return is === 'ready' || is === 'suspect'
+}
+
+/** Empty unless the transaction has pushed the frame's message with this number. */
+function handlesOfPushed({ context, pushed }: WriteScope, message: number): MessageHandle[] {
+  const position = messagePosition(context.frame, message)
+  const run = pushed[partitionPoint(pushed.length, (each) => pushed[each]!.position <= position) - 1]
+  if (run === undefined || position >= run.position + run.count) return []
+  return [handleOf(partOf(run, position - run.position, 1))]
+}
+
+export function remove(scope: WriteScope, operation: Operation<'remove'>): Result<'remove'> {
+  const { state } = scope
+  const { name, messages } = operation
+  const kind = kindOf(state, name)
+  if (kind !== 'list') return kind === 'none' ? { count: 0 } : wrongKind
+  const queue = state.queues.get(name)!
+  const pushed = pushedOf(state.rules, operation).flatMap((message) => handlesOfPushed(scope, message))
+  let count = 0
+  for (const handle of [...messages, ...pushed]) {
+    const found = locate(queue, handle)
+    if (found?.is !== 'ready' && found?.is !== 'suspect') continue
+    removeWaiting(state, queue, found)
+    count++
+  }
+  state.totals.dropped += count
+  recountAsPopped(state, 'dropped', count)
+  if (state.rules.reportsAllProtocols) {
+    queue.delivered += count
+    queue.settled += count
+  }
+  countUse(state, queue)
+  resetIfEmpty(state, queue)
+  return { count }
+}

@@ -1,0 +1,157 @@
+/** Operations that append to streams, read them by id, and remove their messages. */
+
+import { Protocol, STREAM_DEFAULTS } from '../../../../wire/model/protocol-defaults.ts'
+import { ID_MAX, readId } from '../../../../wire/redis/entry-id.ts'
+import type { Operation } from '../../../../wire/redis/operations.ts'
+import type { Failure, Result } from '../../../../wire/redis/results.ts'
+import { liftDefaultRetention } from '../../commands/defaults.ts'
+import { declareStream } from '../../commands/streams/streams.ts'
+import { enqueueLogged } from '../../delivery/groups.ts'
+import { countsBytes } from '../../delivery/overflow.ts'
+import { appendRun, applyRetention, partitionFor, runsOf } from '../../delivery/streams.ts'
+import { deleteQueue } from '../../lifecycle/queues.ts'
+import { route } from '../../routing/route.ts'
+import type { Route, State, Stream } from '../../state/state.ts'
+import type { Partition } from '../../stream/partition.ts'
+import { recountAsRouted } from '../counters.ts'
+import { Entries } from './entries.ts'
+import { lengthFrom, noKey, type ReadScope, rejected, streamAt, streamVersion, type WriteScope } from './keys.ts'
+
+/** A new stream keeps its messages until they are trimmed. */
+export function streamFor(scope: WriteScope, name: string, creates: boolean): Stream | Failure {
+  const { state, context, session } = scope
+  const stream = streamAt(state, name)
+  if (creates && !('failure' in stream)) liftDefaultRetention(state, stream, Protocol.redis)
+  if (stream !== noKey || !creates) return stream
+  const idle = state.queues.get(name)
+  if (idle !== undefined) deleteQueue(state, idle)
+  const defaults = { protocol: Protocol.redis, names: STREAM_DEFAULTS }
+  const result = declareStream(context, session, { stream: name, retention: {}, defaults })
+  if (result !== undefined && 'code' in result) return rejected(result)
+  context.nextId()
+  return state.streams.get(name)!
+}
+
+/** The name of a stream is also a topic. Returns the queues and the other streams that are bound to it. */
+export function othersOf(state: State, name: string): Route {
+  const routed = route(state, name)
+  if ('code' in routed) return { queues: [], cost: 0 }
+  return { ...routed, streams: routed.streams?.filter((each) => each.name !== name) }
+}
+
+export function append(scope: WriteScope, operation: Operation<'append'>): Result<'append'> {
+  const { state, context, frame, message } = scope
+  const { name, count } = operation
+  const stream = streamFor(scope, name, operation.creates)
+  if ('failure' in stream) return stream
+  const first = firstIdOf(stream.partitions[0]!, operation, state.wallMs)
+  if (typeof first !== 'bigint') return first
+  if (!operation.creates) liftDefaultRetention(state, stream, Protocol.redis)
+  const { queues, streams = [] } = othersOf(state, name)
+  const isOneByOne = streams.length > 0 || queues.some((queue) => countsBytes(state, queue))
+  let done = 0
+  for (const run of runsOf(context, frame, message, count, isOneByOne)) {
+    appendRun(context, stream, 0, run, { id: first + BigInt(done) })
+    for (const other of streams) appendRun(context, other, partitionFor(other, frame, message + done), run)
+    for (const queue of queues) enqueueLogged(context, queue, run)
+    done += run.count
+  }
+  state.totals.published += count
+  recountAsRouted(state, count * queues.length)
+  return { id: first }
+}
+
+function firstIdOf(
+  partition: Partition,
+  { id, isLowest, count }: Operation<'append'>,
+  wallMs: number,
+): bigint | Failure {
+  const { highestId } = partition
+  const given = id === undefined ? undefined : readId(id)
+  const isSameTime = isLowest === true && given !== undefined && given >> 64n === (highestId + 1n) >> 64n
+  const first =
+    given === undefined ? partition.nextId(wallMs) : isSameTime && given <= highestId ? highestId + 1n : given
+  if (highestId === ID_MAX || first + BigInt(count - 1) > ID_MAX) return { failure: 'noIdsLeft' }
+  return first > highestId ? first : { failure: 'idTooLow' }
+}
+
+export function trim(scope: WriteScope, operation: Operation<'trim'>): Result<'trim'> {
+  const stream = streamAt(scope.state, operation.name)
+  if ('failure' in stream) return stream
+  const entries = new Entries(stream, scope.sealed)
+  const { partition } = entries
+  const { count, end } = trimmedPart(scope.state, entries, operation, partition.first)
+  if (count > 0) change(scope, stream, () => partition.trim(end))
+  return { count }
+}
+
+/** The messages that a trim removes, and the offset after them, if the stream begins at `first` and has lost `erased` more. */
+export function trimmedPart(
+  state: State,
+  entries: Entries,
+  { length, id, max = Number.POSITIVE_INFINITY }: Operation<'trim'>,
+  first: number,
+  erased = 0,
+): { readonly count: number; readonly end: number } {
+  const { partition } = entries
+  const countFrom = (offset: number) => lengthFrom(state, partition, offset)
+  const present = countFrom(first)
+  const byId = id === undefined ? 0 : present - countFrom(entries.offsetOf(readId(id)))
+  const byLength = length === undefined ? 0 : present - erased - length
+  const count = Math.min(Math.max(0, byId, byLength), max)
+  return { count, end: count === 0 ? first : partition.offsetLeaving(present - count, countFrom) }
+}
+
+export function erase(scope: WriteScope, { name, ids }: Operation<'erase'>): Result<'erase'> {
+  const stream = streamAt(scope.state, name)
+  if ('failure' in stream) return stream
+  const entries = new Entries(stream, scope.sealed)
+  const { partition } = entries
+  const cursors = [...stream.groups].map(({ cursor }) => cursor).filter(({ removed }) => removed.size > 0)
+  scope.state.walked += (cursors.length * ids.length) >> 4
+  let count = 0
+  change(scope, stream, () => {
+    for (const id of ids.map(readId)) {
+      const offset = entries.offsetOfEntry(id)
+      if (offset === undefined) continue
+      if (scope.state.rules.reportsAllProtocols) partition.recordErased(offset, offset + 1)
+      partition.delete(offset, offset + 1)
+      // Otherwise the backlog of a group that has removed the message would subtract it twice.
+      for (const { removed } of cursors) removed.take(0, offset, offset + 1)
+      if (id > partition.maxDeletedId) partition.maxDeletedId = id
+      count++
+    }
+  })
+  return { count }
+}
+
+function change({ state, context }: WriteScope, stream: Stream, removeMessages: () => void): void {
+  const partition = stream.partitions[0]!
+  // The last id outlives its message.
+  partition.lastId = partition.highestId
+  state.streamTotals.count(partition, -1)
+  removeMessages()
+  state.streamTotals.count(partition, 1)
+  applyRetention(state, stream)
+  context.markChanged(stream)
+}
+
+export function range({ state, sealed }: ReadScope, operation: Operation<'range'>): Result<'range'> {
+  const { name, from, to, max, isReversed, rest } = operation
+  const stream = streamAt(state, name)
+  if ('failure' in stream) return stream
+  if (rest !== undefined && rest[0] !== stream.id) return noKey
+  const entries = new Entries(stream, sealed)
+  const { partition } = entries
+  const first = Math.max(partition.first, rest?.[1] ?? entries.offsetOf(readId(from)))
+  const end = Math.min(partition.stable, rest?.[2] ?? entries.offsetOf(readId(to) + 1n))
+  const { runs, next } = entries.walk(first, end, max, { isReversed })
+  const left = isReversed ? ([stream.id, first, next] as const) : ([stream.id, next, end] as const)
+  return {
+    runs,
+    rest: left[1] < left[2] ? left : undefined,
+    lastId: partition.highestId,
+    ...(partition.stable < partition.next && state.rules.countsConfirmedMessages && { hasOpenTransaction: true }),
+    version: streamVersion(stream),
+  }
+}

@@ -1,0 +1,52 @@
+/** Operations on values. */
+import { type Operation, VALUE_STORE } from '../../../../wire/redis/operations.ts'
+import type { Result } from '../../../../wire/redis/results.ts'
+import { declareStream } from '../../commands/streams/streams.ts'
+import { putLatest } from '../../delivery/compaction.ts'
+import { messagePosition } from '../../entry/entry.ts'
+import type { ApplyContext } from '../../state/apply-context.ts'
+import type { Rejection } from '../../state/outcomes.ts'
+import type { LatestRow } from '../../stream/compacted.ts'
+import { markSharedName, objectAt, storeOf, valueAt } from '../rules/key-names.ts'
+import { visibleKindOf, type WriteScope, wrongKind } from './keys.ts'
+
+/** The store counts for no user's quota, since all users share it. */
+export function ensureStore(context: ApplyContext): Rejection | undefined {
+  const { state } = context
+  if (storeOf(state) !== undefined) return undefined
+  const result = declareStream(context, state.detached, { stream: VALUE_STORE, retention: {}, latest: true })
+  context.nextId()
+  return result !== undefined && 'code' in result ? result : undefined
+}
+
+export function put(scope: WriteScope, { name, ttlMs = Number.POSITIVE_INFINITY }: Operation<'put'>): Result<'put'> {
+  const { state, context, frame, message } = scope
+  const kind = visibleKindOf(state, name)
+  if (kind !== 'none' && kind !== 'value') return wrongKind
+  const expiresMs =
+    ttlMs === 'kept' ? (valueAt(state, name)?.expiresMs ?? Number.POSITIVE_INFINITY) : state.timeMs + ttlMs
+  const place = { index: context.index, position: messagePosition(context.frame, message) }
+  writeValue(context, name, { ...place, bytes: frame.size(message) + name.length, expiresMs })
+  const shadowed = objectAt(state, name)
+  if (shadowed !== undefined) markSharedName(state, shadowed)
+  state.totals.published++
+  return {}
+}
+
+/** Without a row, the value is deleted. */
+export function writeValue(
+  context: ApplyContext,
+  name: string,
+  row: Pick<LatestRow, 'index' | 'position' | 'bytes' | 'expiresMs'> | undefined,
+): void {
+  const store = storeOf(context.state)!
+  const value = row && {
+    index: row.index,
+    position: row.position,
+    bytes: row.bytes,
+    isTombstone: false,
+    timestampMs: context.state.wallMs,
+    expiresMs: row.expiresMs,
+  }
+  putLatest(context, store, store.partitions[0]!, name, value)
+}

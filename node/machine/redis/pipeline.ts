@@ -1,0 +1,43 @@
+/**
+ * Applies pipelines (wire/frames/pipeline.ts). The results go to the sender's node as an effect, and are not retained. A
+ * node that misses the effect cannot know what the pipeline did.
+ */
+import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import { inParts, rejectTransaction } from '../apply/transaction.ts'
+import { invalid } from '../commands/result.ts'
+import { readValue } from '../entry/msgpack-reader.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Attachment } from '../state/effect.ts'
+import type { Session } from '../state/state.ts'
+import { auditRejection } from './audit.ts'
+import { transactionsOf } from './checks/validate.ts'
+import { countMessages } from './counters.ts'
+import { applyTransactions } from './run.ts'
+
+/** Returns the number of the first message that was not processed. Either all messages are processed, or none. */
+export function applyPipeline(
+  context: ApplyContext,
+  session: Session,
+  to: Attachment,
+  frame: PublishFrame,
+  from: number,
+): number {
+  const { count } = frame
+  if (from === count || context.routing <= 0 || context.commandWork <= 0) return from
+  if (from > 0) return rejectTransaction(context, session, to, from, count, inParts)
+  const transactions = transactionsOf(readValue(frame.pipeline), frame)
+  if (transactions === undefined) {
+    return rejectTransaction(context, session, to, from, count, invalid('the pipeline is malformed'))
+  }
+  const result = applyTransactions(context, session, frame, transactions)
+  context.effects.push({ type: 'pipelineResult', to, result })
+  if (context.state.rules.reportsAllProtocols) {
+    const { results, stop } = result
+    if (stop && 'code' in stop)
+      auditRejection({ context, session }, transactions[results.length]!.operations, stop.code)
+    const sequence = session.lastSequence + 1
+    context.effects.push({ type: 'pipelineCounts', to, sequence, ...countMessages(transactions, result) })
+  }
+  session.lastSequence += count
+  return count
+}

@@ -1,0 +1,31 @@
+/**
+ * A blocked pop keeps its lists in use until its timeout, or until its session ends or sends the next transaction. It is no
+ * consumer and gets no delivery: its node sends the pop again when a list has a message.
+ */
+
+import { countUse } from '../../lifecycle/queue-expiry.ts'
+import { type Session, type State, timerFor } from '../../state/state.ts'
+
+export function blockPop(state: State, session: Session, names: readonly string[], untilMs: number): void {
+  const { blockedPops, timers } = state
+  const pop = blockedPops.bySession.get(session.id) ?? {
+    names: new Set<string>(),
+    timeout: timerFor({ type: 'popTimeout', session }, session.id),
+  }
+  blockedPops.bySession.set(session.id, pop)
+  for (const name of names) blockedPops.addName(pop, name)
+  timers.set(pop.timeout, untilMs)
+}
+
+/** Ends the session's blocked pop, if it has one. Returns the work that it did. */
+export function unblockPop(state: State, { id }: Session): number {
+  const pop = state.blockedPops.bySession.get(id)
+  if (pop === undefined) return 0
+  state.blockedPops.delete(id)
+  state.timers.stop(pop.timeout)
+  for (const name of pop.names) {
+    const queue = state.queues.get(name)
+    if (queue !== undefined) countUse(state, queue)
+  }
+  return pop.names.size
+}

@@ -1,0 +1,21 @@
+/** A list that a push has created is deleted when it is empty. A redrive of its dead letters creates it again, as a push would. */
+import { limits } from '../../../../wire/limits.ts'
+import type { MessageRun } from '../../backlog/order-key.ts'
+import { applySettings } from '../../lifecycle/apply-settings.ts'
+import { createQueue } from '../../lifecycle/queues.ts'
+import type { ApplyContext } from '../../state/apply-context.ts'
+import { quotaRejection } from '../../state/quotas.ts'
+import type { Queue } from '../../state/state.ts'
+
+/** Call it if the dead letter's queue is missing. Undefined: it was no such list, or cannot be created for this user. */
+export function recreateList(context: ApplyContext, letter: MessageRun | undefined, user: string): Queue | undefined {
+  const { state } = context
+  const record = letter?.metadata?.deaths[0]
+  if (record?.pushedAt === undefined || state.streams.has(record.queue) || context.spareIds <= 0) return undefined
+  if (state.queues.size >= limits.queuesMax || quotaRejection(state, user, 'queues') !== undefined) return undefined
+  const queue = createQueue(context, record.queue, true, undefined, user, context.takeSpareId())
+  queue.isTransient = true
+  queue.pushedAt = record.pushedAt
+  applySettings(context, queue)
+  return queue
+}

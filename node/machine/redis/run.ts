@@ -1,0 +1,177 @@
+/** Runs the transactions of a pipeline one after the other, until one of them cannot be applied. */
+
+import type { PublishFrame } from '../../../wire/frames/publish.ts'
+import {
+  changesListOrStream,
+  isRead,
+  namesOf,
+  type Operation,
+  type OperationType,
+  type ReadType,
+  type Transaction,
+} from '../../../wire/redis/operations.ts'
+import type { PipelineResult, Result, Stop } from '../../../wire/redis/results.ts'
+import { TRANSACTION_WORK_MAX } from '../base/constants.ts'
+import { limitExceeded } from '../commands/result.ts'
+import { sealIfDue } from '../delivery/sealing.ts'
+import type { ApplyContext } from '../state/apply-context.ts'
+import type { Session, State } from '../state/state.ts'
+import { audited } from './audit.ts'
+import { capacityRejection } from './checks/capacity.ts'
+import { stopOf } from './checks/check.ts'
+import { Growth } from './checks/growth.ts'
+import { strictRejection } from './checks/strict.ts'
+import { messagesOf } from './checks/validate.ts'
+import { workOf } from './checks/work.ts'
+import { deleteKey, expire, expireIfDue } from './commands/deletion.ts'
+import { ByteBudget } from './commands/entries.ts'
+import * as groups from './commands/groups.ts'
+import { inspect, listPending } from './commands/inspect.ts'
+import { describe, endSharedName, type ReadScope } from './commands/keys.ts'
+import { peek, pop, push, remove } from './commands/lists.ts'
+import { append, erase, range, trim } from './commands/streams.ts'
+import { put } from './commands/values.ts'
+import { unblockPop } from './rules/blocked-pops.ts'
+
+type Handlers<Scope, Types extends OperationType> = {
+  readonly [Type in Types]: (scope: Scope, operation: Operation<Type>) => Result<Type>
+}
+
+const reads: Handlers<ReadScope, ReadType> = {
+  describe: (scope, { name }) => describe(scope, name),
+  peek,
+  range,
+  inspect,
+  listPending,
+}
+
+const handlers: Handlers<groups.GroupScope, OperationType> = {
+  ...reads,
+  put,
+  expire,
+  delete: deleteKey,
+  push,
+  pop,
+  remove,
+  append,
+  trim,
+  erase,
+  createGroup: groups.createGroup,
+  moveGroup: groups.moveGroup,
+  deleteGroup: groups.deleteGroup,
+  addConsumer: groups.addConsumer,
+  deleteConsumer: groups.deleteConsumer,
+  take: groups.take,
+  retake: groups.retake,
+  acknowledge: groups.acknowledge,
+  claim: groups.claim,
+  claimIdle: groups.claimIdle,
+}
+
+const tooLarge = limitExceeded('the transaction would read or change too many messages at once')
+
+export function applyTransactions(
+  context: ApplyContext,
+  session: Session,
+  frame: PublishFrame,
+  transactions: readonly Transaction[],
+): PipelineResult {
+  const { state } = context
+  const results: Result[][] = []
+  let message = 0
+  state.walked += unblockPop(state, session)
+  for (const transaction of transactions) {
+    if (context.routing <= 0 || context.commandWork <= 0) break
+    const { operations, sealed = [] } = transaction
+    for (const operation of operations) for (const name of namesOf(operation)) expireIfDue(context, name)
+    const budget = new ByteBudget()
+    const scope: groups.GroupScope = {
+      state,
+      session,
+      nowMs: state.timeMs,
+      sealed,
+      context,
+      frame,
+      message,
+      budget,
+      pushed: [],
+    }
+    const work = workOf(state, transaction)
+    context.routing -= Math.min(work, TRANSACTION_WORK_MAX)
+    const growth = new Growth(scope, operations)
+    const stop: Stop | undefined =
+      work > TRANSACTION_WORK_MAX
+        ? tooLarge
+        : (stopOf(scope, transaction) ?? strictRejection(scope, transaction) ?? growth.rejection())
+    if (stop !== undefined) return { results, stop }
+    if (growth.ids > context.spareIds) break
+    const full = capacityRejection(scope, operations)
+    if (full !== undefined) return { results, stop: { code: full.code, message: full.message } }
+    results.push(applyOperations(scope, operations))
+    message = scope.message
+  }
+  return { results }
+}
+
+/** Nothing is sealed meanwhile, since the check has relied on the ids that the tails have. */
+function applyOperations(scope: groups.GroupScope, operations: readonly Operation[]): Result[] {
+  const { state, context } = scope
+  const { maySeal } = state
+  state.maySeal = false
+  const results = inTurn(
+    operations,
+    (operation) => {
+      const handler = handlers[operation.type] as (scope: groups.GroupScope, operation: Operation) => Result
+      const result = audited(scope, operation, () => handler(scope, operation))
+      if (changesListOrStream(operation) && !('failure' in result)) endSharedName(state, operation.name)
+      return result
+    },
+    (operation) => {
+      scope.message += messagesOf(operation)
+    },
+  )
+  state.maySeal = maySeal
+  for (const [stream, partition] of context.takeUnsealed()) {
+    if (state.streams.get(stream.name) === stream) sealIfDue(context, stream, partition)
+  }
+  return results
+}
+
+/** The transactions must only read. The budget is that of one entry, so that the node is not held up for long. */
+export function readTransactions(
+  state: State,
+  session: Session,
+  nowMs: number,
+  transactions: readonly Transaction[],
+): PipelineResult {
+  const results: Result[][] = []
+  let budget = TRANSACTION_WORK_MAX
+  for (const transaction of transactions) {
+    if (budget <= 0) break
+    const scope: ReadScope = { state, session, nowMs, sealed: transaction.sealed ?? [] }
+    const work = workOf(state, transaction)
+    budget -= work
+    const stop = work > TRANSACTION_WORK_MAX ? tooLarge : stopOf(scope, transaction)
+    if (stop !== undefined) return { results, stop }
+    const read = (operation: Operation) => {
+      if (!isRead(operation)) throw new TypeError(`the operation ${operation.type} is no read`)
+      return (reads[operation.type] as (scope: ReadScope, operation: Operation) => Result)(scope, operation)
+    }
+    results.push(inTurn(transaction.operations, read))
+  }
+  return { results }
+}
+
+function inTurn(
+  operations: readonly Operation[],
+  apply: (operation: Operation) => Result,
+  after?: (operation: Operation) => void,
+): Result[] {
+  let hasFailed = false
+  return operations.map((operation) => {
+    const result: Result = hasFailed && operation.isChained ? { failure: 'skipped' } : apply(operation)
+    hasFailed = 'failure' in result
+    after?.(operation)
+    return result
+  })
+}

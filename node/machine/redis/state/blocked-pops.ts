@@ -1,0 +1,42 @@
+/** The pops that wait for a message. A session has at most one, and its lists need not exist. */
+import type { Timer } from '../../base/timers.ts'
+
+export interface BlockedPop<Due> {
+  readonly names: Set<string>
+  readonly timeout: Timer<Due>
+}
+
+export class BlockedPops<Due> {
+  /** By the ids of their sessions, in the order in which they began. */
+  readonly bySession = new Map<number, BlockedPop<Due>>()
+  readonly #counts = new Map<string, number>()
+  #names = 0
+
+  /** The number of names of all pops together. */
+  get names(): number {
+    return this.#names
+  }
+
+  /** The number of pops that wait for this queue, at all nodes. */
+  countOn(name: string): number {
+    return this.#counts.get(name) ?? 0
+  }
+
+  addName({ names }: BlockedPop<Due>, name: string): void {
+    if (names.has(name)) return
+    names.add(name)
+    this.#count(name, 1)
+  }
+
+  delete(session: number): void {
+    for (const name of this.bySession.get(session)?.names ?? []) this.#count(name, -1)
+    this.bySession.delete(session)
+  }
+
+  #count(name: string, change: 1 | -1): void {
+    const count = this.countOn(name) + change
+    this.#names += change
+    if (count === 0) this.#counts.delete(name)
+    else this.#counts.set(name, count)
+  }
+}

@@ -1,0 +1,88 @@
+/** Read-only access to the keyspace, for the node that serves its clients. Do not keep it beyond the next entry. */
+import type { Transaction } from '../../../wire/redis/operations.ts'
+import type { KeyDescription, Need, PipelineResult } from '../../../wire/redis/results.ts'
+import type { Segment } from '../base/segment.ts'
+import { ROWS_PER_SLICE } from '../queries/queued-messages.ts'
+import type { State } from '../state/state.ts'
+import { needsOf } from './checks/needs.ts'
+import { describe, kindOf, listLength, visibleKindOf } from './commands/keys.ts'
+import { poppable } from './commands/lists.ts'
+import { keyExpiresMs, objectAt, storeOf, valueAt } from './rules/key-names.ts'
+import { readTransactions } from './run.ts'
+
+export class KeyspaceView {
+  readonly #state: State
+
+  constructor(state: State) {
+    this.#state = state
+  }
+
+  /** `wallMs`: the time now, since machine time stands still between entries. Undefined: the session has ended. */
+  read(id: number, transactions: readonly Transaction[], wallMs: number): PipelineResult | undefined {
+    const state = this.#state
+    const session = state.sessions.get(id)
+    if (session === undefined) return undefined
+    const nowMs = state.timeMs + Math.max(0, wallMs - state.wallMs)
+    const result = readTransactions(state, session, nowMs, transactions)
+    // Wall times are whole milliseconds, so up to one more may have passed.
+    const isDue = ({ name }: { readonly name: string }) =>
+      Math.min(valueAt(state, name)?.expiresMs ?? Infinity, keyExpiresMs(objectAt(state, name))) <= nowMs + 1
+    const mayBeExpired = transactions.some(
+      ({ operations, conditions }) => operations.some(isDue) || conditions?.some(isDue),
+    )
+    return mayBeExpired ? { ...result, mayBeExpired } : result
+  }
+
+  describe(name: string): KeyDescription {
+    return describe({ state: this.#state, nowMs: this.#state.timeMs }, name)
+  }
+
+  needsOf(transaction: Transaction): Need[] {
+    return needsOf(this.#state, transaction)
+  }
+
+  /** Undefined: there is no such stream any more. */
+  segmentsOf(name: string, streamId: number): readonly Segment[] | undefined {
+    const stream = this.#state.streams.get(name)
+    return stream?.id === streamId ? [...stream.partitions[0]!.segments] : undefined
+  }
+
+  poppable(name: string): number {
+    return kindOf(this.#state, name) === 'list' ? poppable(this.#state, this.#state.queues.get(name)!) : 0
+  }
+
+  /** The offsets that a reader group has yet to pass. Undefined: there is no such group. */
+  unread(name: string, groupName: string): number | undefined {
+    const stream = kindOf(this.#state, name) === 'stream' ? this.#state.streams.get(name) : undefined
+    const group = stream?.readerGroups.get(groupName)
+    if (group === undefined) return undefined
+    const { first, stable, highestId } = stream!.partitions[0]!
+    return group.offset === undefined
+      ? Number(highestId > group.lastId)
+      : Math.max(0, stable - Math.max(first, group.offset))
+  }
+
+  /** An upper bound of the number of keys. */
+  get size(): number {
+    const { queues, streams } = this.#state
+    return queues.size + streams.size + (storeOf(this.#state)?.latest?.values ?? 0)
+  }
+
+  /** The names that pass the test, of values, streams and lists that are not empty. Yields after each time slice. */
+  *names(test: (name: string) => boolean): Generator<undefined, string[]> {
+    const state = this.#state
+    const names = new Set<string>()
+    let scanned = 0
+    for (const all of [state.queues.keys(), state.streams.keys(), storeOf(state)?.latest?.rows.from(0) ?? []]) {
+      for (const each of all) {
+        const name = typeof each === 'string' ? each : each.key
+        if (test(name)) names.add(name)
+        if (++scanned % ROWS_PER_SLICE === 0) yield
+      }
+    }
+    return [...names].filter((name) => {
+      const kind = visibleKindOf(state, name)
+      return kind === 'list' ? listLength(state.queues.get(name)!) > 0 : kind === 'value' || kind === 'stream'
+    })
+  }
+}

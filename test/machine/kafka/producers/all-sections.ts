@@ -1,0 +1,44 @@
+/** Adds to the state of a random log what fills all sections of a checkpoint that producers need. */
+import { Section } from '../../../../node/machine/checkpoint/format.ts'
+import { generateId } from '../../../../node/machine/entry/entry.ts'
+import type { ControlCommand } from '../../../../wire/frames/control.ts'
+import { type Restart, restart } from '../../random/restarts.ts'
+import { bytesOf } from '../../support/checkpoints.ts'
+import { encodeFrame, entryOf, type TestFrame } from '../../support/frames.ts'
+import { BOOT, opening } from './client.ts'
+
+export const PRODUCER_SECTIONS = [
+  ...[Section.streamConfigs, Section.compactedPartitions, Section.transactionSpans, Section.producerTimers],
+  ...[Section.producers, Section.producerBatches, Section.transactionPartitions, Section.transactionGroups],
+  ...[Section.transactionOffsets, Section.transactionRuns, Section.endpoints],
+]
+
+/** The checkpoint must be of version 5 or later. */
+export function withProducers({ chunks }: Restart): Restart {
+  const { machine } = restart(chunks)
+  const index = machine.appliedIndex + 1
+  const session = generateId(index, 0)
+  const sender = { session, epoch: session, seen: 0 }
+  const [stream, name, group] = ['produced', 'producer', 'readers']
+  const named = { name, producer: generateId(index, 1), epoch: 0 }
+  const offsets = [{ stream, partition: 0, offset: 0, metadata: '' }]
+  const commands: ControlCommand[] = [
+    { type: 'initProducer', name, timeoutMs: 60_000 },
+    { type: 'declareStream', stream, retention: {}, compacted: true },
+    { type: 'declareStream', stream: 'copied', retention: {}, bind: [stream] },
+    { type: 'addToTransaction', ...named, partitions: [[stream, 0]], group },
+    { type: 'commitInTransaction', ...named, group, member: '', generation: -1, offsets },
+  ]
+  const producer = { id: named.producer, epoch: 0, sequence: 0, isTransactional: true }
+  const batch = { partition: 0, timestampMs: 5, producer }
+  const frames: TestFrame[] = [
+    opening(2),
+    ...commands.map((command, i): TestFrame => ({ kind: 'control', ...sender, sequence: 1 + i, command })),
+    { kind: 'publish', ...sender, sequence: 1 + commands.length, topics: [stream], batch },
+    { kind: 'node', command: { type: 'advertise', protocol: 'kafka', address: 'h:1', ...BOOT } },
+  ]
+  const encoded = frames.map((frame) => encodeFrame(frame))
+  machine.apply(index, 1, entryOf(machine.timeMs, encoded))
+  const { machine: _, ...read } = restart(bytesOf(machine.checkpoint()))
+  return read
+}

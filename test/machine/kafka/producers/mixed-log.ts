@@ -1,0 +1,54 @@
+/** Mixes the frames of random producers into a random log of all other features. */
+
+import { expect } from 'vitest'
+import {
+  encodeEntry,
+  frameCount,
+  frameEnd,
+  frameStart,
+  generateId,
+  readStamp,
+} from '../../../../node/machine/entry/entry.ts'
+import { type Effect, Machine } from '../../../../node/machine/index.ts'
+import { viewOf } from '../../../../wire/frame.ts'
+import { MACHINE_VERSION } from '../../../../wire/machine-version.ts'
+import { expectEqual } from '../../../support/equal.ts'
+import { brokenInvariants } from '../../invariants/invariants.ts'
+import { type LogEntry, randomOf } from '../../random/log.ts'
+import { type Applied, entriesOf } from '../../support/beside-model.ts'
+import { encodeFrame, type TestFrame } from '../../support/frames.ts'
+import { OPENING, ProducerClient } from './client.ts'
+
+/**
+ * Adds frames of producers at the ends of the log's entries, so that all ids stay the same. They use the log's streams,
+ * topics and consumer groups, so its model no longer predicts the effects.
+ */
+export function withRandomProducers(log: readonly LogEntry[], missing: Set<unknown>): Applied {
+  const machine = new Machine()
+  machine.raise(MACHINE_VERSION)
+  const random = randomOf(log)
+  const [entries, effects]: [Uint8Array[], Effect[][]] = [[], []]
+  const apply = (entry: Uint8Array, more: readonly TestFrame[], keepsFrames = true) => {
+    const view = viewOf(entry)
+    const length = keepsFrames ? frameCount(view) : 0
+    const frames = Array.from({ length }, (_, i) => entry.subarray(frameStart(view, i), frameEnd(view, i)))
+    entries.push(encodeEntry(readStamp(view), [...frames, ...more.map((frame) => encodeFrame(frame))]))
+    effects.push(machine.apply(entries.length, 1, entries.at(-1)!))
+    expectEqual(machine.inspect(brokenInvariants), [])
+  }
+  const [first, ...others] = entriesOf(log, 1)
+  apply(first!, [OPENING])
+  const session = generateId(1, frameCount(viewOf(first!)))
+  const client = new ProducerClient(random, machine, session, ['s', 'b.s', 'x.y', 'x.y'], true)
+  for (const entry of others) {
+    const frames = random.chance(0.7) ? client.draw() : []
+    apply(entry, frames)
+    for (const frame of frames) {
+      const { code = 'ok' } = client.learn(frame, effects.at(-1)!)
+      missing.delete(`${frame.kind === 'control' ? frame.command.type : 'batch'} ${code}`)
+    }
+  }
+  for (let left = 10; left > 0; left--) apply(entries.at(-1)!, [], false)
+  expect(machine.nextTimerMs() ?? Number.POSITIVE_INFINITY).toBeGreaterThan(machine.timeMs)
+  return { entries, effects, versions: entries.map(() => MACHINE_VERSION), frames: [], machine }
+}

@@ -1,0 +1,195 @@
+/** A simple model of producers: each partition is the list of all its offsets. Streams have no retention. */
+import { SEQUENCE_END } from '../../../../wire/frames/batch.ts'
+import type { ControlCommand } from '../../../../wire/frames/control.ts'
+import type { OutcomeNotice } from '../../../../wire/frames/session.ts'
+import { attributesOf } from '../../support/frames.ts'
+import type { BatchFrame, ProducerFrame } from './client.ts'
+
+export interface Message {
+  readonly index: number
+  readonly position: number
+  readonly key: string | undefined
+  readonly offset: number
+  state: 'open' | 'committed' | 'aborted' | 'marker'
+}
+
+export interface Partition {
+  first: number
+  readonly messages: Message[]
+}
+
+interface Producer {
+  readonly name: string | undefined
+  readonly isUnknown: boolean
+  epoch: number
+  formerEpoch?: number | undefined
+  timeoutMs: number
+  wasCommitted?: boolean | undefined
+  readonly written: Map<Partition, { epoch: number; batches: { sequence: number; count: number; offset: number }[] }>
+  transaction?: Transaction | undefined
+}
+
+interface Transaction {
+  readonly untilMs: number
+  readonly partitions: Set<Partition>
+  readonly groups: Set<string>
+  readonly offsets: string[]
+  readonly messages: Message[]
+}
+
+/** The code of a rejection, or the fields that the result must have. */
+type Expected = string | Readonly<Record<string, number>>
+
+export function stableOf({ first, messages }: Partition): number {
+  return Math.max(first, messages.find(({ state }) => state === 'open')?.offset ?? messages.length)
+}
+
+export class ProducerModel {
+  readonly streams = new Map<string, { isCompacted: boolean; config: string; partitions: Partition[] }>()
+  /** The messages that bound queues and streams have got, in this order. */
+  readonly routed: Message[] = []
+  /** Each is `stream partition offset metadata`, by its stream and partition. There is one consumer group. */
+  readonly offsets = new Map<string, string>()
+  readonly #producers = new Map<number, Producer>()
+  #committed: Message[] = []
+  #timeMs = 0
+
+  /** Begins an entry. */
+  begin(timeMs: number): void {
+    this.#timeMs = timeMs
+    for (const producer of this.#producers.values()) {
+      if (producer.transaction !== undefined && producer.transaction.untilMs <= timeMs) this.#fence(producer)
+    }
+    this.routed.push(...this.#committed)
+    this.#committed = []
+  }
+
+  /** Adopts from `result` the id of a new producer, and how far a compacted partition was trimmed. */
+  apply(frame: ProducerFrame, index: number, number: number, result: OutcomeNotice['result']): Expected {
+    return frame.kind === 'control' ? this.#command(frame.command, result) : this.#batch(frame, index, number)
+  }
+
+  #batch(frame: BatchFrame, index: number, number: number): Expected {
+    if (frame.kind === 'refused') return 'DiskFull'
+    const { producer: sender } = frame.batch
+    const partition = this.#partition(frame.topics[0]!, frame.batch.partition)
+    if (partition === undefined) return 'NotFound'
+    const [offset, count] = [partition.messages.length, frame.topics.length]
+    let transaction: Transaction | undefined
+    if (sender !== undefined) {
+      const { id, epoch, sequence, isTransactional } = sender
+      const producer = this.#producers.get(id) ?? newProducer(undefined, true)
+      const written = producer.written.get(partition)
+      if (producer.name === undefined ? epoch < (written?.epoch ?? 0) : epoch !== producer.epoch) return 'Fenced'
+      const batches = written?.epoch === epoch ? written.batches : []
+      const former = batches.slice(-5).find((each) => each.sequence === sequence && each.count === count)
+      transaction = isTransactional ? producer.transaction : undefined
+      if (isTransactional && !transaction?.partitions.has(partition)) return 'Precondition'
+      if (former !== undefined) return { firstOffset: former.offset }
+      const last = batches.at(-1) ?? { sequence: 0, count: 0 }
+      const isNext = sequence === (last.sequence + last.count) % SEQUENCE_END
+      if (!isNext && (written !== undefined || !producer.isUnknown)) return 'OutOfSequence'
+      const hasOpenMessages = producer.transaction?.messages.some((each) => partition.messages[each.offset] === each)
+      if (!isTransactional && hasOpenMessages) return 'Precondition'
+      producer.written.set(partition, { epoch, batches: [...batches, { sequence, count, offset }] })
+      this.#producers.set(id, producer)
+    }
+    const state = transaction === undefined ? 'committed' : 'open'
+    const messages = frame.topics.map((_, i): Message => {
+      return { index, position: number * 2 ** 20 + i, key: attributesOf(frame, i).key, offset: offset + i, state }
+    })
+    partition.messages.push(...messages)
+    ;(transaction?.messages ?? this.routed).push(...messages)
+    return { firstOffset: offset }
+  }
+
+  #command(command: ControlCommand, result: OutcomeNotice['result']): Expected {
+    if (command.type === 'initProducer') return this.#init(command, result?.producer as number)
+    if ('stream' in command) return this.#streamCommand(command, result?.first as number)
+    if (!('producer' in command)) throw new Error(`the model does not predict ${command.type}`)
+    const producer = this.#producers.get(command.producer)
+    if (producer?.name !== command.name) return 'UnknownProducer'
+    if (producer.epoch !== command.epoch) return 'Fenced'
+    if (command.type === 'endTransaction') {
+      this.#end(producer, command.commit)
+      return producer.wasCommitted === command.commit ? {} : 'Precondition'
+    }
+    if (command.type === 'commitInTransaction') {
+      if (!producer.transaction?.groups.has(command.group)) return 'Precondition'
+      if (command.offsets.some(({ stream, partition }) => !this.#partition(stream, partition))) return 'NotFound'
+      producer.transaction.offsets.push(...command.offsets.map((each) => Object.values(each).join(' ')))
+      return {}
+    }
+    const partitions = (command.partitions ?? []).map((pair) => this.#partition(...pair))
+    if (partitions.includes(undefined)) return 'NotFound'
+    const untilMs = this.#timeMs + producer.timeoutMs
+    producer.transaction ??= { untilMs, partitions: new Set(), groups: new Set(), offsets: [], messages: [] }
+    for (const partition of partitions) producer.transaction.partitions.add(partition!)
+    if (command.group !== undefined) producer.transaction.groups.add(command.group)
+    return {}
+  }
+
+  #init(command: Extract<ControlCommand, { type: 'initProducer' }>, newId: number): Expected {
+    const { name, timeoutMs = 0, epoch } = command
+    const [id, producer] = [...this.#producers].find(([, each]) => name !== undefined && each.name === name) ?? []
+    if (id === undefined || producer === undefined) {
+      if (this.#producers.has(newId)) return 'a new id'
+      this.#producers.set(newId, { ...newProducer(name, false), timeoutMs })
+      return { epoch: 0 }
+    }
+    const isRepeated = epoch !== undefined && epoch === producer.formerEpoch
+    if (!isRepeated) {
+      if (epoch !== undefined && epoch !== producer.epoch) return 'Fenced'
+      this.#fence(producer)
+      Object.assign(producer, { timeoutMs, formerEpoch: epoch })
+    }
+    return { producer: id, epoch: producer.epoch }
+  }
+
+  #streamCommand(command: Extract<ControlCommand, { stream: string }>, first: number): Expected {
+    const stream = this.streams.get(command.stream)!
+    if (command.type === 'configureStream') {
+      if (command.formerConfig !== stream.config) return 'Conflict'
+      if (!command.validateOnly) stream.config = command.config
+    } else if (command.type === 'growStream') {
+      if (command.partitions <= stream.partitions.length) return 'Conflict'
+      if (command.validateOnly) return {}
+      while (stream.partitions.length < command.partitions) stream.partitions.push({ first: 0, messages: [] })
+    } else if (command.type === 'trimStream') {
+      const partition = stream.partitions[command.partition]
+      if (partition === undefined) return 'NotFound'
+      const { offset = partition.messages.length } = command
+      if (offset > partition.messages.length) return 'OffsetGone'
+      const wanted = stream.isCompacted ? Math.min(offset, stableOf(partition), first) : offset
+      partition.first = Math.max(partition.first, wanted)
+      return { first: partition.first }
+    }
+    return {}
+  }
+
+  #fence(producer: Producer): void {
+    this.#end(producer, false)
+    Object.assign(producer, { epoch: producer.epoch + 1, formerEpoch: undefined, wasCommitted: undefined })
+  }
+
+  #end(producer: Producer, isCommitted: boolean): void {
+    const { transaction } = producer
+    if (transaction === undefined) return
+    Object.assign(producer, { transaction: undefined, wasCommitted: isCommitted })
+    for (const message of transaction.messages) message.state = isCommitted ? 'committed' : 'aborted'
+    for (const { messages } of transaction.partitions) {
+      messages.push({ index: 0, position: 0, key: undefined, offset: messages.length, state: 'marker' })
+    }
+    if (!isCommitted) return
+    this.#committed.push(...transaction.messages)
+    for (const text of transaction.offsets) this.offsets.set(text.split(' ', 2).join(' '), text)
+  }
+
+  #partition(stream: string, number: number): Partition | undefined {
+    return this.streams.get(stream)?.partitions[number]
+  }
+}
+
+function newProducer(name: string | undefined, isUnknown: boolean): Producer {
+  return { name, isUnknown, epoch: 0, timeoutMs: 0, written: new Map() }
+}

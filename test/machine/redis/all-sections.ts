@@ -1,0 +1,42 @@
+/** Adds to the state of a random log what fills all sections of a checkpoint that the keyspace needs. */
+import { Section } from '../../../node/machine/checkpoint/format.ts'
+import { generateId } from '../../../node/machine/entry/entry.ts'
+import type { Operation } from '../../../wire/redis/operations.ts'
+import { opening } from '../kafka/producers/client.ts'
+import { type Restart, restart } from '../random/restarts.ts'
+import { bytesOf } from '../support/checkpoints.ts'
+import { encodeFrame, entryOf } from '../support/frames.ts'
+import { pipelineFrame } from './client.ts'
+
+export const KEYSPACE_SECTIONS = [
+  ...[Section.lists, Section.streamIds, Section.deletedSpans],
+  ...[Section.readerGroups, Section.readerConsumers, Section.pendingEntries],
+  ...[Section.keyStates, Section.blockedPops],
+]
+
+/** The checkpoint must be of version 5 or later. */
+export function withKeyspace({ chunks }: Restart): Restart {
+  const { machine } = restart(chunks)
+  const index = machine.appliedIndex + 1
+  const session = generateId(index, 0)
+  const operations: Operation[] = [
+    { type: 'push', name: 'pushed', end: 'left', count: 1 },
+    { type: 'append', name: 'entries', count: 3, creates: true, id: '1-1' },
+    { type: 'createGroup', name: 'entries', group: 'g', after: '0-0', creates: false },
+    { type: 'take', name: 'entries', group: 'g', consumer: 'ann', max: 2, holds: true },
+    { type: 'erase', name: 'entries', ids: ['1-2'] },
+    { type: 'expire', name: 'entries', ttlMs: 60_000, when: [] },
+    { type: 'pop', name: 'awaited', end: 'right', max: 1, waitMs: 60_000 },
+  ]
+  const frames = [opening(3), pipelineFrame({ session, epoch: session, sequence: 1 }, [{ operations }])]
+  machine.apply(
+    index,
+    1,
+    entryOf(
+      machine.timeMs,
+      frames.map((frame) => encodeFrame(frame)),
+    ),
+  )
+  const { machine: _, ...read } = restart(bytesOf(machine.checkpoint()))
+  return read
+}

@@ -1,0 +1,57 @@
+/** Mixes random pipelines into a random log of all other features. */
+
+import {
+  encodeEntry,
+  frameCount,
+  frameEnd,
+  frameStart,
+  generateId,
+  readStamp,
+} from '../../../node/machine/entry/entry.ts'
+import { type Effect, Machine } from '../../../node/machine/index.ts'
+import { viewOf } from '../../../wire/frame.ts'
+import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
+import { expectEqual } from '../../support/equal.ts'
+import { brokenInvariants } from '../invariants/invariants.ts'
+import { opening } from '../kafka/producers/client.ts'
+import { type LogEntry, randomOf } from '../random/log.ts'
+import { type Applied, entriesOf } from '../support/beside-model.ts'
+import { encodeFrame } from '../support/frames.ts'
+import { KeyspaceClient, pipelineFrame, pipelineResultOf } from './client.ts'
+
+/** Adds pipelines at the ends of the log's entries, so that its ids stay the same. They use its queues, streams and topics. */
+export function withRandomPipelines(log: readonly LogEntry[]): Applied {
+  const machine = new Machine()
+  machine.raise(MACHINE_VERSION)
+  const random = randomOf(log)
+  const names = {
+    values: ['v', 'a'],
+    lists: ['a', 'b.c', 'e', 'f', 'g', 'meshmq.dead-letters', 'l'],
+    streams: ['s', 'b.s', 'x.y'],
+  }
+  const client = new KeyspaceClient(random, machine, names)
+  const [entries, effects]: [Uint8Array[], Effect[][]] = [[], []]
+  let session = 0
+  for (const entry of entriesOf(log, 1)) {
+    const view = viewOf(entry)
+    const frames = Array.from({ length: frameCount(view) }, (_, i) =>
+      entry.subarray(frameStart(view, i), frameEnd(view, i)),
+    )
+    const known = machine.session(session)
+    const transactions = [client.withIds(client.transaction()), client.transaction()]
+    if (known?.attachment === undefined) session = generateId(entries.length + 1, frames.length)
+    const sender = { session, epoch: session, sequence: (known?.lastSequence ?? 0) + 1 }
+    frames.push(
+      encodeFrame(
+        known?.attachment === undefined ? opening(entries.length + 1) : pipelineFrame(sender, transactions, 900),
+      ),
+    )
+    entries.push(encodeEntry(readStamp(view), frames))
+    effects.push(machine.apply(entries.length, 1, entries.at(-1)!))
+    expectEqual(machine.inspect(brokenInvariants), [])
+    client.learn(effects.at(-1)!)
+    for (const [i, results] of pipelineResultOf(effects.at(-1)!)?.results.entries() ?? [])
+      client.note(transactions[i]!, results)
+  }
+  return { entries, effects, versions: entries.map(() => MACHINE_VERSION), frames: [], machine }
+}

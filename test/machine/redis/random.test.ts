@@ -1,0 +1,172 @@
+/** Random pipelines: beside a model, among the frames of all other features, and with damaged bytes. */
+
+import { expect, it } from 'vitest'
+import { compactEntry } from '../../../node/machine/entry/compact-entry.ts'
+import { messagePosition } from '../../../node/machine/entry/entry.ts'
+import { idAt, type Segment } from '../../../node/machine/index.ts'
+import { MessageReader } from '../../../node/replica/body-reader.ts'
+import { limits } from '../../../wire/limits.ts'
+import type { Operation } from '../../../wire/redis/operations.ts'
+import type { EntryRun, LogRange, Result } from '../../../wire/redis/results.ts'
+import { expectEqual } from '../../support/equal.ts'
+import { fc, runs } from '../../support/property.ts'
+import { brokenInvariants } from '../invariants/invariants.ts'
+import { Chooser } from '../random/draws.ts'
+import { randomLog, randomOf } from '../random/log.ts'
+import { applyWithRestarts } from '../random/restarts.ts'
+import { encodeFrame, entryOf, WALL_AHEAD_MS } from '../support/frames.ts'
+import { scene } from '../support/scene.ts'
+import { World } from '../support/world.ts'
+import { KEYSPACE_SECTIONS } from './all-sections.ts'
+import { countOf, KeyspaceClient, pipelineFrame, pipelineResultOf } from './client.ts'
+import { withRandomPipelines } from './mixed-log.ts'
+import { type Expected, KeyspaceModel } from './model.ts'
+
+const NAMES = { values: ['v', 'w'], lists: ['l', 'm'], streams: ['s', 's', 's', 't'] }
+
+function textsOf({ index, position, count = 1 }: Omit<LogRange, 'count'> & { count?: number }): string[] {
+  return Array.from({ length: count }, (_, i) => `${index} ${position + i}`)
+}
+
+/** The result in the terms of the model. */
+function plain(result: Result, operation: Operation, client: KeyspaceClient, seen: Set<string>): Expected {
+  if ('failure' in result) return result.failure
+  const entriesOf = ({ offset, count, id, place, segment }: EntryRun) => {
+    const entries = Array.from({ length: count }, (_, i) => {
+      const stream = segment && Number((segment as Segment).name.split('-')[0])
+      const run = client.sealed.get(stream!)?.findLast((each) => each.offset <= offset + i)
+      const message = run ? `${run.index} ${run.position + offset + i - run.offset}` : place && textsOf(place)[i]
+      if (run !== undefined) seen.add(`${operation.type} from a segment`)
+      return { id: id === undefined ? idAt(run!, offset + i) : id + BigInt(i), ...(message && { message }) }
+    })
+    return 'isReversed' in operation && operation.isReversed ? entries.reverse() : entries
+  }
+  return {
+    ...result,
+    ...('runs' in result && { runs: result.runs.flatMap(entriesOf) }),
+    ...('places' in result && { places: result.places.flatMap(textsOf) }),
+    ...('messages' in result && { messages: result.messages.flatMap(textsOf) }),
+    ...('place' in result && result.place && { place: textsOf(result.place) }),
+  }
+}
+
+it('Operations give the results of the model, through checkpoints, seals and compaction', () => {
+  const seen = new Set<string>()
+  const property = fc.property(fc.noBias(fc.nat()), (seed) => {
+    const [random, model, { world, client: sender }] = [new Chooser(seed), new KeyspaceModel(), scene()]
+    const { machine } = world
+    const client = new KeyspaceClient(random, machine, NAMES)
+    for (let step = 0; step < 120; step++) {
+      if (model.keys.get('s')?.kind === 'stream' && random.chance(0.3)) {
+        sender.control({ type: 'declareStream', stream: 's', retention: {}, segmentBytes: limits.segmentBytesMin })
+        // The declaration of another protocol ends the TTL.
+        model.keys.get('s')!.untilMs = Infinity
+      }
+      world.timeMs += random.oneOf(0, 0, 1, 40, 1100)
+      const transaction = client.withIds(client.transaction())
+      const frame = pipelineFrame(sender, [transaction], 600)
+      sender.sequence += frame.topics.length
+      const effects = world.apply(frame)
+      const [results] = pipelineResultOf(effects)!.results
+      model.begin(world.timeMs, world.timeMs + WALL_AHEAD_MS)
+      if (results === undefined) {
+        const mayStop = (each: Operation) =>
+          each.type === 'range'
+            ? each.isContinued
+            : each.type === 'put' && /list|stream/.test(`${model.keys.get(each.name)?.kind}`)
+        expectEqual([transaction.isStrict, transaction.operations.some(mayStop)], [true, true])
+        continue
+      }
+      let [used, hasFailed] = [0, false]
+      for (const [i, operation] of transaction.operations.entries()) {
+        const messages = textsOf({
+          index: world.entries.length,
+          position: messagePosition(0, used),
+          count: countOf(operation),
+        })
+        used += messages.length
+        const got = plain(results![i]!, operation, client, seen)
+        const modelled = withPushedHandles(operation, world.entries.length)
+        let expected: Expected = hasFailed && operation.isChained ? 'skipped' : model.apply(modelled, messages)
+        if (typeof expected !== 'string' && 'removable' in expected) expected = remove(model, operation, expected, got)
+        const compared =
+          typeof got === 'string' ? got : Object.fromEntries(Object.keys(expected).map((name) => [name, got[name]]))
+        expectEqual([operation, compared], [operation, expected])
+        hasFailed = typeof expected === 'string'
+        seen.add(hasFailed ? (expected as string) : operation.type)
+      }
+      client.learn(effects)
+      client.note(transaction, results!)
+    }
+    expectMessagesInLog(world, model, client)
+  })
+  fc.assert(property, { numRuns: Math.max(8, runs(60)), endOnFailure: true })
+  const sealed = ['range', 'take', 'retake', 'claim', 'claimIdle'].map((type) => `${type} from a segment`)
+  const failures = ['skipped', 'wrongKind', 'noKey', 'noGroup', 'groupExists', 'idTooLow']
+  expect([...seen]).toEqual(expect.arrayContaining([...sealed, ...failures, 'remove', 'erase', 'trim', 'expire']))
+})
+
+/** The model knows a message by its place in the log, also one that the same entry has pushed. */
+function withPushedHandles(operation: Operation, index: number): Operation {
+  if (operation.type !== 'remove') return operation
+  const pushed = operation.pushed?.map((number) => ({ index, position: messagePosition(0, number) })) ?? []
+  return { ...operation, messages: [...operation.messages, ...pushed] }
+}
+
+/** A handle no longer names a message that has moved since, even within its list. So the machine says whether it has removed all. */
+function remove(model: KeyspaceModel, { name }: Operation, expected: Record<string, unknown>, got: Expected): Expected {
+  const [list, removable] = [model.keys.get(name), expected.removable as string[]]
+  if (list?.kind !== 'list' || typeof got === 'string' || got.count === 0) return { count: 0 }
+  list.messages = list.messages.filter((each) => !removable.includes(each))
+  if (list.messages.length === 0) model.keys.delete(name)
+  return { count: removable.length }
+}
+
+/** Compaction by the references of a checkpoint keeps each message that the model has, unless it is sealed. */
+function expectMessagesInLog({ machine, entries }: World, { keys }: KeyspaceModel, { sealed }: KeyspaceClient): void {
+  const checkpoint = machine.checkpoint()
+  for (const _ of checkpoint.chunks());
+  const references = checkpoint.references()
+  const inSegments = new Set([...sealed.values()].flat().flatMap(textsOf))
+  const all = [...keys.values()].flatMap((key) =>
+    key.kind === 'value' ? key.message : key.kind === 'list' ? key.messages : key.entries.map(({ message }) => message),
+  )
+  for (const text of all.filter((each) => !inSegments.has(each))) {
+    const [index = 0, position = 0] = text.split(' ').map(Number)
+    const data = compactEntry(entries[index - 1]!, references.messages(index))
+    expectEqual(new MessageReader().read({ index, term: 1, type: 0, data } as never, position, 1)?.message.length, 600)
+  }
+}
+
+it('Pipelines among all other features break no invariant, and restarts change nothing', () => {
+  const seen = new Set<unknown>()
+  const property = fc.property(fc.noBias(randomLog), (log) => {
+    const restarts = applyWithRestarts(withRandomPipelines(log), randomOf(log))
+    for (const { sections } of restarts) for (const section of sections) seen.add(section)
+  })
+  fc.assert(property, { numRuns: Math.max(6, runs(50)), endOnFailure: true })
+  expect([...seen]).toEqual(expect.arrayContaining(KEYSPACE_SECTIONS))
+})
+
+it('No damaged byte of a pipeline makes the machine throw, or breaks an invariant', () => {
+  const property = fc.property(fc.noBias(fc.nat()), (seed) => {
+    const [random, { world, client: sender }] = [new Chooser(seed), scene(new World())]
+    const { machine } = world
+    sender.control({ type: 'declareStream', stream: 's', retention: {}, segmentBytes: limits.segmentBytesMin })
+    const client = new KeyspaceClient(random, machine, NAMES)
+    for (let step = 0; step < 200; step++) {
+      const transaction = client.withIds(client.transaction())
+      sender.sequence = machine.session(sender.session)!.lastSequence + 1
+      const frame = pipelineFrame(sender, [transaction], 600)
+      const { pipeline } = frame
+      if (random.chance(0.5))
+        pipeline![random.below(pipeline!.length)] = random.oneOf(0, 1, 9, 0x39, 0x7f, 0xc0, 0xc3, 0xff)
+      const effects = world.applyBytes(entryOf(world.timeMs++, [encodeFrame(frame)]))
+      expectEqual(machine.inspect(brokenInvariants), [])
+      client.learn(effects)
+      client.note(transaction, pipelineResultOf(effects)?.results[0] ?? [])
+    }
+    expect(machine.stateHash()).toHaveLength(16)
+  })
+  fc.assert(property, { numRuns: runs(100), endOnFailure: true })
+})

@@ -1,0 +1,53 @@
+import { expect, it } from 'vitest'
+import { ClusterClock } from '../../node/replica/cluster-clock.ts'
+
+const YEAR_MS = 365 * 24 * 3_600_000
+const TRUE_MS = 1_700_000_000_000
+
+/** The clock of a node with these other voters. `errors` are how far the clocks are ahead, this node's first. */
+function scene(...errors: (number | undefined)[]) {
+  const state = { nowMs: 5_000, errors }
+  const others = errors.slice(1).map((_, i) => `n${i + 1}`)
+  const trueMs = () => TRUE_MS + state.nowMs
+  const cluster = new ClusterClock({
+    clock: { now: () => state.nowMs },
+    wallNow: () => trueMs() + state.errors[0]!,
+    others: () => others,
+    offsetOf: (member) => {
+      const error = state.errors[Number(member.slice(1))]
+      return error === undefined ? undefined : TRUE_MS + error
+    },
+  })
+  cluster.refresh()
+  return { state, cluster, errorMs: () => cluster.now() - trueMs() }
+}
+
+it('A single wrong clock of three does not count, whichever it is', () => {
+  for (const wrong of [YEAR_MS, -YEAR_MS]) {
+    expect(scene(wrong, 0, 3).errorMs()).toBe(wrong > 0 ? 3 : 0)
+    expect(scene(0, wrong, 3).errorMs()).toBe(wrong > 0 ? 3 : 0)
+  }
+})
+
+it('A jump of the own clock changes nothing, before the others have sent their time again', () => {
+  const { state, errorMs } = scene(0, 0, 0)
+  state.errors[0] = YEAR_MS
+  state.nowMs += 100
+  expect(errorMs()).toBe(0)
+  state.errors[0] = 0
+  expect(errorMs()).toBe(0)
+})
+
+it('The clock of a member that cannot be reached continues', () => {
+  const { state, cluster, errorMs } = scene(0, 0, 0)
+  state.errors = [YEAR_MS, 0, undefined]
+  state.nowMs += 60_000
+  cluster.refresh()
+  expect(errorMs()).toBe(0)
+})
+
+it('Of two clocks the earlier one counts, and a node that is alone has its own', () => {
+  expect(scene(YEAR_MS, 0).errorMs()).toBe(0)
+  expect(scene(0, YEAR_MS).errorMs()).toBe(0)
+  expect(scene(YEAR_MS).errorMs()).toBe(YEAR_MS)
+})
