@@ -1,7 +1,7 @@
 /** The layout of all pages: the name of the node, the navigation, and the login. */
 import type { ComponentType } from 'preact'
 import { useLayoutEffect, useState } from 'preact/hooks'
-import type { Right } from '../wire/model/permissions.ts'
+import type { Permission } from '../wire/model/permissions.ts'
 import { Down } from './down.tsx'
 import { Login } from './login.tsx'
 import { FindMessage } from './messages/find-message.tsx'
@@ -37,7 +37,7 @@ interface Page {
   readonly path: string
   readonly title: string
   /** The navigation shows the page only to users with one of these permissions. */
-  readonly needs: readonly Right[]
+  readonly needs: readonly Permission[]
   readonly View: ComponentType<PageProps>
   /** The detail page of one item of the list. */
   readonly One?: ComponentType<PageProps>

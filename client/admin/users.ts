@@ -10,9 +10,9 @@ import {
   type DeniedPatterns,
   deniedProblem,
   loginNameProblem,
-  patternRights,
-  plainRights,
-  rightProblem,
+  patternPermissions,
+  permissionProblem,
+  plainPermissions,
   type UserRights,
 } from '../../wire/model/permissions.ts'
 import { QUOTAS, type QuotaChanges, quotaProblem } from '../../wire/model/quotas.ts'
@@ -25,7 +25,7 @@ const USERS_VERSION = 4
 /** The machine version that introduced quotas and denied patterns. */
 const QUOTAS_VERSION = 5
 const ACCESS_KEYS_VERSION = 5
-const RIGHTS = [...Object.keys(patternRights), ...Object.keys(plainRights)]
+const RIGHTS = [...Object.keys(patternPermissions), ...Object.keys(plainPermissions)]
 
 /** The changes of `admin.setUser`. Fields that are not named stay as they are. */
 export interface UserChanges {
@@ -57,14 +57,14 @@ type Limits = Pick<UserChanges, 'accessKeys' | 'rights' | 'denied' | 'quotas'>
 /** Throws MeshError Validation if an access key, a right, a denied pattern or a quota is not valid. */
 export function checkPermissions({ accessKeys, rights, denied, quotas }: Limits): void {
   rejectUnknown('rights', rights, RIGHTS)
-  rejectUnknown('denied', denied, Object.keys(patternRights))
+  rejectUnknown('denied', denied, Object.keys(patternPermissions))
   rejectUnknown('quotas', quotas, QUOTAS)
   if (accessKeys !== undefined && (typeof accessKeys !== 'object' || Array.isArray(accessKeys))) {
     throw new MeshError('Validation', 'accessKeys must be an object that maps ids to true or null')
   }
   const parts = [
     [accessKeys, accessKeyProblem],
-    [rights, rightProblem],
+    [rights, permissionProblem],
     [denied, deniedProblem],
     [quotas, quotaProblem],
   ] as const

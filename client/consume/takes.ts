@@ -6,7 +6,7 @@ import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
 import type { IncomingDelivery } from '../../wire/frames/deliver.ts'
 import { limits } from '../../wire/limits.ts'
-import type { DetachedCommand, TakenRow } from '../../wire/model/detached.ts'
+import type { DetachedCommand, ReceivedRow } from '../../wire/model/detached.ts'
 import { onAbort } from '../base/abort.ts'
 import type { SessionContext } from '../publish/session-context.ts'
 
@@ -14,7 +14,7 @@ export type TakeOptions = Omit<Extract<DetachedCommand, { type: 'take' }>, 'type
 
 export interface Taken {
   readonly delivery: IncomingDelivery
-  readonly receipt: TakenRow
+  readonly receipt: ReceivedRow
 }
 
 /** The takes of a session whose frames are still to come. */
@@ -67,7 +67,7 @@ class Take {
   readonly #cancelDeadline: () => void
   readonly #deliveries: IncomingDelivery[] = []
   /** Undefined until the cluster has ended the wait. */
-  #receipts: readonly TakenRow[] | undefined
+  #receipts: readonly ReceivedRow[] | undefined
   #resolve!: (result: Taken[] | MeshError) => void
 
   constructor(context: SessionContext, { queue, waitMs, requestId }: TakeOptions, consumer: number, onEnd: () => void) {
@@ -87,7 +87,7 @@ class Take {
     this.#endIfComplete()
   }
 
-  received(receipts: readonly TakenRow[]): void {
+  received(receipts: readonly ReceivedRow[]): void {
     this.#receipts = receipts
     this.#endIfComplete()
   }

@@ -55,7 +55,7 @@ interface ChangeProps {
 
 function UserActions({ user, change, remove }: ChangeProps & { readonly remove: () => Promise<string> }) {
   const { user: name, rights, denied, quotas } = user
-  const changeRights = async (values: FormData) => {
+  const changePermissions = async (values: FormData) => {
     await change({ rights: changedRights(values, rights) })
     return `The permissions of ${name} are changed.`
   }
@@ -78,7 +78,7 @@ function UserActions({ user, change, remove }: ChangeProps & { readonly remove: 
         label="Change permissions"
         question={`The change takes effect at once, also for applications that are connected as ${name}.`}
         fields={<RightFields rights={rights} />}
-        run={changeRights}
+        run={changePermissions}
       />
       <Action
         label="Deny patterns"

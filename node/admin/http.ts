@@ -17,7 +17,7 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { MeshError } from '../../wire/errors.ts'
-import type { Right } from '../../wire/model/permissions.ts'
+import type { Permission } from '../../wire/model/permissions.ts'
 import { Access, type User } from '../auth/access.ts'
 import { logAudit } from '../logging/audit.ts'
 import type { Logger } from '../logging/logger.ts'
@@ -96,7 +96,7 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
       return sendError(response, 405, 'Validation', `${path} answers only ${methods.join(' and ')}`)
     }
     const serve = (user: User) => {
-      const requireRight = (right: Right, subject?: string) => {
+      const requirePermission = (right: Permission, subject?: string) => {
         try {
           access.require(user, right, subject)
           if (!access.isCurrent(user)) throw new MeshError('Forbidden', 'the credentials are no longer accepted')
@@ -106,7 +106,7 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
       }
       if (changes) {
         return changeCluster(cluster, path, request, response, {
-          check: () => requireRight('admin'),
+          check: () => requirePermission('admin'),
           report: (action, subject, result) => {
             const from = request.socket.remoteAddress
             if (logger !== undefined) logAudit(logger, { by: user.name || user.kind, from, action, subject, result })
@@ -114,7 +114,14 @@ export function createAdminHandler(source: AdminSource, options: AdminOptions = 
         })
       }
       if (publishes)
-        return publishMessage(publisher, bodies, (topic) => requireRight('publish', topic), path, request, response)
+        return publishMessage(
+          publisher,
+          bodies,
+          (topic) => requirePermission('publish', topic),
+          path,
+          request,
+          response,
+        )
       return route?.({ url, request, response })
     }
     // A rejection would be a bug. It ends the process, like every unhandled rejection.
@@ -137,7 +144,7 @@ interface GuardedCall {
   readonly access: Access
   readonly source: AdminSource
   /** Undefined: `serve` checks the permission itself. */
-  readonly right: Right | undefined
+  readonly right: Permission | undefined
   readonly serve: (user: User) => void | Promise<void>
 }
 

@@ -13,9 +13,9 @@ import {
   type AccessKey,
   isAllowed,
   loginNameProblem,
-  missingRight,
+  missingPermission,
+  type Permission,
   type Permissions,
-  type Right,
 } from '../../wire/model/permissions.ts'
 import { systemClock } from '../base/clock.ts'
 import { type AuditEntry, FailedLoginLog, logAudit } from '../logging/audit.ts'
@@ -213,7 +213,7 @@ export class Access {
    * Whether the user has the right: for a topic, for the name of a queue, or for everything that a pattern matches.
    * Without a subject: for any at all.
    */
-  may(user: User | undefined, right: Right, subject?: string): boolean {
+  may(user: User | undefined, right: Permission, subject?: string): boolean {
     switch (user?.kind) {
       case undefined:
         return false
@@ -227,8 +227,8 @@ export class Access {
   }
 
   /** Throws MeshError Forbidden, which names the right, if the user does not have it. */
-  require(user: User, right: Right, subject?: string): void {
-    if (!this.may(user, right, subject)) throw new MeshError('Forbidden', missingRight(user.name, right, subject))
+  require(user: User, right: Permission, subject?: string): void {
+    if (!this.may(user, right, subject)) throw new MeshError('Forbidden', missingPermission(user.name, right, subject))
   }
 
   /** Writes an audit log line about a request of the user to this node. */

@@ -8,7 +8,7 @@ import { type Clock, decodeMembership, type Entry, EntryType, type SnapshotMark 
 import { MeshError } from '../../wire/errors.ts'
 import { entryCutter } from '../checkpointing/entry-cutter.ts'
 import { readCheckpoint } from '../checkpointing/read-checkpoint.ts'
-import { isSegmentName, Machine, PAGE_BYTES, type Seal, type Segment } from '../machine/index.ts'
+import { isSegmentName, Machine, PAGE_BYTES, type Seal, type StreamSegment } from '../machine/index.ts'
 import type { NodeStorage, StorageOptions } from '../storage/open-storage.ts'
 import { checkPages, type PageRange, rangesOf } from '../streams/page.ts'
 import { sealPages } from '../streams/seal-pages.ts'
@@ -111,7 +111,7 @@ interface Replay {
   /** Undefined if the node knows no membership. */
   readonly mark: SnapshotMark | undefined
   /** The segments of the checkpoint, and the seals after it. */
-  readonly checkpointed: readonly Segment[]
+  readonly checkpointed: readonly StreamSegment[]
   readonly seals: readonly Seal[]
 }
 

@@ -13,7 +13,7 @@ import {
   type RaftDriver,
   type SnapshotMark,
 } from '../../raft/index.ts'
-import { CheckpointReader, IndexSet, type Machine, type RestoredState, type Segment } from '../machine/index.ts'
+import { CheckpointReader, IndexSet, type Machine, type RestoredState, type StreamSegment } from '../machine/index.ts'
 import type { FetchRequest, FetchResponse } from '../peers/fetch-codec.ts'
 import type { FetchInbox } from '../peers/ports.ts'
 import type { EntrySource } from '../replica/body-reader.ts'
@@ -166,7 +166,7 @@ export class Checkpointing implements CheckpointKeeper, FetchInbox {
   }
 
   /** The segments that the durable checkpoint and the pinned ones name. */
-  pinnedSegments(): Segment[] {
+  pinnedSegments(): StreamSegment[] {
     return [this.#checkpointer.references, ...this.#pinned()].flatMap(({ segments = [] }) => segments)
   }
 

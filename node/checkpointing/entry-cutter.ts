@@ -4,7 +4,7 @@
  */
 
 import type { LogIndex } from '../../raft/index.ts'
-import { compactEntry, LiveMessages, normalizeRuns, type Run } from '../machine/index.ts'
+import { compactEntry, LiveMessages, normalizeRuns, type Range } from '../machine/index.ts'
 import type { EntryCutter, LiveEntries } from '../storage/group/held-entries.ts'
 
 /**
@@ -17,7 +17,7 @@ export function entryCutter(live: readonly LiveEntries[]): EntryCutter | undefin
     if (!(set instanceof LiveMessages && set.tracksMessages)) return undefined
     all.push(set)
   }
-  const messages = (index: LogIndex): readonly Run[] => {
+  const messages = (index: LogIndex): readonly Range[] => {
     const found = all.flatMap((references) => references.messages(index))
     return all.length === 1 ? found : normalizeRuns(found)
   }

@@ -1,7 +1,7 @@
 /** What checkpointing needs from the rest of a node. */
 import type { Clock, InstallOffer, LogIndex } from '../../raft/index.ts'
 import type { Logger } from '../logging/logger.ts'
-import type { Segment } from '../machine/index.ts'
+import type { StreamSegment } from '../machine/index.ts'
 import type { FetchAnswer, PagesQuery } from '../peers/fetch-codec.ts'
 import type { GroupLog } from '../storage/group/group-log.ts'
 import type { LiveEntries } from '../storage/group/held-entries.ts'
@@ -14,7 +14,7 @@ export type EntryStore = Pick<GroupLog, 'readHeld' | 'missing' | 'retain'>
 
 /** Where the bodies of a checkpoint's messages are: in these entries, and in the segments of its streams. */
 export type References = LiveEntries & {
-  readonly segments?: readonly Segment[]
+  readonly segments?: readonly StreamSegment[]
   /** Those of the entries that have messages of streams or stores. */
   readonly ofStreams?: Pick<LiveEntries, 'has'>
 }
@@ -28,9 +28,9 @@ export interface SegmentKeeper {
   /** The number of segments with pages that this node has yet to get from another member. */
   readonly incomplete: number
   /** An install of the checkpoint at this index begins. If space is short, the files that it does not name are removed. */
-  stage(segments: readonly Segment[], index: LogIndex): Promise<void>
+  stage(segments: readonly StreamSegment[], index: LogIndex): Promise<void>
   /** Fetches the pages that this node lacks. Resolves with false if some are left that a member may still send. */
-  fetch(segments: readonly Segment[], offer: InstallOffer, signal: AbortSignal): Promise<boolean>
+  fetch(segments: readonly StreamSegment[], offer: InstallOffer, signal: AbortSignal): Promise<boolean>
   /** An installed state has replaced that of the machine. */
   restored(): void
   /** Another checkpoint is durable, so files may be unused. */

@@ -3,7 +3,7 @@
  * pass directly between the parts, not through the core.
  *
  * Each part gets the lower-level parts in its constructor. It reaches higher-level parts through the core, which
- * implements its port (`GroupNode`, `GatewayNode`, `MeshNode`), once the node runs.
+ * implements its port (`ReplicaNode`, `GatewayNode`, `MeshNode`), once the node runs.
  *
  * server.ts gives the core real sockets, files and time. The simulator gives it simulated ones.
  */
@@ -30,13 +30,13 @@ import { MembershipOperations } from '../members/membership-operations.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import type { MeshNode } from '../peers/ports.ts'
 import { BodyReader } from '../replica/body-reader.ts'
-import type { GroupNode } from '../replica/ports.ts'
-import { Group } from '../replica/replica.ts'
+import type { ReplicaNode } from '../replica/ports.ts'
+import { Replica } from '../replica/replica.ts'
 import { Broadcasts } from '../requests/broadcast/broadcasts.ts'
 import { ClientBroadcasts } from '../requests/broadcast/client-broadcasts.ts'
 import { Requests } from '../requests/requests.ts'
 import { Feeder } from '../streams/feeder.ts'
-import { Segments } from '../streams/segments.ts'
+import { StreamSegments } from '../streams/segments.ts'
 import { DataLossGuard } from './data-loss-guard.ts'
 import type { NodeCoreOptions } from './options.ts'
 import { Readiness } from './readiness.ts'
@@ -45,13 +45,13 @@ import { StatusReporter } from './status-report.ts'
 /** The cluster's only Raft group. Its incarnation increases if the group is ever recreated. */
 export const GROUP: GroupId = { id: 0, incarnation: 1 }
 
-export class NodeCore implements GroupNode, GatewayNode, MeshNode {
+export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly access: Access
   readonly mesh: Mesh
   readonly space: FreeSpace
-  readonly group: Group
+  readonly group: Replica
   readonly dataLossGuard: DataLossGuard
-  readonly segments: Segments
+  readonly segments: StreamSegments
   readonly feeder: Feeder
   readonly #bodies: BodyReader
   readonly checkpointing: Checkpointing
@@ -128,7 +128,7 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
     })
   }
 
-  #makeGroup(): Group {
+  #makeGroup(): Replica {
     const { clock, config, mesh, generateClusterId, random, recovered, storage, wallNow } = this.#options
     const options = {
       group: GROUP,
@@ -149,13 +149,13 @@ export class NodeCore implements GroupNode, GatewayNode, MeshNode {
       space: this.space,
       onFatal: this.#onFatal,
     }
-    return new Group(options, this)
+    return new Replica(options, this)
   }
 
-  #makeSegments(): Segments {
+  #makeSegments(): StreamSegments {
     const { clock, config, mesh, random, storage } = this.#options
     const { driver, machine } = this.group
-    return new Segments({
+    return new StreamSegments({
       clock,
       random,
       logger: config.logger,

@@ -15,7 +15,7 @@ import type { DoubtKeeper } from '../replica/ports.ts'
 import type { NodeStorage } from '../storage/open-storage.ts'
 
 export interface DataLossGuardOptions {
-  readonly storage: Pick<NodeStorage, 'bootId' | 'formerBootId' | 'clearDoubt' | 'raiseDoubt'>
+  readonly storage: Pick<NodeStorage, 'bootId' | 'previousBootId' | 'clearDoubt' | 'raiseDoubt'>
   readonly logger: Logger
   readonly group: {
     readonly driver: Pick<RaftDriver, 'beginDoubt' | 'reportDataLoss'>
@@ -59,12 +59,12 @@ export class DataLossGuard implements DoubtKeeper, BootWitness {
 
   onKnownBoot(from: string, bootId: number): void {
     const { group, storage } = this.#options
-    const { bootId: ownBoot, formerBootId } = storage
-    const isForgotten = formerBootId > 0 && formerBootId < bootId && bootId < ownBoot
+    const { bootId: ownBoot, previousBootId } = storage
+    const isForgotten = previousBootId > 0 && previousBootId < bootId && bootId < ownBoot
     // One doubt covers all the data that the directory lost before this start.
     if (!isForgotten || this.#isProved) return
     this.#isProved = true
-    const [known, last] = [bootId, formerBootId].map((boot) => new Date(boot).toISOString())
+    const [known, last] = [bootId, previousBootId].map((boot) => new Date(boot).toISOString())
     group.driver.reportDataLoss(
       `${from} knows of a start of this node at ${known}, but the last one that the directory remembers was at ${last}`,
     )

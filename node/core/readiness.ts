@@ -4,17 +4,17 @@
 import type { Clock, RoleChange } from '../../raft/index.ts'
 import type { NodeConfig } from '../config/config.ts'
 import type { Gateway } from '../gateway/gateway.ts'
-import type { GroupObserver, MemberRole } from '../replica/ports.ts'
-import type { Group } from '../replica/replica.ts'
+import type { MemberRole, ReplicaObserver } from '../replica/ports.ts'
+import type { Replica } from '../replica/replica.ts'
 
 export interface ReadinessOptions {
   readonly config: NodeConfig
   readonly clock: Clock
-  readonly group: Group
+  readonly group: Replica
   readonly gateway: Gateway
 }
 
-export class Readiness implements GroupObserver {
+export class Readiness implements ReplicaObserver {
   readonly #options: ReadinessOptions
   readonly #waiters: (() => void)[] = []
   /** The reason why the node has stopped serving for good. */

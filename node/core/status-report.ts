@@ -31,9 +31,9 @@ import type { MachineUpgrade } from '../members/machine-upgrade.ts'
 import { unaddressed } from '../members/member-replacer.ts'
 import type { Mesh } from '../peers/mesh.ts'
 import { clockWarning } from '../peers/peer-clocks.ts'
-import type { Group } from '../replica/replica.ts'
+import type { Replica } from '../replica/replica.ts'
 import type { Wal } from '../storage/wal.ts'
-import type { Segments } from '../streams/segments.ts'
+import type { StreamSegments } from '../streams/segments.ts'
 
 /** Anybody may probe readiness, so the problems of more schedules than this are looked for only once a second. */
 const SCHEDULES_UNCACHED_MAX = 100
@@ -49,13 +49,13 @@ export interface StatusReporterOptions {
   readonly config: NodeConfig
   readonly boot: Boot
   readonly incarnation: string
-  readonly group: Group
+  readonly group: Replica
   readonly gateway: Gateway
   readonly mesh: Mesh
   readonly broadcasts: { readonly metrics: NonNullable<MetricsSnapshot['broadcasts']> }
   readonly space: FreeSpace
   readonly checkpointing: Checkpointing
-  readonly segments: Pick<Segments, 'pages' | 'hasWrongSizes'>
+  readonly segments: Pick<StreamSegments, 'pages' | 'hasWrongSizes'>
   readonly machineUpgrade: MachineUpgrade
   readonly wal: Wal
   readonly hasServed: () => boolean

@@ -27,7 +27,7 @@ import { rowBytes, splitIntoFrames } from '../../wire/frames/split.ts'
 import { TRANSACTION_MARK } from '../../wire/frames/transaction-acks.ts'
 import { limits } from '../../wire/limits.ts'
 import { FIRST_MACHINE_VERSION } from '../../wire/machine-version.ts'
-import type { Right } from '../../wire/model/permissions.ts'
+import type { Permission } from '../../wire/model/permissions.ts'
 import type { Access, User } from '../auth/access.ts'
 import { logAudit } from '../logging/audit.ts'
 import type { Logger } from '../logging/logger.ts'
@@ -130,12 +130,12 @@ export class ClientSession {
   }
 
   /** Whether the user has the right now (node/auth/access.ts). */
-  may(right: Right, subject?: string): boolean {
+  may(right: Permission, subject?: string): boolean {
     return this.#options.access.may(this.user, right, subject)
   }
 
   /** Throws MeshError Forbidden unless the user has the right. */
-  require(right: Right, subject?: string): void {
+  require(right: Permission, subject?: string): void {
     this.#options.access.require(this.user, right, subject)
   }
 

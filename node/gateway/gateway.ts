@@ -21,7 +21,7 @@ import { type Attachment, type Boot, type Effect, encodeNodeCommand, type NodeCo
 import type { FrameSocket } from '../net/frame-socket.ts'
 import type { BodyReader } from '../replica/body-reader.ts'
 import type { ClientEffects } from '../replica/ports.ts'
-import type { Group } from '../replica/replica.ts'
+import type { Replica } from '../replica/replica.ts'
 import { ClientSession, type RequestHandler } from './client-session.ts'
 import { clusterLabel } from './cluster-label.ts'
 import { type CheckedHello, readHello } from './hello.ts'
@@ -38,7 +38,7 @@ export interface GatewayOptions {
   readonly boot: Boot
   readonly wallNow: () => number
   readonly group: Pick<
-    Group,
+    Replica,
     'barrier' | 'id' | 'isAlone' | 'machine' | 'membership' | 'registered' | 'router' | 'wallNow'
   >
   readonly bodies: BodyReader

@@ -6,7 +6,7 @@
 
 import { LOG_HEADER_BYTES, viewOf } from '../../wire/frame.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
-import { lackOfRight } from './commands/permissions.ts'
+import { denyCommand } from './commands/permissions.ts'
 import { invalid } from './commands/result.ts'
 import { declareStream } from './commands/streams/streams.ts'
 import { commandOf } from './commands/table.ts'
@@ -15,7 +15,7 @@ import { bind, changeSettings } from './lifecycle/queues.ts'
 import { ApplyContext } from './state/apply-context.ts'
 import { AbsentQueue, Exchange } from './state/exchanges.ts'
 import type { Rejection } from './state/outcomes.ts'
-import { addGroup, keepKeys, Queue, Session, State } from './state/state.ts'
+import { addStreamGroup, keepKeys, Queue, Session, State } from './state/state.ts'
 
 /** The commands that create or change definitions. */
 const COMMANDS: readonly unknown[] = [
@@ -71,7 +71,7 @@ export class DryRun {
     context.frame = 0
     const row = COMMANDS.includes(fields?.type) ? commandOf(context, fields?.type) : undefined
     if (fields === undefined || row === undefined) return invalid('no such command in a dry run')
-    const result = lackOfRight(this.#copy, this.#session, fields) ?? row.apply(context, this.#session, fields)
+    const result = denyCommand(this.#copy, this.#session, fields) ?? row.apply(context, this.#session, fields)
     return result !== undefined && 'code' in result ? result : undefined
   }
 }
@@ -79,7 +79,7 @@ export class DryRun {
 function* copyUsers({ users }: State, { users: copies }: State): Generator<undefined> {
   for (const { name, password, tokens, accessKeys, rights, denied, quotas } of [...users]) {
     const user = Object.assign(copies.add(name), { password, quotas })
-    copies.setRights(user, rights, denied)
+    copies.setPermissions(user, rights, denied)
     for (const [token, digest] of tokens) copies.setToken(user, token, digest)
     for (const id of accessKeys) copies.addAccessKey(user, id)
     yield
@@ -131,7 +131,7 @@ function* copyStreams(state: State, copy: State, anybody: Session): Generator<un
   }
   for (const { queue, stream } of state.groups.values()) {
     const [ownQueue, ownStream] = [copy.queues.get(queue.name), copy.streams.get(stream.name)]
-    if (ownQueue !== undefined && ownStream !== undefined) addGroup(copy, ownQueue, ownStream)
+    if (ownQueue !== undefined && ownStream !== undefined) addStreamGroup(copy, ownQueue, ownStream)
   }
 }
 

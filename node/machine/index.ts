@@ -4,7 +4,7 @@ export type { DeadLetterRecord, ErrorLocation } from './backlog/message-metadata
 export { byOrder } from './backlog/order-key.ts'
 export { DEAD_LETTER_COPIES_MAX, DEAD_LETTER_RECORDS_MAX } from './base/constants.ts'
 export { IndexSet } from './base/index-set.ts'
-export { normalizeRuns, type Run } from './base/ranges.ts'
+export { normalizeRuns, type Range } from './base/ranges.ts'
 export { rulesOf } from './base/rules.ts'
 export {
   ID_BYTES,
@@ -14,7 +14,7 @@ export {
   PAGE_HEADER_BYTES,
   PREVIOUS_BYTES,
   RECORD_HEADER_BYTES,
-  type Segment,
+  type StreamSegment,
 } from './base/segment.ts'
 export type { MachineCheckpoint } from './checkpoint/checkpoint.ts'
 export { CheckpointFormatError } from './checkpoint/format.ts'

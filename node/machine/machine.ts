@@ -18,7 +18,7 @@ import type {
 } from '../../wire/frames/session.ts'
 import { limits } from '../../wire/limits.ts'
 import { MACHINE_VERSION } from '../../wire/machine-version.ts'
-import type { ConsumerGroupStats, ConsumerGroupView } from '../../wire/model/consumer-group.ts'
+import type { ConsumerGroupStats, KafkaGroupView } from '../../wire/model/consumer-group.ts'
 import type { Endpoint } from '../../wire/model/endpoint.ts'
 import type { ProtocolSettings } from '../../wire/model/queue-settings.ts'
 import type { MessageState } from '../../wire/model/queued-message.ts'
@@ -35,7 +35,7 @@ import { applySettle } from './apply/settle.ts'
 import { endWaits, runDueTimers } from './apply/timers.ts'
 import type { DeadLetterCount } from './backlog/dead-letter-lists.ts'
 import { InvariantError } from './base/invariant-error.ts'
-import type { Segment } from './base/segment.ts'
+import type { StreamSegment } from './base/segment.ts'
 import { type Capturing, runAtOnce } from './checkpoint/capture-steps.ts'
 import { MachineCheckpoint } from './checkpoint/checkpoint.ts'
 import { CheckpointFormatError } from './checkpoint/format.ts'
@@ -92,7 +92,13 @@ import {
 } from './queries/stats.ts'
 import { streamBriefOf } from './queries/streams/briefs.ts'
 import { extraCopyBytes } from './queries/streams/copies.ts'
-import { latestOffsetsAtTime, placeOf, planLatest, type StoreView, storeViewOf } from './queries/streams/keys.ts'
+import {
+  compactedOffsetsAtTime,
+  placeOf,
+  planCompactedRead,
+  type StoreView,
+  storeViewOf,
+} from './queries/streams/keys.ts'
 import { identityOf, outlineOf, planRead, type ReadPlan, streamInfoOf } from './queries/streams/streams.ts'
 import { contentsOf, virtualHostRows } from './queries/virtual-hosts.ts'
 import { markSharedNames } from './redis/rules/key-names.ts'
@@ -518,7 +524,7 @@ export class Machine {
   }
 
   /** The segments of all streams. */
-  segments(): Segment[] {
+  segments(): StreamSegment[] {
     return [...this.#state.streams.values()].flatMap(({ partitions }) => partitions.flatMap(({ segments }) => segments))
   }
 
@@ -533,9 +539,9 @@ export class Machine {
   }
 
   /** For each partition, the first offset that was stored at this time or later, or the segment that has it. */
-  findTime(name: string, wallMs: number): (number | Segment)[] | undefined {
+  findTime(name: string, wallMs: number): (number | StreamSegment)[] | undefined {
     const stream = this.#state.streams.get(name)
-    if (stream?.latest !== undefined) return latestOffsetsAtTime(stream, wallMs)
+    if (stream?.latest !== undefined) return compactedOffsetsAtTime(stream, wallMs)
     return stream?.partitions.map((partition) => partition.findTime(wallMs))
   }
 
@@ -543,7 +549,7 @@ export class Machine {
   planRead(name: string, cursor: StreamCursor, bytesMax: number, countMax: number): ReadPlan | undefined {
     const stream = this.#state.streams.get(name)
     if (stream === undefined || identityOf(stream) !== cursor.identity) return undefined
-    return (stream.latest === undefined ? planRead : planLatest)(stream, cursor, bytesMax, countMax)
+    return (stream.latest === undefined ? planRead : planCompactedRead)(stream, cursor, bytesMax, countMax)
   }
 
   /** The offset of the last message of a key. Undefined if there is none, or if the stream keeps no keys. */
@@ -553,7 +559,7 @@ export class Machine {
   }
 
   /** Where a message of the first partition is. Undefined: it is gone. */
-  placeOf(name: string, offset: number): StreamRun | Segment | undefined {
+  placeOf(name: string, offset: number): StreamRun | StreamSegment | undefined {
     const stream = this.#state.streams.get(name)
     return stream && placeOf(stream, offset)
   }
@@ -654,12 +660,12 @@ export class Machine {
     return cursor && { revision: cursor.revision, offset: cursor.offsetOf(partition) }
   }
 
-  consumerGroup(name: string): ConsumerGroupView | undefined {
+  consumerGroup(name: string): KafkaGroupView | undefined {
     return this.#state.consumerGroups.byName.get(name)
   }
 
   /** In the order in which they were made. */
-  consumerGroups(): IterableIterator<ConsumerGroupView> {
+  consumerGroups(): IterableIterator<KafkaGroupView> {
     return this.#state.consumerGroups.byName.values()
   }
 

@@ -5,13 +5,13 @@
 import type { InstallOffer, LogIndex, NodeId, RoleChange } from '../../raft/index.ts'
 import type { Effect, Seal } from '../machine/index.ts'
 
-export interface GroupNode {
+export interface ReplicaNode {
   readonly gateway: ClientEffects
   readonly requests: SessionWatcher
   readonly checkpointing: CheckpointKeeper
   readonly segments: SealWriter
   readonly feeder: GroupFeeder
-  readonly readiness: GroupObserver
+  readonly readiness: ReplicaObserver
   readonly dataLossGuard: DoubtKeeper
   readonly machineUpgrade: VersionRegister
 }
@@ -65,7 +65,7 @@ export interface GroupFeeder {
 export type MemberRole = 'voter' | 'learner' | 'none'
 
 /** `Readiness`: decides whether this node serves clients. */
-export interface GroupObserver {
+export interface ReplicaObserver {
   /** The leader has changed, or is established now. */
   onRole(change: RoleChange): void
   /** The entry that registers this boot of the node is applied. */

@@ -32,12 +32,12 @@ import type { Identity } from '../storage/store/identity.ts'
 import { ClusterClock } from './cluster-clock.ts'
 import { Coordinator } from './coordinator.ts'
 import { FailureDetector } from './failure-detector.ts'
-import type { GroupNode, MemberRole } from './ports.ts'
+import type { MemberRole, ReplicaNode } from './ports.ts'
 import { Proposer } from './proposer.ts'
 import { Router } from './router.ts'
 import { ScheduleRunner } from './schedule-runner.ts'
 
-export interface GroupOptions {
+export interface ReplicaOptions {
   readonly group: GroupId
   readonly config: NodeConfig
   readonly boot: Boot
@@ -77,15 +77,15 @@ const COMMIT_NOTICE_MS = 10
 /** Poll interval for the new leader during a leadership transfer. Milliseconds. */
 const HANDOVER_POLL_MS = 5
 
-export class Group implements StateMachine {
+export class Replica implements StateMachine {
   readonly id: GroupId
   readonly machine: Machine
   readonly driver: RaftDriver
   readonly proposer: Proposer
   readonly router: Router
   readonly coordinator: Coordinator
-  readonly #options: GroupOptions
-  readonly #node: GroupNode
+  readonly #options: ReplicaOptions
+  readonly #node: ReplicaNode
   readonly #failureDetector: FailureDetector
   readonly #clusterClock: ClusterClock
   readonly #schedules: ScheduleRunner
@@ -103,7 +103,7 @@ export class Group implements StateMachine {
   #captures = 0
 
   /** `node` has all its parts only when the constructors are done: nothing here may call them before `start`. */
-  constructor(options: GroupOptions, node: GroupNode) {
+  constructor(options: ReplicaOptions, node: ReplicaNode) {
     const { boot, clock, config, group, mesh, recovered, space, wallNow } = options
     this.#options = options
     this.#node = node

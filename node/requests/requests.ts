@@ -21,7 +21,7 @@ import type { ReplyItem, RequestedItem, RequestItem } from '../../wire/frames/se
 import { splitIntoFrames } from '../../wire/frames/split.ts'
 import { limits } from '../../wire/limits.ts'
 import { topicProblem } from '../../wire/model/names.ts'
-import { missingRight } from '../../wire/model/permissions.ts'
+import { missingPermission } from '../../wire/model/permissions.ts'
 import { every } from '../base/clock.ts'
 import type { ClientSession, RequestHandler } from '../gateway/client-session.ts'
 import type { Gateway } from '../gateway/gateway.ts'
@@ -30,7 +30,7 @@ import type { Mesh } from '../peers/mesh.ts'
 import type { RequestInbox } from '../peers/ports.ts'
 import type { PeerNote, PeerReply, PeerRequest } from '../peers/request-codec.ts'
 import type { SessionWatcher } from '../replica/ports.ts'
-import type { Group } from '../replica/replica.ts'
+import type { Replica } from '../replica/replica.ts'
 import { AbsentSessions } from './absent-sessions.ts'
 import { MissingLinks } from './missing-links.ts'
 import { Outgoing, requestBytes, type UnsentHandler } from './outgoing.ts'
@@ -66,7 +66,7 @@ export interface RequestsOptions {
   readonly graceMs: number
   /** Generates an unguessable safe integer. */
   readonly generateNonce: () => number
-  readonly group: Pick<Group, 'barrier' | 'machine' | 'ready'>
+  readonly group: Pick<Replica, 'barrier' | 'machine' | 'ready'>
   readonly gateway: Pick<Gateway, 'session'>
   readonly mesh: Pick<Mesh, 'connected' | 'mayOvertake' | 'sendNotes' | 'sendReplies' | 'sendRequests'>
 }
@@ -305,7 +305,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
       if (nameProblem !== undefined) return ['Validation', nameProblem]
       this.#goodTopic = topic
     }
-    if (!session.may('publish', topic)) return ['Forbidden', missingRight(session.user.name, 'publish', topic)]
+    if (!session.may('publish', topic)) return ['Forbidden', missingPermission(session.user.name, 'publish', topic)]
     if (session.congested) return ['Overloaded', 'the client reads too slowly']
     return undefined
   }

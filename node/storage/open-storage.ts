@@ -61,7 +61,7 @@ export interface NodeStorage {
   /** The boot id of this start; higher than those of all earlier starts. */
   readonly bootId: number
   /** The boot id of the previous start, as recorded in the directory; 0 on the first start. */
-  readonly formerBootId: number
+  readonly previousBootId: number
   /**
    * Called when the cluster has recorded this higher boot id for the node. Resolves with a new boot id above it, once
    * that is durable. Rejects with StorageFailedError.
@@ -198,7 +198,7 @@ class Opening {
   #identity!: Identity
   #doubts!: Doubts
   #checkpoints!: Checkpoints
-  #formerBootId = 0
+  #previousBootId = 0
   /** The highest number that a start or a doubt has used. */
   #highest = 0
   #lastWrite: Promise<void> = Promise.resolve()
@@ -239,7 +239,7 @@ class Opening {
       checkpoints: this.#checkpoints,
       streams,
       bootId: identity.bootId,
-      formerBootId: this.#formerBootId,
+      previousBootId: this.#previousBootId,
       report: wal.report,
       get doubt() {
         return doubts.mark
@@ -273,7 +273,7 @@ class Opening {
     })
     const { origin, bootId } = identity
     this.#highest = bootId
-    this.#formerBootId = Math.max(lastBoot, identity.formerBootId)
+    this.#previousBootId = Math.max(lastBoot, identity.previousBootId)
     await writeBoot(files, dataDir, bootId)
     const isRebuilt = origin === 'missing' || origin === 'damaged'
     if (!isRebuilt && !this.#doubts.isDamaged) {

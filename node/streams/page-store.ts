@@ -11,7 +11,7 @@
 import type { Clock } from '../../raft/index.ts'
 import { pause } from '../base/clock.ts'
 import type { Logger } from '../logging/logger.ts'
-import { PAGE_BYTES, type Segment } from '../machine/index.ts'
+import { PAGE_BYTES, type StreamSegment } from '../machine/index.ts'
 import { FETCH_PAGES_MAX, type FetchAnswer, type FetchQuery } from '../peers/fetch-codec.ts'
 import { StorageFailedError } from '../storage/errors.ts'
 import { Semaphore } from '../storage/log/semaphore.ts'
@@ -60,7 +60,7 @@ export interface ReadPages {
 
 /** Some pages from `from` on and below `to` are missing. */
 interface Missing {
-  segment: Segment
+  segment: StreamSegment
   from: number
   to: number
 }
@@ -116,13 +116,13 @@ export class PageStore {
   }
 
   /** Writes the pages, or has them fetched if they have no bytes. Resolves with false if the disk lacks space. */
-  put(segment: Segment, range: PageRange, allBytes: number): Promise<boolean> {
+  put(segment: StreamSegment, range: PageRange, allBytes: number): Promise<boolean> {
     if (range.bytes === undefined && this.has(segment.name)) this.want(segment, range.page, range.page + range.count)
     return this.#write([range], allBytes)
   }
 
   /** Has these pages checked in the background, and fetched if they are not intact. */
-  want(segment: Segment, from: number, to: number): void {
+  want(segment: StreamSegment, from: number, to: number): void {
     const known = this.#missing.get(segment.name) ?? { segment, from, to }
     if (segment.pages > known.segment.pages) known.segment = segment
     known.from = Math.min(known.from, from)
@@ -134,7 +134,7 @@ export class PageStore {
   }
 
   /** Reads pages that were written, and repairs them if it can. */
-  async read(segment: Segment, page: number, count: number): Promise<ReadPages> {
+  async read(segment: StreamSegment, page: number, count: number): Promise<ReadPages> {
     const { name } = segment
     const { bytes, isIntact } = await this.#readHere(name, page, count)
     // A file that was removed meanwhile is not fetched again.
@@ -156,7 +156,7 @@ export class PageStore {
   }
 
   /** For an install. Resolves with true when each of these pages is synced here, or is lost. */
-  async copy(segment: Segment, page: number, count: number, others: readonly string[], signal: AbortSignal) {
+  async copy(segment: StreamSegment, page: number, count: number, others: readonly string[], signal: AbortSignal) {
     const { name } = segment
     this.markWritten(name, 0)
     const pages = await this.#fetch(segment, page, await this.#readHere(name, page, count), others, signal)
@@ -220,7 +220,7 @@ export class PageStore {
 
   /** Asks one member after the other for the pages that are not intact, and fills them into `bytes`. */
   async #fetch(
-    { name, index }: Segment,
+    { name, index }: StreamSegment,
     page: number,
     here: Omit<ReadPages, 'isFinal'>,
     others: readonly string[],

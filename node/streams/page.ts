@@ -12,7 +12,7 @@
  */
 import { crc32 } from 'node:zlib'
 import { viewOf } from '../../wire/frame.ts'
-import { PAGE_BYTES, PAGE_HEADER_BYTES, type Segment } from '../machine/index.ts'
+import { PAGE_BYTES, PAGE_HEADER_BYTES, type StreamSegment } from '../machine/index.ts'
 
 export const PAYLOAD_BYTES = PAGE_BYTES - PAGE_HEADER_BYTES
 const NO_START = 0xffff
@@ -26,7 +26,7 @@ export interface PageRange {
   readonly bytes: Uint8Array | undefined
 }
 
-export interface Page {
+export interface SegmentPage {
   readonly start: number | undefined
   readonly offset: number
   readonly wallMs: number
@@ -40,7 +40,7 @@ export function pageBytes(bytes: Uint8Array, i: number, count = 1): Uint8Array {
 }
 
 /** The page must be intact. */
-export function readPage(bytes: Uint8Array): Page {
+export function readPage(bytes: Uint8Array): SegmentPage {
   const view = viewOf(bytes)
   const start = view.getUint16(6, true)
   return {
@@ -98,7 +98,7 @@ export class PageWriter {
   #timestampMs: number
   #done: PageRange[] = []
 
-  constructor(before: Segment, endPages: number, bufferPages: number) {
+  constructor(before: StreamSegment, endPages: number, bufferPages: number) {
     this.#name = before.name
     this.#seed = crc32(before.name)
     this.#first = before.pages

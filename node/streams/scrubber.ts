@@ -8,7 +8,7 @@
 
 import type { Clock } from '../../raft/index.ts'
 import { pause } from '../base/clock.ts'
-import { type Machine, PAGE_BYTES, type Segment } from '../machine/index.ts'
+import { type Machine, PAGE_BYTES, type StreamSegment } from '../machine/index.ts'
 import type { GroupLog } from '../storage/group/group-log.ts'
 import { LostMessages } from './lost-messages.ts'
 import type { PageStore } from './page-store.ts'
@@ -53,7 +53,7 @@ async function scrubLog({ clock, log, machine, signal }: ScrubberOptions): Promi
   }
 }
 
-async function scrubFile({ clock, pages, signal }: ScrubberOptions, segment: Segment): Promise<void> {
+async function scrubFile({ clock, pages, signal }: ScrubberOptions, segment: StreamSegment): Promise<void> {
   let [page, isIntact] = [0, true]
   const lost = new LostMessages()
   while (!signal.aborted) {

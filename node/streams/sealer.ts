@@ -11,7 +11,7 @@
 import { MeshError } from '../../wire/errors.ts'
 import { pause } from '../base/clock.ts'
 import { nextTurn } from '../base/time-slice.ts'
-import type { Seal, Segment } from '../machine/index.ts'
+import type { Seal, StreamSegment } from '../machine/index.ts'
 import type { PageRange } from './page.ts'
 import type { PageStore } from './page-store.ts'
 import { PeerEntries, type PeerEntriesOptions } from './peer-entries.ts'
@@ -98,7 +98,7 @@ export class Sealer {
   }
 
   /** Resolves when all pages of the segment are written, or were left to the repair. Rejects while it is stalled. */
-  async reach({ name, pages }: Segment): Promise<void> {
+  async reach({ name, pages }: StreamSegment): Promise<void> {
     while (this.isPending(name, pages)) {
       if (this.#isStalled) throw new MeshError('Overloaded', `this node has no disk space to write the segment ${name}`)
       this.#wanted.add(name)
@@ -184,7 +184,7 @@ export class Sealer {
     return [...oldest, ...wanted]
   }
 
-  async #put(segment: Segment, range: PageRange, signal: AbortSignal): Promise<void> {
+  async #put(segment: StreamSegment, range: PageRange, signal: AbortSignal): Promise<void> {
     const { clock, onProgress, onStallEnded, pages } = this.#options
     while (!signal.aborted && !(await pages.put(segment, range, this.#bytes))) {
       this.#isStalled = true

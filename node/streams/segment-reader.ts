@@ -1,8 +1,8 @@
 /** Finds messages in a segment by offset or time, with a binary search of its pages. */
 import { joinParts } from '../../wire/collections/byte-parts.ts'
 import { MeshError } from '../../wire/errors.ts'
-import type { Segment, TimeField } from '../machine/index.ts'
-import { PAYLOAD_BYTES, type Page, pageBytes, readPage } from './page.ts'
+import type { StreamSegment, TimeField } from '../machine/index.ts'
+import { PAYLOAD_BYTES, pageBytes, readPage, type SegmentPage } from './page.ts'
 import type { PageStore } from './page-store.ts'
 import { RecordReader, type StoredRun } from './record.ts'
 
@@ -25,25 +25,25 @@ interface Found {
 
 /** The first intact page of a range, if any. `isFinal`: the pages before it are lost. */
 interface Probe {
-  readonly probe: (Page & { readonly number: number }) | undefined
+  readonly probe: (SegmentPage & { readonly number: number }) | undefined
   readonly isFinal: boolean
 }
 
 /** A call rejects with Overloaded if its result may be in a missing page that another member may have. */
 export class SegmentReader {
   readonly #pages: Pick<PageStore, 'read'>
-  readonly #reach: (segment: Segment) => Promise<void>
+  readonly #reach: (segment: StreamSegment) => Promise<void>
   /** The page for a file and an offset. Oldest first. */
   readonly #places = new Map<string, number>()
 
   /** `reach` resolves when the segment is written. */
-  constructor(pages: Pick<PageStore, 'read'>, reach: (segment: Segment) => Promise<void>) {
+  constructor(pages: Pick<PageStore, 'read'>, reach: (segment: StreamSegment) => Promise<void>) {
     this.#pages = pages
     this.#reach = reach
   }
 
   /** Reads from the run that has this offset on, until the runs have `bytesMax` bytes or `countMax` messages. */
-  async read(segment: Segment, offset: number, bytesMax: number, countMax: number): Promise<SegmentRead> {
+  async read(segment: StreamSegment, offset: number, bytesMax: number, countMax: number): Promise<SegmentRead> {
     await this.#reach(segment)
     const place = this.#places.get(placeOf(segment, offset))
     this.#places.delete(placeOf(segment, offset))
@@ -56,7 +56,7 @@ export class SegmentReader {
   }
 
   /** The first offset whose run has this time or a later one. Lost messages count as later, so that a reader meets them. */
-  async offsetAtTime(segment: Segment, atMs: number, field: TimeField = 'wallMs'): Promise<number> {
+  async offsetAtTime(segment: StreamSegment, atMs: number, field: TimeField = 'wallMs'): Promise<number> {
     await this.#reach(segment)
     let { offset } = await this.#search(segment, (each) => each[field] < atMs)
     while (offset < segment.next) {
@@ -72,13 +72,13 @@ export class SegmentReader {
 
   /** Undefined if a lost page has a part of the run with this offset. */
   async #readFrom(
-    segment: Segment,
+    segment: StreamSegment,
     first: number,
     offset: number,
     bytesMax: number,
     countMax: number,
   ): Promise<SegmentRead | undefined> {
-    const pages: Page[] = []
+    const pages: SegmentPage[] = []
     for (let lacking = bytesMax; first + pages.length < segment.pages; ) {
       const page = first + pages.length
       const count = Math.min(Math.ceil(lacking / PAYLOAD_BYTES) + 1, segment.pages - page)
@@ -95,11 +95,11 @@ export class SegmentReader {
   }
 
   #take(
-    segment: Segment,
+    segment: StreamSegment,
     records: RecordReader,
     bytesMax: number,
     countMax: number,
-    { first, pages }: { readonly first: number; readonly pages: readonly Page[] },
+    { first, pages }: { readonly first: number; readonly pages: readonly SegmentPage[] },
   ): SegmentRead {
     const runs: StoredRun[] = []
     let next = 0
@@ -118,7 +118,7 @@ export class SegmentReader {
   }
 
   /** `fits` holds for the leading pages of the segment. Pages that are not intact are passed over. */
-  async #search(segment: Segment, fits: (page: Page) => boolean): Promise<Found> {
+  async #search(segment: StreamSegment, fits: (page: SegmentPage) => boolean): Promise<Found> {
     let found: Found = { page: undefined, offset: segment.first, nextOffset: segment.next, isFinal: true }
     for (let [low, high] = [0, segment.pages]; low < high; ) {
       const middle = (low + high) >> 1
@@ -135,7 +135,7 @@ export class SegmentReader {
     return found
   }
 
-  async #firstIntact(segment: Segment, from: number, end: number): Promise<Probe> {
+  async #firstIntact(segment: StreamSegment, from: number, end: number): Promise<Probe> {
     let isFinal = true
     for (let page = from, most = 1; page < end; page += most, most = PROBE_PAGES_MAX) {
       const read = await this.#pages.read(segment, page, Math.min(most, end - page))
@@ -147,19 +147,19 @@ export class SegmentReader {
   }
 }
 
-function placeOf({ name }: Segment, offset: number): string {
+function placeOf({ name }: StreamSegment, offset: number): string {
   return `${name} ${offset}`
 }
 
 /** The records that begin in these consecutive pages. */
-function recordsIn(pages: readonly Page[]): RecordReader {
+function recordsIn(pages: readonly SegmentPage[]): RecordReader {
   const first = pages.findIndex(({ start }) => start !== undefined)
   if (first < 0) return new RecordReader(new Uint8Array(0))
   const payloads = pages.slice(first).map(({ payload }) => payload)
   return new RecordReader(joinParts(payloads).subarray(pages[first]!.start))
 }
 
-function unavailable({ name }: Segment): MeshError {
+function unavailable({ name }: StreamSegment): MeshError {
   return new MeshError(
     'Overloaded',
     `a page of the segment ${name} is damaged or missing, and no member has sent it yet`,

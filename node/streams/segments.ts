@@ -22,8 +22,8 @@ import {
   PAGE_BYTES,
   RECORD_HEADER_BYTES,
   type Seal,
-  type Segment,
   type StreamRun,
+  type StreamSegment,
 } from '../machine/index.ts'
 import { FETCH_PAGES_MAX, type FetchAnswer, type PagesQuery } from '../peers/fetch-codec.ts'
 import type { SealWriter } from '../replica/ports.ts'
@@ -39,7 +39,7 @@ const ANSWER_MS = 1_500
 /** The space that an install is expected to need beside the segments: that of all tails. */
 const INSTALL_LOG_BYTES = 256 * 1024 * 1024
 
-export interface SegmentsOptions
+export interface StreamSegmentsOptions
   extends Omit<PageStoreOptions, 'others' | 'signal' | 'isHeldBack' | 'reclaim'>,
     Pick<ScrubberOptions, 'log'>,
     Pick<SealerOptions, 'entries' | 'onProgress' | 'onStallEnded'> {
@@ -49,22 +49,22 @@ export interface SegmentsOptions
   /** The newest membership in the log. */
   readonly membership: () => Membership | undefined
   /** The segments that durable and pinned checkpoints name. */
-  readonly pinned: () => Iterable<Segment>
+  readonly pinned: () => Iterable<StreamSegment>
   /** Those of them that backups are reading. */
-  readonly backedUp: () => Iterable<Segment>
+  readonly backedUp: () => Iterable<StreamSegment>
   readonly isInstalling: () => boolean
 }
 
-export class Segments implements SealWriter, SegmentKeeper {
+export class StreamSegments implements SealWriter, SegmentKeeper {
   readonly pages: PageStore
   readonly reader: SegmentReader
-  readonly #options: SegmentsOptions
+  readonly #options: StreamSegmentsOptions
   readonly #sealer: Sealer
   readonly #stop = new AbortController()
   /** The segments of the checkpoints that are being made. */
-  readonly #held = new Set<readonly Segment[]>()
+  readonly #held = new Set<readonly StreamSegment[]>()
   /** The segments of the last install. They outlive an attempt that fails, so the next one has less to fetch. */
-  #staged: { readonly index: LogIndex; readonly segments: readonly Segment[] } | undefined
+  #staged: { readonly index: LogIndex; readonly segments: readonly StreamSegment[] } | undefined
   /** For each file with a run of a wrong size, the first page of that seal. */
   readonly #wrongSizes = new Map<string, number>()
   /** The pages of all segments after the last entry. */
@@ -74,7 +74,7 @@ export class Segments implements SealWriter, SegmentKeeper {
   #stopSweeping: (() => void) | undefined
 
   /** The machine must still have the state of the durable checkpoint. */
-  constructor(options: SegmentsOptions) {
+  constructor(options: StreamSegmentsOptions) {
     const { machine, membership } = options
     const others = () => otherMembers(membership(), options.own)
     const onFatal = this.#onFatal
@@ -124,7 +124,7 @@ export class Segments implements SealWriter, SegmentKeeper {
   }
 
   /** The segments of the last install, while its state is newer than the machine's. */
-  get #ahead(): readonly Segment[] | undefined {
+  get #ahead(): readonly StreamSegment[] | undefined {
     return this.#options.machine.appliedIndex < (this.#staged?.index ?? 0) ? this.#staged?.segments : undefined
   }
 
@@ -169,14 +169,14 @@ export class Segments implements SealWriter, SegmentKeeper {
     return { isWritten: this.#sealer.barrier(), release: () => void this.#held.delete(segments) }
   }
 
-  async stage(segments: readonly Segment[], index: LogIndex): Promise<void> {
+  async stage(segments: readonly StreamSegment[], index: LogIndex): Promise<void> {
     this.#staged = { index, segments }
     if (segments.length > 0) this.#startUpkeep()
     const pages = segments.reduce((sum, each) => sum + Math.max(0, each.pages - this.pages.writtenOf(each.name)), 0)
     if (!(await this.#options.hasSpace(pages * PAGE_BYTES + INSTALL_LOG_BYTES))) await this.#reclaim()
   }
 
-  async fetch(segments: readonly Segment[], { from, mark }: InstallOffer, signal: AbortSignal): Promise<boolean> {
+  async fetch(segments: readonly StreamSegment[], { from, mark }: InstallOffer, signal: AbortSignal): Promise<boolean> {
     // The leader may have joined after the mark. It is asked first, since its pin lasts only while it gets queries.
     const others = [...new Set([from.id, ...otherMembers(decodeMembership(mark.membership.data), this.#options.own)])]
     const keepPin = this.#pinKeeper(from.id, signal)
@@ -245,7 +245,12 @@ export class Segments implements SealWriter, SegmentKeeper {
     }
   }
 
-  async #copy(segment: Segment, others: readonly string[], signal: AbortSignal, keepPin: () => void): Promise<boolean> {
+  async #copy(
+    segment: StreamSegment,
+    others: readonly string[],
+    signal: AbortSignal,
+    keepPin: () => void,
+  ): Promise<boolean> {
     for (let page = this.pages.writtenOf(segment.name); page < segment.pages; page += FETCH_PAGES_MAX) {
       const count = Math.min(FETCH_PAGES_MAX, segment.pages - page)
       if (signal.aborted || !(await this.pages.copy(segment, page, count, others, signal))) return false
@@ -255,7 +260,7 @@ export class Segments implements SealWriter, SegmentKeeper {
     return true
   }
 
-  async #checkSizes(segments: readonly Segment[]): Promise<void> {
+  async #checkSizes(segments: readonly StreamSegment[]): Promise<void> {
     for (const segment of segments) {
       const pages = Math.floor((await this.#options.files.size(segment.name)) / PAGE_BYTES)
       // The file may have been removed meanwhile.
@@ -295,7 +300,7 @@ export class Segments implements SealWriter, SegmentKeeper {
     for (const name of (await this.#options.files.names()).filter(isSegmentName)) this.pages.markWritten(name, 0)
   }
 
-  #namesOutside(needed: readonly (readonly Segment[])[]): string[] {
+  #namesOutside(needed: readonly (readonly StreamSegment[])[]): string[] {
     const names = new Set(needed.flat().map(({ name }) => name))
     return this.pages.names().filter((name) => !names.has(name))
   }

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { Access, type KnownUser, type UserDirectory } from '../../node/auth/access.ts'
 import { digestToken, hashPassword } from '../../node/auth/passwords.ts'
-import type { Right, UserRights } from '../../wire/model/permissions.ts'
+import type { Permission, UserRights } from '../../wire/model/permissions.ts'
 
-const rights: readonly Right[] = ['publish', 'subscribe', 'respond', 'queues', 'observe', 'manage', 'admin']
+const rights: readonly Permission[] = ['publish', 'subscribe', 'respond', 'queues', 'observe', 'manage', 'admin']
 
-function rightsOf(access: Access, token?: string): Right[] {
+function rightsOf(access: Access, token?: string): Permission[] {
   return rights.filter((right) => access.may(access.authenticateSync({ token }), right))
 }
 

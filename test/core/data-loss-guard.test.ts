@@ -4,9 +4,9 @@ import { silentLogger } from '../../node/logging/logger.ts'
 import { Machine } from '../../node/machine/index.ts'
 
 /** Returns the reaction of a node with the boot id `ownBoot` to the boot ids that its peers report. */
-function proofs(formerBootId: number, ownBoot: number, known: readonly number[]): string[] {
+function proofs(previousBootId: number, ownBoot: number, known: readonly number[]): string[] {
   const forgotten: string[] = []
-  const storage = { bootId: ownBoot, formerBootId, clearDoubt: async () => {}, raiseDoubt: async () => 1 }
+  const storage = { bootId: ownBoot, previousBootId, clearDoubt: async () => {}, raiseDoubt: async () => 1 }
   const driver = { reportDataLoss: (why: string) => void forgotten.push(why), beginDoubt() {} }
   const guard = new DataLossGuard({
     storage,

@@ -5,7 +5,7 @@ import { byOrder, type MessageRun, partOf } from '../../node/machine/backlog/ord
 import { SortedMessages } from '../../node/machine/backlog/sorted-messages.ts'
 import { UnackedDeliveries } from '../../node/machine/backlog/unacked.ts'
 import { partitionPoint } from '../../node/machine/base/binary-search.ts'
-import { holdsRun, intersectRuns, normalizeRuns, type Run } from '../../node/machine/base/ranges.ts'
+import { holdsRun, intersectRuns, normalizeRuns, type Range } from '../../node/machine/base/ranges.ts'
 import { Timer, Timers } from '../../node/machine/base/timers.ts'
 import { fc, runs } from '../support/property.ts'
 
@@ -287,7 +287,7 @@ describe('timers', () => {
 
 describe('runs', () => {
   const runs = fc.array(fc.tuple(fc.integer({ min: 1, max: 30 }), fc.nat({ max: 8 })), { maxLength: 8 })
-  const setOf = (list: readonly Run[]) =>
+  const setOf = (list: readonly Range[]) =>
     new Set(list.flatMap(([first, count]) => Array.from({ length: count }, (_, i) => first + i)))
 
   it('hold, once normalized, the same numbers, sorted and apart', () => {

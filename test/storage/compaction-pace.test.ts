@@ -7,7 +7,7 @@ import type { GroupLog } from '../../node/storage/group/group-log.ts'
 import { HeldEntries } from '../../node/storage/group/held-entries.ts'
 import { RetainedTable } from '../../node/storage/group/retained-table.ts'
 import { LogIndexTable } from '../../node/storage/log/log-index.ts'
-import { TermRuns } from '../../node/storage/log/term-runs.ts'
+import { TermRanges } from '../../node/storage/log/term-runs.ts'
 import { nothingRemoved, type SegmentManifest, withRemoved } from '../../node/storage/store/segment-manifest.ts'
 import type { Wal } from '../../node/storage/wal.ts'
 import { type Entry, EntryType } from '../../raft/index.ts'
@@ -119,7 +119,7 @@ test('an entry that is repaired while its segment is rewritten is not read at it
 
 test('the retained entries of some segments are found in slices, even if entries are added meanwhile', () => {
   const kept = new RetainedTable()
-  const held = new HeldEntries(new LogIndexTable(), new TermRuns(0), kept)
+  const held = new HeldEntries(new LogIndexTable(), new TermRanges(0), kept)
   for (let index = 1; index <= 100; index++) kept.put(index, index % 5, index, 10)
   const segments = new Map<number, number[]>([
     [1, []],

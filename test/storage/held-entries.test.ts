@@ -3,7 +3,7 @@ import type { GroupLog } from '../../node/storage/group/group-log.ts'
 import { HeldEntries } from '../../node/storage/group/held-entries.ts'
 import { RetainedTable } from '../../node/storage/group/retained-table.ts'
 import { LogIndexTable, PlacementBuilder } from '../../node/storage/log/log-index.ts'
-import { TermRuns } from '../../node/storage/log/term-runs.ts'
+import { TermRanges } from '../../node/storage/log/term-runs.ts'
 import { type Entry, EntryType } from '../../raft/index.ts'
 import { directory, group, World } from './support/world.ts'
 
@@ -14,7 +14,7 @@ function entry(index: number, term = 1): Entry {
 /** A log from 1 on, with ten entries in each segment. */
 function heldUpTo(last: number): HeldEntries {
   const index = new LogIndexTable()
-  const terms = new TermRuns()
+  const terms = new TermRanges()
   terms.push(1, 1)
   for (let i = 1; i <= last; i++) index.push(Math.ceil(i / 10), 512 + i, 500)
   return new HeldEntries(index, terms, new RetainedTable())
@@ -120,7 +120,7 @@ describe('an entry that is both in the log and retained', () => {
 test('a copy with messages cut out does not take the place of a damaged entry in the log, which sends whole entries', () => {
   const index = new LogIndexTable()
   for (let i = 1; i <= 3; i++) index.push(1, 100 * i, 50)
-  const terms = new TermRuns(0)
+  const terms = new TermRanges(0)
   terms.push(1, 1)
   const held = new HeldEntries(index, terms, new RetainedTable())
   held.markDamaged(2, { sequence: 1, offset: 200 })

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { RetainedTable } from '../../node/storage/group/retained-table.ts'
 import { LogIndexTable, PlacementBuilder, SEQUENCES_MAX } from '../../node/storage/log/log-index.ts'
 import { RECORD_HEADER_BYTES } from '../../node/storage/log/record.ts'
-import { TermRuns } from '../../node/storage/log/term-runs.ts'
+import { TermRanges } from '../../node/storage/log/term-runs.ts'
 import { InvariantError } from '../../raft/index.ts'
 import { fc, runs } from '../support/property.ts'
 
@@ -26,7 +26,7 @@ test('a table and its terms that grow, are truncated and dropped from the front 
       let baseTerm = 0
       let rows: { term: number; made: number }[] = []
       const table = new LogIndexTable()
-      const terms = new TermRuns()
+      const terms = new TermRanges()
       let made = 0
       for (const each of steps) {
         const last = first + rows.length - 1

@@ -22,7 +22,7 @@ test('no turn of the event loop is long, whatever is done with a million entries
   const { HeldEntries } = await import('../../node/storage/group/held-entries.ts')
   const { RetainedTable } = await import('../../node/storage/group/retained-table.ts')
   const { LogIndexTable, PlacementBuilder } = await import('../../node/storage/log/log-index.ts')
-  const { TermRuns } = await import('../../node/storage/log/term-runs.ts')
+  const { TermRanges } = await import('../../node/storage/log/term-runs.ts')
   const { EntryType } = await import('../../raft/index.ts')
 
   /** How often the busiest function was called since the last call. */
@@ -52,7 +52,7 @@ test('no turn of the event loop is long, whatever is done with a million entries
       index.push(100 + Math.floor(i / rowsPerSegment), 512 + (i % rowsPerSegment) * 300, 250)
     }
   }
-  const terms = new TermRuns()
+  const terms = new TermRanges()
   terms.push(first, 1)
   fill(entries)
   const held = new HeldEntries(index, terms, kept)

@@ -1,7 +1,13 @@
 /** Damaged and missing pages are fetched from a peer, or reported as a gap. They never yield wrong messages. */
 
 import { describe, expect, it } from 'vitest'
-import { compactEntry, PAGE_BYTES, PAGE_HEADER_BYTES, recordBytesOf, type Segment } from '../../node/machine/index.ts'
+import {
+  compactEntry,
+  PAGE_BYTES,
+  PAGE_HEADER_BYTES,
+  recordBytesOf,
+  type StreamSegment,
+} from '../../node/machine/index.ts'
 import { LostMessages } from '../../node/streams/lost-messages.ts'
 import { PAYLOAD_BYTES } from '../../node/streams/page.ts'
 import { ENTRY_WAIT_MS } from '../../node/streams/peer-entries.ts'
@@ -31,7 +37,7 @@ async function sealedOn(nodes: number, prepare: (world: Replicas) => void = () =
 }
 
 /** The first and the last page of each run. */
-function pagesOfRuns({ seals }: Replicas, { name }: Segment): [first: number, last: number][] {
+function pagesOfRuns({ seals }: Replicas, { name }: StreamSegment): [first: number, last: number][] {
   return seals.flatMap(({ before, runs }) => {
     let at = before.pages * PAYLOAD_BYTES
     return Array.from({ length: before.name === name ? runs.runs : 0 }, (_, i): [number, number] => {
@@ -50,7 +56,8 @@ function positionsIn({ length }: Uint8Array): number[] {
 
 const bodies = async (read: Promise<Read[]>) => (await read).map(({ body }) => body)
 const isSame = (a: Uint8Array, b: Uint8Array) => Buffer.compare(a, b) === 0
-const pagesFrom = (first: number, { pages }: Segment) => Array.from({ length: pages - first }, (_, i) => first + i)
+const pagesFrom = (first: number, { pages }: StreamSegment) =>
+  Array.from({ length: pages - first }, (_, i) => first + i)
 
 describe.each([
   ['a flipped bit', (bytes: Uint8Array, at: number) => bytes.with(at, bytes[at]! ^ (1 << (at % 8))), false],

@@ -1,7 +1,7 @@
 /** The pages that the sealer writes, and what the reader finds in them. */
 import { createHash } from 'node:crypto'
 import { expect, it } from 'vitest'
-import { PAGE_BYTES, RECORD_HEADER_BYTES, type Segment } from '../../node/machine/index.ts'
+import { PAGE_BYTES, RECORD_HEADER_BYTES, type StreamSegment } from '../../node/machine/index.ts'
 import { MessageReader } from '../../node/replica/body-reader.ts'
 import { PAYLOAD_BYTES } from '../../node/streams/page.ts'
 import { exchangeDestination } from '../../wire/model/destination.ts'
@@ -13,7 +13,7 @@ const FULL_PAGE = PAYLOAD_BYTES - RECORD_HEADER_BYTES - 1 - 4
 const VIA_EXCHANGE = exchangeDestination({ exchange: 'amq.topic', keys: ['é.x'] })
 
 /** The messages of the segment, as a reader got them while they were in the log. */
-function inLog(world: Replicas, { name }: Segment): Read[] {
+function inLog(world: Replicas, { name }: StreamSegment): Read[] {
   const reader = new MessageReader()
   const seals = world.seals.filter(({ segment }) => segment.name === name)
   return seals.flatMap(({ runs: sealed }) =>

@@ -1,6 +1,6 @@
 /** When the machine seals, where it ends a segment, and how retention removes segments. */
 import { describe, expect, it } from 'vitest'
-import { PAGE_BYTES, type Segment } from '../../node/machine/index.ts'
+import { PAGE_BYTES, type StreamSegment } from '../../node/machine/index.ts'
 import type { RetentionLimits } from '../../wire/model/stream.ts'
 import { streamScene } from '../machine/support/stream-scene.ts'
 import { World } from '../machine/support/world.ts'
@@ -16,7 +16,7 @@ function sealing(retention: RetentionLimits, segmentBytes: number, given?: World
   return { ...scene, fill, segments: () => world.machine.segments() }
 }
 
-const lengthOf = ({ first, next }: Segment) => next - first
+const lengthOf = ({ first, next }: StreamSegment) => next - first
 
 it('A tail is sealed at a quarter of a segment, and keeps its newer half', () => {
   const { world, fill, segments } = sealing({}, 32_768)

@@ -25,7 +25,7 @@ describe('the check of the model', () => {
 
   it.each([
     [
-      "import { type Right, covers } from '../../../wire/model/permissions.ts'",
+      "import { type Permission, covers } from '../../../wire/model/permissions.ts'",
       'covers from wire/model/permissions.ts',
     ],
     ["import * as names from '../../../wire/model/names.ts'", '* from wire/model/names.ts'],

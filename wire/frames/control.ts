@@ -12,7 +12,7 @@ import {
   viewOf,
   writeLogHeader,
 } from '../frame.ts'
-import type { ConsumerGroupCommand, MemberIdentity, PartitionOffset } from '../model/consumer-group.ts'
+import type { KafkaGroupCommand, MemberIdentity, PartitionOffset } from '../model/consumer-group.ts'
 import type { DetachedCommand } from '../model/detached.ts'
 import type { ExchangeSettings } from '../model/exchange.ts'
 import type { AccessKeyChanges, DeniedPatterns, UserRights } from '../model/permissions.ts'
@@ -284,7 +284,7 @@ export type ControlCommand =
     } & GroupStart)
   /** Result: { before, after }, the lag of the group. */
   | ({ readonly type: 'seekGroup'; readonly queue: string; readonly dryRun?: boolean } & GroupStart)
-  | ConsumerGroupCommand
+  | KafkaGroupCommand
   /** Creates or replaces a schedule. Only a changed rule moves its next due time. */
   | ({ readonly type: 'setSchedule' } & ScheduleDefinition)
   /** Result: { count }, 1 if the schedule existed and else 0. */

@@ -7,14 +7,14 @@
  * The message of a value goes to its store, and has its name as the key. That of a list goes to the queue, and that of a
  * stream has its name as the topic. A pipeline without messages has one empty message with an empty topic.
  */
-import type { Transaction } from '../redis/operations.ts'
+import type { RedisTransaction } from '../redis/operations.ts'
 import { encode } from '../values/msgpack.ts'
 
 /** No transaction has this many deliveries, and batches have another mark. */
 const PIPELINE_MARK = 2 ** 30 + 1
 export const PIPELINE_HEADER_BYTES = 8
 
-export function encodePipeline(transactions: readonly Transaction[]): Uint8Array {
+export function encodePipeline(transactions: readonly RedisTransaction[]): Uint8Array {
   const body = encode(transactions)
   const bytes = new Uint8Array(PIPELINE_HEADER_BYTES + body.length)
   const view = new DataView(bytes.buffer)

@@ -6,7 +6,7 @@
 
 import type { ErrorCode } from '../errors.ts'
 import { FrameKind, viewOf } from '../frame.ts'
-import type { TakenRow } from '../model/detached.ts'
+import type { ReceivedRow } from '../model/detached.ts'
 import type { ExchangeSettings, ExchangeSource, ExchangeTarget } from '../model/exchange.ts'
 import type { DeniedPatterns, UserRights } from '../model/permissions.ts'
 import type { AmqpDeclaration, ChangeableSettings, ProtocolSettings } from '../model/queue-settings.ts'
@@ -558,7 +558,7 @@ export interface ReceivedNotice {
   readonly consumer: number
   readonly count: number
   /** For a take that got messages: the receipt of each delivery. */
-  readonly taken?: readonly TakenRow[]
+  readonly taken?: readonly ReceivedRow[]
 }
 
 /** A consumer with `reportsStarts` gets no more messages until its client resumes it (wire/frames/settle.ts). */

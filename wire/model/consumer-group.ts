@@ -68,7 +68,7 @@ export interface PartitionOffset {
 }
 
 /** The commands about consumer groups. All exist since machine version 5. */
-export type ConsumerGroupCommand =
+export type KafkaGroupCommand =
   /** The member has joined when its `isJoining` is false again. */
   | (MemberIdentity & {
       readonly type: 'joinConsumerGroup'
@@ -134,7 +134,7 @@ export interface MemberView {
 }
 
 /** A group in a replica. It changes as entries are applied. */
-export interface ConsumerGroupView {
+export interface KafkaGroupView {
   readonly name: string
   readonly state: ConsumerGroupState
   readonly generation: number
@@ -157,7 +157,7 @@ export interface MemberRejection {
 
 /** Says why this is not a member of the group, or not one of its present generation if `generation` is given. */
 export function memberRejection(
-  group: ConsumerGroupView | undefined,
+  group: KafkaGroupView | undefined,
   { member, instance }: Omit<MemberIdentity, 'group'>,
   generation?: number,
 ): MemberRejection | undefined {
@@ -169,6 +169,6 @@ export function memberRejection(
   return generation === undefined || generation === group.generation ? undefined : staleGeneration(group)
 }
 
-export function staleGeneration(group: ConsumerGroupView | undefined): MemberRejection {
+export function staleGeneration(group: KafkaGroupView | undefined): MemberRejection {
   return { code: 'StaleGeneration', message: `the consumer group is at generation ${group?.generation ?? 0}` }
 }

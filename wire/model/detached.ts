@@ -16,7 +16,7 @@ export interface Receipt {
 }
 
 /** What a `take` learns about each of its messages, beside the delivery itself. */
-export interface TakenRow extends Receipt {
+export interface ReceivedRow extends Receipt {
   /** When a `take` first got the message from this queue or, for a dead letter, from its source. Wall clock, milliseconds. */
   readonly firstTakenMs: number
   /** Its earlier deliveries that count for `maxAttempts`. */

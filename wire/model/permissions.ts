@@ -7,7 +7,7 @@ import { limits } from '../limits.ts'
 import { patternProblem } from './names.ts'
 
 /** Rights with patterns, and what the patterns match. */
-export const patternRights = {
+export const patternPermissions = {
   /** Publish and send requests on matching topics. */
   publish: 'topic',
   /** Bind queues to matching topics. */
@@ -19,7 +19,7 @@ export const patternRights = {
 } as const
 
 /** Boolean rights, each with the phrase that describes it in errors. */
-export const plainRights = {
+export const plainPermissions = {
   /** Read the status, the metrics and the stats of all queues and connections. */
   observe: 'to see the status and the figures of the cluster',
   /** Purge, delete and pause queues, and override their settings. Includes `observe`. */
@@ -29,10 +29,10 @@ export const plainRights = {
 } as const
 
 /** A permission that applies to the topics or queues that match its patterns. */
-export type PatternRight = keyof typeof patternRights
+export type PatternRight = keyof typeof patternPermissions
 /** A permission that applies to the whole cluster. */
-export type PlainRight = keyof typeof plainRights
-export type Right = PatternRight | PlainRight
+export type PlainRight = keyof typeof plainPermissions
+export type Permission = PatternRight | PlainRight
 
 /** Lists of patterns, as in bindings: `*` stands for one word, `#` for any number. An absent right is not granted. */
 export type UserRights = {
@@ -95,36 +95,36 @@ export function loginNameProblem(noun: 'user' | 'token', name: string): string |
   return `the name of the ${noun} has a colon, white space or a control character in it`
 }
 
-export function isPatternRight(right: string): right is PatternRight {
-  return Object.hasOwn(patternRights, right)
+export function isPatternPermission(right: string): right is PatternRight {
+  return Object.hasOwn(patternPermissions, right)
 }
 
-export function isPlainRight(right: string): right is PlainRight {
-  return Object.hasOwn(plainRights, right)
+export function isPlainPermission(right: string): right is PlainRight {
+  return Object.hasOwn(plainPermissions, right)
 }
 
 /**
  * Whether the rights include this one for the subject: a topic, the name of a queue, or a pattern of which every match
  * must be allowed. Without a subject: whether they include it for at least one.
  */
-export function includesRight(rights: UserRights, right: Right, subject?: string): boolean {
+export function includesPermission(rights: UserRights, right: Permission, subject?: string): boolean {
   if (right === 'observe') return rights.observe === true || rights.manage === true || rights.admin === true
-  if (isPlainRight(right)) return rights[right] === true
+  if (isPlainPermission(right)) return rights[right] === true
   const patterns = rights[right] ?? []
   return subject === undefined ? patterns.length > 0 : patterns.some((pattern) => covers(pattern, subject))
 }
 
-/** The same as `includesRight`, unless a denied pattern matches anything that the subject stands for. */
-export function isAllowed(user: Permissions | undefined, right: Right, subject?: string): boolean {
-  if (user === undefined || !includesRight(user.rights, right, subject)) return false
-  if (subject === undefined || !isPatternRight(right)) return true
+/** The same as `includesPermission`, unless a denied pattern matches anything that the subject stands for. */
+export function isAllowed(user: Permissions | undefined, right: Permission, subject?: string): boolean {
+  if (user === undefined || !includesPermission(user.rights, right, subject)) return false
+  if (subject === undefined || !isPatternPermission(right)) return true
   return !user.denied?.[right]?.some((pattern) => overlaps(pattern, subject))
 }
 
 /** The error text for a missing right. */
-export function missingRight(user: string, right: Right, subject?: string): string {
-  if (isPlainRight(right)) return `the user '${user}' lacks the right '${right}', ${plainRights[right]}`
-  const what = subject === undefined ? `any ${patternRights[right]}` : `'${subject}'`
+export function missingPermission(user: string, right: Permission, subject?: string): string {
+  if (isPlainPermission(right)) return `the user '${user}' lacks the right '${right}', ${plainPermissions[right]}`
+  const what = subject === undefined ? `any ${patternPermissions[right]}` : `'${subject}'`
   return `the user '${user}' lacks the right '${right}' for ${what}`
 }
 
@@ -134,10 +134,11 @@ export function exclusiveMessagesText(queue: string): string {
 }
 
 /** Returns why this value is invalid for the right, or undefined if it is valid. */
-export function rightProblem(right: string, value: unknown): string | undefined {
-  if (isPlainRight(right)) return typeof value === 'boolean' ? undefined : `the right '${right}' is not true or false`
-  if (!isPatternRight(right)) {
-    return `there is no such right; there are ${[...Object.keys(patternRights), ...Object.keys(plainRights)].join(', ')}`
+export function permissionProblem(right: string, value: unknown): string | undefined {
+  if (isPlainPermission(right))
+    return typeof value === 'boolean' ? undefined : `the right '${right}' is not true or false`
+  if (!isPatternPermission(right)) {
+    return `there is no such right; there are ${[...Object.keys(patternPermissions), ...Object.keys(plainPermissions)].join(', ')}`
   }
   if (!Array.isArray(value)) return `the right '${right}' is not a list of patterns`
   if (value.length > limits.rightPatternsMax) {
@@ -153,8 +154,8 @@ export function rightProblem(right: string, value: unknown): string | undefined 
 
 /** Returns why these patterns cannot be denied, or undefined if they can. */
 export function deniedProblem(right: string, value: unknown): string | undefined {
-  if (isPatternRight(right)) return rightProblem(right, value)
-  return `only these rights have patterns to deny: ${Object.keys(patternRights).join(', ')}`
+  if (isPatternPermission(right)) return permissionProblem(right, value)
+  return `only these rights have patterns to deny: ${Object.keys(patternPermissions).join(', ')}`
 }
 
 /** Whether there is a name that both patterns match. */

@@ -164,7 +164,7 @@ export interface Condition {
 }
 
 /** Consecutive messages with consecutive ids. The id is empty for the marker of a transaction. */
-export type IdRun = readonly [offset: number, count: number, id: string]
+export type IdRange = readonly [offset: number, count: number, id: string]
 
 /** The machine reads no segment, so the sender provides those ids of sealed messages that a transaction needs. */
 export interface SealedIds {
@@ -172,12 +172,12 @@ export interface SealedIds {
   /** For each id, the offset of the first message that has it or a higher one. */
   readonly offsets: readonly (readonly [id: string, offset: number])[]
   /** In the order of their offsets. */
-  readonly runs: readonly IdRun[]
+  readonly runs: readonly IdRange[]
   /** The runs have reached the sender's limit. A `take` ends where they do, unless it has no message by then. */
   readonly isFull?: boolean | undefined
 }
 
-export interface Transaction {
+export interface RedisTransaction {
   readonly operations: readonly Operation[]
   readonly conditions?: readonly Condition[] | undefined
   readonly sealed?: readonly SealedIds[] | undefined

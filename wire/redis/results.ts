@@ -11,7 +11,7 @@ export interface LogRange {
 }
 
 /** Consecutive messages of a stream. With neither a place nor a segment, they are gone. */
-export interface EntryRun {
+export interface EntryRange {
   readonly offset: number
   readonly count: number
   /** That of the first message. A segment has the ids too, so its runs may lack it. */
@@ -79,7 +79,7 @@ interface Counted {
 }
 
 interface Entries {
-  readonly runs: readonly EntryRun[]
+  readonly runs: readonly EntryRange[]
 }
 
 export interface Results extends Record<OperationType, object> {

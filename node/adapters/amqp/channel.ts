@@ -6,7 +6,7 @@
 
 import { RawClient } from '../../../client/raw/index.ts'
 import { Deque } from '../../../wire/collections/deque.ts'
-import type { AdapterHost, Replica } from '../shared/adapter.ts'
+import type { AdapterHost, ReplicaView } from '../shared/adapter.ts'
 import type { ChannelContext, ReceivingChannel } from './channel-context.ts'
 import { AmqpError } from './codec/errors.ts'
 import type { Content, Method, Methods } from './codec/types.ts'
@@ -18,14 +18,14 @@ import type { LocalReplies } from './methods/local-replies.ts'
 import { Publisher } from './methods/publisher.ts'
 import { Queues } from './methods/queues.ts'
 import { ReplyAddress } from './methods/reply-address.ts'
-import { Transaction } from './methods/transaction.ts'
+import { AmqpTransaction } from './methods/transaction.ts'
 import { hostRemoved } from './virtual-host.ts'
 
 type Publish = Methods['basic.publish']
 
 /** What all channels of a node share. */
 export interface ChannelServices extends Pick<AdapterHost, 'auditOf' | 'countRefused'> {
-  readonly replica: Replica
+  readonly replica: ReplicaView
   readonly unknown: UnknownArguments
   readonly localReplies: LocalReplies
 }
@@ -51,7 +51,7 @@ export class Channel implements ReceivingChannel {
   readonly #consumers: Consumers
   readonly #publisher: Publisher
   /** Set by `tx.select`. */
-  #transaction: Transaction | undefined
+  #transaction: AmqpTransaction | undefined
   /** Methods that wait for a synchronous method to complete. */
   readonly #waiting = new Deque<() => void>()
   #isBusy = false
@@ -223,7 +223,7 @@ export class Channel implements ReceivingChannel {
         return { name: 'confirm.select-ok' }
       case 'tx.select':
         if (this.#publisher.isConfirming) throw new AmqpError(406, 'cannot switch from confirm to tx mode')
-        this.#transaction ??= new Transaction(this.#publisher, this.#consumers, this.#context.uncommitted)
+        this.#transaction ??= new AmqpTransaction(this.#publisher, this.#consumers, this.#context.uncommitted)
         return { name: 'tx.select-ok' }
       case 'tx.commit':
         await this.#transactional().commit()
@@ -236,7 +236,7 @@ export class Channel implements ReceivingChannel {
     }
   }
 
-  #transactional(): Transaction {
+  #transactional(): AmqpTransaction {
     if (this.#transaction === undefined) throw new AmqpError(406, 'channel is not transactional')
     return this.#transaction
   }

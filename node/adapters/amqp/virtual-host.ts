@@ -1,10 +1,10 @@
 /** Opens the virtual host that a connection asks for. */
 import { isConfinedToHosts, mayUseHost, Namespace, ROOT_HOST } from '../../../wire/model/virtual-host.ts'
-import type { Replica } from '../shared/adapter.ts'
+import type { ReplicaView } from '../shared/adapter.ts'
 import { AmqpError } from './codec/errors.ts'
 
 /** Throws AmqpError 530 if there is no such virtual host, or the user has no permission in it. */
-export function openVirtualHost(replica: Replica, name: string, user: string, onForbidden?: () => void): Namespace {
+export function openVirtualHost(replica: ReplicaView, name: string, user: string, onForbidden?: () => void): Namespace {
   // The replica replaces its set when it installs a checkpoint.
   const prefixes = { has: (prefix: string) => replica.prefixes.has(prefix) }
   // Some clients parse a URL that ends in `/` as the empty virtual host.

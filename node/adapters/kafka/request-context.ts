@@ -1,6 +1,6 @@
 /** What the handler of a request gets beside the request. */
 import type { RawClient } from '../../../client/raw/index.ts'
-import type { Right } from '../../../wire/model/permissions.ts'
+import type { Permission } from '../../../wire/model/permissions.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import type { Brokers } from './brokers.ts'
 import type { ApiName, Request, Response } from './codec/types.ts'
@@ -27,7 +27,7 @@ export interface RequestContext extends Services {
   /** Aborted when the connection has closed, or the node stops. */
   readonly signal: AbortSignal
   /** The permission check for everything that is read from the replica. */
-  may(right: Right, subject?: string): boolean
+  may(right: Permission, subject?: string): boolean
   /**
    * Resolves when the replica has all that was confirmed before the request, after one ReadIndex for all calls. It
    * comes before any answer that a replica which is behind could get wrong for good. Rejects with MeshError NoQuorum.

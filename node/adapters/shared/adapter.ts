@@ -8,10 +8,10 @@ import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'
 import type { ErrorCode } from '../../../wire/errors.ts'
 import type { PartitionPage, PartitionRead } from '../../../wire/frames/partition-page.ts'
-import type { ConsumerGroupView } from '../../../wire/model/consumer-group.ts'
+import type { KafkaGroupView } from '../../../wire/model/consumer-group.ts'
 import type { Endpoint } from '../../../wire/model/endpoint.ts'
 import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
-import type { Permissions, Right } from '../../../wire/model/permissions.ts'
+import type { Permission, Permissions } from '../../../wire/model/permissions.ts'
 import type { ProtocolSettings, QueueSettings } from '../../../wire/model/queue-settings.ts'
 import type { BaseQueueStats } from '../../../wire/model/queue-stats.ts'
 import type { PartitionOffsets, StreamBrief, StreamOutline } from '../../../wire/model/stream.ts'
@@ -80,7 +80,7 @@ export interface ReplicaBinding {
  * adapter has, but may lag behind other nodes. It checks no permission, so an adapter passes on only what a successful
  * command entitles its client to.
  */
-export interface Replica {
+export interface ReplicaView {
   /** The machine version in force. */
   readonly version: number
   /** The prefixes of the virtual hosts. */
@@ -105,8 +105,8 @@ export interface Replica {
     stream: string,
     number: number,
   ): { readonly streamId: number; readonly offsets: PartitionOffsets } | undefined
-  consumerGroup(name: string): ConsumerGroupView | undefined
-  consumerGroups(): Iterable<ConsumerGroupView>
+  consumerGroup(name: string): KafkaGroupView | undefined
+  consumerGroups(): Iterable<KafkaGroupView>
   /** Whether an open transaction has an offset of the consumer group for this partition. */
   isCommitting(group: string, stream: string, partition: number): boolean
   queueBrief(name: string): (QueueSettings & { readonly ready: number }) | undefined
@@ -164,7 +164,7 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   /** For permission checks on traffic that bypasses the log. The cluster checks all other traffic. */
   readonly access: Pick<Access, 'hasUsers' | 'isOpen' | 'may'>
   /** The same for the user of an SDK client, by its session. False once that is no longer attached here. */
-  readonly may: (session: number, right: Right, subject?: string) => boolean
+  readonly may: (session: number, right: Permission, subject?: string) => boolean
   /** The name of that user. Empty for other clients, and undefined once the session is no longer attached here. */
   readonly userOf: (session: number) => string | undefined
   readonly isAttached: (session: number) => boolean
@@ -174,7 +174,7 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly countRefused: (code: ErrorCode, count: number) => void
   readonly cluster: Cluster
   readonly coordinator: Coordinator
-  readonly replica: Replica
+  readonly replica: ReplicaView
   readonly partitions: PartitionReader
   readonly keyspace: Keyspace
   readonly broadcasts: Broadcasts

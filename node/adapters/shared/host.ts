@@ -8,7 +8,7 @@ import type { NodeConfig } from '../../config/config.ts'
 import type { RemoteClient } from '../../listeners/in-process-socket.ts'
 import { OriginGuard } from '../../listeners/origin-guard.ts'
 import type { Certificates } from '../../net/tls/certificates.ts'
-import type { AdapterHost, AdapterList, Replica } from './adapter.ts'
+import type { AdapterHost, AdapterList, ReplicaView } from './adapter.ts'
 import { credentialsOf, type Login } from './login.ts'
 import { MemoryBudget } from './memory-budget.ts'
 import { TcpServer } from './tcp-server.ts'
@@ -46,7 +46,7 @@ export interface NodeContext
   readonly config: NodeConfig
   readonly certificates: Certificates | undefined
   readonly access: Access
-  readonly replica: Replica
+  readonly replica: ReplicaView
   /** Connects an in-process SDK client on behalf of a remote client. */
   readonly connect: (options: Omit<ConnectOptions, 'servers'>, remote: RemoteClient) => Promise<Client>
   /** Resolves when the node serves clients. */

@@ -1,6 +1,6 @@
 /** The virtual hosts, queues and streams that the user of a request may see. */
 import { decodeName } from '../../../wire/model/name-escape.ts'
-import { missingRight } from '../../../wire/model/permissions.ts'
+import { missingPermission } from '../../../wire/model/permissions.ts'
 import {
   isConfinedToHosts,
   mayUseHost,
@@ -61,7 +61,7 @@ export class View {
     const { access, user } = this.#call
     const fullName = this.#namespaceOf(vhost).fullName(name)
     if (!this.observes && !access.may(user, 'queues', fullName)) {
-      throw notPermitted(missingRight(user.name, 'queues', fullName))
+      throw notPermitted(missingPermission(user.name, 'queues', fullName))
     }
     const stream = this.#machine.streamBrief(fullName)
     const summary = stream === undefined ? this.#machine.queueSummary(fullName) : summaryOfStream(stream)

@@ -3,14 +3,14 @@ import type { UserChanges, UserInfo, UserRights } from '../../../client/index.ts
 import { MeshError } from '../../../wire/errors.ts'
 import {
   covers,
-  includesRight,
-  isPatternRight,
+  includesPermission,
+  isPatternPermission,
   overlaps,
   type PatternRight,
-  type Right,
+  type Permission,
 } from '../../../wire/model/permissions.ts'
 
-export interface RightChanges {
+export interface PermissionChanges {
   readonly changes: UserChanges
   /** Warnings for the operator about the result. */
   readonly notes: readonly string[]
@@ -23,7 +23,7 @@ interface Patterns {
 }
 
 /** Throws MeshError Precondition if a denied pattern would still block a part of the requested permissions. */
-export function allow(user: UserInfo, requested: UserRights): RightChanges {
+export function allow(user: UserInfo, requested: UserRights): PermissionChanges {
   const changes = changesOf(user, requested, true, (right, { allowed, denied }, patterns) => {
     const left = denied.filter((each) => !patterns.some((pattern) => covers(pattern, each)))
     for (const each of left) {
@@ -38,7 +38,7 @@ export function allow(user: UserInfo, requested: UserRights): RightChanges {
 }
 
 /** Removes the allowed patterns that the denied ones cover. A pattern under a wider allowed one becomes an exception. */
-export function deny(user: UserInfo, requested: UserRights): RightChanges {
+export function deny(user: UserInfo, requested: UserRights): PermissionChanges {
   const notes: string[] = []
   const changes = changesOf(user, requested, false, (right, { allowed, denied }, patterns) => {
     const left = allowed.filter((each) => !patterns.some((pattern) => covers(pattern, each)))
@@ -48,10 +48,10 @@ export function deny(user: UserInfo, requested: UserRights): RightChanges {
     }
     return { allowed: left, denied: [...new Set([...denied, ...patterns.filter((each) => isGiven(left, each))])] }
   })
-  for (const right of (Object.keys(requested) as Right[]).filter((each) => !isPatternRight(each))) {
-    if (includesRight({ ...user.rights, ...changes.rights }, right)) {
+  for (const right of (Object.keys(requested) as Permission[]).filter((each) => !isPatternPermission(each))) {
+    if (includesPermission({ ...user.rights, ...changes.rights }, right)) {
       notes.push(`'${user.user}' still has the right '${right}', since 'manage' and 'admin' include it: deny these too`)
-    } else if (!includesRight(user.rights, right)) notes.push(`'${user.user}' had no right '${right}'`)
+    } else if (!includesPermission(user.rights, right)) notes.push(`'${user.user}' had no right '${right}'`)
   }
   return { changes, notes }
 }
@@ -65,7 +65,7 @@ function changesOf(
   const rights: Record<string, boolean | readonly string[]> = {}
   const exceptions: Record<string, readonly string[]> = {}
   for (const right of Object.keys(requested)) {
-    if (!isPatternRight(right)) {
+    if (!isPatternPermission(right)) {
       rights[right] = isGiven
       continue
     }

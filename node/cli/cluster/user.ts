@@ -8,9 +8,9 @@ import { rejectProblem } from '../../../wire/model/name-checks.ts'
 import {
   type PatternRight,
   type PlainRight,
-  patternRights,
-  plainRights,
-  rightProblem,
+  patternPermissions,
+  permissionProblem,
+  plainPermissions,
 } from '../../../wire/model/permissions.ts'
 import { QUOTAS, type Quota, type QuotaChanges, quotaNouns } from '../../../wire/model/quotas.ts'
 import { addSessionOptions, muteWarnings, type SessionOptions, withClient } from '../connect/connect.ts'
@@ -22,7 +22,7 @@ import { allow, deny } from './user-permissions.ts'
 
 const TOKEN_BYTES = 32
 
-type RightOptions = { readonly [R in PatternRight]?: readonly string[] } & { readonly [R in PlainRight]?: boolean }
+type PermissionOptions = { readonly [R in PatternRight]?: readonly string[] } & { readonly [R in PlainRight]?: boolean }
 
 /** `none` stands for null, which commander does not accept from a parser. */
 type QuotaOptions = { readonly [Q in Quota as `max${Capitalize<Q>}`]?: number | 'none' }
@@ -66,7 +66,7 @@ export function addUserCommands(program: Command): void {
     'after',
     example("meshmq user add billing --new-token main --queues 'billing.#' --subscribe 'orders.#'"),
   )
-  addSessionOptions(addQuotaOptions(addRightOptions(addSecretOptions(add)))).action(addUser)
+  addSessionOptions(addQuotaOptions(addPermissionOptions(addSecretOptions(add)))).action(addUser)
   const passwd = user
     .command('passwd')
     .description("change a user's password, tokens or access keys, or your own password")
@@ -80,8 +80,9 @@ export function addUserCommands(program: Command): void {
   for (const [name, text] of Object.entries({ allow: 'grant permissions', deny: 'revoke permissions' })) {
     const change = user.command(name).description(text).argument('<name>', 'name of the user')
     change.addHelpText('after', example(`meshmq user ${name} billing --publish 'invoices.*'`))
-    addSessionOptions(addRightOptions(change)).action((userName: string, options: RightOptions & SessionOptions) =>
-      changeRights(userName, options, name === 'allow'),
+    addSessionOptions(addPermissionOptions(change)).action(
+      (userName: string, options: PermissionOptions & SessionOptions) =>
+        changePermissions(userName, options, name === 'allow'),
     )
   }
   const quota = user.command('quota').description("limit a user's share of queues, connections, stores and more")
@@ -104,12 +105,12 @@ function addSecretOptions(command: Command): Command {
     .option('--access-key', 'generate an access key for SQS and SNS clients, and print it')
 }
 
-function addRightOptions(command: Command): Command {
+function addPermissionOptions(command: Command): Command {
   const collect = (pattern: string, former: readonly string[] = []) => [...former, pattern]
-  for (const right of Object.keys(patternRights) as PatternRight[]) {
+  for (const right of Object.keys(patternPermissions) as PatternRight[]) {
     command.option(`--${right} <pattern>`, texts[right], collect)
   }
-  for (const [right, text] of Object.entries(plainRights)) command.option(`--${right}`, text)
+  for (const [right, text] of Object.entries(plainPermissions)) command.option(`--${right}`, text)
   return command
 }
 
@@ -157,7 +158,7 @@ async function listUsers(options: SessionOptions & { readonly json?: boolean }):
   const rows = users.map((each) => {
     const { user, hasPassword, tokens, accessKeys = [] } = each
     const logins = [hasPassword ? 'yes' : 'no', tokens.join(' '), ...(hasKeys ? [accessKeys.join(' ')] : [])]
-    return [user, ...logins, describeRights(each), ...(hasQuotas ? [describeQuotas(each)] : [])].map(
+    return [user, ...logins, describePermissions(each), ...(hasQuotas ? [describeQuotas(each)] : [])].map(
       (cell) => cell || '-',
     )
   })
@@ -165,7 +166,7 @@ async function listUsers(options: SessionOptions & { readonly json?: boolean }):
   await printTable(['USER', ...logins, 'RIGHTS', ...(hasQuotas ? ['QUOTAS'] : [])], rows)
 }
 
-function describeRights({ rights, denied = {} }: UserInfo): string {
+function describePermissions({ rights, denied = {} }: UserInfo): string {
   const describe = (all: UserRights) => {
     const given = Object.entries(all).filter(([, value]) => value !== undefined && value !== false)
     return given.map(([right, value]) => (Array.isArray(value) ? `${right}=${value.join(',')}` : right))
@@ -180,7 +181,7 @@ function describeQuotas({ quotas = {}, usage }: UserInfo): string {
 
 async function addUser(
   name: string,
-  options: SecretOptions & RightOptions & QuotaOptions & SessionOptions,
+  options: SecretOptions & PermissionOptions & QuotaOptions & SessionOptions,
 ): Promise<void> {
   const changes = { ...(await secretsOf(options)), rights: rightsOf(options), quotas: quotasOf(options) }
   const key = await withClient(options, async (client) => {
@@ -231,14 +232,18 @@ async function setUser(
   return key
 }
 
-async function changeRights(name: string, options: RightOptions & SessionOptions, isGrant: boolean): Promise<void> {
+async function changePermissions(
+  name: string,
+  options: PermissionOptions & SessionOptions,
+  isGrant: boolean,
+): Promise<void> {
   const requested = rightsOf(options)
   if (Object.keys(requested).length === 0) {
-    const all = [...Object.keys(patternRights), ...Object.keys(plainRights)].map((right) => `--${right}`)
+    const all = [...Object.keys(patternPermissions), ...Object.keys(plainPermissions)].map((right) => `--${right}`)
     throw new MeshError('Validation', `name a permission: ${all.join(', ')}`)
   }
   for (const [right, value] of Object.entries(requested)) {
-    rejectProblem(rightProblem(right, value))
+    rejectProblem(permissionProblem(right, value))
   }
   await withClient(options, async (client) => {
     const { changes, notes } = (isGrant ? allow : deny)(await userNamed(client, name), requested)
@@ -273,8 +278,8 @@ async function secretsOf({
   return { password: await readNewPassword(newPasswordFile), tokens }
 }
 
-function rightsOf(options: RightOptions): UserRights {
-  const names = [...Object.keys(patternRights), ...Object.keys(plainRights)]
+function rightsOf(options: PermissionOptions): UserRights {
+  const names = [...Object.keys(patternPermissions), ...Object.keys(plainPermissions)]
   return Object.fromEntries(Object.entries(options).filter(([name]) => names.includes(name)))
 }
 

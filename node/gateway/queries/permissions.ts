@@ -6,7 +6,7 @@ import { DEAD_LETTERS, type Machine, type MessageCopy, type QueueStats } from '.
 import type { ClientSession } from '../client-session.ts'
 
 /** Evaluates the current rights and state on each call. */
-export class QueryRights {
+export class QueryPermissions {
   readonly #session: ClientSession
   readonly #machine: Machine
 

@@ -28,7 +28,7 @@ import type {
   QueueStats,
 } from '../../machine/index.ts'
 import type { BodyReader } from '../../replica/body-reader.ts'
-import type { Group } from '../../replica/replica.ts'
+import type { Replica } from '../../replica/replica.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
 import type { ClientSession, QueryHandler } from '../client-session.ts'
 import { Keyspace } from '../redis/keyspace.ts'
@@ -44,7 +44,7 @@ import { locateMessages } from './locate.ts'
 import type { MessageSource } from './message-source.ts'
 import { PartitionReads } from './partition-reads.ts'
 import { PEEK_MESSAGES_MAX, readPeeked } from './peek.ts'
-import { QueryRights } from './permissions.ts'
+import { QueryPermissions } from './permissions.ts'
 import { listSchedules, nextRuns } from './schedules.ts'
 import { noSuchStreamError, StreamReads } from './stream-reads.ts'
 import { findUnread, withStreams } from './unread/find.ts'
@@ -102,7 +102,7 @@ export class Queries implements QueryHandler {
   readonly jobs: JobWaits
   readonly #jobReads: JobReads
   readonly #source: MessageSource
-  readonly #group: Pick<Group, 'machine' | 'barrier' | 'wallNow' | 'isAlone'>
+  readonly #group: Pick<Replica, 'machine' | 'barrier' | 'wallNow' | 'isAlone'>
   readonly #bodies: BodyReader
   readonly #listings: Listings
   readonly #node: QueriesNode
@@ -117,7 +117,7 @@ export class Queries implements QueryHandler {
   readonly #readings = new WeakMap<ClientSession, Promise<unknown>>()
 
   constructor(
-    group: Pick<Group, 'machine' | 'barrier' | 'wallNow' | 'isAlone'>,
+    group: Pick<Replica, 'machine' | 'barrier' | 'wallNow' | 'isAlone'>,
     bodies: BodyReader,
     listings: Listings,
     node: QueriesNode,
@@ -143,7 +143,7 @@ export class Queries implements QueryHandler {
 
   answer(session: ClientSession, query: Query): void {
     try {
-      this.#rightsFor(session, query)
+      this.#permissionsFor(session, query)
     } catch (error) {
       if ((error as MeshError).code === 'Forbidden') this.#audit.forbidden(session, query)
       return refuse(session, query, error as MeshError)
@@ -182,8 +182,8 @@ export class Queries implements QueryHandler {
   }
 
   /** Throws if the user lacks the right. A query is checked again when it runs, since queues and rights may change. */
-  #rightsFor(session: ClientSession, query: Query): QueryRights {
-    const rights = new QueryRights(session, this.#group.machine)
+  #permissionsFor(session: ClientSession, query: Query): QueryPermissions {
+    const rights = new QueryPermissions(session, this.#group.machine)
     rights.check(query)
     return rights
   }
@@ -191,7 +191,7 @@ export class Queries implements QueryHandler {
   /** Selects the messages that the query asks for and that its user may read. Throws as `#rightsFor` does. */
   #filterFor(session: ClientSession, query: Query): DeadLetterFilter {
     const { name = '', origin, reason } = query
-    const rights = this.#rightsFor(session, query)
+    const rights = this.#permissionsFor(session, query)
     if (rights.reads(name)) return { origin, reason }
     return { origin, reason, isVisible: ({ queue, owner }) => rights.seesOrigin(queue, owner) }
   }
@@ -228,36 +228,36 @@ export class Queries implements QueryHandler {
         }
       case 'inFlight':
         return async () => {
-          this.#rightsFor(session, query)
+          this.#permissionsFor(session, query)
           const holdings = this.#group.machine.inFlight(name, Math.min(max, HELD_MESSAGES_MAX))
           if (holdings === undefined) throw noQueue(name)
           return await readHeld(this.#bodies, holdings)
         }
       case 'readStream':
         return async () => {
-          this.#rightsFor(session, query)
+          this.#permissionsFor(session, query)
           return await this.streams.read(name, query.cursor!)
         }
       case 'storeValue':
         return async () => {
-          this.#rightsFor(session, query)
+          this.#permissionsFor(session, query)
           return await this.streams.storedValue(name, query.key ?? '')
         }
       case 'stream':
         if (query.timeMs === undefined) return undefined
         return async () => {
-          this.#rightsFor(session, query)
+          this.#permissionsFor(session, query)
           return await this.streams.infoAt(name, query.timeMs!)
         }
       case 'job':
       case 'jobs':
         return async () => {
-          this.#rightsFor(session, query)
+          this.#permissionsFor(session, query)
           return await this.#jobReads.read(query, outcome)
         }
       case 'queuePage':
         return async () => {
-          const rights = this.#rightsFor(session, query)
+          const rights = this.#permissionsFor(session, query)
           return await this.#listings.queuePage(query, (queue) => rights.seesQueue(queue))
         }
       case 'connections':
@@ -265,7 +265,7 @@ export class Queries implements QueryHandler {
       case 'find':
         if (message === undefined) return undefined
         return async () => {
-          const rights = this.#rightsFor(session, query)
+          const rights = this.#permissionsFor(session, query)
           const isVisible = session.may('observe') ? undefined : (copy: MessageCopy) => rights.seesCopy(copy)
           const seesQueue = (queue: string) => rights.seesQueue(queue)
           if (query.unread === true) return await findUnread(this.#source, query, seesQueue)
@@ -316,7 +316,7 @@ export class Queries implements QueryHandler {
 
   #valueOf(session: ClientSession, query: Query): unknown {
     const { what, name = '', max = 1, exchange, headers } = query
-    const rights = this.#rightsFor(session, query)
+    const rights = this.#permissionsFor(session, query)
     const { machine } = this.#group
     switch (what) {
       case 'queue': {
@@ -417,7 +417,7 @@ function listOf(listed: Iterable<Listed>, query: Query): unknown {
   return isPaged(query) ? { rows } : rows
 }
 
-function* queueRows(machine: Machine, rights: QueryRights, after = ''): Iterable<Listed> {
+function* queueRows(machine: Machine, rights: QueryPermissions, after = ''): Iterable<Listed> {
   for (const name of machine.queueNames()) {
     if (name <= after || !rights.seesQueue(name)) continue
     const row = machine.queueStats(name)!
@@ -428,7 +428,7 @@ function* queueRows(machine: Machine, rights: QueryRights, after = ''): Iterable
   }
 }
 
-function* exchangeRows(machine: Machine, rights: QueryRights, after = ''): Iterable<Listed> {
+function* exchangeRows(machine: Machine, rights: QueryPermissions, after = ''): Iterable<Listed> {
   for (const row of machine.exchanges(after)) {
     if (!rights.seesExchange(row.exchange)) continue
     const bindings = row.bindings.filter(({ queue }) => queue === undefined || !rights.isHidden(queue))
@@ -439,7 +439,7 @@ function* exchangeRows(machine: Machine, rights: QueryRights, after = ''): Itera
 }
 
 /** A row has all streams of one group, so that a page ends between two groups. */
-function* consumerGroupRows(machine: Machine, rights: QueryRights, { name, after }: Query): Iterable<Listed> {
+function* consumerGroupRows(machine: Machine, rights: QueryPermissions, { name, after }: Query): Iterable<Listed> {
   for (const all of machine.consumerGroupStats(after, name || undefined)) {
     const row = all.filter(({ group, stream }) => rights.seesOffsets(group, stream))
     let bytes = 0

@@ -6,7 +6,7 @@ import type { Clock } from '../../../raft/index.ts'
 import type { HistoryRow, QueueRates } from '../../../wire/frames/session.ts'
 import { inSlices } from '../../base/time-slice.ts'
 import type { Machine, QueueSummary } from '../../machine/index.ts'
-import type { Group } from '../../replica/replica.ts'
+import type { Replica } from '../../replica/replica.ts'
 import type { Traffic } from '../traffic.ts'
 import { type Counters, keepRow, perSecond, ratesBetween, SAMPLE_MS } from './history-rows.ts'
 import { QueueHistories } from './queue-histories.ts'
@@ -14,7 +14,7 @@ import { QueueHistories } from './queue-histories.ts'
 export interface RateHistoryOptions {
   readonly clock: Clock
   readonly wallNow: () => number
-  readonly group: Pick<Group, 'machine' | 'registered'>
+  readonly group: Pick<Replica, 'machine' | 'registered'>
   readonly traffic: Pick<Traffic, 'deadLettered'>
   /** Sockets of clients on this node. */
   readonly connections: () => number

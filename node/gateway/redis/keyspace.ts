@@ -1,8 +1,8 @@
 /** Serves the keyspace to the adapters of this node: the results of their pipelines, reads, and the bodies of messages. */
 import { MeshError } from '../../../wire/errors.ts'
-import type { Transaction } from '../../../wire/redis/operations.ts'
-import type { Entry, EntryRun, LogRange, Need, PipelineResult } from '../../../wire/redis/results.ts'
-import type { KeyspaceView, Machine, Segment } from '../../machine/index.ts'
+import type { RedisTransaction } from '../../../wire/redis/operations.ts'
+import type { Entry, EntryRange, LogRange, Need, PipelineResult } from '../../../wire/redis/results.ts'
+import type { KeyspaceView, Machine, StreamSegment } from '../../machine/index.ts'
 import { StreamBodies, type StreamBodiesOptions } from '../queries/stream-bodies.ts'
 import type { StreamReads } from '../queries/stream-reads.ts'
 import { Pins } from './pins.ts'
@@ -39,7 +39,7 @@ export class Keyspace {
     return this.#group.machine.keyspace
   }
 
-  read(session: number, transactions: readonly Transaction[]): PipelineResult | undefined {
+  read(session: number, transactions: readonly RedisTransaction[]): PipelineResult | undefined {
     const result = this.view.read(session, transactions, this.#group.wallNow())
     if (result !== undefined) this.pins.add(session, result)
     return result
@@ -89,7 +89,7 @@ export class Keyspace {
     return messages
   }
 
-  async entriesOf(runs: readonly EntryRun[], onBytes?: (bytes: number) => void): Promise<Entry[][]> {
+  async entriesOf(runs: readonly EntryRange[], onBytes?: (bytes: number) => void): Promise<Entry[][]> {
     const logged = await this.messagesAt(
       runs.flatMap(({ place }) => place ?? []),
       onBytes,
@@ -101,14 +101,14 @@ export class Keyspace {
         all.push(Array.from({ length: count }, (_, i) => ({ id: id! + BigInt(i), message: place && logged[taken++] })))
         continue
       }
-      const sealed = await this.#sealed.entries(segment as Segment, offset, count)
+      const sealed = await this.#sealed.entries(segment as StreamSegment, offset, count)
       for (const { message } of sealed) onBytes?.(message!.length)
       all.push(sealed)
     }
     return all
   }
 
-  async withIds(transaction: Transaction, needs: readonly Need[], attempt: number): Promise<Transaction> {
+  async withIds(transaction: RedisTransaction, needs: readonly Need[], attempt: number): Promise<RedisTransaction> {
     const sealed = new Map(transaction.sealed?.map((each) => [each.streamId, each]))
     for (const need of needs) {
       const { name, streamId } = need

@@ -3,11 +3,11 @@
  * entry or the next one may remove them from the state.
  */
 import type { LogRange, PipelineResult, Result } from '../../../wire/redis/results.ts'
-import { LiveMessages, type Segment } from '../../machine/index.ts'
+import { LiveMessages, type StreamSegment } from '../../machine/index.ts'
 
 export class Pins {
   readonly #results = new Map<number, PipelineResult[]>()
-  readonly #segments = new Set<readonly Segment[]>()
+  readonly #segments = new Set<readonly StreamSegment[]>()
 
   begin(session: number): void {
     this.#results.set(session, [])
@@ -22,7 +22,7 @@ export class Pins {
     this.#results.delete(session)
   }
 
-  async during<T>(segments: readonly Segment[], read: () => Promise<T>): Promise<T> {
+  async during<T>(segments: readonly StreamSegment[], read: () => Promise<T>): Promise<T> {
     this.#segments.add(segments)
     try {
       return await read()
@@ -37,7 +37,7 @@ export class Pins {
     const segments = new Set([...this.#segments].flat())
     for (const result of [...this.#results.values()].flat().flatMap(({ results }) => results.flat())) {
       for (const { index, position, count } of placesOf(result)) live.add(index, position, count)
-      if ('runs' in result) for (const { segment } of result.runs) if (segment) segments.add(segment as Segment)
+      if ('runs' in result) for (const { segment } of result.runs) if (segment) segments.add(segment as StreamSegment)
     }
     for (const segment of segments) live.segments.push(segment)
     return live.size + segments.size > 0 ? [live] : []

@@ -2,9 +2,9 @@
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
 import { idText } from '../../../wire/redis/entry-id.ts'
-import type { IdRun, SealedIds } from '../../../wire/redis/operations.ts'
+import type { IdRange, SealedIds } from '../../../wire/redis/operations.ts'
 import type { Entry, Need } from '../../../wire/redis/results.ts'
-import { idAt, type Segment } from '../../machine/index.ts'
+import { idAt, type StreamSegment } from '../../machine/index.ts'
 import type { StoredRun } from '../../streams/record.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
 
@@ -21,18 +21,18 @@ const BYTES_MAX = 2 * limits.returnedBytesMax
 
 export class SealedReads {
   readonly #reader: () => SegmentReader
-  readonly #isRemoved: (segment: Segment) => boolean
+  readonly #isRemoved: (segment: StreamSegment) => boolean
   /** Offsets by segment and id. Oldest first. */
   readonly #offsets = new Map<string, number>()
   /** The bytes of the messages of each run that a transaction has. */
-  readonly #bytes = new WeakMap<IdRun, number>()
+  readonly #bytes = new WeakMap<IdRange, number>()
 
-  constructor(reader: () => SegmentReader, isRemoved: (segment: Segment) => boolean) {
+  constructor(reader: () => SegmentReader, isRemoved: (segment: StreamSegment) => boolean) {
     this.#isRemoved = isRemoved
     this.#reader = reader
   }
 
-  async entries(segment: Segment, first: number, count: number): Promise<Entry[]> {
+  async entries(segment: StreamSegment, first: number, count: number): Promise<Entry[]> {
     const entries: Entry[] = []
     for await (const run of this.#runs(segment, first, first + count)) {
       const end = run.isMarker ? 0 : Math.min(first + count, run.offset + run.count)
@@ -46,7 +46,7 @@ export class SealedReads {
   }
 
   /** Returns `known` with what the need asks for. `attempt` counts the times that the machine has asked. */
-  async meet(need: Need, segments: readonly Segment[], known: SealedIds, attempt: number): Promise<SealedIds> {
+  async meet(need: Need, segments: readonly StreamSegment[], known: SealedIds, attempt: number): Promise<SealedIds> {
     if ('ids' in need) {
       const found = [...(await this.#offsetsOf(segments, need.ids))]
       return { ...known, offsets: known.offsets.concat(found.map(([id, offset]) => [idText(id), offset] as const)) }
@@ -61,7 +61,7 @@ export class SealedReads {
       if (segment.next <= need.offset || segment.first >= end || bytes >= bytesMax) continue
       for await (const run of this.#runs(segment, Math.max(need.offset, segment.first), Math.min(end, segment.next))) {
         if (runs.has(run.offset)) continue
-        const provided: IdRun = [run.offset, run.count, run.isMarker ? '' : idText(idAt(run, run.offset))]
+        const provided: IdRange = [run.offset, run.count, run.isMarker ? '' : idText(idAt(run, run.offset))]
         const size = run.messages!.reduce((sum, { length }) => sum + length, 0)
         runs.set(run.offset, provided)
         this.#bytes.set(provided, size)
@@ -74,7 +74,7 @@ export class SealedReads {
     return { ...known, runs: [...runs.values()].sort((a, b) => a[0] - b[0]), isFull }
   }
 
-  async #offsetsOf(segments: readonly Segment[], ids: readonly bigint[]): Promise<Map<bigint, number>> {
+  async #offsetsOf(segments: readonly StreamSegment[], ids: readonly bigint[]): Promise<Map<bigint, number>> {
     if (segments.length === 0) return new Map(ids.map((id) => [id, 0]))
     const [found, unknown] = [new Map<bigint, number>(), [] as bigint[]]
     for (const id of ids) {
@@ -94,7 +94,7 @@ export class SealedReads {
    * do not keep readers from the later ones.
    */
   async #search(
-    segments: readonly Segment[],
+    segments: readonly StreamSegment[],
     ids: readonly bigint[],
     [low, middle, high]: readonly [number, number, number],
     found: Map<bigint, number>,
@@ -123,7 +123,7 @@ export class SealedReads {
     await within(ids.slice(i), last.offset + last.count, high)
   }
 
-  async *#runs(segment: Segment, first: number, end: number): AsyncIterable<StoredRun> {
+  async *#runs(segment: StreamSegment, first: number, end: number): AsyncIterable<StoredRun> {
     const size = segment.bytes / (segment.next - segment.first)
     for (let offset = first; offset < end; ) {
       const bytes = Math.min(READ_BYTES_MAX, Math.ceil((end - offset) * (size + 128)))
@@ -140,7 +140,7 @@ export class SealedReads {
     }
   }
 
-  #remember(segment: Segment, id: bigint, offset: number): void {
+  #remember(segment: StreamSegment, id: bigint, offset: number): void {
     // Dropping half at a time is cheaper than finding the first key of a Map again and again.
     if (this.#offsets.size >= REMEMBERED_MAX) {
       for (const key of [...this.#offsets.keys()].slice(0, REMEMBERED_MAX / 2)) this.#offsets.delete(key)
@@ -150,6 +150,6 @@ export class SealedReads {
 }
 
 /** The name of a segment begins with the id of its stream. */
-function keyOf({ name }: Segment, id: bigint): string {
+function keyOf({ name }: StreamSegment, id: bigint): string {
   return `${name.slice(0, name.indexOf('-'))} ${id.toString(32)}`
 }

@@ -5,7 +5,7 @@
  */
 import { logHeader } from '../../../wire/frame.ts'
 import { auditOf } from '../commands/audit.ts'
-import { lackOfRight } from '../commands/permissions.ts'
+import { denyCommand } from '../commands/permissions.ts'
 import { invalid } from '../commands/result.ts'
 import { commandOf } from '../commands/table.ts'
 import { settleArrivals } from '../delivery/overflow.ts'
@@ -51,7 +51,7 @@ export function applyControl(
   const result =
     command === undefined
       ? invalid('no such command')
-      : (lackOfRight(context.state, session, fields) ?? command.apply(context, session, fields))
+      : (denyCommand(context.state, session, fields) ?? command.apply(context, session, fields))
   if (result === undefined) sendOutcome(context, to, { sequence })
   else retainOutcome(context, session, to, { sequence, ...result })
   if (context.afterOutcome !== undefined) context.effects.push(...context.afterOutcome)

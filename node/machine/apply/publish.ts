@@ -200,12 +200,12 @@ function publishRun(
   const routed = appendRoute(state, session, topicRoute, topic, attributes)
   if ('code' in routed) return reject(context, session, to, from, runEnd, routed)
   const { queues, target } = routed
-  const takers = countOf(routed)
+  const recipients = countOf(routed)
   const invalid = rejectionOf(state, routed, topic, attributes)
   // A full queue may reject this message and accept the next one. Delayed messages are not enqueued yet.
   const mayBeFull = mayReject(state, queues) && !isLater(state, attributes)
   const hasKeys = invalid === undefined && keepsKeys(routed)
-  const isPlain = !mayBeFull && invalid === undefined && takers === queues.length && routed.dedupScope === undefined
+  const isPlain = !mayBeFull && invalid === undefined && recipients === queues.length && routed.dedupScope === undefined
   const reportsPositions = session.reportsPositions && frame.hasDedupIds && target === undefined
   const isFast = isPlain && !reportsPositions && isFastPath(state, queues, attributes)
   const name = frame.hasDedupIds ? new DedupKey(dedupPrefix(routed, topic)) : undefined
@@ -241,7 +241,7 @@ function publishRun(
     if (taken > 0 && hasId && reportsPositions) {
       retainOutcome(context, session, to, { sequence: session.lastSequence + 1, result: positionOf(context, i) })
     }
-    context.routing -= state.rules.countsSplitRuns ? Math.max(runs, takers) : takers
+    context.routing -= state.rules.countsSplitRuns ? Math.max(runs, recipients) : recipients
     session.lastSequence += taken
     i += taken
     if (taken > 0 && hasId && retainsId(routed)) remember(state, session, name!, attributes!.dedupMs)

@@ -18,7 +18,7 @@ import { SETTLE_ROWS_EXTRA_MAX } from '../base/constants.ts'
 import { noteReport } from '../delivery/results.ts'
 import { unsuspend } from '../delivery/suspension.ts'
 import { REPORTS_AT } from '../entry/entry.ts'
-import { isHeld, type StaleRun, settleRun } from '../lifecycle/settle-run.ts'
+import { isHeld, type StaleRange, settleRun } from '../lifecycle/settle-run.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Attachment } from '../state/effect.ts'
 import { forgetSeen, isSequence, rejectFrame } from '../state/outcomes.ts'
@@ -40,7 +40,7 @@ export function applySettle(
     return
   }
   forgetSeen(context.state, session, logHeader.seen(view, at))
-  const stale: StaleRun[] = []
+  const stale: StaleRange[] = []
   let rowsLeft = session.open + SETTLE_ROWS_EXTRA_MAX
   let heldSinceMs = 0
   for (let i = 0; i < items; i++) {

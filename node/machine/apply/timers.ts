@@ -9,7 +9,7 @@
 import { Deque } from '../../../wire/collections/deque.ts'
 import { FEED_STALL_MS, FEED_WAIT_MS, TIMER_RUN_MAX } from '../base/constants.ts'
 import type { Timer, Timers } from '../base/timers.ts'
-import { expireLatest } from '../delivery/compaction.ts'
+import { expireCompacted } from '../delivery/compaction.ts'
 import { expire, routeDeferred } from '../delivery/dead-letters.ts'
 import { enqueueScheduled } from '../delivery/deliver-at.ts'
 import { endReservation, hasExpired, markDirty } from '../delivery/dispatch.ts'
@@ -90,7 +90,7 @@ const rules: { readonly [T in Due['type']]: (context: ApplyContext, due: DueOf<T
   popTimeout: ({ state }, { session }) => unblockPop(state, session),
   streamDelay: (context, { stream, clock }, most) => appendDue(context, stream, clock, most),
   streamAge: (context, { stream }, most) =>
-    stream.latest === undefined ? applyRetention(context.state, stream) : expireLatest(context, stream, most),
+    stream.latest === undefined ? applyRetention(context.state, stream) : expireCompacted(context, stream, most),
   producerExpiry: ({ state }, _due, most) => expireProducers(state, most),
   transactionTimeout: (context, { producer }) => raiseEpoch(context, producer),
   committedRelease: (context, _due, most) => releaseCommitted(context, most),

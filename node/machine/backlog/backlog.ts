@@ -17,9 +17,9 @@ import type { PerKeyRule } from '../../../wire/model/queue-settings.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import { SINGLE_MESSAGE_SCAN_MAX } from '../base/constants.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
-import { TakenDeadLetters } from '../sqs/state/dead-letters.ts'
+import { SqsDeadLetters } from '../sqs/state/dead-letters.ts'
 import { DeadLetterLists } from './dead-letter-lists.ts'
-import type { KeyGroup } from './key-queue.ts'
+import type { KeyQueue } from './key-queue.ts'
 import { isBefore } from './key-round-robin.ts'
 import { type CapturedKeyed, hasKey, KeyedMessages } from './keyed-messages.ts'
 import { expiresMs, isSuspect, type MessageMetadata, MOMENT_MS } from './message-metadata.ts'
@@ -71,7 +71,7 @@ export class Backlog {
   #ttl: QueueTtl | undefined
   /** Undefined if no message ever had a key. */
   #keyed: KeyedMessages | undefined
-  #takenDeadLetters: TakenDeadLetters | undefined
+  #sqsDeadLetters: SqsDeadLetters | undefined
   #rule: PerKeyRule = {}
   #waitingBytes = 0
   /** The last round-robin turn that was assigned. 0 while all messages are in one level, and so need no turns. */
@@ -248,13 +248,13 @@ export class Backlog {
 
   /** The dead letters, grouped by source queue. Undefined if there are none. */
   get deadLetters(): DeadLetterLists | undefined {
-    const [unkeyed, keyed] = [this.#defaultLevel.lists, this.#takenDeadLetters?.keyed]
+    const [unkeyed, keyed] = [this.#defaultLevel.lists, this.#sqsDeadLetters?.keyed]
     return (unkeyed ?? keyed) && new DeadLetterLists([unkeyed, keyed].filter((lists) => lists !== undefined))
   }
 
   /** Undefined if the queue never had a dead letter whose last failure was in a take. */
-  get takenDeadLetters(): TakenDeadLetters | undefined {
-    return this.#takenDeadLetters
+  get sqsDeadLetters(): SqsDeadLetters | undefined {
+    return this.#sqsDeadLetters
   }
 
   /**
@@ -411,7 +411,7 @@ export class Backlog {
     return this.#takeFrom(this.#oldestIn(this.#keyed?.oldestIdle)!, most)
   }
 
-  #takeFrom(source: PriorityLevel | KeyGroup, most: number): MessageRun {
+  #takeFrom(source: PriorityLevel | KeyQueue, most: number): MessageRun {
     const run =
       source instanceof PriorityLevel ? this.#count(source, source.take(most), -1) : this.#keyed!.drop(source, most)
     return this.#countBytes(run, -1)
@@ -431,7 +431,7 @@ export class Backlog {
   }
 
   /** Returns the priority level with the oldest message without a key, or `group` if its first message is older. */
-  #oldestIn(group: KeyGroup | undefined): PriorityLevel | KeyGroup | undefined {
+  #oldestIn(group: KeyQueue | undefined): PriorityLevel | KeyQueue | undefined {
     const level = this.#levels.length === 1 ? this.#firstLevel : this.#sortedLevels.oldest
     return group !== undefined && (level === undefined || byOrder(group.head, level.first!) < 0) ? group : level
   }
@@ -523,7 +523,7 @@ export class Backlog {
     }
     this.#suspects.clear()
     this.#keyed = this.#keyed?.cleared()
-    this.#takenDeadLetters = undefined
+    this.#sqsDeadLetters = undefined
     this.#waitingBytes = 0
   }
 
@@ -584,7 +584,7 @@ export class Backlog {
   }
 
   /** The keys in use, in the order in which they were first used. */
-  get keys(): Iterable<KeyGroup> {
+  get keys(): Iterable<KeyQueue> {
     return this.#keyed?.keys ?? []
   }
 
@@ -617,8 +617,8 @@ export class Backlog {
     this.#waitingBytes += change * run.count * metadata.bytes
     if (metadata.movedBackAt > 0) (hasKey(metadata) ? this.#keys() : this.#levelOf(run)).indexMovedBack(run, change)
     if (metadata.source !== undefined) {
-      this.#takenDeadLetters ??= new TakenDeadLetters()
-      this.#takenDeadLetters.update(run, change)
+      this.#sqsDeadLetters ??= new SqsDeadLetters()
+      this.#sqsDeadLetters.update(run, change)
     }
     return run
   }
@@ -682,7 +682,7 @@ function goesBefore(moved: MessageRun, next: MessageRun | undefined): boolean {
 }
 
 /** Whether the key is served before the messages without a key. `first` replaces the first of these. */
-function precedes(group: KeyGroup, level: PriorityLevel | undefined, first?: MessageRun): boolean {
+function precedes(group: KeyQueue, level: PriorityLevel | undefined, first?: MessageRun): boolean {
   if (level === undefined) return true
   if (group.priority !== level.priority) return group.priority > level.priority
   // Dead letters that do not keep their keys may have this key too, so the older one comes first.

@@ -9,15 +9,15 @@ import { byOrder, type MessageRun } from './order-key.ts'
 /**
  * The messages with one key. The group exists while it has messages, is busy, or has a rate limiter.
  *
- * Its messages that were moved back are in a second list, so that takes can pass them. That list is a `KeyGroup` too, but
+ * Its messages that were moved back are in a second list, so that takes can pass them. That list is a `KeyQueue` too, but
  * `busy`, `batched` and `limiter` are only in its `owner`.
  */
-export class KeyGroup {
+export class KeyQueue {
   readonly key: string
   /** The group of the key: this one, unless this is its `movedBack`. */
-  readonly owner: KeyGroup
+  readonly owner: KeyQueue
   /** Undefined if no ready message of the key was moved back. */
-  movedBack: KeyGroup | undefined
+  movedBack: KeyQueue | undefined
   /** Among keys with the same priority, the lowest turn is served next. 0: a message was requeued unhandled. */
   turn: number
   /** Number of messages that are in flight, wait for a retry, or are suspects. */
@@ -37,8 +37,8 @@ export class KeyGroup {
   lastRow = 0
   /** Links of the list of keys that were added in the order of their turns (key-round-robin.ts). */
   isInList = false
-  before: KeyGroup | undefined
-  after: KeyGroup | undefined
+  before: KeyQueue | undefined
+  after: KeyQueue | undefined
   /** Positions in the heaps that may contain the key. -1: not in that heap. */
   turnSlot = -1
   unorderedSlot = -1
@@ -48,14 +48,14 @@ export class KeyGroup {
   idleSlot = -1
   expirySlot = -1
 
-  constructor(key: string, turn: number, owner?: KeyGroup) {
+  constructor(key: string, turn: number, owner?: KeyQueue) {
     this.key = key
     this.owner = owner ?? this
     this.turn = turn
   }
 
   /** Of the two lists of the key, the one with the oldest message. */
-  get front(): KeyGroup {
+  get front(): KeyQueue {
     const { movedBack } = this
     return movedBack !== undefined && (this.length === 0 || byOrder(movedBack.head, this.head) < 0) ? movedBack : this
   }

@@ -5,19 +5,19 @@
  * time. Keys that are added out of order are in a heap.
  */
 import { Heap } from '../base/heap.ts'
-import type { KeyGroup } from './key-queue.ts'
+import type { KeyQueue } from './key-queue.ts'
 import { byOrder } from './order-key.ts'
 
 /** Two keys have the same turn only if both have turn 0. */
-export function isBefore(a: KeyGroup, b: KeyGroup): boolean {
+export function isBefore(a: KeyQueue, b: KeyQueue): boolean {
   return (b.priority - a.priority || a.turn - b.turn || byOrder(a.head, b.head)) < 0
 }
 
 export class KeyRoundRobin {
   /** The ends of the doubly linked list. */
-  #first: KeyGroup | undefined
-  #last: KeyGroup | undefined
-  readonly #heap = new Heap<KeyGroup>(
+  #first: KeyQueue | undefined
+  #last: KeyQueue | undefined
+  readonly #heap = new Heap<KeyQueue>(
     {
       of: ({ turnSlot }) => turnSlot,
       set(group, slot) {
@@ -28,14 +28,14 @@ export class KeyRoundRobin {
   )
 
   /** The key that comes next. */
-  get first(): KeyGroup | undefined {
+  get first(): KeyQueue | undefined {
     const { first } = this.#heap
     const next = this.#first
     return first === undefined || (next !== undefined && isBefore(next, first)) ? next : first
   }
 
   /** Adds the key unless it is present. A key must be removed before its sort order changes. */
-  put(group: KeyGroup): void {
+  put(group: KeyQueue): void {
     if (group.isInList || group.turnSlot >= 0) return
     const last = this.#last
     if (last !== undefined && !isBefore(last, group)) return this.#heap.put(group)
@@ -46,7 +46,7 @@ export class KeyRoundRobin {
     this.#last = group
   }
 
-  remove(group: KeyGroup): void {
+  remove(group: KeyQueue): void {
     if (group.turnSlot >= 0) this.#heap.remove(group)
     if (!group.isInList) return
     const { before, after } = group

@@ -2,7 +2,7 @@
  * The messages of a queue that have a key. Each key has its own list. A busy key delivers nothing, so its messages stay
  * in order, and dispatch never has to scan past them.
  *
- * Most keys have one run of messages at a time, so the first run is stored in the `KeyGroup`. The other runs share a
+ * Most keys have one run of messages at a time, so the first run is stored in the `KeyQueue`. The other runs share a
  * pool. Heaps order the rate-limited keys by their next check, and the messages with a TTL by their expiry.
  *
  * The round robin and the heaps by age hold the `front` list of each key. Takes that ignore the order of keys have their
@@ -16,7 +16,7 @@ import { UNORDERED_CONCURRENCY } from '../base/constants.ts'
 import { Heap } from '../base/heap.ts'
 import { InvariantError } from '../base/invariant-error.ts'
 import { RateLimiter } from '../base/rate-limiter.ts'
-import { KeyGroup } from './key-queue.ts'
+import { KeyQueue } from './key-queue.ts'
 import { isBefore, KeyRoundRobin } from './key-round-robin.ts'
 import { expiresMs, isSameMetadata, type MessageMetadata } from './message-metadata.ts'
 import { MessagePool, type PoolView, type RowTest } from './message-pool.ts'
@@ -77,12 +77,12 @@ function expiresBefore(a: MessageRun, b: MessageRun): boolean {
 }
 
 /** Whether the key has messages, and all of them are ready. */
-function isIdle({ length, owner }: KeyGroup): boolean {
+function isIdle({ length, owner }: KeyQueue): boolean {
   return length > 0 && owner.busy === 0
 }
 
 /** Whether a take that ignores the order of keys may get the first message of the key that was not moved back. */
-function hasUnordered({ length, busy }: KeyGroup): boolean {
+function hasUnordered({ length, busy }: KeyQueue): boolean {
   return length > 0 && busy < UNORDERED_CONCURRENCY
 }
 
@@ -92,7 +92,7 @@ function movedBackRank({ priority, movedBackAt }: MessageMetadata): number {
 }
 
 /** Whether the first ready message of a busy key was requeued from a batch, of which only later ones are in flight. */
-function hasRetry({ owner: { batched, busy }, head }: KeyGroup): boolean {
+function hasRetry({ owner: { batched, busy }, head }: KeyQueue): boolean {
   return batched?.length === busy && byOrder(head, batched[0]!) < 0
 }
 
@@ -103,17 +103,17 @@ function countBefore(runs: readonly MessageRun[], run: MessageRun): number {
 
 export class KeyedMessages {
   /** In the order in which the keys were first used. */
-  readonly #keys = new Map<string, KeyGroup>()
+  readonly #keys = new Map<string, KeyQueue>()
   readonly #pool = new MessagePool()
   #rule: PerKeyRule = {}
   #length = 0
   readonly #turns = new KeyRoundRobin()
   /** The keys for which `hasUnordered` holds, in round-robin order. Created when a take first needs it. */
-  #unordered: Heap<KeyGroup> | undefined
+  #unordered: Heap<KeyQueue> | undefined
   /** An index of the messages that were moved back, with `movedBackRank` as their due time. */
   readonly #movedBack = new SortedMessages()
   /** The busy keys for which `hasRetry` holds, in round-robin order. */
-  readonly #retries = new Heap<KeyGroup>(
+  readonly #retries = new Heap<KeyQueue>(
     {
       of: ({ retrySlot }) => retrySlot,
       set(group, slot) {
@@ -122,7 +122,7 @@ export class KeyedMessages {
     },
     isBefore,
   )
-  readonly #checks = new Heap<KeyGroup>(
+  readonly #checks = new Heap<KeyQueue>(
     {
       of: ({ checkSlot }) => checkSlot,
       set(group, slot) {
@@ -132,11 +132,11 @@ export class KeyedMessages {
     (a, b) => a.limiter!.checkMs < b.limiter!.checkMs || (a.limiter!.checkMs === b.limiter!.checkMs && a.key < b.key),
   )
   /** The keys by the age of their first messages. Created on the first lookup of the oldest message. */
-  #byAge: Heap<KeyGroup> | undefined
+  #byAge: Heap<KeyQueue> | undefined
   /** The same for keys that are not busy. Created when a move first needs it. */
-  #idleByAge: Heap<KeyGroup> | undefined
+  #idleByAge: Heap<KeyQueue> | undefined
   /** Keys whose first messages expire. */
-  readonly #expiringHeads = new Heap<KeyGroup>(
+  readonly #expiringHeads = new Heap<KeyQueue>(
     {
       of: ({ expirySlot }) => expirySlot,
       set(group, slot) {
@@ -163,12 +163,12 @@ export class KeyedMessages {
   }
 
   /** The key that is served next. Undefined if no key has a deliverable message. */
-  get next(): KeyGroup | undefined {
+  get next(): KeyQueue | undefined {
     return this.#turns.first
   }
 
   /** The same for a take that ignores the order of keys, among the messages that were not moved back. */
-  get nextUnordered(): KeyGroup | undefined {
+  get nextUnordered(): KeyQueue | undefined {
     this.#unordered ??= this.#sorted('unorderedSlot', this.#keys.values(), hasUnordered, isBefore)
     return this.#unordered.first
   }
@@ -186,7 +186,7 @@ export class KeyedMessages {
   }
 
   /** The busy key that a take with `retriesKeys` may be served from next. */
-  get nextRetry(): KeyGroup | undefined {
+  get nextRetry(): KeyQueue | undefined {
     return this.#retries.first
   }
 
@@ -196,31 +196,31 @@ export class KeyedMessages {
   }
 
   /** The key whose first message has waited for longest. */
-  get oldest(): KeyGroup | undefined {
+  get oldest(): KeyQueue | undefined {
     this.#byAge ??= this.#sortedByAge('ageSlot', ({ length }) => length > 0)
     return this.#byAge.first
   }
 
   /** The same among the keys that are not busy. */
-  get oldestIdle(): KeyGroup | undefined {
+  get oldestIdle(): KeyQueue | undefined {
     this.#idleByAge ??= this.#sortedByAge('idleSlot', isIdle)
     return this.#idleByAge.first
   }
 
-  #sortedByAge(field: 'ageSlot' | 'idleSlot', isIn: (group: KeyGroup) => boolean): Heap<KeyGroup> {
+  #sortedByAge(field: 'ageSlot' | 'idleSlot', isIn: (group: KeyQueue) => boolean): Heap<KeyQueue> {
     const fronts = Array.from(this.#keys.values(), ({ front }) => front)
     return this.#sorted(field, fronts, isIn, (a, b) => byOrder(a.head, b.head) < 0)
   }
 
   #sorted(
     field: 'ageSlot' | 'idleSlot' | 'unorderedSlot',
-    groups: Iterable<KeyGroup>,
-    isIn: (group: KeyGroup) => boolean,
-    isFirst: (a: KeyGroup, b: KeyGroup) => boolean,
-  ): Heap<KeyGroup> {
+    groups: Iterable<KeyQueue>,
+    isIn: (group: KeyQueue) => boolean,
+    isFirst: (a: KeyQueue, b: KeyQueue) => boolean,
+  ): Heap<KeyQueue> {
     const positions = {
-      of: (group: KeyGroup) => group[field],
-      set(group: KeyGroup, slot: number) {
+      of: (group: KeyQueue) => group[field],
+      set(group: KeyQueue, slot: number) {
         group[field] = slot
       },
     }
@@ -242,7 +242,7 @@ export class KeyedMessages {
   }
 
   /** In the order in which the keys were first used. */
-  get keys(): Iterable<KeyGroup> {
+  get keys(): Iterable<KeyQueue> {
     return this.#keys.values()
   }
 
@@ -288,13 +288,13 @@ export class KeyedMessages {
   }
 
   /** The key, if it has a ready message that its rate limit allows. It may be busy. */
-  readyGroup(key: string): KeyGroup | undefined {
+  readyGroup(key: string): KeyQueue | undefined {
     const group = this.#keys.get(key)?.front
     return group !== undefined && group.length > 0 && group.owner.limiter?.isThrottled !== true ? group : undefined
   }
 
   /** Whether a batch holds a message between this one and the first ready one of the key. */
-  hasBatchedAfter({ owner: { batched }, head }: KeyGroup, run: MessageRun): boolean {
+  hasBatchedAfter({ owner: { batched }, head }: KeyQueue, run: MessageRun): boolean {
     return batched !== undefined && countBefore(batched, head) > countBefore(batched, run)
   }
 
@@ -315,7 +315,7 @@ export class KeyedMessages {
   }
 
   /** Takes the first message of the key, which is busy from then on and has its next turn at `turn`. */
-  take(group: KeyGroup, turn: number, nowMs: number): MessageRun {
+  take(group: KeyQueue, turn: number, nowMs: number): MessageRun {
     const { head } = group
     this.#countTaken(group.owner, turn, nowMs)
     this.#removeHead(group, 1)
@@ -331,7 +331,7 @@ export class KeyedMessages {
     return run
   }
 
-  #countTaken(group: KeyGroup, turn: number, nowMs: number): void {
+  #countTaken(group: KeyQueue, turn: number, nowMs: number): void {
     const { rate } = this.#rule
     this.#turns.remove(group)
     group.turn = turn
@@ -344,7 +344,7 @@ export class KeyedMessages {
   }
 
   /** Removes the first message of the key, and those that follow it directly, at most `most`. */
-  drop(group: KeyGroup, most: number): MessageRun {
+  drop(group: KeyQueue, most: number): MessageRun {
     const { head } = group
     const count = Math.min(head.count, most)
     this.#removeHead(group, count)
@@ -368,7 +368,7 @@ export class KeyedMessages {
     return this.#findIn(group, wanted) ?? this.#findIn(group?.movedBack, wanted)
   }
 
-  #findIn(group: KeyGroup | undefined, wanted: MessageRun): Found | undefined {
+  #findIn(group: KeyQueue | undefined, wanted: MessageRun): Found | undefined {
     if (group === undefined || group.length === 0) return undefined
     const row = isBehind(wanted, group.head) ? this.#rowAt(group, wanted) : 0
     const whole = row === 0 ? group.head : this.#pool.runAt(row)
@@ -381,7 +381,7 @@ export class KeyedMessages {
    * index. So the walk begins at the nearest of its rows in a sample of the pool, and passes about `SAMPLED_ROWS` rows.
    * Replicas sample different rows, and get the same result.
    */
-  #rowAt(group: KeyGroup, wanted: MessageRun): number {
+  #rowAt(group: KeyQueue, wanted: MessageRun): number {
     const pool = this.#pool
     let row = group.firstRow
     for (let first = 1; group.length > SAMPLED_ROWS && first + SAMPLED_ROWS <= pool.end; first += SAMPLED_ROWS) {
@@ -396,7 +396,7 @@ export class KeyedMessages {
   }
 
   /** Removes a message of the run `whole`, which is in the row, or is the first run if `row` is 0. */
-  #removeInside(group: KeyGroup, row: number, whole: MessageRun, message: MessageRun): void {
+  #removeInside(group: KeyQueue, row: number, whole: MessageRun, message: MessageRun): void {
     const rest = runsAround(whole, message)
     // The parts go behind the run, which is then removed as a whole.
     for (const part of rest.toReversed()) this.#insert(group, part, row)
@@ -483,8 +483,8 @@ export class KeyedMessages {
   }
 
   /** Adds a key without messages. */
-  addKey(key: string, turn: number, limiter?: RateLimiter): KeyGroup {
-    const group = new KeyGroup(key, turn)
+  addKey(key: string, turn: number, limiter?: RateLimiter): KeyQueue {
+    const group = new KeyQueue(key, turn)
     group.limiter = limiter
     this.#keys.set(key, group)
     if (limiter !== undefined) this.#checks.put(group)
@@ -492,7 +492,7 @@ export class KeyedMessages {
   }
 
   /** Both lists of all keys. */
-  *#lists(): Iterable<KeyGroup> {
+  *#lists(): Iterable<KeyQueue> {
     for (const group of this.#keys.values()) {
       yield group
       if (group.movedBack !== undefined) yield group.movedBack
@@ -500,20 +500,20 @@ export class KeyedMessages {
   }
 
   /** The list that the messages belong to. If it is new, the caller must add them. */
-  #listOf({ metadata }: MessageRun): KeyGroup {
+  #listOf({ metadata }: MessageRun): KeyQueue {
     const group = this.#known(metadata)
     if (metadata!.movedBackAt === 0) return group
-    group.movedBack ??= new KeyGroup(group.key, group.turn, group)
+    group.movedBack ??= new KeyQueue(group.key, group.turn, group)
     return group.movedBack
   }
 
-  #known(metadata: MessageMetadata | undefined): KeyGroup {
+  #known(metadata: MessageMetadata | undefined): KeyQueue {
     const group = this.#keys.get(metadata!.key!)
     if (group === undefined) throw new InvariantError(`the key '${metadata!.key}' is not in use`)
     return group
   }
 
-  #check(group: KeyGroup, nowMs: number): void {
+  #check(group: KeyQueue, nowMs: number): void {
     const { rate } = this.#rule
     if (rate !== undefined) group.limiter!.check(rate, nowMs)
     if (rate === undefined || group.limiter!.bursts.length === 0) {
@@ -523,14 +523,14 @@ export class KeyedMessages {
     this.#changed(group)
   }
 
-  #append(group: KeyGroup, run: MessageRun): void {
+  #append(group: KeyQueue, run: MessageRun): void {
     if (group.length === 0) this.#begin(group, run)
     else this.#insert(group, run, group.lastRow)
     this.#count(group, run.count)
   }
 
   /** Makes the run the first one of the key. */
-  #begin(group: KeyGroup, head: MessageRun): void {
+  #begin(group: KeyQueue, head: MessageRun): void {
     // The order among the keys depends on the first message.
     this.#turns.remove(group)
     group.head = head
@@ -540,7 +540,7 @@ export class KeyedMessages {
   }
 
   /** Puts the messages into the pool, behind the row `before`, or behind the first run if `before` is 0. */
-  #insert(group: KeyGroup, run: MessageRun, before: number): void {
+  #insert(group: KeyQueue, run: MessageRun, before: number): void {
     const after = before === 0 ? group.firstRow : this.#pool.next(before)
     // Messages of one key mostly share one metadata object.
     const { metadata } = group.head
@@ -554,7 +554,7 @@ export class KeyedMessages {
   }
 
   /** Removes the first messages of the key, at most its first run. */
-  #removeHead(group: KeyGroup, count: number): void {
+  #removeHead(group: KeyQueue, count: number): void {
     const { head, firstRow } = group
     if (count < head.count) this.#begin(group, afterFirst(head, count))
     else if (firstRow !== 0) {
@@ -565,13 +565,13 @@ export class KeyedMessages {
   }
 
   /** Removes the first messages of the row. */
-  #removeRow(group: KeyGroup, row: number, run: MessageRun, count: number): void {
+  #removeRow(group: KeyQueue, row: number, run: MessageRun, count: number): void {
     if (count < run.count) this.#pool.write(row, afterFirst(run, count))
     else this.#freeRow(group, row)
     this.#count(group, -count)
   }
 
-  #freeRow(group: KeyGroup, row: number): void {
+  #freeRow(group: KeyQueue, row: number): void {
     const before = this.#pool.previous(row)
     const after = this.#pool.next(row)
     this.#expiringRows.remove(row)
@@ -582,14 +582,14 @@ export class KeyedMessages {
   }
 
   /** Changes the key's message count by `more`, which may be negative. */
-  #count(group: KeyGroup, more: number): void {
+  #count(group: KeyQueue, more: number): void {
     group.length += more
     this.#length += more
     this.#changed(group.owner)
   }
 
   /** Updates the key's membership in the round robin and the heaps. Deletes the key if it is unused. */
-  #changed(group: KeyGroup): void {
+  #changed(group: KeyQueue): void {
     const { concurrency = 1 } = this.#rule
     if (group.movedBack !== undefined) this.#leaveHeaps(group, group.movedBack)
     const { front } = group
@@ -611,7 +611,7 @@ export class KeyedMessages {
   }
 
   /** Removes both lists of a key from the heaps, since the other one may be in front now. Drops an empty second list. */
-  #leaveHeaps(group: KeyGroup, movedBack: KeyGroup): void {
+  #leaveHeaps(group: KeyQueue, movedBack: KeyQueue): void {
     for (const list of [group, movedBack]) {
       for (const heap of [this.#turns, this.#retries, this.#byAge, this.#idleByAge]) heap?.remove(list)
     }

@@ -45,7 +45,7 @@ export interface Transfer {
 export const NO_HOPS: Transfer = { hops: 0, copies: 1 }
 
 /** What a dead letter keeps from the queue in which a take had it. */
-export interface TakenSource {
+export interface DeadLetterSource {
   /** Its `copyId` in that queue, by which a receipt finds it. Empty: its dead-letter queue had too many of these. */
   readonly id: string
   /** Its key orders it among the dead letters too. */
@@ -91,7 +91,7 @@ export interface MessageMetadata {
   /** Takes get the message after those that were enqueued up to the entry with this index. 0: it was not moved back. */
   readonly movedBackAt: number
   /** Only for a dead letter whose last failure was in a take. A redrive or a move keeps its `id`. */
-  readonly source: TakenSource | undefined
+  readonly source: DeadLetterSource | undefined
 }
 
 /** A message with this many consumer crashes is a suspected poison message, and is delivered in isolation. */
@@ -133,12 +133,16 @@ export function withCrash(metadata = none): MessageMetadata {
   return internMetadata({ ...metadata, crashCount: metadata.crashCount + 1 })
 }
 
-export function withTake(metadata = none, wallMs: number): MessageMetadata {
+export function withSqsReceive(metadata = none, wallMs: number): MessageMetadata {
   return metadata.firstTakenMs > 0 ? metadata : { ...metadata, firstTakenMs: wallMs }
 }
 
 /** The metadata of a message that is dead-lettered. Its counters and TTL are reset for the new queue. */
-export function withDeadLetterRecord(metadata = none, record: DeadLetterRecord, source?: TakenSource): MessageMetadata {
+export function withDeadLetterRecord(
+  metadata = none,
+  record: DeadLetterRecord,
+  source?: DeadLetterSource,
+): MessageMetadata {
   const { firstTakenMs } = metadata
   return { ...none, ...keptFields(metadata), deaths: withRecord(record, metadata), isDead: true, firstTakenMs, source }
 }

@@ -124,7 +124,7 @@ export const MOVE_BACK_ATTEMPTS = 3
 export const UNORDERED_CONCURRENCY = 1000
 
 /** The deliveries of takes for up to this many messages are indexed (sqs/state/receives.ts). */
-export const INDEXED_TAKE_MAX = 10
+export const INDEXED_RECEIVE_MAX = 10
 
 /** A dead letter can be found by a receipt of its source queue if fewer such dead letters were ready when it came. */
 export const INDEXED_DEAD_LETTERS_MAX = 1_000_000
@@ -184,7 +184,7 @@ export const FEED_STALL_MS = 20_000
 
 /** How long a consumer group without members stays: with offsets, unless its last commit says otherwise, and without. */
 export const OFFSETS_KEPT_MS = 7 * 24 * 3_600_000
-export const EMPTY_CONSUMER_GROUP_KEPT_MS = 10 * 60_000
+export const EMPTY_KAFKA_GROUP_KEPT_MS = 10 * 60_000
 
 /** A rebalance that none of its static members has joined in time waits at least this much longer. */
 export const REJOIN_WAIT_MS_MIN = 1_000

@@ -3,11 +3,11 @@
  * still holds when it reconnects.
  */
 import { partitionPoint } from './binary-search.ts'
-export type Run = readonly [first: number, count: number]
-export type Runs = readonly Run[]
+export type Range = readonly [first: number, count: number]
+export type Ranges = readonly Range[]
 
 /** Whether a value that a client sent is a run of delivery numbers. */
-export function isRun(value: unknown): value is Run {
+export function isRun(value: unknown): value is Range {
   return Array.isArray(value) && value.length === 2 && isWhole(value[0], 1) && isWhole(value[1], 0)
 }
 
@@ -16,7 +16,7 @@ function isWhole(value: unknown, min: number): boolean {
 }
 
 /** Sorts and merges runs of positive integers. The runs may overlap, and may be empty. */
-export function normalizeRuns(runs: Runs): Runs {
+export function normalizeRuns(runs: Ranges): Ranges {
   const joined: [number, number][] = []
   for (const [first, count] of [...runs].sort((a, b) => a[0] - b[0])) {
     const last = joined.at(-1)
@@ -28,8 +28,8 @@ export function normalizeRuns(runs: Runs): Runs {
 }
 
 /** Returns the numbers that are in both sets, which must be normalized. */
-export function intersectRuns(a: Runs, b: Runs): Runs {
-  const both: Run[] = []
+export function intersectRuns(a: Ranges, b: Ranges): Ranges {
+  const both: Range[] = []
   for (let i = 0, j = 0; i < a.length && j < b.length; ) {
     const endA = a[i]![0] + a[i]![1]
     const endB = b[j]![0] + b[j]![1]
@@ -43,7 +43,7 @@ export function intersectRuns(a: Runs, b: Runs): Runs {
 }
 
 /** Whether a normalized set has the number. */
-export function holdsRun(runs: Runs, number: number): boolean {
+export function holdsRun(runs: Ranges, number: number): boolean {
   const run = runs[partitionPoint(runs.length, (i) => runs[i]![0] + runs[i]![1] <= number)]
   return run !== undefined && run[0] <= number
 }

@@ -185,13 +185,13 @@ export function ttlMsMaxOf(rules: Rules): number {
 }
 
 /** The limits that were lower before the rule `hasHigherLimits`. */
-const formerLimits = {
+const previousLimits = {
   consumerPrefetchMax: limits.prefetchMax,
   consumersPerSessionMax: 4096,
   exclusiveQueuesPerSessionMax: 1024,
   bindingsPerQueueMax: 1024,
 }
 
-export function limitOf(rules: Rules, name: keyof typeof formerLimits): number {
-  return (rules.hasHigherLimits ? limits : formerLimits)[name]
+export function limitOf(rules: Rules, name: keyof typeof previousLimits): number {
+  return (rules.hasHigherLimits ? limits : previousLimits)[name]
 }

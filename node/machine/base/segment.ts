@@ -14,7 +14,7 @@ export const ID_BYTES = 16
 export const MESSAGE_HEADER_BYTES = 4
 
 /** A segment that grows is replaced by another object, so checkpoints and effects share these. */
-export interface Segment {
+export interface StreamSegment {
   /** The name of its file. */
   readonly name: string
   /** The epoch of its stream. A restored cluster extends no segment of the former one, which may do so too. */

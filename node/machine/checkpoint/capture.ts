@@ -34,7 +34,7 @@ import { DedupRows } from './dedup-ids.ts'
 import { captureExchanges } from './exchanges.ts'
 import { CHECKPOINT_VERSION, inSectionOrder, Section } from './format.ts'
 import { captureGroups } from './groups.ts'
-import { captureConsumerGroups } from './kafka/groups.ts'
+import { captureKafkaGroups } from './kafka/groups.ts'
 import { captureProducers } from './kafka/producers.ts'
 import { MessageColumnWriter } from './message-columns.ts'
 import { captureKeyspace } from './redis.ts'
@@ -104,7 +104,7 @@ export class Capture {
       yield* this.#levelRows(),
       ...captureStreams(state, references),
       ...captureGroups(state),
-      ...(yield* captureConsumerGroups(state, steps)),
+      ...(yield* captureKafkaGroups(state, steps)),
       ...captureStreamKeys(state, references),
       ...captureProducers(state, references),
       ...(yield* captureKeyspace(state, steps)),

@@ -284,7 +284,7 @@ export const storedConsumers = stored<Consumer>()(
     reportsStarts: since(5, flag, false),
     isSuspended: since(5, flag, false),
     timedOutMs: since(5, real, Number.POSITIVE_INFINITY),
-    isTake: since(5, flag, false),
+    isSqsReceive: since(5, flag, false),
     batchesKeys: since(5, flag, false),
     retriesKeys: since(6, flag, false),
   },

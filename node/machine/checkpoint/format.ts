@@ -125,7 +125,7 @@ export const Section = {
   lists: 150,
   streamIds: 151,
   deletedSpans: 152,
-  readerGroups: 153,
+  redisGroups: 153,
   readerConsumers: 154,
   pendingEntries: 155,
   keyStates: 160,

@@ -1,5 +1,5 @@
 /** The cursors of groups in a checkpoint. Their queues are stored like all others. */
-import { addGroup, type State } from '../state/state.ts'
+import { addStreamGroup, type State } from '../state/state.ts'
 import { CheckpointFormatError, type ChunkReader, Section } from './format.ts'
 import { type Rows, TableRows } from './rows.ts'
 
@@ -37,7 +37,7 @@ export function restoreGroup(state: State, from: ChunkReader): void {
   if (queue === undefined || stream === undefined || queue.group !== undefined) {
     throw new CheckpointFormatError('a group lacks its queue or its stream')
   }
-  const { cursor } = addGroup(state, queue, stream)
+  const { cursor } = addStreamGroup(state, queue, stream)
   cursor.match = match === '' ? [] : match.split(SEPARATOR)
   for (const field of FIELDS) cursor[field] = from.number()
 }

@@ -3,7 +3,7 @@ import { idText, isIdText, readId } from '../../../wire/redis/entry-id.ts'
 import { listEnds } from '../../../wire/redis/operations.ts'
 import { blockPop } from '../redis/rules/blocked-pops.ts'
 import { keyStateOf, objectAt } from '../redis/rules/key-names.ts'
-import { type GroupConsumer, type PendingEntry, ReaderGroup } from '../redis/state/group.ts'
+import { type PendingEntry, type RedisConsumer, RedisGroup } from '../redis/state/group.ts'
 import type { Queue, State, Stream } from '../state/state.ts'
 import type { CaptureSteps, Capturing } from './capture-steps.ts'
 import { CheckpointFormatError, type ChunkReader, type ChunkWriter, Section } from './format.ts'
@@ -15,17 +15,17 @@ export function* captureKeyspace(state: State, steps: CaptureSteps): Capturing<R
   const lists = new TableRows(Section.lists, 2, 0, 1)
   const ids = new TableRows(Section.streamIds, 0, 0, 3)
   const deleted = new TableRows(Section.deletedSpans, 2, 0, 1)
-  const groups = new TableRows(Section.readerGroups, 1 + progressColumns(state).length, 0, 3)
+  const groups = new TableRows(Section.redisGroups, 1 + progressColumns(state).length, 0, 3)
   const consumers = new TableRows(Section.readerConsumers, 2, 0, 3)
   const pending: Rows[] = []
   yield* steps.each(queues.values(), ({ name, pushedAt, isTransient }) => {
     if (pushedAt !== undefined) lists.add([name], [listEnds.indexOf(pushedAt), Number(isTransient)])
   })
-  for (const { name, partitions, readerGroups } of streams.values()) {
+  for (const { name, partitions, redisGroups } of streams.values()) {
     const first = partitions[0]!
     if (first.lastId !== undefined) ids.add([name, idText(first.lastId), idText(first.maxDeletedId)], [])
     for (const span of first.deleted?.spans ?? []) deleted.add([name], span)
-    for (const group of readerGroups.values()) {
+    for (const group of redisGroups.values()) {
       groups.add(
         [name, group.name, idText(group.lastId)],
         [group.offset ?? Number.POSITIVE_INFINITY, ...progressColumns(state, group.progress)],
@@ -69,9 +69,9 @@ class PendingRows implements Rows {
   readonly #head: readonly string[]
   readonly #entries: readonly PendingEntry[]
   #row = 0
-  #consumer: GroupConsumer | undefined
+  #consumer: RedisConsumer | undefined
 
-  constructor(stream: string, { name, pending }: ReaderGroup) {
+  constructor(stream: string, { name, pending }: RedisGroup) {
     this.#head = [stream, name]
     this.#entries = pending.toArray()
   }
@@ -97,7 +97,7 @@ class PendingRows implements Rows {
 
 export function restorePendingEntries(state: State, rows: number, from: ChunkReader): void {
   const group = groupAt(state, from)
-  let consumer: GroupConsumer | undefined
+  let consumer: RedisConsumer | undefined
   for (let row = 0; row < rows; row++) {
     const name = from.text()
     consumer = present(name === '' ? consumer : group.consumers.get(name))
@@ -146,16 +146,16 @@ export const keyspaceSections: Partial<Record<number, (state: State, from: Chunk
     }
     partition.delete(first, end)
   },
-  [Section.readerGroups](state, from) {
-    const { readerGroups } = streamAt(state, from)
+  [Section.redisGroups](state, from) {
+    const { redisGroups } = streamAt(state, from)
     const name = from.text()
-    if (readerGroups.has(name)) throw new CheckpointFormatError('a reader group is there twice')
-    const group = new ReaderGroup(name, state.readerTotals)
+    if (redisGroups.has(name)) throw new CheckpointFormatError('a reader group is there twice')
+    const group = new RedisGroup(name, state.redisGroupTotals)
     group.lastId = idAt(from)
     const offset = from.number()
     group.offset = Number.isFinite(offset) ? offset : undefined
     group.progress = readProgress(state, from)
-    readerGroups.set(name, group)
+    redisGroups.set(name, group)
   },
   [Section.readerConsumers](state, from) {
     const [group, name] = [groupAt(state, from), from.text()]
@@ -168,8 +168,8 @@ function streamAt({ streams }: State, from: ChunkReader): Stream {
   return present(streams.get(from.text()))
 }
 
-function groupAt(state: State, from: ChunkReader): ReaderGroup {
-  return present(streamAt(state, from).readerGroups.get(from.text()))
+function groupAt(state: State, from: ChunkReader): RedisGroup {
+  return present(streamAt(state, from).redisGroups.get(from.text()))
 }
 
 function idAt(from: ChunkReader): bigint {

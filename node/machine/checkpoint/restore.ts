@@ -11,7 +11,7 @@ import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../../wire/machine-ve
 import { hasKey } from '../backlog/keyed-messages.ts'
 import { isBehind, type MessageRun } from '../backlog/order-key.ts'
 import { ATTEMPTS_MAX } from '../base/constants.ts'
-import type { Run } from '../base/ranges.ts'
+import type { Range } from '../base/ranges.ts'
 import { type Burst, RateLimiter } from '../base/rate-limiter.ts'
 import type { Timer } from '../base/timers.ts'
 import { restoreTtl } from '../delivery/ttl.ts'
@@ -54,7 +54,7 @@ import {
 } from './exchanges.ts'
 import { CHECKPOINT_VERSION, CheckpointFormatError, type ChunkReader, Section } from './format.ts'
 import { restoreGroup, restoreGroupOffset, restoreRemovedUnread, restoreUnmatchedUnread } from './groups.ts'
-import { restoreCommittedOffset, restoreConsumerGroup, restoreMember, restoreMemberProtocol } from './kafka/groups.ts'
+import { restoreCommittedOffset, restoreKafkaGroup, restoreMember, restoreMemberProtocol } from './kafka/groups.ts'
 import { producerSections, restoreTransactionRuns } from './kafka/producers.ts'
 import { MessageColumnReader, type MessageColumns } from './message-columns.ts'
 import { keyspaceSections, restorePendingEntries } from './redis.ts'
@@ -63,9 +63,9 @@ import { restoreSchedule } from './schedules.ts'
 import { restoreDefaults, restoreRetentionGrace, restoreStreamReader } from './sharing.ts'
 import { restoreStreamDeclaration } from './streams/declarations.ts'
 import {
+  restoreCompacted,
   restoreCompactedPartition,
   restoreKeyOffsets,
-  restoreLatest,
   restoreStreamConfig,
   restoreStreamKeys,
 } from './streams/keys.ts'
@@ -82,8 +82,8 @@ export class Restoration {
   readonly #sessions = new Map<number, Session>()
   readonly #queues = new Map<number, Queue>()
   readonly #consumers = new Map<number, Consumer>()
-  readonly #held = new Map<Consumer, Run[]>()
-  readonly #handedOver = new Map<Consumer, Run[]>()
+  readonly #held = new Map<Consumer, Range[]>()
+  readonly #handedOver = new Map<Consumer, Range[]>()
   /** For each queue, the bursts of its own rate limiter, then those of each of its keys. */
   readonly #bursts = new Map<Queue, Burst[][]>()
   /** Copies found in queues. */
@@ -103,7 +103,7 @@ export class Restoration {
       return restoreResults(this.state, known(this.#queues, from.integer()), rows, from, this.references)
     if (section === Section.keyed) return this.#keyed(rows, from)
     if (section === Section.keyOffsets) return restoreKeyOffsets(this.state, rows, from)
-    if (section === Section.latestMessages) return restoreLatest(this.state, this.references, rows, from)
+    if (section === Section.latestMessages) return restoreCompacted(this.state, this.references, rows, from)
     if (section === Section.streamDeadLetters) return this.#streamDeadLetters(rows, from)
     if (section === Section.streamRuns) return this.#streams.runs(rows, from)
     if (section === Section.delayedStreamRuns) return this.#streams.delayedRuns(rows, from)
@@ -218,7 +218,7 @@ export class Restoration {
       case Section.removedUnread:
         return restoreRemovedUnread(this.state, from)
       case Section.consumerGroups:
-        return restoreConsumerGroup(this.state, from)
+        return restoreKafkaGroup(this.state, from)
       case Section.consumerGroupMembers:
         return restoreMember(this.state, from)
       case Section.memberProtocols:
@@ -370,7 +370,7 @@ export class Restoration {
 
   #consumer(from: ChunkReader): void {
     const { id, prefetch, visibilityTimeoutMs, isReceive, isReturning, ...row } = storedConsumers.read(from, this.state)
-    const isDetached = row.isTake && row.session === this.state.detached.id
+    const isDetached = row.isSqsReceive && row.session === this.state.detached.id
     const session = isDetached ? this.state.detached : known(this.#sessions, row.session)
     const queue = known(this.#queues, row.queue)
     const consumer = new Consumer(id, session, queue, prefetch, visibilityTimeoutMs, isReceive)
@@ -383,7 +383,7 @@ export class Restoration {
     consumer.reportsStarts = row.reportsStarts
     consumer.isSuspended = row.isSuspended
     consumer.timedOutMs = row.timedOutMs
-    consumer.isTake = row.isTake
+    consumer.isSqsReceive = row.isSqsReceive
     consumer.batchesKeys = row.batchesKeys
     consumer.retriesKeys = row.retriesKeys
     consumer.requestId = row.requestId
@@ -391,7 +391,7 @@ export class Restoration {
     if (row.isActive) queue.active = consumer
     this.#setTimer(consumer.visibility, row.visibility)
     if (isReturning) {
-      const held: Run[] = []
+      const held: Range[] = []
       this.#held.set(consumer, held)
       consumer.held = held
       queue.returning++
@@ -443,8 +443,8 @@ export class Restoration {
     held.push([from.integer(), from.integer()])
   }
 
-  #handedOverOf(consumer: Consumer): Run[] {
-    const handedOver: Run[] = []
+  #handedOverOf(consumer: Consumer): Range[] {
+    const handedOver: Range[] = []
     this.#handedOver.set(consumer, handedOver)
     return handedOver
   }
@@ -492,7 +492,7 @@ export class Restoration {
       open.add(delivery, run, attempts, deadlineMs, startMs)
       if (queue.deleted) continue
       queue.backlog.hold(run)
-      if (consumer.isTake) indexDelivery(consumer, run)
+      if (consumer.isSqsReceive) indexDelivery(consumer, run)
     }
     session.open += rows
     if (channel !== undefined) {

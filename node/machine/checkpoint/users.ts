@@ -2,7 +2,12 @@
  * The users in a checkpoint, and the sessions that belong to them. Clusters without users have none of these sections.
  */
 
-import { type PatternRight, type PlainRight, patternRights, plainRights } from '../../../wire/model/permissions.ts'
+import {
+  type PatternRight,
+  type PlainRight,
+  patternPermissions,
+  plainPermissions,
+} from '../../../wire/model/permissions.ts'
 import { QUOTAS } from '../../../wire/model/quotas.ts'
 import type { Session, State } from '../state/state.ts'
 import type { StoredUser, Users } from '../state/users.ts'
@@ -10,8 +15,8 @@ import { CheckpointFormatError, type ChunkReader, Section } from './format.ts'
 import { type Rows, TableRows } from './rows.ts'
 
 /** Checkpoints store indexes into these lists. The index of a denied pattern is that of its right plus `DENIED`. */
-const PATTERN_RIGHTS = Object.keys(patternRights) as readonly PatternRight[]
-const PLAIN_RIGHTS = Object.keys(plainRights) as readonly PlainRight[]
+const PATTERN_RIGHTS = Object.keys(patternPermissions) as readonly PatternRight[]
+const PLAIN_RIGHTS = Object.keys(plainPermissions) as readonly PlainRight[]
 const DENIED = 64
 
 type Patterns = { [R in PatternRight]?: string[] }
@@ -125,7 +130,7 @@ export class UserRestoration {
   /** Call it after all rows are read. */
   finish(): void {
     const { users, queues, sessions } = this.#state
-    for (const [user, { rights, denied }] of this.#rights) users.setRights(user, rights, denied)
+    for (const [user, { rights, denied }] of this.#rights) users.setPermissions(user, rights, denied)
     for (const { creator } of queues.values()) users.queues.add(creator, 1)
     for (const { user, attached } of sessions.values()) if (attached !== undefined) users.connections.add(user, 1)
   }

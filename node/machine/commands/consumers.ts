@@ -1,7 +1,7 @@
 /** Commands that start and end consumers, including receives. */
 
 import { limits } from '../../../wire/limits.ts'
-import { isRun, normalizeRuns, type Runs } from '../base/ranges.ts'
+import { isRun, normalizeRuns, type Ranges } from '../base/ranges.ts'
 import { limitOf } from '../base/rules.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { type ConsumerOptions, endConsumer, retireConsumer, startConsumer, useChannel } from '../lifecycle/consumers.ts'
@@ -138,7 +138,7 @@ export function cancel(context: ApplyContext, session: Session, fields: Fields):
 }
 
 /** Returns undefined for anything that is not a list of runs [first, count]. */
-function readRuns(value: Value): Runs | undefined {
+function readRuns(value: Value): Ranges | undefined {
   if (!Array.isArray(value) || !value.every(isRun)) return undefined
   return normalizeRuns(value)
 }

@@ -16,7 +16,7 @@ import { applyRetention } from '../delivery/streams.ts'
 import { isFields, type Value } from '../entry/msgpack-reader.ts'
 import { applySettings } from '../lifecycle/apply-settings.ts'
 import { changeSettings } from '../lifecycle/queues.ts'
-import { lack } from '../routing/authorize.ts'
+import { deny } from '../routing/authorize.ts'
 import { isDefaultExchange } from '../routing/exchanges.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
@@ -162,7 +162,7 @@ export function mergeOnWrite(context: ApplyContext, session: Session, destinatio
   if (protocol === '' || !(route.queues.some(isShared) || route.streams?.some(isShared))) return
   const exchange = destinedExchange(destination)?.exchange
   if (exchange === undefined ? destinedQueue(destination) === undefined : !isDefaultExchange(state, exchange)) return
-  const mayChange = ({ name }: Queue | Stream) => context.commandWork > 0 && !lack(state, session, 'queues', name)
+  const mayChange = ({ name }: Queue | Stream) => context.commandWork > 0 && !deny(state, session, 'queues', name)
   for (const queue of route.queues) if (mayChange(queue)) mergeQueueDefaults(context, queue, protocol)
   // The SDK has no default retention.
   if (protocol === Protocol.sdk) return

@@ -13,7 +13,7 @@ import { exchangeNameProblem, patternProblem, queueNameProblem, routingKeyProble
 import { type ProtocolSettings, protocolProblem } from '../../../wire/model/queue-settings.ts'
 import { Namespace } from '../../../wire/model/virtual-host.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
-import { bind, lackOfBindings, unbindExchange as removeBinding, unbind } from '../lifecycle/queues.ts'
+import { bind, bindingLimitRejection, unbindExchange as removeBinding, unbind } from '../lifecycle/queues.ts'
 import { noSuchExchange } from '../routing/exchanges.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { weightProblem } from '../state/consistent-hash.ts'
@@ -151,7 +151,7 @@ export function bindExchange(context: ApplyContext, session: Session, fields: Fi
   const problem = conditionProblem(binding)
   if (problem !== undefined) return invalid(problem)
   if (!state.exchanges.has(binding)) {
-    const full = replaced.length > 0 ? undefined : lackOfBindings(state, to instanceof Exchange ? undefined : to)
+    const full = replaced.length > 0 ? undefined : bindingLimitRejection(state, to instanceof Exchange ? undefined : to)
     if (full !== undefined) return limitExceeded(full)
     state.exchanges.bind(binding)
     state.routes.clear()

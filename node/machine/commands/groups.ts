@@ -12,7 +12,7 @@ import { suspendBindings } from '../lifecycle/suspended-bindings.ts'
 import { unreadBy } from '../queries/groups.ts'
 import { identityOf } from '../queries/streams/streams.ts'
 import type { Rejection } from '../state/outcomes.ts'
-import { addGroup, type State, type Stream } from '../state/state.ts'
+import { addStreamGroup, type State, type Stream } from '../state/state.ts'
 import { configureQueue } from './queues.ts'
 import { invalid, limitExceeded, onQueue, precondition } from './result.ts'
 import { onStream } from './streams/streams.ts'
@@ -32,13 +32,13 @@ export const declareGroup = onStream((context, stream, session, fields) => {
   }
   const known = state.queues.get(name)
   if (known !== undefined && known.group?.stream !== stream) return precondition(`'${name}' is the name of a queue`)
-  const start = (known === undefined ? lackOfRoom(state, stream) : undefined) ?? offsetsOf(state, stream, fields)
+  const start = (known === undefined ? capacityRejection(state, stream) : undefined) ?? offsetsOf(state, stream, fields)
   if (known === undefined && 'code' in start) return start
   const rejection = configureQueue(context, session, { queue: name, settings })
   if (rejection !== undefined) return rejection
   // Taking over an exclusive group that is not durable deletes it, and makes a new queue.
   const queue = state.queues.get(name)!
-  const group = queue.group ?? addGroup(state, queue, stream)
+  const group = queue.group ?? addStreamGroup(state, queue, stream)
   const { cursor } = group
   suspendBindings(state, queue)
   if (queue !== known) cursor.offsets = 'code' in start ? known!.group!.cursor.offsets : start
@@ -81,7 +81,7 @@ function matchProblem(match: Value): string | undefined {
   return problems.find((problem) => problem !== undefined)
 }
 
-function lackOfRoom({ groups }: State, stream: Stream): Rejection | undefined {
+function capacityRejection({ groups }: State, stream: Stream): Rejection | undefined {
   if (groups.size >= limits.groupsMax) return limitExceeded(`there are ${limits.groupsMax} groups already`)
   const most = limits.groupsPerStreamMax
   return stream.groups.size < most ? undefined : limitExceeded(`the stream '${stream.name}' has ${most} groups already`)

@@ -11,7 +11,7 @@ import { isFields, type Value } from '../entry/msgpack-reader.ts'
 import { type Located, locate, promoteMessage, removeMessage } from '../lifecycle/single-messages.ts'
 import { removeUnread } from '../lifecycle/unread-messages.ts'
 import { recreateList } from '../redis/rules/recreate-list.ts'
-import { lackOfQueue, mayHaveDeadLettersOf } from '../routing/authorize.ts'
+import { denyQueue, mayHaveDeadLettersOf } from '../routing/authorize.ts'
 import { onlyFromStream } from '../routing/streams.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
@@ -84,7 +84,7 @@ function removeFromStream(state: State, { group }: Queue, handles: Value): numbe
 
 /** The user to whose dead letters a command on the queue is restricted. Empty: it may name any message. */
 function restrictedUser(state: State, session: Session, queue: Queue): string {
-  return lackOfQueue(state, session, queue.name) === undefined ? '' : session.user
+  return denyQueue(state, session, queue.name) === undefined ? '' : session.user
 }
 
 /**

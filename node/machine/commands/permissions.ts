@@ -13,12 +13,12 @@ import { DEAD_LETTERS } from '../delivery/dead-letters.ts'
 import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
 import { isWanted } from '../lifecycle/queues.ts'
 import {
+  deny,
+  denyInRoot,
+  denyQueue,
+  denySource,
   isOwn,
   isSubscription,
-  lack,
-  lackInRoot,
-  lackOfQueue,
-  lackOfSource,
   mayHaveDeadLettersOf,
 } from '../routing/authorize.ts'
 import type { Rejection } from '../state/outcomes.ts'
@@ -32,13 +32,13 @@ const useQueue: Need = (state, session, { queue }) => useOf(state, session, queu
 
 const useStream: Need = (state, session, { stream }) => {
   const isName = typeof stream === 'string' && streamNameProblem(stream) === undefined
-  return isName ? lack(state, session, 'queues', stream) : undefined
+  return isName ? deny(state, session, 'queues', stream) : undefined
 }
 
 const manageOrUseStream: Need = (state, session, fields) =>
-  lack(state, session, 'manage') && useStream(state, session, fields)
+  deny(state, session, 'manage') && useStream(state, session, fields)
 
-const useExchange: Need = (state, session, { exchange }) => lackOfExchange(state, session, exchange)
+const useExchange: Need = (state, session, { exchange }) => denyExchange(state, session, exchange)
 
 /**
  * A session may manage its exclusive queues. A subscription that ends deletes its queue, which may already have been
@@ -46,7 +46,7 @@ const useExchange: Need = (state, session, { exchange }) => lackOfExchange(state
  */
 const manageQueue: Need = (state, session, { queue }) => {
   const isFree = typeof queue === 'string' && (isOwn(state, session, queue) || isSubscription(state, queue))
-  return isFree ? undefined : lack(state, session, 'manage')
+  return isFree ? undefined : deny(state, session, 'manage')
 }
 
 const needs: Readonly<Record<ControlCommand['type'], Need>> = {
@@ -56,11 +56,11 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
     return isForItself ? undefined : useQueue(state, session, fields)
   },
   configureQueue: (state, session, fields) =>
-    useQueue(state, session, fields) ?? lackOfDeadLetterTarget(state, session, fields),
+    useQueue(state, session, fields) ?? denyDeadLetterTarget(state, session, fields),
   overrideSettings: (state, session, fields) =>
-    lack(state, session, 'manage') ??
-    lackOfDeadLetterTarget(state, session, fields) ??
-    lackOfOrigins(state, session, fields),
+    deny(state, session, 'manage') ??
+    denyDeadLetterTarget(state, session, fields) ??
+    denyOrigins(state, session, fields),
   deleteQueue: (state, session, fields) =>
     (sourceNames(state, fields.sources) ?? []).reduce(
       (rejection, name) => rejection ?? useOf(state, session, name),
@@ -74,8 +74,8 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   pauseQueue: manageQueue,
   resumeQueue: manageQueue,
   redrive: (state, session, fields) => {
-    const rejection = lackOfFullRedrive(state, session, fields)
-    return rejection !== undefined && state.rules.hasSelfService ? lackOfOwnRedrive(state, session, fields) : rejection
+    const rejection = denyFullRedrive(state, session, fields)
+    return rejection !== undefined && state.rules.hasSelfService ? denyOwnRedrive(state, session, fields) : rejection
   },
   move: (state, session, fields) => useQueue(state, session, fields) ?? useOf(state, session, fields.to),
   endRedrive: (state, session, fields) => {
@@ -83,10 +83,10 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
     return isItsOwn ? undefined : useQueue(state, session, fields)
   },
   // A user without the right to the queue may name the dead letters of its own queues. The commands check that.
-  removeMessages: lackOfOwnLetters,
-  promoteMessages: lackOfOwnLetters,
+  removeMessages: denyOwnDeadLetters,
+  promoteMessages: denyOwnDeadLetters,
   redriveMessages: (state, session, fields) =>
-    lackOfOwnLetters(state, session, fields) ?? useOf(state, session, fields.to),
+    denyOwnDeadLetters(state, session, fields) ?? useOf(state, session, fields.to),
   // These depend on the schedule's owner, and are checked in schedules.ts.
   setSchedule: nothing,
   removeSchedule: nothing,
@@ -106,7 +106,7 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   addToTransaction: nothing,
   commitInTransaction: nothing,
   endTransaction: nothing,
-  deleteStream: (state, session) => lack(state, session, 'manage'),
+  deleteStream: (state, session) => deny(state, session, 'manage'),
   declareGroup: (state, session, fields) =>
     useStream(state, session, fields) ?? needs.configureQueue(state, session, fields),
   // A seek reads the stream anew, which the right to one of its groups does not allow.
@@ -115,7 +115,7 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
     return useQueue(state, session, fields) ?? useStream(state, session, { stream })
   },
   bind: (state, session, fields) =>
-    useQueue(state, session, fields) ?? lackOfPattern(state, session, 'subscribe', fields),
+    useQueue(state, session, fields) ?? denyPattern(state, session, 'subscribe', fields),
   unbind: useQueue,
   // coordinator/ checks the right to the group, and to the stream of each offset.
   joinConsumerGroup: nothing,
@@ -125,17 +125,17 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   deleteOffsets: nothing,
   deleteConsumerGroup: nothing,
   declareExchange: (state, session, fields) =>
-    useExchange(state, session, fields) ?? lackOfTarget(state, session, fields.alternate, '#'),
+    useExchange(state, session, fields) ?? denyTarget(state, session, fields.alternate, '#'),
   configureExchange: useExchange,
   deleteExchange: useExchange,
-  bindExchange: lackOfBinding,
+  bindExchange: denyBinding,
   // Like `unbind`, it needs only the queue, so that a user can remove a binding whose source it may no longer read.
   unbindExchange: (state, session, fields) =>
     state.rules.hasSelfService && fields.queue !== undefined
       ? useQueue(state, session, fields)
-      : lackOfBinding(state, session, fields),
-  addVirtualHost: (state, session) => lack(state, session, 'admin'),
-  removeVirtualHost: (state, session) => lack(state, session, 'admin'),
+      : denyBinding(state, session, fields),
+  addVirtualHost: (state, session) => deny(state, session, 'admin'),
+  removeVirtualHost: (state, session) => deny(state, session, 'admin'),
   consume: useQueue,
   receive: useQueue,
   take: useQueue,
@@ -143,16 +143,16 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   reportPositions: nothing,
   cancel: nothing,
   limitChannel: nothing,
-  listen: (state, session, fields) => lackOfPattern(state, session, 'respond', fields),
+  listen: (state, session, fields) => denyPattern(state, session, 'respond', fields),
   unlisten: nothing,
   closeSession: nothing,
   setUser: (state, session, fields) =>
-    isOwnPassword(state, session, fields) ? undefined : lack(state, session, 'admin'),
-  removeUser: (state, session) => lack(state, session, 'admin'),
+    isOwnPassword(state, session, fields) ? undefined : deny(state, session, 'admin'),
+  removeUser: (state, session) => deny(state, session, 'admin'),
 }
 
 /** Says which right the session lacks for the command. */
-export function lackOfRight(state: State, session: Session, fields: Fields): Rejection | undefined {
+export function denyCommand(state: State, session: Session, fields: Fields): Rejection | undefined {
   if (session.user === '') return undefined
   return needs[fields.type as ControlCommand['type']](state, session, fields)
 }
@@ -165,31 +165,31 @@ export function keepsDeadLetters(state: State, name: string): boolean {
 
 /** The user to whose dead letters a permitted redrive is restricted. Empty: it takes all that its fields select. */
 export function redriveUser(state: State, session: Session, fields: Fields): string {
-  return lackOfFullRedrive(state, session, fields) === undefined ? '' : session.user
+  return denyFullRedrive(state, session, fields) === undefined ? '' : session.user
 }
 
 /** Says which right the session lacks to redrive dead letters whatever queues they came from. */
-function lackOfFullRedrive(state: State, session: Session, fields: Fields): Rejection | undefined {
+function denyFullRedrive(state: State, session: Session, fields: Fields): Rejection | undefined {
   const { to, origin } = fields
   const rejection = useQueue(state, session, fields)
   if (rejection !== undefined) return rejection
   // Without a target and an origin the messages go back to whatever queues they came from.
-  return to === undefined && origin === undefined ? lack(state, session, 'manage') : useOf(state, session, to ?? origin)
+  return to === undefined && origin === undefined ? deny(state, session, 'manage') : useOf(state, session, to ?? origin)
 }
 
 /** The same for a redrive that takes only the dead letters of the user's queues. */
-function lackOfOwnRedrive(state: State, session: Session, fields: Fields): Rejection | undefined {
+function denyOwnRedrive(state: State, session: Session, fields: Fields): Rejection | undefined {
   const { to, origin } = fields
-  const rejection = lackOfOwnLetters(state, session, fields) ?? useOf(state, session, to)
+  const rejection = denyOwnDeadLetters(state, session, fields) ?? useOf(state, session, to)
   if (rejection !== undefined || typeof origin !== 'string' || queueNameProblem(origin) !== undefined) return rejection
   if (mayHaveDeadLettersOf(state, session.user, origin)) return undefined
-  return lack(state, session, 'queues', origin) ?? exclusiveMessages(origin)
+  return deny(state, session, 'queues', origin) ?? exclusiveMessages(origin)
 }
 
 /** Says which right the session lacks to reach the dead letters of its user's queues in this queue. */
-function lackOfOwnLetters(state: State, session: Session, fields: Fields): Rejection | undefined {
+function denyOwnDeadLetters(state: State, session: Session, fields: Fields): Rejection | undefined {
   const { queue } = fields
-  const isOpen = typeof queue === 'string' && keepsDeadLetters(state, queue) && !lack(state, session, 'queues')
+  const isOpen = typeof queue === 'string' && keepsDeadLetters(state, queue) && !deny(state, session, 'queues')
   return isOpen ? undefined : useQueue(state, session, fields)
 }
 
@@ -209,82 +209,82 @@ function isOwnPassword({ rules, users }: State, session: Session, fields: Fields
  * Says which right an operator lacks for the queues whose dead letters are redirected. Otherwise `manage` would be
  * enough to route the messages of any queue to a place where the operator can read them.
  */
-function lackOfOrigins(state: State, session: Session, { queues: pattern, settings }: Fields): Rejection | undefined {
+function denyOrigins(state: State, session: Session, { queues: pattern, settings }: Fields): Rejection | undefined {
   const to = isFields(settings) ? settings.deadLetter : undefined
   if (!state.rules.protectsDeadLetterOrigins || to === undefined || to === null) return undefined
   if (typeof pattern !== 'string' || patternProblem(pattern) !== undefined) return undefined
   if (queueSettingProblem('deadLetter', to) !== undefined || (isFields(to) && 'drop' in to)) return undefined
   // With `false`, messages that fail too often go to the default dead-letter queue.
-  if (to === false && lack(state, session, 'queues', DEAD_LETTERS) !== undefined) return undefined
-  const rejection = lack(state, session, 'queues', pattern)
+  if (to === false && deny(state, session, 'queues', DEAD_LETTERS) !== undefined) return undefined
+  const rejection = deny(state, session, 'queues', pattern)
   if (rejection !== undefined || state.queues.get(pattern)?.owner === undefined) return rejection
   return mayHaveDeadLettersOf(state, session.user, pattern) ? undefined : exclusiveMessages(pattern)
 }
 
 function useOf(state: State, session: Session, queue: Value): Rejection | undefined {
   if (typeof queue !== 'string' || queueNameProblem(queue) !== undefined) return undefined
-  return lackOfQueue(state, session, queue)
+  return denyQueue(state, session, queue)
 }
 
 /** The names of exchanges need the same right as those of queues. */
-function lackOfExchange(state: State, session: Session, name: Value): Rejection | undefined {
+function denyExchange(state: State, session: Session, name: Value): Rejection | undefined {
   if (typeof name !== 'string' || exchangeNameProblem(name) !== undefined) return undefined
-  return lack(state, session, 'queues', name)
+  return deny(state, session, 'queues', name)
 }
 
 /**
  * Says which right the session lacks to bind the named exchange. Binding from `amq.topic` needs the right of a
  * subscriber, and binding to it that of a publisher.
  */
-function lackOfBinding(state: State, session: Session, fields: Fields): Rejection | undefined {
+function denyBinding(state: State, session: Session, fields: Fields): Rejection | undefined {
   const { exchange, toExchange, queue, key } = fields
   // The command rejects what is not valid.
   if (typeof exchange !== 'string' || exchangeNameProblem(exchange) !== undefined) return undefined
   if (typeof key !== 'string') return undefined
-  const from = lackOfSource(state, session, exchange, key)
+  const from = denySource(state, session, exchange, key)
   if (from !== undefined) return from
   const pattern = patternProblem(key) === undefined ? key : '#'
   const kind = state.exchanges.get(exchange)?.kind
   const passed = kind === 'topic' || kind === 'direct' ? pattern : '#'
-  return useOf(state, session, queue) ?? lackOfTarget(state, session, toExchange, passed)
+  return useOf(state, session, queue) ?? denyTarget(state, session, toExchange, passed)
 }
 
 /** Says which right the session lacks to route messages with keys that match the pattern to this exchange. */
-function lackOfTarget(state: State, session: Session, exchange: Value, pattern: string): Rejection | undefined {
+function denyTarget(state: State, session: Session, exchange: Value, pattern: string): Rejection | undefined {
   return exchange === TOPICS_EXCHANGE
-    ? lack(state, session, 'publish', pattern)
-    : lackOfExchange(state, session, exchange)
+    ? deny(state, session, 'publish', pattern)
+    : denyExchange(state, session, exchange)
 }
 
-function lackOfPattern(
+function denyPattern(
   state: State,
   session: Session,
   right: 'subscribe' | 'respond',
   { pattern }: Fields,
 ): Rejection | undefined {
   if (typeof pattern !== 'string' || patternProblem(pattern) !== undefined) return undefined
-  return lack(state, session, right, pattern)
+  return deny(state, session, right, pattern)
 }
 
 /** Says which right the session lacks for the dead-letter destination in the settings. */
-function lackOfDeadLetterTarget(state: State, session: Session, { settings }: Fields): Rejection | undefined {
+function denyDeadLetterTarget(state: State, session: Session, { settings }: Fields): Rejection | undefined {
   const to = isFields(settings) ? settings.deadLetter : undefined
   if (to === undefined || queueSettingProblem('deadLetter', to) !== undefined) return undefined
   if (!isFields(to)) return useOf(state, session, to)
   const { exchange, topic, key = '#' } = to
-  if (typeof topic === 'string') return lack(state, session, 'publish', topic)
+  if (typeof topic === 'string') return deny(state, session, 'publish', topic)
   // The dead letters of an AMQP queue keep their keys within `/`, so denied virtual hosts are out of their reach.
   const staysInRoot = key === '#' && isFields(settings) && isFields(settings.amqp)
-  if (staysInRoot && exchange === '') return lackInRoot(state, session, 'queues')
-  if (staysInRoot && exchange === TOPICS_EXCHANGE) return lackInRoot(state, session, 'publish')
-  if (exchange === '') return key === '#' ? lack(state, session, 'queues', '#') : useOf(state, session, key)
+  if (staysInRoot && exchange === '') return denyInRoot(state, session, 'queues')
+  if (staysInRoot && exchange === TOPICS_EXCHANGE) return denyInRoot(state, session, 'publish')
+  if (exchange === '') return key === '#' ? deny(state, session, 'queues', '#') : useOf(state, session, key)
   if (typeof exchange !== 'string') return undefined
   const host = state.exchanges.hostOfDefault(exchange)
   if (host !== undefined) {
     return key === '#'
-      ? lack(state, session, 'queues', allOf(host.prefix!))
+      ? deny(state, session, 'queues', allOf(host.prefix!))
       : useOf(state, session, host.fullName(String(key)))
   }
   const isTopic = exchange === TOPICS_EXCHANGE && typeof key === 'string' && patternProblem(key) === undefined
-  return lack(state, session, 'publish', isTopic ? key : exchange)
+  return deny(state, session, 'publish', isTopic ? key : exchange)
 }

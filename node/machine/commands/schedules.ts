@@ -6,8 +6,8 @@ import { type ScheduleDefinition, scheduleDefinitionProblem, scheduleIdProblem }
 import type { Fields } from '../entry/msgpack-reader.ts'
 import { keepList } from '../lifecycle/queue-expiry.ts'
 import { obstacleTo } from '../queries/schedules.ts'
-import { lack } from '../routing/authorize.ts'
-import { lackOfOwner } from '../routing/schedules.ts'
+import { deny } from '../routing/authorize.ts'
+import { denyOwner } from '../routing/schedules.ts'
 import { onlyFromStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
@@ -24,16 +24,16 @@ export function setSchedule(context: ApplyContext, session: Session, fields: Fie
   if (problem !== undefined) return invalid(problem)
   const definition = storedDefinition(fields as unknown as ScheduleDefinition)
   // An admin may name a user who does not exist yet, as an import of definitions does.
-  const forbidden = owner === session.user ? lackOfOwner(state, { definition, owner }) : lack(state, session, 'admin')
+  const forbidden = owner === session.user ? denyOwner(state, { definition, owner }) : deny(state, session, 'admin')
   if (forbidden !== undefined) return forbidden
   const known = state.schedules.get(definition.schedule)
   const isSame = known !== undefined && JSON.stringify(known.definition) === JSON.stringify(definition)
   // Every instance of a service may make the same call, as whatever user. That changes nothing while the owner has the
   // right to publish.
-  if (isSame && (known.owner === owner || (fields.owner === undefined && !lackOfOwner(state, known)))) return undefined
+  if (isSame && (known.owner === owner || (fields.owner === undefined && !denyOwner(state, known)))) return undefined
   const isAdded = owner === session.user && known?.owner !== owner
   const rejection =
-    lackOfSchedule(state, session, known) ??
+    denySchedule(state, session, known) ??
     queueRejection(state, definition) ??
     excessOf(state, definition, known) ??
     (isAdded ? quotaRejection(state, owner, 'schedules') : undefined)
@@ -51,7 +51,7 @@ export function removeSchedule({ state }: ApplyContext, session: Session, { sche
   const problem = scheduleIdProblem(name)
   if (problem !== undefined) return invalid(problem)
   const known = state.schedules.get(name as string)
-  const rejection = lackOfSchedule(state, session, known)
+  const rejection = denySchedule(state, session, known)
   if (rejection !== undefined) return rejection
   if (known !== undefined) state.schedules.delete(known)
   return { result: { count: Number(known !== undefined) } }
@@ -71,7 +71,7 @@ export function runSchedule(context: ApplyContext, session: Session, { schedule:
   if (problem !== undefined) return invalid(problem)
   const known = state.schedules.get(name as string)
   if (known === undefined) return { code: 'NotFound', message: `there is no schedule '${name}'` }
-  const rejection = lackOfSchedule(state, session, known) ?? obstacleTo(state, known, (cost) => (state.walked += cost))
+  const rejection = denySchedule(state, session, known) ?? obstacleTo(state, known, (cost) => (state.walked += cost))
   if (rejection !== undefined) return rejection
   if (known.requested >= limits.scheduleBacklogMax) {
     return limitExceeded(`${limits.scheduleBacklogMax} runs of the schedule '${name}' wait to be published already`)
@@ -87,8 +87,8 @@ function replace({ state, effects }: ApplyContext, schedule: Schedule): void {
 }
 
 /** Says which right the session lacks to change the schedule, if there is one. */
-function lackOfSchedule(state: State, session: Session, known: Schedule | undefined): Rejection | undefined {
-  const rejection = known === undefined || known.owner === session.user ? undefined : lack(state, session, 'manage')
+function denySchedule(state: State, session: Session, known: Schedule | undefined): Rejection | undefined {
+  const rejection = known === undefined || known.owner === session.user ? undefined : deny(state, session, 'manage')
   if (rejection === undefined) return undefined
   return {
     ...rejection,

@@ -9,7 +9,7 @@ import {
   deniedProblem,
   loginNameProblem,
   PASSWORD_HASH,
-  rightProblem,
+  permissionProblem,
   TOKEN_DIGEST,
   type UserRights,
   WRAPPED_PASSWORD_HASH,
@@ -55,7 +55,7 @@ export function setUser(context: ApplyContext, session: Session, fields: Fields)
     if (change === null) users.removeAccessKey(user, id)
     else users.addAccessKey(user, id)
   }
-  users.setRights(user, { ...user.rights, ...changes.rights }, { ...user.denied, ...changes.denied })
+  users.setPermissions(user, { ...user.rights, ...changes.rights }, { ...user.denied, ...changes.denied })
   user.quotas = withoutNulls({ ...user.quotas, ...changes.quotas })
   changed(context, name)
   return undefined
@@ -103,7 +103,7 @@ function readChanges({ rules }: State, fields: Fields): Changes | string {
   if (!isFields(accessKeys)) return 'the access keys are not a map'
   const problem =
     firstProblem(accessKeys, accessKeyProblem) ??
-    firstProblem(rights, rightProblem) ??
+    firstProblem(rights, permissionProblem) ??
     firstProblem(denied, deniedProblem) ??
     firstProblem(quotas, quotaProblem)
   return problem ?? { password, tokens: digests, accessKeys, rights, denied, quotas }

@@ -9,7 +9,7 @@ import type { MessageRun } from '../backlog/order-key.ts'
 import { messagePosition } from '../entry/entry.ts'
 import { keepLists } from '../redis/rules/key-names.ts'
 import { rememberedOf, type StoredDestination, storedDestinationOf } from '../routing/dead-letters.ts'
-import { isStored, type Takers } from '../routing/streams.ts'
+import { isStored, type Recipients } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { orderedIn } from '../state/priorities.ts'
@@ -31,7 +31,7 @@ export function capacityIn(state: State, queues: readonly Queue[]): number {
 }
 
 /** The same for all queues and streams of a route. */
-export function capacityOn(state: State, { queues, streams }: Takers, attributes?: CommonAttributes): number {
+export function capacityOn(state: State, { queues, streams }: Recipients, attributes?: CommonAttributes): number {
   const capacity = capacityIn(state, queues)
   if (streams === undefined || !isLater(state, attributes)) return capacity
   return Math.min(capacity, capacityInStreams(state, streams))
@@ -56,7 +56,7 @@ function unroutable(destination: string): string {
 }
 
 /** Returns the rejection for messages beyond `capacityOn`. */
-export function rejectionWhenFull(state: State, { queues, streams }: Takers): Rejection {
+export function rejectionWhenFull(state: State, { queues, streams }: Recipients): Rejection {
   if (streams !== undefined && capacityIn(state, queues) > 0) return tooManyDelayed
   const full = queues.find((queue) => queue.length >= limits.queueMessagesMax)
   const which =
@@ -72,15 +72,15 @@ export function rejectionWhenFull(state: State, { queues, streams }: Takers): Re
  */
 export function store(
   context: ApplyContext,
-  takers: Takers,
+  recipients: Recipients,
   published: PublishFrame,
   first: number,
   count: number,
   attributes: CommonAttributes | undefined,
 ): number {
   const { state } = context
-  const { queues, streams } = takers
-  countPublished(state, queues, count, isStored(takers))
+  const { queues, streams } = recipients
+  countPublished(state, queues, count, isStored(recipients))
   keepLists(state, queues)
   const plain = publishedRun(context, published, first, count)
   const known: { [M in StoredDestination]?: readonly Part[] } = {}
@@ -119,7 +119,11 @@ export function store(
  * the number. So does the capacity of streams for delayed messages, which assumes a run for each message: the others may
  * still fit afterwards.
  */
-export function storeMax(context: ApplyContext, { queues, streams }: Takers, attributes?: CommonAttributes): number {
+export function storeMax(
+  context: ApplyContext,
+  { queues, streams }: Recipients,
+  attributes?: CommonAttributes,
+): number {
   const { state } = context
   const isLimited = streams !== undefined && isLater(state, attributes)
   const most = (isLimited && capacityInStreams(state, streams)) || limits.frameMessagesMax
@@ -230,7 +234,7 @@ function metadataIn(
  */
 export function enqueueWhereNotFull(
   context: ApplyContext,
-  { queues, streams }: Takers,
+  { queues, streams }: Recipients,
   firstFull: Queue,
   published: PublishFrame,
   i: number,

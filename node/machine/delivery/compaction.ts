@@ -13,7 +13,7 @@ import {
 } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { State, Stream } from '../state/state.ts'
-import type { Latest, LatestMessage, LatestRow } from '../stream/compacted.ts'
+import type { CompactedMessage, CompactedMessages, CompactedRow } from '../stream/compacted.ts'
 import type { Envelope } from '../stream/envelope.ts'
 import type { Partition } from '../stream/partition.ts'
 
@@ -21,10 +21,10 @@ const NEVER = Number.POSITIVE_INFINITY
 /** The rows that one write may settle and drop. The timer does the rest. */
 const WRITE_WORK_MAX = 16
 
-export type Value = Omit<LatestMessage, 'offset' | 'key' | 'timeMs' | 'wallMs'>
+export type Value = Omit<CompactedMessage, 'offset' | 'key' | 'timeMs' | 'wallMs'>
 
 /** The topic stands for the key of a message that has none. */
-export function latestKeyOf({ key, topic }: Envelope): string {
+export function compactionKeyOf({ key, topic }: Envelope): string {
   return key ?? topic
 }
 
@@ -34,7 +34,7 @@ export function charactersMaxOf({ maxKeys }: Stream): number {
 }
 
 /** Gives the key a value, or deletes it. The limits are checked before (key-writes.ts). */
-export function putLatest(
+export function putCompacted(
   context: ApplyContext,
   stream: Stream,
   partition: Partition,
@@ -68,7 +68,7 @@ export function compact(context: ApplyContext, stream: Stream, partition: Partit
 }
 
 /** Does what is due in all partitions, for up to `most` rows. Returns their number. */
-export function expireLatest(context: ApplyContext, stream: Stream, most: number): number {
+export function expireCompacted(context: ApplyContext, stream: Stream, most: number): number {
   const { state } = context
   const { timers, timeMs } = state
   let [done, dueMs] = [0, NEVER]
@@ -76,7 +76,7 @@ export function expireLatest(context: ApplyContext, stream: Stream, most: number
     const latest = partition.latest!
     for (; done < most; done++) {
       const { first: expiring } = latest.expiring
-      if (expiring !== undefined && expiring.expiresMs <= timeMs) putLatest(context, stream, partition, expiring.key)
+      if (expiring !== undefined && expiring.expiresMs <= timeMs) putCompacted(context, stream, partition, expiring.key)
       else if (!step(state, stream, partition, timeMs)) break
     }
     dueMs = Math.min(dueMs, done === most ? timeMs : dueMsOf(state, stream, latest))
@@ -87,7 +87,7 @@ export function expireLatest(context: ApplyContext, stream: Stream, most: number
 }
 
 /** A value expires on time. Old rows are dropped in batches, since each check of an idle cluster takes a log entry. */
-export function dueMsOf({ timeMs }: State, { retention }: Stream, latest: Latest): number {
+export function dueMsOf({ timeMs }: State, { retention }: Stream, latest: CompactedMessages): number {
   const { expiring, oldestReplaced, oldestTombstone, oldestPending, rows } = latest
   const replacedMs = (oldestReplaced?.replacedMs ?? NEVER) + REPLACED_KEPT_MS
   const tombstoneMs = (oldestTombstone?.timeMs ?? NEVER) + TOMBSTONE_KEPT_MS
@@ -116,7 +116,7 @@ function step(state: State, stream: Stream, partition: Partition, nowMs = Number
 }
 
 /** Returns the oldest row if the retention does not keep it, and moves `first` behind it. */
-function removedRow({ retention }: Stream, latest: Latest, nowMs: number): LatestRow | undefined {
+function removedRow({ retention }: Stream, latest: CompactedMessages, nowMs: number): CompactedRow | undefined {
   const { first: row } = latest.rows
   if (row === undefined || row === latest.oldestPending) return undefined
   const isRemoved = row.timeMs + retention.ageMs <= nowMs || latest.bytes - row.bytes >= retention.bytes
@@ -125,7 +125,12 @@ function removedRow({ retention }: Stream, latest: Latest, nowMs: number): Lates
 }
 
 /** A replaced message or a tombstone that is old, or for which the limits leave no room. */
-function needlessRow({ streamTotals }: State, stream: Stream, latest: Latest, nowMs: number): LatestRow | undefined {
+function needlessRow(
+  { streamTotals }: State,
+  stream: Stream,
+  latest: CompactedMessages,
+  nowMs: number,
+): CompactedRow | undefined {
   const { oldestReplaced: replaced, oldestTombstone: tombstone } = latest
   const { compactedRows, compactedBytes, compactedReplaced } = streamTotals
   const hasTooManyKeys = stream.isCompacted
@@ -144,6 +149,6 @@ function needlessRow({ streamTotals }: State, stream: Stream, latest: Latest, no
 }
 
 /** Whether the rows of a store exceed its limits by more than `extra` keys of the greatest length. */
-function exceedsKeys(stream: Stream, { rows, characters }: Latest, extra: number): boolean {
+function exceedsKeys(stream: Stream, { rows, characters }: CompactedMessages, extra: number): boolean {
   return rows.size > stream.maxKeys + extra || characters > charactersMaxOf(stream) + extra * limits.nameBytesMax
 }

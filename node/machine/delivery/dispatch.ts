@@ -6,11 +6,11 @@
  * pending, since the requeued messages come first.
  */
 
-import { type DeadLetterRecord, isSuspect, type MessageMetadata, withTake } from '../backlog/message-metadata.ts'
+import { type DeadLetterRecord, isSuspect, type MessageMetadata, withSqsReceive } from '../backlog/message-metadata.ts'
 import { type MessageRun, withMetadata } from '../backlog/order-key.ts'
 import { ATTEMPTS_MAX } from '../base/constants.ts'
 import { idleListKeptMs } from '../redis/state/key-state.ts'
-import { detach, hasUnorderedTakes, takenRows } from '../sqs/rules/receive.ts'
+import { detach, hasUnorderedTakes, receivedRows } from '../sqs/rules/receive.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { advanceRing, joinRing, leaveRing, nextInRing, ringMembers } from '../state/consumer-ring.ts'
 import { countDelivered, rateCapacityOf, setThrottleTimer } from '../state/dispatch-policy.ts'
@@ -173,13 +173,13 @@ export function isDispatchable(state: State, queue: Queue): boolean {
   if (queue.isPaused) return false
   // Due messages that are not yet requeued come first, and expired messages must be removed first.
   if (backlog.returnsMs <= state.timeMs || (queue.expiry.slot >= 0 && backlog.expiresMs <= state.timeMs)) return false
-  const hasNext = backlog.hasNext || (retryingTake(queue) ?? unorderedTake(state, queue)) !== undefined
+  const hasNext = backlog.hasNext || (retryingReceive(queue) ?? unorderedTake(state, queue)) !== undefined
   if (candidate !== undefined && hasNext && rateCapacityOf(queue, state.timeMs) > 0) return true
   return backlog.suspects > 0 && (reserved === undefined ? candidate !== undefined : isIdle(reserved))
 }
 
 /** The take that would get a message which was requeued from a batch while later ones of its key are in flight. */
-function retryingTake({ takes, backlog, policy }: Queue): Consumer | undefined {
+function retryingReceive({ takes, backlog, policy }: Queue): Consumer | undefined {
   return takes !== undefined && backlog.hasRetry && policy?.singleActive !== true ? takes.retrying.first : undefined
 }
 
@@ -190,8 +190,8 @@ function unorderedTake(state: State, queue: Queue): Consumer | undefined {
 }
 
 /** Takes the next messages for the consumer, at most `most`. */
-function takeFor(state: State, { isTake, batchesKeys, queue }: Consumer, most: number): MessageRun {
-  if (!isTake) return queue.backlog.take(most, state.timeMs)
+function takeFor(state: State, { isSqsReceive, batchesKeys, queue }: Consumer, most: number): MessageRun {
+  if (!isSqsReceive) return queue.backlog.take(most, state.timeMs)
   return queue.backlog.takeDetached(most, state.timeMs, !batchesKeys && hasUnorderedTakes(state, queue))
 }
 
@@ -259,7 +259,7 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
   let capacity = rateCapacityOf(queue, state.timeMs)
   const mayExpire = queue.expiry.slot >= 0
   while (used < budget && capacity > 0 && !(mayExpire && hasExpired(state, queue))) {
-    const retrying = retryingTake(queue)
+    const retrying = retryingReceive(queue)
     const isRetry = retrying !== undefined && backlog.isRetryNext
     const isInTurn = !isRetry && backlog.hasNext
     const consumer = isInTurn ? nextConsumer(queue) : isRetry ? retrying : unorderedTake(state, queue)
@@ -324,8 +324,8 @@ function serve(context: ApplyContext, consumer: Consumer, count: number): void {
   leaveRing(consumer)
   context.state.waits.stop(consumer.wait!)
   const received = { type: 'received', to: currentAttachment(consumer.session)!, consumer: consumer.id, count } as const
-  context.effects.push(consumer.isTake ? { ...received, taken: takenRows(consumer) } : received)
-  if (!consumer.isTake) return
+  context.effects.push(consumer.isSqsReceive ? { ...received, taken: receivedRows(consumer) } : received)
+  if (!consumer.isSqsReceive) return
   detach(context.state, consumer)
   const { open, queue } = consumer
   if (queue.group !== undefined && open.metadataAt(open.endRow - 1)!.movedBackAt > 0) {
@@ -352,7 +352,7 @@ function deliver(state: State, batch: Batch, run: MessageRun, counts: Counts): n
   const { index, position, count, metadata } = run
   const attempt = Math.min(run.attempts + 1, ATTEMPTS_MAX)
   const startMs = state.rules.storesDeliveryTimes ? state.timeMs : 0
-  const held = consumer.isTake ? withMetadata(run, withTake(metadata, state.wallMs)) : run
+  const held = consumer.isSqsReceive ? withMetadata(run, withSqsReceive(metadata, state.wallMs)) : run
   consumer.open.add(consumer.nextDelivery, held, attempt, state.timeMs + consumer.visibilityTimeoutMs, startMs)
   consumer.nextDelivery += count
   if (metadata !== undefined) describeRows(batch, metadata, count)

@@ -11,7 +11,7 @@ import { type ErrorLocation, isSuspect, withCrash, withFailure } from '../backlo
 import { type MessageRun, partOf, withMetadata } from '../backlog/order-key.ts'
 import type { UnackedDeliveries } from '../backlog/unacked.ts'
 import { FAILURES_REPORTED } from '../base/constants.ts'
-import { holdsRun, type Runs } from '../base/ranges.ts'
+import { holdsRun, type Ranges } from '../base/ranges.ts'
 import { indexDelivery, movesBack, sourceOf } from '../sqs/rules/receive.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { type Consumer, type Queue, type State, settingOf } from '../state/state.ts'
@@ -89,7 +89,7 @@ export function removeDelivered(
 }
 
 /** Returns the end of the range of rows that are all in `handedOver`, or all outside it. */
-function sameGroupEnd(open: UnackedDeliveries, handedOver: Runs, firstRow: number, endRow: number): number {
+function sameGroupEnd(open: UnackedDeliveries, handedOver: Ranges, firstRow: number, endRow: number): number {
   const isFirst = holdsRun(handedOver, open.deliveryAt(firstRow))
   let row = firstRow + 1
   while (row < endRow && holdsRun(handedOver, open.deliveryAt(row)) === isFirst) row++
@@ -170,8 +170,8 @@ function deadLetterFailed(
   error: ErrorLocation | undefined,
 ): void {
   const { state } = context
-  const { queue, isTake } = consumer
-  const to = isTake && state.rules.settlesLate ? deadLetterQueue(state, queue, 'failed') : undefined
+  const { queue, isSqsReceive } = consumer
+  const to = isSqsReceive && state.rules.settlesLate ? deadLetterQueue(state, queue, 'failed') : undefined
   if (to === undefined) return makeDeadLetters(context, queue, run, 'failed', error)
   for (let i = 0; i < run.count; i++) {
     const one = partOf(run, i, 1)
@@ -230,7 +230,7 @@ function end(
   for (let row = firstRow; kept.size > 0 && row < endRow; row++) kept.delete(open.deliveryAt(row))
   for (let row = firstRow; started.size > 0 && row < endRow; row++) started.delete(open.deliveryAt(row))
   for (let row = firstRow; jobs !== undefined && row < endRow; row++) jobs.delete(open.deliveryAt(row))
-  for (let row = firstRow; consumer.isTake && !queue.deleted && row < endRow; row++) {
+  for (let row = firstRow; consumer.isSqsReceive && !queue.deleted && row < endRow; row++) {
     indexDelivery(consumer, open.runAt(row, row + 1), false)
   }
   open.remove(firstRow, endRow)

@@ -20,7 +20,7 @@ import { storedDestinationOf } from '../routing/dead-letters.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { orderedIn } from '../state/priorities.ts'
 import { addSizes } from '../state/size-estimate.ts'
-import { type Group, type Queue, queuedCopies, type State, settingOf } from '../state/state.ts'
+import { type Queue, queuedCopies, type State, type StreamGroup, settingOf } from '../state/state.ts'
 import { matchesAny } from '../stream/cursor.ts'
 import { envelopeDestination } from '../stream/envelope.ts'
 import { isMarker, type LoggedRun } from '../stream/tail.ts'
@@ -37,9 +37,9 @@ export function refillGroups(context: ApplyContext): number {
   const { state } = context
   if (state.groups.size === 0) return 0
   for (const stream of context.changedStreams) for (const { queue } of stream.groups) markDirty(state, queue)
-  const seen = new Set<Group>()
-  const waiting: Group[] = []
-  const served = new Set<Group>()
+  const seen = new Set<StreamGroup>()
+  const waiting: StreamGroup[] = []
+  const served = new Set<StreamGroup>()
   for (;;) {
     dispatch(context)
     settleArrivals(context)
@@ -67,17 +67,17 @@ export function refillGroups(context: ApplyContext): number {
 }
 
 /** The work of `canRefill` and `isBehind`, which scan the partitions. */
-export function scanWorkOf({ stream }: Group): number {
+export function scanWorkOf({ stream }: StreamGroup): number {
   return Math.floor(stream.partitions.length / PARTITIONS_PER_WORK)
 }
 
 /** Whether a consumer waits or a take retries, and the tail of some partition has messages for the group. */
-export function canRefill(state: State, group: Group, isRetrying = false): boolean {
+export function canRefill(state: State, group: StreamGroup, isRetrying = false): boolean {
   const { queue } = group
   return isOpen(queue) && (isRetrying || isStarved(queue)) && hasUnreadInTail(group) && roomIn(state, group) > 0
 }
 
-export function hasUnreadInTail({ stream, cursor }: Group): boolean {
+export function hasUnreadInTail({ stream, cursor }: StreamGroup): boolean {
   return stream.partitions.some(({ first, stable, tail }, number) => {
     const offset = Math.max(first, cursor.offsetOf(number))
     return offset >= tail.first && offset < stable
@@ -93,14 +93,14 @@ function isStarved(queue: Queue): boolean {
  * How many messages the leader should propose from a segment. Feeds run ahead of the consumers, since they take time.
  * With a TTL they are like refills instead, or each expiry would make room for more messages that expire.
  */
-export function feedSizeOf(state: State, group: Group): number {
+export function feedSizeOf(state: State, group: StreamGroup): number {
   if (!isBehind(state, group)) return 0
   if (ttlOf(state, group.queue) === Number.POSITIVE_INFINITY) return roomIn(state, group)
   return isStarved(group.queue) ? Math.min(REFILL_MESSAGES, roomIn(state, group)) : 0
 }
 
 /** Whether the group has consumers and room, and its next messages are in a segment. */
-export function isBehind(state: State, group: Group): boolean {
+export function isBehind(state: State, group: StreamGroup): boolean {
   const { queue, cursor } = group
   const { backlog } = queue
   if (!isOpen(queue) || queue.consumers.size === 0) return false
@@ -109,7 +109,7 @@ export function isBehind(state: State, group: Group): boolean {
 }
 
 /** The next partition in turn whose cursor is in a segment. */
-export function sealedPartitionOf({ stream: { partitions }, cursor }: Group): number | undefined {
+export function sealedPartitionOf({ stream: { partitions }, cursor }: StreamGroup): number | undefined {
   for (let i = 0; i < partitions.length; i++) {
     const number = (cursor.turn + i) % partitions.length
     const { first, stable, tail } = partitions[number]!
@@ -119,7 +119,7 @@ export function sealedPartitionOf({ stream: { partitions }, cursor }: Group): nu
 }
 
 /** Makes the group continue at these offsets. Feeds that are under way take no effect. */
-export function moveCursor(state: State, group: Group, offsets: number[]): void {
+export function moveCursor(state: State, group: StreamGroup, offsets: number[]): void {
   const { stream, cursor } = group
   state.walked += stream.partitions.length
   for (const number of stream.partitions.keys()) cursor.missed += missedIn(group, number)
@@ -130,7 +130,7 @@ export function moveCursor(state: State, group: Group, offsets: number[]): void 
 }
 
 /** The messages of the partition that were removed ahead of the cursor, and that `cursor.missed` does not count yet. */
-export function missedIn({ stream, cursor }: Group, number: number): number {
+export function missedIn({ stream, cursor }: StreamGroup, number: number): number {
   const [partition, offset] = [stream.partitions[number]!, cursor.offsetOf(number)]
   return Math.max(0, partition.missedFrom(offset) - cursor.unmatched.count(number, offset, partition.first))
 }
@@ -140,7 +140,7 @@ function isOpen({ deleted, isPaused }: Queue): boolean {
 }
 
 /** How many more messages the group may take. A length limit drops none of its messages: it stays behind instead. */
-export function roomIn(state: State, { queue, cursor }: Group): number {
+export function roomIn(state: State, { queue, cursor }: StreamGroup): number {
   const { length } = queue.backlog
   const most = Math.min(GROUP_MESSAGES_MAX, settingOf(state, queue, 'maxLength') ?? Number.POSITIVE_INFINITY)
   const bytesMax = Math.min(GROUP_BYTES_MAX, settingOf(state, queue, 'maxBytes') ?? Number.POSITIVE_INFINITY)
@@ -151,7 +151,7 @@ export function roomIn(state: State, { queue, cursor }: Group): number {
 }
 
 /** Takes up to `most` messages from the tails, or a little more than `REFILL_MESSAGES` if that is less. */
-export function refill(context: ApplyContext, group: Group, most = Number.POSITIVE_INFINITY): void {
+export function refill(context: ApplyContext, group: StreamGroup, most = Number.POSITIVE_INFINITY): void {
   const { stream, cursor } = group
   const { partitions } = stream
   let [taken, work] = [0, 0]
@@ -204,7 +204,7 @@ export function partsAround(run: LoggedRun, offset: number, removed: readonly nu
 }
 
 /** Enqueues messages of the stream. */
-export function take(context: ApplyContext, { queue, cursor }: Group, run: LoggedRun): void {
+export function take(context: ApplyContext, { queue, cursor }: StreamGroup, run: LoggedRun): void {
   cursor.countTaken(queue.backlog.length, run.count, run.bytes)
   enqueueLogged(context, queue, run)
 }

@@ -8,7 +8,7 @@ import type { Rejection } from '../state/outcomes.ts'
 import type { Route, State, Stream } from '../state/state.ts'
 import { envelopeOf } from '../stream/envelope.ts'
 import { partitionOf } from '../stream/partitioner.ts'
-import { charactersMaxOf, latestKeyOf } from './compaction.ts'
+import { charactersMaxOf, compactionKeyOf } from './compaction.ts'
 
 /** The most keys without messages that one message frees. */
 const FORGOTTEN_KEYS_MAX = 16
@@ -77,7 +77,7 @@ export class KeyWrites {
 
   /** A key that comes twice counts twice. A message that adds no key and no bytes passes up to twice the limits. */
   #takeCompacted({ partitions }: Stream, frame: PublishFrame, i: number, number: number | undefined, keyWrite = 0) {
-    const key = latestKeyOf(envelopeOf(frame, i))
+    const key = compactionKeyOf(envelopeOf(frame, i))
     const last = partitions[number ?? partitionOf(frame.keyOf(i), frame.session, partitions.length)]!.latest!.get(key)
     const isDelete = readKeyWrite(keyWrite).kind === 'delete'
     const isNew = last === undefined && !isDelete
@@ -111,7 +111,7 @@ export class KeyWrites {
     if (stream.maxKeys === 0) return undefined
     // Each message makes room for its own key, if there is one to forget.
     stream.keys?.forgetBelow(stream.partitions[0]!.first, FORGOTTEN_KEYS_MAX)
-    const key = stream.latest === undefined ? frame.keyOf(i) : latestKeyOf(envelopeOf(frame, i))
+    const key = stream.latest === undefined ? frame.keyOf(i) : compactionKeyOf(envelopeOf(frame, i))
     return this.#plan(stream, key, frame.size(i), keyWrite, isLater)
   }
 

@@ -25,7 +25,7 @@ import { hasIndexCapacity } from '../sqs/rules/receive.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { reordered } from '../state/priorities.ts'
 import { withEstimatedSize } from '../state/size-estimate.ts'
-import type { Group, Queue, Redrive, State } from '../state/state.ts'
+import type { Queue, Redrive, State, StreamGroup } from '../state/state.ts'
 import { endReservation, hasExpired, watchRemoval } from './dispatch.ts'
 import { enqueue } from './enqueue.ts'
 import { hasUnreadInTail, refill, roomIn, scanWorkOf, sealedPartitionOf } from './groups.ts'
@@ -102,7 +102,7 @@ export function continueRedrive(
 }
 
 /** How many messages the leader should feed to the group for a move that has run out of them. */
-export function feedSizeForMoves(state: State, group: Group): number {
+export function feedSizeForMoves(state: State, group: StreamGroup): number {
   for (const move of state.redrives.values()) {
     if (move.queue !== group.queue || !move.movesUnread || move.isDone || firstOf(state, move) !== undefined) continue
     // The group's TTL counts from the feed, so a slow move gets only the messages of one second.

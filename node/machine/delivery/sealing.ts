@@ -12,7 +12,7 @@ import {
   SMALL_SEGMENTS_MAX,
   TAIL_RUNS_MAX,
 } from '../base/constants.ts'
-import { PAGE_BYTES, pagesFor, type Segment, segmentName } from '../base/segment.ts'
+import { PAGE_BYTES, pagesFor, type StreamSegment, segmentName } from '../base/segment.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { State, Stream } from '../state/state.ts'
 import type { Tail } from '../stream/tail.ts'
@@ -61,7 +61,7 @@ function sealOlderHalf(context: ApplyContext, stream: Stream, number: number): v
   recordUnmatchedBeforeSeal(context, stream, number)
   const withHalfOfBytes = partitionPoint(tail.runs, (runs) => 2 * tail.oldest(runs).recordBytes < tail.recordBytes)
   for (let left = Math.max(withHalfOfBytes, tail.runs >> 1); left > 0; ) {
-    const fitting = (segment: Segment) =>
+    const fitting = (segment: StreamSegment) =>
       partitionPoint(left, (runs) => fits(state, stream, extended(segment, tail.oldest(runs + 1), index)))
     const last = partition.segments.at(-1)
     const before = last?.epoch === stream.epoch && fitting(last) > 0 ? last : emptySegment(state, stream, number)
@@ -75,20 +75,20 @@ function sealOlderHalf(context: ApplyContext, stream: Stream, number: number): v
   }
 }
 
-function emptySegment(state: State, { id, epoch, partitions }: Stream, number: number): Segment {
+function emptySegment(state: State, { id, epoch, partitions }: Stream, number: number): StreamSegment {
   const { offset, timeMs, wallMs, timestampMs } = partitions[number]!.tail.run(0)
   const name = segmentName(id, number, offset, state.wallMs)
   const times = { firstMs: timeMs, lastMs: timeMs, firstWallMs: wallMs, lastWallMs: wallMs, timestampMs }
   return { name, epoch, index: 0, first: offset, next: offset, pages: 0, bytes: 0, ...times }
 }
 
-function extended(segment: Segment, runs: Tail, index: number): Segment {
+function extended(segment: StreamSegment, runs: Tail, index: number): StreamSegment {
   const { timeMs, wallMs, timestampMs } = runs.run(runs.runs - 1)
   const [pages, bytes] = [segment.pages + pagesFor(runs.recordBytes), segment.bytes + runs.bytes]
   return { ...segment, index, next: runs.next, pages, bytes, lastMs: timeMs, lastWallMs: wallMs, timestampMs }
 }
 
-function fits(state: State, stream: Stream, { first, next, pages, bytes, firstMs, lastMs }: Segment): boolean {
+function fits(state: State, stream: Stream, { first, next, pages, bytes, firstMs, lastMs }: StreamSegment): boolean {
   const { retention } = stream
   return (
     pages * PAGE_BYTES <= segmentBytesOf(state, stream) &&

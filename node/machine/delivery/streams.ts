@@ -15,7 +15,7 @@ import { type Envelope, envelopeOf } from '../stream/envelope.ts'
 import type { Partition } from '../stream/partition.ts'
 import { partitionOf } from '../stream/partitioner.ts'
 import { type LoggedRun, MARKER, RUN_BYTES_MAX } from '../stream/tail.ts'
-import { compact, expireLatest, latestKeyOf, putLatest } from './compaction.ts'
+import { compact, compactionKeyOf, expireCompacted, putCompacted } from './compaction.ts'
 import { markDirty } from './dispatch.ts'
 import { sealIfDue } from './sealing.ts'
 
@@ -115,7 +115,7 @@ export function appendRun(
   run: LoggedRun,
   options: AppendOptions = {},
 ): void {
-  if (stream.latest !== undefined) return appendLatest(context, stream, stream.partitions[number]!, run, options)
+  if (stream.latest !== undefined) return appendCompacted(context, stream, stream.partitions[number]!, run, options)
   const { state } = context
   const partition = stream.partitions[number]!
   const key = stream.keys && run.envelope.key
@@ -158,7 +158,7 @@ export function appendMarker(
 }
 
 /** Such a stream gets its messages one by one, unless it was bound to their topic while they were in a transaction. */
-function appendLatest(
+function appendCompacted(
   context: ApplyContext,
   stream: Stream,
   partition: Partition,
@@ -170,13 +170,13 @@ function appendLatest(
     isTombstone = false,
   }: AppendOptions,
 ): void {
-  const key = latestKeyOf(envelope)
+  const key = compactionKeyOf(envelope)
   const { kind } = readKeyWrite(keyWrite)
   const keptMs = kind === 'update' ? partition.latest!.get(key)?.expiresMs : undefined
   const expiresMs = keptMs ?? context.state.timeMs + (stream.isCompacted ? Number.POSITIVE_INFINITY : ttlMs)
   const place = { index, position: position + count - 1, bytes: Math.ceil(bytes / count) + key.length }
   const value = kind === 'delete' ? undefined : { ...place, isTombstone, timestampMs, expiresMs }
-  putLatest(context, stream, partition, key, value)
+  putCompacted(context, stream, partition, key, value)
 }
 
 export function delay(state: State, stream: Stream, clock: DueTime['clock'], run: DelayedRun): void {
@@ -199,7 +199,7 @@ export function appendDue(context: ApplyContext, stream: Stream, clock: DueTime[
   const { runs, timer }: StreamDelay = stream.delays[clock]
   const nowMs = clock === 'wall' ? state.clockMs : state.timeMs
   // Values that have expired by now go first, whichever timer is the earlier one.
-  let appended = stream.latest === undefined ? 0 : expireLatest(context, stream, most)
+  let appended = stream.latest === undefined ? 0 : expireCompacted(context, stream, most)
   const marking = [...stream.groups].filter(({ cursor }) => cursor.removedDelayed.size > 0)
   for (let run = runs.first; run !== undefined && run.dueMs <= nowMs && appended < most; run = runs.first) {
     runs.remove(run)

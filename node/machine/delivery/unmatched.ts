@@ -5,12 +5,12 @@
  */
 import { PARTITIONS_PER_WORK, UNMATCHED_SPANS_MAX, UNMATCHED_SPANS_PER_GROUP_MAX } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
-import type { Group, Stream } from '../state/state.ts'
+import type { Stream, StreamGroup } from '../state/state.ts'
 import { matchesAny } from '../stream/cursor.ts'
 import { isMarker } from '../stream/tail.ts'
 
 /** Checks all partitions of the group. What exceeds the entry's budget is checked after the stream's next change. */
-export function recordUnmatched(context: ApplyContext, group: Group): void {
+export function recordUnmatched(context: ApplyContext, group: StreamGroup): void {
   if (!needsCheck(context, group)) return
   const { length } = group.stream.partitions
   context.matching -= Math.ceil(length / PARTITIONS_PER_WORK)
@@ -25,11 +25,11 @@ export function recordUnmatchedBeforeSeal(context: ApplyContext, stream: Stream,
   }
 }
 
-function needsCheck({ state, matching }: ApplyContext, { cursor }: Group): boolean {
+function needsCheck({ state, matching }: ApplyContext, { cursor }: StreamGroup): boolean {
   return cursor.match.length > 0 && matching > 0 && state.rules.countsMatchingMessages
 }
 
-function checkTail(context: ApplyContext, { stream, cursor }: Group, number: number): void {
+function checkTail(context: ApplyContext, { stream, cursor }: StreamGroup, number: number): void {
   const partition = stream.partitions[number]!
   const { first, stable, tail } = partition
   const { unmatched, removed, match } = cursor

@@ -9,7 +9,7 @@
 import { FrameKind, logHeader, viewOf } from '../../../wire/frame.ts'
 import { PublishFrameBuilder } from '../../../wire/frames/publish.ts'
 import { settleReports, withReports } from '../../../wire/frames/settle.ts'
-import { holdsRun, type Run, type Runs } from '../base/ranges.ts'
+import { holdsRun, type Range, type Ranges } from '../base/ranges.ts'
 import {
   encodeEntry,
   markAsCut,
@@ -25,7 +25,7 @@ import { NUMBER_BYTES, StoredFrame } from './entry-reader.ts'
  * Returns a copy of the entry with only the messages, errors and reports at the `needed` positions, which are normalized runs.
  * The entry may be compacted already. Returns the input if the copy would be no smaller.
  */
-export function compactEntry(data: Uint8Array, needed: Runs): Uint8Array {
+export function compactEntry(data: Uint8Array, needed: Ranges): Uint8Array {
   const view = viewOf(data)
   const frames: Uint8Array[] = []
   for (const [number, runs] of runsByFrame(needed)) {
@@ -54,16 +54,16 @@ export function compactEntry(data: Uint8Array, needed: Runs): Uint8Array {
 }
 
 /** A copy of a transaction would lack its errors. In a long batch, the same positions are those of messages. */
-function needsErrors({ messages }: StoredFrame, needed: Runs): boolean {
+function needsErrors({ messages }: StoredFrame, needed: Ranges): boolean {
   return messages.hasRejects && needed.some(([first, count]) => first + count > TRANSACTION_ERRORS_AT + 1)
 }
 
 /** The numbers of the needed messages in each frame. */
-function runsByFrame(needed: Runs): Map<number, Run[]> {
-  const found = new Map<number, Run[]>()
+function runsByFrame(needed: Ranges): Map<number, Range[]> {
+  const found = new Map<number, Range[]>()
   for (const [position, count] of needed) {
     const frame = positionFrame(position)
-    const run: Run = [positionMessage(position), count]
+    const run: Range = [positionMessage(position), count]
     const runs = found.get(frame)
     if (runs === undefined) found.set(frame, [run])
     else runs.push(run)
@@ -72,14 +72,14 @@ function runsByFrame(needed: Runs): Map<number, Run[]> {
 }
 
 /** Returns the settle frame without the reports that are not needed. Its items and errors stay if an error is needed. */
-function withNeededReports(frame: Uint8Array, needed: Runs): Uint8Array {
+function withNeededReports(frame: Uint8Array, needed: Ranges): Uint8Array {
   const reports = settleReports(viewOf(frame), 0)
   if (reports === undefined || reports.size === 0) return frame
   const kept = [...reports].filter(([item]) => holdsRun(needed, REPORTS_AT + item))
   return withReports(frame, new Map(kept), needed[0]![0] >= REPORTS_AT)
 }
 
-function numbersIn(runs: Runs): number[] {
+function numbersIn(runs: Ranges): number[] {
   const numbers: number[] = []
   for (const [first, count] of runs) for (let number = first; number < first + count; number++) numbers.push(number)
   return numbers

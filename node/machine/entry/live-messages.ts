@@ -10,8 +10,8 @@
 
 import { partitionPoint } from '../base/binary-search.ts'
 import { IndexSet } from '../base/index-set.ts'
-import { normalizeRuns, type Run } from '../base/ranges.ts'
-import type { Segment } from '../base/segment.ts'
+import { normalizeRuns, type Range } from '../base/ranges.ts'
+import type { StreamSegment } from '../base/segment.ts'
 
 /** A page is sorted on the first lookup of one of its entries, so pages must be small. */
 const PAGE_ENTRIES = 2 ** 7
@@ -28,14 +28,14 @@ interface Page {
 
 /** What a restored state refers to: whole entries, and segments. */
 export class LiveEntrySet extends IndexSet {
-  readonly segments: Segment[] = []
+  readonly segments: StreamSegment[] = []
   /** Those of the entries that have messages of streams or stores. */
   readonly ofStreams = new IndexSet()
 }
 
 export class LiveMessages {
   /** The segments of the state's streams. */
-  readonly segments: Segment[] = []
+  readonly segments: StreamSegment[] = []
   /** The entries that have messages of streams or stores. */
   readonly ofStreams = new IndexSet()
   readonly #entries = new IndexSet()
@@ -82,8 +82,8 @@ export class LiveMessages {
   }
 
   /** The live messages of the entry, as ascending, disjoint runs of positions. */
-  messages(index: number): readonly Run[] {
-    const found: Run[] = this.#firsts.has(index) ? [[0, 1]] : []
+  messages(index: number): readonly Range[] {
+    const found: Range[] = this.#firsts.has(index) ? [[0, 1]] : []
     const page = this.#pages.get(Math.floor(index / PAGE_ENTRIES))
     if (page === undefined) return found
     const begin = beginningOf(index)

@@ -17,7 +17,7 @@ import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
 import { countsBytes, mayReject } from '../delivery/overflow.ts'
 import { appendRun, runsOf } from '../delivery/streams.ts'
 import { clearKeyTtl } from '../redis/rules/key-names.ts'
-import { lack, publishAuthorizer } from '../routing/authorize.ts'
+import { deny, publishAuthorizer } from '../routing/authorize.ts'
 import { route } from '../routing/route.ts'
 import { countOf, isStored, noSuchStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -25,7 +25,7 @@ import type { Attachment } from '../state/effect.ts'
 import { canRetainOutcome, type Rejection, retainOutcome } from '../state/outcomes.ts'
 import type { Route, Session, State, Stream } from '../state/state.ts'
 import { checkSequence, rememberBatch } from './rules/idempotence.ts'
-import { lackOfTransactionRows } from './rules/transactions.ts'
+import { transactionRowsRejection } from './rules/transactions.ts'
 import { partitionKey, type StoredBatch } from './state/producers.ts'
 
 const DELETION = { keyWrite: keyWriteOf({ expected: undefined, kind: 'delete' }) }
@@ -78,8 +78,8 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
   )
   const transaction = producer?.isTransactional ? state.producers.get(producer.id)!.transaction : undefined
   const rejection =
-    lackOfRoom(context, session, frame, runs.length, stream, others, batch.partition) ??
-    (transaction && lackOfRoomInTransaction(state, stream, others, count, runs.length))
+    capacityRejection(context, session, frame, runs.length, stream, others, batch.partition) ??
+    (transaction && transactionCapacityRejection(state, stream, others, count, runs.length))
   if (rejection !== undefined) return rejection
 
   clearKeyTtl(state, stream)
@@ -107,7 +107,7 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
 
 function streamOf(state: State, session: Session, name: string, { partition }: BatchHeader): Stream | Rejection {
   if (streamNameProblem(name) !== undefined) return noSuchStream(name)
-  const forbidden = publishAuthorizer(state, session)?.(name) ?? lack(state, session, 'queues', name)
+  const forbidden = publishAuthorizer(state, session)?.(name) ?? deny(state, session, 'queues', name)
   if (forbidden !== undefined) return { code: forbidden.code, message: forbidden.message }
   const stream = state.streams.get(name)
   if (stream === undefined) return noSuchStream(name)
@@ -120,7 +120,7 @@ function deletesKey({ latest }: Stream, frame: PublishFrame, i: number): boolean
 }
 
 /** Charges the routing budget, and checks the limits of the stream and of all other queues and streams. */
-function lackOfRoom(
+function capacityRejection(
   context: ApplyContext,
   session: Session,
   frame: PublishFrame,
@@ -137,8 +137,8 @@ function lackOfRoom(
   const cost = others.cost + (hasKeys || mayBeFull || maySplit ? frame.count : runs) * countOf(all)
   if (cost > ROUTING_PER_ENTRY_MAX) {
     context.routing -= others.cost + runs
-    const takers = `${countOf(all)} queues and streams`
-    return { code: 'PayloadTooLarge', message: `the batch has too many messages for the ${takers} of its topic` }
+    const recipients = `${countOf(all)} queues and streams`
+    return { code: 'PayloadTooLarge', message: `the batch has too many messages for the ${recipients} of its topic` }
   }
   context.routing -= cost
   if (capacityIn(state, queues) < frame.count && queues.length > 0) return rejectionWhenFull(state, { queues })
@@ -153,7 +153,7 @@ function lackOfRoom(
   return undefined
 }
 
-function lackOfRoomInTransaction(
+function transactionCapacityRejection(
   state: State,
   { name, maxKeys }: Stream,
   others: Route,
@@ -172,7 +172,7 @@ function lackOfRoomInTransaction(
     return { code: 'LimitExceeded', message: `the open transactions have ${limits.openBatchesMax} batches already` }
   }
   if (openSpans + abortedSpans < limits.abortedBatchesMax)
-    return lackOfTransactionRows(state, isStored(others) ? runs : 0)
+    return transactionRowsRejection(state, isStored(others) ? runs : 0)
   const most = `${limits.abortedBatchesMax} batches of aborted transactions`
   return { code: 'LimitExceeded', message: `the streams hold ${most}; delete their older messages` }
 }

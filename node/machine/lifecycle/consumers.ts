@@ -4,7 +4,7 @@
  */
 
 import { UNSTARTED_ATTEMPTS_MAX } from '../base/constants.ts'
-import { holdsRun, intersectRuns, type Runs } from '../base/ranges.ts'
+import { holdsRun, intersectRuns, type Ranges } from '../base/ranges.ts'
 import { Timer } from '../base/timers.ts'
 import { grantCredit, markDirty, releaseRole, updateChannelRings } from '../delivery/dispatch.ts'
 import { requeueDelivered } from '../delivery/end-delivery.ts'
@@ -16,12 +16,12 @@ import { type Channel, Consumer, currentAttachment, type Queue, type Session, ty
 import { countUse } from './queue-expiry.ts'
 import { deleteQueue } from './queues.ts'
 
-const NOTHING: Runs = []
+const NOTHING: Ranges = []
 
 /** The circumstances in which a consumer loses its deliveries. */
 export interface Loss {
   /** The deliveries that may have been handed to a handler. Undefined: any of them. */
-  readonly handedOver?: Runs | undefined
+  readonly handedOver?: Ranges | undefined
   /** The client has presumably crashed. */
   readonly isCrash?: boolean
   /** The queue stays, even if it is not durable and this was its last consumer. */
@@ -140,7 +140,7 @@ export function updateCredit(state: State, consumer: Consumer): void {
 }
 
 /** Starts to requeue all unacked deliveries except `held`. They count as requeued at once; deferred work moves them. */
-export function startReturn(state: State, consumer: Consumer, held: Runs, loss: Loss): void {
+export function startReturn(state: State, consumer: Consumer, held: Ranges, loss: Loss): void {
   if (consumer.open.size === 0) return
   if (consumer.held !== undefined) {
     consumer.held = intersectRuns(consumer.held, held)

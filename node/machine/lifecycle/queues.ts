@@ -152,7 +152,7 @@ function afterPurge(state: State, queue: Queue): void {
 /** Adds the binding unless it exists. Returns an error message if a limit is reached. */
 export function bind(state: State, queue: Queue, pattern: string): string | undefined {
   if (queue.bindings.has(pattern)) return undefined
-  const full = lackOfBindings(state, queue)
+  const full = bindingLimitRejection(state, queue)
   if (full !== undefined) return full
   queue.bindings.add(pattern)
   state.bindings.add(pattern, queue)
@@ -167,7 +167,7 @@ export function unbindExchange(state: State, binding: QueueBinding): void {
 }
 
 /** Returns an error message if one more binding to the queue or stream, or to an exchange, would exceed a limit. */
-export function lackOfBindings(
+export function bindingLimitRejection(
   { bindings, exchanges, rules }: State,
   queue: Queue | Stream | AbsentQueue | undefined,
 ): string | undefined {

@@ -1,6 +1,6 @@
 /** Revokes what sessions are no longer permitted to have, after the rights of their user have changed. */
 
-import { lack, lackOfQueue, lackOfSource } from '../routing/authorize.ts'
+import { deny, denyQueue, denySource } from '../routing/authorize.ts'
 import { clearListenerCache } from '../routing/responders.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Rejection } from '../state/outcomes.ts'
@@ -27,18 +27,18 @@ export function endForbidden(context: ApplyContext, user: string): void {
   for (const consumer of [...state.consumers.values()]) {
     const { session, queue } = consumer
     if (session.user !== user || consumer.ended) continue
-    const rejection = lackOfQueue(state, session, queue.name) ?? cut.get(queue)
+    const rejection = denyQueue(state, session, queue.name) ?? cut.get(queue)
     if (rejection !== undefined) cancelConsumer(context, consumer, rejection.message)
   }
 }
 
 /** Removes the forbidden bindings of the queue. Returns the rejection for the first one. */
 function dropForbiddenBindings(state: State, session: Session, queue: Queue): Rejection | undefined {
-  const forbidden = [...queue.bindings].filter((bound) => lack(state, session, 'subscribe', bound) !== undefined)
+  const forbidden = [...queue.bindings].filter((bound) => deny(state, session, 'subscribe', bound) !== undefined)
   for (const pattern of forbidden) unbind(state, queue, pattern)
-  let rejection = forbidden[0] === undefined ? undefined : lack(state, session, 'subscribe', forbidden[0])
+  let rejection = forbidden[0] === undefined ? undefined : deny(state, session, 'subscribe', forbidden[0])
   for (const binding of state.exchanges.leadingTo(queue)) {
-    const lacking = lackOfSource(state, session, binding.from.name, binding.key)
+    const lacking = denySource(state, session, binding.from.name, binding.key)
     if (lacking !== undefined) unbindExchange(state, binding)
     rejection ??= lacking
   }

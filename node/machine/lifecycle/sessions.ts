@@ -9,7 +9,7 @@
 import type { HeldDeliveries } from '../../../wire/frames/session.ts'
 import { limits } from '../../../wire/limits.ts'
 import { NODES_MAX, OPENINGS_REMEMBERED_MAX } from '../base/constants.ts'
-import { normalizeRuns, type Run } from '../base/ranges.ts'
+import { normalizeRuns, type Range } from '../base/ranges.ts'
 import { releaseRole } from '../delivery/dispatch.ts'
 import { unsuspend } from '../delivery/suspension.ts'
 import { unblockPop } from '../redis/rules/blocked-pops.ts'
@@ -173,7 +173,7 @@ export function endGrace(state: State, session: Session): void {
 function keptDeliveries({ timeMs }: State, session: Session): HeldDeliveries[] {
   const all: HeldDeliveries[] = []
   for (const { id, kept, open } of session.consumers.values()) {
-    const runs: Run[] = []
+    const runs: Range[] = []
     for (const delivery of kept) if (open.deadlineAt(open.lowerBound(delivery)) > timeMs) runs.push([delivery, 1])
     if (runs.length > 0) all.push({ consumer: id, runs })
   }
@@ -284,7 +284,7 @@ function attachTo(context: ApplyContext, session: Session, boot: BootState): voi
 }
 
 function returnAllBut(state: State, session: Session, held: readonly HeldDeliveries[], loss: Loss): void {
-  const heldBy = new Map<number, Run[]>()
+  const heldBy = new Map<number, Range[]>()
   for (const { consumer, runs } of held) {
     const known = heldBy.get(consumer) ?? []
     heldBy.set(consumer, known)

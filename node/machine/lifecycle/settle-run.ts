@@ -11,7 +11,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { type Consumer, currentAttachment, type Session, type State } from '../state/state.ts'
 import { updateCredit } from './consumers.ts'
 
-export type StaleRun = readonly [consumer: number, first: number, count: number]
+export type StaleRange = readonly [consumer: number, first: number, count: number]
 
 /** Whether the consumer has the delivery open. */
 export function isHeld({ open, held }: Consumer, delivery: number): boolean {
@@ -24,7 +24,12 @@ export function isHeld({ open, held }: Consumer, delivery: number): boolean {
  * Settles the unacked deliveries of one run, and lists the others in `stale`. Returns its work, in rows.
  * It stops behind the last open row. The limit for such rows is part of the machine version.
  */
-export function settleRun(context: ApplyContext, consumer: Consumer, item: ReadSettleItem, stale: StaleRun[]): number {
+export function settleRun(
+  context: ApplyContext,
+  consumer: Consumer,
+  item: ReadSettleItem,
+  stale: StaleRange[],
+): number {
   const { open, held } = consumer
   const end = item.firstDelivery + item.count
   const firstRow = open.lowerBound(item.firstDelivery)

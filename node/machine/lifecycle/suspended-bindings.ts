@@ -1,5 +1,5 @@
 /** A subscription belongs to the name of its queue. Its binding is suspended while there is no queue that may use it. */
-import { lack } from '../routing/authorize.ts'
+import { deny } from '../routing/authorize.ts'
 import type { Queue, State } from '../state/state.ts'
 
 /** Call it before a queue is deleted, and when a new queue becomes a group, to which no exchange may lead. */
@@ -19,7 +19,7 @@ export function resumeBindings(state: State, queue: Queue): void {
   for (const binding of exchanges.leadingTo(exchanges.absentQueue(queue.name))) {
     const { from, key } = binding
     state.walked++
-    if (from.isSubscriptionKey(key) && !lack(state, creator, 'queues', from.name)) exchanges.redirect(binding, queue)
+    if (from.isSubscriptionKey(key) && !deny(state, creator, 'queues', from.name)) exchanges.redirect(binding, queue)
   }
   if (exchanges.countTo(queue) > 0) state.routes.clear()
 }

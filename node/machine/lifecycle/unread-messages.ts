@@ -5,10 +5,10 @@
 import { limits } from '../../../wire/limits.ts'
 import type { UnreadHandle, UnreadPosition } from '../../../wire/model/queued-message.ts'
 import type { Rejection } from '../state/outcomes.ts'
-import type { Group, State } from '../state/state.ts'
+import type { State, StreamGroup } from '../state/state.ts'
 
 /** Whether the group has yet to reach the message at this place, and has not removed it. */
-export function isUnread({ stream, cursor }: Group, place: UnreadPosition): boolean {
+export function isUnread({ stream, cursor }: StreamGroup, place: UnreadPosition): boolean {
   if ('offset' in place) {
     const { partition: number, offset } = place
     const partition = stream.partitions[number]
@@ -25,7 +25,7 @@ export function isUnread({ stream, cursor }: Group, place: UnreadPosition): bool
 }
 
 /** Returns the number of handles that named an unread message. Removes none if they might exceed a limit. */
-export function removeUnread(state: State, group: Group, handles: readonly UnreadHandle[]): number | Rejection {
+export function removeUnread(state: State, group: StreamGroup, handles: readonly UnreadHandle[]): number | Rejection {
   const { queue, stream, cursor } = group
   state.walked += stream.partitions.length + state.groups.size
   for (const [number, { first }] of stream.partitions.entries()) cursor.removed.take(number, 0, first)
@@ -41,11 +41,11 @@ export function removeUnread(state: State, group: Group, handles: readonly Unrea
   return marksOf(group) - before
 }
 
-function marksOf({ cursor }: Group): number {
+function marksOf({ cursor }: StreamGroup): number {
   return cursor.removed.size + cursor.removedDelayed.size
 }
 
-function limitRejection({ groups }: State, group: Group, more: number): Rejection | undefined {
+function limitRejection({ groups }: State, group: StreamGroup, more: number): Rejection | undefined {
   const full = (who: string, most: number): Rejection => ({
     code: 'LimitExceeded',
     message: `at most ${most} unread messages can be removed from ${who}; they count until their group has passed them`,

@@ -1,8 +1,8 @@
 /** The lag of consumer groups, and of the reader groups of the keyspace. */
 
 import type { ConsumerGroupStats } from '../../../wire/model/consumer-group.ts'
-import type { ConsumerGroup } from '../kafka/state/groups.ts'
-import type { ReaderGroup } from '../redis/state/group.ts'
+import type { KafkaGroup } from '../kafka/state/groups.ts'
+import type { RedisGroup } from '../redis/state/group.ts'
 import type { State, Stream } from '../state/state.ts'
 import { missedAt } from '../stream/group-progress.ts'
 
@@ -13,21 +13,21 @@ import { missedAt } from '../stream/group-progress.ts'
 export function* consumerGroupStats(state: State, after: string, only?: string): Generator<ConsumerGroupStats[]> {
   const { byName } = state.consumerGroups
   const readStreams = new Map<string, string[]>()
-  for (const { name: stream, readerGroups } of state.streams.values()) {
-    for (const name of readerGroups.keys()) {
+  for (const { name: stream, redisGroups } of state.streams.values()) {
+    for (const name of redisGroups.keys()) {
       if (readStreams.has(name)) readStreams.get(name)!.push(stream)
       else readStreams.set(name, [stream])
     }
   }
   for (const name of [...new Set([...byName.keys(), ...readStreams.keys()])].filter((each) => each > after).sort()) {
     const group = byName.get(name)
-    const read = readStreams.get(name)?.filter((each) => state.streams.get(each)?.readerGroups.has(name)) ?? []
+    const read = readStreams.get(name)?.filter((each) => state.streams.get(each)?.redisGroups.has(name)) ?? []
     const streams = [...new Set([...(group?.offsets.keys() ?? []), ...read])]
       .filter((each) => each === (only ?? each))
       .sort()
     yield streams.map((each) => {
       const stream = state.streams.get(each)!
-      const reader = stream.readerGroups.get(name)
+      const reader = stream.redisGroups.get(name)
       if (!group?.offsets.has(each)) return readerStatsOf(reader!, stream)
       return reader === undefined
         ? statsOf(group, stream)
@@ -42,10 +42,7 @@ function merged(a: ConsumerGroupStats, b: ConsumerGroupStats): ConsumerGroupStat
   return { ...(b.lag > a.lag ? b : a), missed: sum('missed'), read: sum('read'), unsettled: sum('unsettled') }
 }
 
-function readerStatsOf(
-  { name, offset, consumers, pending, progress }: ReaderGroup,
-  stream: Stream,
-): ConsumerGroupStats {
+function readerStatsOf({ name, offset, consumers, pending, progress }: RedisGroup, stream: Stream): ConsumerGroupStats {
   const partition = stream.partitions[0]!
   const from = Math.max(partition.first, offset ?? partition.next)
   const lag = partition.countFrom(from)
@@ -64,7 +61,7 @@ function readerStatsOf(
   }
 }
 
-function statsOf(group: ConsumerGroup, stream: Stream): ConsumerGroupStats {
+function statsOf(group: KafkaGroup, stream: Stream): ConsumerGroupStats {
   const offsets = Array.from(group.offsets.get(stream.name)!, ([partition, { offset }]) => ({ partition, offset }))
   offsets.sort((a, b) => a.partition - b.partition)
   const unread = offsets.map(({ partition, offset }) =>

@@ -7,7 +7,7 @@ import type { CapturedBacklog } from '../backlog/backlog.ts'
 import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
 import type { MessageRun } from '../backlog/order-key.ts'
 import type { UnackedDeliveries } from '../backlog/unacked.ts'
-import { holdsRun, type Runs } from '../base/ranges.ts'
+import { holdsRun, type Ranges } from '../base/ranges.ts'
 import { type Consumer, currentAttachment, type Queue, type State } from '../state/state.ts'
 import { type LogPositions, ROWS_PER_SLICE } from './queued-messages.ts'
 import { wallOf } from './stats.ts'
@@ -94,7 +94,12 @@ function* waitingRows(state: State, backlog: CapturedBacklog): Generator<Row> {
   for (const { run, dueMs } of scheduled?.rows() ?? []) yield { run, describe: until(dueMs) }
 }
 
-function* heldRows(state: State, consumer: Consumer, open: UnackedDeliveries, held: Runs | undefined): Generator<Row> {
+function* heldRows(
+  state: State,
+  consumer: Consumer,
+  open: UnackedDeliveries,
+  held: Ranges | undefined,
+): Generator<Row> {
   for (let row = open.startRow; row < open.endRow; row++) {
     if (!open.isOpen(row)) continue
     const run = open.runAt(row, row + 1)

@@ -3,7 +3,7 @@ import type { GroupStats } from '../../../wire/model/stream.ts'
 import { feedSizeOf, missedIn, roomIn, sealedPartitionOf } from '../delivery/groups.ts'
 import { feedSizeForMoves } from '../delivery/redrive.ts'
 import type { Feed } from '../entry/feed-frame.ts'
-import type { Group, Queue, State } from '../state/state.ts'
+import type { Queue, State, StreamGroup } from '../state/state.ts'
 import { type SealedRange, sealedRange } from './streams/streams.ts'
 
 /** The backlog that every tool shows: the ready messages, and for a group also the unread ones. */
@@ -15,7 +15,7 @@ export function readyIn({ backlog, group }: Queue): number {
  * The messages that the group has not taken yet, or would have to take from other offsets. It is an upper bound if the
  * group has a `match`, since not all topics are known.
  */
-function unreadByPartition({ stream, cursor }: Group, offsets: readonly number[] = cursor.offsets): number[] {
+function unreadByPartition({ stream, cursor }: StreamGroup, offsets: readonly number[] = cursor.offsets): number[] {
   return stream.partitions.map((partition, number) => {
     const offset = Math.max(partition.first, offsets[number] ?? 0)
     const recorded = offsets === cursor.offsets ? cursor.unmatched.count(number, offset) : 0
@@ -26,7 +26,11 @@ function unreadByPartition({ stream, cursor }: Group, offsets: readonly number[]
 }
 
 /** Their sum for the outcome of a command, which depends on the machine version. */
-export function unreadBy({ rules }: State, group: Group, offsets: readonly number[] = group.cursor.offsets): number {
+export function unreadBy(
+  { rules }: State,
+  group: StreamGroup,
+  offsets: readonly number[] = group.cursor.offsets,
+): number {
   if (rules.countsConfirmedMessages) return sumOf(unreadByPartition(group, offsets))
   return sumOf(group.stream.partitions.map(({ first, next }, number) => next - Math.max(first, offsets[number] ?? 0)))
 }
@@ -36,7 +40,7 @@ function sumOf(counts: readonly number[]): number {
 }
 
 /** About when the oldest message of the group's backlog was stored in the stream. Infinity: there is none. */
-export function oldestMsOf({ queue, stream, cursor }: Group): number {
+export function oldestMsOf({ queue, stream, cursor }: StreamGroup): number {
   if (cursor.removed.size + cursor.unmatched.spans > 0 && readyIn(queue) === 0) return Number.POSITIVE_INFINITY
   return stream.partitions.reduce(
     (oldestMs, partition, number) => {
@@ -47,7 +51,7 @@ export function oldestMsOf({ queue, stream, cursor }: Group): number {
   )
 }
 
-export function groupStatsOf(state: State, group: Group): GroupStats {
+export function groupStatsOf(state: State, group: StreamGroup): GroupStats {
   const { queue, stream, cursor } = group
   const [unread, oldestMs] = [unreadByPartition(group), oldestMsOf(group)]
   const missed = cursor.missed + sumOf(stream.partitions.map((_, number) => missedIn(group, number)))
@@ -71,7 +75,7 @@ export interface FeedPlan extends Pick<Feed, 'queue' | 'revision' | 'from'>, Sea
   readonly room: number
 }
 
-export function planFeed(state: State, group: Group): FeedPlan | undefined {
+export function planFeed(state: State, group: StreamGroup): FeedPlan | undefined {
   const room = feedSizeOf(state, group) || feedSizeForMoves(state, group)
   if (room === 0) return undefined
   const { queue, stream, cursor } = group

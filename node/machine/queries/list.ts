@@ -35,12 +35,12 @@ export function* listCopies(
   most: number,
   filter: DeadLetterFilter,
 ): Generator<undefined, ListedCopy[]> {
-  const page = new Page(after ?? [Number.NEGATIVE_INFINITY, 0, 0, wallOf(state, 0)], most)
+  const page = new ListPage(after ?? [Number.NEGATIVE_INFINITY, 0, 0, wallOf(state, 0)], most)
   yield* { ready: listReady, delayed: listDelayed, 'in-flight': listHeld }[which](state, queue, page, filter)
   return page.take()
 }
 
-function* listReady(_state: State, { backlog }: Queue, page: Page, filter: DeadLetterFilter): Generator<undefined> {
+function* listReady(_state: State, { backlog }: Queue, page: ListPage, filter: DeadLetterFilter): Generator<undefined> {
   const { lists, suspects, keyed } = backlog.capture()
   const rankOf = (run: MessageRun) => -levelOf(run.metadata)
   const offer = (run: MessageRun) => (fits(run, filter) ? page.offerRun(rankOf(run), run, readyCopy) : 0)
@@ -69,7 +69,12 @@ function* listReady(_state: State, { backlog }: Queue, page: Page, filter: DeadL
   )
 }
 
-function* listDelayed(state: State, { backlog }: Queue, page: Page, filter: DeadLetterFilter): Generator<undefined> {
+function* listDelayed(
+  state: State,
+  { backlog }: Queue,
+  page: ListPage,
+  filter: DeadLetterFilter,
+): Generator<undefined> {
   for (const { messages, isByClock, isOwn } of delayedLists(backlog.captureDelayed())) {
     const rankOf = (_run: MessageRun, dueMs: number) => (isByClock ? dueMs - page.offsetMs : dueMs)
     yield* listSorted(messages, page, rankOf, (run, dueMs) => {
@@ -83,7 +88,7 @@ function* listDelayed(state: State, { backlog }: Queue, page: Page, filter: Dead
 /** `offer` returns the number of messages that come after the cursor. */
 function* listSorted(
   messages: SortedMessages,
-  page: Page,
+  page: ListPage,
   rankOf: (run: MessageRun, dueMs: number) => number,
   offer: (run: MessageRun, dueMs: number) => number,
 ): Generator<undefined> {
@@ -95,7 +100,7 @@ function* listSorted(
   }
 }
 
-function* listHeld(state: State, queue: Queue, page: Page, filter: DeadLetterFilter): Generator<undefined> {
+function* listHeld(state: State, queue: Queue, page: ListPage, filter: DeadLetterFilter): Generator<undefined> {
   for (const consumer of [...queue.consumers.values()]) {
     const { id, open, held } = consumer
     // The deliveries of a consumer are in the order of their starts.
@@ -116,7 +121,7 @@ interface Row {
 }
 
 /** Collects the first messages after a cursor, from lists in any order. */
-class Page {
+class ListPage {
   readonly most: number
   readonly #after: ListCursor
   readonly #rows: Row[] = []

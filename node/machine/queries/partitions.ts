@@ -1,6 +1,6 @@
 /** A read-only view of one partition, for adapters whose clients read partitions one by one. */
 import type { PartitionOffsets } from '../../../wire/model/stream.ts'
-import type { Segment } from '../base/segment.ts'
+import type { StreamSegment } from '../base/segment.ts'
 import type { Stream } from '../state/state.ts'
 import type { Partition } from '../stream/partition.ts'
 import { ROWS_PER_SLICE } from './queued-messages.ts'
@@ -38,7 +38,7 @@ export class PartitionView {
   }
 
   /** An offset before which all messages have earlier timestamps, or the segment in which it is. Yields likewise. */
-  *findTimestamp(timestampMs: number): Generator<undefined, number | Segment> {
+  *findTimestamp(timestampMs: number): Generator<undefined, number | StreamSegment> {
     const { latest, next } = this.#partition
     if (latest === undefined) return this.#partition.findTimestamp(timestampMs)
     let scanned = 0

@@ -31,7 +31,7 @@ export function peek(queue: Queue, most: number, filter: DeadLetterFilter = {}):
 export function oldestRuns({ backlog }: Queue, most: number, filter: DeadLetterFilter = {}): MessageRun[] {
   const { lists, suspects } = backlog.capture()
   const runs: MessageRun[] = []
-  const keyedDeadLetters = backlog.takenDeadLetters?.keyed.capture() ?? []
+  const keyedDeadLetters = backlog.sqsDeadLetters?.keyed.capture() ?? []
   const heaps = [...[...lists, ...keyedDeadLetters].map(({ returned }) => returned), ...suspects]
   for (const heap of heaps) {
     for (let left = most; heap !== undefined && heap.length > 0 && left > 0; ) {

@@ -7,7 +7,14 @@ import type { SortedMessages } from '../backlog/sorted-messages.ts'
 import type { UnackedDeliveries } from '../backlog/unacked.ts'
 import { holdsRun } from '../base/ranges.ts'
 import { isUnread } from '../lifecycle/unread-messages.ts'
-import { type Consumer, currentAttachment, type Group, type Queue, type State, type Stream } from '../state/state.ts'
+import {
+  type Consumer,
+  currentAttachment,
+  type Queue,
+  type State,
+  type Stream,
+  type StreamGroup,
+} from '../state/state.ts'
 import { matchesAny } from '../stream/cursor.ts'
 import type { DelayedRun } from '../stream/delayed-runs.ts'
 import { type DeadLetterFilter, fits } from './peek.ts'
@@ -192,9 +199,9 @@ export function unreadViewOf(state: State, kind: 'group' | 'stream', name: strin
 export class UnreadView {
   readonly #state: State
   readonly #stream: Stream
-  readonly #groups: readonly Group[]
+  readonly #groups: readonly StreamGroup[]
 
-  constructor(state: State, groups: readonly Group[]) {
+  constructor(state: State, groups: readonly StreamGroup[]) {
     this.#state = state
     this.#stream = groups[0]!.stream
     this.#groups = groups

@@ -1,7 +1,7 @@
 /** Selects operations for the audit log. They get the names of the commands with the same effect (commands/audit.ts). */
 import { namesOf, type Operation } from '../../../wire/redis/operations.ts'
 import type { Result } from '../../../wire/redis/results.ts'
-import { lack } from '../routing/authorize.ts'
+import { deny } from '../routing/authorize.ts'
 import type { Effect } from '../state/effect.ts'
 import { currentAttachment, type State } from '../state/state.ts'
 import { messagesOf } from './checks/validate.ts'
@@ -34,7 +34,7 @@ export function auditRejection(scope: Scope, operations: readonly Operation[], c
     const line = lineOf(state, operation)
     if (line !== undefined) report(scope, line, code)
     if (line !== undefined || code !== 'Forbidden') continue
-    const subject = namesOf(operation).find((name) => lack(state, scope.session, 'queues', name) !== undefined)
+    const subject = namesOf(operation).find((name) => deny(state, scope.session, 'queues', name) !== undefined)
     if (subject !== undefined) report(scope, { action: operation.type, subject, limit: 'routine' }, code)
   }
 }

@@ -1,13 +1,13 @@
 /** Updates the counters of the metrics for operations on lists and streams, as they count for the other protocols. */
 import type { ErrorCode } from '../../../wire/errors.ts'
-import type { Operation, Transaction } from '../../../wire/redis/operations.ts'
+import type { Operation, RedisTransaction } from '../../../wire/redis/operations.ts'
 import type { Failure, PipelineResult } from '../../../wire/redis/results.ts'
 import type { MessageCounts } from '../state/effect.ts'
 import type { State } from '../state/state.ts'
 import { advanced } from '../stream/group-progress.ts'
 import type { Partition } from '../stream/partition.ts'
 import { messagesOf } from './checks/validate.ts'
-import type { ReaderGroup } from './state/group.ts'
+import type { RedisGroup } from './state/group.ts'
 
 export function codeOfFailure(result: Failure): ErrorCode {
   if (result.failure === 'rejected') return result.code
@@ -15,7 +15,10 @@ export function codeOfFailure(result: Failure): ErrorCode {
 }
 
 /** Transactions that were neither applied nor rejected do not count, since their sender plans them again. */
-export function countMessages(transactions: readonly Transaction[], { results, stop }: PipelineResult): MessageCounts {
+export function countMessages(
+  transactions: readonly RedisTransaction[],
+  { results, stop }: PipelineResult,
+): MessageCounts {
   let accepted = 0
   const refused: Partial<Record<ErrorCode, number>> = {}
   const refuse = (operation: Operation, code: ErrorCode) => {
@@ -50,6 +53,6 @@ export function recountAsPopped({ rules, totals }: State, former: 'moved' | 'dro
 }
 
 /** Call it before the group's offset changes. */
-export function recordProgress({ rules }: State, partition: Partition, group: ReaderGroup, read = 0): void {
+export function recordProgress({ rules }: State, partition: Partition, group: RedisGroup, read = 0): void {
   if (rules.reportsAllProtocols) group.progress = advanced(partition, group.progress, group.offset, read)
 }

@@ -8,7 +8,7 @@ import {
   type Operation,
   type OperationType,
   type ReadType,
-  type Transaction,
+  type RedisTransaction,
 } from '../../../wire/redis/operations.ts'
 import type { PipelineResult, Result, Stop } from '../../../wire/redis/results.ts'
 import { TRANSACTION_WORK_MAX } from '../base/constants.ts'
@@ -74,7 +74,7 @@ export function applyTransactions(
   context: ApplyContext,
   session: Session,
   frame: PublishFrame,
-  transactions: readonly Transaction[],
+  transactions: readonly RedisTransaction[],
 ): PipelineResult {
   const { state } = context
   const results: Result[][] = []
@@ -142,7 +142,7 @@ export function readTransactions(
   state: State,
   session: Session,
   nowMs: number,
-  transactions: readonly Transaction[],
+  transactions: readonly RedisTransaction[],
 ): PipelineResult {
   const results: Result[][] = []
   let budget = TRANSACTION_WORK_MAX

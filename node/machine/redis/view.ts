@@ -1,7 +1,7 @@
 /** Read-only access to the keyspace, for the node that serves its clients. Do not keep it beyond the next entry. */
-import type { Transaction } from '../../../wire/redis/operations.ts'
+import type { RedisTransaction } from '../../../wire/redis/operations.ts'
 import type { KeyDescription, Need, PipelineResult } from '../../../wire/redis/results.ts'
-import type { Segment } from '../base/segment.ts'
+import type { StreamSegment } from '../base/segment.ts'
 import { ROWS_PER_SLICE } from '../queries/queued-messages.ts'
 import type { State } from '../state/state.ts'
 import { needsOf } from './checks/needs.ts'
@@ -18,7 +18,7 @@ export class KeyspaceView {
   }
 
   /** `wallMs`: the time now, since machine time stands still between entries. Undefined: the session has ended. */
-  read(id: number, transactions: readonly Transaction[], wallMs: number): PipelineResult | undefined {
+  read(id: number, transactions: readonly RedisTransaction[], wallMs: number): PipelineResult | undefined {
     const state = this.#state
     const session = state.sessions.get(id)
     if (session === undefined) return undefined
@@ -37,12 +37,12 @@ export class KeyspaceView {
     return describe({ state: this.#state, nowMs: this.#state.timeMs }, name)
   }
 
-  needsOf(transaction: Transaction): Need[] {
+  needsOf(transaction: RedisTransaction): Need[] {
     return needsOf(this.#state, transaction)
   }
 
   /** Undefined: there is no such stream any more. */
-  segmentsOf(name: string, streamId: number): readonly Segment[] | undefined {
+  segmentsOf(name: string, streamId: number): readonly StreamSegment[] | undefined {
     const stream = this.#state.streams.get(name)
     return stream?.id === streamId ? [...stream.partitions[0]!.segments] : undefined
   }
@@ -54,7 +54,7 @@ export class KeyspaceView {
   /** The offsets that a reader group has yet to pass. Undefined: there is no such group. */
   unread(name: string, groupName: string): number | undefined {
     const stream = kindOf(this.#state, name) === 'stream' ? this.#state.streams.get(name) : undefined
-    const group = stream?.readerGroups.get(groupName)
+    const group = stream?.redisGroups.get(groupName)
     if (group === undefined) return undefined
     const { first, stable, highestId } = stream!.partitions[0]!
     return group.offset === undefined

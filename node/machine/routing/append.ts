@@ -6,7 +6,7 @@ import { streamNameProblem } from '../../../wire/model/names.ts'
 import { notAStoreText, readKeyWrite, storeDestination } from '../../../wire/model/stream.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Route, Session, State } from '../state/state.ts'
-import { lack } from './authorize.ts'
+import { deny } from './authorize.ts'
 import { noSuchStream } from './streams.ts'
 
 /** Returns `route`, that of the destination, unless the attributes name a stream. */
@@ -23,7 +23,7 @@ export function appendRoute(
       : { code: 'Validation', message: 'only an append writes to a key' }
   }
   const { stream: name, keyWrite, delayMs, deliverAtMs } = attributes
-  const forbidden = streamNameProblem(name) === undefined ? lack(state, session, 'queues', name) : undefined
+  const forbidden = streamNameProblem(name) === undefined ? deny(state, session, 'queues', name) : undefined
   if (forbidden !== undefined) return forbidden
   const target = state.streams.get(name)
   if (target === undefined) return noSuchStream(name)

@@ -7,7 +7,7 @@ import { limits } from '../../../wire/limits.ts'
 import { destinedExchange, destinedQueue } from '../../../wire/model/destination.ts'
 import { TOPICS_EXCHANGE } from '../../../wire/model/exchange.ts'
 import { patternProblem } from '../../../wire/model/names.ts'
-import { isAllowed, missingRight, type Right } from '../../../wire/model/permissions.ts'
+import { isAllowed, missingPermission, type Permission } from '../../../wire/model/permissions.ts'
 import { isHostPattern } from '../../../wire/model/virtual-host.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { Session, State } from '../state/state.ts'
@@ -18,28 +18,28 @@ import { route } from './route.ts'
 const OWN_QUEUE = /^sub\.[^.]+$/
 
 /** Says which right the session lacks. The subject must be a valid name or pattern. */
-export function lack(
+export function deny(
   { users }: State,
   session: Pick<Session, 'user'>,
-  right: Right,
+  right: Permission,
   subject?: string,
 ): Rejection | undefined {
   if (session.user === '') return undefined
   if (isAllowed(users.get(session.user), right, subject)) return undefined
-  return { code: 'Forbidden', message: missingRight(session.user, right, subject) }
+  return { code: 'Forbidden', message: missingPermission(session.user, right, subject) }
 }
 
-/** Like `lack` for the pattern `#`, except that whole virtual hosts other than `/` may be denied. */
-export function lackInRoot(state: State, session: Session, right: 'queues' | 'publish'): Rejection | undefined {
+/** Like `deny` for the pattern `#`, except that whole virtual hosts other than `/` may be denied. */
+export function denyInRoot(state: State, session: Session, right: 'queues' | 'publish'): Rejection | undefined {
   const user = state.users.get(session.user)
   const denied = user?.denied[right]?.filter((pattern) => !isHostPattern(pattern, state.exchanges.virtualHosts)) ?? []
   const isGranted = user !== undefined && isAllowed({ rights: user.rights, denied: { [right]: denied } }, right, '#')
-  return isGranted ? undefined : lack(state, session, right, '#')
+  return isGranted ? undefined : deny(state, session, right, '#')
 }
 
 /** Says which right the session lacks for the use of a queue. It may use those that are exclusive to it. */
-export function lackOfQueue(state: State, session: Session, name: string): Rejection | undefined {
-  return isOwn(state, session, name) ? undefined : lack(state, session, 'queues', name)
+export function denyQueue(state: State, session: Session, name: string): Rejection | undefined {
+  return isOwn(state, session, name) ? undefined : deny(state, session, 'queues', name)
 }
 
 /** Whether the queue is exclusive to the session. */
@@ -72,9 +72,9 @@ export function isSubscription(state: State, name: string): boolean {
 /**
  * Says which right the session lacks to bind from an exchange. Binding from `amq.topic` needs the right to subscribe.
  */
-export function lackOfSource(state: State, session: Session, exchange: string, key: string): Rejection | undefined {
-  if (exchange !== TOPICS_EXCHANGE) return lack(state, session, 'queues', exchange)
-  return lack(state, session, 'subscribe', patternProblem(key) === undefined ? key : '#')
+export function denySource(state: State, session: Session, exchange: string, key: string): Rejection | undefined {
+  if (exchange !== TOPICS_EXCHANGE) return deny(state, session, 'queues', exchange)
+  return deny(state, session, 'subscribe', patternProblem(key) === undefined ? key : '#')
 }
 
 /** Returns the function that authorizes the session's publish destinations. Undefined: it may publish everywhere. */
@@ -84,30 +84,31 @@ export function publishAuthorizer(
 ): ((destination: string) => RoutingRejection | undefined) | undefined {
   if (session.user === '') return undefined
   const user = state.users.get(session.user)
-  const lackOf = (topic: string): Rejection | undefined => {
+  const denyTopic = (topic: string): Rejection | undefined => {
     // An overlong topic has no route, and must not be quoted in a rejection.
     if (topic.length > limits.nameBytesMax || user?.mayPublish(topic)) return undefined
-    return { code: 'Forbidden', message: missingRight(session.user, 'publish', topic) }
+    return { code: 'Forbidden', message: missingPermission(session.user, 'publish', topic) }
   }
   /** A message that exchanges pass on to `amq.topic` arrives on all of its keys as topics. */
-  const lackOnArrival = (destination: string, keys: readonly string[]): RoutingRejection | undefined => {
+  const denyArrival = (destination: string, keys: readonly string[]): RoutingRejection | undefined => {
     if (!state.rules.checksArrivalTopics) return undefined
     const found = route(state, destination)
     if ('code' in found || !found.reachesTopics) return undefined
-    const rejection = keys.map(lackOf).find((each) => each !== undefined)
+    const rejection = keys.map(denyTopic).find((each) => each !== undefined)
     return rejection && { ...rejection, cost: found.cost }
   }
   return (destination) => {
     const queue = destinedQueue(destination)
-    if (queue !== undefined) return lackOfQueue(state, session, queue)
+    if (queue !== undefined) return denyQueue(state, session, queue)
     const target = destinedExchange(destination)
-    if (target === undefined) return lackOf(destination)
+    if (target === undefined) return denyTopic(destination)
     const { exchange, keys } = target
     const names = namedQueues(state, exchange, keys)
-    if (exchange !== TOPICS_EXCHANGE && names === undefined) return lackOf(exchange) ?? lackOnArrival(destination, keys)
+    if (exchange !== TOPICS_EXCHANGE && names === undefined)
+      return denyTopic(exchange) ?? denyArrival(destination, keys)
     const checked = (names ?? keys).filter((key) => key.length <= limits.nameBytesMax)
-    const lackOfKey = exchange === TOPICS_EXCHANGE ? lackOf : (name: string) => lackOfQueue(state, session, name)
-    return checked.map(lackOfKey).find((rejection) => rejection !== undefined)
+    const denyKey = exchange === TOPICS_EXCHANGE ? denyTopic : (name: string) => denyQueue(state, session, name)
+    return checked.map(denyKey).find((rejection) => rejection !== undefined)
   }
 }
 

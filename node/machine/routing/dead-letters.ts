@@ -29,7 +29,7 @@ import {
 } from '../backlog/message-metadata.ts'
 import { DEAD_LETTER_COPIES_MAX, DEAD_LETTER_RECORDS_MAX } from '../base/constants.ts'
 import { type Queue, type QueueExchange, type State, type Stream, settingOf } from '../state/state.ts'
-import { arrivesWithoutRight, routeExchange } from './exchanges.ts'
+import { arrivesWithoutPermission, routeExchange } from './exchanges.ts'
 import { withBoundStreams } from './streams.ts'
 
 /** Maximum length of the destination that a message stores. Routing keys that do not fit are dropped from the end. */
@@ -169,7 +169,7 @@ export function deadLetterRoute(
   const target = { exchange, keys, headers }
   if (
     route.reachesTopics &&
-    (arrivesWithoutRight(state, target, reached) || exceedsCreator(state, deaths[0]!.queue, target))
+    (arrivesWithoutPermission(state, target, reached) || exceedsCreator(state, deaths[0]!.queue, target))
   )
     return { queues: undefined, cost }
   const streams = streamsForDeadLetter(state, route.streams ?? [], metadata)
@@ -178,8 +178,8 @@ export function deadLetterRoute(
   const passed = queuesPassed(metadata) ?? queuesSinceRejection(deaths)
   const plain = route.queues.filter(({ group }) => group === undefined)
   const queues = plain.filter(({ name }) => !passed.has(name))
-  const hasOtherTakers = route.streams !== undefined || plain.length < route.queues.length
-  if (queues.length + streams.length === 0 && hasOtherTakers) return { queues: undefined, cost }
+  const hasOtherRecipients = route.streams !== undefined || plain.length < route.queues.length
+  if (queues.length + streams.length === 0 && hasOtherRecipients) return { queues: undefined, cost }
   const leadsBack = queues.length < plain.length
   const isTooMany =
     transfer !== undefined &&

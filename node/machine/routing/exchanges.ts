@@ -45,8 +45,8 @@ export function routeExchange(
   const { queues, streams, exchanges, cost, usesHeaders } = spread(state, exchange, keys, headers, reached)
   if (usesHeaders && headers === undefined) return { ...headersNeeded, cost }
   const reachesTopics = exchanges.has(state.exchanges.get(TOPICS_EXCHANGE)!)
-  const takers = { queues: byId(queues), streams: someOf(byId(streams)) }
-  return { ...takers, cost: cost + queues.size + streams.size, usesHeaders, reachesTopics }
+  const recipients = { queues: byId(queues), streams: someOf(byId(streams)) }
+  return { ...recipients, cost: cost + queues.size + streams.size, usesHeaders, reachesTopics }
 }
 
 /**
@@ -56,7 +56,7 @@ export function routeExchange(
  *
  * `exchanges` are those that the dead letter reaches, and must include `amq.topic`.
  */
-export function arrivesWithoutRight(
+export function arrivesWithoutPermission(
   state: State,
   { exchange, keys, headers }: ExchangeDestination,
   exchanges: ReadonlySet<QueueExchange>,

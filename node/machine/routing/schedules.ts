@@ -1,10 +1,10 @@
 /** Where the messages of a schedule go, with the rights of its owner. */
 
-import { missingRight } from '../../../wire/model/permissions.ts'
+import { missingPermission } from '../../../wire/model/permissions.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import { destinationOf, type Schedule } from '../state/schedules.ts'
 import type { Route, State } from '../state/state.ts'
-import { lack } from './authorize.ts'
+import { deny } from './authorize.ts'
 import type { RoutingRejection } from './exchanges.ts'
 import { route } from './route.ts'
 import { isStored } from './streams.ts'
@@ -12,16 +12,16 @@ import { isStored } from './streams.ts'
 type Sender = Pick<Schedule, 'definition' | 'owner'>
 
 /** Says which right the owner lacks to publish the schedule's messages. */
-export function lackOfOwner(state: State, { definition: { topic, queue }, owner }: Sender): Rejection | undefined {
-  if (topic === undefined) return lack(state, { user: owner }, 'queues', queue)
+export function denyOwner(state: State, { definition: { topic, queue }, owner }: Sender): Rejection | undefined {
+  if (topic === undefined) return deny(state, { user: owner }, 'queues', queue)
   if (owner === '' || state.users.get(owner)?.mayPublish(topic)) return undefined
-  return { code: 'Forbidden', message: missingRight(owner, 'publish', topic) }
+  return { code: 'Forbidden', message: missingPermission(owner, 'publish', topic) }
 }
 
 /** Returns a route with at least one queue or stream, or why a run would be skipped. */
 export function routeOfSchedule(state: State, schedule: Sender): Route | RoutingRejection {
   const destination = destinationOf(schedule.definition)
-  const routed = lackOfOwner(state, schedule) ?? route(state, destination)
+  const routed = denyOwner(state, schedule) ?? route(state, destination)
   if ('code' in routed || isStored(routed)) return routed
   return { code: 'Unroutable', message: `no queue is bound to '${destination}'`, cost: routed.cost }
 }

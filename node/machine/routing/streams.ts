@@ -23,14 +23,14 @@ export function onlyFromStream(group: string): Rejection {
 }
 
 /** The queues and streams that store a message. */
-export type Takers = Pick<Route, 'queues' | 'streams'>
+export type Recipients = Pick<Route, 'queues' | 'streams'>
 
 /** The number of queues and streams. */
-export function countOf({ queues, streams }: Takers): number {
+export function countOf({ queues, streams }: Recipients): number {
   return queues.length + (streams?.length ?? 0)
 }
 
 /** Whether a message on this route is stored anywhere. */
-export function isStored({ queues, streams }: Takers): boolean {
+export function isStored({ queues, streams }: Recipients): boolean {
   return queues.length > 0 || streams !== undefined
 }

@@ -16,7 +16,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { waitingTakesOf } from '../state/consumer-ring.ts'
 import { type Consumer, currentAttachment, type Queue, type Session, type State } from '../state/state.ts'
 import { settleLate, settleOpen } from './rules/late-settlement.ts'
-import { repeatedTake, takenRows } from './rules/receive.ts'
+import { receivedRows, repeatedReceive } from './rules/receive.ts'
 
 export const take = onQueue((context, queue, session, fields) => {
   const { state } = context
@@ -28,12 +28,12 @@ export const take = onQueue((context, queue, session, fields) => {
   if (typeof requestId !== 'string' || requestId.length > limits.nameBytesMax) {
     return invalid(`requestId is not a string of up to ${limits.nameBytesMax} characters`)
   }
-  const former = requestId === '' ? undefined : repeatedTake(state, queue, requestId)
+  const former = requestId === '' ? undefined : repeatedReceive(state, queue, requestId)
   if (former !== undefined) return repeat(context, session, former, visibilityTimeoutMs)
-  const excess = consumerRejection(state, session) ?? excessOfTakes(state, queue)
+  const excess = consumerRejection(state, session) ?? excessOfReceives(state, queue)
   if (excess !== undefined) return excess
   const consumer = startConsumer(context, session, queue, max as number, visibilityTimeoutMs, waitMs as number)
-  consumer.isTake = true
+  consumer.isSqsReceive = true
   consumer.batchesKeys = batchesKeys
   consumer.retriesKeys = batchesKeys && state.rules.retriesWithinBatches
   if (consumer.next !== undefined) waitingTakesOf(consumer)?.put(consumer)
@@ -45,7 +45,7 @@ function isDelay(value: Value): value is number {
   return value === 0 || isIn(value, limits.delayMsMax)
 }
 
-function excessOfTakes({ detached }: State, queue: Queue): CommandResult {
+function excessOfReceives({ detached }: State, queue: Queue): CommandResult {
   const { takesPerQueueMax, takesMax } = limits
   if (queue.receives >= takesPerQueueMax) {
     return limitExceeded(`${takesPerQueueMax} receives from the queue '${queue.name}' wait or hold messages already`)
@@ -62,7 +62,7 @@ function repeat(context: ApplyContext, session: Session, former: Consumer, ms: n
   const [to, consumer] = [currentAttachment(session)!, context.generateId()]
   context.afterOutcome = [
     ...Array.from(openDeliveries(to, former), (effect) => ({ ...effect, consumer })),
-    { type: 'received', to, consumer, count, taken: takenRows(former) },
+    { type: 'received', to, consumer, count, taken: receivedRows(former) },
   ]
   return { result: { consumer } }
 }

@@ -17,7 +17,7 @@ import {
 import { InvariantError } from '../base/invariant-error.ts'
 import { generateId } from '../entry/entry.ts'
 import type { Effect } from './effect.ts'
-import type { Group, Queue, State, Stream } from './state.ts'
+import type { Queue, State, Stream, StreamGroup } from './state.ts'
 
 /** The work of one entry, beside that of reading its frames. base/constants.ts has a bound for each kind. */
 export type EntryWork = Readonly<
@@ -77,9 +77,9 @@ export class ApplyContext {
   #unsealed: Map<Stream, Set<number>> | undefined
   #changedStreams: Set<Stream> | undefined
   /** Groups that have given a take a message which was moved back. They are refilled, so that others can pass it. */
-  retryingGroups: Set<Group> | undefined
-  #dispatchedGroups: Set<Group> | undefined
-  #feedableGroups: Set<Group> | undefined
+  retryingGroups: Set<StreamGroup> | undefined
+  #dispatchedGroups: Set<StreamGroup> | undefined
+  #feedableGroups: Set<StreamGroup> | undefined
 
   constructor(state: State, index: number) {
     this.state = state
@@ -111,19 +111,19 @@ export class ApplyContext {
   }
 
   /** The group has delivered what it could, and may need more messages at the end of this entry. */
-  markDispatched(group: Group): void {
+  markDispatched(group: StreamGroup): void {
     this.#dispatchedGroups ??= new Set()
     this.#dispatchedGroups.add(group)
   }
 
-  takeDispatchedGroups(): Group[] {
+  takeDispatchedGroups(): StreamGroup[] {
     const groups = [...(this.#dispatchedGroups ?? [])]
     this.#dispatchedGroups = undefined
     return groups
   }
 
   /** Makes the leader look at the group after this entry. */
-  markFeedable(group: Group): void {
+  markFeedable(group: StreamGroup): void {
     this.#feedableGroups ??= new Set()
     if (this.#feedableGroups.has(group)) return
     this.#feedableGroups.add(group)

@@ -5,7 +5,7 @@
  */
 
 import type { Heap } from '../base/heap.ts'
-import { takesOf } from '../sqs/state/receives.ts'
+import { sqsReceivesOf } from '../sqs/state/receives.ts'
 import type { Consumer, Queue } from './state.ts'
 
 /** Returns the consumer that is served next, from the ring with the highest priority. */
@@ -30,14 +30,14 @@ export function* ringMembers(queue: Queue): IterableIterator<Consumer> {
 
 /** The index that has the take while it is in its ring, so that it can get messages which other consumers cannot. */
 export function waitingTakesOf({ queue, batchesKeys, retriesKeys }: Consumer): Heap<Consumer> | undefined {
-  if (!batchesKeys) return takesOf(queue).unordered
-  return retriesKeys ? takesOf(queue).retrying : undefined
+  if (!batchesKeys) return sqsReceivesOf(queue).unordered
+  return retriesKeys ? sqsReceivesOf(queue).retrying : undefined
 }
 
 /** Appends a consumer, which must not be in a ring, to the ring of its priority. */
 export function joinRing(consumer: Consumer): void {
   const { queue, priority } = consumer
-  if (consumer.isTake) waitingTakesOf(consumer)?.put(consumer)
+  if (consumer.isSqsReceive) waitingTakesOf(consumer)?.put(consumer)
   const first = ringOf(queue, priority)
   if (first === undefined) {
     consumer.next = consumer
@@ -56,7 +56,7 @@ export function joinRing(consumer: Consumer): void {
 export function leaveRing(consumer: Consumer): void {
   const { queue, priority, next, previous } = consumer
   if (next === undefined || previous === undefined) return
-  if (consumer.isTake) waitingTakesOf(consumer)?.remove(consumer)
+  if (consumer.isSqsReceive) waitingTakesOf(consumer)?.remove(consumer)
   next.previous = previous
   previous.next = next
   if (ringOf(queue, priority) === consumer) setRing(queue, priority, next === consumer ? undefined : next)

@@ -10,19 +10,19 @@
 import type { ErrorCode } from '../../../wire/errors.ts'
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice, SettledNotice } from '../../../wire/frames/session.ts'
-import type { TakenRow } from '../../../wire/model/detached.ts'
+import type { ReceivedRow } from '../../../wire/model/detached.ts'
 import type { Omission } from '../../../wire/model/job.ts'
 import type { PipelineResult } from '../../../wire/redis/results.ts'
 import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
-import type { Segment } from '../base/segment.ts'
+import type { StreamSegment } from '../base/segment.ts'
 import type { Tail } from '../stream/tail.ts'
 import type { JobResult } from './results.ts'
 
 /** These runs have left the state. Every node must write them, as the pages that `segment` has more than `before`. */
 export interface Seal {
   readonly type: 'seal'
-  readonly before: Segment
-  readonly segment: Segment
+  readonly before: StreamSegment
+  readonly segment: StreamSegment
   readonly runs: Tail
 }
 
@@ -94,7 +94,7 @@ export type Effect =
       readonly to: Attachment
       readonly consumer: number
       readonly count: number
-      readonly taken?: readonly TakenRow[]
+      readonly taken?: readonly ReceivedRow[]
     }
   /** The consumer gets no more messages until its client resumes it (delivery/suspension.ts). */
   | { readonly type: 'suspended'; readonly to: Attachment; readonly consumer: number }

@@ -13,13 +13,13 @@ export interface JobId {
   readonly sequence: number
 }
 
-export interface LogPlace {
+export interface LogPosition {
   readonly index: number
   readonly position: number
 }
 
 /** A value in the log, or the reason why the log does not have it. */
-export type ReportedValue = (LogPlace & { readonly bytes: number }) | Omission
+export type ReportedValue = (LogPosition & { readonly bytes: number }) | Omission
 
 /** What a consumer has reported on an unacked delivery. */
 export interface RunningJob extends JobId {
@@ -39,7 +39,7 @@ export interface JobResult extends JobId {
   /** The return value or the error. */
   readonly value: ReportedValue | undefined
   /** Unless the job has completed: the place of its message, which may come back to the queue. */
-  readonly message: LogPlace | undefined
+  readonly message: LogPosition | undefined
 }
 
 interface Link {
@@ -52,7 +52,7 @@ export function jobKey({ session, sequence }: JobId): string {
   return `${session}-${sequence}`
 }
 
-function placeKey({ index, position }: LogPlace): string {
+function placeKey({ index, position }: LogPosition): string {
   return `${index}-${position}`
 }
 
@@ -98,7 +98,7 @@ export class QueueResults<Queue, Due> {
   }
 
   /** The failure of the message at this place. */
-  failureOf(message: LogPlace): JobResult | undefined {
+  failureOf(message: LogPosition): JobResult | undefined {
     return this.#failures.get(placeKey(message))
   }
 

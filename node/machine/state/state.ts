@@ -22,17 +22,17 @@ import { Backlog } from '../backlog/backlog.ts'
 import { UnackedDeliveries } from '../backlog/unacked.ts'
 import { Endpoints } from '../base/endpoints.ts'
 import type { Heap } from '../base/heap.ts'
-import type { Runs } from '../base/ranges.ts'
+import type { Ranges } from '../base/ranges.ts'
 import type { RateLimiter } from '../base/rate-limiter.ts'
 import { rulesOf } from '../base/rules.ts'
 import { Timer, Timers } from '../base/timers.ts'
-import { type ConsumerGroupDue, ConsumerGroups } from '../kafka/state/groups.ts'
+import { type KafkaGroupDue, KafkaGroups } from '../kafka/state/groups.ts'
 import { type Producer, Producers } from '../kafka/state/producers.ts'
 import { BlockedPops } from '../redis/state/blocked-pops.ts'
-import { type ReaderGroup, ReaderTotals } from '../redis/state/group.ts'
+import { type RedisGroup, RedisGroupTotals } from '../redis/state/group.ts'
 import type { KeyState } from '../redis/state/key-state.ts'
-import type { QueueTakes } from '../sqs/state/receives.ts'
-import { Latest } from '../stream/compacted.ts'
+import type { SqsReceives } from '../sqs/state/receives.ts'
+import { CompactedMessages } from '../stream/compacted.ts'
 import { Cursor } from '../stream/cursor.ts'
 import { type DelayedRun, DelayedSum, delayedRuns } from '../stream/delayed-runs.ts'
 import { KeyOffsets } from '../stream/key-offsets.ts'
@@ -61,7 +61,7 @@ export type Due =
   | { readonly type: 'resumption'; readonly queue: Queue }
   | { readonly type: 'throttle'; readonly queue: Queue }
   | { readonly type: 'dedup' }
-  | ConsumerGroupDue
+  | KafkaGroupDue
   | { readonly type: 'results'; readonly queue: Queue }
   | { readonly type: 'schedule'; readonly queue: Queue }
   | { readonly type: 'idleExpiry'; readonly queue: Queue }
@@ -250,11 +250,11 @@ export class Consumer {
    * Set while a requeue is pending: only these deliveries are still in flight, whatever `open` contains. The queue
    * dispatches nothing until the requeue is done.
    */
-  held: Runs | undefined
+  held: Ranges | undefined
   /** Cancelled, or its session or queue is gone. */
   ended = false
   /** During a requeue, the deliveries that may have been handed to a handler. Undefined: any of them. */
-  handedOver: Runs | undefined
+  handedOver: Ranges | undefined
   /** During a requeue: the client has presumably crashed. */
   hasCrashed = false
   /** Unacked deliveries that stay open while the session is detached, until their deadlines. */
@@ -282,7 +282,7 @@ export class Consumer {
   /** A receive that has got its messages. It ends when all of them are settled or requeued. */
   served = false
   /** A receive whose deliveries are detached (sqs/rules/receive.ts). */
-  isTake = false
+  isSqsReceive = false
   /** A take that gets several messages of a key at once. */
   batchesKeys = false
   /** Such a take that also gets a requeued message while later ones of its key are in flight. */
@@ -331,7 +331,7 @@ export class Queue {
   /** A push has created it and nobody has declared it, so it is deleted when it is empty and unused. */
   isTransient = false
   /** Undefined unless it takes its messages from a stream. */
-  group: Group | undefined
+  group: StreamGroup | undefined
   /**
    * The settings that applications have declared. `settingOf` returns the effective ones. Only `changeSettings` writes
    * it.
@@ -348,7 +348,7 @@ export class Queue {
   /** How many of its consumers are receives. */
   receives = 0
   /** Undefined if it never had a take. */
-  takes: QueueTakes<Consumer> | undefined
+  takes: SqsReceives<Consumer> | undefined
   /** Its messages that are not in flight. */
   readonly backlog = new Backlog()
   /** The next consumer in the ring of priority 0. Only consumer-ring.ts writes it. */
@@ -518,9 +518,9 @@ export class Stream {
   /** How many queues name it as their `deadLetter`. */
   deadLetterOf = 0
   /** In the order of their ids. */
-  readonly groups = new Set<Group>()
+  readonly groups = new Set<StreamGroup>()
   /** In the order in which they were made. They read its first partition. */
-  readonly readerGroups = new Map<string, ReaderGroup>()
+  readonly redisGroups = new Map<string, RedisGroup>()
   asKey: KeyState<Due> | undefined
   /** The limit of its keys. 0: it keeps none. Otherwise it has one partition, and `keys` or `latest`. */
   maxKeys = 0
@@ -542,7 +542,7 @@ export class Stream {
   readonly delayedSums = { keyed: new DelayedSum(), keyless: new DelayedSum() }
 
   /** With the retention 'latest': the messages of its first partition. */
-  get latest(): Latest | undefined {
+  get latest(): CompactedMessages | undefined {
     return this.partitions[0]?.latest
   }
 
@@ -563,7 +563,7 @@ export class Stream {
 export function keepKeys(stream: Stream, maxKeys: number, maxBytes: number): void {
   stream.maxKeys = maxKeys
   stream.maxBytes = maxBytes
-  if (maxBytes > 0) stream.partitions[0]!.latest ??= new Latest()
+  if (maxBytes > 0) stream.partitions[0]!.latest ??= new CompactedMessages()
   else stream.keys ??= new KeyOffsets()
 }
 
@@ -572,19 +572,19 @@ export function setCompacted(stream: Stream, isCompacted: boolean): void {
   if (stream.maxBytes > 0) return
   stream.isCompacted = isCompacted
   for (const partition of stream.partitions) {
-    if (isCompacted) partition.latest ??= Object.assign(new Latest(), { first: partition.first })
+    if (isCompacted) partition.latest ??= Object.assign(new CompactedMessages(), { first: partition.first })
     else partition.latest = undefined
   }
 }
 
 /** A queue that takes its messages from a stream (delivery/groups.ts). */
-export interface Group {
+export interface StreamGroup {
   readonly queue: Queue
   readonly stream: Stream
   readonly cursor: Cursor
 }
 
-export function addGroup(state: State, queue: Queue, stream: Stream): Group {
+export function addStreamGroup(state: State, queue: Queue, stream: Stream): StreamGroup {
   queue.group = { queue, stream, cursor: new Cursor() }
   stream.groups.add(queue.group)
   state.groups.set(queue.id, queue.group)
@@ -690,16 +690,16 @@ export class State {
   /** Has the takes that hold detached deliveries. It is not in `sessions`, and the order of its consumers is arbitrary. */
   readonly detached = new Session(0, 'detached', 0, 0, 0)
   /** Those of them that can be repeated, by queue and request id. */
-  readonly takesByRequest = new Map<string, Consumer>()
+  readonly receivesByRequest = new Map<string, Consumer>()
   readonly bindings = new TopicTrie<Queue>()
   /** In the order of their ids. No stream has the name of a queue. */
   readonly streams = new Map<string, Stream>()
   readonly streamBindings = new TopicTrie<Stream>()
   readonly streamDeadLetters = new StreamDeadLetters<Stream>()
   /** By the ids of their queues. */
-  readonly groups = new Map<number, Group>()
+  readonly groups = new Map<number, StreamGroup>()
   readonly streamTotals = new StreamTotals()
-  readonly readerTotals = new ReaderTotals()
+  readonly redisGroupTotals = new RedisGroupTotals()
   readonly blockedPops = new BlockedPops<Due>()
   /** Is told the name of each queue that may have a message to deliver. It is not part of the state. */
   onReady: ((queue: string) => void) | undefined
@@ -746,7 +746,7 @@ export class State {
   readonly overrides = new Overrides()
   readonly users = new Users()
   readonly schedules = new Schedules()
-  readonly consumerGroups = new ConsumerGroups()
+  readonly consumerGroups = new KafkaGroups()
   readonly dedup = new DedupIds()
   readonly results = new Results<Queue, Due>()
   /** Runs when dedup ids can be removed. */

@@ -7,21 +7,21 @@
 import {
   type DeniedPatterns,
   isAllowed,
-  isPlainRight,
-  patternRights,
-  plainRights,
-  type Right,
+  isPlainPermission,
+  type Permission,
+  patternPermissions,
+  plainPermissions,
   type UserRights,
 } from '../../../wire/model/permissions.ts'
 import type { UserQuotas } from '../../../wire/model/quotas.ts'
 import { ROUTES_CACHED_MAX } from '../base/constants.ts'
 import { Tally } from '../base/tally.ts'
 
-const RIGHTS = [...Object.keys(patternRights), ...Object.keys(plainRights)] as readonly Right[]
+const RIGHTS = [...Object.keys(patternPermissions), ...Object.keys(plainPermissions)] as readonly Permission[]
 
 /** Drops empty rights and orders the others, so that equal rights have one representation. */
 function normalized(rights: UserRights): UserRights {
-  const given = RIGHTS.filter((right) => (isPlainRight(right) ? rights[right] === true : rights[right]?.length))
+  const given = RIGHTS.filter((right) => (isPlainPermission(right) ? rights[right] === true : rights[right]?.length))
   return Object.fromEntries(given.map((right) => [right, rights[right]]))
 }
 
@@ -56,7 +56,7 @@ export class StoredUser {
   }
 
   /** Only `Users` calls it. */
-  setRights(rights: UserRights, denied: DeniedPatterns): void {
+  setPermissions(rights: UserRights, denied: DeniedPatterns): void {
     this.#rights = normalized(rights)
     this.#denied = normalized(denied)
     this.#publishes.clear()
@@ -131,15 +131,15 @@ export class Users {
   }
 
   delete(user: StoredUser): void {
-    this.setRights(user, {}, {})
+    this.setPermissions(user, {}, {})
     for (const name of [...user.tokens.keys()]) this.setToken(user, name, undefined)
     for (const id of user.accessKeys) this.removeAccessKey(user, id)
     this.#byName.delete(user.name)
   }
 
-  setRights(user: StoredUser, rights: UserRights, denied: DeniedPatterns): void {
+  setPermissions(user: StoredUser, rights: UserRights, denied: DeniedPatterns): void {
     this.#patterns -= user.patterns
-    user.setRights(rights, denied)
+    user.setPermissions(rights, denied)
     this.#patterns += user.patterns
   }
 

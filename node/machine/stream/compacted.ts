@@ -8,7 +8,7 @@ import { Deque } from '../../../wire/collections/deque.ts'
 import { Heap } from '../base/heap.ts'
 import { OffsetList, type OffsetRow } from './offset-list.ts'
 
-export interface LatestMessage {
+export interface CompactedMessage {
   readonly offset: number
   readonly key: string
   /** Its place in the log. The index is 0 for a tombstone that no batch has sent. */
@@ -26,7 +26,7 @@ export interface LatestMessage {
 }
 
 /** What a row has beside its message follows from the other rows, so a checkpoint stores none of it. */
-export interface LatestRow extends LatestMessage, OffsetRow {
+export interface CompactedRow extends CompactedMessage, OffsetRow {
   /** The offset and the machine time of the next message with its key. Infinity while there is none. */
   replacedBy: number
   replacedMs: number
@@ -37,27 +37,27 @@ export interface LatestRow extends LatestMessage, OffsetRow {
 const NEVER = Number.POSITIVE_INFINITY
 
 const slots = {
-  of: ({ slot }: LatestRow) => slot,
-  set(row: LatestRow, slot: number) {
+  of: ({ slot }: CompactedRow) => slot,
+  set(row: CompactedRow, slot: number) {
     row.slot = slot
   },
 }
 
-export class Latest {
-  readonly rows = new OffsetList<LatestRow>()
+export class CompactedMessages {
+  readonly rows = new OffsetList<CompactedRow>()
   /** The values that have a TTL. */
-  readonly expiring = new Heap<LatestRow>(slots, (a, b) => (a.expiresMs - b.expiresMs || a.offset - b.offset) < 0)
+  readonly expiring = new Heap<CompactedRow>(slots, (a, b) => (a.expiresMs - b.expiresMs || a.offset - b.offset) < 0)
   /** A reader that has stopped below this offset may have missed a deletion. */
   completeFrom = 0
   /** The retention or a command has removed the messages below this offset. Their rows may be left for a while. */
   first = 0
   /** The last settled row of each key. */
-  readonly #byKey = new Map<string, LatestRow>()
+  readonly #byKey = new Map<string, CompactedRow>()
   /** In the order in which they were replaced. It may have removed rows, but not as its first. */
-  readonly #replaced = new Deque<LatestRow>()
+  readonly #replaced = new Deque<CompactedRow>()
   /** Those that are the last rows of their keys. */
-  readonly #tombstones = new Heap<LatestRow>(slots, (a, b) => a.offset < b.offset)
-  readonly #pending = new Deque<LatestRow>()
+  readonly #tombstones = new Heap<CompactedRow>(slots, (a, b) => a.offset < b.offset)
+  readonly #pending = new Deque<CompactedRow>()
   #bytes = 0
   #valueBytes = 0
   #characters = 0
@@ -96,27 +96,27 @@ export class Latest {
     return this.#characters
   }
 
-  get oldestPending(): LatestRow | undefined {
+  get oldestPending(): CompactedRow | undefined {
     return this.#pending.first
   }
 
-  get oldestReplaced(): LatestRow | undefined {
+  get oldestReplaced(): CompactedRow | undefined {
     return this.#replaced.first
   }
 
-  get oldestTombstone(): LatestRow | undefined {
+  get oldestTombstone(): CompactedRow | undefined {
     return this.#tombstones.first
   }
 
   /** Undefined if the key has no value. */
-  get(key: string): LatestRow | undefined {
+  get(key: string): CompactedRow | undefined {
     const row = this.#byKey.get(key)
     return row?.isTombstone === false ? row : undefined
   }
 
-  add(message: LatestMessage): void {
+  add(message: CompactedMessage): void {
     const { offset, key, index, position, bytes, isTombstone, timeMs, wallMs, timestampMs, expiresMs } = message
-    const row: LatestRow = {
+    const row: CompactedRow = {
       offset,
       key: this.#byKey.get(key)?.key ?? key,
       index,
@@ -158,7 +158,7 @@ export class Latest {
   }
 
   /** Removes a settled row. No row before it may have the same key. */
-  drop(row: LatestRow): void {
+  drop(row: CompactedRow): void {
     this.#remove(row)
     while (this.#replaced.first !== undefined && this.#replaced.first.removal < NEVER) this.#replaced.shift()
     if (row.replacedBy < NEVER) return
@@ -168,12 +168,12 @@ export class Latest {
     this.completeFrom = Math.max(this.completeFrom, row.offset + 1)
   }
 
-  #remove(row: LatestRow): void {
+  #remove(row: CompactedRow): void {
     this.rows.remove(row)
     this.#bytes -= row.bytes
   }
 
-  #uncount(row: LatestRow): void {
+  #uncount(row: CompactedRow): void {
     if (row.isTombstone) return this.#tombstones.remove(row)
     this.expiring.remove(row)
     this.#valueBytes -= row.bytes

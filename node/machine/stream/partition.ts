@@ -7,8 +7,8 @@
  */
 import { ID_MAX, idAtTime } from '../../../wire/redis/entry-id.ts'
 import { partitionPoint } from '../base/binary-search.ts'
-import type { Segment } from '../base/segment.ts'
-import type { Latest } from './compacted.ts'
+import type { StreamSegment } from '../base/segment.ts'
+import type { CompactedMessages } from './compacted.ts'
 import { isInSpans, OffsetSet, type Span, spanAfter, spanAround } from './spans.ts'
 import { type LoggedRun, Tail } from './tail.ts'
 import { PartitionTransactions } from './transactions.ts'
@@ -25,7 +25,7 @@ interface OldestPart {
 export class Partition {
   readonly tail: Tail
   /** With the retention 'latest': the messages. Tail and segments are empty then, and only count the offsets. */
-  latest: Latest | undefined
+  latest: CompactedMessages | undefined
   /** The id of the last message in the keyspace. Undefined until the keyspace changes the partition. */
   lastId: bigint | undefined
   maxDeletedId = 0n
@@ -41,7 +41,7 @@ export class Partition {
   /** Undefined until a transaction writes to the partition. */
   #transactions: PartitionTransactions | undefined
   #first: number
-  readonly #segments: Segment[] = []
+  readonly #segments: StreamSegment[] = []
   #sealedBytes = 0
   #pages = 0
 
@@ -229,7 +229,7 @@ export class Partition {
   }
 
   /** In the order of their offsets, without gaps. The tail continues the last one. */
-  get segments(): readonly Segment[] {
+  get segments(): readonly StreamSegment[] {
     return this.#segments
   }
 
@@ -245,7 +245,7 @@ export class Partition {
   }
 
   /** The segment that has this offset, which must be from `first` on. Undefined: the offset is not sealed. */
-  segmentAt(offset: number): Segment | undefined {
+  segmentAt(offset: number): StreamSegment | undefined {
     return this.#segmentAfter(({ next }) => next <= offset)
   }
 
@@ -258,14 +258,14 @@ export class Partition {
   }
 
   /** The first offset that was stored at this time of the wall clock or later, or the segment that has it. */
-  findTime(wallMs: number): number | Segment {
+  findTime(wallMs: number): number | StreamSegment {
     const segment = this.#segmentAfter(({ lastWallMs }) => lastWallMs < wallMs)
     if (segment === undefined) return Math.max(this.#first, this.tail.offsetAtTime(wallMs))
     return segment.firstWallMs < wallMs ? segment : Math.max(this.#first, segment.first)
   }
 
   /** The first run that may have a message with this timestamp or a later one, or the segment that has it. */
-  findTimestamp(timestampMs: number): number | Segment {
+  findTimestamp(timestampMs: number): number | StreamSegment {
     const segment = this.#segmentAfter((each) => each.timestampMs < timestampMs)
     return segment ?? Math.max(this.#first, this.tail.offsetAtTime(timestampMs, 'timestampMs'))
   }
@@ -303,7 +303,7 @@ export class Partition {
   }
 
   /** Adds the segment, or replaces the last one if that begins at the same offset. Its runs leave the tail. */
-  putSegment(segment: Segment): void {
+  putSegment(segment: StreamSegment): void {
     if (this.#segments.at(-1)?.first === segment.first) this.#count(this.#segments.pop()!, -1)
     this.#segments.push(segment)
     this.#count(segment, 1)
@@ -328,13 +328,13 @@ export class Partition {
     if (offset > this.tail.first) this.tail.drop(this.tail.numberAt(offset))
   }
 
-  #count({ bytes, pages }: Segment, change: 1 | -1): void {
+  #count({ bytes, pages }: StreamSegment, change: 1 | -1): void {
     this.#sealedBytes += change * bytes
     this.#pages += change * pages
   }
 
   /** Returns the first segment for which the condition does not hold. */
-  #segmentAfter(holds: (segment: Segment) => boolean): Segment | undefined {
+  #segmentAfter(holds: (segment: StreamSegment) => boolean): StreamSegment | undefined {
     return this.#segments[partitionPoint(this.#segments.length, (each) => holds(this.#segments[each]!))]
   }
 }

@@ -1,5 +1,5 @@
 /** Sums over all streams, for their limits. */
-import type { Latest } from './compacted.ts'
+import type { CompactedMessages } from './compacted.ts'
 import type { Partition } from './partition.ts'
 
 export class StreamTotals {
@@ -36,7 +36,11 @@ export class StreamTotals {
   }
 
   /** The same for the rows of a partition. */
-  countCompacted({ isCompacted }: { readonly isCompacted: boolean }, latest: Latest | undefined, change: 1 | -1): void {
+  countCompacted(
+    { isCompacted }: { readonly isCompacted: boolean },
+    latest: CompactedMessages | undefined,
+    change: 1 | -1,
+  ): void {
     if (!isCompacted || latest === undefined) return
     this.compactedRows += change * latest.rows.size
     this.compactedBytes += change * latest.bytes

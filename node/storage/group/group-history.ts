@@ -29,7 +29,7 @@ import type { PlacedRecord } from '../log/batch.ts'
 import { decodeLogEnd, groupStateRecord, type PlainRecord, voteOf } from '../log/group-state.ts'
 import { LogIndexTable } from '../log/log-index.ts'
 import { RecordType, termBits } from '../log/record.ts'
-import { TermRuns } from '../log/term-runs.ts'
+import { TermRanges } from '../log/term-runs.ts'
 import { RetainedTable } from './retained-table.ts'
 
 const emptyHardState: HardState = { term: 0, vote: '', commit: 0 }
@@ -48,7 +48,7 @@ export interface EntryId {
 /** A run of entries in which each follows the one before it. */
 interface Chain {
   readonly index: LogIndexTable
-  readonly terms: TermRuns
+  readonly terms: TermRanges
 }
 
 export class GroupHistory {
@@ -144,7 +144,7 @@ export class GroupHistory {
     return (this.#chains[0] as Chain).index
   }
 
-  get terms(): TermRuns {
+  get terms(): TermRanges {
     return (this.#chains[0] as Chain).terms
   }
 
@@ -334,5 +334,5 @@ export class GroupHistory {
 }
 
 function newChain(lastIndex: LogIndex, lastTerm: Term): Chain {
-  return { index: new LogIndexTable(lastIndex + 1), terms: new TermRuns(lastTerm) }
+  return { index: new LogIndexTable(lastIndex + 1), terms: new TermRanges(lastTerm) }
 }

@@ -6,7 +6,7 @@
 import type { Entry, LogIndex, Term } from '../../../raft/index.ts'
 import { type LogIndexTable, PlacementBuilder, type RecordPlace } from '../log/log-index.ts'
 import { RECORD_HEADER_BYTES } from '../log/record.ts'
-import type { TermRuns } from '../log/term-runs.ts'
+import type { TermRanges } from '../log/term-runs.ts'
 import type { RetainedPlace } from './retained-chunk.ts'
 import type { RetainedTable } from './retained-table.ts'
 
@@ -46,13 +46,13 @@ export interface Need {
 export class HeldEntries {
   /** The log's entries. */
   readonly index: LogIndexTable
-  readonly terms: TermRuns
+  readonly terms: TermRanges
   readonly #retained: RetainedTable
   /** Entries whose bytes on disk are damaged: in the log, and among the retained ones. */
   readonly #damaged = new Set<LogIndex>()
   readonly #damagedRetained = new Set<LogIndex>()
 
-  constructor(index: LogIndexTable, terms: TermRuns, retained: RetainedTable) {
+  constructor(index: LogIndexTable, terms: TermRanges, retained: RetainedTable) {
     this.index = index
     this.terms = terms
     this.#retained = retained

@@ -5,13 +5,13 @@
  */
 import type { LogIndex, Term } from '../../../raft/index.ts'
 
-export interface TermRun {
+export interface TermRange {
   readonly firstIndex: LogIndex
   readonly term: Term
 }
 
-export class TermRuns {
-  #runs: TermRun[] = []
+export class TermRanges {
+  #runs: TermRange[] = []
   #baseTerm: Term
 
   /** `baseTerm`: term of the entry before the log's first one; 0 when there is none. */
@@ -19,7 +19,7 @@ export class TermRuns {
     this.#baseTerm = baseTerm
   }
 
-  get runs(): readonly TermRun[] {
+  get runs(): readonly TermRange[] {
     return this.#runs
   }
 

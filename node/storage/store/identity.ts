@@ -58,14 +58,14 @@ export type IdentityOrigin = 'stored' | 'generated' | 'missing' | 'damaged'
 export class Identity {
   readonly origin: IdentityOrigin
   /** Boot id of the start before this one; 0: none is recorded. */
-  readonly formerBootId: number
+  readonly previousBootId: number
   readonly #store: Store
   #record: IdentityRecord
   /** Each write waits for the one before it, so that none overwrites a change that was just made. */
   #lastWrite: Promise<void> = Promise.resolve()
 
-  private constructor(store: Store, record: IdentityRecord, origin: IdentityOrigin, formerBootId: number) {
-    this.formerBootId = formerBootId
+  private constructor(store: Store, record: IdentityRecord, origin: IdentityOrigin, previousBootId: number) {
+    this.previousBootId = previousBootId
     this.#store = store
     this.#record = record
     this.origin = origin

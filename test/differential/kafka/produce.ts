@@ -118,7 +118,7 @@ export const produce = kind(
     const isNew = stored.length === 0 || sequence === next
     if (isNew) producer?.batches.set(`${epoch} ${place}`, [...stored, { sequence, count }])
     if (producer !== undefined && epoch > producer.epoch)
-      Object.assign(producer, { epoch, formerEpoch: producer.epoch })
+      Object.assign(producer, { epoch, previousEpoch: producer.epoch })
     // For a repeated batch, Kafka puts its latest timestamp in the place of the append time.
     return { baseOffset, logStartOffset, hasAppendTime: isNew ? logAppendTimeMs !== -1 : undefined }
   },

@@ -19,7 +19,7 @@ export async function poll(what: string, isDone: () => Promise<boolean>): Promis
 export interface Producer {
   id: number
   epoch: number
-  formerEpoch: number | undefined
+  previousEpoch: number | undefined
   /** The places that have records of its open transaction. */
   readonly written: Set<string>
   /** The stored batches, by epoch, topic and partition. */

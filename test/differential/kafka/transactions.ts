@@ -18,8 +18,8 @@ export function drawEpoch(random: Random) {
   return rarely(random, undefined, 'former', 'later')
 }
 
-export function epochOf({ epoch, formerEpoch = epoch }: Producer, wanted: ReturnType<typeof drawEpoch>): number {
-  return wanted === 'former' ? formerEpoch : wanted === 'later' ? epoch + 1 : epoch
+export function epochOf({ epoch, previousEpoch = epoch }: Producer, wanted: ReturnType<typeof drawEpoch>): number {
+  return wanted === 'former' ? previousEpoch : wanted === 'later' ? epoch + 1 : epoch
 }
 
 function drawIdentity(random: Random) {
@@ -58,12 +58,12 @@ export const initProducer = kind(
     if (errorCode !== 0) return errorCode
     const known = side.producers.get(role)
     if (known?.id !== id) {
-      side.producers.set(role, { id, epoch, formerEpoch: undefined, written: new Set(), batches: new Map() })
+      side.producers.set(role, { id, epoch, previousEpoch: undefined, written: new Set(), batches: new Map() })
       return { id: 'new', epoch }
     }
     const growth = Math.sign(epoch - known.epoch)
     if (growth !== 0) known.written.clear()
-    if (growth !== 0) Object.assign(known, { epoch, formerEpoch: known.epoch })
+    if (growth !== 0) Object.assign(known, { epoch, previousEpoch: known.epoch })
     return { id: 'same', growth }
   },
 )

@@ -25,7 +25,7 @@ beforeEach(() => {
   operator.control({ type: 'declareExchange', exchange: 'x', kind: 'topic' })
 })
 
-function setRights(user: string, rights: UserRights, by = operator) {
+function setPermissions(user: string, rights: UserRights, by = operator) {
   return by.control({ type: 'setUser', user, rights })
 }
 
@@ -109,13 +109,13 @@ const cases: readonly (readonly [ControlCommand, enough: UserRights, tooLittle: 
 
 describe('a command', () => {
   it.each(cases)('%j needs its right, which may come and go', (command, enough, tooLittle) => {
-    setRights('eve', {})
-    setRights('ann', { publish: ['#'] })
+    setPermissions('eve', {})
+    setPermissions('ann', { publish: ['#'] })
     const ann = world.open({ user: 'ann' })
     expect(codeOf(ann.control(command))).toBe('Forbidden')
-    setRights('ann', { publish: [], ...tooLittle })
+    setPermissions('ann', { publish: [], ...tooLittle })
     expect(codeOf(ann.control(command))).toBe('Forbidden')
-    setRights('ann', { queues: [], subscribe: [], respond: [], manage: false, ...enough })
+    setPermissions('ann', { queues: [], subscribe: [], respond: [], manage: false, ...enough })
     expect(codeOf(ann.control(command))).toBe('ok')
     expect(world.machine.inspect(brokenInvariants)).toEqual([])
   })
@@ -124,7 +124,7 @@ describe('a command', () => {
 describe('a publish', () => {
   it('is authorized topic by topic, in a frame and in a transaction', () => {
     operator.queue('all', '#')
-    setRights('ann', { publish: ['a.*'], queues: ['own'] })
+    setPermissions('ann', { publish: ['a.*'], queues: ['own'] })
     const ann = world.open({ user: 'ann' })
     const effects = ann.publish('a.1', 'b.1', 'a.2', queueDestination('own'), queueDestination('other'))
     const refused = effects.flatMap((effect) => (effect.type === 'outcome' ? [effect.outcome] : []))
@@ -134,7 +134,7 @@ describe('a publish', () => {
     ])
     expect(world.machine.queueStats('all')?.ready).toBe(2)
     expect(world.machine.queueStats('own')?.ready).toBe(1)
-    setRights('ann', { publish: ['b.*'] })
+    setPermissions('ann', { publish: ['b.*'] })
     expect(codeOf(ann.publish('b.1'))).toBe('none')
     expect(codeOf(ann.publish('a.1'))).toBe('Forbidden')
     const transaction = { ...ann.publishFrame('b.1', 'a.1'), acks: [] }
@@ -145,7 +145,7 @@ describe('a publish', () => {
 
 describe('a publish to an exchange', () => {
   it('needs the right for the topic of its name, and to amq.topic for the routing key', () => {
-    setRights('ann', { publish: ['x', 'a.*'], queues: ['own'] })
+    setPermissions('ann', { publish: ['x', 'a.*'], queues: ['own'] })
     const ann = world.open({ user: 'ann' })
     const codeFor = (exchange: string, ...keys: string[]) =>
       codeOf(ann.publish(exchangeDestination({ exchange, keys })))
@@ -157,25 +157,25 @@ describe('a publish to an exchange', () => {
 
 describe('an exclusive queue', () => {
   it('loses its bindings to exchanges with the right of its user to them', () => {
-    setRights('ann', { queues: ['x'], subscribe: ['#'] })
+    setPermissions('ann', { queues: ['x'], subscribe: ['#'] })
     const ann = world.open({ user: 'ann' })
     const queue = 'sub.x'
     ann.control({ type: 'declareQueue', queue, exclusive: true })
     expect(codeOf(ann.control({ type: 'bindExchange', exchange: 'x', queue, key: '#' }))).toBe('ok')
     ann.consume(queue)
-    setRights('ann', { queues: ['own'] })
+    setPermissions('ann', { queues: ['own'] })
     expect(world.machine.queueStats(queue)!.boundTo).toBeUndefined()
   })
 })
 
 it('An exclusive queue without consumers loses its bindings with the right to subscribe', () => {
-  setRights('ann', { queues: ['x'], subscribe: ['a', 'b'] })
+  setPermissions('ann', { queues: ['x'], subscribe: ['a', 'b'] })
   const ann = world.open({ user: 'ann' })
   const queue = 'sub.x'
   ann.control({ type: 'declareQueue', queue, exclusive: true })
   for (const pattern of ['a', 'b']) ann.control({ type: 'bind', queue, pattern })
   ann.control({ type: 'bindExchange', exchange: 'x', queue, key: '#' })
-  setRights('ann', { queues: [], subscribe: ['b'] })
+  setPermissions('ann', { queues: [], subscribe: ['b'] })
   expect(world.machine.queueStats(queue)).toMatchObject({ bindings: ['b'] })
   expect(world.machine.queueStats(queue)!.boundTo).toBeUndefined()
   ann.consume(queue)
@@ -185,7 +185,7 @@ it('An exclusive queue without consumers loses its bindings with the right to su
 
 describe('a subscription', () => {
   it('makes an exclusive queue of its own, for which it needs only the right to subscribe', () => {
-    setRights('ann', { subscribe: ['a.#'] })
+    setPermissions('ann', { subscribe: ['a.#'] })
     const ann = world.open({ user: 'ann' })
     const queue = 'sub.x'
     expect(codeOf(ann.control({ type: 'declareQueue', queue }))).toBe('Forbidden')
@@ -193,7 +193,7 @@ describe('a subscription', () => {
     expect(codeOf(ann.control({ type: 'bind', queue, pattern: 'b.#' }))).toBe('Forbidden')
     expect(codeOf(ann.control({ type: 'bind', queue, pattern: 'a.b' }))).toBe('ok')
     const { consumer } = ann.consume(queue)
-    const effects = setRights('ann', { subscribe: ['a.c'] })
+    const effects = setPermissions('ann', { subscribe: ['a.c'] })
     expect(effects).toContainEqual(
       expect.objectContaining({
         type: 'cancelled',
@@ -205,7 +205,7 @@ describe('a subscription', () => {
   })
 
   it('ends without a line in the audit log', () => {
-    setRights('ann', { subscribe: ['a'] })
+    setPermissions('ann', { subscribe: ['a'] })
     const ann = world.open({ user: 'ann' })
     const queue = 'sub.x'
     ann.queue(queue, 'a', { durable: false, exclusive: true })
@@ -226,15 +226,15 @@ describe('a subscription', () => {
 })
 
 it('A consumer and a responder end with the right, and others stay', () => {
-  setRights('ann', { queues: ['own', 'other'], respond: ['r'] })
+  setPermissions('ann', { queues: ['own', 'other'], respond: ['r'] })
   const ann = world.open({ user: 'ann' })
   const [lost, kept] = ['own', 'other'].map((queue) => ann.consume(queue).consumer)
   ann.control({ type: 'listen', pattern: 'r' })
   expect(world.machine.listeners('r')).toHaveLength(1)
-  const effects = setRights('ann', { queues: ['other'], respond: [] })
+  const effects = setPermissions('ann', { queues: ['other'], respond: [] })
   expect(effects.flatMap((effect) => (effect.type === 'cancelled' ? [effect.consumer] : []))).toEqual([lost])
   expect(world.machine.listeners('r')).toEqual([])
-  setRights('ann', { respond: ['#'] })
+  setPermissions('ann', { respond: ['#'] })
   expect(world.machine.listeners('r')).toHaveLength(1)
   expect(ann.settle(kept!, 1, 1)).toBeDefined()
   operator.control({ type: 'removeUser', user: 'ann' })
@@ -244,8 +244,8 @@ it('A consumer and a responder end with the right, and others stay', () => {
 
 describe('a session', () => {
   it('belongs to its user: no other user can attach to it', () => {
-    setRights('ann', {})
-    setRights('bob', {})
+    setPermissions('ann', {})
+    setPermissions('bob', {})
     const ann = world.open({ user: 'ann' })
     for (const user of ['bob', undefined]) {
       expect(ann.attach([], user === undefined ? {} : { user })).toMatchObject([
@@ -280,7 +280,7 @@ describe('the command setUser', () => {
 
   it('changes what it names, and leaves the rest', () => {
     operator.control({ type: 'setUser', user, password: PASSWORD, tokens: { a: digestOf('a'), b: digestOf('b') } })
-    setRights(user, { publish: ['a'], manage: true })
+    setPermissions(user, { publish: ['a'], manage: true })
     operator.control({ type: 'setUser', user, tokens: { a: null, c: digestOf('c') }, rights: { publish: ['b'] } })
     const ann = world.machine.user(user)!
     expect(ann.password).toBe(PASSWORD)
@@ -297,11 +297,11 @@ describe('the command setUser', () => {
   it('lets no user remove the last admin', () => {
     operator.control({ type: 'setUser', user, password: PASSWORD, rights: { admin: true } })
     const ann = world.open({ user })
-    expect(codeOf(setRights(user, { admin: false }, ann))).toBe('Precondition')
+    expect(codeOf(setPermissions(user, { admin: false }, ann))).toBe('Precondition')
     expect(codeOf(ann.control({ type: 'setUser', user, password: null }))).toBe('Precondition')
     expect(codeOf(ann.control({ type: 'removeUser', user }))).toBe('Precondition')
     // This one cannot log in.
-    setRights('bob', { admin: true }, ann)
+    setPermissions('bob', { admin: true }, ann)
     expect(codeOf(ann.control({ type: 'removeUser', user }))).toBe('Precondition')
     ann.control({ type: 'setUser', user: 'bob', tokens: { a: digestOf('a') } })
     expect(codeOf(ann.control({ type: 'removeUser', user }))).toBe('ok')
@@ -311,8 +311,8 @@ describe('the command setUser', () => {
 
 it('A checkpoint has the users and who owns which session', () => {
   operator.control({ type: 'setUser', user: 'ann', password: PASSWORD, tokens: { a: digestOf('a') } })
-  setRights('ann', { publish: ['a', 'b.#'], queues: ['own'], manage: true })
-  setRights('bob', {})
+  setPermissions('ann', { publish: ['a', 'b.#'], queues: ['own'], manage: true })
+  setPermissions('bob', {})
   const ann = world.open({ user: 'ann' })
   const chunks = bytesOf(world.machine.checkpoint())
   const restored = restoredFrom(chunks)
@@ -355,7 +355,7 @@ describe('access keys', () => {
   })
 
   it("cannot come with a change of the user's own password", () => {
-    setRights('ann', {})
+    setPermissions('ann', {})
     const own = { type: 'setUser', user: 'ann', password: PASSWORD } as const
     const ann = world.open({ user: 'ann' })
     expect(codeOf(ann.control({ ...own, accessKeys: { [idOf(1)]: true } }))).toBe('Forbidden')

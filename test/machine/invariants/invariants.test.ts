@@ -3,12 +3,12 @@ import { ordered, withCrash } from '../../../node/machine/backlog/message-metada
 import type { MessageRun } from '../../../node/machine/backlog/order-key.ts'
 import { addResult, applyResultRule } from '../../../node/machine/delivery/results.ts'
 import { CheckpointReader, Machine, type Schedule } from '../../../node/machine/index.ts'
-import { addConsumerGroup, resetTimer } from '../../../node/machine/kafka/rules/group-lifecycle.ts'
+import { addKafkaGroup, resetTimer } from '../../../node/machine/kafka/rules/group-lifecycle.ts'
 import { retireConsumer } from '../../../node/machine/lifecycle/consumers.ts'
 import { detach } from '../../../node/machine/sqs/rules/receive.ts'
 import { DedupKey } from '../../../node/machine/state/dedup/key.ts'
 import {
-  addGroup,
+  addStreamGroup,
   type Consumer,
   keepKeys,
   type Queue,
@@ -96,7 +96,7 @@ function keepResult({ state, queue }: Scene): NonNullable<Queue['results']> {
 /** Turns a consumer into a detached take that breaks no invariant. */
 function detachedTake({ state, busy }: Scene): Consumer {
   retireConsumer(state, busy)
-  detach(state, Object.assign(busy, { isTake: true, requestId: 'r' }))
+  detach(state, Object.assign(busy, { isSqsReceive: true, requestId: 'r' }))
   return busy
 }
 
@@ -235,7 +235,7 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
     ({ state: { users } }) => users.add('ann').tokens.set('a', 'digest'),
     ({ state: { users } }) => users.add('ann').accessKeys.add('id'),
     ({ state: { users } }) => {
-      users.add('ann').setRights({ publish: ['a'] }, {})
+      users.add('ann').setPermissions({ publish: ['a'] }, {})
     },
   ],
   29: [({ attached }) => Object.defineProperty(attached, 'user', { value: 'ann' })],
@@ -268,12 +268,12 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
     ({ state }) => Object.assign(addStream(state).retention, { ageMs: 5 }),
   ],
   33: [
-    ({ state, queue }) => addGroup(state, queue, addStream(state)).stream.groups.clear(),
-    ({ state, queue }) => addGroup(state, queue, addStream(state)).cursor.moveTo(0, 1e6),
+    ({ state, queue }) => addStreamGroup(state, queue, addStream(state)).stream.groups.clear(),
+    ({ state, queue }) => addStreamGroup(state, queue, addStream(state)).cursor.moveTo(0, 1e6),
     ({ state, queue }) => {
-      state.streams.delete(addGroup(state, queue, addStream(state)).stream.name)
+      state.streams.delete(addStreamGroup(state, queue, addStream(state)).stream.name)
     },
-    ({ state, idle }) => addGroup(state, idle.queue, addStream(state)),
+    ({ state, idle }) => addStreamGroup(state, idle.queue, addStream(state)),
   ],
   34: [
     ({ state }) => {
@@ -298,17 +298,17 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
     ({ state }) => addStream(state).partitions[0]!.transactions.add(7, 0, 1),
   ],
   37: [
-    ({ state }) => addConsumerGroup(state, 'g', ''),
-    ({ state }) => resetTimer(state, Object.assign(addConsumerGroup(state, 'g', ''), { state: 'stable' })),
+    ({ state }) => addKafkaGroup(state, 'g', ''),
+    ({ state }) => resetTimer(state, Object.assign(addKafkaGroup(state, 'g', ''), { state: 'stable' })),
   ],
   38: [
     ({ state }) => state.consumerGroups.characters++,
     ({ state }) => {
       const offset = { stream: 'gone', partition: 0, offset: 1, metadata: '' }
-      state.consumerGroups.setOffset(addConsumerGroup(state, 'g', ''), offset)
+      state.consumerGroups.setOffset(addKafkaGroup(state, 'g', ''), offset)
     },
   ],
-  39: [({ state }) => state.readerTotals.pending++],
+  39: [({ state }) => state.redisGroupTotals.pending++],
   40: [
     (made) => Object.assign(keepResult(made).queue, { settings: {} }),
     (made) => made.state.timers.set(keepResult(made).timer, 1e12),
@@ -320,12 +320,12 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
     },
   ],
   43: [
-    ({ waiting }) => Object.assign(waiting, { isTake: true, served: true }),
+    ({ waiting }) => Object.assign(waiting, { isSqsReceive: true, served: true }),
     ({ state, busy }) => detach(state, busy),
     (made) => Object.assign(detachedTake(made), { held: [] }),
   ],
   44: [
-    (made) => made.state.takesByRequest.set('other', detachedTake(made)),
+    (made) => made.state.receivesByRequest.set('other', detachedTake(made)),
     (made) => Object.assign(detachedTake(made), { requestId: 'other' }),
   ],
   45: [

@@ -17,7 +17,7 @@ import { canRefill } from '../../../node/machine/delivery/groups.ts'
 import { dueMsOf } from '../../../node/machine/delivery/results.ts'
 import { rowsOf } from '../../../node/machine/kafka/rules/transactions.ts'
 import { partitionKey } from '../../../node/machine/kafka/state/producers.ts'
-import { lackOfQueue, mayRespond } from '../../../node/machine/routing/authorize.ts'
+import { denyQueue, mayRespond } from '../../../node/machine/routing/authorize.ts'
 import { findRoute } from '../../../node/machine/routing/route.ts'
 import { indexedIds, requestKey } from '../../../node/machine/sqs/rules/receive.ts'
 import { ringsOf } from '../../../node/machine/state/consumer-ring.ts'
@@ -533,7 +533,7 @@ export const invariants: readonly Invariant[] = [
     sentence: 'the user of each consumer has the right to its queue',
     *violations(state) {
       for (const consumer of state.consumers.values()) {
-        if (lackOfQueue(state, consumer.session, consumer.queue.name) !== undefined) yield nameOf(consumer)
+        if (denyQueue(state, consumer.session, consumer.queue.name) !== undefined) yield nameOf(consumer)
       }
     },
   },
@@ -755,9 +755,9 @@ export const invariants: readonly Invariant[] = [
     sentence: 'the takes that have got their messages are detached, and no other consumer is. None is being requeued',
     *violations(state) {
       for (const consumer of consumersOf(state)) {
-        const { session, isTake, served, held } = consumer
+        const { session, isSqsReceive, served, held } = consumer
         const isDetached = session === state.detached
-        if (isDetached !== (isTake && served) || (isDetached && held !== undefined)) yield nameOf(consumer)
+        if (isDetached !== (isSqsReceive && served) || (isDetached && held !== undefined)) yield nameOf(consumer)
       }
     },
   },
@@ -765,11 +765,11 @@ export const invariants: readonly Invariant[] = [
     number: 44,
     sentence:
       'each detached take with a request id is found by that id, a small one by its messages, and nothing else is',
-    *violations({ detached, takesByRequest, queues }) {
+    *violations({ detached, receivesByRequest, queues }) {
       for (const queue of queues.values()) {
         const left = new Map(queue.takes?.holders)
         for (const take of queue.consumers.values()) {
-          if (!take.isTake || take.session !== detached) continue
+          if (!take.isSqsReceive || take.session !== detached) continue
           const ids = [...openRows(take)].flatMap((row) => indexedIds(take, take.open.runAt(row, row + 1)))
           if (!ids.every((id) => left.get(id) === take && left.delete(id))) yield nameOf(take)
         }
@@ -777,8 +777,8 @@ export const invariants: readonly Invariant[] = [
       }
       const takes = [...detached.consumers.values()].filter(({ requestId }) => requestId !== '')
       for (const take of takes)
-        if (takesByRequest.get(requestKey(take.queue, take.requestId)) !== take) yield nameOf(take)
-      if (takes.length !== takesByRequest.size) yield `${takesByRequest.size} request ids, not ${takes.length}`
+        if (receivesByRequest.get(requestKey(take.queue, take.requestId)) !== take) yield nameOf(take)
+      if (takes.length !== receivesByRequest.size) yield `${receivesByRequest.size} request ids, not ${takes.length}`
     },
   },
   {

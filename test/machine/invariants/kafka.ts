@@ -1,7 +1,7 @@
 /** The checks of the invariants about consumer groups (../invariants.ts). */
 
 import { dueMsOf } from '../../../node/machine/kafka/rules/group-lifecycle.ts'
-import { type ConsumerGroup, charactersOf } from '../../../node/machine/kafka/state/groups.ts'
+import { charactersOf, type KafkaGroup } from '../../../node/machine/kafka/state/groups.ts'
 import type { State } from '../../../node/machine/state/state.ts'
 
 export function* phaseViolations(state: State): Iterable<string> {
@@ -35,7 +35,7 @@ export function* totalViolations({ consumerGroups, streams }: State): Iterable<s
   }
 }
 
-function fitsItsState(group: ConsumerGroup): boolean {
+function fitsItsState(group: KafkaGroup): boolean {
   const members = [...group.members.values()]
   const isSupported = (name: string) => members.every(({ protocols }) => protocols.some((each) => each.name === name))
   const isUnassigned = Number.isFinite(group.deadlineMs) && members.every(({ assignment }) => assignment === '')

@@ -1,10 +1,10 @@
 /** The invariants of the keyspace, for ../invariants.ts. */
 
-import { ReaderTotals } from '../../../node/machine/redis/state/group.ts'
+import { RedisGroupTotals } from '../../../node/machine/redis/state/group.ts'
 import type { State } from '../../../node/machine/state/state.ts'
 
 export function* keyspaceViolations(state: State): Iterable<string> {
-  const { streams, queues, readerTotals, blockedPops, sessions } = state
+  const { streams, queues, redisGroupTotals, blockedPops, sessions } = state
   for (const { name, asKey } of [...queues.values(), ...streams.values()]) {
     if (asKey?.sharesName && asKey.expiry.slot >= 0) yield `the TTL of '${name}', whose key is a value`
   }
@@ -14,14 +14,14 @@ export function* keyspaceViolations(state: State): Iterable<string> {
     if (!sessions.has(session) || timeout.slot < 0) yield `the blocked pop of session ${session}`
   }
   if (blockedNames !== blockedPops.names) yield 'the count of the names of blocked pops'
-  const totals = new ReaderTotals()
-  for (const { name, partitions, readerGroups } of streams.values()) {
+  const totals = new RedisGroupTotals()
+  for (const { name, partitions, redisGroups } of streams.values()) {
     const { first, next, deleted } = partitions[0]!
     const spans = deleted?.spans ?? []
     const isApart = spans.every(([from, end], i) => from > (spans[i - 1]?.[1] ?? first) && from < end && end <= next)
     if (!isApart || (deleted?.count ?? 0) !== (deleted?.countBelow(next) ?? 0))
       yield `the deleted messages of '${name}'`
-    for (const group of readerGroups.values()) {
+    for (const group of redisGroups.values()) {
       totals.count(group, 1)
       const entries = group.pending.toArray()
       const held = [...group.consumers.values()].reduce((sum, { pending }) => sum + pending.size, 0)
@@ -33,7 +33,7 @@ export function* keyspaceViolations(state: State): Iterable<string> {
         yield `the group '${group.name}' of '${name}'`
     }
   }
-  if (JSON.stringify(totals) !== JSON.stringify(readerTotals)) yield 'the totals of reader groups'
+  if (JSON.stringify(totals) !== JSON.stringify(redisGroupTotals)) yield 'the totals of reader groups'
   for (const { name, isTransient, pushedAt } of queues.values())
     if (isTransient && !pushedAt) yield `the list '${name}'`
 }

@@ -38,7 +38,7 @@ describe('A consumer with a priority', () => {
     const [low, first, second] = [{}, { priority: 5 }, { priority: 5 }].map(
       (options) => resultOf(consume(options)).consumer,
     )
-    const takers = () => deliveriesOf(client.publish('x')).map(({ consumer }) => consumer)
-    expect([takers(), takers(), takers()].flat()).toEqual([first, second, low])
+    const recipients = () => deliveriesOf(client.publish('x')).map(({ consumer }) => consumer)
+    expect([recipients(), recipients(), recipients()].flat()).toEqual([first, second, low])
   })
 })

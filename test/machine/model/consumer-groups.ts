@@ -2,26 +2,26 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { ErrorCode } from '../../../wire/errors.ts'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
-import type { ConsumerGroupCommand, MemberIdentity } from '../../../wire/model/consumer-group.ts'
+import type { KafkaGroupCommand, MemberIdentity } from '../../../wire/model/consumer-group.ts'
 import { queueNameProblem } from './names.ts'
 import type { CommandResult } from './queues.ts'
 import { excessOf } from './quotas.ts'
 import { has } from './rights.ts'
 import { ANY_TEXT, type ModelConsumerGroup, type ModelMember, type ModelSession, type ModelState } from './state.ts'
 
-type CommandOf<T extends ConsumerGroupCommand['type']> = Extract<ConsumerGroupCommand, { readonly type: T }>
+type CommandOf<T extends KafkaGroupCommand['type']> = Extract<KafkaGroupCommand, { readonly type: T }>
 type Code = ErrorCode | undefined
 
 const WEEK_MS = 604_800_000
 
-export function isConsumerGroupCommand(command: ControlCommand): command is ConsumerGroupCommand {
+export function isConsumerGroupCommand(command: ControlCommand): command is KafkaGroupCommand {
   return /ConsumerGroup$|^(commit|delete)Offsets$/.test(command.type)
 }
 
 export function applyConsumerGroupCommand(
   model: ModelState,
   session: ModelSession,
-  command: ConsumerGroupCommand,
+  command: KafkaGroupCommand,
 ): CommandResult | undefined {
   const code = model.machineVersion < 5 ? 'Validation' : (nameCode(model, session, command.group) ?? run())
   return code && { code, message: ANY_TEXT }

@@ -62,7 +62,7 @@ function acceptOfQueue(
   const problems: string[] = []
   const ready = model.waitingIn(queue, 'ready')
   const isStopped = queue.pausedUntilMs !== undefined || model.hasExpired(queue)
-  const takers = model.consumers
+  const recipients = model.consumers
     .filter((each) => each.queue === queue && each.session.to !== undefined)
     .map((consumer): Taker => {
       const held = model.openOf(consumer)
@@ -73,7 +73,7 @@ function acceptOfQueue(
     })
   const got = new Map<ModelMessage, OpenState>()
   for (const effect of deliveries) {
-    const taker = takers.find(({ consumer }) => consumer.id === effect.consumer)
+    const taker = recipients.find(({ consumer }) => consumer.id === effect.consumer)
     if (taker === undefined || taker.got.length > 0) {
       problems.push(`consumer ${effect.consumer} is detached, or was served twice`)
       continue
@@ -90,7 +90,7 @@ function acceptOfQueue(
     followTies(model, queue, [...got.keys()], (each) => groupOf(each) === group)
   }
   // Each consumer's own deliveries always show their order.
-  for (const taker of showsOrder ? [] : takers) {
+  for (const taker of showsOrder ? [] : recipients) {
     for (const group of new Set(taker.got.map(groupOf))) {
       followTies(
         model,
@@ -99,12 +99,12 @@ function acceptOfQueue(
       )
     }
   }
-  const order = deliverInOrder(model, queue, got, takers, problems)
-  for (const taker of takers) {
+  const order = deliverInOrder(model, queue, got, recipients, problems)
+  for (const taker of recipients) {
     const places = taker.got.filter((each) => !isSuspect(each)).map((each) => order.indexOf(each))
     if (places.some((place, i) => place < (places[i - 1] ?? 0))) problems.push('a consumer gets messages out of order')
   }
-  const able = takersOf(model, queue, deliveries, takers, problems)
+  const able = takersOf(model, queue, deliveries, recipients, problems)
   const hasOthers = nextOf(model, queue) !== undefined
   checkSuspects(ready, able, hasOthers, problems)
   checkFairness(ready, able, problems)
@@ -188,7 +188,7 @@ function deliverInOrder(
   model: ModelState,
   queue: ModelQueue,
   got: ReadonlyMap<ModelMessage, OpenState>,
-  takers: readonly Taker[],
+  recipients: readonly Taker[],
   problems: string[],
 ): ModelMessage[] {
   const order = [...got.keys()].filter(isSuspect)
@@ -196,14 +196,14 @@ function deliverInOrder(
   let follower: ModelMessage | undefined
   let isInRetry = false
   const served: ModelConsumer[] = []
-  const retryingTake = () => {
+  const retryingReceive = () => {
     if (model.settingOf(queue, 'singleActive')) return undefined
-    return takers.find(({ consumer, credit, got }) => {
+    return recipients.find(({ consumer, credit, got }) => {
       return consumer.take?.retriesKeys && model.openOf(consumer).length < credit && !got.some(isSuspect)
     })?.consumer
   }
   while (order.length < got.size || follower !== undefined) {
-    const retrying = retryingTake()
+    const retrying = retryingReceive()
     const retry = retrying && nextOf(model, queue, true)
     const isRetryNext = retry !== undefined && isRetry(model, retry)
     const next: ModelMessage | undefined = follower ?? (isRetryNext ? retry : chosen(model, queue, got, served))
@@ -226,10 +226,11 @@ function deliverInOrder(
     follower = consumer.take?.batchesKeys && delivery < consumer.prefetch ? followerOf(model, next) : undefined
     if (isInRetry && follower !== laterOfKey(model, next)[0]) follower = undefined
   }
-  if (retryingTake() !== undefined && nextOf(model, queue, true) !== undefined) problems.push('a take got too little')
+  if (retryingReceive() !== undefined && nextOf(model, queue, true) !== undefined)
+    problems.push('a take got too little')
   const isUnorderedIdle = (each: Taker) => each.consumer.take?.batchesKeys === false && isIdle(each)
   const hasOnlyBusyKeys = nextOf(model, queue) === undefined && nextForTake(model, queue, false) !== undefined
-  if (hasOnlyBusyKeys && takers.some(isUnorderedIdle) && !model.waitingIn(queue, 'ready').some(isSuspect))
+  if (hasOnlyBusyKeys && recipients.some(isUnorderedIdle) && !model.waitingIn(queue, 'ready').some(isSuspect))
     problems.push('a busy key holds back a take')
   return order
 }
@@ -265,7 +266,7 @@ function takersOf(
   model: ModelState,
   queue: ModelQueue,
   deliveries: readonly Deliver[],
-  takers: readonly Taker[],
+  recipients: readonly Taker[],
   problems: string[],
 ): readonly Taker[] {
   const isSingle = model.settingOf(queue, 'singleActive') === true
@@ -274,7 +275,7 @@ function takersOf(
   const isThere = active !== undefined && model.consumers.includes(active.consumer)
   const isAble = isThere && active.consumer.session.to !== undefined && !active.consumer.isSuspended
   const mayTake = isThere && (isAble || model.openOf(active.consumer).length > 0)
-  const [taker, second] = takers.filter(({ got }) => got.length > 0)
+  const [taker, second] = recipients.filter(({ got }) => got.length > 0)
   if (isSingle && second !== undefined) problems.push('two consumers got messages')
   if (isSingle && taker !== undefined && taker.consumer !== active?.consumer) {
     if (mayTake) problems.push('another consumer got messages than the active one')
@@ -284,7 +285,7 @@ function takersOf(
     if (fence !== queue.active?.fence) problems.push(`the fence is ${fence}, not ${queue.active?.fence}`)
   }
   const only = taker?.consumer ?? (mayTake ? active.consumer : undefined)
-  return isSingle && only !== undefined ? takers.filter(({ consumer }) => consumer === only) : takers
+  return isSingle && only !== undefined ? recipients.filter(({ consumer }) => consumer === only) : recipients
 }
 
 /**
@@ -293,24 +294,24 @@ function takersOf(
  */
 function checkSuspects(
   ready: readonly ModelMessage[],
-  takers: readonly Taker[],
+  recipients: readonly Taker[],
   hasOthers: boolean,
   problems: string[],
 ): void {
   const waiting = ready.filter((each) => each.state.is === 'ready' && isSuspect(each)).length
-  for (const { consumer, held, got } of takers) {
+  for (const { consumer, held, got } of recipients) {
     const hasSuspect = got.some(isSuspect)
     if (hasSuspect && held + got.length > 1) problems.push('a suspect is not alone')
     if (consumer.isReserved && got.length > 0 && !hasSuspect && waiting > 0) {
       problems.push('a consumer got messages while a suspect waited for it')
     }
   }
-  const idle = takers.filter(isIdle)
+  const idle = recipients.filter(isIdle)
   if (hasOthers && idle.length > waiting) problems.push(`${idle.length} consumers get nothing for ${waiting} suspects`)
   if (waiting > 0 && idle.some(({ held, got }) => held + got.length === 0)) {
     problems.push('a suspect waits although a consumer holds nothing')
   }
-  for (const taker of takers) taker.consumer.isReserved = hasOthers && idle.includes(taker)
+  for (const taker of recipients) taker.consumer.isReserved = hasOthers && idle.includes(taker)
 }
 
 /** Whether the consumer has unused credit. */
@@ -319,11 +320,11 @@ function isIdle({ credit, got }: Taker): boolean {
 }
 
 /** Consumers with a higher priority get messages first. Those of one priority get equal shares, within their credit. */
-function checkFairness(ready: readonly ModelMessage[], takers: readonly Taker[], problems: string[]): void {
+function checkFairness(ready: readonly ModelMessage[], recipients: readonly Taker[], problems: string[]): void {
   // A consumer that is reserved for a suspect gets less.
   const isCalm = !ready.some(isSuspect)
-  for (const a of takers) {
-    for (const b of takers) {
+  for (const a of recipients) {
+    for (const b of recipients) {
       const [most, least] = [a.got.length, b.got.length]
       const lead = b.consumer.priority - a.consumer.priority
       // Only a take can get the messages of busy keys.

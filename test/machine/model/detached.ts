@@ -1,5 +1,5 @@
 /** Detached deliveries in the reference model: takes, their repeats, and settlements by receipt. */
-import type { DetachedCommand, DetachedSettlement, TakenRow } from '../../../wire/model/detached.ts'
+import type { DetachedCommand, DetachedSettlement, ReceivedRow } from '../../../wire/model/detached.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
 import type { CommandResult } from './queues.ts'
 import { isSuspect } from './round-robin.ts'
@@ -87,7 +87,7 @@ export function noteServed(model: ModelState, { take, queue }: ModelConsumer, fe
 }
 
 /** Detaches the deliveries of a take, and returns their receipts. `handles` are those that the machine has made. */
-export function detach(model: ModelState, consumer: ModelConsumer, handles: readonly MessageHandle[]): TakenRow[] {
+export function detach(model: ModelState, consumer: ModelConsumer, handles: readonly MessageHandle[]): ReceivedRow[] {
   consumer.session = NO_SESSION
   const rows = model.openOf(consumer).map((each, i) => {
     const { index, position, queue, attempts, state } = each

@@ -1,5 +1,5 @@
 /** Which rights a user of the reference model has, by its patterns and by those that are denied. */
-import type { Right, UserRights } from '../../../wire/model/permissions.ts'
+import type { Permission, UserRights } from '../../../wire/model/permissions.ts'
 import { type ModelSession, type ModelState, matches } from './state.ts'
 
 /** By definition: one of the patterns must match every topic that the subject matches. */
@@ -15,7 +15,7 @@ function examplesOf([word, ...rest]: readonly string[]): string[][] {
   return some.flatMap((words) => examplesOf(rest).map((others) => [...words, ...others]))
 }
 
-export function has(model: ModelState, session: Pick<ModelSession, 'user'>, right: Right, subject = ''): boolean {
+export function has(model: ModelState, session: Pick<ModelSession, 'user'>, right: Permission, subject = ''): boolean {
   if (session.user === '') return true
   const user = model.users.find(({ name }) => name === session.user)
   const value = user?.rights[right]

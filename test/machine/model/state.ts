@@ -9,7 +9,7 @@ import type { ControlCommand } from '../../../wire/frames/control.ts'
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
 import type { ConsumerGroupState, MemberProtocol, PartitionOffset } from '../../../wire/model/consumer-group.ts'
-import type { TakenRow } from '../../../wire/model/detached.ts'
+import type { ReceivedRow } from '../../../wire/model/detached.ts'
 import type { ExchangeSettings } from '../../../wire/model/exchange.ts'
 import type { Omission } from '../../../wire/model/job.ts'
 import type { DeniedPatterns, UserRights } from '../../../wire/model/permissions.ts'
@@ -502,7 +502,7 @@ export class ModelState {
   /** Effects that come after all others of the frame. */
   last: Effect[] = []
   /** All receipts that takes have got, and the consumer numbers in the frames of repeated takes. */
-  readonly receipts: TakenRow[] = []
+  readonly receipts: ReceivedRow[] = []
   readonly repeats = new Set<number>()
 
   queueNamed(name: string): ModelQueue | undefined {

@@ -1,5 +1,5 @@
 /** Consumer groups in random logs. Most commands come from a member whose turn it is, and some from former ones. */
-import type { ConsumerGroupCommand, MemberProtocol } from '../../../wire/model/consumer-group.ts'
+import type { KafkaGroupCommand, MemberProtocol } from '../../../wire/model/consumer-group.ts'
 import type { Model } from '../model/model.ts'
 import type { ModelMember } from '../model/state.ts'
 import type { TestFrame } from '../support/frames.ts'
@@ -37,7 +37,7 @@ function drawPartitions(draw: Draw) {
   })
 }
 
-export const consumerGroupRows: Rows<ConsumerGroupCommand> = {
+export const consumerGroupRows: Rows<KafkaGroupCommand> = {
   joinConsumerGroup: (draw) => {
     const { random, model } = draw
     const { known, found, identity } = someMember(draw, 'pending', 'idle')
@@ -99,7 +99,7 @@ export function* firstConsumerGroups(model: Model, random: Chooser): Iterable<Te
     const states = model.consumerGroups.map(({ state }) => state)
     const rows = { commitOffsets, joinConsumerGroup, syncConsumerGroup }
     const type = random.rowOf(rows, { joinConsumerGroup: 2, syncConsumerGroup: states.includes('syncing') ? 5 : 0.3 })
-    const command = withoutUndefined<ConsumerGroupCommand>({ type, ...rows[type]({ random, model, session }) })
+    const command = withoutUndefined<KafkaGroupCommand>({ type, ...rows[type]({ random, model, session }) })
     const sequence = session.lastSequence + 1
     yield { kind: 'control', session: session.id, epoch: session.to!.epoch, seen: 0, sequence, command }
   }

@@ -6,7 +6,7 @@ import { Machine } from '../../../node/machine/index.ts'
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import { detachedActions, Unsettled } from '../../../wire/model/detached.ts'
-import { patternRights, plainRights } from '../../../wire/model/permissions.ts'
+import { patternPermissions, plainPermissions } from '../../../wire/model/permissions.ts'
 import { queueSettings } from '../../../wire/model/queue-settings.ts'
 import { quotaNouns } from '../../../wire/model/quotas.ts'
 import { groupsOf, roomIn } from '../model/groups.ts'
@@ -287,7 +287,7 @@ function acceptedRows(): string[] {
       changeable.filter((name) => name !== 'protocol'),
     ),
     ...texts('removal of', changeable),
-    ...texts('right', Object.keys({ ...patternRights, ...plainRights })),
+    ...texts('right', Object.keys({ ...patternPermissions, ...plainPermissions })),
     ...texts('attribute', Object.keys(attributeValues)),
     ...texts('settle outcome', Object.values(SettleOutcome)),
     ...texts('action', detachedActions),

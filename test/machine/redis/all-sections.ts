@@ -10,7 +10,7 @@ import { pipelineFrame } from './client.ts'
 
 export const KEYSPACE_SECTIONS = [
   ...[Section.lists, Section.streamIds, Section.deletedSpans],
-  ...[Section.readerGroups, Section.readerConsumers, Section.pendingEntries],
+  ...[Section.redisGroups, Section.readerConsumers, Section.pendingEntries],
   ...[Section.keyStates, Section.blockedPops],
 ]
 

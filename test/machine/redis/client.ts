@@ -4,11 +4,11 @@ import { encodePipeline } from '../../../wire/frames/pipeline.ts'
 import { storeDestination } from '../../../wire/model/stream.ts'
 import { ID_MAX, idText } from '../../../wire/redis/entry-id.ts'
 import {
-  type IdRun,
+  type IdRange,
   type Operation,
   type OperationFields,
   type OperationType,
-  type Transaction,
+  type RedisTransaction,
   VALUE_STORE,
 } from '../../../wire/redis/operations.ts'
 import type { PipelineResult } from '../../../wire/redis/results.ts'
@@ -19,7 +19,7 @@ export const countOf = (operation: Operation) => ('count' in operation ? operati
 
 export function pipelineFrame(
   sender: Sender & { sequence: number },
-  transactions: readonly Transaction[],
+  transactions: readonly RedisTransaction[],
   size = 2,
 ): Extract<TestFrame, { kind: 'publish' }> {
   const messages = transactions
@@ -67,8 +67,8 @@ export class KeyspaceClient {
   }
 
   /** Adds what the machine would need now. */
-  withIds(transaction: Transaction): Transaction {
-    const provided = new Map<number, { streamId: number; offsets: [string, number][]; runs: IdRun[] }>()
+  withIds(transaction: RedisTransaction): RedisTransaction {
+    const provided = new Map<number, { streamId: number; offsets: [string, number][]; runs: IdRange[] }>()
     for (;;) {
       const complete = { ...transaction, sealed: [...provided.values()] }
       const [need] = this.#machine.keyspace.needsOf(complete)
@@ -88,7 +88,7 @@ export class KeyspaceClient {
     }
   }
 
-  transaction(): Transaction {
+  transaction(): RedisTransaction {
     const operations = Array.from({ length: this.#random.oneOf(1, 1, 2, 6) }, () => this.#operation())
     return { operations, isStrict: this.#random.chance(0.1) }
   }
@@ -210,7 +210,7 @@ export class KeyspaceClient {
   readonly knownIds = new Map<string, bigint[]>()
   readonly handles = new Map<string, OperationFields['remove']['messages']>()
 
-  note({ operations }: Transaction, results: PipelineResult['results'][number]): void {
+  note({ operations }: RedisTransaction, results: PipelineResult['results'][number]): void {
     for (const [i, result] of results.entries()) {
       const operation = operations[i]!
       const { name } = operation

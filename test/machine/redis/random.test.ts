@@ -3,11 +3,11 @@
 import { expect, it } from 'vitest'
 import { compactEntry } from '../../../node/machine/entry/compact-entry.ts'
 import { messagePosition } from '../../../node/machine/entry/entry.ts'
-import { idAt, type Segment } from '../../../node/machine/index.ts'
+import { idAt, type StreamSegment } from '../../../node/machine/index.ts'
 import { MessageReader } from '../../../node/replica/body-reader.ts'
 import { limits } from '../../../wire/limits.ts'
 import type { Operation } from '../../../wire/redis/operations.ts'
-import type { EntryRun, LogRange, Result } from '../../../wire/redis/results.ts'
+import type { EntryRange, LogRange, Result } from '../../../wire/redis/results.ts'
 import { expectEqual } from '../../support/equal.ts'
 import { fc, runs } from '../../support/property.ts'
 import { brokenInvariants } from '../invariants/invariants.ts'
@@ -31,9 +31,9 @@ function textsOf({ index, position, count = 1 }: Omit<LogRange, 'count'> & { cou
 /** The result in the terms of the model. */
 function plain(result: Result, operation: Operation, client: KeyspaceClient, seen: Set<string>): Expected {
   if ('failure' in result) return result.failure
-  const entriesOf = ({ offset, count, id, place, segment }: EntryRun) => {
+  const entriesOf = ({ offset, count, id, place, segment }: EntryRange) => {
     const entries = Array.from({ length: count }, (_, i) => {
-      const stream = segment && Number((segment as Segment).name.split('-')[0])
+      const stream = segment && Number((segment as StreamSegment).name.split('-')[0])
       const run = client.sealed.get(stream!)?.findLast((each) => each.offset <= offset + i)
       const message = run ? `${run.index} ${run.position + offset + i - run.offset}` : place && textsOf(place)[i]
       if (run !== undefined) seen.add(`${operation.type} from a segment`)

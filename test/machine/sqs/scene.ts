@@ -1,6 +1,6 @@
 /** A scene with the queue `q`, and short forms of the commands about detached deliveries. */
 import type { Effect } from '../../../node/machine/index.ts'
-import type { DetachedAction, DetachedCommand, Receipt, TakenRow } from '../../../wire/model/detached.ts'
+import type { DetachedAction, DetachedCommand, Receipt, ReceivedRow } from '../../../wire/model/detached.ts'
 import type { FixedSettings, SettingChanges } from '../../../wire/model/queue-settings.ts'
 import { scene } from '../support/scene.ts'
 import { codeOf, resultOf, type World } from '../support/world.ts'
@@ -17,7 +17,7 @@ export function settleCommand(action: DetachedAction, receipts: readonly Receipt
   return { type: 'settleDetached', queue, settlements: receipts.map((each) => ({ ...each, action, ms })) } as const
 }
 
-export function receiptsOf(effects: readonly Effect[]): TakenRow[] {
+export function receiptsOf(effects: readonly Effect[]): ReceivedRow[] {
   return effects.flatMap((effect) => (effect.type === 'received' ? (effect.taken ?? []) : []))
 }
 

@@ -1,9 +1,9 @@
 /** A scene with short forms of the commands about consumer groups. */
-import type { ConsumerGroupCommand } from '../../../wire/model/consumer-group.ts'
+import type { KafkaGroupCommand } from '../../../wire/model/consumer-group.ts'
 import { streamScene } from './stream-scene.ts'
 import { codeOf, type World } from './world.ts'
 
-type Join = Extract<ConsumerGroupCommand, { readonly type: 'joinConsumerGroup' }>
+type Join = Extract<KafkaGroupCommand, { readonly type: 'joinConsumerGroup' }>
 
 export const SESSION_MS = 10_000
 export const REBALANCE_MS = 4_000
@@ -24,7 +24,7 @@ export function groupScene(given?: World) {
   const { world, client, declare } = streamScene(given)
   declare('s', {}, 2)
   const group = () => world.machine.consumerGroup('g')!
-  const run = (command: ConsumerGroupCommand) => codeOf(client.control(command))
+  const run = (command: KafkaGroupCommand) => codeOf(client.control(command))
   const join = (member: string, fields: Partial<Join> = {}) => run(joining(member, fields))
   const sync = (member: string, generation = group().generation) => {
     const assignments = [...group().members.keys()].map((id) => ({ member: id, assignment: btoa(id) }))

@@ -5,7 +5,7 @@
 import { expect } from 'vitest'
 import type { Client, StreamOptions } from '../../../client/index.ts'
 import type { NodeCore } from '../../../node/core/core.ts'
-import { PAGE_BYTES, type Segment } from '../../../node/machine/index.ts'
+import { PAGE_BYTES, type StreamSegment } from '../../../node/machine/index.ts'
 import type { MembershipOperation } from '../../../node/members/membership-operations.ts'
 import { Scheduler } from '../../simulation/scheduler.ts'
 import { Trace } from '../../simulation/trace.ts'
@@ -81,7 +81,7 @@ export class Cluster {
     return this.nodes.filter((node) => node !== this.leader)
   }
 
-  get segments(): readonly Segment[] {
+  get segments(): readonly StreamSegment[] {
     return this.leader.core!.group.machine.segments()
   }
 
@@ -193,7 +193,7 @@ export function namesOn({ disk }: SimulatedNode): string[] {
   return disk.files.paths('/streams').map((path) => path.slice('/streams/'.length))
 }
 
-export function corruptPage({ disk }: SimulatedNode, { name }: Segment, page: number): void {
+export function corruptPage({ disk }: SimulatedNode, { name }: StreamSegment, page: number): void {
   disk.files.contents(`/streams/${name}`)[page * PAGE_BYTES + 100]! ^= 1
 }
 

@@ -3,11 +3,11 @@
  * simulated time and disks, and ask each other for pages and entries.
  */
 import type { Logger } from '../../../node/logging/logger.ts'
-import { type Effect, type Envelope, PAGE_BYTES, type Seal, type Segment } from '../../../node/machine/index.ts'
+import { type Effect, type Envelope, PAGE_BYTES, type Seal, type StreamSegment } from '../../../node/machine/index.ts'
 import * as codec from '../../../node/peers/fetch-codec.ts'
 import { StreamFiles } from '../../../node/storage/stream-files.ts'
 import type { Origin } from '../../../node/streams/record.ts'
-import { Segments } from '../../../node/streams/segments.ts'
+import { StreamSegments } from '../../../node/streams/segments.ts'
 import { type Entry, EntryType, type Membership } from '../../../raft/index.ts'
 import { PublishFrameBuilder } from '../../../wire/frames/publish.ts'
 import { MACHINE_VERSION } from '../../../wire/machine-version.ts'
@@ -142,11 +142,11 @@ export class Replica {
   /** The errors that the node has logged. */
   readonly errors: string[] = []
   /** The segments of the node's checkpoints. */
-  pinned: readonly Segment[] = []
+  pinned: readonly StreamSegment[] = []
   isConnected = true
   /** How often the sealer has reported progress. */
   resumes = 0
-  segments: Segments
+  segments: StreamSegments
   readonly #world: Replicas
 
   constructor(id: string, world: Replicas) {
@@ -162,11 +162,11 @@ export class Replica {
   }
 
   /** Changing these bytes changes the file. */
-  file({ name }: Segment): Uint8Array {
+  file({ name }: StreamSegment): Uint8Array {
     return this.disk.contents(`/streams/${name}`)
   }
 
-  corrupt(segment: Segment, page: number): void {
+  corrupt(segment: StreamSegment, page: number): void {
     this.file(segment)[page * PAGE_BYTES + 100]! ^= 1
   }
 
@@ -178,7 +178,7 @@ export class Replica {
   }
 
   /** Reads the segment from this offset to its end. */
-  read(segment: Segment, from = segment.first, bytesMax = 1 << 20, countMax = Infinity): Promise<Read[]> {
+  read(segment: StreamSegment, from = segment.first, bytesMax = 1 << 20, countMax = Infinity): Promise<Read[]> {
     return this.#world.run(async () => {
       const all: Read[] = []
       for (let offset = from; offset < segment.next; ) {
@@ -208,12 +208,12 @@ export class Replica {
     return { what: 'entries', covered: query.indexes.length, entries: this.#held(query.indexes) }
   }
 
-  #open(): Segments {
+  #open(): StreamSegments {
     const world = this.#world
     const error = (message: string) => void this.errors.push(message)
     const logger: Logger = { debug() {}, info() {}, warn() {}, error }
     const nodeOf = (id: string) => world.nodes.find((node) => node.id === id)!
-    return new Segments({
+    return new StreamSegments({
       own: this.id,
       clock: new NodeClock(world.scheduler, 0, 1),
       logger,

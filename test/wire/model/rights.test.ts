@@ -1,5 +1,11 @@
 import { expect, it } from 'vitest'
-import { covers, includesRight, loginNameProblem, missingRight, rightProblem } from '../../../wire/model/permissions.ts'
+import {
+  covers,
+  includesPermission,
+  loginNameProblem,
+  missingPermission,
+  permissionProblem,
+} from '../../../wire/model/permissions.ts'
 import { fc } from '../../support/property.ts'
 
 it.each([
@@ -48,15 +54,15 @@ it('a pattern covers another one only if it matches all of its topics, and alway
 })
 
 it('operators and admins may observe, and no other right includes another one', () => {
-  expect(includesRight({ manage: true }, 'observe')).toBe(true)
-  expect(includesRight({ admin: true }, 'observe')).toBe(true)
-  expect(includesRight({ admin: true }, 'manage')).toBe(false)
-  expect(includesRight({ manage: true }, 'queues', 'jobs')).toBe(false)
+  expect(includesPermission({ manage: true }, 'observe')).toBe(true)
+  expect(includesPermission({ admin: true }, 'observe')).toBe(true)
+  expect(includesPermission({ admin: true }, 'manage')).toBe(false)
+  expect(includesPermission({ manage: true }, 'queues', 'jobs')).toBe(false)
 })
 
 it('errors name the right and the subject', () => {
-  expect(missingRight('ann', 'publish', 'a.b')).toBe("the user 'ann' lacks the right 'publish' for 'a.b'")
-  expect(missingRight('ann', 'admin')).toBe("the user 'ann' lacks the right 'admin', to change members and users")
+  expect(missingPermission('ann', 'publish', 'a.b')).toBe("the user 'ann' lacks the right 'publish' for 'a.b'")
+  expect(missingPermission('ann', 'admin')).toBe("the user 'ann' lacks the right 'admin', to change members and users")
 })
 
 it.each([
@@ -67,7 +73,7 @@ it.each([
   ['fly', true],
   ['toString', true],
 ])('the right %s cannot be %j', (right, value) => {
-  expect(rightProblem(right, value)).toBeDefined()
+  expect(permissionProblem(right, value)).toBeDefined()
 })
 
 it.each(['', 'a b', 'a:b', 'a\n', 'a'.repeat(64)])('no user can have the name %j', (name) => {

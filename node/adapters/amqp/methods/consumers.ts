@@ -13,7 +13,7 @@ import { limits } from '../../../../wire/limits.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import type { StreamBrief } from '../../../../wire/model/stream.ts'
 import { VIRTUAL_HOSTS_VERSION } from '../../../../wire/model/virtual-host.ts'
-import type { Replica } from '../../shared/adapter.ts'
+import type { ReplicaView } from '../../shared/adapter.ts'
 import type { ChannelContext } from '../channel-context.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
@@ -61,7 +61,7 @@ export class Consumers {
   readonly unacknowledged = new Unacknowledged<OpenDelivery>()
   readonly #context: ChannelContext
   readonly #raw: RawClient
-  readonly #replica: Replica
+  readonly #replica: ReplicaView
   readonly #number: number
   readonly #replies: ReplyAddress
   readonly #consumers = new Map<string, RawConsumer>()
@@ -73,7 +73,7 @@ export class Consumers {
   /** All consumers of the channel share a limit. */
   #isLimited = false
 
-  constructor(context: ChannelContext, raw: RawClient, replica: Replica, number: number, replies: ReplyAddress) {
+  constructor(context: ChannelContext, raw: RawClient, replica: ReplicaView, number: number, replies: ReplyAddress) {
     this.#replica = replica
     this.#number = number
     this.#context = context

@@ -4,7 +4,7 @@ import type { RawClient } from '../../../../client/raw/index.ts'
 import type { ExchangeSettings } from '../../../../wire/model/exchange.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
 import { VIRTUAL_HOSTS_VERSION } from '../../../../wire/model/virtual-host.ts'
-import type { AdapterHost, Replica } from '../../shared/adapter.ts'
+import type { AdapterHost, ReplicaView } from '../../shared/adapter.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
 import { hasCode, named, notFound, reserved } from '../errors.ts'
@@ -14,10 +14,10 @@ import { checkNotDefault, sourceOf } from './bindings.ts'
 export class Exchanges {
   readonly #host: Namespace
   readonly #raw: RawClient
-  readonly #replica: Replica
+  readonly #replica: ReplicaView
   readonly #auditOf: AdapterHost['auditOf']
 
-  constructor(host: Namespace, raw: RawClient, replica: Replica, auditOf: AdapterHost['auditOf']) {
+  constructor(host: Namespace, raw: RawClient, replica: ReplicaView, auditOf: AdapterHost['auditOf']) {
     this.#auditOf = auditOf
     this.#host = host
     this.#raw = raw

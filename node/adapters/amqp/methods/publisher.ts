@@ -11,7 +11,7 @@ import { exchangeDestination, queueDestination } from '../../../../wire/model/de
 import { streamNameProblem } from '../../../../wire/model/names.ts'
 import { STREAMS_VERSION } from '../../../../wire/model/stream.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
-import type { Replica } from '../../shared/adapter.ts'
+import type { ReplicaView } from '../../shared/adapter.ts'
 import type { ChannelContext } from '../channel-context.ts'
 import { AmqpError } from '../codec/errors.ts'
 import { editHeaders, editProperties, readProperties, withPortableLongs } from '../codec/properties.ts'
@@ -46,7 +46,7 @@ const KNOWN_MAX = 1_000
 export class Publisher {
   readonly #context: ChannelContext
   readonly #raw: RawClient
-  readonly #replica: Replica
+  readonly #replica: ReplicaView
   readonly #replies: ReplyAddress
   readonly #localReplies: LocalReplies
   #confirms: Confirms | undefined
@@ -58,7 +58,7 @@ export class Publisher {
   constructor(
     context: ChannelContext,
     raw: RawClient,
-    replica: Replica,
+    replica: ReplicaView,
     replies: ReplyAddress,
     localReplies: LocalReplies,
   ) {

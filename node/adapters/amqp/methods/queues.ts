@@ -10,7 +10,7 @@ import {
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { STREAMS_VERSION, type StreamBrief } from '../../../../wire/model/stream.ts'
 import type { Namespace } from '../../../../wire/model/virtual-host.ts'
-import type { Replica } from '../../shared/adapter.ts'
+import type { ReplicaView } from '../../shared/adapter.ts'
 import { joinQueue, keepQueue } from '../../shared/keep-queue.ts'
 import { AmqpError } from '../codec/errors.ts'
 import type { Method, Methods } from '../codec/types.ts'
@@ -40,12 +40,12 @@ const none: Counts = { ready: 0, consumers: 0 }
 export class Queues {
   readonly #host: Namespace
   readonly #raw: RawClient
-  readonly #replica: Replica
+  readonly #replica: ReplicaView
   readonly #unknown: UnknownArguments
   /** The queue that this channel declared last. An empty queue name in a method refers to it. */
   #last = ''
 
-  constructor(host: Namespace, raw: RawClient, replica: Replica, unknown: UnknownArguments) {
+  constructor(host: Namespace, raw: RawClient, replica: ReplicaView, unknown: UnknownArguments) {
     this.#host = host
     this.#replica = replica
     this.#raw = raw

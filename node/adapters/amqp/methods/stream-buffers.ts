@@ -2,7 +2,7 @@
  * Bounds the messages that a node has read for consumers of streams, and cannot send yet. Beyond the limit, the consumer
  * that has waited longest drops its messages, and reads them again later. So idle consumers hold up no others.
  */
-import type { Replica } from '../../shared/adapter.ts'
+import type { ReplicaView } from '../../shared/adapter.ts'
 
 export const STREAM_BUFFERS_BYTES_MAX = 64 * 1024 * 1024
 
@@ -10,7 +10,7 @@ export interface BufferHolder {
   dropBuffer(): void
 }
 
-const buffersOfNodes = new WeakMap<Replica, StreamBuffers>()
+const buffersOfNodes = new WeakMap<ReplicaView, StreamBuffers>()
 
 export class StreamBuffers {
   /** The size of each holder's buffer. The least recently used comes first. */
@@ -18,7 +18,7 @@ export class StreamBuffers {
   #bytes = 0
 
   /** The instance of the node with this replica. */
-  static of(replica: Replica): StreamBuffers {
+  static of(replica: ReplicaView): StreamBuffers {
     const buffers = buffersOfNodes.get(replica) ?? new StreamBuffers()
     buffersOfNodes.set(replica, buffers)
     return buffers

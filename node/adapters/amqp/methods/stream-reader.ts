@@ -9,7 +9,7 @@ import {
   type StreamInfo,
   type StreamPage,
 } from '../../../../wire/model/stream.ts'
-import type { Replica } from '../../shared/adapter.ts'
+import type { ReplicaView } from '../../shared/adapter.ts'
 import { AmqpError } from '../codec/errors.ts'
 import { hasCode } from '../errors.ts'
 import type { StreamStart } from '../mapping/stream-arguments.ts'
@@ -32,7 +32,7 @@ export interface StreamMessage {
  * Returns the stream of this name if a command on a queue has failed because the name is that of a stream. The command
  * has checked the permission, and the replica has applied it.
  */
-export function streamBehind(replica: Replica, name: string, error: unknown): StreamBrief | undefined {
+export function streamBehind(replica: ReplicaView, name: string, error: unknown): StreamBrief | undefined {
   return hasCode(error, 'NotFound') ? replica.streamBrief(name) : undefined
 }
 

@@ -1,7 +1,7 @@
 /** Tells the cluster about a consumer of a stream, so that it refuses a change after which the consumer could not resume. */
 import type { RawClient } from '../../../../client/raw/index.ts'
 import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
-import type { Replica } from '../../shared/adapter.ts'
+import type { ReplicaView } from '../../shared/adapter.ts'
 
 /** The last number that a reader of each connection has got. */
 const lastNumbers = new WeakMap<object, number>()
@@ -15,7 +15,7 @@ export interface StreamRegistration {
 export function streamRegistration(
   connection: object,
   raw: RawClient,
-  replica: Replica,
+  replica: ReplicaView,
   stream: string,
   name: string,
 ): StreamRegistration {

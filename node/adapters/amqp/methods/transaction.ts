@@ -14,7 +14,7 @@ import type { Tagged } from './unacknowledged.ts'
 /** The estimated memory of a buffered publish in addition to its message, bytes. */
 const PUBLISH_OVERHEAD_BYTES = 512
 
-export class Transaction {
+export class AmqpTransaction {
   readonly #publisher: Publisher
   readonly #consumers: Consumers
   readonly #budget: MemoryBudget

@@ -1,5 +1,5 @@
 /** ListGroups, DescribeGroups and DeleteGroups. A user sees the groups for which it has the permission `queues`. */
-import type { ConsumerGroupState, ConsumerGroupView } from '../../../../wire/model/consumer-group.ts'
+import type { ConsumerGroupState, KafkaGroupView } from '../../../../wire/model/consumer-group.ts'
 import { decodeName } from '../../../../wire/model/name-escape.ts'
 import { attempt, Code, KafkaError } from '../errors.ts'
 import { audited } from '../reporting.ts'
@@ -66,7 +66,7 @@ export const deleteGroups: Handler<'DeleteGroups'> = async ({ groupsNames }, con
 }
 
 /** Protocol, metadata and assignments are only told while they hold. */
-function descriptionOf(group: ConsumerGroupView) {
+function descriptionOf(group: KafkaGroupView) {
   const isStable = group.state === 'stable'
   const members = [...group.members.values()].map((member) => ({
     memberId: member.id,

@@ -3,8 +3,8 @@ import { randomUUID } from 'node:crypto'
 import { MeshError } from '../../../../wire/errors.ts'
 import { limits } from '../../../../wire/limits.ts'
 import {
-  type ConsumerGroupView,
   HEARTBEAT_REPORT_MS,
+  type KafkaGroupView,
   type MemberIdentity,
   type MemberView,
   memberRejection,
@@ -113,13 +113,13 @@ async function join(request: Request<'JoinGroup'>, context: RequestContext): Pro
     protocolType: request.protocolType,
     protocols: request.protocols.map(({ name, metadata }) => ({ name, metadata: metadata.toString('base64') })),
   }
-  const formerLeader = host.replica.consumerGroup(identity.group)?.leader ?? ''
+  const previousLeader = host.replica.consumerGroup(identity.group)?.leader ?? ''
   await send(context, { ...command, isNew, isPending })
   if (isPending) return { errorCode: Code.memberIdRequired, memberId: identity.member }
   for (;;) {
     const joined = await waitAsMember(context, identity, (group, member) => {
       if (member.isJoining) return undefined
-      return group.state === 'joining' ? 'missed' : generationFor(group, member, version, formerLeader)
+      return group.state === 'joining' ? 'missed' : generationFor(group, member, version, previousLeader)
     })
     if (joined !== 'missed') return joined
     // The next rebalance began before this node saw the end of the last one. The client is still waiting, so it joins that too.
@@ -129,10 +129,10 @@ async function join(request: Request<'JoinGroup'>, context: RequestContext): Pro
 
 /** Only the leader learns the members. */
 function generationFor(
-  group: ConsumerGroupView,
+  group: KafkaGroupView,
   { id: memberId }: MemberView,
   version: number,
-  formerLeader: string,
+  previousLeader: string,
 ): Response<'JoinGroup'> {
   const { generation: generationId, protocolType, protocol: protocolName, leader } = group
   const answer = { generationId, protocolType, protocolName, leader, memberId }
@@ -141,7 +141,7 @@ function generationFor(
   // be told so is made to think that it follows.
   const skipAssignment = group.state === 'stable'
   if (skipAssignment && version < SKIP_ASSIGNMENT_FROM) {
-    return { ...answer, leader: formerLeader === memberId ? '' : formerLeader }
+    return { ...answer, leader: previousLeader === memberId ? '' : previousLeader }
   }
   const members = [...group.members.values()].map((each) => {
     return { memberId: each.id, groupInstanceId: each.instance, metadata: metadataOf(group, each) }
@@ -150,7 +150,7 @@ function generationFor(
 }
 
 /** The metadata of the member for the protocol of the present generation. */
-export function metadataOf({ protocol }: ConsumerGroupView, { protocols }: MemberView): Buffer {
+export function metadataOf({ protocol }: KafkaGroupView, { protocols }: MemberView): Buffer {
   return Buffer.from(protocols.find(({ name }) => name === protocol)?.metadata ?? '', 'base64')
 }
 
@@ -161,7 +161,7 @@ export function metadataOf({ protocol }: ConsumerGroupView, { protocols }: Membe
 async function waitAsMember<T>(
   context: RequestContext,
   identity: MemberIdentity,
-  check: (group: ConsumerGroupView, member: MemberView) => T | undefined,
+  check: (group: KafkaGroupView, member: MemberView) => T | undefined,
 ): Promise<T> {
   const { signal, host } = context
   const [group, member] = findMember(context, identity)
@@ -194,7 +194,7 @@ function findMember(
   { host }: RequestContext,
   identity: MemberIdentity,
   generation?: number,
-): [ConsumerGroupView, MemberView] {
+): [KafkaGroupView, MemberView] {
   const group = host.replica.consumerGroup(identity.group)
   const rejection = memberRejection(group, identity, generation)
   if (rejection !== undefined) throw new MeshError(rejection.code, rejection.message)

@@ -1,6 +1,6 @@
 /** OffsetCommit, OffsetFetch and OffsetDelete. */
 import { limits } from '../../../../wire/limits.ts'
-import type { ConsumerGroupView, MemberIdentity, PartitionOffset } from '../../../../wire/model/consumer-group.ts'
+import type { KafkaGroupView, MemberIdentity, PartitionOffset } from '../../../../wire/model/consumer-group.ts'
 import { ByteReader, DecodeError } from '../codec/bytes.ts'
 import type { Request } from '../codec/types.ts'
 import { attempt, Code, KafkaError, type Translation } from '../errors.ts'
@@ -162,7 +162,7 @@ export function findAll<Requested extends { readonly partitionIndex: number }>(
 /** Without `requested`, all offsets that the user may see. Each partition is answered once, which bounds the response. */
 function committedOf(
   { may }: RequestContext,
-  group: ConsumerGroupView | undefined,
+  group: KafkaGroupView | undefined,
   requested: Request<'OffsetFetch'>['topics'],
   isUnstable: (stream: string, partition: number) => boolean,
 ) {
@@ -193,7 +193,7 @@ function committedOf(
 }
 
 /** The topics that the members have subscribed to. Undefined: a subscription cannot be read, so it may have any. */
-function subscriptionsOf({ members, protocolType }: ConsumerGroupView): Set<string> | undefined {
+function subscriptionsOf({ members, protocolType }: KafkaGroupView): Set<string> | undefined {
   if (members.size > 0 && protocolType !== 'consumer') {
     throw new KafkaError(Code.nonEmptyGroup, 'the members of the group are no consumers')
   }

@@ -3,7 +3,7 @@
 import { limits } from '../../../../wire/limits.ts'
 import { ID_MAX, idText } from '../../../../wire/redis/entry-id.ts'
 import type { Operation } from '../../../../wire/redis/operations.ts'
-import type { EntryRun, Failure } from '../../../../wire/redis/results.ts'
+import type { EntryRange, Failure } from '../../../../wire/redis/results.ts'
 import { type Args, entryId, integer, looseId, rangeEnd, word } from '../arguments.ts'
 import { Aggregate, ErrorReply, NO_ARRAY, OK, type Reply } from '../codec/replies.ts'
 import { type Answer, type Commands, type Plan, writing } from '../command.ts'
@@ -86,7 +86,7 @@ const group = subcommands<Plan, Answer>({
 
 async function entriesOf(
   { reads }: Plan,
-  runs: readonly EntryRun[],
+  runs: readonly EntryRange[],
   onlyIds: boolean,
   size = new ReplySize(WRITE_REPLY_BYTES_MAX),
 ): Promise<Reply[]> {

@@ -7,7 +7,7 @@ import type { RawClient } from '../../../../client/raw/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
 import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
-import type { Condition, Transaction } from '../../../../wire/redis/operations.ts'
+import type { Condition, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { Need, PipelineResult, Stop } from '../../../../wire/redis/results.ts'
 import { backgroundClock, systemClock } from '../../../base/clock.ts'
 import { Aggregate, ErrorReply, NO_ARRAY, type Reply } from '../codec/replies.ts'
@@ -196,7 +196,7 @@ export class Executor {
         const needs = reads.view.needsOf(step.transaction)
         if (needs.length > 0) await this.#addIds(step, needs, attempt)
       }
-      const transactions: Transaction[] = steps.map(({ transaction }) => transaction)
+      const transactions: RedisTransaction[] = steps.map(({ transaction }) => transaction)
       const { results, stop } = writes ? await this.#send(raw, plan) : await this.#read(raw, plan, transactions)
       const needsIds = stop !== undefined && 'needs' in stop
       if (needsIds && results.length === 0) {
@@ -232,7 +232,7 @@ export class Executor {
   }
 
   /** Only an entry of the log can tell that a TTL is over. A node that went by its own clock might contradict another. */
-  async #read(raw: RawClient, plan: Planner, transactions: readonly Transaction[]): Promise<PipelineResult> {
+  async #read(raw: RawClient, plan: Planner, transactions: readonly RedisTransaction[]): Promise<PipelineResult> {
     const result = plan.reads.run(transactions)
     return result.mayBeExpired ? this.#send(raw, plan) : result
   }
@@ -306,7 +306,7 @@ export class Executor {
 }
 
 /** The groups have moved since the runs were read. The offsets of ids stay true. */
-function withoutRuns(transaction: Transaction): Transaction {
+function withoutRuns(transaction: RedisTransaction): RedisTransaction {
   return {
     ...transaction,
     sealed: transaction.sealed?.map(({ streamId, offsets }) => ({ streamId, offsets, runs: [] })),

@@ -16,7 +16,7 @@ import {
   namesOf,
   type Operation,
   type OperationType,
-  type Transaction,
+  type RedisTransaction,
 } from '../../../../wire/redis/operations.ts'
 import type { Result } from '../../../../wire/redis/results.ts'
 import type { Args } from '../arguments.ts'
@@ -45,7 +45,7 @@ export class Step {
   readonly answers: { readonly answer: Answer; readonly count: number; readonly writes: boolean }[] = []
   /** The streams with which the connection registers when the step has been applied. */
   readonly streams: string[] = []
-  transaction: Transaction = { operations: this.operations, conditions: this.conditions }
+  transaction: RedisTransaction = { operations: this.operations, conditions: this.conditions }
   results: readonly Result[] = []
 
   get count(): number {

@@ -1,9 +1,9 @@
 /** Reads keys and messages from this node, for the commands of one plan. */
 import { MeshError } from '../../../../wire/errors.ts'
-import type { Operation, ReadType, Transaction } from '../../../../wire/redis/operations.ts'
+import type { Operation, ReadType, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type {
   Entry,
-  EntryRun,
+  EntryRange,
   KeyDescription,
   LogRange,
   PipelineResult,
@@ -66,7 +66,7 @@ export class Reads {
     return this.view.describe(name)
   }
 
-  run(transactions: readonly Transaction[]): PipelineResult {
+  run(transactions: readonly RedisTransaction[]): PipelineResult {
     const result = this.#host.keyspace.read(this.#session, transactions)
     if (result === undefined) throw new MeshError('SessionLost', 'the session of the connection has ended')
     const { results, stop } = result
@@ -75,7 +75,7 @@ export class Reads {
   }
 
   /** A read has no log entry, so the cluster does not report its rejection. */
-  #audit({ operations }: Transaction): void {
+  #audit({ operations }: RedisTransaction): void {
     const subject = operations.find(({ name }) => !this.#host.may(this.#session, 'queues', name))?.name
     if (subject === undefined) return
     this.#host.auditOf(this.#session)?.rejected({ action: 'peek', subject, isRoutine: true }, 'Forbidden')
@@ -98,7 +98,7 @@ export class Reads {
     return this.#host.keyspace.messagesAt(places, size.add)
   }
 
-  entries(runs: readonly EntryRun[], size = new ReplySize()): Promise<Entry[][]> {
+  entries(runs: readonly EntryRange[], size = new ReplySize()): Promise<Entry[][]> {
     return this.#host.keyspace.entriesOf(runs, size.add)
   }
 }

@@ -38,13 +38,13 @@ export function topicNameIn(parameter: string, arn = ''): string {
   return exchangeNameOf(name)
 }
 
-function hasRight({ host, client }: Call, name: string, rights: Rights): boolean {
+function hasPermission({ host, client }: Call, name: string, rights: Rights): boolean {
   return rights.some((right) => host.may(client.session, right, name))
 }
 
 /** Throws unless the caller has one of the rights. Only then may it learn whether the topic exists. */
 export function findTopic(call: Call, name: string, rights: Rights): Topic | undefined {
-  if (hasRight(call, name, rights)) return topicOf(call, name)
+  if (hasPermission(call, name, rights)) return topicOf(call, name)
   if (!call.host.isAttached(call.client.session)) {
     throw new AwsError('ServiceUnavailable', 'The node has lost its cluster.', 503)
   }
@@ -61,7 +61,7 @@ export function topicNamed(call: Call, name: string, rights: Rights, missing = '
 
 export function topicNames(call: Call, rights: Rights): string[] {
   const all = Array.from(call.host.replica.declaredExchanges(), ({ name }) => name)
-  return all.filter((name) => topicOf(call, name) !== undefined && hasRight(call, name, rights))
+  return all.filter((name) => topicOf(call, name) !== undefined && hasPermission(call, name, rights))
 }
 
 function topicOf({ host: { replica } }: Call, name: string): Topic | undefined {

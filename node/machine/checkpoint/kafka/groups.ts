@@ -1,7 +1,7 @@
 /** Consumer groups in a checkpoint. Each protocol of a member has a row of its own, which bounds the size of rows. */
 import { consumerGroupStates } from '../../../../wire/model/consumer-group.ts'
-import { addConsumerGroup } from '../../kafka/rules/group-lifecycle.ts'
-import type { ConsumerGroup } from '../../kafka/state/groups.ts'
+import { addKafkaGroup } from '../../kafka/rules/group-lifecycle.ts'
+import type { KafkaGroup } from '../../kafka/state/groups.ts'
 import type { State } from '../../state/state.ts'
 import { type GroupProgress, NO_PROGRESS } from '../../stream/group-progress.ts'
 import type { CaptureSteps, Capturing } from '../capture-steps.ts'
@@ -21,7 +21,7 @@ export function readProgress({ rules }: State, from: ChunkReader): GroupProgress
   return { read: from.number(), missed: from.number(), countedTo: from.integer() }
 }
 
-export function* captureConsumerGroups(state: State, steps: CaptureSteps): Capturing<Rows[]> {
+export function* captureKafkaGroups(state: State, steps: CaptureSteps): Capturing<Rows[]> {
   const { consumerGroups } = state
   const groups = new TableRows(Section.consumerGroups, GROUP_NUMBERS.length + 3, 0, GROUP_TEXTS.length + 2)
   const members = new TableRows(Section.consumerGroupMembers, 7, consumerGroups.members.size, 6)
@@ -50,10 +50,10 @@ export function* captureConsumerGroups(state: State, steps: CaptureSteps): Captu
   return [groups, members, protocols, offsets]
 }
 
-export function restoreConsumerGroup(state: State, from: ChunkReader): void {
+export function restoreKafkaGroup(state: State, from: ChunkReader): void {
   const name = from.text()
   if (state.consumerGroups.byName.has(name)) throw new CheckpointFormatError('a consumer group is there twice')
-  const group = addConsumerGroup(state, name, from.text())
+  const group = addKafkaGroup(state, name, from.text())
   for (const field of GROUP_TEXTS) group[field] = from.text()
   for (const field of GROUP_NUMBERS) group[field] = from.number()
   const phase = consumerGroupStates[from.integer()]
@@ -101,7 +101,7 @@ function addRow(rows: TableRows, texts: readonly string[], numbers: readonly num
   for (const number of numbers) rows.put(number)
 }
 
-function readGroup({ consumerGroups }: State, from: ChunkReader): ConsumerGroup {
+function readGroup({ consumerGroups }: State, from: ChunkReader): KafkaGroup {
   const group = consumerGroups.byName.get(from.text())
   if (group === undefined) throw new CheckpointFormatError('a row refers to a consumer group that is not there')
   return group

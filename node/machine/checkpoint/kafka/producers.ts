@@ -2,7 +2,7 @@
 
 import type { LiveEntrySet, LiveMessages } from '../../entry/live-messages.ts'
 import { openTransaction } from '../../kafka/rules/transactions.ts'
-import { Producer, partitionKey, rowsOfOffsets, type Transaction } from '../../kafka/state/producers.ts'
+import { type KafkaTransaction, Producer, partitionKey, rowsOfOffsets } from '../../kafka/state/producers.ts'
 import type { Due, State } from '../../state/state.ts'
 import { CheckpointFormatError, type ChunkReader, Section } from '../format.ts'
 import { type Rows, TableRows } from '../rows.ts'
@@ -21,17 +21,17 @@ export function captureProducers(state: State, references: LiveMessages): Rows[]
   const groups = new TableRows(Section.transactionGroups, 1, 0, 1)
   const offsets = new TableRows(Section.transactionOffsets, 4, 0, 3)
   const runs: Rows[] = []
-  const captureRuns = (id: number, held: Transaction<Due>['held']) =>
+  const captureRuns = (id: number, held: KafkaTransaction<Due>['held']) =>
     runs.push(
       new RunRows(Section.transactionRuns, [id], held.length, (row) => ({ run: held[row]!, more: [] }), references),
     )
   if (producerExpiry.slot >= 0 || committedRelease.slot >= 0)
     timers.add([], [producerExpiry.atMs, committedRelease.atMs])
   for (const producer of [...producers.plain.values(), ...producers.named.values()]) {
-    const { id, epoch, formerEpoch, timeoutMs, usedMs, transaction } = producer
+    const { id, epoch, previousEpoch, timeoutMs, usedMs, transaction } = producer
     const timeoutAtMs = transaction?.timeout.atMs ?? Number.POSITIVE_INFINITY
     const flags = [Number(producer.wasForgotten), ENDINGS.indexOf(producer.ended)]
-    all.add([producer.user, producer.name], [id, epoch, formerEpoch, timeoutMs, usedMs, ...flags, timeoutAtMs])
+    all.add([producer.user, producer.name], [id, epoch, previousEpoch, timeoutMs, usedMs, ...flags, timeoutAtMs])
     for (const [key, partition] of producer.partitions) {
       for (const { sequence, count, offset, wallMs } of partition.batches) {
         batches.add([key], [id, partition.stream, partition.epoch, sequence, count, offset, wallMs])
@@ -67,7 +67,7 @@ export const producerSections: Readonly<Record<number, Restore>> = {
     const producer = new Producer<Due>(from.integer(), user, name)
     if (state.producers.get(producer.id) !== undefined || state.producers.byName.has(name)) throw invalid()
     producer.epoch = from.integer()
-    producer.formerEpoch = from.number()
+    producer.previousEpoch = from.number()
     producer.timeoutMs = from.integer()
     producer.usedMs = from.number()
     producer.wasForgotten = from.integer() === 1
@@ -117,7 +117,7 @@ export function restoreTransactionRuns(state: State, references: LiveEntrySet, r
 }
 
 /** Counts one more row of the producer's transaction, and returns that. */
-function addRowTo({ producers }: State, id: number, rows = 1): Transaction<Due> {
+function addRowTo({ producers }: State, id: number, rows = 1): KafkaTransaction<Due> {
   const transaction = producers.get(id)?.transaction
   if (transaction === undefined) throw invalid()
   producers.transactionRows += rows

@@ -105,7 +105,7 @@ export function restoreKeyOffsets({ streams }: State, rows: number, from: ChunkR
   for (let row = 0; row < rows; row++) stream.keys.set(from.text(), offsetIn(stream.partitions[0]!, from))
 }
 
-export function restoreLatest(state: State, references: LiveEntrySet, rows: number, from: ChunkReader): void {
+export function restoreCompacted(state: State, references: LiveEntrySet, rows: number, from: ChunkReader): void {
   const partition = state.streams.get(from.text())?.partitions[from.integer()]
   if (partition?.latest === undefined) throw invalidKeys()
   const pendingFrom = from.integer()

@@ -1,6 +1,6 @@
 /** The streams in a checkpoint: their settings, bindings, partitions and segments, and their runs in the log. */
 
-import { isSegmentName, type Segment } from '../../base/segment.ts'
+import { isSegmentName, type StreamSegment } from '../../base/segment.ts'
 import { delay, timersOf } from '../../delivery/streams.ts'
 import type { LiveEntrySet, LiveMessages } from '../../entry/live-messages.ts'
 import { type State, Stream } from '../../state/state.ts'
@@ -222,7 +222,7 @@ export class StreamRestoration {
     const partition = known(this.#streamAt(from).partitions, from.integer())
     const integers = SEGMENT_INTEGERS.map((field) => [field, from.integer()])
     const times = SEGMENT_TIMES.map((field) => [field, from.number()])
-    const segment: Segment = { name, ...Object.fromEntries([...integers, ...times]) }
+    const segment: StreamSegment = { name, ...Object.fromEntries([...integers, ...times]) }
     const { first, next } = segment
     const isInPlace = first === (partition.segments.at(-1)?.next ?? first) && first < next && next <= partition.next
     if (!isSegmentName(name) || !isInPlace) throw new CheckpointFormatError('a segment of a stream is invalid')

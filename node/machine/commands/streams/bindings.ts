@@ -2,7 +2,7 @@
 import { limits } from '../../../../wire/limits.ts'
 import { patternProblem } from '../../../../wire/model/names.ts'
 import type { Value } from '../../entry/msgpack-reader.ts'
-import { lack } from '../../routing/authorize.ts'
+import { deny } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { Session, State, Stream } from '../../state/state.ts'
 import { invalid, limitExceeded } from '../result.ts'
@@ -20,7 +20,7 @@ export function newBindings(
   state.walked += patterns.length
   for (const pattern of patterns) {
     const problem = problemOfPattern(pattern)
-    const rejection = problem === undefined ? lack(state, session, 'subscribe', pattern) : invalid(problem)
+    const rejection = problem === undefined ? deny(state, session, 'subscribe', pattern) : invalid(problem)
     if (rejection !== undefined) return rejection
   }
   const added = [...new Set<string>(patterns)].filter((pattern) => !stream?.bindings.has(pattern))

@@ -65,9 +65,9 @@ function readersOf(state: State, { id }: Stream, only?: string): string[] {
   return readers
 }
 
-function redisGroupsOf(state: State, { readerGroups }: Stream): string[] {
-  state.walked += readerGroups.size
-  return Array.from(readerGroups.keys(), (name) => `the Redis group '${name}'`)
+function redisGroupsOf(state: State, { redisGroups }: Stream): string[] {
+  state.walked += redisGroups.size
+  return Array.from(redisGroups.keys(), (name) => `the Redis group '${name}'`)
 }
 
 function lockOut(change: string, consumers: readonly string[]): Rejection | undefined {

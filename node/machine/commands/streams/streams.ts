@@ -232,7 +232,7 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
     return precondition(`the stream '${stream.name}' has messages`)
   }
   const queues = [...stream.groups].map(({ queue }) => queue)
-  state.walked += stream.bindings.size + stream.partitions.length + queues.length + stream.readerGroups.size
+  state.walked += stream.bindings.size + stream.partitions.length + queues.length + stream.redisGroups.size
   const rejection = streamDeletionRejection(state, stream)
   if (rejection !== undefined) return rejection
   state.streamDeadLetters.clear(stream.id)
@@ -242,7 +242,7 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   state.exchanges.forget(stream)
   forgetOffsetsOf(state, stream)
   for (const pattern of stream.bindings) unbindStream(state, stream, pattern)
-  for (const group of stream.readerGroups.values()) state.readerTotals.count(group, -1)
+  for (const group of stream.redisGroups.values()) state.redisGroupTotals.count(group, -1)
   state.streams.delete(stream.name)
   state.users.queues.add(stream.creator, -1)
   for (const partition of stream.partitions) {

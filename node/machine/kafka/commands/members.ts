@@ -1,10 +1,6 @@
 /** The commands with which members join a consumer group, get their assignments, and leave. */
 import { limits } from '../../../../wire/limits.ts'
-import {
-  type ConsumerGroupCommand,
-  type MemberProtocol,
-  memberRejection,
-} from '../../../../wire/model/consumer-group.ts'
+import { type KafkaGroupCommand, type MemberProtocol, memberRejection } from '../../../../wire/model/consumer-group.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
@@ -18,11 +14,11 @@ import {
   opaqueRejection,
   readIdentity,
 } from '../rules/group-fields.ts'
-import { addConsumerGroup, excess, excessOfCharacters, excessOfGroups } from '../rules/group-lifecycle.ts'
+import { addKafkaGroup, excess, excessOfCharacters, excessOfGroups } from '../rules/group-lifecycle.ts'
 import { commonProtocols, electProtocol, finishChange, removeMembers, startRebalance } from '../rules/rebalance.ts'
-import { type ConsumerGroup, charactersOf, type Member } from '../state/groups.ts'
+import { charactersOf, type KafkaGroup, type Member } from '../state/groups.ts'
 
-type Join = Omit<Extract<ConsumerGroupCommand, { readonly type: 'joinConsumerGroup' }>, 'type'>
+type Join = Omit<Extract<KafkaGroupCommand, { readonly type: 'joinConsumerGroup' }>, 'type'>
 
 export function joinConsumerGroup(context: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
   const { state } = context
@@ -80,7 +76,7 @@ export function leaveConsumerGroup(context: ApplyContext, session: Session, fiel
 function admit(
   context: ApplyContext,
   session: Session,
-  known: ConsumerGroup | undefined,
+  known: KafkaGroup | undefined,
   join: Join,
 ): Rejection | undefined {
   const { state } = context
@@ -97,7 +93,7 @@ function admit(
     excessOfCharacters(state, known, charactersOf(protocols) - charactersOf(former?.protocols ?? []))
   if (rejection !== undefined) return rejection
 
-  const group = known ?? addConsumerGroup(state, join.group, session.user)
+  const group = known ?? addKafkaGroup(state, join.group, session.user)
   const member: Member = {
     ...{ number: context.generateId(), id, instance, client, host, protocols, sessionTimeoutMs, rebalanceTimeoutMs },
     ...{ assignment: former?.assignment ?? '', heardMs: state.timeMs, isJoining: false, mustSync: false },
@@ -117,7 +113,7 @@ function admit(
   return undefined
 }
 
-function rejoin(context: ApplyContext, group: ConsumerGroup, join: Join): Rejection | undefined {
+function rejoin(context: ApplyContext, group: KafkaGroup, join: Join): Rejection | undefined {
   const { state } = context
   const member = group.members.get(join.member)
   const rejection =
@@ -140,7 +136,7 @@ function rejoin(context: ApplyContext, group: ConsumerGroup, join: Join): Reject
 /** A member that the leader has left out gets an empty assignment. */
 function assignAll(
   context: ApplyContext,
-  group: ConsumerGroup,
+  group: KafkaGroup,
   assignments: ReadonlyMap<string, string>,
 ): Rejection | undefined {
   const { state } = context
@@ -155,7 +151,7 @@ function assignAll(
   return undefined
 }
 
-function protocolRejection(state: State, group: ConsumerGroup | undefined, join: Join): Rejection | undefined {
+function protocolRejection(state: State, group: KafkaGroup | undefined, join: Join): Rejection | undefined {
   const names = join.protocols.map(({ name }) => name)
   const fits =
     group === undefined || group.members.size === 0

@@ -4,16 +4,16 @@ import { streamNameProblem } from '../../../../wire/model/names.ts'
 import { PRODUCER_EPOCH_MAX } from '../../base/constants.ts'
 import { type Command, type CommandResult, invalid, isIn, precondition } from '../../commands/result.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
-import { lack, publishAuthorizer } from '../../routing/authorize.ts'
+import { deny, publishAuthorizer } from '../../routing/authorize.ts'
 import { noSuchStream } from '../../routing/streams.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { Due, Session, State } from '../../state/state.ts'
 import { excessOfGroups } from '../rules/group-lifecycle.ts'
-import { addProducer, ensureCapacity, fenced, lackOfProducer } from '../rules/idempotence.ts'
+import { addProducer, denyProducer, ensureCapacity, fenced } from '../rules/idempotence.ts'
 import { checkCommit, excessOfCommits } from '../rules/offsets.ts'
-import { endTransaction, lackOfTransactionRows, openTransaction, raiseEpoch, rowsOf } from '../rules/transactions.ts'
-import { type Producer, partitionKey, rowsOfOffsets, type Transaction } from '../state/producers.ts'
+import { endTransaction, openTransaction, raiseEpoch, rowsOf, transactionRowsRejection } from '../rules/transactions.ts'
+import { type KafkaTransaction, type Producer, partitionKey, rowsOfOffsets } from '../state/producers.ts'
 
 /** Without a name, each call makes a new producer. With one, it aborts the open transaction, and fences its producer. */
 export function initProducer(context: ApplyContext, session: Session, fields: Fields): CommandResult {
@@ -26,16 +26,16 @@ export function initProducer(context: ApplyContext, session: Session, fields: Fi
   }
   const known = state.producers.byName.get(name)
   if (known === undefined) return newProducer(context, session, name, timeoutMs)
-  const forbidden = lackOfProducer(state, session, known)
+  const forbidden = denyProducer(state, session, known)
   if (forbidden !== undefined) return forbidden
-  if (id === known.id && epoch === known.formerEpoch && known.formerEpoch >= 0) return resultOf(known)
+  if (id === known.id && epoch === known.previousEpoch && known.previousEpoch >= 0) return resultOf(known)
   if (id !== undefined && (id !== known.id || epoch !== known.epoch)) return fenced(known.id)
   state.walked += raiseEpoch(context, known)
   if (known.epoch >= PRODUCER_EPOCH_MAX || (session.user !== '' && session.user !== known.user)) {
     state.producers.remove(known)
     return newProducer(context, session, name, timeoutMs)
   }
-  if (id !== undefined) known.formerEpoch = known.epoch - 1
+  if (id !== undefined) known.previousEpoch = known.epoch - 1
   known.timeoutMs = timeoutMs
   state.producers.touch(known, state.timeMs)
   return resultOf(known)
@@ -48,7 +48,7 @@ export const addToTransaction = onProducer(({ state }, producer, session, { part
   if (group !== undefined && !isName(group)) return invalid('the group has no valid id')
   const added = keys.filter((key) => !producer.transaction?.partitions.has(key))
   const isNewGroup = group !== undefined && !producer.transaction?.offsets.has(group)
-  const excess = lackOfTransactionRows(state, added.length + Number(isNewGroup))
+  const excess = transactionRowsRejection(state, added.length + Number(isNewGroup))
   if (excess !== undefined) return excess
   const transaction = openTransaction(state, producer, state.timeMs + producer.timeoutMs)
   for (const key of added) transaction.partitions.add(key)
@@ -67,7 +67,7 @@ export const commitInTransaction = onProducer(({ state }, { transaction, user },
   const rows = rowsOfOffsets(checked.offsets) - rowsOfOffsets(replaced)
   const addsGroup = offsets.size === 0 && rows > 0 && !state.consumerGroups.byName.has(checked.group)
   const excess =
-    lackOfTransactionRows(state, rows) ??
+    transactionRowsRejection(state, rows) ??
     (addsGroup ? excessOfGroups(state, user, countNewGroups(state, transaction!) + 1) : undefined)
   if (excess !== undefined) return excess
   for (const offset of checked.offsets) offsets.set(partitionKey(offset.stream, offset.partition), offset)
@@ -89,7 +89,7 @@ export const finishTransaction = onProducer((context, producer, _session, { comm
 })
 
 /** The consumer groups that the commit would create. */
-function countNewGroups(state: State, { offsets }: Transaction<Due>): number {
+function countNewGroups(state: State, { offsets }: KafkaTransaction<Due>): number {
   state.walked += offsets.size
   let count = 0
   for (const [group, { size }] of offsets) if (size > 0 && !state.consumerGroups.byName.has(group)) count++
@@ -112,7 +112,7 @@ function onProducer(
     if (producer === undefined || producer.id !== fields.producer) {
       return { code: 'UnknownProducer', message: 'the transactional id is unknown, or has another producer' }
     }
-    const forbidden = lackOfProducer(state, session, producer)
+    const forbidden = denyProducer(state, session, producer)
     if (forbidden !== undefined) return forbidden
     if (fields.epoch !== producer.epoch) return fenced(producer.id)
     state.producers.touch(producer, state.timeMs)
@@ -150,7 +150,7 @@ function partitionKeysOf(state: State, session: Session, partitions: Value): str
       return invalid('a partition is no pair of name and number')
     if (streamNameProblem(name) !== undefined) return noSuchStream(name)
     // The marker is a write, so it needs the rights of a batch.
-    const forbidden = authorize?.(name) ?? lack(state, session, 'queues', name)
+    const forbidden = authorize?.(name) ?? deny(state, session, 'queues', name)
     if (forbidden !== undefined) return { code: forbidden.code, message: forbidden.message }
     if (state.streams.get(name)?.partitions[number] === undefined) return noSuchStream(name)
     keys.add(partitionKey(name, number))

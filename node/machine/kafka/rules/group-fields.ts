@@ -3,7 +3,7 @@ import { limits } from '../../../../wire/limits.ts'
 import type { MemberIdentity } from '../../../../wire/model/consumer-group.ts'
 import { queueNameProblem } from '../../../../wire/model/names.ts'
 import { type Fields, isFields, type Value } from '../../entry/msgpack-reader.ts'
-import { lack } from '../../routing/authorize.ts'
+import { deny } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { Session, State } from '../../state/state.ts'
 
@@ -19,7 +19,7 @@ export function readGroupName(state: State, session: Session, { group }: Fields)
   if (typeof group !== 'string' || queueNameProblem(group) !== undefined) {
     return invalid('the name of a consumer group must have the form of a queue name')
   }
-  return lack(state, session, 'queues', group) ?? group
+  return deny(state, session, 'queues', group) ?? group
 }
 
 export function readIdentity(state: State, session: Session, fields: Fields): MemberIdentity | Rejection {

@@ -1,27 +1,27 @@
 /** Creates and deletes consumer groups, checks their limits, and computes when their timers must run. */
 import { limits } from '../../../../wire/limits.ts'
-import { EMPTY_CONSUMER_GROUP_KEPT_MS } from '../../base/constants.ts'
+import { EMPTY_KAFKA_GROUP_KEPT_MS } from '../../base/constants.ts'
 import type { Timer } from '../../base/timers.ts'
 import type { Fields } from '../../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { quotaRejection } from '../../state/quotas.ts'
 import { type Session, type State, timerFor } from '../../state/state.ts'
-import { ConsumerGroup, type ConsumerGroupDue, charactersOf, type Member } from '../state/groups.ts'
+import { charactersOf, KafkaGroup, type KafkaGroupDue, type Member } from '../state/groups.ts'
 import { readGroupName } from './group-fields.ts'
 
 /** The caller must start its timer. */
-export function addConsumerGroup(state: State, name: string, creator: string): ConsumerGroup {
+export function addKafkaGroup(state: State, name: string, creator: string): KafkaGroup {
   const { consumerGroups } = state
-  const timer = timerFor({ type: 'consumerGroup', group: name }, ++consumerGroups.made) as Timer<ConsumerGroupDue>
-  const group = new ConsumerGroup(name, creator, timer)
+  const timer = timerFor({ type: 'consumerGroup', group: name }, ++consumerGroups.made) as Timer<KafkaGroupDue>
+  const group = new KafkaGroup(name, creator, timer)
   group.usedMs = state.timeMs
   consumerGroups.byName.set(name, group)
   state.users.queues.add(creator, 1)
   return group
 }
 
-export function removeConsumerGroup(state: State, group: ConsumerGroup): void {
+export function removeKafkaGroup(state: State, group: KafkaGroup): void {
   const { consumerGroups } = state
   state.walked += group.size
   for (const member of group.everyone()) consumerGroups.removeMember(group, member)
@@ -37,11 +37,11 @@ export function deleteConsumerGroup({ state }: ApplyContext, session: Session, f
   if ('code' in group) return group
   if (group.state !== 'empty')
     return { code: 'Precondition', message: `the consumer group '${group.name}' has members` }
-  removeConsumerGroup(state, group)
+  removeKafkaGroup(state, group)
   return undefined
 }
 
-export function existingGroup(state: State, session: Session, fields: Fields): ConsumerGroup | Rejection {
+export function existingGroup(state: State, session: Session, fields: Fields): KafkaGroup | Rejection {
   const name = readGroupName(state, session, fields)
   if (typeof name !== 'string') return name
   return state.consumerGroups.byName.get(name) ?? { code: 'NotFound', message: `there is no consumer group '${name}'` }
@@ -57,7 +57,7 @@ export function excessOfGroups(state: State, user: string, more = 1): Rejection 
 /** `moreInAll` also counts what the same change adds to other groups. */
 export function excessOfCharacters(
   state: State,
-  group: ConsumerGroup | undefined,
+  group: KafkaGroup | undefined,
   more: number,
   moreInAll = more,
 ): Rejection | undefined {
@@ -71,7 +71,7 @@ export function excessOfCharacters(
   )
 }
 
-function charactersIn(state: State, group: ConsumerGroup): number {
+function charactersIn(state: State, group: KafkaGroup): number {
   let characters = 0
   state.walked += group.size
   for (const { protocols, assignment } of group.everyone()) characters += charactersOf(protocols) + assignment.length
@@ -98,19 +98,19 @@ export function expiryOf({ consumerGroups }: State, { heardMs, sessionTimeoutMs 
 }
 
 /** The machine time at which the group is deleted. Infinity while it is in use. */
-export function endOf(group: ConsumerGroup): number {
+export function endOf(group: KafkaGroup): number {
   if (group.size > 0) return Number.POSITIVE_INFINITY
-  return group.usedMs + (group.offsets.size > 0 ? group.retentionMs : EMPTY_CONSUMER_GROUP_KEPT_MS)
+  return group.usedMs + (group.offsets.size > 0 ? group.retentionMs : EMPTY_KAFKA_GROUP_KEPT_MS)
 }
 
-export function dueMsOf(state: State, group: ConsumerGroup): number {
+export function dueMsOf(state: State, group: KafkaGroup): number {
   let dueMs = Math.min(group.deadlineMs, endOf(group))
   for (const member of group.everyone()) dueMs = Math.min(dueMs, expiryOf(state, member))
   return dueMs
 }
 
 /** Call it when a deadline may have come closer. A heartbeat only moves one away, so it leaves the timer as it is. */
-export function resetTimer(state: State, group: ConsumerGroup): void {
+export function resetTimer(state: State, group: KafkaGroup): void {
   state.walked += group.size
   state.timers.set(group.timer, dueMsOf(state, group))
 }

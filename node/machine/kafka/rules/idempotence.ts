@@ -8,7 +8,7 @@ import {
   PRODUCER_KEPT_MS,
   PRODUCER_KEPT_MS_MIN,
 } from '../../base/constants.ts'
-import { lack } from '../../routing/authorize.ts'
+import { deny } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { Due, Session, State } from '../../state/state.ts'
 import { Producer, type StoredBatch, splitPartitionKey } from '../state/producers.ts'
@@ -18,9 +18,9 @@ export function fenced(id: number): Rejection {
 }
 
 /** A producer whose user has been removed may be taken over. One that was made with a node's token needs `manage`. */
-export function lackOfProducer(state: State, session: Session, { user }: Producer<Due>): Rejection | undefined {
+export function denyProducer(state: State, session: Session, { user }: Producer<Due>): Rejection | undefined {
   if (session.user === '' || session.user === user) return undefined
-  const isFree = user === '' ? lack(state, session, 'manage') === undefined : state.users.get(user) === undefined
+  const isFree = user === '' ? deny(state, session, 'manage') === undefined : state.users.get(user) === undefined
   return isFree ? undefined : { code: 'Forbidden', message: 'the producer belongs to another user' }
 }
 
@@ -32,7 +32,7 @@ export function checkSequence(
   to: { readonly key: string; readonly stream: number; readonly count: number },
 ): StoredBatch | Rejection | undefined {
   const producer = state.producers.get(id)
-  const forbidden = producer && lackOfProducer(state, session, producer)
+  const forbidden = producer && denyProducer(state, session, producer)
   if (forbidden !== undefined) return forbidden
   if (producer !== undefined && producer.name !== '' && epoch !== producer.epoch) return fenced(id)
   const known = producer?.partitions.get(to.key)

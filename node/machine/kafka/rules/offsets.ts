@@ -4,16 +4,16 @@ import { memberRejection, type PartitionOffset, staleGeneration } from '../../..
 import { streamNameProblem } from '../../../../wire/model/names.ts'
 import { OFFSETS_KEPT_MS } from '../../base/constants.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
-import { lack } from '../../routing/authorize.ts'
+import { deny } from '../../routing/authorize.ts'
 import { noSuchStream } from '../../routing/streams.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { Session, State, Stream } from '../../state/state.ts'
 import { advanced, type GroupProgress, missedAt, NO_PROGRESS } from '../../stream/group-progress.ts'
-import type { ConsumerGroup } from '../state/groups.ts'
+import type { KafkaGroup } from '../state/groups.ts'
 import { invalid, isDuration, isInteger, isListOfMaps, readIdentity } from './group-fields.ts'
 import {
-  addConsumerGroup,
+  addKafkaGroup,
   excess,
   excessOfCharacters,
   excessOfGroups,
@@ -84,7 +84,7 @@ export function storeOffsets(
   state.walked += offsets.length
   const current = currentOf(state, offsets)
   if (current.length === 0) return
-  const group = state.consumerGroups.byName.get(name) ?? addConsumerGroup(state, name, creator)
+  const group = state.consumerGroups.byName.get(name) ?? addKafkaGroup(state, name, creator)
   for (const offset of current) state.consumerGroups.setOffset(group, offset, progressAfter(state, group, offset))
   // The offsets of a group expire together, so only a commit that replaces all of them may shorten the retention.
   if (retentionMs >= group.retentionMs || countOffsets(state, group) === current.length) group.retentionMs = retentionMs
@@ -93,7 +93,7 @@ export function storeOffsets(
 }
 
 /** Where a group began to read is unknown, so the counts begin at its first commit. */
-function progressAfter(state: State, group: ConsumerGroup, commit: PartitionOffset): GroupProgress {
+function progressAfter(state: State, group: KafkaGroup, commit: PartitionOffset): GroupProgress {
   if (!state.rules.reportsAllProtocols) return NO_PROGRESS
   const partition = state.streams.get(commit.stream)!.partitions[commit.partition]!
   const { offset = -1, progress = NO_PROGRESS } = group.offsets.get(commit.stream)?.get(commit.partition) ?? {}
@@ -103,7 +103,7 @@ function progressAfter(state: State, group: ConsumerGroup, commit: PartitionOffs
 }
 
 /** Another partition takes over the counts, since Prometheus would take a lower sum for a reset and a new loss. */
-function deleteOffset(state: State, group: ConsumerGroup, stream: string, number: number): void {
+function deleteOffset(state: State, group: KafkaGroup, stream: string, number: number): void {
   const deleted = group.offsets.get(stream)?.get(number)
   state.consumerGroups.deleteOffset(group, stream, number)
   const [other] = group.offsets.get(stream)?.values() ?? []
@@ -168,7 +168,7 @@ function streamOf(state: State, session: Session, { stream: name, partition }: F
   if (typeof name !== 'string' || !isInteger(partition)) return invalid('an offset names no stream or no partition')
   const stream = state.streams.get(name)
   const problem = stream === undefined ? streamNameProblem(name) : undefined
-  const rejection = problem === undefined ? lack(state, session, 'queues', name) : invalid(problem)
+  const rejection = problem === undefined ? deny(state, session, 'queues', name) : invalid(problem)
   if (rejection !== undefined || stream === undefined) return rejection ?? noSuchStream(name)
   if (partition >= 0 && partition < stream.partitions.length) return stream
   return { code: 'NotFound', message: `the stream '${name}' has no partition ${partition}` }
@@ -202,7 +202,7 @@ function currentOf({ streams }: State, offsets: readonly CommittedOffset[]): Com
   return offsets.filter(({ stream, streamId }) => streams.get(stream)?.id === streamId)
 }
 
-function countOffsets(state: State, { offsets }: ConsumerGroup): number {
+function countOffsets(state: State, { offsets }: KafkaGroup): number {
   state.walked += offsets.size
   return [...offsets.values()].reduce((sum, { size }) => sum + size, 0)
 }

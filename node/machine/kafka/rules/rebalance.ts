@@ -6,14 +6,14 @@ import { REJOIN_WAIT_MS_MIN } from '../../base/constants.ts'
 import type { Fields } from '../../entry/msgpack-reader.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { State } from '../../state/state.ts'
-import type { ConsumerGroup, Member } from '../state/groups.ts'
-import { endOf, expiryOf, removeConsumerGroup, resetTimer } from './group-lifecycle.ts'
+import type { KafkaGroup, Member } from '../state/groups.ts'
+import { endOf, expiryOf, removeKafkaGroup, resetTimer } from './group-lifecycle.ts'
 
 /** Protocols carry generations as signed 32-bit numbers. */
 const GENERATION_MAX = 2 ** 31 - 1
 
 /** Makes all members join again, unless they do so already. */
-export function startRebalance(state: State, group: ConsumerGroup): void {
+export function startRebalance(state: State, group: KafkaGroup): void {
   if (group.state === 'joining') return
   group.state = 'joining'
   group.deadlineMs = state.timeMs + rebalanceTimeoutOf(group)
@@ -24,14 +24,14 @@ export function startRebalance(state: State, group: ConsumerGroup): void {
 }
 
 /** Removes members or pending ids. The other members must then join again. */
-export function removeMembers(state: State, group: ConsumerGroup, members: readonly Member[]): void {
+export function removeMembers(state: State, group: KafkaGroup, members: readonly Member[]): void {
   const before = group.members.size
   for (const member of members) state.consumerGroups.removeMember(group, member)
   if (group.members.size < before) startRebalance(state, group)
 }
 
 /** Ends each change of a group's members: starts the next generation if all have joined, and wakes those who wait. */
-export function finishChange({ state, effects }: ApplyContext, group: ConsumerGroup): void {
+export function finishChange({ state, effects }: ApplyContext, group: KafkaGroup): void {
   const hasAll = group.pending.size === 0 && [...group.members.values()].every(({ isJoining }) => isJoining)
   if (group.state === 'joining' && hasAll) startGeneration(state, group)
   resetTimer(state, group)
@@ -39,14 +39,14 @@ export function finishChange({ state, effects }: ApplyContext, group: ConsumerGr
 }
 
 /** The names among these that every member supports. */
-export function commonProtocols(state: State, group: ConsumerGroup, names: readonly string[]): string[] {
+export function commonProtocols(state: State, group: KafkaGroup, names: readonly string[]): string[] {
   state.walked += group.members.size * names.length
   const members = [...group.members.values()]
   return names.filter((name) => members.every(({ protocols }) => protocols.some((each) => each.name === name)))
 }
 
 /** Each member votes for the first of its protocols that all support. The order of the oldest member breaks a tie. */
-export function electProtocol(state: State, group: ConsumerGroup): string {
+export function electProtocol(state: State, group: KafkaGroup): string {
   const members = [...group.members.values()]
   const names = members[0]!.protocols.map(({ name }) => name)
   const votes = new Map(commonProtocols(state, group, names).map((name) => [name, 0]))
@@ -71,7 +71,7 @@ export function checkDeadlines(context: ApplyContext, name: string): number {
     endPhase(state, group)
     finishChange(context, group)
   }
-  if (endOf(group) <= state.timeMs) removeConsumerGroup(state, group)
+  if (endOf(group) <= state.timeMs) removeKafkaGroup(state, group)
   else resetTimer(state, group)
   return state.walked - before
 }
@@ -101,7 +101,7 @@ export function removeAllMembers(context: ApplyContext): void {
 }
 
 /** Goes on without the members that are late. A static member that has not joined stays until its session times out. */
-function endPhase(state: State, group: ConsumerGroup): void {
+function endPhase(state: State, group: KafkaGroup): void {
   const members = [...group.members.values()]
   const isJoinPhase = group.state === 'joining'
   const isLate = (member: Member) =>
@@ -114,7 +114,7 @@ function endPhase(state: State, group: ConsumerGroup): void {
   else group.deadlineMs = state.timeMs + Math.max(REJOIN_WAIT_MS_MIN, rebalanceTimeoutOf(group))
 }
 
-function startGeneration(state: State, group: ConsumerGroup): void {
+function startGeneration(state: State, group: KafkaGroup): void {
   group.generation = (group.generation % GENERATION_MAX) + 1
   const members = [...group.members.values()]
   if (members.length === 0) {
@@ -135,7 +135,7 @@ function startGeneration(state: State, group: ConsumerGroup): void {
   }
 }
 
-function rebalanceTimeoutOf({ members }: ConsumerGroup): number {
+function rebalanceTimeoutOf({ members }: KafkaGroup): number {
   let longestMs = 1
   for (const { rebalanceTimeoutMs } of members.values()) longestMs = Math.max(longestMs, rebalanceTimeoutMs)
   return longestMs

@@ -13,11 +13,11 @@ import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { type Due, type State, timerFor } from '../../state/state.ts'
 import { partitionOf } from '../../stream/partitioner.ts'
-import { type Producer, rowsOfOffsets, splitPartitionKey, type Transaction } from '../state/producers.ts'
+import { type KafkaTransaction, type Producer, rowsOfOffsets, splitPartitionKey } from '../state/producers.ts'
 import { storeOffsets } from './offsets.ts'
 
 /** Returns the open transaction of the producer, and begins one if there is none. */
-export function openTransaction(state: State, producer: Producer<Due>, timeoutAtMs: number): Transaction<Due> {
+export function openTransaction(state: State, producer: Producer<Due>, timeoutAtMs: number): KafkaTransaction<Due> {
   if (producer.transaction !== undefined) return producer.transaction
   const timeout = timerFor({ type: 'transactionTimeout', producer }, producer.id)
   state.timers.set(timeout, timeoutAtMs)
@@ -27,13 +27,13 @@ export function openTransaction(state: State, producer: Producer<Due>, timeoutAt
 }
 
 /** Says why open transactions cannot have so many more rows. */
-export function lackOfTransactionRows({ producers }: State, rows: number): Rejection | undefined {
+export function transactionRowsRejection({ producers }: State, rows: number): Rejection | undefined {
   if (producers.transactionRows + producers.committed.size + rows <= limits.transactionRowsMax) return undefined
   const most = `${limits.transactionRowsMax} partitions, offsets and batches for queues`
   return { code: 'LimitExceeded', message: `the open transactions would have more than ${most}` }
 }
 
-export function rowsOf({ partitions, offsets, held }: Transaction<Due>): number {
+export function rowsOf({ partitions, offsets, held }: KafkaTransaction<Due>): number {
   return [...offsets.values()].reduce(
     (sum, each) => sum + 1 + rowsOfOffsets(each.values()),
     partitions.size + held.length,
@@ -71,7 +71,7 @@ export function endTransaction(context: ApplyContext, producer: Producer<Due>, i
 export function raiseEpoch(context: ApplyContext, producer: Producer<Due>): number {
   const work = producer.transaction === undefined ? 1 : endTransaction(context, producer, false)
   producer.epoch++
-  producer.formerEpoch = -1
+  producer.previousEpoch = -1
   producer.ended = 'none'
   return work
 }

@@ -1,7 +1,7 @@
 /** The data of consumer groups (wire/model/consumer-group.ts). The other files of this folder have the rules. */
 import type {
   ConsumerGroupState,
-  ConsumerGroupView,
+  KafkaGroupView,
   MemberProtocol,
   MemberView,
   PartitionOffset,
@@ -10,7 +10,7 @@ import { OFFSETS_KEPT_MS } from '../../base/constants.ts'
 import type { Timer } from '../../base/timers.ts'
 import { type GroupProgress, NO_PROGRESS } from '../../stream/group-progress.ts'
 
-export interface ConsumerGroupDue {
+export interface KafkaGroupDue {
   readonly type: 'consumerGroup'
   readonly group: string
 }
@@ -29,7 +29,7 @@ export interface Member extends MemberView {
 
 type StoredOffset = Pick<PartitionOffset, 'offset' | 'metadata'> & { progress: GroupProgress }
 
-export class ConsumerGroup implements ConsumerGroupView {
+export class KafkaGroup implements KafkaGroupView {
   readonly name: string
   /** The user for whose quota of queues it counts. Empty: none. */
   readonly creator: string
@@ -49,9 +49,9 @@ export class ConsumerGroup implements ConsumerGroupView {
   usedMs = 0
   retentionMs = OFFSETS_KEPT_MS
   /** Runs at the earliest deadline of the group and its members, or before. */
-  readonly timer: Timer<ConsumerGroupDue>
+  readonly timer: Timer<KafkaGroupDue>
 
-  constructor(name: string, creator: string, timer: Timer<ConsumerGroupDue>) {
+  constructor(name: string, creator: string, timer: Timer<KafkaGroupDue>) {
     this.name = name
     this.creator = creator
     this.timer = timer
@@ -68,9 +68,9 @@ export class ConsumerGroup implements ConsumerGroupView {
 }
 
 /** All consumer groups. Members and offsets change only through this class, which keeps their totals. */
-export class ConsumerGroups {
+export class KafkaGroups {
   /** In the order in which they were made. */
-  readonly byName = new Map<string, ConsumerGroup>()
+  readonly byName = new Map<string, KafkaGroup>()
   /** The members of all groups by their numbers, the pending ones included. */
   readonly members = new Map<number, Member>()
   offsets = 0
@@ -81,7 +81,7 @@ export class ConsumerGroups {
   /** Orders the timers of groups as `byName` does. Only the order is part of the state. */
   made = 0
 
-  addMember(group: ConsumerGroup, member: Member, isPending: boolean): void {
+  addMember(group: KafkaGroup, member: Member, isPending: boolean): void {
     if (isPending) group.pending.set(member.id, member)
     else group.members.set(member.id, member)
     if (member.instance !== undefined) group.instances.set(member.instance, member)
@@ -89,7 +89,7 @@ export class ConsumerGroups {
     this.characters += charactersOf(member.protocols) + member.assignment.length
   }
 
-  removeMember(group: ConsumerGroup, member: Member): void {
+  removeMember(group: KafkaGroup, member: Member): void {
     group.members.delete(member.id)
     group.pending.delete(member.id)
     if (member.instance !== undefined) group.instances.delete(member.instance)
@@ -108,11 +108,7 @@ export class ConsumerGroups {
     member.assignment = assignment
   }
 
-  setOffset(
-    group: ConsumerGroup,
-    { stream, partition, offset, metadata }: PartitionOffset,
-    progress = NO_PROGRESS,
-  ): void {
+  setOffset(group: KafkaGroup, { stream, partition, offset, metadata }: PartitionOffset, progress = NO_PROGRESS): void {
     const partitions = group.offsets.get(stream) ?? new Map<number, StoredOffset>()
     const former = partitions.get(partition)
     if (former === undefined) this.offsets++
@@ -120,7 +116,7 @@ export class ConsumerGroups {
     group.offsets.set(stream, partitions.set(partition, { offset, metadata, progress }))
   }
 
-  deleteOffset(group: ConsumerGroup, stream: string, partition: number): void {
+  deleteOffset(group: KafkaGroup, stream: string, partition: number): void {
     const partitions = group.offsets.get(stream)
     const former = partitions?.get(partition)
     if (partitions === undefined || former === undefined) return
@@ -131,7 +127,7 @@ export class ConsumerGroups {
   }
 
   /** Returns the number of offsets that the group had in the stream. */
-  deleteOffsetsOf(group: ConsumerGroup, stream: string): number {
+  deleteOffsetsOf(group: KafkaGroup, stream: string): number {
     const partitions = [...(group.offsets.get(stream)?.keys() ?? [])]
     for (const partition of partitions) this.deleteOffset(group, stream, partition)
     return partitions.length

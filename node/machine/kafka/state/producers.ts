@@ -26,7 +26,7 @@ export interface ProducerPartition {
   readonly batches: readonly StoredBatch[]
 }
 
-export interface Transaction<Due> {
+export interface KafkaTransaction<Due> {
   /** The partitions that it may write to (`partitionKey`). Each gets a marker at its end. */
   readonly partitions: Set<string>
   /** For each consumer group that it may commit to, the offsets by `partitionKey`. */
@@ -47,13 +47,13 @@ export class Producer<Due> {
   /** Only with a name. Otherwise each partition has its own. */
   epoch = 0
   /** The epoch from which the producer itself has asked for the present one. -1: it has not. */
-  formerEpoch = -1
+  previousEpoch = -1
   timeoutMs = 0
   /** The machine time of its last use. */
   usedMs = 0
   /** How the last transaction of this epoch has ended. */
   ended: 'none' | 'committed' | 'aborted' = 'none'
-  transaction: Transaction<Due> | undefined
+  transaction: KafkaTransaction<Due> | undefined
   readonly partitions = new Map<string, ProducerPartition>()
 
   constructor(id: number, user: string, name: string) {

@@ -1,8 +1,8 @@
 /** Read-only views of streams that keep their keys: the messages of one key, and those of the retention 'latest'. */
 import type { StoreKeys, StreamCursor } from '../../../../wire/model/stream.ts'
-import type { Segment } from '../../base/segment.ts'
+import type { StreamSegment } from '../../base/segment.ts'
 import type { Stream } from '../../state/state.ts'
-import type { Latest, LatestMessage, LatestRow } from '../../stream/compacted.ts'
+import type { CompactedMessage, CompactedMessages, CompactedRow } from '../../stream/compacted.ts'
 import type { StreamRun } from '../../stream/tail.ts'
 import type { PlannedRun, ReadPlan, Wanted } from './streams.ts'
 
@@ -11,7 +11,7 @@ const SCAN_ROWS_MAX = 32_768
 const KEYS_MAX = 4_096
 
 /** Where the message at this offset is. Undefined: the retention has removed it. */
-export function placeOf({ partitions }: Stream, offset: number): StreamRun | Segment | undefined {
+export function placeOf({ partitions }: Stream, offset: number): StreamRun | StreamSegment | undefined {
   const partition = partitions[0]!
   const { first, next, tail } = partition
   if (offset < first || offset >= next) return undefined
@@ -22,7 +22,7 @@ export function placeOf({ partitions }: Stream, offset: number): StreamRun | Seg
  * The plan begins at its first message. Without one, it begins where the search has ended. It does not stop at the
  * cursor's `ends`, since the reader would then miss a key whose message is replaced meanwhile.
  */
-export function planLatest(stream: Stream, cursor: StreamCursor, bytesMax: number, countMax: number): ReadPlan {
+export function planCompactedRead(stream: Stream, cursor: StreamCursor, bytesMax: number, countMax: number): ReadPlan {
   const { partitions } = stream
   const { key, prefix = '', snapshotAt = [] } = cursor
   const length = cursor.ends?.length ?? Math.max(cursor.offsets.length, partitions.length)
@@ -53,7 +53,7 @@ export function planRows(
   wanted: Wanted,
   bytesMax: number,
   countMax: number,
-  readAs: (row: LatestRow) => 'message' | 'tombstone' | undefined,
+  readAs: (row: CompactedRow) => 'message' | 'tombstone' | undefined,
 ): { readonly runs: readonly PlannedRun[]; readonly end: number } {
   const { partition } = wanted
   const { rows, first } = partitions[partition]!.latest!
@@ -79,22 +79,22 @@ export function planRows(
 }
 
 /** For each partition, the first offset from which all rows were stored at this time or later. */
-export function latestOffsetsAtTime({ partitions }: Stream, wallMs: number): number[] {
+export function compactedOffsetsAtTime({ partitions }: Stream, wallMs: number): number[] {
   return partitions.map(({ latest, next }) => latest!.rows.find((row) => row.wallMs < wallMs)?.offset ?? next)
 }
 
 /** What the readers of a store may ask. */
 export interface StoreView {
-  get(key: string): LatestMessage | undefined
+  get(key: string): CompactedMessage | undefined
   keys(prefix: string, from: number): StoreKeys
 }
 
-export function storeViewOf(latest: Latest): StoreView {
+export function storeViewOf(latest: CompactedMessages): StoreView {
   return { get: (key) => latest.get(key), keys: (prefix, from) => keysFrom(latest, prefix, from) }
 }
 
 /** Lists keys in the order of their last writes. So a key that is written meanwhile comes again, and none is left out. */
-function keysFrom({ rows }: Latest, prefix: string, from: number): StoreKeys {
+function keysFrom({ rows }: CompactedMessages, prefix: string, from: number): StoreKeys {
   const keys: string[] = []
   let scanned = 0
   for (const row of rows.from(from)) {

@@ -9,7 +9,7 @@ import {
   type StreamInfo,
   type StreamOutline,
 } from '../../../../wire/model/stream.ts'
-import type { Segment } from '../../base/segment.ts'
+import type { StreamSegment } from '../../base/segment.ts'
 import type { Retention, Stream } from '../../state/state.ts'
 import type { Partition } from '../../stream/partition.ts'
 import type { Span } from '../../stream/spans.ts'
@@ -96,7 +96,7 @@ export interface PlannedRun {
 /** The messages of a segment from `offset` on and below `end`. */
 export interface SealedRange {
   readonly partition: number
-  readonly segment: Segment
+  readonly segment: StreamSegment
   readonly offset: number
   readonly end: number
   /** The offsets that the reader passes over. The state may forget them while the segment is read. */
@@ -141,7 +141,7 @@ interface Head {
   offset: number
   readonly end: number
   /** In a segment, only the time is known, and that is an estimate. */
-  run: Pick<StreamRun, 'timeMs' | 'index' | 'position'> & ({ readonly segment: Segment } | StreamRun)
+  run: Pick<StreamRun, 'timeMs' | 'index' | 'position'> & ({ readonly segment: StreamSegment } | StreamRun)
 }
 
 /** Finds the next messages of a reader in all partitions. */

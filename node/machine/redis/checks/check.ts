@@ -2,17 +2,17 @@
  * Checks a transaction before any of its operations is applied, so that nothing stops it halfway. Those that write are
  * also checked against limits (growth.ts, capacity.ts).
  */
-import type { Condition, Transaction } from '../../../../wire/redis/operations.ts'
+import type { Condition, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { Stop } from '../../../../wire/redis/results.ts'
 import { describe, type ReadScope } from '../commands/keys.ts'
 import { isReady } from '../commands/lists.ts'
 import { needsOf } from './needs.ts'
-import { lackOfRights } from './permissions.ts'
+import { denyTransaction } from './permissions.ts'
 
 /** Checks the rights, the conditions and the ids of sealed messages. */
-export function stopOf(scope: ReadScope, transaction: Transaction): Stop | undefined {
+export function stopOf(scope: ReadScope, transaction: RedisTransaction): Stop | undefined {
   const { operations, conditions = [] } = transaction
-  const forbidden = scope.session.user === '' ? undefined : lackOfRights(scope, operations, conditions)
+  const forbidden = scope.session.user === '' ? undefined : denyTransaction(scope, operations, conditions)
   if (forbidden !== undefined) return { code: forbidden.code, message: forbidden.message }
   const unmet = conditions.findIndex((condition) => !holds(scope, condition))
   if (unmet >= 0) return { unmet }

@@ -1,7 +1,7 @@
 /** What the earlier operations of a transaction may have done, for the checks that precede all of them. */
 import type { Operation } from '../../../../wire/redis/operations.ts'
 import type { Stream } from '../../state/state.ts'
-import type { ReaderGroup } from '../state/group.ts'
+import type { RedisGroup } from '../state/group.ts'
 import { messagesOf } from './validate.ts'
 
 export class EarlierOperations {
@@ -15,7 +15,7 @@ export class EarlierOperations {
   }
 
   /** The most offsets that the group has yet to pass after them. */
-  unread(stream: Stream | undefined, group: ReaderGroup | undefined): number {
+  unread(stream: Stream | undefined, group: RedisGroup | undefined): number {
     if (stream === undefined) return this.added
     const { first, next } = stream.partitions[0]!
     return this.added + next - Math.max(first, this.#mayHaveMovedGroup ? 0 : (group?.offset ?? 0))

@@ -35,7 +35,7 @@ export class Growth {
     for (const operation of operations) {
       const { name } = operation
       const stream = state.streams.get(name)
-      const group = 'group' in operation ? stream?.readerGroups.get(operation.group as string) : undefined
+      const group = 'group' in operation ? stream?.redisGroups.get(operation.group as string) : undefined
       const expiresNow = operation.type === 'expire' && operation.ttlMs === 0 && state.rules.expiresAllKeys
       if (operation.type === 'delete' || expiresNow) planned.set(name, undefined)
       else if (operation.type === 'put') this.needsStore = storeOf(state) === undefined
@@ -62,7 +62,7 @@ export class Growth {
   rejection(): Rejection | undefined {
     const { state, session } = this.#scope
     const { queues, streams } = this
-    const { groups, consumers, pending } = state.readerTotals
+    const { groups, consumers, pending } = state.redisGroupTotals
     return (
       excess(0, this.ids, limits.createdKeysMax, 'new lists and streams in one transaction') ??
       excess(state.queues.size, queues, limits.queuesMax, 'queues') ??

@@ -2,14 +2,14 @@
 
 import { limits } from '../../../../wire/limits.ts'
 import { readId } from '../../../../wire/redis/entry-id.ts'
-import type { Operation, SealedIds, Transaction } from '../../../../wire/redis/operations.ts'
+import type { Operation, RedisTransaction, SealedIds } from '../../../../wire/redis/operations.ts'
 import type { Need } from '../../../../wire/redis/results.ts'
 import type { State, Stream } from '../../state/state.ts'
 import { ByteBudget, Entries } from '../commands/entries.ts'
 import { objectKindOf } from '../commands/keys.ts'
 import { trimmedPart } from '../commands/streams.ts'
 
-export function needsOf(state: State, { operations, sealed = [] }: Transaction): Need[] {
+export function needsOf(state: State, { operations, sealed = [] }: RedisTransaction): Need[] {
   if (state.streamTotals.segments === 0) return []
   const streams = new Map<Stream, StreamNeeds>()
   for (const operation of operations) {
@@ -75,7 +75,7 @@ class StreamNeeds {
       case 'moveGroup': {
         const { type, group, after } = operation
         const offset = after === undefined ? undefined : this.#find(readId(after) + 1n)
-        const exists = this.#exists.get(group) ?? this.#stream.readerGroups.has(group)
+        const exists = this.#exists.get(group) ?? this.#stream.redisGroups.has(group)
         if (exists !== (type === 'moveGroup')) break
         this.#exists.set(group, true)
         this.#positions.set(group, offset)
@@ -105,7 +105,7 @@ class StreamNeeds {
 
   #positionOf(name: string): number | undefined {
     if (this.#positions.has(name)) return this.#positions.get(name)
-    const group = this.#stream.readerGroups.get(name)
+    const group = this.#stream.redisGroups.get(name)
     return group && (group.offset ?? this.#find(group.lastId + 1n))
   }
 

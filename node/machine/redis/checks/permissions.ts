@@ -1,19 +1,19 @@
 /** The rights that a transaction needs. */
 import { type Condition, changesListOrStream, namesOf, type Operation } from '../../../../wire/redis/operations.ts'
 import { chosenBindings } from '../../commands/defaults.ts'
-import { lack, publishAuthorizer } from '../../routing/authorize.ts'
+import { deny, publishAuthorizer } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { State, Stream } from '../../state/state.ts'
 import { isSharedName, type ReadScope } from '../commands/keys.ts'
 
-export function lackOfRights(
+export function denyTransaction(
   scope: ReadScope,
   operations: readonly Operation[],
   conditions: readonly Condition[],
 ): Rejection | undefined {
   const { state, session } = scope
   for (const name of new Set([...conditions.map(({ name }) => name), ...operations.flatMap(namesOf)])) {
-    const forbidden = lack(state, session, 'queues', name)
+    const forbidden = deny(state, session, 'queues', name)
     if (forbidden !== undefined) return forbidden
   }
   const authorize = publishAuthorizer(state, session)!
@@ -24,17 +24,17 @@ export function lackOfRights(
     if (changesListOrStream(operation)) used.add(name)
     const expires = type === 'expire' && operation.ttlMs !== undefined && state.rules.expiresAllKeys
     const deletes = (type === 'delete' || expires) && (used.has(name) || !isSharedName(state, name))
-    const forbidden = type === 'append' ? authorize(name) : deletes ? lackOfDeletion(scope, name) : undefined
+    const forbidden = type === 'append' ? authorize(name) : deletes ? denyDeletion(scope, name) : undefined
     if (forbidden !== undefined) return forbidden
   }
   return undefined
 }
 
 /** Users delete their own streams, as long as no group and no binding depends on them. */
-function lackOfDeletion({ state, session }: ReadScope, name: string): Rejection | undefined {
+function denyDeletion({ state, session }: ReadScope, name: string): Rejection | undefined {
   const stream = state.streams.get(name)
   if (stream === undefined) return undefined
-  return stream.creator === session.user && !hasDependents(state, stream) ? undefined : lack(state, session, 'manage')
+  return stream.creator === session.user && !hasDependents(state, stream) ? undefined : deny(state, session, 'manage')
 }
 
 export function hasDependents(state: State, stream: Stream): boolean {

@@ -1,5 +1,11 @@
 /** Checks a strict transaction for outcomes that its sender cannot foresee, and by which it would lose messages. */
-import { deletesKey, isRead, namesOf, type Operation, type Transaction } from '../../../../wire/redis/operations.ts'
+import {
+  deletesKey,
+  isRead,
+  namesOf,
+  type Operation,
+  type RedisTransaction,
+} from '../../../../wire/redis/operations.ts'
 import { precondition } from '../../commands/result.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { State } from '../../state/state.ts'
@@ -9,7 +15,7 @@ import { range, trimmedPart } from '../commands/streams.ts'
 
 const writtenKinds = { put: 'value', push: 'list', append: 'stream' } as const
 
-export function strictRejection(scope: ReadScope, { operations, isStrict }: Transaction): Rejection | undefined {
+export function strictRejection(scope: ReadScope, { operations, isStrict }: RedisTransaction): Rejection | undefined {
   if (isStrict !== true || !scope.state.rules.hasStrictTransactions) return undefined
   return refusedWrite(scope.state, operations) ?? truncatedRange(scope, operations)
 }

@@ -10,7 +10,7 @@ import {
   type Operation,
   type OperationFields,
   type OperationType,
-  type Transaction,
+  type RedisTransaction,
   ttlConditions,
 } from '../../../../wire/redis/operations.ts'
 import type { Rules } from '../../base/rules.ts'
@@ -156,9 +156,9 @@ export function messagesOf(operation: Operation): number {
 }
 
 /** Undefined unless the value is a pipeline, and the frame has its messages with their destinations and keys. */
-export function transactionsOf(value: Value, frame: PublishFrame): readonly Transaction[] | undefined {
+export function transactionsOf(value: Value, frame: PublishFrame): readonly RedisTransaction[] | undefined {
   if (!pipeline(value)) return undefined
-  const transactions = value as unknown as readonly Transaction[]
+  const transactions = value as unknown as readonly RedisTransaction[]
   let i = 0
   for (const { operations } of transactions) {
     for (const operation of operations) {

@@ -5,7 +5,7 @@
 
 import { limits } from '../../../../wire/limits.ts'
 import { readId } from '../../../../wire/redis/entry-id.ts'
-import { namesOf, type Operation, type Transaction } from '../../../../wire/redis/operations.ts'
+import { namesOf, type Operation, type RedisTransaction } from '../../../../wire/redis/operations.ts'
 import { SINGLE_MESSAGE_WORK, SKIPPED_RUNS_MAX } from '../../base/constants.ts'
 import { countOf } from '../../routing/streams.ts'
 import type { State, Stream } from '../../state/state.ts'
@@ -19,7 +19,7 @@ import { pushedOf } from './validate.ts'
 /** The work for a name, and for a row that changes or is listed. A row that is only looked at counts 1. */
 const ROW_WORK = 8
 
-export function workOf(state: State, { operations, conditions = [] }: Transaction): number {
+export function workOf(state: State, { operations, conditions = [] }: RedisTransaction): number {
   const earlier = new EarlierOperations()
   let work = 0
   for (const { messages = [] } of conditions) work += ROW_WORK + SINGLE_MESSAGE_WORK * messages.length
@@ -40,7 +40,7 @@ function workOfOperation(state: State, operation: Operation, earlier: EarlierOpe
   const partition = stream?.partitions[0]
   const offsets = added + (partition === undefined ? 0 : partition.next - partition.first)
   const spans = partition?.deleted?.spans.length ?? 0
-  const group = 'group' in operation ? stream?.readerGroups.get(operation.group as string) : undefined
+  const group = 'group' in operation ? stream?.redisGroups.get(operation.group as string) : undefined
   const pending = offsets + (group?.pending.size ?? 0)
   switch (operation.type) {
     case 'push':
@@ -68,7 +68,7 @@ function workOfOperation(state: State, operation: Operation, earlier: EarlierOpe
       return workOfWalk(operation.max, earlier.unread(stream, group))
     case 'inspect': {
       const { depth, max = 0 } = operation
-      const groups = depth === 0 ? [] : group ? [group] : [...(stream?.readerGroups.values() ?? [])]
+      const groups = depth === 0 ? [] : group ? [group] : [...(stream?.redisGroups.values() ?? [])]
       const rows = groups.reduce((sum, each) => sum + 1 + (depth > 1 ? each.consumers.size : 0), 0)
       const entries = groups.reduce((sum, each) => sum + each.pending.size, 0)
       return ROW_WORK * (rows + Math.min(rows * max, 2 * entries)) + groups.length * (spans >> 4)

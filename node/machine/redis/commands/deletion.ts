@@ -4,7 +4,7 @@ import type { Result } from '../../../../wire/redis/results.ts'
 import { precondition } from '../../commands/result.ts'
 import { deleteStream, streamDeletionRejection } from '../../commands/streams/streams.ts'
 import { deleteQueue, isIdleList, purgeQueue, purgeReady } from '../../lifecycle/queues.ts'
-import { lack } from '../../routing/authorize.ts'
+import { deny } from '../../routing/authorize.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import { type Queue, type Session, type State, Stream } from '../../state/state.ts'
@@ -55,7 +55,7 @@ export function expire({ state, context, session }: WriteScope, operation: Opera
   else if (ttlMs === Number.POSITIVE_INFINITY) clearKeyTtl(state, object!)
   else {
     const key = keyStateOf(object!)
-    key.expiresInUse = lack(state, session, 'manage') === undefined
+    key.expiresInUse = deny(state, session, 'manage') === undefined
     state.timers.set(key.expiry, expiresMs)
   }
   return { count: 1 }

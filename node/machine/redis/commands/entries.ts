@@ -3,17 +3,17 @@
 import { limits } from '../../../../wire/limits.ts'
 import { readId } from '../../../../wire/redis/entry-id.ts'
 import type { SealedIds } from '../../../../wire/redis/operations.ts'
-import type { EntryRun } from '../../../../wire/redis/results.ts'
+import type { EntryRange } from '../../../../wire/redis/results.ts'
 import { partitionPoint } from '../../base/binary-search.ts'
 import { SKIPPED_RUNS_MAX } from '../../base/constants.ts'
 import type { Stream } from '../../state/state.ts'
 import { idAt } from '../../stream/envelope.ts'
 import type { Partition } from '../../stream/partition.ts'
 import { isMarker } from '../../stream/tail.ts'
-import type { ReaderGroup } from '../state/group.ts'
+import type { RedisGroup } from '../state/group.ts'
 
 export interface Walk {
-  readonly runs: EntryRun[]
+  readonly runs: EntryRange[]
   /** The offset at which it has stopped. Going backwards, the one after the next message. */
   readonly next: number
   /** It has stopped at a sealed message whose id is not known, and the sender is to add it. */
@@ -102,12 +102,12 @@ export class Entries {
   }
 
   /** The group's next offset. */
-  startOf({ offset, lastId }: ReaderGroup): number {
+  startOf({ offset, lastId }: RedisGroup): number {
     return Math.max(this.partition.first, offset ?? this.offsetOf(lastId + 1n))
   }
 
   /** The message that was read at this offset with this id. */
-  runAt(offset: number, id: bigint, budget?: ByteBudget): EntryRun {
+  runAt(offset: number, id: bigint, budget?: ByteBudget): EntryRange {
     if (!this.exists(offset)) return { offset, count: 1, id }
     const { size, runAt } = this.#rangeAt(offset, false)!
     budget?.charge(size)
@@ -117,7 +117,7 @@ export class Entries {
   /** Lists up to `max` messages from `first` on and below `end`, as far as they fit into one result. */
   walk(first: number, end: number, max: number, options: WalkOptions = {}): Walk {
     const { isReversed = false, needsIds = false, budget = new ByteBudget() } = options
-    const runs: EntryRun[] = []
+    const runs: EntryRange[] = []
     let [left, skipsLeft] = [max, SKIPPED_RUNS_MAX]
     while (first < end && left > 0 && budget.hasCapacity(runs.length === 0) && skipsLeft > 0) {
       const range = this.#rangeAt(isReversed ? end - 1 : first, needsIds)
@@ -177,5 +177,5 @@ interface OffsetRange {
   /** The average size of its messages. */
   readonly size: number
   /** Undefined: readers skip these offsets. */
-  readonly runAt?: ((offset: number, count: number) => EntryRun) | undefined
+  readonly runAt?: ((offset: number, count: number) => EntryRange) | undefined
 }

@@ -1,12 +1,12 @@
 /** Operations that change reader groups and their pending entries (redis/state/group.ts). */
 import { readId } from '../../../../wire/redis/entry-id.ts'
 import type { Operation, OperationType } from '../../../../wire/redis/operations.ts'
-import type { EntryRun, Failure, Result } from '../../../../wire/redis/results.ts'
+import type { EntryRange, Failure, Result } from '../../../../wire/redis/results.ts'
 import { reportAcknowledgement } from '../../lifecycle/settle-run.ts'
 import type { Stream } from '../../state/state.ts'
 import { idAt } from '../../stream/envelope.ts'
 import { recordProgress } from '../counters.ts'
-import { type GroupConsumer, type PendingEntry, ReaderGroup } from '../state/group.ts'
+import { type PendingEntry, type RedisConsumer, RedisGroup } from '../state/group.ts'
 import { type ByteBudget, Entries } from './entries.ts'
 import { type ReadScope, streamAt, type WriteScope } from './keys.ts'
 import { streamFor } from './streams.ts'
@@ -20,14 +20,14 @@ export interface GroupScope extends WriteScope {
 
 interface Found {
   readonly stream: Stream
-  readonly group: ReaderGroup
+  readonly group: RedisGroup
   readonly entries: Entries
 }
 
 export function groupAt({ state, sealed }: ReadScope, name: string, groupName: string): Found | Failure {
   const stream = streamAt(state, name)
   if ('failure' in stream) return stream
-  const group = stream.readerGroups.get(groupName)
+  const group = stream.redisGroups.get(groupName)
   return group === undefined ? { failure: 'noGroup' } : { stream, group, entries: new Entries(stream, sealed) }
 }
 
@@ -43,9 +43,9 @@ function onGroup<Type extends OperationType>(
 export function createGroup(scope: WriteScope, operation: Operation<'createGroup'>): Result<'createGroup'> {
   const stream = streamFor(scope, operation.name, operation.creates)
   if ('failure' in stream) return stream
-  if (stream.readerGroups.has(operation.group)) return { failure: 'groupExists' }
-  const group = new ReaderGroup(operation.group, scope.state.readerTotals)
-  stream.readerGroups.set(group.name, group)
+  if (stream.redisGroups.has(operation.group)) return { failure: 'groupExists' }
+  const group = new RedisGroup(operation.group, scope.state.redisGroupTotals)
+  stream.redisGroups.set(group.name, group)
   moveTo(scope, { stream, group, entries: new Entries(stream, scope.sealed) }, operation.after)
   return {}
 }
@@ -70,8 +70,8 @@ function moveTo({ context }: WriteScope, { stream, group, entries }: Found, afte
 }
 
 export const deleteGroup = onGroup<'deleteGroup'>(({ state, context }, { stream, group }) => {
-  stream.readerGroups.delete(group.name)
-  state.readerTotals.count(group, -1)
+  stream.redisGroups.delete(group.name)
+  state.redisGroupTotals.count(group, -1)
   context.markChanged(stream)
   return { count: 1 }
 })
@@ -89,7 +89,7 @@ export const deleteConsumer = onGroup<'deleteConsumer'>((_scope, { group }, oper
   return { count }
 })
 
-function see(group: ReaderGroup, name: string, nowMs: number): GroupConsumer {
+function see(group: RedisGroup, name: string, nowMs: number): RedisConsumer {
   const consumer = group.consumers.get(name) ?? group.addConsumer(name, nowMs)
   consumer.seenMs = nowMs
   return consumer
@@ -114,7 +114,7 @@ export const take = onGroup<'take'>(({ state, nowMs, budget }, { group, entries 
 })
 
 export const retake = onGroup<'retake'>(({ nowMs, budget }, { group, entries }, { consumer, from, max }) => {
-  const runs: EntryRun[] = []
+  const runs: EntryRange[] = []
   for (const entry of see(group, consumer, nowMs).pending.slice(readId(from), max)) {
     if (!budget.hasCapacity(runs.length === 0)) break
     runs.push(entries.runAt(entry.offset, entry.id, budget))
@@ -146,7 +146,7 @@ export const claim = onGroup<'claim'>((scope, found, operation) => {
   const { ids, minIdleMs, delivers, idleMs = 0, deliveries, isForced, after } = operation
   if (after !== undefined && readId(after) > group.lastId) moveTo(scope, found, after)
   const consumer = see(group, operation.consumer, nowMs)
-  const runs: EntryRun[] = []
+  const runs: EntryRange[] = []
   const budget = budgetOf(scope, delivers)
   for (const id of ids.map(readId)) {
     if (budget?.hasCapacity(runs.length === 0) === false) break
@@ -169,7 +169,7 @@ export const claimIdle = onGroup<'claimIdle'>((scope, { group, entries }, operat
   const { from, max, minIdleMs, delivers } = operation
   const budget = budgetOf(scope, delivers)
   const consumer = see(group, operation.consumer, nowMs)
-  const runs: EntryRun[] = []
+  const runs: EntryRange[] = []
   const dropped: bigint[] = []
   for (const [number, entry] of group.pending.slice(readId(from), LOOKS_PER_CLAIM * max + 1).entries()) {
     const { id, offset } = entry

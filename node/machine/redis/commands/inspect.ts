@@ -4,7 +4,7 @@ import type { Operation } from '../../../../wire/redis/operations.ts'
 import type { GroupRow, PendingRow, Result } from '../../../../wire/redis/results.ts'
 import type { State } from '../../state/state.ts'
 import type { Partition } from '../../stream/partition.ts'
-import type { PendingEntry, PendingList, ReaderGroup } from '../state/group.ts'
+import type { PendingEntry, PendingList, RedisGroup } from '../state/group.ts'
 import { groupAt } from './groups.ts'
 import { lengthFrom, type ReadScope, streamAt, streamLength } from './keys.ts'
 
@@ -12,12 +12,12 @@ export function inspect({ state, nowMs }: ReadScope, operation: Operation<'inspe
   const { name, depth, max = 0 } = operation
   const stream = streamAt(state, name)
   if ('failure' in stream) return stream
-  const { readerGroups } = stream
-  const named = operation.group === undefined ? undefined : readerGroups.get(operation.group)
+  const { redisGroups } = stream
+  const named = operation.group === undefined ? undefined : redisGroups.get(operation.group)
   if (operation.group !== undefined && named === undefined) return { failure: 'noGroup' }
   const partition = stream.partitions[0]!
   const listed = (pending: PendingList) => pending.slice(0n, max).map((entry) => rowOf(entry, nowMs))
-  const groupRow = (group: ReaderGroup): GroupRow => {
+  const groupRow = (group: RedisGroup): GroupRow => {
     const { name, lastId, pending, consumers } = group
     return {
       name,
@@ -42,15 +42,15 @@ export function inspect({ state, nowMs }: ReadScope, operation: Operation<'inspe
     added: storedBelow(state, partition, partition.next),
     lastId: partition.highestId,
     maxDeletedId: partition.maxDeletedId,
-    groupCount: readerGroups.size,
-    groups: Array.from(depth < 1 ? [] : named ? [named] : readerGroups.values(), groupRow),
+    groupCount: redisGroups.size,
+    groups: Array.from(depth < 1 ? [] : named ? [named] : redisGroups.values(), groupRow),
   }
 }
 
 function progressOf(
   state: State,
   partition: Partition,
-  { offset, lastId }: ReaderGroup,
+  { offset, lastId }: RedisGroup,
 ): Pick<GroupRow, 'read' | 'lag'> {
   if (offset === undefined) return { read: undefined, lag: lastId >= partition.highestId ? 0 : undefined }
   return { read: storedBelow(state, partition, offset), lag: lengthFrom(state, partition, offset) }

@@ -2,11 +2,11 @@
 import { type Operation, VALUE_STORE } from '../../../../wire/redis/operations.ts'
 import type { Result } from '../../../../wire/redis/results.ts'
 import { declareStream } from '../../commands/streams/streams.ts'
-import { putLatest } from '../../delivery/compaction.ts'
+import { putCompacted } from '../../delivery/compaction.ts'
 import { messagePosition } from '../../entry/entry.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
 import type { Rejection } from '../../state/outcomes.ts'
-import type { LatestRow } from '../../stream/compacted.ts'
+import type { CompactedRow } from '../../stream/compacted.ts'
 import { markSharedName, objectAt, storeOf, valueAt } from '../rules/key-names.ts'
 import { visibleKindOf, type WriteScope, wrongKind } from './keys.ts'
 
@@ -37,7 +37,7 @@ export function put(scope: WriteScope, { name, ttlMs = Number.POSITIVE_INFINITY 
 export function writeValue(
   context: ApplyContext,
   name: string,
-  row: Pick<LatestRow, 'index' | 'position' | 'bytes' | 'expiresMs'> | undefined,
+  row: Pick<CompactedRow, 'index' | 'position' | 'bytes' | 'expiresMs'> | undefined,
 ): void {
   const store = storeOf(context.state)!
   const value = row && {
@@ -48,5 +48,5 @@ export function writeValue(
     timestampMs: context.state.wallMs,
     expiresMs: row.expiresMs,
   }
-  putLatest(context, store, store.partitions[0]!, name, value)
+  putCompacted(context, store, store.partitions[0]!, name, value)
 }

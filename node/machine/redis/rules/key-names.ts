@@ -3,7 +3,7 @@
 import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
 import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
 import { type Due, Queue, type State, type Stream, settingOf, timerFor } from '../../state/state.ts'
-import type { LatestRow } from '../../stream/compacted.ts'
+import type { CompactedRow } from '../../stream/compacted.ts'
 import { KeyState } from '../state/key-state.ts'
 
 export function storeOf({ streams }: State): Stream | undefined {
@@ -12,7 +12,7 @@ export function storeOf({ streams }: State): Stream | undefined {
 }
 
 /** The timer of the store may be behind, if many values expire together. */
-export function valueAt(state: State, name: string): LatestRow | undefined {
+export function valueAt(state: State, name: string): CompactedRow | undefined {
   const row = storeOf(state)?.latest?.get(name)
   return row !== undefined && row.expiresMs > state.timeMs ? row : undefined
 }
@@ -65,6 +65,6 @@ export function markSharedNames(state: State): void {
 /** Whether operations of the keyspace have created or changed the queue or stream. */
 export function isUsedAsKey(object: Queue | Stream): boolean {
   if (object instanceof Queue) return (object.pushedAt ?? object.asKey?.poppedAt) !== undefined
-  const { defaults, partitions, readerGroups } = object
-  return defaults?.protocol === Protocol.redis || partitions[0]!.lastId !== undefined || readerGroups.size > 0
+  const { defaults, partitions, redisGroups } = object
+  return defaults?.protocol === Protocol.redis || partitions[0]!.lastId !== undefined || redisGroups.size > 0
 }

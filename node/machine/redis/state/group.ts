@@ -9,12 +9,12 @@ import { NO_PROGRESS } from '../../stream/group-progress.ts'
 export interface PendingEntry {
   readonly id: bigint
   readonly offset: number
-  readonly consumer: GroupConsumer
+  readonly consumer: RedisConsumer
   readonly deliveredMs: number
   readonly deliveries: number
 }
 
-export interface GroupConsumer {
+export interface RedisConsumer {
   readonly name: string
   readonly pending: PendingList
   /** When it last tried to get a message, and when it last got one. Infinity: never. */
@@ -23,44 +23,44 @@ export interface GroupConsumer {
 }
 
 /** What all groups have together. */
-export class ReaderTotals {
+export class RedisGroupTotals {
   groups = 0
   consumers = 0
   pending = 0
 
   /** Call it with 1 for a new group, and with -1 for one that is deleted. */
-  count({ consumers, pending }: ReaderGroup, change: 1 | -1): void {
+  count({ consumers, pending }: RedisGroup, change: 1 | -1): void {
     this.groups += change
     this.consumers += change * consumers.size
     this.pending += change * pending.size
   }
 }
 
-export class ReaderGroup {
+export class RedisGroup {
   readonly name: string
   /** The group goes on after this id. */
   lastId = 0n
   /** The first offset with a higher id. Undefined: the stream had not reached the id when it was set. */
   offset: number | undefined
   progress = NO_PROGRESS
-  readonly consumers = new Map<string, GroupConsumer>()
+  readonly consumers = new Map<string, RedisConsumer>()
   readonly pending = new PendingList()
-  readonly #totals: ReaderTotals
+  readonly #totals: RedisGroupTotals
 
-  constructor(name: string, totals: ReaderTotals) {
+  constructor(name: string, totals: RedisGroupTotals) {
     this.name = name
     this.#totals = totals
     totals.count(this, 1)
   }
 
-  addConsumer(name: string, seenMs: number, activeMs = Number.POSITIVE_INFINITY): GroupConsumer {
+  addConsumer(name: string, seenMs: number, activeMs = Number.POSITIVE_INFINITY): RedisConsumer {
     const consumer = { name, pending: new PendingList(), seenMs, activeMs }
     this.consumers.set(name, consumer)
     this.#totals.consumers++
     return consumer
   }
 
-  deleteConsumer({ name, pending }: GroupConsumer): void {
+  deleteConsumer({ name, pending }: RedisConsumer): void {
     for (const { id } of pending.toArray()) this.release(id)
     this.consumers.delete(name)
     this.#totals.consumers--

@@ -8,7 +8,7 @@ import { limits } from '../../../../wire/limits.ts'
 import { type DetachedSettlement, Unsettled } from '../../../../wire/model/detached.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
 import { handleOf } from '../../backlog/backlog.ts'
-import { withTake } from '../../backlog/message-metadata.ts'
+import { withSqsReceive } from '../../backlog/message-metadata.ts'
 import { type MessageRun, withMetadata } from '../../backlog/order-key.ts'
 import { messageIn } from '../../backlog/single-message.ts'
 import { SINGLE_MESSAGE_WORK } from '../../base/constants.ts'
@@ -57,12 +57,12 @@ export function settleLate(
   const mayBeLate = action === 'ackLate' || (late === true && (action === 'extend' || action === 'release'))
   const wanted = runOf(message)
   const id = copyId(queue, wanted)
-  const found = inTake(queue, id, (run) => messageIn(run, wanted) !== undefined) ?? locate(queue, message)
+  const found = inSqsReceive(queue, id, (run) => messageIn(run, wanted) !== undefined) ?? locate(queue, message)
   if (found === undefined) return settleDeadLetter(context, queue, id, settlement, mayBeLate)
   if (!mayBeLate || found.run.attempts < attempt) return Unsettled.requeued
   if (found.is === 'in-flight') {
     const { consumer, row } = found
-    return consumer.isTake
+    return consumer.isSqsReceive
       ? settleOpen(context, consumer, consumer.open.deliveryAt(row), settlement)
       : Unsettled.requeued
   }
@@ -115,8 +115,10 @@ function findDeadLetter(state: State, source: Queue, id: string): { queue: Queue
   const targets = Array.from(state.redrives.values(), ({ to }) => to)
   for (const queue of [deadLetterQueue(state, source, 'failed'), source, ...targets]) {
     if (queue === undefined) continue
-    const ready = queue.backlog.takenDeadLetters?.bySourceId.get(id)
-    const found = ready ? locate(queue, handleOf(ready)) : inTake(queue, id, (run) => run.metadata!.source?.id === id)
+    const ready = queue.backlog.sqsDeadLetters?.bySourceId.get(id)
+    const found = ready
+      ? locate(queue, handleOf(ready))
+      : inSqsReceive(queue, id, (run) => run.metadata!.source?.id === id)
     if (found !== undefined) return { queue, found }
   }
   return undefined
@@ -140,7 +142,7 @@ function resumeDelivery(
   const isAtLimit = queue.receives >= limits.takesPerQueueMax || state.detached.consumers.size >= limits.takesMax
   if (isAtLimit || message.is === 'suspect' || queue.policy?.singleActive === true) return Unsettled.requeued
   const take = takeOfCommand(context, queue, most)
-  const metadata = withTake(message.run.metadata, state.wallMs)
+  const metadata = withSqsReceive(message.run.metadata, state.wallMs)
   const run = withMetadata(message.run, { ...metadata, failures: Math.max(0, metadata.failures - 1) })
   queue.backlog.hold(run)
   removeWaiting(state, queue, message)
@@ -156,14 +158,14 @@ function resumeDelivery(
 function takeOfCommand(context: ApplyContext, queue: Queue, most: number): Consumer {
   const { detached, waits } = context.state
   const take = detached.consumers.get(context.generateId()) ?? startConsumer(context, detached, queue, most, 0, 0)
-  take.isTake = true
+  take.isSqsReceive = true
   take.served = true
   waits.stop(take.wait!)
   return take
 }
 
 /** Finds a message in the take that the index has for this id. */
-function inTake({ takes }: Queue, id: string, isWanted: (run: MessageRun) => boolean): Located | undefined {
+function inSqsReceive({ takes }: Queue, id: string, isWanted: (run: MessageRun) => boolean): Located | undefined {
   const consumer = takes?.holders.get(id)
   if (consumer === undefined) return undefined
   const { open } = consumer

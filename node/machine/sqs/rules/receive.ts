@@ -4,19 +4,19 @@
  * letters, queries and checkpoints treat its deliveries like all others, and no connection affects them.
  */
 import { defaults, limits } from '../../../../wire/limits.ts'
-import type { TakenRow } from '../../../../wire/model/detached.ts'
+import type { ReceivedRow } from '../../../../wire/model/detached.ts'
 import { handleOf } from '../../backlog/backlog.ts'
 import { hasKey } from '../../backlog/keyed-messages.ts'
-import type { DeadLetterRecord, MessageMetadata, TakenSource } from '../../backlog/message-metadata.ts'
+import type { DeadLetterRecord, DeadLetterSource, MessageMetadata } from '../../backlog/message-metadata.ts'
 import { enqueuedAt, type MessageRun, numberOf } from '../../backlog/order-key.ts'
 import {
   INDEXED_DEAD_LETTERS_MAX,
-  INDEXED_TAKE_MAX,
+  INDEXED_RECEIVE_MAX,
   MOVE_BACK_ATTEMPTS,
   UNORDERED_CONCURRENCY,
 } from '../../base/constants.ts'
 import type { Consumer, Queue, State } from '../../state/state.ts'
-import { takesOf } from '../state/receives.ts'
+import { sqsReceivesOf } from '../state/receives.ts'
 
 export function detach(state: State, consumer: Consumer): void {
   const { id, session, open } = consumer
@@ -27,7 +27,7 @@ export function detach(state: State, consumer: Consumer): void {
   state.detached.open += open.size
   for (let row = open.startRow; row < open.endRow; row++) indexDelivery(consumer, open.runAt(row, row + 1))
   if (consumer.requestId === '') return
-  const former = state.takesByRequest.get(requestKey(consumer.queue, consumer.requestId))
+  const former = state.receivesByRequest.get(requestKey(consumer.queue, consumer.requestId))
   if (former !== undefined) forgetRequest(state, former)
   rememberRequest(state, consumer)
 }
@@ -40,7 +40,7 @@ export function copyId({ id }: Queue, run: MessageRun): string {
 /** Call it for each message that a take gets, and with `isOpen` false when the delivery ends. */
 export function indexDelivery(take: Consumer, run: MessageRun, isOpen = true): void {
   const { queue, batchesKeys } = take
-  const { holders } = takesOf(queue)
+  const { holders } = sqsReceivesOf(queue)
   const ids = indexedIds(take, run)
   for (const id of ids) {
     if (isOpen) holders.set(id, take)
@@ -51,7 +51,7 @@ export function indexDelivery(take: Consumer, run: MessageRun, isOpen = true): v
 
 /** The ids by which the take is found while it holds the message. */
 export function indexedIds({ queue, prefetch }: Consumer, run: MessageRun): string[] {
-  if (prefetch > INDEXED_TAKE_MAX) return []
+  if (prefetch > INDEXED_RECEIVE_MAX) return []
   const source = run.metadata?.source?.id
   return source ? [copyId(queue, run), source] : [copyId(queue, run)]
 }
@@ -67,8 +67,9 @@ export function hasUnorderedTakes({ rules }: State, { policy }: Queue): boolean 
 }
 
 /** Whether messages that have failed go to the back of their queue. Those that a key orders or limits never do. */
-export function movesBack(state: State, { isTake, batchesKeys, queue }: Consumer, run: MessageRun): boolean {
-  if (!state.rules.movesFailingMessagesBack || !isTake || batchesKeys || run.attempts < MOVE_BACK_ATTEMPTS) return false
+export function movesBack(state: State, { isSqsReceive, batchesKeys, queue }: Consumer, run: MessageRun): boolean {
+  if (!state.rules.movesFailingMessagesBack || !isSqsReceive || batchesKeys || run.attempts < MOVE_BACK_ATTEMPTS)
+    return false
   return !hasKey(run.metadata) || hasUnorderedTakes(state, queue)
 }
 
@@ -79,7 +80,7 @@ export function sourceOf(
   run: MessageRun,
   to: Queue,
   isNamed: boolean,
-): TakenSource {
+): DeadLetterSource {
   // A dead letter for a stream has the default dead-letter queue as `to`.
   const isIndexed = hasIndexCapacity(to) && (isNamed || streamDeadLetters.count < INDEXED_DEAD_LETTERS_MAX)
   // Dead letters have no priorities, but the lists of keys would apply them.
@@ -89,15 +90,15 @@ export function sourceOf(
 
 /** Whether another message of the queue may be indexed by the id of its `source`. */
 export function hasIndexCapacity({ backlog }: Queue): boolean {
-  return (backlog.takenDeadLetters?.bySourceId.size ?? 0) < INDEXED_DEAD_LETTERS_MAX
+  return (backlog.sqsDeadLetters?.bySourceId.size ?? 0) < INDEXED_DEAD_LETTERS_MAX
 }
 
 function hasPriority({ priority, given }: MessageMetadata): boolean {
   return priority !== defaults.priority || given !== undefined
 }
 
-export function takenRows({ id, queue, open }: Consumer): TakenRow[] {
-  const rows: TakenRow[] = []
+export function receivedRows({ id, queue, open }: Consumer): ReceivedRow[] {
+  const rows: ReceivedRow[] = []
   for (let row = open.startRow; row < open.endRow; row++) {
     const run = open.runAt(row, row + 1)
     rows.push({
@@ -127,18 +128,23 @@ function sourceAttemptsOf(deaths: readonly DeadLetterRecord[]): number {
 }
 
 /** The take that a new one with this id repeats. Undefined: there is none, or its deliveries have changed. */
-export function repeatedTake({ takesByRequest, timeMs }: State, queue: Queue, requestId: string): Consumer | undefined {
-  const take = takesByRequest.get(requestKey(queue, requestId))
+export function repeatedReceive(
+  { receivesByRequest, timeMs }: State,
+  queue: Queue,
+  requestId: string,
+): Consumer | undefined {
+  const take = receivesByRequest.get(requestKey(queue, requestId))
   if (take === undefined || take.open.size !== take.nextDelivery - 1) return undefined
   return timeMs < take.open.startAt(take.open.startRow) + limits.takeRepeatMs ? take : undefined
 }
 
-export function rememberRequest({ takesByRequest }: State, take: Consumer): void {
-  takesByRequest.set(requestKey(take.queue, take.requestId), take)
+export function rememberRequest({ receivesByRequest }: State, take: Consumer): void {
+  receivesByRequest.set(requestKey(take.queue, take.requestId), take)
 }
 
-export function forgetRequest({ takesByRequest, detached }: State, take: Consumer): void {
-  if (take.session === detached && take.requestId !== '') takesByRequest.delete(requestKey(take.queue, take.requestId))
+export function forgetRequest({ receivesByRequest, detached }: State, take: Consumer): void {
+  if (take.session === detached && take.requestId !== '')
+    receivesByRequest.delete(requestKey(take.queue, take.requestId))
   take.requestId = ''
 }
 

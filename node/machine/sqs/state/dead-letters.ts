@@ -7,7 +7,7 @@ import { hasKey } from '../../backlog/keyed-messages.ts'
 import { type MessageRun, partOf } from '../../backlog/order-key.ts'
 import { ReadyLists } from '../../backlog/ready-lists.ts'
 
-export class TakenDeadLetters {
+export class SqsDeadLetters {
   /** By the id that each had in its source queue. */
   readonly bySourceId = new Map<string, MessageRun>()
   /** Those that keep their keys, by source queue and reason, for redrives and statistics. */

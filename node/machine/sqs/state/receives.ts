@@ -1,7 +1,7 @@
 /** Indexes of the takes of a queue (sqs/rules/receive.ts). They are derived, so a checkpoint does not store them. */
 import { Heap } from '../../base/heap.ts'
 
-export class QueueTakes<Take extends { readonly id: number }> {
+export class SqsReceives<Take extends { readonly id: number }> {
   /** The takes that hold messages, by the `copyId` of each message. A dead letter also has that of its source. */
   readonly holders = new Map<string, Take>()
   /** The takes with `retriesKeys` that are in the queue's ring, the oldest first. */
@@ -21,9 +21,9 @@ function oldestFirst<Take extends { readonly id: number }>(): Heap<Take> {
   )
 }
 
-export function takesOf<Take extends { readonly id: number }>(queue: {
-  takes: QueueTakes<Take> | undefined
-}): QueueTakes<Take> {
-  queue.takes ??= new QueueTakes()
+export function sqsReceivesOf<Take extends { readonly id: number }>(queue: {
+  takes: SqsReceives<Take> | undefined
+}): SqsReceives<Take> {
+  queue.takes ??= new SqsReceives()
   return queue.takes
 }

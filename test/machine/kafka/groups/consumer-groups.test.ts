@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { CheckpointReader } from '../../../../node/machine/index.ts'
 import { checkCommit, storeOffsets } from '../../../../node/machine/kafka/rules/offsets.ts'
 import { ApplyContext } from '../../../../node/machine/state/apply-context.ts'
-import type { ConsumerGroupCommand } from '../../../../wire/model/consumer-group.ts'
+import type { KafkaGroupCommand } from '../../../../wire/model/consumer-group.ts'
 import { brokenInvariants } from '../../invariants/invariants.ts'
 import { groupScene, joining, offering, REBALANCE_MS, SESSION_MS } from '../../support/consumer-group-scene.ts'
 import { World } from '../../support/world.ts'
@@ -165,7 +165,7 @@ it('A command with any field of a wrong type is rejected or harmless', () => {
   const { world, form, run } = groupScene(new World())
   const member = { group: 'g', member: 'a', instance: 'a-1', generation: 2 }
   const offset = { stream: 's', partition: 0, offset: 1, metadata: '' }
-  const commands: ConsumerGroupCommand[] = [
+  const commands: KafkaGroupCommand[] = [
     { type: 'commitOffsets', ...member, offsets: [offset], retentionMs: 5 },
     { type: 'deleteOffsets', ...member, partitions: [offset] },
     { type: 'syncConsumerGroup', ...member, assignments: [{ member: 'a', assignment: '' }] },
@@ -180,7 +180,7 @@ it('A command with any field of a wrong type is rejected or harmless', () => {
     })
   form(true)
   for (const command of commands.flatMap(variantsOf)) {
-    expect(run(command as ConsumerGroupCommand)).not.toBe('none')
+    expect(run(command as KafkaGroupCommand)).not.toBe('none')
     expect(world.machine.inspect(brokenInvariants)).toEqual([])
   }
   for (const members of wrong) world.node({ type: 'membersHeard', members } as never)

@@ -22,7 +22,7 @@ interface Producer {
   readonly name: string | undefined
   readonly isUnknown: boolean
   epoch: number
-  formerEpoch?: number | undefined
+  previousEpoch?: number | undefined
   timeoutMs: number
   wasCommitted?: boolean | undefined
   readonly written: Map<Partition, { epoch: number; batches: { sequence: number; count: number; offset: number }[] }>
@@ -137,11 +137,11 @@ export class ProducerModel {
       this.#producers.set(newId, { ...newProducer(name, false), timeoutMs })
       return { epoch: 0 }
     }
-    const isRepeated = epoch !== undefined && epoch === producer.formerEpoch
+    const isRepeated = epoch !== undefined && epoch === producer.previousEpoch
     if (!isRepeated) {
       if (epoch !== undefined && epoch !== producer.epoch) return 'Fenced'
       this.#fence(producer)
-      Object.assign(producer, { timeoutMs, formerEpoch: epoch })
+      Object.assign(producer, { timeoutMs, previousEpoch: epoch })
     }
     return { producer: id, epoch: producer.epoch }
   }
@@ -169,7 +169,7 @@ export class ProducerModel {
 
   #fence(producer: Producer): void {
     this.#end(producer, false)
-    Object.assign(producer, { epoch: producer.epoch + 1, formerEpoch: undefined, wasCommitted: undefined })
+    Object.assign(producer, { epoch: producer.epoch + 1, previousEpoch: undefined, wasCommitted: undefined })
   }
 
   #end(producer: Producer, isCommitted: boolean): void {
