@@ -37,7 +37,7 @@ export function restoreRetentionGrace({ streams }: State, from: ChunkReader): vo
   const partition = streams.get(from.text())?.partitions[from.integer()]
   if (partition === undefined)
     throw new CheckpointFormatError('a grace period belongs to a partition that is not there')
-  partition.grace = { sinceMs: from.integer(), end: from.integer() }
+  partition.grace = { sinceMs: from.number(), end: from.integer() }
 }
 
 export function restoreDefaults({ queues, streams }: State, from: ChunkReader): void {
