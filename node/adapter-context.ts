@@ -10,23 +10,23 @@ type CoreContext = Omit<NodeContext, 'config' | 'certificates' | 'hasCapacity'>
 
 /** `url` returns the node's URL, which is known only once the node listens. */
 export function adapterContextOf(core: NodeCore, url: () => string): CoreContext {
-  const { access, readiness, gateway, group, space } = core
+  const { access, readiness, gateway, replica, space } = core
   return {
     access,
-    replica: group.machine,
+    replica: replica.machine,
     partitions: gateway.partitions,
     keyspace: gateway.keyspace,
     broadcasts: core.broadcasts,
-    coordinator: group.coordinator,
+    coordinator: replica.coordinator,
     cluster: {
       get id() {
-        return group.membership?.clusterId ?? ''
+        return replica.membership?.clusterId ?? ''
       },
       get isReady() {
-        return group.ready
+        return replica.ready
       },
       catchUp: () =>
-        group.barrier().then(
+        replica.barrier().then(
           () => {},
           (failure: unknown) => Promise.reject(new MeshError('NoQuorum', String(failure))),
         ),

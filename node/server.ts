@@ -209,11 +209,11 @@ export class Node {
     this.#diagnostics = new Diagnostics({
       clock: backgroundClock,
       config,
-      group: this.#core.group,
+      replica: this.#core.replica,
       founded: storage.identity.founded,
       connected: (member) => this.#mesh.connected(member),
       directoriesOf: (member) => this.#mesh.identities(member),
-      newestMembership: () => this.#core.group.driver.status().membership,
+      newestMembership: () => this.#core.replica.driver.status().membership,
       clockAheadMs: () => this.#clocks.aheadMs,
     })
     this.#port = new HttpPort({
@@ -246,7 +246,7 @@ export class Node {
       onStall: () => {
         // The other members commit without this node's disk, but only until the unwritten entries fill this node's
         // memory.
-        if (this.#core.group.driver.transferLeadership()) logger.warn('this node hands its leadership over')
+        if (this.#core.replica.driver.transferLeadership()) logger.warn('this node hands its leadership over')
       },
     })
   }
@@ -300,9 +300,9 @@ export class Node {
   }
 
   #managementSource(): ManagementSource {
-    const { access, gateway, group, space } = this.#core
+    const { access, gateway, replica, space } = this.#core
     return {
-      group,
+      replica,
       rates: gateway.listings.rates,
       origins: new OriginGuard(this.config),
       hasTls: this.config.tls !== undefined,

@@ -1,6 +1,6 @@
 /**
  * Coordinates a node's checkpoint (snapshot) work: it makes checkpoints, serves them to peers and installs theirs,
- * repairs bodies, and reads entries wherever they are stored. The group reports applied entries and leaders; the mesh
+ * repairs bodies, and reads entries wherever they are stored. The replica reports applied entries and leaders; the mesh
  * delivers fetch requests and responses.
  *
  * raft/ decides when an install is due, and node/machine/ what is in a state.

@@ -49,7 +49,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly access: Access
   readonly mesh: Mesh
   readonly space: FreeSpace
-  readonly group: Replica
+  readonly replica: Replica
   readonly dataLossGuard: DataLossGuard
   readonly segments: StreamSegments
   readonly feeder: Feeder
@@ -65,7 +65,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   readonly readiness: Readiness
   readonly report: StatusReporter
   readonly #options: NodeCoreOptions
-  /** The group may increase the boot id until the cluster has registered this start. */
+  /** The replica may increase the boot id until the cluster has registered this start. */
   readonly #boot: { readonly node: string; bootId: number }
   /** The ids of the other members in the configuration. */
   readonly #others: readonly string[]
@@ -78,7 +78,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.#boot = { node: config.id, bootId: storage.bootId }
     this.#others = Object.keys(config.cluster).filter((id) => id !== config.id)
     this.access = new Access(config.tokens, {
-      users: () => this.group.machine,
+      users: () => this.replica.machine,
       secret: config.secret,
       accessKeySecret: config.accessKeySecret,
       ownToken: options.ownToken,
@@ -87,11 +87,11 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     })
     this.mesh = options.mesh
     this.space = this.#makeSpace()
-    this.group = this.#makeGroup()
+    this.replica = this.#makeReplica()
     this.dataLossGuard = new DataLossGuard({
       storage,
       logger: config.logger,
-      group: this.group,
+      replica: this.replica,
       onFatal: this.#onFatal,
     })
     this.segments = this.#makeSegments()
@@ -105,7 +105,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.gateway = this.#makeGateway()
     this.broadcasts = new Broadcasts({ clock: options.clock, boot: this.#boot, mesh: options.mesh })
     this.requests = this.#makeRequests()
-    this.readiness = new Readiness({ config, clock: options.clock, group: this.group, gateway: this.gateway })
+    this.readiness = new Readiness({ config, clock: options.clock, replica: this.replica, gateway: this.gateway })
     this.report = this.#makeReport()
   }
 
@@ -118,7 +118,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       config,
       mesh,
       others: this.#others,
-      electorate: () => this.group.membership,
+      electorate: () => this.replica.membership,
       freeBytes: () => storage.freeBytes(),
       writtenBytes: () => storage.writtenBytes(),
       checkpointBytes: () => storage.checkpoints.current?.bytes,
@@ -128,7 +128,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     })
   }
 
-  #makeGroup(): Replica {
+  #makeReplica(): Replica {
     const { clock, config, mesh, generateClusterId, random, recovered, storage, wallNow } = this.#options
     const options = {
       group: GROUP,
@@ -154,7 +154,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
 
   #makeSegments(): StreamSegments {
     const { clock, config, mesh, random, storage } = this.#options
-    const { driver, machine } = this.group
+    const { driver, machine } = this.replica
     return new StreamSegments({
       clock,
       random,
@@ -182,7 +182,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   }
 
   #makeFeeder(): Feeder {
-    const { machine, proposer } = this.group
+    const { machine, proposer } = this.replica
     return new Feeder({
       clock: this.#options.clock,
       group: GROUP.id,
@@ -198,7 +198,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   #makeCheckpointing(): Checkpointing {
     const { clock, config, mesh, random, recovered, storage } = this.#options
     const { checkpoints, wal } = storage
-    const { driver, machine } = this.group
+    const { driver, machine } = this.replica
     const log = wal.group(GROUP)
     const checkpointing = new Checkpointing({
       own: config.id,
@@ -213,14 +213,14 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       checkpoints,
       log,
       compact: (plan) => wal.compact(plan),
-      capture: () => this.group.capture(machine.checkpointInSteps()),
+      capture: () => this.replica.capture(machine.checkpointInSteps()),
       machine,
       segments: this.segments,
       driver,
-      restore: (mark, restored) => this.group.restore(mark, restored),
+      restore: (mark, restored) => this.replica.restore(mark, restored),
       references: recovered?.restored.references(),
       peers: this.#others,
-      isAlone: () => this.group.isAlone,
+      isAlone: () => this.replica.isAlone,
       mesh,
     })
     log.onDamaged = (index) => checkpointing.damaged(index)
@@ -239,8 +239,8 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       findLost: (...query) => this.checkpointing.findLost(...query),
       pages: this.segments.pages,
       checkpointer: this.checkpointing.checkpointer,
-      appliedIndex: () => this.group.driver.status().appliedIndex,
-      machine: this.group.machine,
+      appliedIndex: () => this.replica.driver.status().appliedIndex,
+      machine: this.replica.machine,
     })
     this.checkpointing.keepForReaders(() => [...backups.pinned(), ...this.gateway.keyspace.pins.references()])
     return backups
@@ -255,9 +255,9 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       own: config.id,
       known: MACHINE_VERSION,
       allowed: Math.min(MACHINE_VERSION, config.machineVersionMax),
-      inForce: () => this.group.machine.version,
-      membership: () => this.group.membership,
-      driver: this.group.driver,
+      inForce: () => this.replica.machine.version,
+      membership: () => this.replica.membership,
+      driver: this.replica.driver,
       identities: (id) => mesh.identities(id),
     })
   }
@@ -268,8 +268,8 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       clock,
       own: config.id,
       configured: Object.keys(config.cluster),
-      driver: this.group.driver,
-      applied: () => this.group.membership,
+      driver: this.replica.driver,
+      applied: () => this.replica.membership,
       peer: (id) => mesh.identities(id)[0],
       upgrade: this.machineUpgrade,
       incompleteOn: (id) => this.segments.incompleteOn(id),
@@ -283,8 +283,8 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       logger: config.logger,
       own: config.id,
       configured: Object.keys(config.cluster),
-      driver: this.group.driver,
-      applied: this.group,
+      driver: this.replica.driver,
+      applied: this.replica,
       mesh,
       onFatal: this.#onFatal,
     })
@@ -294,8 +294,8 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     const { clock, config, durations, wallNow } = this.#options
     const bodies = this.#bodies
     const traffic = new Traffic(durations)
-    const { access, group } = this
-    return new Gateway({ access, config, clock, wallNow, boot: this.#boot, group, bodies, traffic }, this)
+    const { access, replica } = this
+    return new Gateway({ access, config, clock, wallNow, boot: this.#boot, replica, bodies, traffic }, this)
   }
 
   #makeRequests(): Requests {
@@ -305,7 +305,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       clock,
       graceMs: config.detachGraceMs,
       generateNonce,
-      group: this.group,
+      replica: this.replica,
       gateway: this.gateway,
       mesh,
     })
@@ -323,7 +323,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
       config,
       boot: this.#boot,
       incarnation: storage.identity.incarnation,
-      group: this.group,
+      replica: this.replica,
       gateway: this.gateway,
       mesh: this.mesh,
       broadcasts: this.broadcasts,
@@ -347,7 +347,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
    * consumers may stay unheard.
    */
   endpoints(protocol: string): Endpoint[] {
-    const { machine, membership } = this.group
+    const { machine, membership } = this.replica
     const members =
       membership === undefined ? [] : [...membership.voters, ...membership.votersOutgoing, ...membership.learners]
     return machine
@@ -358,21 +358,23 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
 
   /** Proposes the address of one of this node's adapters, once. */
   advertise(protocol: string, address: string): void {
-    if (!this.group.ready) return
-    this.group.router.offerCommand(encodeNodeCommand(GROUP.id, { type: 'advertise', ...this.#boot, protocol, address }))
+    if (!this.replica.ready) return
+    this.replica.router.offerCommand(
+      encodeNodeCommand(GROUP.id, { type: 'advertise', ...this.#boot, protocol, address }),
+    )
   }
 
-  /** Joins the mesh and the group. Clients are accepted once this node has caught up. */
+  /** Joins the mesh and the Raft group. Clients are accepted once this node has caught up. */
   start(): void {
     this.gateway.shut('NoQuorum', 'the node has not joined its cluster yet')
     this.space.start()
     this.segments.start()
-    this.group.start()
+    this.replica.start()
     this.checkpointing.start()
     this.replacer.start()
     this.machineUpgrade.start()
     this.mesh.start(this)
-    this.readiness.onRole(this.group.role)
+    this.readiness.onRole(this.replica.role)
   }
 
   /** Reports a fatal error: a disk failure, a corrupt log, or a violated invariant. */
@@ -400,7 +402,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.readiness.close(new MeshError('Closed', 'the node is stopped'))
     this.replacer.stop()
     this.machineUpgrade.stop()
-    if (!hasFailed && this.group.ready) await this.#drain()
+    if (!hasFailed && this.replica.ready) await this.#drain()
     this.readiness.end()
     this.space.stop()
     this.gateway.shut('Connection', 'the node stops')
@@ -419,7 +421,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
   async #drain(): Promise<void> {
     const { clock, config } = this.#options
     const untilMs = clock.now() + config.drainMs
-    await this.group.handOver()
+    await this.replica.handOver()
     await this.gateway.drain(Math.max(0, untilMs - clock.now()))
     await this.requests.leave(this.#others.filter((id) => this.mesh.connected(id)))
   }
@@ -428,7 +430,7 @@ export class NodeCore implements ReplicaNode, GatewayNode, MeshNode {
     this.backups.stop()
     this.checkpointing.stop()
     this.segments.stop()
-    this.group.stop()
+    this.replica.stop()
     this.requests.stop()
     this.broadcasts.stop()
     this.mesh.stop()

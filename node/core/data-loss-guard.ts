@@ -17,7 +17,7 @@ import type { NodeStorage } from '../storage/open-storage.ts'
 export interface DataLossGuardOptions {
   readonly storage: Pick<NodeStorage, 'bootId' | 'previousBootId' | 'clearDoubt' | 'raiseDoubt'>
   readonly logger: Logger
-  readonly group: {
+  readonly replica: {
     readonly driver: Pick<RaftDriver, 'beginDoubt' | 'reportDataLoss'>
     readonly machine: Pick<Machine, 'bootsOf'>
   }
@@ -39,33 +39,33 @@ export class DataLossGuard implements DoubtKeeper, BootWitness {
   }
 
   onForgotten(why: string): void {
-    const { group, logger, onFatal, storage } = this.#options
+    const { replica, logger, onFatal, storage } = this.#options
     const advice = 'no action is needed; never restore an older copy of a directory, empty it instead'
     const what = 'this data directory is an older copy of itself, or its disk has lost writes'
     logger.error(`${what}: the node fetches the log again, and is in doubt meanwhile`, { why, advice })
     storage
       .raiseDoubt(why)
-      .then((doubt) => group.driver.beginDoubt(doubt))
+      .then((doubt) => replica.driver.beginDoubt(doubt))
       .catch(onFatal)
   }
 
   knownBootOf(node: string): number | undefined {
     let newest: number | undefined
-    for (const boot of this.#options.group.machine.bootsOf()) {
+    for (const boot of this.#options.replica.machine.bootsOf()) {
       if (boot.node === node && (newest === undefined || boot.bootId > newest)) newest = boot.bootId
     }
     return newest
   }
 
   onKnownBoot(from: string, bootId: number): void {
-    const { group, storage } = this.#options
+    const { replica, storage } = this.#options
     const { bootId: ownBoot, previousBootId } = storage
     const isForgotten = previousBootId > 0 && previousBootId < bootId && bootId < ownBoot
     // One doubt covers all the data that the directory lost before this start.
     if (!isForgotten || this.#isProved) return
     this.#isProved = true
     const [known, last] = [bootId, previousBootId].map((boot) => new Date(boot).toISOString())
-    group.driver.reportDataLoss(
+    replica.driver.reportDataLoss(
       `${from} knows of a start of this node at ${known}, but the last one that the directory remembers was at ${last}`,
     )
   }

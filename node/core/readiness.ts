@@ -10,7 +10,7 @@ import type { Replica } from '../replica/replica.ts'
 export interface ReadinessOptions {
   readonly config: NodeConfig
   readonly clock: Clock
-  readonly group: Replica
+  readonly replica: Replica
   readonly gateway: Gateway
 }
 
@@ -35,7 +35,7 @@ export class Readiness implements ReplicaObserver {
   async ready(): Promise<void> {
     for (;;) {
       if (this.#stopReason !== undefined) throw this.#stopReason
-      if (this.#options.group.ready) return
+      if (this.#options.replica.ready) return
       await new Promise<void>((resolve) => this.#waiters.push(resolve))
     }
   }
@@ -85,7 +85,7 @@ export class Readiness implements ReplicaObserver {
   }
 
   #open(): void {
-    if (!this.#options.group.ready || this.#stopReason !== undefined) return
+    if (!this.#options.replica.ready || this.#stopReason !== undefined) return
     this.#hasServed = true
     this.#options.gateway.open()
     this.#wake()

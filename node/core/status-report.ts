@@ -49,7 +49,7 @@ export interface StatusReporterOptions {
   readonly config: NodeConfig
   readonly boot: Boot
   readonly incarnation: string
-  readonly group: Replica
+  readonly replica: Replica
   readonly gateway: Gateway
   readonly mesh: Mesh
   readonly broadcasts: { readonly metrics: NonNullable<MetricsSnapshot['broadcasts']> }
@@ -101,14 +101,14 @@ export class StatusReporter implements AdminSource, StatusReport {
   }
 
   #whyNotReady(): string | undefined {
-    const { checkpointing, group, isWriteStalled } = this.#options
+    const { checkpointing, replica, isWriteStalled } = this.#options
     if (isWriteStalled()) return 'a log write is stalled: the disk hangs, or the thread pool is exhausted'
     if (checkpointing.status.installing !== undefined) return "the leader's checkpoint is being installed"
-    if (group.ready) return undefined
-    if (group.membership !== undefined && group.member === 'none') {
+    if (replica.ready) return undefined
+    if (replica.membership !== undefined && replica.member === 'none') {
       return 'this node is no member of the cluster: it was removed, or not added yet'
     }
-    if (group.role.leader === undefined) return 'no leader is known'
+    if (replica.role.leader === undefined) return 'no leader is known'
     return 'not caught up with the leader yet'
   }
 
@@ -117,16 +117,16 @@ export class StatusReporter implements AdminSource, StatusReport {
    * problem, or no node would be left.
    */
   #warnings(): string[] {
-    const { checkpointing, group, space } = this.#options
+    const { checkpointing, replica, space } = this.#options
     const warnings = [...(this.#options.certificate?.warnings() ?? [])]
     const { missingBodiesLong } = checkpointing.status
-    if (group.driver.status().doubt !== 0) {
+    if (replica.driver.status().doubt !== 0) {
       warnings.push(
         'in doubt: this node may have lost acknowledged data, and is excluded from quorums until the cluster clears the doubt',
       )
     }
-    if (group.role.leader === undefined) {
-      const lost = lostMajority(group.driver.status().membership, (id) => this.#options.mesh.identities(id))
+    if (replica.role.leader === undefined) {
+      const lost = lostMajority(replica.driver.status().membership, (id) => this.#options.mesh.identities(id))
       if (lost !== undefined) warnings.push(lost)
     }
     const unaddressedIds = this.#unaddressed()
@@ -156,15 +156,15 @@ export class StatusReporter implements AdminSource, StatusReport {
         'checkpoints are held back and the log grows: messages of a stream have another size than was counted',
       )
     }
-    const troubled = group.ready ? this.#scheduleProblems().length : 0
+    const troubled = replica.ready ? this.#scheduleProblems().length : 0
     if (troubled > 0) warnings.push(`${troubled} of the schedules cannot run as they should: see meshmq schedule ls`)
     return warnings
   }
 
   #scheduleProblems(): ScheduleProblem[] {
-    const { group } = this.#options
-    const nowMs = group.wallNow()
-    const { machine } = group
+    const { replica } = this.#options
+    const nowMs = replica.wallNow()
+    const { machine } = replica
     const isFresh = Math.abs(nowMs - this.#problems.atMs) < PROBLEMS_KEPT_MS
     if (!isFresh || machine.scheduleCount <= SCHEDULES_UNCACHED_MAX) {
       const all = machine.schedules().flatMap((schedule) => machine.scheduleProblem(schedule, nowMs) ?? [])
@@ -174,11 +174,11 @@ export class StatusReporter implements AdminSource, StatusReport {
   }
 
   status({ stateHash = false }: { readonly stateHash?: boolean } = {}): NodeStatus {
-    const { boot, checkpointing, config, gateway, group, incarnation, machineUpgrade, memoryBytes, space } =
+    const { boot, checkpointing, config, gateway, replica, incarnation, machineUpgrade, memoryBytes, space } =
       this.#options
     const { disk } = space
-    const raft = group.driver.status()
-    const clusterId = group.membership?.clusterId
+    const raft = replica.driver.status()
+    const clusterId = replica.membership?.clusterId
     const { installing, missingBodies } = checkpointing.status
     return {
       node: boot.node,
@@ -195,28 +195,28 @@ export class StatusReporter implements AdminSource, StatusReport {
       lastIndex: raft.lastIndex,
       firstIndex: raft.firstIndex,
       checkpointIndex: raft.checkpointIndex,
-      member: group.member,
+      member: replica.member,
       doubt: raft.doubt,
       ...(raft.transferee === undefined ? {} : { transferee: raft.transferee }),
       ...(installing === undefined ? {} : { installing }),
       missingBodies,
       diskFull: disk.isFull,
       ...(disk.freeBytes === undefined ? {} : { diskFreeBytes: disk.freeBytes }),
-      ...(stateHash ? { stateHash: group.machine.stateHash() } : {}),
+      ...(stateHash ? { stateHash: replica.machine.stateHash() } : {}),
       alarms: this.#alarms(),
       ...(memoryBytes !== undefined && { memoryBytes: memoryBytes() }),
-      machineTimeMs: group.machine.timeMs,
+      machineTimeMs: replica.machine.timeMs,
       machine: machineUpgrade.status(),
       members: [...Object.keys(config.cluster), ...this.#unaddressed()].map((id) => this.#member(id, raft)),
       sessions: gateway.sessions,
       adapters: this.#options.adapters(),
-      queues: group.machine.queueCount,
+      queues: replica.machine.queueCount,
     }
   }
 
   captureForHash(): Promise<Generator<undefined, string>> {
-    const { group } = this.#options
-    return group.capture(group.machine.captureForHash())
+    const { replica } = this.#options
+    return replica.capture(replica.machine.captureForHash())
   }
 
   #alarms(): string[] {
@@ -226,18 +226,18 @@ export class StatusReporter implements AdminSource, StatusReport {
 
   /** Members for which this node has no address. */
   #unaddressed(): string[] {
-    const { config, group } = this.#options
-    return unaddressed(group.membership, Object.keys(config.cluster))
+    const { config, replica } = this.#options
+    return unaddressed(replica.membership, Object.keys(config.cluster))
   }
 
   #member(id: string, { peers }: RaftStatus): MemberStatus {
-    const { boot, config, group, mesh } = this.#options
+    const { boot, config, replica, mesh } = this.#options
     const url = Object.hasOwn(config.cluster, id) ? config.cluster[id] : undefined
     const has = (members: readonly Member[] = []) => members.some((member) => member.id === id)
     // A member that restarts with a new data directory is listed twice for a while. The peer link identifies the
     // incarnation that is running.
     const peer = peers.find((each) => each.id === id && each.incarnation === mesh.identities(id)[0]?.incarnation)
-    const { voters, learners } = group.membership ?? {}
+    const { voters, learners } = replica.membership ?? {}
     return {
       id,
       ...(url !== undefined && { url }),
@@ -249,10 +249,10 @@ export class StatusReporter implements AdminSource, StatusReport {
   }
 
   metrics(): MetricsSnapshot {
-    const { checkpointing, gateway, group, space, wal } = this.#options
+    const { checkpointing, gateway, replica, space, wal } = this.#options
     const { disk } = space
-    const { machine } = group
-    const raft = group.driver.status()
+    const { machine } = replica
+    const raft = replica.driver.status()
     const { term, commitIndex, appliedIndex, role, elections, isVoter, firstIndex, checkpointIndex, doubt, peers } =
       raft
     const { bytes, made, installed, missingBodies, repairedBodies } = checkpointing.status
@@ -260,8 +260,8 @@ export class StatusReporter implements AdminSource, StatusReport {
     return {
       raft: [
         {
-          group: group.id.id,
-          incarnation: group.id.incarnation,
+          group: replica.id.id,
+          incarnation: replica.id.incarnation,
           term,
           commitIndex,
           appliedIndex,
@@ -285,8 +285,8 @@ export class StatusReporter implements AdminSource, StatusReport {
         diskFreeBytes: disk.freeBytes,
         diskFull: disk.isFull,
       },
-      state: group.registered
-        ? { ...stateMetrics(machine, gateway), schedules, streams: streamsMetrics(machine, group.wallNow()) }
+      state: replica.registered
+        ? { ...stateMetrics(machine, gateway), schedules, streams: streamsMetrics(machine, replica.wallNow()) }
         : undefined,
       traffic: trafficMetrics(gateway),
       broadcasts: this.#options.broadcasts.metrics,

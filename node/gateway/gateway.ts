@@ -37,7 +37,7 @@ export interface GatewayOptions {
   readonly clock: Clock
   readonly boot: Boot
   readonly wallNow: () => number
-  readonly group: Pick<
+  readonly replica: Pick<
     Replica,
     'barrier' | 'id' | 'isAlone' | 'machine' | 'membership' | 'registered' | 'router' | 'wallNow'
   >
@@ -93,7 +93,7 @@ export class Gateway implements ClientEffects {
     this.#options = options
     this.#node = node
     this.#listings = new Listings({ ...options, connections: () => this.connections })
-    this.#queries = new Queries(options.group, options.bodies, this.#listings, node, options.clock, options.access)
+    this.#queries = new Queries(options.replica, options.bodies, this.#listings, node, options.clock, options.access)
     this.#endHeartbeats = every(options.clock, options.config.clientHeartbeatMs, () => this.#heartbeat())
   }
 
@@ -264,7 +264,7 @@ export class Gateway implements ClientEffects {
       case 'pipelineResult':
         return this.#queries.keyspace.deliver(effect.to.session, effect.result)
       case 'resultStored':
-        if (this.#options.group.registered) this.#options.traffic.countResult(effect.omitted, effect.evicted)
+        if (this.#options.replica.registered) this.#options.traffic.countResult(effect.omitted, effect.evicted)
         return this.#queries.jobs.wake(effect.queue, effect)
       case 'userChanged':
         // Deferred: the client that made the change may be disconnected, and its result is the next effect.
@@ -274,7 +274,7 @@ export class Gateway implements ClientEffects {
         return
       case 'deadLettered':
         // Before registration the node replays entries that it counted in its previous boot.
-        if (this.#options.group.registered) this.#options.traffic.countDead(effect.reason, effect.count)
+        if (this.#options.replica.registered) this.#options.traffic.countDead(effect.reason, effect.count)
         return
       case 'attached':
         if (this.#isOwn(effect.to)) this.#attached(effect)
@@ -356,14 +356,14 @@ export class Gateway implements ClientEffects {
   }
 
   #attach(handshake: Handshake): void {
-    const { boot, config, group } = this.#options
+    const { boot, config, replica } = this.#options
     const { name = '', session, connection, held = [] } = handshake.hello
     const nonce = ++this.#nonces
     this.#handshakes.set(nonce, handshake)
     this.#helloBytes += handshake.bytes
     handshake.socket.onClose(() => {
       // The command may still take effect. `#attached` then finds no pending handshake, and detaches the session.
-      if (this.#takeHandshake(nonce) !== undefined) group.router.done(`nonce ${nonce}`)
+      if (this.#takeHandshake(nonce) !== undefined) replica.router.done(`nonce ${nonce}`)
       this.#checkPending()
     })
     const { sessionLeaseMs, detachGraceMs } = config
@@ -376,7 +376,7 @@ export class Gateway implements ClientEffects {
       session === undefined
         ? { type: 'openSession', ...boot, nonce, connection, leaseMs, detachGraceMs, name, protocol, ...of, ...local }
         : { type: 'attach', ...boot, nonce, session, connection, held, ...of }
-    group.router.submitCommand(`nonce ${nonce}`, encodeNodeCommand(group.id.id, command))
+    replica.router.submitCommand(`nonce ${nonce}`, encodeNodeCommand(replica.id.id, command))
   }
 
   #takeHandshake(nonce: number): Handshake | undefined {
@@ -387,8 +387,8 @@ export class Gateway implements ClientEffects {
   }
 
   #attached(effect: Extract<Effect, { type: 'attached' }>): void {
-    const { group, config } = this.#options
-    const { machine, router } = group
+    const { replica, config } = this.#options
+    const { machine, router } = replica
     const { session, epoch } = effect.to
     router.done(`nonce ${effect.nonce}`)
     const handshake = this.#takeHandshake(effect.nonce)
@@ -408,7 +408,7 @@ export class Gateway implements ClientEffects {
       if (this.#sessions.get(session) === client) this.#detach(effect.to)
     })
     if (this.#isFull) socket.pause()
-    const cluster = clusterLabel(group.membership?.clusterId ?? '')
+    const cluster = clusterLabel(replica.membership?.clusterId ?? '')
     socket.send(
       encodeSessionFrame(FrameKind.welcome, {
         version: PROTOCOL_VERSION,
@@ -432,22 +432,22 @@ export class Gateway implements ClientEffects {
   }
 
   #makeSession({ to, lastSequence }: Extract<Effect, { type: 'attached' }>, handshake: Handshake): ClientSession {
-    const { access, bodies, clock, config, group, traffic } = this.#options
+    const { access, bodies, clock, config, replica, traffic } = this.#options
     const { hello, socket, user } = handshake
     return new ClientSession(to, user, lastSequence, socket, {
       access,
       clock,
-      group: group.id.id,
+      group: replica.id.id,
       bufferBytesMax: config.clientBufferBytesMax,
-      router: group.router,
+      router: replica.router,
       bodies,
-      bindings: group.machine,
+      bindings: replica.machine,
       requests: this.#node.requests,
       broadcastsOf: (session) => this.#node.broadcastsOf?.(session),
       queries: this.#queries,
       traffic,
       logger: config.logger,
-      machineVersion: () => group.machine.version,
+      machineVersion: () => replica.machine.version,
       clientFrameBytesMax: hello.frameBytesMax ?? FIRST_CLIENT_FRAME_BYTES_MAX,
       acceptsRemoved: hello.acceptsRemoved === true,
     })
@@ -459,27 +459,27 @@ export class Gateway implements ClientEffects {
   }
 
   #refused(nonce: number, code: ErrorCode, message: string): void {
-    this.#options.group.router.done(`nonce ${nonce}`)
+    this.#options.replica.router.done(`nonce ${nonce}`)
     const handshake = this.#handshakes.get(nonce)
     if (handshake !== undefined) fault(handshake.socket, code, message)
   }
 
   /** Submits a detach command for a session that has no socket here. */
   #detach(to: Attachment): void {
-    const { group } = this.#options
+    const { replica } = this.#options
     const { session, epoch } = to
     if (this.#sessions.get(session)?.attachment.epoch === epoch) this.#sessions.delete(session)
     this.#detaching.set(detachKey(to), to)
-    group.router.submitCommand(detachKey(to), encodeNodeCommand(group.id.id, { type: 'detach', session, epoch }))
+    replica.router.submitCommand(detachKey(to), encodeNodeCommand(replica.id.id, { type: 'detach', session, epoch }))
   }
 
   #detached(effect: Extract<Effect, { type: 'detached' }>): void {
     const { session, epoch } = effect.to
     this.#detaching.delete(detachKey(effect.to))
-    this.#options.group.router.done(detachKey(effect.to))
+    this.#options.replica.router.done(detachKey(effect.to))
     const current = this.#sessions.get(session)
     if (current === undefined || current.attachment.epoch === epoch) {
-      this.#options.group.router.close(session)
+      this.#options.replica.router.close(session)
       this.#sessions.delete(session)
       if (effect.reason === 'closed') current?.socket.close(1000, 'session closed')
       else if (current !== undefined) disconnect(current, `the session was detached: ${effect.reason}`)
@@ -516,7 +516,7 @@ export class Gateway implements ClientEffects {
    * keep the router full forever. So their clients are disconnected, and resend the frames together with the report.
    */
   #breakDeadlock(): void {
-    const { router } = this.#options.group
+    const { router } = this.#options.replica
     for (const [id, session] of [...this.#sessions]) {
       if (!this.#isFull || !router.awaitsClient(id)) continue
       disconnect(session, 'the node has no capacity for further frames of this connection')

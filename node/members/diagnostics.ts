@@ -16,7 +16,7 @@ const LEADERLESS_MS = 5_000
 export interface DiagnosticsOptions {
   readonly clock: Clock
   readonly config: Pick<NodeConfig, 'id' | 'cluster' | 'logger'>
-  readonly group: { readonly role: Pick<RoleChange, 'leader'>; readonly membership: Membership | undefined }
+  readonly replica: { readonly role: Pick<RoleChange, 'leader'>; readonly membership: Membership | undefined }
   /** The data directory belongs to a cluster, though its membership may not be applied yet. */
   readonly founded: boolean
   readonly connected: (member: string) => boolean
@@ -65,12 +65,12 @@ export class Diagnostics {
   }
 
   get #isFounded(): boolean {
-    return this.#options.founded || this.#options.group.membership !== undefined
+    return this.#options.founded || this.#options.replica.membership !== undefined
   }
 
   #checkLeader(): void {
-    const { clock, config, connected, directoriesOf, group, newestMembership } = this.#options
-    if (group.role.leader !== undefined) {
+    const { clock, config, connected, directoriesOf, replica, newestMembership } = this.#options
+    if (replica.role.leader !== undefined) {
       this.#leaderlessSinceMs = undefined
       return
     }

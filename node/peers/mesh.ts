@@ -366,15 +366,15 @@ export class Mesh implements Transport {
     link.onMessage((message) => this.#receive(message, link.peer))
     this.#options.logger.debug('peer link open', { peer: peer.id, way: direction })
     peer.down = false
-    this.#node.group.driver.peerUp(peer.id)
+    this.#node.replica.driver.peerUp(peer.id)
     this.#notifyRoute(peer.id)
   }
 
   /** Notifies the parts of the node that bulk traffic has a new route to this peer. */
   #notifyRoute(peer: string): void {
-    const { checkpointing, group, space } = this.#node
+    const { checkpointing, replica, space } = this.#node
     space.onRoute(peer)
-    group.router.onRoute(peer)
+    replica.router.onRoute(peer)
     checkpointing.onRoute()
   }
 
@@ -389,8 +389,8 @@ export class Mesh implements Transport {
     const peer = this.#peers.get(id)!
     if (this.connected(id) || peer.down) return
     peer.down = true
-    this.#node.group.driver.peerDown(id)
-    this.#node.group.onPeerDown(id)
+    this.#node.replica.driver.peerDown(id)
+    this.#node.replica.onPeerDown(id)
   }
 
   /** Throws when the bytes are not a peer message. The link then closes. */
@@ -407,7 +407,7 @@ export class Mesh implements Transport {
       if (envelope.group !== group.id || envelope.groupIncarnation !== group.incarnation) return
       switch (envelope.kind) {
         case EnvelopeKind.forward:
-          return node.group.proposer.gather(envelope.payload)
+          return node.replica.proposer.gather(envelope.payload)
         case EnvelopeKind.requests:
           return node.requests.onRequests(peer.node, decodeRequests(envelope.payload))
         case EnvelopeKind.replies:
@@ -430,7 +430,7 @@ export class Mesh implements Transport {
           const raftMessage = readRaftMessage(envelope, ends)
           if (raftMessage === undefined) return
           if (raftMessage.type === 'voteRequest') onVoteRequest?.(raftMessage)
-          node.group.driver.receive(raftMessage)
+          node.replica.driver.receive(raftMessage)
         }
       }
     })

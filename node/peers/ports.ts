@@ -10,7 +10,7 @@ import type { Replacement } from './replaced-codec.ts'
 import type { PeerNote, PeerReply, PeerRequest } from './request-codec.ts'
 
 export interface MeshNode {
-  readonly group: {
+  readonly replica: {
     /** Receives Raft messages, and is notified when a peer's process is down or up again. */
     readonly driver: Pick<RaftDriver, 'receive' | 'peerDown' | 'peerUp'>
     readonly proposer: FrameInbox

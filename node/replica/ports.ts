@@ -1,5 +1,5 @@
 /**
- * The interfaces through which the group calls the higher parts of a node. The group is created before them, so it
+ * The interfaces through which the replica calls the higher parts of a node. The replica is created before them, so it
  * receives the whole node (`NodeCore`) and accesses them only after it has started.
  */
 import type { InstallOffer, LogIndex, NodeId, RoleChange } from '../../raft/index.ts'

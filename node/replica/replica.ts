@@ -1,5 +1,5 @@
 /**
- * One Raft group on this node. The group connects the driver, the machine, the router and the proposer: it applies
+ * This node's replica of the Raft group. It connects the driver, the machine, the router and the proposer: it applies
  * committed entries, dispatches their effects, and tracks the leader and the membership. Sockets are in peers/ and
  * gateway/, files in storage/.
  */

@@ -66,7 +66,7 @@ export interface RequestsOptions {
   readonly graceMs: number
   /** Generates an unguessable safe integer. */
   readonly generateNonce: () => number
-  readonly group: Pick<Replica, 'barrier' | 'machine' | 'ready'>
+  readonly replica: Pick<Replica, 'barrier' | 'machine' | 'ready'>
   readonly gateway: Pick<Gateway, 'session'>
   readonly mesh: Pick<Mesh, 'connected' | 'mayOvertake' | 'sendNotes' | 'sendReplies' | 'sendRequests'>
 }
@@ -89,8 +89,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   #goodTopic = ''
 
   constructor(options: RequestsOptions) {
-    const { clock, gateway, group, mesh, node } = options
-    const { machine } = group
+    const { clock, gateway, replica, mesh, node } = options
+    const { machine } = replica
     this.#options = options
     this.#parked = new ParkedReplies(clock)
     this.#handover = new ShutdownHandover({ clock, mesh })
@@ -207,13 +207,13 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
    * the requester may have moved again.
    */
   #tookOver(requester: number): void {
-    const { group, node } = this.#options
-    const at = group.machine.session(requester)?.attachment
+    const { replica, node } = this.#options
+    const at = replica.machine.session(requester)?.attachment
     if (at?.node === node) return this.#parked.attached(at)
     // Only an up-to-date replica can distinguish a requester that has left from one that is still to arrive.
-    group.barrier().then(
+    replica.barrier().then(
       () => {
-        const to = group.machine.session(requester)?.attachment
+        const to = replica.machine.session(requester)?.attachment
         if (to !== undefined) this.#forward(to)
       },
       () => {},
@@ -241,7 +241,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
 
   /** Where the sessions are attached for which this node holds anything. */
   #attachmentsOfHeld(): Attachment[] {
-    const { machine } = this.#options.group
+    const { machine } = this.#options.replica
     const sessions = new Set([...this.#waiting.requesters(), ...this.#parked.sessions()])
     return [...sessions].flatMap((session) => machine.session(session)?.attachment ?? [])
   }
@@ -266,7 +266,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     const hasLeft = this.#handover.stageOf(node) > 0
     this.#handover.lost(node)
     for (const [requester, request, waiting] of this.#waiting.filter((each) => each.node === node)) {
-      const responder = this.#options.group.machine.session(waiting.responder)
+      const responder = this.#options.replica.machine.session(waiting.responder)
       const at = responder?.attachment?.node ?? ''
       if (responder !== undefined && (hasLeft || (at !== '' && at !== node))) waiting.node = at
       else this.#lost(requester, request, `the responder's node ${node} cannot be reached`)
@@ -286,14 +286,14 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
 
   /** Tracks a responder that is already detached, since no further effect will report that. */
   #watch(responder: number): void {
-    const { machine } = this.#options.group
+    const { machine } = this.#options.replica
     if (responder === 0 || machine.session(responder)?.attachment !== undefined) return
     this.#absent.detached(responder, this.#isOver(responder))
   }
 
   /** Whether the session has ended. False for a session that this replica has not applied yet. */
   #isOver(session: number): boolean {
-    const { machine } = this.#options.group
+    const { machine } = this.#options.replica
     return machine.session(session) === undefined && entryIndexOf(session) <= machine.appliedIndex
   }
 
@@ -326,7 +326,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   }
 
   #pickAfterBarrier(requester: number, request: number, waiting: Waiting): void {
-    this.#options.group.barrier().then(
+    this.#options.replica.barrier().then(
       () => {
         if (this.#waiting.get(requester, request) !== waiting || this.#tryResponder(requester, request, waiting)) return
         if (this.#mayWait(waiting)) return this.#retries.hold(requester, request, waiting)
@@ -340,8 +340,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
 
   /** Whether the request should wait for a responder that is temporarily unavailable. */
   #mayWait(waiting: Waiting): boolean {
-    const { clock, group } = this.#options
-    const { machine } = group
+    const { clock, replica } = this.#options
+    const { machine } = replica
     const nowMs = clock.now()
     waiting.retryUntilMs ??= nowMs + Math.min(RESPONDER_WAIT_MS, RESPONDER_WAIT_SHARE * (waiting.expiresMs - nowMs))
     if (waiting.message === undefined || nowMs >= waiting.retryUntilMs) return false
@@ -384,7 +384,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
    * late, and must not use up the capacity for parked replies.
    */
   #mayBeEarly({ requester, epoch }: PeerReply): boolean {
-    const { machine, ready } = this.#options.group
+    const { machine, ready } = this.#options.replica
     // A node that has only just started does not know yet where the requester is.
     if (!ready) return true
     if (this.#isOver(requester)) return false
@@ -414,8 +414,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
    * increase.
    */
   #follow(reply: PeerReply): boolean {
-    const { group, node } = this.#options
-    const at = group.machine.session(reply.requester)?.attachment
+    const { replica, node } = this.#options
+    const at = replica.machine.session(reply.requester)?.attachment
     if (at === undefined || at.node === node || at.epoch <= (reply.epoch ?? 0)) return false
     this.#out.reply(at.node, { ...reply, epoch: at.epoch })
     return true
@@ -482,7 +482,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
 
   /** Sends a reply to its requester's new node if that is known. Otherwise parks it. */
   unsentReply(unreached: string, reply: PeerReply): void {
-    const at = this.#options.group.machine.session(reply.requester)?.attachment
+    const at = this.#options.replica.machine.session(reply.requester)?.attachment
     if (at !== undefined && at.node !== unreached && at.epoch > (reply.epoch ?? 0)) {
       return this.reply(at.node, { ...reply, epoch: at.epoch })
     }

@@ -11,7 +11,7 @@ function proofs(previousBootId: number, ownBoot: number, known: readonly number[
   const guard = new DataLossGuard({
     storage,
     logger: silentLogger,
-    group: { driver, machine: new Machine() },
+    replica: { driver, machine: new Machine() },
     onFatal: () => expect.unreachable(),
   })
   for (const bootId of known) guard.onKnownBoot('n2', bootId)

@@ -54,7 +54,7 @@ export class GatewayAndMachine {
         clock,
         wallNow: () => clock.wallMs(),
         boot: { node: 'n1', bootId: 1 },
-        group: {
+        replica: {
           id: { id: 0, incarnation: 1 },
           machine: world.machine,
           router: this.router,

@@ -120,7 +120,7 @@ class Scene {
     })
     const source = { entry, appliedIndex: () => 0, readEntries: () => Promise.resolve([]), recover: () => {} }
     const isRegistered = () => this.isRegistered
-    const group = {
+    const replica = {
       id: { id: 0, incarnation: 1 },
       machine: this.world.machine,
       router: this.router,
@@ -133,7 +133,7 @@ class Scene {
       },
     }
     const boot = { node: 'n1', bootId: 1 }
-    const options = { access, config, clock: this.clock, wallNow: Date.now, boot, group, traffic: this.traffic }
+    const options = { access, config, clock: this.clock, wallNow: Date.now, boot, replica, traffic: this.traffic }
     const bodies = new BodyReader(source, (error) => expect.fail(String(error)))
     const requests = { ...silentHandler, unseen: (items: readonly RequestedItem[]) => void this.unseen.push(...items) }
     this.gateway = new Gateway(

@@ -57,7 +57,7 @@ class TestNode {
       generateNonce: () => this.#cluster.drawn.shift() ?? nonces.next(),
       node: this.id,
       clock,
-      group: this,
+      replica: this,
       gateway: { session: (id) => this.#sessions.get(id)?.session },
       mesh: {
         connected: (to) => peer(to) !== undefined,

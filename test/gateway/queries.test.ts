@@ -25,18 +25,18 @@ function asking({ barrier = () => Promise.resolve(0), status = () => ({}) as unk
   const source = { entry, appliedIndex: () => 0, readEntries: () => Promise.resolve([]), recover: () => {} }
   const bodies = new BodyReader(source, (error) => expect.fail(String(error)))
   const clock = new ManualClock()
-  const group = { machine: world.machine, barrier, registered: true, isAlone: true, wallNow: () => 0 }
+  const replica = { machine: world.machine, barrier, registered: true, isAlone: true, wallNow: () => 0 }
   const listings = new Listings({
     clock,
     wallNow: Date.now,
-    group,
+    replica,
     bodies,
     traffic: { deadLettered: new Map() },
     connections: () => 1,
   })
   const backups = { part: () => expect.unreachable(), definitions: () => expect.unreachable() }
   const queries = new Queries(
-    group,
+    replica,
     bodies,
     listings,
     {

@@ -8,7 +8,7 @@ const membership: Membership = { clusterId: 'c', voters: [], votersOutgoing: [],
 /** A node n1 of a cluster of three, which has a link to n2, and a clock that moves on by a second at a time. */
 class Scene {
   readonly lines: string[] = []
-  readonly group: { role: { leader: string | undefined }; membership: Membership | undefined } = {
+  readonly replica: { role: { leader: string | undefined }; membership: Membership | undefined } = {
     role: { leader: undefined },
     membership: undefined,
   }
@@ -35,11 +35,11 @@ class Scene {
         cluster: { n1: 'ws://a:1', n2: 'ws://b:1', n3: 'ws://c:1' },
         logger: { debug: none, info: none, warn, error: none },
       },
-      group: this.group,
+      replica: this.replica,
       founded,
       connected: (member) => member === 'n2',
       directoriesOf: () => [],
-      newestMembership: () => this.group.membership,
+      newestMembership: () => this.replica.membership,
       clockAheadMs: () => this.aheadMs,
     })
     this.watch.start()
@@ -69,11 +69,11 @@ it('does not mistake a cluster whose nodes all restart for a new one', () => {
 
 it('reports that a cluster has lost its leader, but not during an election', () => {
   const scene = new Scene()
-  scene.group.membership = membership
+  scene.replica.membership = membership
   expect(scene.seconds(4)).toEqual([])
-  scene.group.role.leader = 'n2'
+  scene.replica.role.leader = 'n2'
   expect(scene.seconds(10)).toEqual([])
-  scene.group.role.leader = undefined
+  scene.replica.role.leader = undefined
   expect(scene.seconds(7)).toEqual(['no leader is known: a majority of the members must be running and connected | n3'])
 })
 
@@ -91,7 +91,7 @@ it('reports a member that was started with another list', () => {
 
 it('reports a clock that is wrong by more than two seconds', () => {
   const scene = new Scene()
-  scene.group.role.leader = 'n2'
+  scene.replica.role.leader = 'n2'
   scene.aheadMs = 2_000
   expect(scene.seconds(1)).toEqual([])
   scene.aheadMs = -61_200

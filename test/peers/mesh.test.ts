@@ -43,7 +43,7 @@ class Station {
     const quiet = () => {}
     const clocks = new PeerClocks(() => Date.now() + clockAheadMs, systemClock.now)
     const node: MeshNode = {
-      group: {
+      replica: {
         driver: { receive: quiet, peerDown: quiet, peerUp: quiet },
         proposer: { gather: quiet },
         router: { onRoute: quiet },

@@ -83,7 +83,7 @@ class TwoNodes {
       generateNonce: () => nonces.next(),
       node,
       clock: { ...systemClock, now: () => this.world.timeMs },
-      group: { machine: this.world.machine, ready: true, barrier: () => this.barrier() },
+      replica: { machine: this.world.machine, ready: true, barrier: () => this.barrier() },
       gateway: {
         session: (id) => {
           const known = this.sessions.get(id)

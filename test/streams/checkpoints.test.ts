@@ -258,7 +258,7 @@ describe('a full disk', () => {
 it('A node applies no entries while its sealer is behind, and continues by itself afterwards', async () => {
   const cluster = await Cluster.start({ nodes: 1 })
   const { disk, core } = cluster.leader
-  const { segments, group } = core!
+  const { segments, replica } = core!
   const release = holdSegmentWrites(disk.files)
   // Each seal waits as if it had 300 MB, which would be too much for a test.
   const seal = segments.seal.bind(segments)
@@ -267,14 +267,14 @@ it('A node applies no entries while its sealer is behind, and continues by itsel
     seal(each)
   }
   await cluster.append(1, 5_000)
-  const { appliedIndex } = group.machine
+  const { appliedIndex } = replica.machine
   const sent = cluster.send(20)
   await cluster.pass(1_000)
-  expect([group.machine.appliedIndex, group.driver.status().commitIndex]).toEqual([appliedIndex, appliedIndex + 1])
+  expect([replica.machine.appliedIndex, replica.driver.status().commitIndex]).toEqual([appliedIndex, appliedIndex + 1])
   release()
   await cluster.until(() => !segments.isBehind)
   // That is less than a tick, which would wake the driver too.
   await cluster.pass(0)
-  expect(group.machine.appliedIndex).toBe(appliedIndex + 1)
+  expect(replica.machine.appliedIndex).toBe(appliedIndex + 1)
   await cluster.run(sent)
 })

@@ -79,7 +79,7 @@ describe('a node whose seals lack space', () => {
 
   async function expectRecovery(cluster: Cluster): Promise<void> {
     const node = cluster.leader
-    const { appliedIndex } = node.core!.group.machine
+    const { appliedIndex } = node.core!.replica.machine
     await cluster.until(() => !waitsForSpace(node))
     await cluster.pass(500)
     expect(node.core!.checkpointing.checkpointer.durable.mark!.index).toBeGreaterThanOrEqual(appliedIndex)

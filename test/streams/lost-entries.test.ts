@@ -56,14 +56,14 @@ it('A member does not report an entry as lost that it has not applied, or no lon
   const cluster = await withTails(3)
   await cluster.run(cluster.client.stream('keyed').delete())
   await cluster.checkpoint()
-  const { checkpointing, group } = cluster.leader.core!
-  const indexes = Array.from({ length: group.machine.appliedIndex + 5 }, (_, i) => i + 1)
+  const { checkpointing, replica } = cluster.leader.core!
+  const indexes = Array.from({ length: replica.machine.appliedIndex + 5 }, (_, i) => i + 1)
   const query = checkpointing.client.request(
     cluster.followers[0]!.id,
     { what: 'lacks', indexes },
     new AbortController().signal,
   )
-  expect(await cluster.run(query)).toEqual({ what: 'lacks', appliedIndex: group.machine.appliedIndex, indexes: [] })
+  expect(await cluster.run(query)).toEqual({ what: 'lacks', appliedIndex: replica.machine.appliedIndex, indexes: [] })
 })
 
 it('A lost entry of a queue still fails a backup', async () => {

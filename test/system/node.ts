@@ -122,7 +122,7 @@ export class SimulatedNode {
   get machineVersion(): number {
     const { core } = this.#current ?? {}
     // The machine of release 0.1.0 has no such property.
-    return core === undefined ? 0 : (core.group.machine.version ?? FIRST_MACHINE_VERSION)
+    return core === undefined ? 0 : (core.replica.machine.version ?? FIRST_MACHINE_VERSION)
   }
 
   /** True if the process runs another program than the installed one, or does not know all addresses. */
@@ -136,7 +136,7 @@ export class SimulatedNode {
 
   /** Whether the node believes that it leads. It may have been deposed already. */
   get claimsToLead(): boolean {
-    return this.#current?.core?.group.role.role === 'leader'
+    return this.#current?.core?.replica.role.role === 'leader'
   }
 
   /** Starts the process. It listens once its storage is open. */
@@ -240,7 +240,7 @@ export class SimulatedNode {
     const state = this.#current
     if (state?.core === undefined || state.host.clock.turns === state.turns) return
     state.turns = state.host.clock.turns
-    const { role, term, commitIndex, appliedIndex, firstIndex, membership } = state.core.group.driver.status()
+    const { role, term, commitIndex, appliedIndex, firstIndex, membership } = state.core.replica.driver.status()
     if (membership !== state.membership) this.#seeMembers(state, membership, role === 'leader' ? term : undefined)
     const { seen } = state
     const same = seen.role === role && seen.term === term && seen.commitIndex === commitIndex
@@ -248,7 +248,7 @@ export class SimulatedNode {
     const observation = { role, term, commitIndex, appliedIndex, firstIndex }
     state.seen = observation
     this.#world.trace.note('see', this.id, role, `term ${term}`, commitIndex, appliedIndex)
-    this.#world.oracle.see(this.id, state.number, seen, observation, state.core.group.machine)
+    this.#world.oracle.see(this.id, state.number, seen, observation, state.core.replica.machine)
     if (role === 'leader' && seen.role !== 'leader') this.#world.onMoment(this, 'elected')
     else if (role === 'leader' && appliedIndex > seen.appliedIndex) this.#world.onMoment(this, 'acknowledged')
   }

@@ -95,7 +95,7 @@ export async function runRollingRestart(seed: number, print?: (line: string) => 
     tick()
   }
 
-  const areReady = () => nodes.every(({ core }) => core?.group.ready === true)
+  const areReady = () => nodes.every(({ core }) => core?.replica.ready === true)
   const areCallsOver = () => open === 0
   await step(0, () => nodes.map((node) => node.start()), areReady)
   await step(0, () => ids.map((_, index) => note('connect', work(index))), areCallsOver)

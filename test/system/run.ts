@@ -266,7 +266,7 @@ class Run {
   /** Lets time pass until all work is done. Only messages in backoff get more time than `servedWithinMs`. */
   async #finishWork(): Promise<void> {
     await this.#advance(servedWithinMs, () => this.#isDone())
-    const queues = this.#ledger.queues.map((queue) => this.#leader()?.group.machine.queueStats(queue))
+    const queues = this.#ledger.queues.map((queue) => this.#leader()?.replica.machine.queueStats(queue))
     if (queues.some((each) => each?.delayed) && queues.every((each) => each?.ready === 0 && each.unsettled === 0)) {
       await this.#advance(backoffsOverWithinMs, () => this.#isDone())
     }
@@ -314,26 +314,26 @@ class Run {
   #isHealthy(): boolean {
     if (!this.#workload.isBootstrapped || !this.#nemesis.isDone) return false
     const leader = this.#leader()
-    const { membership } = leader?.group.driver.status() ?? {}
+    const { membership } = leader?.replica.driver.status() ?? {}
     if (membership === undefined || membership.votersOutgoing.length > 0) return false
     return this.#nodes.every((node) => {
-      return node.core?.group.driver.status().doubt === 0 && node.isAmong(membership.voters)
+      return node.core?.replica.driver.status().doubt === 0 && node.isAmong(membership.voters)
     })
   }
 
   #leader(): NodeCore | undefined {
-    return this.#nodes.find(({ core }) => core?.group.role.established)?.core
+    return this.#nodes.find(({ core }) => core?.replica.role.established)?.core
   }
 
   /** Whether all nodes have applied the whole log, no promise is pending, and every queue is empty. */
   #isDone(): boolean {
     const leader = this.#leader()
     if (this.#pending.size > 0 || leader === undefined) return false
-    const { appliedIndex, lastIndex } = leader.group.driver.status()
+    const { appliedIndex, lastIndex } = leader.replica.driver.status()
     if (appliedIndex !== lastIndex) return false
-    if (!this.#nodes.every(({ core }) => core?.group.driver.status().appliedIndex === appliedIndex)) return false
+    if (!this.#nodes.every(({ core }) => core?.replica.driver.status().appliedIndex === appliedIndex)) return false
     return this.#ledger.queues.every((queue) => {
-      const stats = leader.group.machine.queueStats(queue)
+      const stats = leader.replica.machine.queueStats(queue)
       const isUnlimited = stats?.maxLength === undefined
       return stats !== undefined && isUnlimited && stats.ready + stats.unsettled + stats.delayed === 0
     })
@@ -344,8 +344,8 @@ class Run {
     const isUpgraded = this.#shared.isUpgraded()
     for (const { id, core } of this.#nodes) {
       if (core === undefined) continue
-      this.#oracle.compare(id, core.group.machine)
-      const { machine } = core.group
+      this.#oracle.compare(id, core.replica.machine)
+      const { machine } = core.replica
       for (const queue of this.#ledger.queues) this.#ledger.checkStats(queue, machine.queueStats(queue)!)
       if (isUpgraded) this.#ledger.checkDeadLetters(machine.deadLetters('meshmq.dead-letters'))
     }
@@ -353,8 +353,8 @@ class Run {
 
   #describe(): string {
     const nodes = this.#nodes.map(({ id, core }) => {
-      const status = core === undefined ? 'down' : JSON.stringify(core.group.driver.status())
-      const queues = this.#ledger.queues.map((queue) => JSON.stringify(core?.group.machine.queueStats(queue)))
+      const status = core === undefined ? 'down' : JSON.stringify(core.replica.driver.status())
+      const queues = this.#ledger.queues.map((queue) => JSON.stringify(core?.replica.machine.queueStats(queue)))
       return `${id} ${status}\n  ${queues.join('\n  ')}`
     })
     return `at ${Math.round(this.#scheduler.now())} ms, ${this.#pending.size} promises pending: ${this.#pending.describe()}\n${nodes.join('\n')}`

@@ -124,8 +124,8 @@ function streamer(history: History) {
 
 /** Damages the files of one node at a time, and only while all nodes have all pages. So the others can repair it. */
 function damageSegments(nodes: readonly SimulatedNode[], random: Random): boolean {
-  const isSound = ({ core, disk }: SimulatedNode) => core?.group.driver.status().doubt === 0 && !disk.isCorrupt
-  const isMember = (node: SimulatedNode) => node.isAmong(node.core!.group.driver.status().membership?.voters ?? [])
+  const isSound = ({ core, disk }: SimulatedNode) => core?.replica.driver.status().doubt === 0 && !disk.isCorrupt
+  const isMember = (node: SimulatedNode) => node.isAmong(node.core!.replica.driver.status().membership?.voters ?? [])
   if (nodes.length < 3 || !nodes.every((node) => isSound(node) && isMember(node) && node.release === 'present'))
     return false
   const { files } = random.pick(nodes).disk
@@ -145,7 +145,7 @@ async function checkAllNodes(history: History, context: CheckContext): Promise<v
     void node.stop()
     await run(READ_WITHIN_MS, () => !node.isUp)
     node.start()
-    await run(READ_WITHIN_MS, () => node.core?.group.ready === true)
+    await run(READ_WITHIN_MS, () => node.core?.replica.ready === true)
   }
   await run(1.1 * SCRUB_START_MS + 1_000)
   await conclude()
@@ -190,7 +190,7 @@ it('Every confirmed append is read once at its offset, and all nodes have the sa
       async check(context) {
         if (!history.isDeclared) return
         await checkAllNodes(history, context)
-        totals.segments += context.leader()!.group.machine.streamTotals.segments
+        totals.segments += context.leader()!.replica.machine.streamTotals.segments
       },
     }
     const result = await runSeed(seed, {}, streamer(history), extension)

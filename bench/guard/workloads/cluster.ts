@@ -50,7 +50,7 @@ class Cluster {
     const cores = await Promise.all(this.#ids.map((id) => this.#makeNode(id)))
     for (const core of cores) core.start()
     await Promise.all(cores.map(({ readiness }) => readiness.ready()))
-    const leader = cores.find(({ group }) => group.role.role === 'leader')!
+    const leader = cores.find(({ replica }) => replica.role.role === 'leader')!
     const other = cores.find((core) => core !== leader) ?? leader
     const connect = (core: NodeCore, name: string) =>
       connectTo(core, { servers: urlOf('n1'), name, logger: false }, this.#clock, this.#usage)

@@ -24,10 +24,10 @@ export function queueRows({ report, source }: Call): (queue: HostedQueue) => obj
   }
   return ({ vhost, name, summary }) => {
     if (summary.id === undefined) {
-      const stream = source.group.machine.streamBrief(summary.name)
+      const stream = source.replica.machine.streamBrief(summary.name)
       return stream && { name, vhost, node: leader, ...streamFields(stream), ...replicas }
     }
-    const figures = source.group.machine.queueFigures(summary.name)
+    const figures = source.replica.machine.queueFigures(summary.name)
     if (figures === undefined) return undefined
     const { amqp, exclusive } = figures as Pick<QueueSettings, 'amqp' | 'exclusive'>
     // The cluster deletes a queue that is not durable with its last consumer, which AMQP calls auto-delete.

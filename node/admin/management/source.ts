@@ -7,7 +7,7 @@ import type { AdminSource } from '../source.ts'
 
 export interface ManagementSource {
   /** The node's replica of the state. The API only reads it. */
-  readonly group: { readonly machine: Machine }
+  readonly replica: { readonly machine: Machine }
   /** The measured message rates: of the cluster over time, and of one queue by its id. */
   readonly rates: { readonly rows: readonly HistoryRow[]; ratesOf(queue: number): QueueRates | undefined }
   /** Decides which web pages may use the node. */

@@ -31,7 +31,7 @@ export class View {
 
   constructor(call: Call) {
     this.#call = call
-    this.#machine = call.source.group.machine
+    this.#machine = call.source.replica.machine
     this.#prefixes = this.#machine.prefixes
   }
 

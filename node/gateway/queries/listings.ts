@@ -78,7 +78,7 @@ export class Listings {
   /** Stats of the last minutes, oldest first: of the queue, or else of the cluster. Throws MeshError NotFound. */
   history(name = ''): unknown {
     if (name === '') return this.#rateHistory.rows
-    const queue = this.#options.group.machine.queueSummary(name)
+    const queue = this.#options.replica.machine.queueSummary(name)
     if (queue === undefined) throw new MeshError('NotFound', `there is no queue '${name}'`)
     return this.#rateHistory.rowsOf(queue)
   }
@@ -88,8 +88,8 @@ export class Listings {
     query: Query,
     isVisible: (queue: string) => boolean = () => true,
   ): Promise<{ total: number; queues: QueueRow[] }> {
-    const { clock, group } = this.#options
-    const { machine } = group
+    const { clock, replica } = this.#options
+    const { machine } = replica
     const keyOf = keyFor(this.#queueKeys, query.sort ?? 'name')
     const fits = searching(query.search)
     const { offset = 0 } = query
@@ -136,9 +136,9 @@ export class Listings {
     const oldest = queues.map((queue) => queue.oldest)
     const unknown = oldest.flatMap((message) => (message === undefined || message.wallMs ? [] : [message.index]))
     const times = await this.#times.of(unknown)
-    const { clock, group, wallNow } = this.#options
+    const { clock, replica, wallNow } = this.#options
     const nowMs = wallNow()
-    const { timeMs } = group.machine
+    const { timeMs } = replica.machine
     if (timeMs !== this.#seen.timeMs) this.#seen = { timeMs, atMs: clock.now() }
     // The machine's time advances only with entries, and an idle cluster has none.
     const idleMs = clock.now() - this.#seen.atMs
@@ -171,7 +171,7 @@ export class Listings {
   }
 
   async connections(query: Query): Promise<{ total: number; connections: ConnectionRow[] }> {
-    const { clock, group } = this.#options
+    const { clock, replica } = this.#options
     const sort = query.sort ?? 'client'
     const keyOf = keyFor(connectionKeys, sort)
     const fits = searching(query.search)
@@ -180,7 +180,7 @@ export class Listings {
       const [first, second] = [nameOf(a), nameOf(b)]
       return first === second ? a.session < b.session : first < second
     })
-    await inSlices(clock, attachedSessions(group.machine), (session) => {
+    await inSlices(clock, attachedSessions(replica.machine), (session) => {
       if (fits(session.name) || fits(session.attachment!.node)) selection.offer({ row: session, key: keyOf(session) })
     })
     const connections = selection.take().map(({ row }) => {

@@ -102,7 +102,7 @@ export class Queries implements QueryHandler {
   readonly jobs: JobWaits
   readonly #jobReads: JobReads
   readonly #source: MessageSource
-  readonly #group: Pick<Replica, 'machine' | 'barrier' | 'wallNow' | 'isAlone'>
+  readonly #replica: Pick<Replica, 'machine' | 'barrier' | 'wallNow' | 'isAlone'>
   readonly #bodies: BodyReader
   readonly #listings: Listings
   readonly #node: QueriesNode
@@ -117,14 +117,14 @@ export class Queries implements QueryHandler {
   readonly #readings = new WeakMap<ClientSession, Promise<unknown>>()
 
   constructor(
-    group: Pick<Replica, 'machine' | 'barrier' | 'wallNow' | 'isAlone'>,
+    replica: Pick<Replica, 'machine' | 'barrier' | 'wallNow' | 'isAlone'>,
     bodies: BodyReader,
     listings: Listings,
     node: QueriesNode,
     clock: Clock,
     access = new Access([]),
   ) {
-    this.#group = group
+    this.#replica = replica
     this.#bodies = bodies
     this.#listings = listings
     this.#node = node
@@ -132,12 +132,12 @@ export class Queries implements QueryHandler {
     this.#access = access
     this.#audit = new QueryAudit(access)
     this.#dryRuns = new DryRuns(clock)
-    const sources = { group, bodies, segments: () => node.segments.reader, clock }
+    const sources = { replica, bodies, segments: () => node.segments.reader, clock }
     this.streams = new StreamReads(sources)
     this.partitions = new PartitionReads(sources, this.streams)
     this.keyspace = new Keyspace(sources, this.streams)
-    this.#source = { machine: group.machine, bodies, partitions: this.partitions, clock }
-    this.#jobReads = new JobReads(group.machine, bodies)
+    this.#source = { machine: replica.machine, bodies, partitions: this.partitions, clock }
+    this.#jobReads = new JobReads(replica.machine, bodies)
     this.jobs = new JobWaits(this.#source, () => (node.report.status() as { missingBodies: number }).missingBodies > 0)
   }
 
@@ -164,13 +164,13 @@ export class Queries implements QueryHandler {
       this.#whenDue(query, (due, outcome) => {
         const reading =
           this.#reading(due, session, outcome) ??
-          userQuery(due, this.#group.machine, this.#access, session.socket.address)
+          userQuery(due, this.#replica.machine, this.#access, session.socket.address)
         if (reading !== undefined) this.#serialize(session, reading).then((value) => ready(() => value), fail)
         else ready(() => this.#valueOf(session, due))
       })
     if (query.consistent !== true) return answer()
     if (query.waitMs !== undefined) this.jobs.expect(query)
-    this.#group.barrier().then(answer, (failure) => fail(new MeshError('NoQuorum', String(failure))))
+    this.#replica.barrier().then(answer, (failure) => fail(new MeshError('NoQuorum', String(failure))))
   }
 
   /** Calls `done` at once, or when the wait of a long poll is over. That wait may advance the query's cursor. */
@@ -183,7 +183,7 @@ export class Queries implements QueryHandler {
 
   /** Throws if the user lacks the right. A query is checked again when it runs, since queues and rights may change. */
   #permissionsFor(session: ClientSession, query: Query): QueryPermissions {
-    const rights = new QueryPermissions(session, this.#group.machine)
+    const rights = new QueryPermissions(session, this.#replica.machine)
     rights.check(query)
     return rights
   }
@@ -208,11 +208,11 @@ export class Queries implements QueryHandler {
         return async () => {
           const filter = this.#filterFor(session, query)
           const most = Math.min(max, PEEK_MESSAGES_MAX)
-          const peeked = this.#group.machine.peek(name, most, filter)
+          const peeked = this.#replica.machine.peek(name, most, filter)
           if (peeked === undefined) throw noQueue(name)
           const taken = await readPeeked(this.#bodies, peeked)
           if (taken.length < peeked.indexes.length || taken.length === most) return taken
-          const unread = unreadOf(this.#group.machine, name, filter)
+          const unread = unreadOf(this.#replica.machine, name, filter)
           return unread ? [...taken, ...(await listUnread(this.#source, unread, taken, most)).messages] : taken
         }
       case 'list':
@@ -229,7 +229,7 @@ export class Queries implements QueryHandler {
       case 'inFlight':
         return async () => {
           this.#permissionsFor(session, query)
-          const holdings = this.#group.machine.inFlight(name, Math.min(max, HELD_MESSAGES_MAX))
+          const holdings = this.#replica.machine.inFlight(name, Math.min(max, HELD_MESSAGES_MAX))
           if (holdings === undefined) throw noQueue(name)
           return await readHeld(this.#bodies, holdings)
         }
@@ -269,12 +269,12 @@ export class Queries implements QueryHandler {
           const isVisible = session.may('observe') ? undefined : (copy: MessageCopy) => rights.seesCopy(copy)
           const seesQueue = (queue: string) => rights.seesQueue(queue)
           if (query.unread === true) return await findUnread(this.#source, query, seesQueue)
-          const found = await findMessage(this.#group.machine, this.#bodies, message, this.#clock, isVisible)
-          return withStreams(this.#group.machine, found, seesQueue)
+          const found = await findMessage(this.#replica.machine, this.#bodies, message, this.#clock, isVisible)
+          return withStreams(this.#replica.machine, found, seesQueue)
         }
       case 'dryRun':
         return async () => {
-          const result = await this.#dryRuns.answer(session, this.#group.machine, query)
+          const result = await this.#dryRuns.answer(session, this.#replica.machine, query)
           if (result.refused !== undefined) this.#audit.importRefused(session, result.refused.code)
           return result
         }
@@ -317,7 +317,7 @@ export class Queries implements QueryHandler {
   #valueOf(session: ClientSession, query: Query): unknown {
     const { what, name = '', max = 1, exchange, headers } = query
     const rights = this.#permissionsFor(session, query)
-    const { machine } = this.#group
+    const { machine } = this.#replica
     switch (what) {
       case 'queue': {
         const stats = machine.queueStats(name)
@@ -366,9 +366,9 @@ export class Queries implements QueryHandler {
       case 'consumerGroups':
         return listOf(consumerGroupRows(machine, rights, query), query)
       case 'schedules':
-        return listSchedules(machine, session, query, this.#group.wallNow())
+        return listSchedules(machine, session, query, this.#replica.wallNow())
       case 'nextRuns':
-        return nextRuns(query, this.#group.wallNow())
+        return nextRuns(query, this.#replica.wallNow())
       case 'history':
         return this.#listings.history(name)
       case 'cluster':

@@ -14,7 +14,7 @@ import { QueueHistories } from './queue-histories.ts'
 export interface RateHistoryOptions {
   readonly clock: Clock
   readonly wallNow: () => number
-  readonly group: Pick<Replica, 'machine' | 'registered'>
+  readonly replica: Pick<Replica, 'machine' | 'registered'>
   readonly traffic: Pick<Traffic, 'deadLettered'>
   /** Sockets of clients on this node. */
   readonly connections: () => number
@@ -54,7 +54,7 @@ export class RateHistory {
     const last = this.#last
     if (last === undefined || !this.#isIdle) return this.#rows
     // Some entries have no effect that would wake the sampler, for example when a delay ends.
-    if (last.appliedIndex !== this.#options.group.machine.appliedIndex) {
+    if (last.appliedIndex !== this.#options.replica.machine.appliedIndex) {
       this.wake()
       return this.#rows
     }
@@ -63,8 +63,8 @@ export class RateHistory {
 
   /** The same for one queue. */
   rowsOf(queue: QueueSummary): readonly HistoryRow[] {
-    const { clock, group, wallNow } = this.#options
-    if (this.#last?.appliedIndex !== group.machine.appliedIndex) this.wake()
+    const { clock, replica, wallNow } = this.#options
+    if (this.#last?.appliedIndex !== replica.machine.appliedIndex) this.wake()
     return this.#queues.rowsOf(queue, this.#isIdle, clock.now(), wallNow())
   }
 
@@ -98,12 +98,12 @@ export class RateHistory {
   }
 
   async #sample(): Promise<void> {
-    const { clock, group } = this.#options
+    const { clock, replica } = this.#options
     this.#sampleIn(SAMPLE_MS)
     // While the node catches up, replayed messages would distort the rates.
-    if (this.#isSampling || !group.registered) return
+    if (this.#isSampling || !replica.registered) return
     this.#isSampling = true
-    const { machine } = group
+    const { machine } = replica
     const last = this.#last
     const atMs = clock.now()
     const isSame = last !== undefined && last.appliedIndex === machine.appliedIndex

@@ -19,7 +19,7 @@ const SPARSE_FACTOR = 32
 const NO_BYTES = new Uint8Array(0)
 
 export interface StreamBodiesOptions {
-  readonly group: { readonly isAlone: boolean }
+  readonly replica: { readonly isAlone: boolean }
   readonly bodies: BodyReader
   readonly segments: () => SegmentReader
   readonly clock: Clock
@@ -91,7 +91,7 @@ export class StreamBodies {
   }
 
   #isLost(index: number): boolean {
-    return this.#options.group.isAlone || this.#options.bodies.isLost(index)
+    return this.#options.replica.isAlone || this.#options.bodies.isLost(index)
   }
 
   /** Undefined if this node does not hold the entry, and no peer has sent it in time. */
@@ -102,7 +102,7 @@ export class StreamBodies {
     this.#entries.set(index, reading)
     return new Promise((resolve) => {
       // The only member fetches nothing, so its answer is final however long its disk takes.
-      const cancel = this.#options.group.isAlone ? undefined : clock.setTimer(ENTRY_WAIT_MS, () => resolve(undefined))
+      const cancel = this.#options.replica.isAlone ? undefined : clock.setTimer(ENTRY_WAIT_MS, () => resolve(undefined))
       void reading.then(resolve).finally(cancel)
     })
   }

@@ -32,7 +32,7 @@ const WAIT_MS_MAX = 5_000
 type Reads = 'planRead' | 'stream' | 'findTime' | 'lastOffsetOf' | 'placeOf' | 'isSkipped' | 'storeOf'
 
 export interface StreamReadsOptions extends StreamBodiesOptions {
-  readonly group: { readonly machine: Pick<Machine, Reads>; readonly isAlone: boolean }
+  readonly replica: { readonly machine: Pick<Machine, Reads>; readonly isAlone: boolean }
 }
 
 export class StreamReads {
@@ -46,8 +46,8 @@ export class StreamReads {
     this.#bodies = new StreamBodies(options)
   }
 
-  get #machine(): StreamReadsOptions['group']['machine'] {
-    return this.#options.group.machine
+  get #machine(): StreamReadsOptions['replica']['machine'] {
+    return this.#options.replica.machine
   }
 
   /** Describes the stream, with the offsets at this time of the wall clock. */

@@ -9,7 +9,7 @@ import { Pins } from './pins.ts'
 import { SealedReads } from './sealed-ids.ts'
 
 export interface KeyspaceOptions extends StreamBodiesOptions {
-  readonly group: {
+  readonly replica: {
     readonly machine: Pick<Machine, 'keyspace' | 'watchQueues' | 'segments'>
     readonly isAlone: boolean
     readonly wallNow: () => number
@@ -18,7 +18,7 @@ export interface KeyspaceOptions extends StreamBodiesOptions {
 
 export class Keyspace {
   readonly pins = new Pins()
-  readonly #group: KeyspaceOptions['group']
+  readonly #replica: KeyspaceOptions['replica']
   readonly #streams: StreamReads
   readonly #bodies: StreamBodies
   readonly #sealed: SealedReads
@@ -26,21 +26,21 @@ export class Keyspace {
   readonly #watchers = new Map<string, () => void>()
 
   constructor(options: KeyspaceOptions, streams: StreamReads) {
-    this.#group = options.group
+    this.#replica = options.replica
     this.#streams = streams
     this.#bodies = new StreamBodies(options)
     this.#sealed = new SealedReads(
       options.segments,
-      ({ name }) => !options.group.machine.segments().some((each) => each.name === name),
+      ({ name }) => !options.replica.machine.segments().some((each) => each.name === name),
     )
   }
 
   get view(): KeyspaceView {
-    return this.#group.machine.keyspace
+    return this.#replica.machine.keyspace
   }
 
   read(session: number, transactions: readonly RedisTransaction[]): PipelineResult | undefined {
-    const result = this.view.read(session, transactions, this.#group.wallNow())
+    const result = this.view.read(session, transactions, this.#replica.wallNow())
     if (result !== undefined) this.pins.add(session, result)
     return result
   }
@@ -62,7 +62,7 @@ export class Keyspace {
   }
 
   watch(name: string, onChange: () => void): () => void {
-    const { machine } = this.#group
+    const { machine } = this.#replica
     if (this.#watchers.size === 0) machine.watchQueues((queue) => this.#watchers.get(queue)?.())
     this.#watchers.set(name, onChange)
     const unwatch = this.#streams.watch(name, onChange)

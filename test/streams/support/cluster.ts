@@ -74,7 +74,7 @@ export class Cluster {
   }
 
   get leader(): SimulatedNode {
-    return this.nodes.find(({ core }) => core?.group.role.established)!
+    return this.nodes.find(({ core }) => core?.replica.role.established)!
   }
 
   get followers(): SimulatedNode[] {
@@ -82,7 +82,7 @@ export class Cluster {
   }
 
   get segments(): readonly StreamSegment[] {
-    return this.leader.core!.group.machine.segments()
+    return this.leader.core!.replica.machine.segments()
   }
 
   /** The node is not started, and the others learn its address at their next start. */
@@ -129,11 +129,11 @@ export class Cluster {
   async restart(nodes: readonly SimulatedNode[] = this.nodes): Promise<void> {
     for (const node of nodes) node.start()
     await this.until(() => {
-      const { membership, lastIndex } = this.leader?.core?.group.driver.status() ?? {}
+      const { membership, lastIndex } = this.leader?.core?.replica.driver.status() ?? {}
       if (membership === undefined || membership.votersOutgoing.length > 0) return false
       return nodes.every((node) => {
-        const { appliedIndex, doubt } = node.core?.group.driver.status() ?? {}
-        return node.core?.group.ready && node.isAmong(membership.voters) && appliedIndex === lastIndex && doubt === 0
+        const { appliedIndex, doubt } = node.core?.replica.driver.status() ?? {}
+        return node.core?.replica.ready && node.isAmong(membership.voters) && appliedIndex === lastIndex && doubt === 0
       })
     })
   }
@@ -144,9 +144,9 @@ export class Cluster {
 
   /** Resolves when each running node has a durable checkpoint of its present state, and has dropped the log before it. */
   async checkpoint(nodes: readonly SimulatedNode[] = this.nodes): Promise<void> {
-    const { appliedIndex } = this.leader.core!.group.machine
+    const { appliedIndex } = this.leader.core!.replica.machine
     const cores = nodes.flatMap(({ core }): NodeCore[] => (core === undefined ? [] : [core]))
-    await this.until(() => cores.every(({ group }) => group.machine.appliedIndex >= appliedIndex))
+    await this.until(() => cores.every(({ replica }) => replica.machine.appliedIndex >= appliedIndex))
     await this.run(Promise.all(cores.map(({ checkpointing }) => checkpointing.checkpointer.reach(appliedIndex))))
     await this.pass(100)
   }

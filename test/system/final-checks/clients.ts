@@ -17,7 +17,7 @@ export const killsAllClients: FinalCheck = async (context) => {
   await run(detachedWithinMs, () => attached().length === 0)
   if (attached().length > 0) throw new Violation('a closed socket detaches its session', attached().join(' '))
   await handOver(context)
-  const left = () => sessions.filter((id) => leader()?.group.machine.session(id) !== undefined)
+  const left = () => sessions.filter((id) => leader()?.replica.machine.session(id) !== undefined)
   await run(
     forgottenWithinMs,
     () => leader() !== undefined && left().length === 0 && exclusiveQueues(context).length === 0,
@@ -33,14 +33,14 @@ const detachedWithinMs = 3_000
 
 /** The sessions that are attached to any node, according to the leader. */
 function attachedSessions({ leader, nodes }: CheckContext): number[] {
-  const { machine } = leader()?.group ?? {}
+  const { machine } = leader()?.replica ?? {}
   return nodes.flatMap(({ id }) => [...(machine?.sessionsOf(id) ?? [])].map(({ session }) => session))
 }
 
 /** The queues that no client has declared as durable. */
 function exclusiveQueues({ leader, shared }: CheckContext): readonly string[] {
   const durable = [...shared.ledger.queues, ...spareQueues, REDRIVEN, TICKS, 'meshmq.dead-letters']
-  return (leader()?.group.machine.queueNames() ?? []).filter((name) => !durable.includes(name))
+  return (leader()?.replica.machine.queueNames() ?? []).filter((name) => !durable.includes(name))
 }
 
 async function handOver({ leader, run }: CheckContext): Promise<void> {
@@ -106,14 +106,14 @@ export const forcesInstall: FinalCheck = async (context) => {
   await run(80)
   // Drops the frames that wait for the cut link. No new connection succeeds until the link is healed.
   for (const { id } of context.nodes) if (id !== follower.id) network.break(id, follower.id)
-  const known = follower.core?.group.driver.status().lastIndex ?? 0
+  const known = follower.core?.replica.driver.status().lastIndex ?? 0
   const stopBulk = workload.startPublisher('bulk', { everyMs: 15, bodyBytes: 1_000 })
-  await run(2_500, () => (leader()?.group.driver.status().firstIndex ?? 0) > known + 1)
+  await run(2_500, () => (leader()?.replica.driver.status().firstIndex ?? 0) > known + 1)
   stopBulk()
   trace.note('install', follower.id, known)
   heal()
-  const target = leader()?.group.driver.status().commitIndex ?? 0
-  await run(servedWithinMs, () => (follower.core?.group.driver.status().appliedIndex ?? 0) >= target)
+  const target = leader()?.replica.driver.status().commitIndex ?? 0
+  await run(servedWithinMs, () => (follower.core?.replica.driver.status().appliedIndex ?? 0) >= target)
   await run(answeredWithinMs, () => shared.pending.openOf('pinned') === 0)
   if (shared.pending.openOf('pinned') > 0) {
     throw new Violation(

@@ -36,5 +36,5 @@ async function expectNoElection(context: CheckContext, scenario: () => Promise<v
 }
 
 function terms({ nodes }: CheckContext): string {
-  return nodes.map(({ id, core }) => `${id} in term ${core?.group.driver.status().term}`).join(', ')
+  return nodes.map(({ id, core }) => `${id} in term ${core?.replica.driver.status().term}`).join(', ')
 }

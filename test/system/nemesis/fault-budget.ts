@@ -16,7 +16,7 @@ export class FaultBudget {
   }
 
   get #isBootstrapped(): boolean {
-    return this.#target.nodes.some(({ core }) => core?.group.driver.status().membership !== undefined)
+    return this.#target.nodes.some(({ core }) => core?.replica.driver.status().membership !== undefined)
   }
 
   /** Whether this node may lose synced data. Only a minority may, including down nodes, whose logs may be torn. */
@@ -38,7 +38,7 @@ export class FaultBudget {
 
   /** Whether the node is up, has a sound disk, is not in doubt, and is a voter under its current incarnation. */
   isHealthy(node: SimulatedNode): boolean {
-    const status = node.core?.group.driver.status()
+    const status = node.core?.replica.driver.status()
     const { isFailing, isCorrupt } = node.disk
     return status?.doubt === 0 && !isFailing && !isCorrupt && node.isAmong(this.#voters())
   }
@@ -48,7 +48,7 @@ export class FaultBudget {
    * voters may tolerate no fault at all.
    */
   #voters(): readonly Member[] {
-    const statuses = this.#target.nodes.flatMap(({ core }) => core?.group.driver.status() ?? [])
+    const statuses = this.#target.nodes.flatMap(({ core }) => core?.replica.driver.status() ?? [])
     if (statuses.some(({ membership }) => (membership?.votersOutgoing.length ?? 0) > 0)) return []
     let best: RaftStatus | undefined
     for (const status of statuses) if (status.appliedIndex >= (best?.appliedIndex ?? 0)) best = status

@@ -74,6 +74,6 @@ export class FaultTarget extends CommonFaultTarget<FaultKind, SimulatedNode, Con
 
   /** The leader that would serve an operator's request. */
   leader(): NodeCore | undefined {
-    return this.nodes.find((node) => node.core?.group.role.established === true && !node.isPaused)?.core
+    return this.nodes.find((node) => node.core?.replica.role.established === true && !node.isPaused)?.core
   }
 }

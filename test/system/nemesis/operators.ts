@@ -46,14 +46,14 @@ export class Operators {
   add(node: SimulatedNode): void {
     const { nodes, scheduler } = this.#target
     const leader = this.#target.leader()
-    const status = leader?.group.driver.status()
+    const status = leader?.replica.driver.status()
     const { voters, votersOutgoing } = status?.membership ?? { voters: [], votersOutgoing: [] }
     // A removal with an unknown outcome may still be uncommitted. And a leader that was replaced during a pause does
     // not know that yet, so all nodes must be in its term.
     const isCertain =
       status?.commitIndex === status?.lastIndex &&
       votersOutgoing.length === 0 &&
-      nodes.every(({ core }) => core?.group.driver.status().term === status?.term)
+      nodes.every(({ core }) => core?.replica.driver.status().term === status?.term)
     if (isCertain && node.isAmong(voters)) return
     const again = () => void scheduler.after(operatorPauseMs, () => this.add(node))
     if (leader === undefined) again()

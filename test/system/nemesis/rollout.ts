@@ -104,7 +104,7 @@ export class Rollout {
   /** Adds a new node. All others restart with its address. */
   #join(): void {
     const { nodes, random } = this.#target
-    const isBootstrapped = nodes.some(({ core }) => core?.group.driver.status().membership !== undefined)
+    const isBootstrapped = nodes.some(({ core }) => core?.replica.driver.status().membership !== undefined)
     if (!this.#target.isActive || !isBootstrapped) return
     this.#target.counts.joins++
     const node = this.#target.addNode()

@@ -38,7 +38,7 @@ export const streamReader: Role = (context) => async () => {
 export async function audit(history: History, cluster: CheckContext): Promise<void> {
   const { nodes, random, run, leader } = cluster
   await run(SETTLED_MS)
-  const { machine } = leader()!.group
+  const { machine } = leader()!.replica
   const existing = (names: Iterable<string>) => [...names].filter((name) => machine.kindOf(name) !== undefined)
   const unexpired = existing(history.expiring)
   if (unexpired.length > 0) throw new Violation('a key expires', unexpired.join(' '))
