@@ -160,7 +160,7 @@ export const areas: readonly Area[] = [
     layers: words(
       'codec errors.ts options.ts operation.ts identity.ts subscription-identity.ts batch.ts queues messages topics .',
     ),
-    packages: { node: ['node'], zod: ['node/adapters/sqs'], 'fast-xml-builder': ['node/adapters/sqs/codec/xml.ts'] },
+    packages: { node: ['node'], zod: ['node/adapters/sqs'] },
   },
   { ...adapterArea, folder: 'node/adapters/redis' },
   { name: 'adapter-list', folder: 'node/adapters/list.ts', may: ['adapter'] },

@@ -1,5 +1,4 @@
 /** Responses of the query protocol. No request has XML, so the adapter parses none. */
-import XmlBuilder from 'fast-xml-builder'
 import type { AwsError } from './errors.ts'
 import { type Fields, queryName, type Shape, structure, toBase64 } from './shapes.ts'
 
@@ -14,7 +13,17 @@ const namespaces = {
 /** The characters that XML cannot have, even escaped. SQS refuses them in messages. */
 export const FORBIDDEN_CHARACTERS = /[^\t\n\r\u0020-\ud7ff\ue000-\ufffd\u{10000}-\u{10ffff}]/u
 
-const builder = new XmlBuilder({ ignoreAttributes: false, suppressEmptyNode: true })
+const forbiddenCharacters = new RegExp(FORBIDDEN_CHARACTERS, 'gu')
+
+const entities: Readonly<Record<string, string>> = {
+  '&': '&amp;',
+  '<': '&lt;',
+  '>': '&gt;',
+  "'": '&apos;',
+  '"': '&quot;',
+  // An XML parser would turn a literal carriage return into a line feed.
+  '\r': '&#xD;',
+}
 
 /** `fields` is undefined for an operation without a result. */
 export function writeXml(
@@ -24,54 +33,62 @@ export function writeXml(
   fields: Fields | undefined,
   requestId: string,
 ): string {
-  return document(service, `${action}Response`, {
-    ...(fields && { [`${action}Result`]: elementOf(values, structure(fields)) }),
-    ResponseMetadata: { RequestId: requestId },
-  })
+  const result = fields === undefined ? '' : elementsOf(`${action}Result`, values, structure(fields))
+  const metadata = element('ResponseMetadata', textElement('RequestId', requestId))
+  return document(service, `${action}Response`, result + metadata)
 }
 
 export function xmlError(service: keyof typeof namespaces, error: AwsError, requestId: string): string {
-  if (error.type === 'UnknownOperationException') return document(service, error.type, { Message: error.message })
-  const Type = error.isSendersFault ? 'Sender' : 'Receiver'
-  const details = {
-    Type,
-    Code: error.codeIn(service),
-    Message: error.message,
-    ...(service === 'sqs' && { Detail: '' }),
-  }
-  return document(service, 'ErrorResponse', { Error: details, RequestId: requestId })
+  const message = textElement('Message', error.message)
+  if (error.type === 'UnknownOperationException') return document(service, error.type, message)
+  const details = [
+    textElement('Type', error.isSendersFault ? 'Sender' : 'Receiver'),
+    textElement('Code', error.codeIn(service)),
+    message,
+    service === 'sqs' ? element('Detail', '') : '',
+  ]
+  return document(service, 'ErrorResponse', element('Error', details.join('')) + textElement('RequestId', requestId))
 }
 
-function document(service: keyof typeof namespaces, root: string, content: object): string {
-  const xml: string = builder.build({ [root]: { '@_xmlns': namespaces[service], ...content } })
-  // A reader turns a literal carriage return into a line feed.
-  const readable = xml.replaceAll('\r', '&#xD;').replace(new RegExp(FORBIDDEN_CHARACTERS, 'gu'), '\ufffd')
-  return `<?xml version="1.0"?>${readable}`
+function document(service: keyof typeof namespaces, root: string, content: string): string {
+  return `<?xml version="1.0"?><${root} xmlns="${namespaces[service]}">${content}</${root}>`
 }
 
-function elementOf(value: unknown, shape: Shape): unknown {
+/** Returns one element called `name`. A flattened list or map has one such element for each of its items. */
+function elementsOf(name: string, value: unknown, shape: Shape): string {
   switch (shape.kind) {
     case 'bytes':
-      return toBase64(value as Uint8Array)
+      return element(name, toBase64(value as Uint8Array))
     case 'list': {
-      const items = (value as unknown[]).map((item) => elementOf(item, shape.item))
-      return shape.flattened === undefined ? { member: items } : items
+      const isFlattened = shape.flattened !== undefined
+      const items = (value as unknown[]).map((item) => elementsOf(isFlattened ? name : 'member', item, shape.item))
+      return isFlattened ? items.join('') : element(name, items.join(''))
     }
     case 'map': {
+      const isFlattened = shape.flattened !== undefined
       const entries = Array.from(value as Map<string, unknown>, ([key, item]) => {
-        return { [shape.key]: key, [shape.value]: elementOf(item, shape.item) }
+        const content = textElement(shape.key, key) + elementsOf(shape.value, item, shape.item)
+        return element(isFlattened ? name : 'entry', content)
       })
-      return shape.flattened === undefined ? { entry: entries } : entries
+      return isFlattened ? entries.join('') : element(name, entries.join(''))
     }
     case 'structure': {
-      const element: Record<string, unknown> = {}
-      for (const [name, member] of Object.entries(shape.fields)) {
-        const field = (value as Readonly<Record<string, unknown>>)[name]
-        if (field !== undefined) element[queryName(name, member)] = elementOf(field, member)
-      }
-      return element
+      const members = Object.entries(shape.fields).map(([field, member]) => {
+        const item = (value as Readonly<Record<string, unknown>>)[field]
+        return item === undefined ? '' : elementsOf(queryName(field, member), item, member)
+      })
+      return element(name, members.join(''))
     }
     default:
-      return String(value)
+      return textElement(name, String(value))
   }
+}
+
+function textElement(name: string, text: string): string {
+  const escaped = text.replace(/[&<>'"\r]/g, (character) => entities[character]!)
+  return element(name, escaped.replace(forbiddenCharacters, '\ufffd'))
+}
+
+function element(name: string, content: string): string {
+  return content === '' ? `<${name}/>` : `<${name}>${content}</${name}>`
 }
