@@ -1,5 +1,7 @@
 /** The operator's actions on a queue: send, pause, resume, move, purge and delete. */
+
 import type { QueueStats } from '../../client/browser.ts'
+import { unreadOf } from '../../wire/model/queue-stats.ts'
 import { counted } from '../format.ts'
 import { SendToQueue } from '../messages/publish.tsx'
 import { Action } from '../parts/action.tsx'
@@ -16,6 +18,9 @@ interface QueueActionsProps {
 
 export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
   const { queue: name, ready, delayed, unsettled, consumers } = stats
+  // The TTL of a group would start for unread messages that the move leaves behind.
+  const staying = stats.ttlMs === undefined ? 0 : unreadOf(stats)
+  const stayingNote = staying > 0 ? ` This leaves ${counted(staying, 'unread message')} in the stream.` : ''
   const may = useMay()
   const queue = useClient().queue(name)
   const resume = async () => {
@@ -30,7 +35,7 @@ export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
   }
   const move = async (values: FormData) => {
     const to = String(values.get('to'))
-    const moved = await queue.move({ to, unread: stats.group !== undefined })
+    const moved = await queue.move({ to, unread: unreadOf(stats) > staying })
     refresh()
     return `${counted(moved, 'message')} moved to ${to}.`
   }
@@ -60,7 +65,7 @@ export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
       {may('queues', name) && (
         <Action
           label="Move messages"
-          question={`Moves ${counted(ready, 'ready message')} of ${name} to the end of another queue.`}
+          question={`Moves ${counted(ready - staying, 'ready message')} of ${name} to the end of another queue.${stayingNote}`}
           fields={<TextField label="Queue to move to" name="to" isRequired />}
           run={move}
         />

@@ -198,7 +198,11 @@ export class Machine {
     if (state.rules.mergesDefaults && !previous.mergesDefaults) recordExistingDefaults(state)
     createDeadLetterQueue(state)
     if (!previous.sharesKeyNames) markSharedNames(state)
-    for (const queue of state.queues.values()) applyTtl(state, queue)
+    const changesKeyOrder = state.rules.takesIgnoreKeyOrder && !previous.takesIgnoreKeyOrder
+    for (const queue of state.queues.values()) {
+      applyTtl(state, queue)
+      if (changesKeyOrder) queue.predatesUnorderedReceives = queue.settings.perKey === undefined
+    }
   }
 
   /** Machine time, milliseconds; never falls. */

@@ -53,6 +53,7 @@ it('shows the dead letters in a stream with their records', async () => {
   const show = async (...flags: string[]) => (await mesh('dlq', 'show', '--queue', 'orders', ...flags)).stdout
   expect(await show()).toMatch(/^0:4 jobs late\n.*jobs.*broken\n$/)
   expect(await show('--reason', 'expired')).toBe('')
+  expect((await mesh('dlq', 'show', '--origin', 'jobs')).stdout).toBe(await show())
   await jobs.delete()
 })
 

@@ -15,7 +15,7 @@ import { expectStreamReferences } from './support/streams.ts'
 
 /** Logs are added in batches until they have reached everything. So a change of the machine needs no other seed. */
 const BATCH_LOGS = 10
-const BATCHES_MAX = 40
+const BATCHES_MAX = 80
 const OVERLOADS_PER_BATCH_MAX = 3
 /** The model knows which messages are left only after the entries at which it is compared, such as every eighth. */
 const REFERENCES_EVERY = 16
@@ -27,7 +27,9 @@ describe('random logs of all features together', () => {
   it('do on the machine what the model says, through upgrades and restarts, and reach every row of every table', () => {
     const coverage = new Coverage()
     let checkpoints: Restart[] = []
+    let isSearching = false
     const property = fc.property(logAndUpgrades, ({ log, upgrades }) => {
+      const missingBefore = coverage.missing.size
       const applied = applyToBoth(
         log,
         (machine, model, index) => {
@@ -37,6 +39,8 @@ describe('random logs of all features together', () => {
         upgrades,
       )
       coverage.seeLog(applied)
+      // Restarts take most of the time, so the search for the last cases skips them for logs that add nothing.
+      if (isSearching && coverage.missing.size === missingBefore && !coverage.lacksSectionPairs) return
       const restarts = applyWithRestarts(applied, randomOf(log))
       for (const each of restarts) coverage.seeCheckpoint(each)
       checkpoints.push(...restarts.filter(({ version }) => version >= 4))
@@ -60,6 +64,7 @@ describe('random logs of all features together', () => {
     }
     const { seed = Date.now() } = fc.readConfigureGlobal()
     for (let batch = 0; batch <= BATCHES_MAX && coverage.missing.size > 0; batch++) {
+      isSearching = batch > 0
       fc.assert(property, { numRuns: batch === 0 ? runs(200) : BATCH_LOGS, seed: seed + batch })
       produceSome()
       overloadSome()

@@ -166,6 +166,9 @@ describe.each(['the tail', 'segments'])('a group that reads from %s', (source) =
     await (await group.receive())[0]!.ack()
     await group.seek('first')
     await group.pause()
+    await group.declare({ ttlMs: 1_000 })
+    await expect(group.move({ to: 'other', unread: true })).rejects.toMatchObject({ code: 'Precondition' })
+    await group.declare({ ttlMs: null })
     const move = async (options: object) => {
       const moving = group.move({ to: 'other', unread: true, ...options })
       await mesh.advance(5_000)

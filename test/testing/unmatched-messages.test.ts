@@ -47,6 +47,13 @@ it('misses only the matching messages that the retention removes', async () => {
   expect(await group.lag()).toMatchObject({ messages: 0, missed: 3 })
 })
 
+it('does not miss unmatched messages that the retention removes in the entry that appends them', async () => {
+  await stream.setRetention({ count: 3 })
+  await group.declare({ match: 'paid' })
+  await Promise.all([stream.append('paid', 1), ...[1, 2, 3, 4, 5, 6, 7, 8].map((n) => stream.append('created', n))])
+  expect(await group.lag()).toMatchObject({ messages: 0, missed: 1 })
+})
+
 it('checks the tail at its creation and after a seek, and still gets these messages with a wider match', async () => {
   await Promise.all([append('created', 4), append('paid', 2)])
   await group.declare({ match: 'paid' })

@@ -122,10 +122,9 @@ async function listDeadLetters({ queue, json, ...options }: DlqOptions): Promise
 async function showDeadLetters(options: ShowOptions): Promise<void> {
   const messages: (StoredMessage | StreamMessage)[] = []
   await withClient(options, async (client) => {
-    if (options.queue !== undefined && (await isStream(client, options.queue))) {
-      messages.push(...(await readDeadLetters(client.stream(options.queue), options)))
-      return
-    }
+    const stream = await streamOf(client, options)
+    if (stream !== undefined) messages.push(...(await readDeadLetters(stream, options)))
+    if (stream !== undefined && options.queue !== undefined) return
     for (const [queue, filter] of await sourcesOf(client, options)) {
       const max = options.max - messages.length
       if (max > 0) messages.push(...(await client.queue(queue).peek({ max, ...filter })))
@@ -139,15 +138,17 @@ async function showDeadLetters(options: ShowOptions): Promise<void> {
   if (messages.length === 0 && !options.json) printNote('no such dead letters')
 }
 
-/** Any error counts as no, since the peek that follows reports it. */
-function isStream(client: Client, name: string): Promise<boolean> {
-  return client
-    .stream(name)
-    .stats()
-    .then(
-      () => true,
-      () => false,
-    )
+/** The stream that `--queue` names, or that gets the dead letters of `--origin`. The peek that follows reports any error. */
+async function streamOf(client: Client, { queue, origin }: DlqOptions & Filter): Promise<Stream | undefined> {
+  try {
+    const name = queue ?? (origin === undefined ? undefined : (await client.queue(origin).stats()).deadLetter)
+    if (typeof name !== 'string') return undefined
+    const stream = client.stream(name)
+    await stream.stats()
+    return stream
+  } catch {
+    return undefined
+  }
 }
 
 async function readDeadLetters(stream: Stream, options: ShowOptions): Promise<StreamMessage[]> {

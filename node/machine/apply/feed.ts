@@ -6,7 +6,7 @@
  * Messages that the retention has removed since the leader read them are left out: they already count as missed.
  */
 import { logHeader } from '../../../wire/frame.ts'
-import { partsAround, take } from '../delivery/groups.ts'
+import { missedBetween, partsAround, take } from '../delivery/groups.ts'
 import { forgetFailuresById } from '../delivery/results.ts'
 import { messagePosition } from '../entry/entry.ts'
 import { readFeedFrame } from '../entry/feed-frame.ts'
@@ -29,8 +29,7 @@ export function applyFeed(context: ApplyContext, bytes: Uint8Array, view: DataVi
   const removed = cursor.removed.take(partition, firstFed, next)
   const kept = Math.max(0, next - stream.partitions[partition]!.first)
   const gone = Math.max(missed, next - from - kept)
-  const gaps = stream.partitions[partition]!.gapsBetween(from, from + gone)
-  cursor.missed += gone - gaps - cursor.unmatched.count(partition, from, from + gone)
+  cursor.missed += missedBetween(group, partition, from, from + gone)
   cursor.moveTo(partition, next)
   cursor.fedMs = context.state.timeMs
   cursor.turn = (partition + 1) % stream.partitions.length

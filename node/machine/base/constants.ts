@@ -165,9 +165,12 @@ export const PARTITIONS_PER_WORK = 8
 /** The runs whose topics one entry may check for the backlogs of groups. It counts like the work of refills. */
 export const MATCHING_WORK_PER_ENTRY_MAX = 16_384
 
-/** A group records this many spans of unmatched messages at most, and no more than its share of the second limit. */
+/**
+ * A group records this many spans of unmatched messages at most, and adds none beyond an equal share of
+ * `UNMATCHED_SPANS_SHARED`. Older groups keep their larger shares, so 10,000 groups hold about 700,000 spans at most.
+ */
 export const UNMATCHED_SPANS_PER_GROUP_MAX = 4_096
-export const UNMATCHED_SPANS_MAX = 100_000
+export const UNMATCHED_SPANS_SHARED = 100_000
 
 /** The leader feeds a group that has ready messages until it holds this much. */
 export const FEED_AHEAD_MESSAGES = 20_000

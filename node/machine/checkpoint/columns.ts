@@ -221,6 +221,7 @@ export const storedQueues = stored<Queue>()(
     ttlSinceMs: since(5, real, Number.POSITIVE_INFINITY),
     unsizedBytes: since(5, real, 0),
     unsizedCount: since(5, integer, 0),
+    predatesUnorderedReceives: since(6, flag, false),
   },
   [
     'bindings',

@@ -135,7 +135,9 @@ function reportRule(state: State, session: Session, fields: Fields): ReportRule 
   const isListed = changes.includes(action) || removals.includes(action) || laterChanges.includes(action)
   if ((action === 'declareStream' || action === 'growStream') && state.rules.reportsAllProtocols) {
     const hasChanged = watchStream(state, fields.stream as string)
-    return (code) => (action === 'growStream' ? code !== undefined : code === 'Forbidden') || hasChanged()
+    const partitions = state.streams.get(fields.stream as string)?.partitions.length ?? Number.POSITIVE_INFINITY
+    const grows = action === 'growStream' || (typeof fields.partitions === 'number' && fields.partitions > partitions)
+    return (code) => (grows ? code !== undefined : code === 'Forbidden') || hasChanged()
   }
   const isDryRun = action === 'seekGroup' && fields.dryRun === true
   if (!isListed || isDryRun || isTemporary(state, session, queue)) return (code) => code === 'Forbidden'

@@ -20,7 +20,7 @@ import { pauseQueue, resumeQueue } from '../delivery/pause.ts'
 import { type Fields, isFields, type Value } from '../entry/msgpack-reader.ts'
 import { applySettings } from '../lifecycle/apply-settings.ts'
 import { endConsumer } from '../lifecycle/consumers.ts'
-import { countUse } from '../lifecycle/queue-expiry.ts'
+import { countUse, keepList } from '../lifecycle/queue-expiry.ts'
 import {
   bind,
   changeSettings,
@@ -32,7 +32,6 @@ import {
 } from '../lifecycle/queues.ts'
 import { unreadBy } from '../queries/groups.ts'
 import { countsOf } from '../queries/stats.ts'
-import { keepLists } from '../redis/rules/key-names.ts'
 import { dropDetached } from '../sqs/commands.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
@@ -263,7 +262,7 @@ function useRejection(state: State, queue: Queue, ifUnused: Value, ifEmpty: Valu
 
 /** An AMQP client that has checked a queue publishes to it without a further check, so a list must stay from now on. */
 export const countMessages = onQueue(({ state }, queue) => {
-  keepLists(state, [queue])
+  if (state.rules.keepsSharedLists) keepList(state, queue)
   countUse(state, queue)
   return { result: countsWithUnread(state, queue) }
 })

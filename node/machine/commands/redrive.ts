@@ -7,11 +7,21 @@ import { endRedrive, freeRedriveSlot } from '../delivery/redrive.ts'
 import type { Fields, Value } from '../entry/msgpack-reader.ts'
 import { keepList } from '../lifecycle/queue-expiry.ts'
 import { readyIn } from '../queries/groups.ts'
+import { keepListsForSender } from '../redis/rules/key-names.ts'
 import { onlyFromStream } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
-import { type Queue, Redrive, type Session } from '../state/state.ts'
+import { type Queue, Redrive, type Session, settingOf } from '../state/state.ts'
 import { redriveUser } from './permissions.ts'
-import { type CommandResult, invalid, isIn, limitExceeded, noSuchQueue, notYours, onQueue } from './result.ts'
+import {
+  type CommandResult,
+  invalid,
+  isIn,
+  limitExceeded,
+  noSuchQueue,
+  notYours,
+  onQueue,
+  precondition,
+} from './result.ts'
 
 /** The maximum `perSecond` of a redrive. */
 const PER_SECOND_MAX = 1_000_000
@@ -47,9 +57,13 @@ function begin(context: ApplyContext, queue: Queue, session: Session, fields: Fi
   if (to?.owner !== undefined && to.owner !== session) return notYours(to)
   if (to === queue) return { code: 'Precondition', message: `the messages are in the queue '${queue.name}' already` }
   if (to?.group !== undefined && origin !== to.name) return onlyFromStream(to.name)
+  const movesUnread = state.rules.movesUnreadMessages && fields.unread === true && queue.group !== undefined
+  if (movesUnread && settingOf(state, queue, 'ttlMs') !== undefined) {
+    const cause = `the ttlMs of the group '${queue.name}' would start for unread messages that cannot be moved at once`
+    return precondition(`${cause}: remove that setting for the move`)
+  }
   if (!freeRedriveSlot(state)) return limitExceeded(`${REDRIVES_MAX} redrives are under way already`)
   const { orderIndex: endIndex, orderNumber: endNumber } = context.nextOrderKey(0)
-  const movesUnread = state.rules.movesUnreadMessages && fields.unread === true && queue.group !== undefined
   if (movesUnread) state.walked += queue.group!.stream.partitions.length
   const most = movesUnread ? readyIn(queue) : Number.POSITIVE_INFINITY
   const begun = new Redrive({
@@ -69,6 +83,7 @@ function begin(context: ApplyContext, queue: Queue, session: Session, fields: Fi
     endNumber,
   })
   for (const each of [queue, begun.to]) keepList(state, each)
+  if (isMove) keepListsForSender(state, [to!])
   state.redrives.set(begun.id, begun)
   state.timers.set(begun.next, state.timeMs)
   return { result: { redrive: begun.id } }

@@ -7,7 +7,7 @@ import { destinedExchange } from '../../../wire/model/destination.ts'
 import { type MessageMetadata, roundedSize, withDestination, withSize } from '../backlog/message-metadata.ts'
 import type { MessageRun } from '../backlog/order-key.ts'
 import { messagePosition } from '../entry/entry.ts'
-import { keepLists } from '../redis/rules/key-names.ts'
+import { keepListsForSender } from '../redis/rules/key-names.ts'
 import { rememberedOf, type StoredDestination, storedDestinationOf } from '../routing/dead-letters.ts'
 import { isStored, type Recipients } from '../routing/streams.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -81,7 +81,7 @@ export function store(
   const { state } = context
   const { queues, streams } = recipients
   countPublished(state, queues, count, isStored(recipients))
-  keepLists(state, queues)
+  keepListsForSender(state, queues)
   const plain = publishedRun(context, published, first, count)
   const known: { [M in StoredDestination]?: readonly Part[] } = {}
   let plainBySize: readonly MessageRun[] | undefined
@@ -186,7 +186,7 @@ export function finishAppend(
 ): void {
   countSizes(context.state, queues, published, first, count)
   countPublished(context.state, queues, count)
-  keepLists(context.state, queues)
+  keepListsForSender(context.state, queues)
   for (const queue of queues) afterEnqueue(context, queue, count)
 }
 

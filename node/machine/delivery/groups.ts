@@ -130,9 +130,15 @@ export function moveCursor(state: State, group: StreamGroup, offsets: number[]):
 }
 
 /** The messages of the partition that were removed ahead of the cursor, and that `cursor.missed` does not count yet. */
-export function missedIn({ stream, cursor }: StreamGroup, number: number): number {
-  const [partition, offset] = [stream.partitions[number]!, cursor.offsetOf(number)]
-  return Math.max(0, partition.missedFrom(offset) - cursor.unmatched.count(number, offset, partition.first))
+export function missedIn(group: StreamGroup, number: number): number {
+  return missedBetween(group, number, group.cursor.offsetOf(number), group.stream.partitions[number]!.first)
+}
+
+/** Counts the offsets from `first` on and below `end`, without those that are known to have no message for the group. */
+export function missedBetween({ stream, cursor }: StreamGroup, number: number, first: number, end: number): number {
+  if (end <= first) return 0
+  const partition = stream.partitions[number]!
+  return end - first - partition.gapsBetween(first, end) - cursor.unmatched.count(number, first, end, partition.erased)
 }
 
 function isOpen({ deleted, isPaused }: Queue): boolean {

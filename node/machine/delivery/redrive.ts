@@ -105,9 +105,7 @@ export function continueRedrive(
 export function feedSizeForMoves(state: State, group: StreamGroup): number {
   for (const move of state.redrives.values()) {
     if (move.queue !== group.queue || !move.movesUnread || move.isDone || firstOf(state, move) !== undefined) continue
-    // The group's TTL counts from the feed, so a slow move gets only the messages of one second.
-    const wanted = Math.min(move.max - move.moved, move.perSecond || Number.POSITIVE_INFINITY)
-    return sealedPartitionOf(group) === undefined ? 0 : Math.min(wanted, roomIn(state, group))
+    return sealedPartitionOf(group) === undefined ? 0 : Math.min(move.max - move.moved, roomIn(state, group))
   }
   return 0
 }

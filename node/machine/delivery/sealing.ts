@@ -16,7 +16,7 @@ import { PAGE_BYTES, pagesFor, type StreamSegment, segmentName } from '../base/s
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { State, Stream } from '../state/state.ts'
 import type { Tail } from '../stream/tail.ts'
-import { recordUnmatchedBeforeSeal } from './unmatched.ts'
+import { recordUnmatchedInPartition } from './unmatched.ts'
 
 /** A tail is sealed when it has this share of a segment. */
 const TAIL_SHARE = 1 / 4
@@ -58,7 +58,7 @@ function sealOlderHalf(context: ApplyContext, stream: Stream, number: number): v
   const { state, index } = context
   const partition = stream.partitions[number]!
   const { tail } = partition
-  recordUnmatchedBeforeSeal(context, stream, number)
+  recordUnmatchedInPartition(context, stream, number)
   const withHalfOfBytes = partitionPoint(tail.runs, (runs) => 2 * tail.oldest(runs).recordBytes < tail.recordBytes)
   for (let left = Math.max(withHalfOfBytes, tail.runs >> 1); left > 0; ) {
     const fitting = (segment: StreamSegment) =>

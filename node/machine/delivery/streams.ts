@@ -18,6 +18,7 @@ import { type LoggedRun, MARKER, RUN_BYTES_MAX } from '../stream/tail.ts'
 import { compact, compactionKeyOf, expireCompacted, putCompacted } from './compaction.ts'
 import { markDirty } from './dispatch.ts'
 import { sealIfDue } from './sealing.ts'
+import { recordUnmatchedInPartition } from './unmatched.ts'
 
 export const tooManyDelayed: Rejection = {
   code: 'QueueFull',
@@ -125,7 +126,12 @@ export function appendRun(
   const stored = hasIds ? partition.withIds(run, options.id ?? partition.nextId(state.wallMs)) : run
   partition.append(stored, state.timeMs, state.wallMs, previous, options.timestampMs)
   if (key !== undefined) stream.keys!.set(key, partition.next - 1)
-  trimBySize(stream, partition)
+  const first = firstKeptBySize(stream, partition)
+  const { tail } = partition
+  const losesNewMessages =
+    stream.groups.size > 0 && first > tail.first && tail.run(tail.numberAt(first - 1)).timeMs === state.timeMs
+  if (losesNewMessages) recordUnmatchedInPartition(context, stream, number)
+  partition.trim(first)
   state.streamTotals.count(partition, 1)
   sealIfDue(context, stream, number)
   state.timers.setNoLater(stream.ageCheck, state.timeMs + Math.max(stream.retention.ageMs, AGE_CHECK_MS_MIN))
@@ -226,7 +232,7 @@ export function applyRetention(state: State, stream: Stream): number {
   let oldestMs = Number.POSITIVE_INFINITY
   for (const partition of stream.partitions) {
     state.streamTotals.count(partition, -1)
-    trimBySize(stream, partition)
+    partition.trim(firstKeptBySize(stream, partition))
     const sinceMs = partition.grace?.sinceMs ?? 0
     if (state.timeMs - ageMs >= sinceMs) partition.trim(partition.offsetAfter(state.timeMs - ageMs))
     state.streamTotals.count(partition, 1)
@@ -239,9 +245,8 @@ export function applyRetention(state: State, stream: Stream): number {
   return stream.partitions.length + stream.groups.size
 }
 
-function trimBySize({ retention: { count, bytes } }: Stream, partition: Partition): void {
-  const graceEnd = partition.grace?.end ?? 0
-  if (partition.next - count >= graceEnd) partition.trim(partition.next - count)
-  const first = partition.bytes >= bytes ? partition.offsetKeeping(bytes) : -1
-  if (first >= graceEnd) partition.trim(first)
+/** The lowest offset that the limits of count and bytes keep. */
+function firstKeptBySize({ retention: { count, bytes } }: Stream, partition: Partition): number {
+  const first = Math.max(partition.next - count, partition.bytes >= bytes ? partition.offsetKeeping(bytes) : 0)
+  return first >= (partition.grace?.end ?? 0) ? first : 0
 }

@@ -1,9 +1,9 @@
 /**
  * Records which unread messages of a group its `match` excludes, so that a group without consumers does not count them
  * as backlog. The machine knows topics only while their messages are in the tail, so it checks them at the end of each
- * entry and before a seal. The cursor does not move: a later change of `match` may still select these messages.
+ * entry and before they leave the tail. The cursor does not move: a later change of `match` may still select these messages.
  */
-import { PARTITIONS_PER_WORK, UNMATCHED_SPANS_MAX, UNMATCHED_SPANS_PER_GROUP_MAX } from '../base/constants.ts'
+import { PARTITIONS_PER_WORK, UNMATCHED_SPANS_PER_GROUP_MAX, UNMATCHED_SPANS_SHARED } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Stream, StreamGroup } from '../state/state.ts'
 import { matchesAny } from '../stream/cursor.ts'
@@ -17,7 +17,8 @@ export function recordUnmatched(context: ApplyContext, group: StreamGroup): void
   for (let number = 0; number < length; number++) checkTail(context, group, number)
 }
 
-export function recordUnmatchedBeforeSeal(context: ApplyContext, stream: Stream, number: number): void {
+/** Call it before messages of this entry leave the tail of the partition, by a seal or by the retention. */
+export function recordUnmatchedInPartition(context: ApplyContext, stream: Stream, number: number): void {
   for (const group of stream.groups) {
     if (context.matching <= 0) return
     context.matching--
@@ -35,7 +36,7 @@ function checkTail(context: ApplyContext, { stream, cursor }: StreamGroup, numbe
   const { unmatched, removed, match } = cursor
   let offset = Math.max(first, tail.first, cursor.offsetOf(number), unmatched.checkedEnd(number))
   if (offset >= stable) return
-  const spansMax = Math.min(UNMATCHED_SPANS_PER_GROUP_MAX, UNMATCHED_SPANS_MAX / context.state.groups.size)
+  const spansMax = Math.min(UNMATCHED_SPANS_PER_GROUP_MAX, UNMATCHED_SPANS_SHARED / context.state.groups.size)
   let last = { topic: undefined as string | undefined, isMatch: false }
   for (let row = tail.numberAt(offset); offset < stable && context.matching > 0 && unmatched.spans < spansMax; row++) {
     const run = tail.run(row)

@@ -18,9 +18,8 @@ export function readyIn({ backlog, group }: Queue): number {
 function unreadByPartition({ stream, cursor }: StreamGroup, offsets: readonly number[] = cursor.offsets): number[] {
   return stream.partitions.map((partition, number) => {
     const offset = Math.max(partition.first, offsets[number] ?? 0)
-    const recorded = offsets === cursor.offsets ? cursor.unmatched.count(number, offset) : 0
-    // Deleted messages may be among the unmatched ones, and must not be subtracted twice.
-    const unmatched = recorded === 0 ? 0 : Math.max(0, recorded - (partition.deleted?.countFrom(offset) ?? 0))
+    const unmatched =
+      offsets === cursor.offsets ? cursor.unmatched.count(number, offset, partition.next, partition.deleted) : 0
     return Math.max(0, partition.countFrom(offset) - cursor.removed.countFrom(number, offset) - unmatched)
   })
 }

@@ -341,6 +341,8 @@ export class Queue {
   defaults: ProtocolDefaults | undefined
   /** How many queues name this one as their `deadLetter`. */
   deadLetterOf = 0
+  /** True if the queue had no `perKey` at the upgrade to machine version 6. SQS's receives keep the order of its keys then. */
+  predatesUnorderedReceives = false
   /** The number of its consumers that share it with no other. */
   exclusiveConsumers = 0
   readonly bindings = new Set<string>()

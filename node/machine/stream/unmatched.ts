@@ -2,7 +2,7 @@
  * The offsets ahead of a group's cursor whose messages its `match` excludes. They are no part of its backlog. Offsets
  * that are not recorded here count as unread until the cursor passes them.
  */
-import { OffsetSet, spanAround } from './spans.ts'
+import { OffsetSet, spanAfter, spanAround } from './spans.ts'
 
 interface UnmatchedPartition {
   readonly offsets: OffsetSet
@@ -35,10 +35,18 @@ export class UnmatchedOffsets {
     this.#spans += known.offsets.spans.length
   }
 
-  /** Counts the unmatched offsets from `first` on and below `end`. */
-  count(partition: number, first: number, end = Number.POSITIVE_INFINITY): number {
+  /** Counts the unmatched offsets from `first` on and below `end`, without those that are in `except` too. */
+  count(partition: number, first: number, end: number, except?: OffsetSet): number {
     const offsets = this.partitions.get(partition)?.offsets
-    return offsets === undefined || end <= first ? 0 : offsets.countBelow(end) - offsets.countBelow(first)
+    if (offsets === undefined || end <= first) return 0
+    let count = offsets.countBelow(end) - offsets.countBelow(first)
+    if (except === undefined) return count
+    const { spans } = offsets
+    for (let i = spanAfter(spans, first); i < spans.length && spans[i]![0] < end; i++) {
+      const [from, to] = spans[i]!
+      count -= except.countBelow(Math.min(to, end)) - except.countBelow(Math.max(from, first))
+    }
+    return count
   }
 
   /** Returns the first offset at or after `offset` that may match. */

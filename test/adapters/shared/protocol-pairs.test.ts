@@ -422,3 +422,18 @@ it('Kafka, find and the groups of a stream see the records of its dead letters',
     'meshmq-dead-letter-error': 'broken',
   })
 })
+
+it('A group counts a message once that its match excludes and that XDEL has deleted', async () => {
+  const name = await started((each) => sdk.stream(each).declare({ retention: 'forever' }))
+  const [stream, group] = [sdk.stream(name), sdk.stream(name).group('g')]
+  await group.declare({ match: 'paid' })
+  await stream.append('paid', 0)
+  const ids = (await Promise.all([xadd(name), xadd(name), xadd(name)])) as string[]
+  await stream.append('paid', 1)
+  await redis.xdel(name, ids[0]!, ids[1]!)
+  expect(await group.lag()).toMatchObject({ messages: 2, missed: 0 })
+  await redis.xtrim(name, 'MAXLEN', 1)
+  expect(await group.lag()).toMatchObject({ messages: 1, missed: 1 })
+  expect(await group.receive()).toHaveLength(1)
+  expect(await group.lag()).toMatchObject({ messages: 0, missed: 1 })
+})

@@ -275,6 +275,7 @@ function redrive(
   }
   if (to?.owner !== undefined && to.owner !== session) return foreign(to.name)
   if (to === queue || (to?.group !== undefined && origin !== name)) return { code: 'Precondition', message: ANY_TEXT }
+  if (movesUnread && model.settingOf(queue, 'ttlMs') !== undefined) return { code: 'Precondition', message: ANY_TEXT }
   // Messages that are in flight now may be ready when the redrive reaches them.
   const letters = model.messages.filter(({ queue: of, isDead, deaths: [latest] }) => {
     if (of !== queue) return false

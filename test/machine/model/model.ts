@@ -99,6 +99,7 @@ export class Model extends ModelState {
       Object.assign(create(this, DEAD_LETTERS), { id: 1, settings: { ttlMs: 14 * 24 * 60 * 60 * 1000 } })
     }
     for (const queue of this.machineVersion < 6 && version >= 6 ? this.queues : []) {
+      queue.keepsKeyOrder = queue.settings.perKey === undefined
       if (queue.settings.amqp) noteDefaults(queue, { protocol: 'amqp', names: ['deadLetter', 'maxPriority'] })
     }
     const isRaisedTo5 = this.machineVersion < 5 && version >= 5

@@ -88,7 +88,7 @@ export function laterOfKey(model: ModelState, message: ModelMessage): ModelMessa
 
 /** Whether takes without `batchesKeys` are not held back by the keys of this queue. */
 export function hasUnorderedTakes(model: ModelState, queue: ModelQueue): boolean {
-  const { concurrency, rate } = model.settingOf(queue, 'perKey') ?? { concurrency: 1000 }
+  const { concurrency, rate } = model.settingOf(queue, 'perKey') ?? { concurrency: queue.keepsKeyOrder ? 1 : 1000 }
   const isChosen = concurrency !== 1000 || rate !== undefined || model.settingOf(queue, 'singleActive') === true
   return model.machineVersion >= 6 && !isChosen
 }

@@ -156,6 +156,8 @@ interface ModelOrigin {
 }
 
 export interface ModelQueue {
+  /** It had no `perKey` at the upgrade to version 6, so SQS's receives get its keys in order as before. */
+  keepsKeyOrder?: boolean
   origin?: ModelOrigin | undefined
   readonly id: number
   readonly name: string

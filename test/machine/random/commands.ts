@@ -210,7 +210,7 @@ const weights = {
   syncConsumerGroup: 1.5,
   commitOffsets: 2,
   removeUser: 0.5,
-  removeVirtualHost: 0.5,
+  removeVirtualHost: 1,
   closeSession: 0.7,
 }
 

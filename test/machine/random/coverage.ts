@@ -232,6 +232,10 @@ export class Coverage {
     this.#see(pairsOf([...sections]))
   }
 
+  get lacksSectionPairs(): boolean {
+    return [...this.missing].some((text) => text.startsWith('a checkpoint with'))
+  }
+
   /** How many pairs of sections the checkpoint would add if it had the section `further` too. */
   gainWith({ sections }: Restart, further: Section): number {
     return [...sections].filter((section) => this.missing.has(pairText(section, further))).length

@@ -90,6 +90,14 @@ describe('The TTL of a list or a stream', () => {
     expect(ready(name)).toEqual([1])
   })
 
+  it('ends when another protocol adds a message to the list', () => {
+    const { world, run, send, ready } = keyspace()
+    run(push, expire(100))
+    send(name, {})
+    world.advance(100)
+    expect(ready(name)).toEqual([2])
+  })
+
   it('does not delete a stream that its user could not delete any more', () => {
     const { world, client, runAs, openUser, exists } = keyspace()
     expect(runAs(openUser(), append, expire(100))).toMatchObject([{}, { count: 1 }])

@@ -133,6 +133,13 @@ describe('a busy key', () => {
     expect(numbersOf(take())).toEqual(expected)
   })
 
+  it('still holds back the receives of a queue from before the upgrade', () => {
+    const { world, send, take } = takeScene({}, undefined, 5)
+    world.raise(6)
+    send('q', ...keyed('aaa'))
+    expect(numbersOf(take())).toEqual([0])
+  })
+
   it('gives its next message to a waiting take, and not to a consumer that has waited for longer', () => {
     const { client, send } = takeScene()
     client.consume('q')

@@ -1,6 +1,6 @@
 /**
  * Adds to the state of a random log a stream with a registered reader and a waiting dead letter, and one that has
- * outgrown its retention and has a group with unmatched messages.
+ * outgrown its retention and has a group with unmatched messages. It also adds a scheduled message, which few logs leave.
  */
 import { Section } from '../../../node/machine/checkpoint/format.ts'
 import { generateId } from '../../../node/machine/entry/entry.ts'
@@ -27,7 +27,7 @@ const commands: ControlCommand[] = [
     stream: 'outgrown',
     retention: {},
     bind: ['outgrown'],
-    defaults: { protocol: 'redis', names: ['count'] },
+    defaults: { protocol: 'redis', names: ['ageMs', 'count'] },
   },
   { type: 'declareGroup', stream: 'outgrown', queue: 'outgrown.g', match: ['other'] },
 ]
@@ -45,14 +45,23 @@ export function withSharing(checkpoint: Restart): Restart {
       kind: 'control',
       ...stamp,
       sequence: commands.length + 4,
-      command: { type: 'declareStream', stream: 'outgrown', retention: { count: 1 } },
+      command: { type: 'declareStream', stream: 'outgrown', retention: { ageMs: 1, count: 1 } },
+    },
+    { kind: 'control', ...stamp, sequence: commands.length + 5, command: { type: 'declareQueue', queue: 'later' } },
+    {
+      kind: 'publish',
+      ...stamp,
+      sequence: commands.length + 6,
+      topics: ['#later'],
+      attributes: [{ deliverAtMs: machine.wallMs + 86_400_000 }],
     },
   ]
   machine.apply(
     index,
     1,
     entryOf(
-      machine.timeMs,
+      // The times of real nodes are fractions.
+      machine.timeMs + 0.5,
       frames.map((frame) => encodeFrame(frame)),
     ),
   )

@@ -54,7 +54,7 @@ export function compareGroups(machine: Machine, model: ModelState): void {
     const { queue, stream, match, revision } = group
     const offsets = nextOffsetsOf(group)
     const stats = machine.queueStats(queue.name)!.group!
-    const missed = group.hasFiltered ? Math.min(stats.missed, missedOf(group)) : missedOf(group)
+    const missed = group.hasFiltered ? Math.max(0, Math.min(stats.missed, missedOf(group))) : missedOf(group)
     expectFields(stats, { stream: stream.name, match, offsets, lag: lagOf(model, group), missed })
     expectEqual(machine.cursorOf(queue.id, 0), { revision, offset: group.offsets[0] ?? 0 })
     const hasMore = stream.partitions.some(

@@ -43,9 +43,16 @@ export function makePermanent(state: State, queue: Queue): void {
   if (settingOf(state, queue, 'expiresMs') === undefined) state.timers.stop(queue.idleExpiry)
 }
 
-/** For the queues of a publisher. A publish does not create its queue, as a push does, so it would be lost without the list. */
-export function keepLists(state: State, queues: readonly Queue[]): void {
-  if (state.rules.keepsSharedLists) for (const queue of queues) if (queue.isTransient) makePermanent(state, queue)
+/**
+ * Call it for the queues that get messages from another protocol than Redis. Such a sender does not create a missing
+ * queue as a push does, and has not chosen the TTL of a list. So the lists among the queues become permanent.
+ */
+export function keepListsForSender(state: State, queues: readonly Queue[]): void {
+  if (!state.rules.keepsSharedLists) return
+  for (const queue of queues) {
+    if (queue.isTransient) makePermanent(state, queue)
+    if (queue.asKey !== undefined) clearKeyTtl(state, queue)
+  }
 }
 
 /** Call it when the queue or stream is new, or a value of its name is. */

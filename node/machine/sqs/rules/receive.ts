@@ -58,12 +58,14 @@ export function indexedIds({ queue, prefetch }: Consumer, run: MessageRun): stri
 
 /**
  * Whether the queue's takes without `batchesKeys` get the messages of a key in any order, and many at a time, as in a
- * standard queue of SQS. They do unless a setting asks for an order or a limit.
+ * standard queue of SQS. They do unless a setting asks for an order or a limit, or the queue kept that order before the
+ * upgrade.
  */
-export function hasUnorderedTakes({ rules }: State, { policy }: Queue): boolean {
+export function hasUnorderedTakes({ rules }: State, { policy, predatesUnorderedReceives }: Queue): boolean {
   if (!rules.takesIgnoreKeyOrder || policy?.singleActive === true) return false
   const perKey = policy?.perKey
-  return perKey === undefined || (perKey.concurrency === UNORDERED_CONCURRENCY && perKey.rate === undefined)
+  if (perKey === undefined) return !predatesUnorderedReceives
+  return perKey.concurrency === UNORDERED_CONCURRENCY && perKey.rate === undefined
 }
 
 /** Whether messages that have failed go to the back of their queue. Those that a key orders or limits never do. */
