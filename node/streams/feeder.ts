@@ -1,9 +1,11 @@
 /**
- * Feeds the groups whose cursors are in segments, while this node leads: reads their next messages, and proposes them in
- * feed frames (node/machine/apply/feed.ts). What to propose follows from the replicated state alone, so a new leader goes
- * on where the old one stopped. It copies the dead letters that wait for streams in the same way.
+ * Backfills the stream groups whose cursors point into segment files. Only the leader does this: it reads a group's
+ * next messages from disk, and proposes them as feed frames (node/machine/apply/feed.ts). What to propose follows from
+ * the replicated state alone, so a new leader continues where the old leader stopped. Dead letters that wait to be
+ * appended to a stream are copied in the same way.
  *
- * One feed is under way at a time, and the groups take turns. So feeds leave most of the log to the clients.
+ * One backfill is in flight at a time, and the groups take turns. So backfills leave most of the log's throughput to
+ * the clients.
  */
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
@@ -21,21 +23,21 @@ import {
 import type { GroupFeeder } from '../replica/ports.ts'
 import type { SegmentRead, SegmentReader } from './segment-reader.ts'
 
-/** The limits of one feed. A larger message is alone in its feed. */
+/** The limits of one backfill. A larger message gets a backfill of its own. */
 const FEED_BYTES_MAX = 512 * 1024
 const FEED_MESSAGES_MAX = 4_096
-/** Each dead letter is a frame of its own. */
+/** The most dead letters that are copied at once. Each needs a frame of its own. */
 const FEED_DEAD_LETTERS_MAX = 512
-/** A feed that has not taken effect after this time is made again, milliseconds. */
+/** A backfill that has not taken effect after this many milliseconds is proposed again. */
 const RETRY_MS = 1_000
-/** The groups that are checked in one event-loop turn. Each check may scan all partitions of a stream. */
+/** How many groups are checked in one event-loop turn. Each check may scan all partitions of a stream. */
 const GROUPS_PER_TURN = 64
 
 export interface FeederOptions {
   readonly clock: Clock
   readonly group: number
   readonly machine: Pick<Machine, 'groupIds' | 'planFeed' | 'cursorOf' | 'streamDeadLetters' | 'planCopies'>
-  /** Makes a frame for each of the plan's first dead letters. */
+  /** Builds one frame for each dead letter of the plan, in order, until the frames reach `bytesMax`. */
   readonly copies: { framesOf(group: number, plan: CopyPlan, bytesMax: number): Promise<Uint8Array[]> }
   readonly reader: Pick<SegmentReader, 'read'>
   readonly space: { isShortFor(bytes: number): boolean }
@@ -45,12 +47,14 @@ export interface FeederOptions {
 
 export class Feeder implements GroupFeeder {
   readonly #options: FeederOptions
-  /** The ids of the groups and streams that may need a feed, in turn. */
+  /**
+   * The ids of the stream groups that may need a backfill and of the streams with waiting dead letters, in FIFO order.
+   */
   readonly #due = new Set<number>()
   #isLeading = false
   #isRunning = false
   #checked = 0
-  /** Ends the wait for the feed that is under way, if it has taken effect or cannot any more. */
+  /** Ends the wait for the backfill in flight if that backfill has taken effect or has become obsolete. */
   #checkFeed: (() => void) | undefined
 
   constructor(options: FeederOptions) {
@@ -101,7 +105,7 @@ export class Feeder implements GroupFeeder {
   async #feed(plan: FeedPlan): Promise<void> {
     const { group, machine, reader } = this.#options
     const read = await reader.read(plan.segment, plan.offset, FEED_BYTES_MAX, FEED_MESSAGES_MAX).catch((error) => {
-      // A page is missing. The next check tries again.
+      // A page of the segment is missing. The next call of `check` tries again.
       if (!(error instanceof MeshError)) throw error
     })
     if (read === undefined || !this.#isLeading) return
@@ -125,7 +129,10 @@ export class Feeder implements GroupFeeder {
     })
   }
 
-  /** Resolves when the frames have taken effect or cannot any more, which `isOver` tells, or after `RETRY_MS`. */
+  /**
+   * Proposes the frames. Resolves when `isOver` reports that they have taken effect or are obsolete, or after
+   * `RETRY_MS`.
+   */
   async #propose(frames: readonly Uint8Array[], isOver: () => boolean): Promise<void> {
     const { clock, propose, space } = this.#options
     // The disks may have filled up during the read, and one message may be far larger than FEED_BYTES_MAX.
@@ -145,7 +152,9 @@ export class Feeder implements GroupFeeder {
   }
 }
 
-/** Returns a frame for each run that the group takes, and the offset after the last frame. */
+/**
+ * Returns feed frames for the messages that the stream group receives, and the cursor's offset after the last frame.
+ */
 function framesOf(group: number, plan: FeedPlan, read: SegmentRead): { frames: Uint8Array[]; next: number } {
   const { queue, revision, partition, match, end, skipped } = plan
   const frames: Uint8Array[] = []
@@ -160,8 +169,8 @@ function framesOf(group: number, plan: FeedPlan, read: SegmentRead): { frames: U
     while (room > 0 && next < Math.min(end, offset + count)) {
       const before = next - offset
       const alike = Math.min(offset + count, end, spanAround(skipped, next)[1]) - next
-      const isTaken = !run.isMarker && !isInSpans(skipped, next) && matchesAny(match, envelope.topic)
-      const messages = isTaken ? run.messages!.slice(before, before + Math.min(room, alike)) : undefined
+      const isWanted = !run.isMarker && !isInSpans(skipped, next) && matchesAny(match, envelope.topic)
+      const messages = isWanted ? run.messages!.slice(before, before + Math.min(room, alike)) : undefined
       next += messages?.length ?? alike
       if (messages === undefined) continue
       room -= messages.length

@@ -1,14 +1,17 @@
-/** Counts the messages of a segment that the only member had lost when it sealed them. Their pages are intact. */
+/**
+ * Counts the messages of a segment whose records have the flag "lost". A single-node cluster writes such a record if
+ * the messages were already damaged in its log at the time of the seal. The pages of these records are intact.
+ */
 import { joinParts } from '../../wire/collections/byte-parts.ts'
 import { pageBytes, readPage } from './page.ts'
 import { RECORD_PREFIX_BYTES, readPrefix } from './record.ts'
 
 export class LostMessages {
   count = 0
-  /** The beginning of a record that continues in the page with this number. */
+  /** The first bytes of a record whose prefix crosses a page boundary, and the number of the page that continues it. */
   #begun: { readonly page: number; readonly bytes: Uint8Array } | undefined
 
-  /** Call it for the pages of one segment, in their order. */
+  /** Scans consecutive pages, beginning with page number `first`. Pass the pages of one segment in ascending order. */
   add(first: number, bytes: Uint8Array, isIntact: readonly boolean[]): void {
     for (const [i, isReadable] of isIntact.entries()) if (isReadable) this.#addPage(first + i, pageBytes(bytes, i))
   }

@@ -1,11 +1,12 @@
 /**
- * The pages of segments on this node. Every read checks them. A page that is damaged or missing is fetched from another
- * member, and written in its place.
+ * Reads and writes the pages of this node's segment files. Every read verifies the checksums. A page that is damaged or
+ * missing is fetched from another member and written back to the file.
  *
- * A page is *lost* if every other member has answered that it lacks it too. Nothing stores this verdict, and nothing is
- * overwritten for it. So if an operator puts a copy of the file back on any node, all of them get the page again.
+ * A page is *lost* if every other member has answered that it does not have the page either. This verdict is not
+ * stored, and a lost page is not overwritten. So if an operator restores a copy of the file on any node, all nodes get
+ * the page back.
  *
- * A full disk is not fatal here. A write that lacks space is refused, and its caller repeats it later.
+ * A full disk is not fatal here. A write without enough space is refused, and the caller retries it later.
  */
 
 import type { Clock } from '../../raft/index.ts'
@@ -18,7 +19,7 @@ import { Semaphore } from '../storage/log/semaphore.ts'
 import type { StreamFiles } from '../storage/stream-files.ts'
 import { checkPages, type PageRange, pageBytes, rangesOf } from './page.ts'
 
-/** Queries in flight. A peer drops further ones. */
+/** The most page queries in flight at once. A peer would drop further queries. */
 export const PULLS_MAX = 3
 /** A member that leaves a query unanswered this many times is skipped. */
 const TRIES_MAX = 2
@@ -39,11 +40,11 @@ export interface PageStoreOptions {
     signal: AbortSignal,
     triesMax: number,
   ) => Promise<FetchAnswer | undefined>
-  /** Whether the log has messages for this file's pages below `end` that the sealer could not write. */
+  /** Whether the sealer failed to write some of the file's pages below `end`, although the log has their messages. */
   readonly isHeldBack: (name: string, end: number) => boolean
-  /** Whether a file may grow by `bytes`. `allBytes`: the size of all seals that wait, if the write is for one of them. */
+  /** Whether a file may grow by `bytes`. If the write is for a seal, `allBytes` is the size of all waiting seals. */
   readonly hasSpace: (bytes: number, allBytes?: number) => Promise<boolean>
-  /** Removes the files that can be spared. Resolves with false if there are none. */
+  /** Frees disk space by removing files that are no longer needed. Resolves with false if there are none. */
   readonly reclaim: () => Promise<boolean>
   /** Aborted when the node stops. */
   readonly signal: AbortSignal
@@ -54,11 +55,11 @@ export interface PageStoreOptions {
 export interface ReadPages {
   readonly bytes: Uint8Array
   readonly isIntact: readonly boolean[]
-  /** False if a page is missing that a member may still have. Otherwise the pages that are not intact are lost. */
+  /** False if a member may still have one of the missing pages. If true, the pages that are not intact are lost. */
   readonly isFinal: boolean
 }
 
-/** Some pages from `from` on and below `to` are missing. */
+/** A range of pages, from `from` (inclusive) to `to` (exclusive), in which some pages may be missing. */
 interface Missing {
   segment: StreamSegment
   from: number
@@ -67,7 +68,7 @@ interface Missing {
 
 export class PageStore {
   readonly #options: PageStoreOptions
-  /** For each file, its leading pages that are synced here, or that the repair knows of. */
+  /** For each file, the number of leading pages that are either synced on this node or queued for repair. */
   readonly #written = new Map<string, number>()
   readonly #missing = new Map<string, Missing>()
   /** The files that have lost pages or runs. */
@@ -82,7 +83,7 @@ export class PageStore {
     this.#options = options
   }
 
-  /** The numbers of segments with missing pages and with lost ones, and of pages that were fetched again. */
+  /** The number of segments with missing pages, of segments with lost pages, and of pages repaired from peers. */
   get counts(): { readonly missing: number; readonly lost: number; readonly repaired: number } {
     return { missing: this.#missing.size, lost: this.#lost.size, repaired: this.#repaired }
   }
@@ -92,17 +93,17 @@ export class PageStore {
     return this.#refused.size > 0
   }
 
-  /** The files with pages that another member may have. */
+  /** The names of the files with missing pages that another member may still have. */
   missingNames(): string[] {
     return [...this.#missing.keys()]
   }
 
-  /** The files that this node may have. */
+  /** The names of all segment files that may exist on this node. */
   names(): string[] {
     return [...this.#written.keys()]
   }
 
-  /** False once the file was removed. */
+  /** Whether the file is in use. False once it has been removed. */
   has(name: string): boolean {
     return this.#written.has(name)
   }
@@ -115,13 +116,13 @@ export class PageStore {
     this.#written.set(name, Math.max(pages, this.writtenOf(name)))
   }
 
-  /** Writes the pages, or has them fetched if they have no bytes. Resolves with false if the disk lacks space. */
+  /** Writes the pages, or queues them for repair if the range has no bytes. Resolves with false if the disk is full. */
   put(segment: StreamSegment, range: PageRange, allBytes: number): Promise<boolean> {
     if (range.bytes === undefined && this.has(segment.name)) this.want(segment, range.page, range.page + range.count)
     return this.#write([range], allBytes)
   }
 
-  /** Has these pages checked in the background, and fetched if they are not intact. */
+  /** Queues these pages for the background repair, which checks them and fetches those that are not intact. */
   want(segment: StreamSegment, from: number, to: number): void {
     const known = this.#missing.get(segment.name) ?? { segment, from, to }
     if (segment.pages > known.segment.pages) known.segment = segment
@@ -133,7 +134,7 @@ export class PageStore {
     this.#repair().catch(this.#options.onFatal)
   }
 
-  /** Reads pages that were written, and repairs them if it can. */
+  /** Reads pages that the sealer or an install has written. Tries to repair damaged pages from other members. */
   async read(segment: StreamSegment, page: number, count: number): Promise<ReadPages> {
     const { name } = segment
     const { bytes, isIntact } = await this.#readHere(name, page, count)
@@ -155,23 +156,26 @@ export class PageStore {
     return pages
   }
 
-  /** For an install. Resolves with true when each of these pages is synced here, or is lost. */
+  /**
+   * Copies pages from other members while a checkpoint is installed. Resolves with true if each page is now synced on
+   * this node or is lost.
+   */
   async copy(segment: StreamSegment, page: number, count: number, others: readonly string[], signal: AbortSignal) {
     const { name } = segment
     this.markWritten(name, 0)
     const pages = await this.#fetch(segment, page, await this.#readHere(name, page, count), others, signal)
-    // Pages that were found here are written too. A process that died may not have synced them.
+    // Pages that were already in the file are written again, because a process that crashed may not have synced them.
     if (!(await this.#write(rangesOf(name, page, pages.bytes, pages.isIntact)))) return false
     if (pages.isFinal) this.#noteLoss(name, page, pages)
     return pages.isFinal
   }
 
-  /** Call it when all pages of the file were found intact. */
+  /** Clears the file's reported loss. Call it when all pages of the file were found intact. */
   markIntact(name: string): void {
     this.#lost.delete(name)
   }
 
-  /** Reports records in the file that say that their messages are lost. Only the first call for a file is logged. */
+  /** Reports that the file has records with the flag "lost". Only the first call for a file is logged. */
   markLostRuns(name: string): void {
     if (this.#lost.has(name) || !this.has(name)) return
     this.#lost.add(name)
@@ -190,7 +194,7 @@ export class PageStore {
     return { bytes, isIntact: checkPages(name, page, count, bytes) }
   }
 
-  /** Resolves with false if the disk lacks space. */
+  /** Resolves with false if the disk is full. */
   async #write(ranges: readonly PageRange[], allBytes?: number): Promise<boolean> {
     const { logger, reclaim } = this.#options
     for (const { name, page, bytes } of ranges) {
@@ -209,7 +213,7 @@ export class PageStore {
     const { files, hasSpace } = this.#options
     if (!(await hasSpace(bytes.length, allBytes)) && (await files.size(name)) < position + bytes.length) return false
     try {
-      // A write would create a file again that was removed meanwhile.
+      // Without this check, the write would recreate a file that was removed meanwhile.
       if (this.has(name)) await files.write(name, position, bytes)
       return true
     } catch (error) {
@@ -218,7 +222,7 @@ export class PageStore {
     }
   }
 
-  /** Asks one member after the other for the pages that are not intact, and fills them into `bytes`. */
+  /** Asks the members in turn for the pages that are not intact, and copies the received pages into `here.bytes`. */
   async #fetch(
     { name, index }: StreamSegment,
     page: number,
@@ -264,7 +268,7 @@ export class PageStore {
       if (signal.aborted) return
       for (const missing of [...this.#missing.values()]) await this.#repairFile(missing)
     }
-    // Synchronous with the loop's last check, so that nothing is added between the two.
+    // No await separates this line from the loop's last check, so `want` cannot add pages in between.
     this.#isRepairing = false
   }
 
@@ -273,7 +277,7 @@ export class PageStore {
     while (missing.from < missing.to) {
       const { segment, from, to } = missing
       const count = Math.min(FETCH_PAGES_MAX, to - from)
-      // The sealer may still be at the pages in between.
+      // Stop if the file was removed, or if the sealer has not written these pages yet.
       if (this.#missing.get(name) !== missing || this.writtenOf(name) < from + count) return
       if (!(await this.read(segment, from, count)).isFinal || this.#refused.has(name)) return
       if (missing.from === from) missing.from += count

@@ -5,7 +5,7 @@
  *     24 f64 timestampMs   32 payload
  *
  * `start` is where the first record begins in the payload, or NO_START. `offset` and the times are the end offset and
- * the times of the last record that began in an earlier page. So a search needs no index, and a reader finds its way
+ * the times of the last record that began in an earlier page. So a search needs no index, and a reader can resume
  * after a lost page. The checksum is seeded with the file's name and the page's number.
  *
  * Each seal begins a new page, so a page is written once and never changes.
@@ -22,7 +22,7 @@ export interface PageRange {
   readonly name: string
   readonly page: number
   readonly count: number
-  /** Undefined: this node cannot produce them. */
+  /** Undefined if this node does not have the content of these pages. */
   readonly bytes: Uint8Array | undefined
 }
 
@@ -34,12 +34,12 @@ export interface SegmentPage {
   readonly payload: Uint8Array
 }
 
-/** The `i`th page of these bytes. */
+/** Returns `count` pages of the buffer, beginning with its `i`th page. */
 export function pageBytes(bytes: Uint8Array, i: number, count = 1): Uint8Array {
   return bytes.subarray(i * PAGE_BYTES, (i + count) * PAGE_BYTES)
 }
 
-/** The page must be intact. */
+/** Parses a page, which must have passed `checkPages`. */
 export function readPage(bytes: Uint8Array): SegmentPage {
   const view = viewOf(bytes)
   const start = view.getUint16(6, true)
@@ -52,18 +52,18 @@ export function readPage(bytes: Uint8Array): SegmentPage {
   }
 }
 
-/** For each of `count` pages from `page` on, whether these bytes have it intact. */
+/** Verifies the checksums of `count` pages in `bytes`, the first of which has the number `page` in its file. */
 export function checkPages(name: string, page: number, count: number, bytes: Uint8Array): boolean[] {
   const [seed, view] = [crc32(name), viewOf(bytes)]
   return Array.from({ length: count }, (_, i) => {
     const at = i * PAGE_BYTES
-    // No page is empty, so zeros are never mistaken for one.
+    // No valid page has an empty payload, so a page of zeros is never accepted.
     if (at + PAGE_BYTES > bytes.length || view.getUint16(at + 4, true) === 0) return false
     return view.getUint32(at, true) === checksumOf(pageBytes(bytes, i), seed, page + i)
   })
 }
 
-/** Splits pages into ranges. Those for which `isHeld` is false get no bytes. */
+/** Splits pages into ranges with the same value of `isHeld`. A range whose pages are not held gets no bytes. */
 export function rangesOf(name: string, page: number, bytes: Uint8Array, isHeld: readonly boolean[]): PageRange[] {
   const ranges: PageRange[] = []
   for (let from = 0, to = 0; from < isHeld.length; from = to) {
@@ -78,20 +78,20 @@ function checksumOf(bytes: Uint8Array, seed: number, page: number): number {
   return crc32(bytes.subarray(4), (seed + page) >>> 0)
 }
 
-/** Lays out the records of one seal. */
+/** Distributes the records of one seal over pages. */
 export class PageWriter {
   readonly #name: string
   readonly #seed: number
   readonly #bufferPages: number
   /** The number of the buffer's first page in the file. */
   #first: number
-  /** The pages at the end of the seal. */
+  /** The number of pages that the file has after the seal. */
   readonly #end: number
   #buffer = new Uint8Array(0)
   #view = viewOf(this.#buffer)
   /** For each page that was begun in the buffer, whether all its bytes are known. */
   #isWhole: boolean[] = []
-  /** The bytes in the payload of the last page. */
+  /** The number of payload bytes used in the current page. */
   #used = PAYLOAD_BYTES
   #offset: number
   #wallMs: number
@@ -109,7 +109,7 @@ export class PageWriter {
     this.#timestampMs = before.timestampMs
   }
 
-  /** Begins a record, whose messages end before this offset. */
+  /** Begins a record. `next` is the offset after the record's last message. */
   begin(next: number, wallMs: number, timestampMs = wallMs): void {
     if (this.#used === PAYLOAD_BYTES) this.#nextPage()
     if (this.#view.getUint16(this.#pageAt + 6, true) === NO_START) {
@@ -120,7 +120,7 @@ export class PageWriter {
     this.#timestampMs = timestampMs
   }
 
-  /** Without `bytes`, the content is unknown, and so are the pages that have a part of it. */
+  /** Appends `length` bytes to the record. Without `bytes`, the pages that cover this range are marked as unknown. */
   put(length: number, bytes?: Uint8Array): void {
     for (let at = 0; at < length; ) {
       if (this.#used === PAYLOAD_BYTES) this.#nextPage()
@@ -133,14 +133,14 @@ export class PageWriter {
     }
   }
 
-  /** Call it after the last record. */
+  /** Completes the last page. Call it after the last record. */
   finish(): void {
     this.#closePage()
     this.#flush()
   }
 
   /** Returns the pages that were completed since the last call. */
-  take(): readonly PageRange[] {
+  drain(): readonly PageRange[] {
     return this.#done.length === 0 ? this.#done : this.#done.splice(0)
   }
 

@@ -1,17 +1,18 @@
 /**
- * Fetches the entries that one pass of the sealer needs and this node's log has lost. Fetching whole pages is not enough:
- * each member may lack another entry of the same page, so that none could produce it.
+ * Fetches from other members the log entries that one pass of the sealer needs and this node's log has lost. Fetching
+ * whole pages is not enough: each member may have lost a different entry of the same page, so that no member could
+ * produce the page.
  *
- * The wait is bounded, since checkpoints and readers wait for the sealer, and the peers may have sealed and dropped the
- * entry long ago. The entries are not stored: the pages replace them.
+ * The wait is bounded, because checkpoints and readers wait for the sealer, and the peers may have sealed and dropped
+ * the entry long ago. The fetched entries are not written to the log, since the pages replace them.
  */
 import type { Entry, LogIndex } from '../../raft/index.ts'
 import { pause } from '../base/clock.ts'
 import type { PageStoreOptions } from './page-store.ts'
 
-/** How long a pass waits in all for entries that no member sends, and at most for one answer, milliseconds. */
+/** The total time that a pass waits for entries that no member sends, and the timeout of one query, milliseconds. */
 export const ENTRY_WAIT_MS = 5_000
-/** A member may be starting, or may not have applied the entry yet. So it is asked again after this time, milliseconds. */
+/** The pause before members are asked again, milliseconds. A member may be starting, or may not have the entry yet. */
 const RETRY_MS = 250
 const TRIES_MAX = 2
 /** Damage often hits neighbouring entries, so a query asks for this many. */
@@ -20,7 +21,7 @@ const QUERY_ENTRIES = 256
 /** `signal` ends the wait. */
 export type PeerEntriesOptions = Pick<PageStoreOptions, 'clock' | 'others' | 'isConnected' | 'request' | 'signal'>
 
-/** The entries that a member has from `from` on and below `to`. */
+/** The entries that a member has in the index range from `from` (inclusive) to `to` (exclusive). */
 interface Answer {
   readonly from: LogIndex
   readonly to: LogIndex
@@ -39,7 +40,10 @@ export class PeerEntries {
     this.#options = options
   }
 
-  /** Returns what `pick` finds in some member's copy of the entry. A compaction may have cut messages out of a copy. */
+  /**
+   * Returns the first result of `pick` on any member's copy of the entry. `pick` may find nothing in a copy, because
+   * log compaction removes messages from entries.
+   */
   async find<T>(index: LogIndex, pick: (entry: Entry) => T | undefined): Promise<T | undefined> {
     const { clock, others, signal } = this.#options
     while (others().length > 0 && !signal.aborted) {

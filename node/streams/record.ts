@@ -1,10 +1,11 @@
 /**
- * A record of a segment: one run of messages. It has no log index or term, so it means the same in any cluster.
+ * A record in a segment file holds one run of messages (node/machine/stream/tail.ts). A record has no log index or
+ * term, so it is valid in any cluster.
  *
  *      0 u32 bytes of the record   4 u16 count   6 u8 flags   7 u8 priority   8 f64 first offset
  *     16 f64 session   24 f64 first sequence   32 f64 time of the publish   40 f64 time at which it was stored
  *     48 f64 latest timestamp so far   56 u16 bytes of the topic   58 u16 of the exchange   60 u16 of the key
- *     62 topic | exchange | key | f64 former offset of the key, if flagged | u128 id of the first message, if flagged
+ *     62 topic | exchange | key | f64 previous offset of the key, if flagged | u128 id of the first message, if flagged
  *        | u32[count] size of each message | messages
  */
 import { viewOf } from '../../wire/frame.ts'
@@ -24,24 +25,24 @@ import {
 const HAS_EXCHANGE = 1
 const HAS_KEY = 2
 const HAS_PRIORITY = 4
-/** The only member had lost the messages when it wrote the record. It has zeros in their place. */
+/** A single-node cluster had already lost the messages when it wrote the record. The record has zeros instead. */
 const IS_LOST = 8
 const HAS_PREVIOUS = 16
-/** The end of a transaction. Its one message is empty. */
+/** The record is the marker that ends a Kafka transaction. Its only message is empty. */
 const IS_MARKER = 32
 const HAS_ID = 64
 
 const TEXT_LENGTHS_AT = 56
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
 
-/** The publish that a run came from. The id of a message consists of its session and its sequence. */
+/** The publish that a run came from. A message's id consists of the publisher's session and the sequence number. */
 export interface Origin {
   readonly session: number
   readonly sequence: number
   readonly publishedMs: number
 }
 
-/** The messages of a run in the log. */
+/** Locates the messages of a run in the log: their publish frame, and the row of the first message in that frame. */
 export interface LoggedMessages extends Origin {
   readonly frame: PublishFrame
   readonly row: number
@@ -55,11 +56,11 @@ export interface StoredRun extends Origin {
   readonly isMarker: boolean
   readonly envelope: Envelope
   readonly previous: number | undefined
-  /** Views of the record. Undefined: they are lost. */
+  /** Views into the record's bytes. Undefined if the messages are lost. */
   readonly messages: readonly Uint8Array[] | undefined
 }
 
-/** Returns the bytes before the messages. Without `logged`, the record says that they are lost. */
+/** Encodes the part of a record that precedes its messages. Without `logged`, the record gets the flag "lost". */
 export function encodeRecordHead(run: StreamRun, logged: LoggedMessages | undefined): Uint8Array {
   const { topic, exchange, key, priority, idBase } = run.envelope
   const texts = [readyText(topic), readyText(exchange ?? ''), readyText(key ?? '')]
@@ -103,13 +104,13 @@ export function encodeRecordHead(run: StreamRun, logged: LoggedMessages | undefi
 /** The leading bytes of a record that `readPrefix` needs. */
 export const RECORD_PREFIX_BYTES = 7
 
-/** The length of the record that begins with these bytes, and the number of its messages if they are lost. */
+/** Returns the length of the record that begins with these bytes, and how many of its messages are lost (all or 0). */
 export function readPrefix(bytes: Uint8Array): { length: number; lost: number } {
   const view = viewOf(bytes)
   return { length: view.getUint32(0, true), lost: view.getUint8(6) & IS_LOST ? view.getUint16(4, true) : 0 }
 }
 
-/** Walks over records that have passed their checksums. The last one may be incomplete. */
+/** Iterates over records from pages whose checksums were verified. The last record may be incomplete. */
 export class RecordReader {
   readonly #bytes: Uint8Array
   readonly #view: DataView
@@ -120,8 +121,8 @@ export class RecordReader {
     this.#view = viewOf(bytes)
   }
 
-  /** The bytes that the current record lacks, or that its header does. */
-  get lacking(): number {
+  /** How many more bytes are needed to complete the current record, or its header if that is incomplete. */
+  get missingBytes(): number {
     const left = this.#bytes.length - this.#at
     return Math.max(0, (left < RECORD_HEADER_BYTES ? RECORD_HEADER_BYTES : this.length) - left)
   }

@@ -1,9 +1,11 @@
 /**
- * Reads all segments again and again, since a start reads none of their pages. Otherwise a page that nobody reads could
- * decay on one member after the other. So could the tails of slow streams, and stores, which stay in the log. So each
- * round also reads the entries that the checkpoint covers. The log reports damaged ones to the repair of bodies.
+ * Periodically reads all segment files to find and repair damage, since a node reads none of their pages at startup.
+ * Without this scrub, a page that nobody reads could decay on one member after the other. The tails of slow streams and
+ * the values of stores stay in the log and have the same risk, so each round also verifies the log entries that the
+ * checkpoint covers. The log reports damaged entries to the repair of message bodies.
  *
- * The first round begins at a random segment, so a node that restarts often covers all of them too.
+ * The rounds begin at a segment that is chosen randomly at startup, so a node that restarts often still covers all
+ * segments over time.
  */
 
 import type { Clock } from '../../raft/index.ts'
@@ -43,7 +45,7 @@ export async function scrub(options: ScrubberOptions): Promise<void> {
 }
 
 async function scrubLog({ clock, log, machine, signal }: ScrubberOptions): Promise<void> {
-  // The log may grow faster than it is read.
+  // Fix the end of the round now, because the log may grow faster than the scrub reads it.
   const last = machine.appliedIndex
   for (let from = 0; !signal.aborted; ) {
     const read = await log.verify(from, last, STEP_PAGES * PAGE_BYTES)
@@ -66,6 +68,6 @@ async function scrubFile({ clock, pages, signal }: ScrubberOptions, segment: Str
     await pause(clock, (1_000 * count * PAGE_BYTES) / BYTES_PER_SECOND, signal)
   }
   if (lost.count > 0) pages.markLostRuns(segment.name)
-  // A seal may have added pages meanwhile.
+  // A seal may have added pages meanwhile, which this round has not checked.
   else if (isIntact && page >= Math.max(segment.pages, pages.writtenOf(segment.name))) pages.markIntact(segment.name)
 }

@@ -1,6 +1,6 @@
 /**
- * Produces the pages of seals from the log. The partitions of a stream share their entries, so several seals are made in
- * one pass: each entry that was read serves all of them.
+ * Builds the pages of seals from the messages in the log. The partitions of a stream share log entries, so several
+ * seals are built in one pass, and each entry is read once for all of them.
  */
 import type { Clock, Entry } from '../../raft/index.ts'
 import { FrameKind, logHeader, viewOf } from '../../wire/frame.ts'
@@ -23,29 +23,31 @@ import type { PeerEntries } from './peer-entries.ts'
 import { encodeRecordHead, type LoggedMessages } from './record.ts'
 import { writtenRecord } from './written-record.ts'
 
-/** The pages that are buffered for one seal, and for all seals of a pass. */
+/** The most pages that are buffered for one seal, and for all seals of a pass together. */
 const BUFFER_PAGES_MAX = 256
 const ALL_BUFFER_PAGES = 8_192
-/** Runs between two looks at the clock. */
+/** How many runs are written between two checks of the time slice. */
 const RUNS_PER_CHECK = 256
 
 export interface SealSource {
   readonly clock: Pick<Clock, 'now' | 'defer'>
   readonly entries: Omit<EntrySource, 'recover'>
-  /** Whether no other member could have messages that the log has lost. */
+  /** Whether this node is the only member, so that no peer can supply messages that the log has lost. */
   readonly isAlone: () => boolean
   readonly files: Pick<StreamFiles, 'read'>
   readonly peers?: Pick<PeerEntries, 'find'>
-  /** Called if a run has another size than the machine has counted, which is a bug. Its pages come without bytes. */
+  /** Called if a run's size differs from the size that the machine counted, which is a bug. Its pages get no bytes. */
   readonly onWrongSize?: (seal: Seal, run: StreamRun) => void
   /** Called when a run of this seal is marked as lost. */
   readonly onLost?: (seal: Seal) => void
 }
 
 /**
- * Yields each page of the seals once. A run that the log lacks is taken from the segment's file or from a peer. Failing
- * that, the pages that have a part of it come without bytes. The only member marks the run as lost instead, which saves
- * its neighbours. Each range must be durable before the next one is written. Rejects if the disk cannot be read.
+ * Yields each page of the seals once. A run that is missing from the log is recovered from the segment file or from a
+ * peer. If that fails, the pages that contain a part of the run are yielded without bytes. A single-node cluster marks
+ * the run as lost instead, which saves the other runs in those pages.
+ *
+ * The caller must make each range durable before it writes the next range. Rejects if the disk cannot be read.
  */
 export async function* sealPages(seals: readonly Seal[], source: SealSource): AsyncGenerator<PageRange> {
   const { clock } = source
@@ -77,8 +79,9 @@ class SealJob {
   /** The next run. Undefined after the last one. */
   run: StreamRun | undefined
   /**
-   * Whether a record that is marked as lost may replace a part of the real one. Its pages are then written one by one.
-   * Otherwise a crash could leave the real header before the zeros, and the next replay would take them for messages.
+   * Whether a record with the flag "lost" may overwrite a partly written copy of the real record. The pages are then
+   * written one by one. Otherwise a crash could leave the real header in front of the zeros, and the next replay would
+   * mistake the zeros for messages.
    */
   isOverTornRecord = false
   readonly #seal: Seal
@@ -96,7 +99,9 @@ class SealJob {
     this.run = runs.run(0)
   }
 
-  /** Looks elsewhere for the next run, which the log lacks. Returns its messages, or its whole record. */
+  /**
+   * Looks in the segment file and on peers for the next run, which the log has lost. Returns its messages or record.
+   */
   async recover(log: LogWindow): Promise<LoggedMessages | Uint8Array | undefined> {
     const [run, { files, isAlone, peers }] = [this.run!, this.#source]
     if (isMarker(run)) return undefined
@@ -122,10 +127,10 @@ class SealJob {
     }
     this.run = ++this.#number < this.#runs.runs ? this.#runs.run(this.#number) : undefined
     if (this.run === undefined) writer.finish()
-    return writer.take()
+    return writer.drain()
   }
 
-  /** `size` is that of the record by the machine's count. */
+  /** Writes a record. `size` is the record's size as the state machine counted it. */
   #put(size: number, head: Uint8Array, messages: Uint8Array): void {
     if (head.length + messages.length === size) {
       this.#writer.put(head.length, head)
@@ -137,16 +142,16 @@ class SealJob {
   }
 }
 
-/** The entries that are in memory, and the frame that was used last. */
+/** Finds the messages of runs in the log. Caches the entries that were read, and the frame that was parsed last. */
 class LogWindow {
   readonly #bodies: BodyReader
   #fail: (error: unknown) => void = () => {}
-  /** The entry that was asked for last. Without `entry`, this node does not hold it. */
+  /** The entry that `moveTo` asked for last. `entry` is undefined if this node does not have it. */
   #wanted: { readonly index: number; readonly entry: Entry | undefined } | undefined
   #last: { readonly entry: Entry; readonly view: DataView; readonly frame: StoredFrame | undefined } | undefined
 
   constructor(entries: SealSource['entries']) {
-    // The repair of bodies would wait without end for an entry that the peers have sealed and dropped.
+    // Turn off the repair of message bodies. It would wait forever for an entry that the peers have sealed and dropped.
     const source: EntrySource = { ...entries, recover: (_index, done) => done(false) }
     this.#bodies = new BodyReader(source, (error) => this.#fail(error))
   }

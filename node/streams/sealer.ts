@@ -1,12 +1,14 @@
 /**
- * Writes the pages of the seals that the machine emits. No confirm waits for it. Until a seal is written,
- * no checkpoint that names its pages becomes durable, so the log keeps its messages, and a replay seals them again.
+ * Writes the pages of the seals that the state machine emits. A *seal* moves the oldest runs of a partition's tail into
+ * a segment file. Publisher confirms never wait for the sealer. A checkpoint that refers to a seal's pages becomes
+ * durable only after the seal is written. Until then the log keeps the messages, and a replay seals them again.
  *
- * It works in short passes, the oldest seals first. The files that readers wait for join the next pass, so a read does
- * not wait for the whole backlog of a disk that is behind. The seals of one file are always written in their order.
+ * The sealer works in short passes, oldest seals first. The files that readers wait for join the next pass, so a read
+ * does not wait for the whole backlog of a slow disk. The seals of one file are always written in order.
  *
- * It waits for other nodes only briefly, and not once an install has replaced the state. Pages that it cannot produce are
- * left to the repair. It waits for disk space without a limit, while the node applies entries that may free some.
+ * The sealer waits only briefly for other nodes, and stops waiting when an installed checkpoint replaces the state.
+ * Pages that it cannot produce are left to the repair in page-store.ts. It waits indefinitely for disk space, while the
+ * node keeps applying entries that may free some.
  */
 import { MeshError } from '../../wire/errors.ts'
 import { pause } from '../base/clock.ts'
@@ -17,14 +19,16 @@ import type { PageStore } from './page-store.ts'
 import { PeerEntries, type PeerEntriesOptions } from './peer-entries.ts'
 import { type SealSource, sealPages } from './seal-pages.ts'
 
-/** The node applies no more entries while so much waits for its disk. */
+/** The node stops applying entries while the unwritten seals exceed one of these limits. */
 const WAITING_BYTES_MAX = 256 * 1024 * 1024
 const WAITING_RUNS_MAX = 500_000
-/** While the disk lacks space, the node must reach the entry that deletes a stream. So only this bounds the memory. */
+/**
+ * The only limit while the disk is full. It is higher, so that the node can still apply an entry that deletes a stream.
+ */
 const STALLED_RUNS_MAX = 4 * WAITING_RUNS_MAX
-/** A pass ends with the entry whose seals bring it to this many files. Each new file costs two syncs. */
+/** A pass covers about this many files: it stops at the next boundary between entries. A new file costs two syncs. */
 const PASS_FILES = 8
-/** How often a write is repeated while the disk lacks space, milliseconds. */
+/** The interval at which a write is retried while the disk is full, milliseconds. */
 const SPACE_RETRY_MS = 1_000
 
 export interface SealerOptions extends Omit<SealSource, 'clock' | 'peers'>, Omit<PeerEntriesOptions, 'signal'> {
@@ -46,11 +50,11 @@ export class Sealer {
   #writing: readonly Seal[] = []
   /** Settles when the current pass has ended. */
   #pass: Promise<void> | undefined
-  /** Ends the current pass. */
+  /** Aborts the current pass. */
   #interrupt = new AbortController()
   /** The readers that wait for the current pass. */
   readonly #readers: (() => void)[] = []
-  /** The files that these readers need. */
+  /** The names of the files that the waiting readers need. */
   readonly #wanted = new Set<string>()
   #isStalled = false
   #bytes = 0
@@ -69,7 +73,7 @@ export class Sealer {
     return this.#bytes
   }
 
-  /** Whether it waits for disk space. */
+  /** Whether the sealer is waiting for disk space. */
   get isStalled(): boolean {
     return this.#isStalled
   }
@@ -86,7 +90,7 @@ export class Sealer {
     this.#start()
   }
 
-  /** Returns a function that tells whether all seals so far are written. */
+  /** Returns a function that tells whether all seals that were added before this call are written. */
   barrier(): () => boolean {
     const added = this.#added
     return () => this.#done >= added
@@ -97,7 +101,7 @@ export class Sealer {
     return this.#pass !== undefined && this.#options.pages.writtenOf(name) < end && this.#hasSealOf(name)
   }
 
-  /** Resolves when all pages of the segment are written, or were left to the repair. Rejects while it is stalled. */
+  /** Resolves when all pages of the segment are written or queued for repair. Rejects while the disk is full. */
   async reach({ name, pages }: StreamSegment): Promise<void> {
     while (this.isPending(name, pages)) {
       if (this.#isStalled) throw new MeshError('Overloaded', `this node has no disk space to write the segment ${name}`)
@@ -106,7 +110,10 @@ export class Sealer {
     }
   }
 
-  /** Call it when an installed state has replaced that of the seals. The install has fetched all pages that it names. */
+  /**
+   * Drops all seals. Call it when an installed checkpoint has replaced the state: the install has fetched all pages
+   * that the new state needs.
+   */
   clear(): void {
     this.#finish(this.#waiting.splice(0))
     this.#writing = []
@@ -140,11 +147,11 @@ export class Sealer {
 
   async #run(): Promise<void> {
     const { clock, pages } = this.#options
-    // The other seals of the entry join this pass.
+    // Wait one turn, so that the other seals of the same entry join this pass.
     await nextTurn(clock)
     if (this.#isStopped) return
-    const seals = this.#takePass()
-    // The file of a deleted segment is removed at once if the disk lacks space.
+    const seals = this.#dequeuePass()
+    // Skip files that no longer exist: on a full disk, the file of a deleted segment is removed at once.
     const needed = seals.filter(({ segment }) => pages.has(segment.name))
     const segments = new Map(needed.map(({ segment }) => [segment.name, segment]))
     this.#writing = seals
@@ -166,8 +173,11 @@ export class Sealer {
     this.#finish(seals)
   }
 
-  /** The seals of one entry stay together, since they often read the same entries of the log. */
-  #takePass(): Seal[] {
+  /**
+   * Dequeues the seals of the next pass. The seals that one entry caused stay together, because they often read the
+   * same log entries.
+   */
+  #dequeuePass(): Seal[] {
     const files = new Set<string>()
     let [count, index] = [0, 0]
     for (const { segment } of this.#waiting) {

@@ -6,35 +6,35 @@ import { PAYLOAD_BYTES, pageBytes, readPage, type SegmentPage } from './page.ts'
 import type { PageStore } from './page-store.ts'
 import { RecordReader, type StoredRun } from './record.ts'
 
-/** The places of this many readers are kept, so that their next reads need no search. */
-const PLACES_MAX = 1_024
+/** The page positions of this many readers are cached, so that their next reads need no search. */
+const POSITIONS_MAX = 1_024
 /** The most pages that are read at once in search of an intact one. */
 const PROBE_PAGES_MAX = 64
 
-/** Consecutive runs, or the offset at which the messages continue after lost ones. */
+/** The result of a read: consecutive runs, or, if the messages are lost, the offset at which messages continue. */
 export type SegmentRead = { readonly runs: readonly StoredRun[] } | { readonly lostUntil: number }
 
-/** The last intact page that fits a search, and the first offset of the next intact page. */
+/** The result of a search: the last intact page that matches, and the first offset of the next intact page. */
 interface Found {
   readonly page: number | undefined
   readonly offset: number
   readonly nextOffset: number
-  /** Whether the pages between the two are lost, if there are any. Otherwise a member may still send them. */
+  /** True if any damaged pages between these two pages are lost. False if a member may still send them. */
   readonly isFinal: boolean
 }
 
-/** The first intact page of a range, if any. `isFinal`: the pages before it are lost. */
+/** The first intact page of a range, if any. `isFinal` is true if the damaged pages before that page are lost. */
 interface Probe {
   readonly probe: (SegmentPage & { readonly number: number }) | undefined
   readonly isFinal: boolean
 }
 
-/** A call rejects with Overloaded if its result may be in a missing page that another member may have. */
+/** A call rejects with Overloaded if its result depends on a missing page that another member may still have. */
 export class SegmentReader {
   readonly #pages: Pick<PageStore, 'read'>
   readonly #reach: (segment: StreamSegment) => Promise<void>
-  /** The page for a file and an offset. Oldest first. */
-  readonly #places = new Map<string, number>()
+  /** Maps a file name and an offset to the page where a read of that offset starts. The oldest entry comes first. */
+  readonly #positions = new Map<string, number>()
 
   /** `reach` resolves when the segment is written. */
   constructor(pages: Pick<PageStore, 'read'>, reach: (segment: StreamSegment) => Promise<void>) {
@@ -42,12 +42,15 @@ export class SegmentReader {
     this.#reach = reach
   }
 
-  /** Reads from the run that has this offset on, until the runs have `bytesMax` bytes or `countMax` messages. */
+  /**
+   * Reads runs, beginning with the run that contains `offset`, until they have `bytesMax` bytes or `countMax` messages.
+   */
   async read(segment: StreamSegment, offset: number, bytesMax: number, countMax: number): Promise<SegmentRead> {
     await this.#reach(segment)
-    const place = this.#places.get(placeOf(segment, offset))
-    this.#places.delete(placeOf(segment, offset))
-    const known = place === undefined ? undefined : await this.#readFrom(segment, place, offset, bytesMax, countMax)
+    const cachedPage = this.#positions.get(positionKey(segment, offset))
+    this.#positions.delete(positionKey(segment, offset))
+    const known =
+      cachedPage === undefined ? undefined : await this.#readFrom(segment, cachedPage, offset, bytesMax, countMax)
     if (known !== undefined) return known
     const { page, nextOffset, isFinal } = await this.#search(segment, (each) => each.offset <= offset)
     const read = page === undefined ? undefined : await this.#readFrom(segment, page, offset, bytesMax, countMax)
@@ -55,7 +58,10 @@ export class SegmentReader {
     return read ?? { lostUntil: nextOffset }
   }
 
-  /** The first offset whose run has this time or a later one. Lost messages count as later, so that a reader meets them. */
+  /**
+   * Returns the offset of the first run whose time is at or after `atMs`. The search stops at lost messages, so that a
+   * reader who starts at the result learns of the loss.
+   */
   async offsetAtTime(segment: StreamSegment, atMs: number, field: TimeField = 'wallMs'): Promise<number> {
     await this.#reach(segment)
     let { offset } = await this.#search(segment, (each) => each[field] < atMs)
@@ -70,7 +76,7 @@ export class SegmentReader {
     return offset
   }
 
-  /** Undefined if a lost page has a part of the run with this offset. */
+  /** Reads runs from page number `first` on. Returns undefined if a part of the run with `offset` is in a lost page. */
   async #readFrom(
     segment: StreamSegment,
     first: number,
@@ -79,22 +85,22 @@ export class SegmentReader {
     countMax: number,
   ): Promise<SegmentRead | undefined> {
     const pages: SegmentPage[] = []
-    for (let lacking = bytesMax; first + pages.length < segment.pages; ) {
+    for (let missingBytes = bytesMax; first + pages.length < segment.pages; ) {
       const page = first + pages.length
-      const count = Math.min(Math.ceil(lacking / PAYLOAD_BYTES) + 1, segment.pages - page)
+      const count = Math.min(Math.ceil(missingBytes / PAYLOAD_BYTES) + 1, segment.pages - page)
       const { bytes, isIntact, isFinal } = await this.#pages.read(segment, page, count)
       for (let i = 0; isIntact[i] === true; i++) pages.push(readPage(pageBytes(bytes, i)))
       const records = recordsIn(pages)
-      while (records.lacking === 0 && records.next <= offset) records.skip()
-      if (records.lacking === 0) return this.#take(segment, records, bytesMax, countMax, { first, pages })
+      while (records.missingBytes === 0 && records.next <= offset) records.skip()
+      if (records.missingBytes === 0) return this.#collectRuns(segment, records, bytesMax, countMax, { first, pages })
       if (!isFinal) throw unavailable(segment)
       if (isIntact.includes(false)) break
-      lacking = records.lacking
+      missingBytes = records.missingBytes
     }
     return undefined
   }
 
-  #take(
+  #collectRuns(
     segment: StreamSegment,
     records: RecordReader,
     bytesMax: number,
@@ -103,7 +109,7 @@ export class SegmentReader {
   ): SegmentRead {
     const runs: StoredRun[] = []
     let next = 0
-    for (let bytes = 0, count = 0; records.lacking === 0 && bytes < bytesMax && count < countMax; records.skip()) {
+    for (let bytes = 0, count = 0; records.missingBytes === 0 && bytes < bytesMax && count < countMax; records.skip()) {
       const run = records.read()
       if (run.messages === undefined && runs.length === 0) return { lostUntil: records.next }
       if (run.messages === undefined) break
@@ -112,12 +118,12 @@ export class SegmentReader {
       count += run.count
       next = records.next
     }
-    this.#places.set(placeOf(segment, next), first + pages.findLastIndex(({ offset }) => offset <= next))
-    if (this.#places.size > PLACES_MAX) this.#places.delete(this.#places.keys().next().value!)
+    this.#positions.set(positionKey(segment, next), first + pages.findLastIndex(({ offset }) => offset <= next))
+    if (this.#positions.size > POSITIONS_MAX) this.#positions.delete(this.#positions.keys().next().value!)
     return { runs }
   }
 
-  /** `fits` holds for the leading pages of the segment. Pages that are not intact are passed over. */
+  /** Binary search for the last page that `fits`, which must hold for a prefix of the pages. Skips damaged pages. */
   async #search(segment: StreamSegment, fits: (page: SegmentPage) => boolean): Promise<Found> {
     let found: Found = { page: undefined, offset: segment.first, nextOffset: segment.next, isFinal: true }
     for (let [low, high] = [0, segment.pages]; low < high; ) {
@@ -147,11 +153,11 @@ export class SegmentReader {
   }
 }
 
-function placeOf({ name }: StreamSegment, offset: number): string {
+function positionKey({ name }: StreamSegment, offset: number): string {
   return `${name} ${offset}`
 }
 
-/** The records that begin in these consecutive pages. */
+/** Returns a reader for the records that begin in these consecutive pages. */
 function recordsIn(pages: readonly SegmentPage[]): RecordReader {
   const first = pages.findIndex(({ start }) => start !== undefined)
   if (first < 0) return new RecordReader(new Uint8Array(0))

@@ -32,11 +32,11 @@ import { type ScrubberOptions, scrub } from './scrubber.ts'
 import { Sealer, type SealerOptions } from './sealer.ts'
 import { SegmentReader } from './segment-reader.ts'
 
-/** How often files are looked for that only an expired pin has kept, milliseconds. */
+/** The interval of the sweep that removes files whose last pin has expired, milliseconds. */
 const SWEEP_MS = 30_000
-/** How long a member may take to tell whether it lacks pages, milliseconds. The query is sent twice in this time. */
+/** How long a member may take to report its missing pages, milliseconds. The query is sent twice in this time. */
 const ANSWER_MS = 1_500
-/** The space that an install is expected to need beside the segments: that of all tails. */
+/** The disk space that an install needs for the log, in addition to the segments: the size limit of all tails. */
 const INSTALL_LOG_BYTES = 256 * 1024 * 1024
 
 export interface StreamSegmentsOptions
@@ -48,9 +48,9 @@ export interface StreamSegmentsOptions
   readonly machine: Pick<Machine, 'segments' | 'streams' | 'streamTotals' | 'appliedIndex'>
   /** The newest membership in the log. */
   readonly membership: () => Membership | undefined
-  /** The segments that durable and pinned checkpoints name. */
+  /** The segments that durable and pinned checkpoints refer to. */
   readonly pinned: () => Iterable<StreamSegment>
-  /** Those of them that backups are reading. */
+  /** The pinned segments that backups are reading. */
   readonly backedUp: () => Iterable<StreamSegment>
   readonly isInstalling: () => boolean
 }
@@ -61,13 +61,13 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   readonly #options: StreamSegmentsOptions
   readonly #sealer: Sealer
   readonly #stop = new AbortController()
-  /** The segments of the checkpoints that are being made. */
+  /** The segments of the checkpoints that are being created. */
   readonly #held = new Set<readonly StreamSegment[]>()
-  /** The segments of the last install. They outlive an attempt that fails, so the next one has less to fetch. */
+  /** The segments of the last install. Their files survive a failed attempt, so the next attempt has less to fetch. */
   #staged: { readonly index: LogIndex; readonly segments: readonly StreamSegment[] } | undefined
-  /** For each file with a run of a wrong size, the first page of that seal. */
+  /** For each file with a run of the wrong size (invariant 4), the first page of the seal with that run. */
   readonly #wrongSizes = new Map<string, number>()
-  /** The pages of all segments after the last entry. */
+  /** The total number of pages in all segments at the last call of `takeFreedBytes`. */
   #pages: number
   #maySweep = false
   #isListed = false
@@ -117,13 +117,15 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return this.#sealer.isStalled
   }
 
-  /** The number of segments with pages that this node has yet to get from another member, also for an install. */
+  /**
+   * The number of segments with pages that this node still has to fetch from another member, for repair or an install.
+   */
   get incomplete(): number {
     const uncopied = (this.#ahead ?? []).filter(({ name, pages }) => this.pages.writtenOf(name) < pages)
     return new Set([...this.pages.missingNames(), ...uncopied.map(({ name }) => name)]).size
   }
 
-  /** The segments of the last install, while its state is newer than the machine's. */
+  /** The segments of the last install, as long as its checkpoint is newer than the machine's state. */
   get #ahead(): readonly StreamSegment[] | undefined {
     return this.#options.machine.appliedIndex < (this.#staged?.index ?? 0) ? this.#staged?.segments : undefined
   }
@@ -132,13 +134,13 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return this.#sealer.isBehind
   }
 
-  /** Disk space that sealing needs before it frees any. */
+  /** The disk space that is needed to seal all unsealed messages, before the log can release them. */
   get unsealedBytes(): number {
     const { tailBytes, delayedBytes, delayedRuns } = this.#options.machine.streamTotals
     return tailBytes + delayedBytes + RECORD_HEADER_BYTES * delayedRuns + this.#sealer.bytes
   }
 
-  /** Compares the sizes of the files with the checkpoint. No page is read. */
+  /** Checks that the files are as long as the checkpoint says. No page is read. */
   start(): void {
     const { machine } = this.#options
     if (machine.streams().length === 0) return
@@ -177,7 +179,8 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   }
 
   async fetch(segments: readonly StreamSegment[], { from, mark }: InstallOffer, signal: AbortSignal): Promise<boolean> {
-    // The leader may have joined after the mark. It is asked first, since its pin lasts only while it gets queries.
+    // The leader may have joined after the checkpoint's membership. Ask the leader first, because it keeps the
+    // checkpoint pinned only while it gets queries.
     const others = [...new Set([from.id, ...otherMembers(decodeMembership(mark.membership.data), this.#options.own)])]
     const keepPin = this.#pinKeeper(from.id, signal)
     const left = segments.values()
@@ -186,7 +189,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
       for (const segment of left) {
         if (await this.#copy(segment, others, signal, keepPin)) continue
         isComplete = false
-        // The pages of the other segments would be fetched in vain too.
+        // The disk is full, so the pages of the other segments could not be written either.
         if (this.pages.lacksSpace) return
       }
     }
@@ -208,7 +211,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
 
   async answer({ name, index, page, count }: PagesQuery): Promise<FetchAnswer> {
     const { files, isInstalling, machine } = this.#options
-    // A node that installs a checkpoint never applies the seal, so it gets the pages only from others.
+    // A node that is installing a checkpoint will never apply the seal itself, so its answer is final.
     const isPending = this.#sealer.isPending(name, page + count) || this.#isHeldBack(name, page + count)
     const isFinal = isInstalling() || (machine.appliedIndex >= index && !isPending)
     const bytes = isSegmentName(name)
@@ -217,7 +220,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return { what: 'pages', isFinal, bytes }
   }
 
-  /** `incomplete` of any member. 0 if the member is down, or does not answer in time. */
+  /** Returns the value of `incomplete` on the given member, or 0 if the member is down or does not answer in time. */
   async incompleteOn(member: string): Promise<number> {
     const { clock, isConnected, machine, own, request } = this.#options
     // Without segments, the member may run a release that does not know the query.
@@ -232,8 +235,8 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   }
 
   /**
-   * Returns a function to call while an install makes progress. It sends the leader an empty query now and then, since
-   * checking the pages that are here already sends none.
+   * Returns a function to call whenever an install makes progress. The function keeps the leader's checkpoint pinned
+   * with an occasional empty query, because the install sends no queries while it verifies pages that it already has.
    */
   #pinKeeper(leader: string, signal: AbortSignal): () => void {
     const { clock, request } = this.#options
@@ -270,7 +273,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     }
   }
 
-  /** A node without streams has no timers for them. */
+  /** Starts the sweep and the scrub. They start on demand, so that a node without streams has no timers for them. */
   #startUpkeep(): void {
     const { clock, log, machine, random } = this.#options
     const { signal } = this.#stop
@@ -280,10 +283,12 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
   }
 
   /**
-   * Removes the files of segments that committed entries have deleted, without waiting for a checkpoint, which may itself
-   * wait for the space. After a crash, the log deletes these segments again before the node serves a reader.
+   * Removes the files of segments that committed entries have deleted. It does not wait for a checkpoint, because the
+   * checkpoint may itself be waiting for disk space. After a crash, the replay deletes these segments again before the
+   * node serves a reader.
    *
-   * During an install, these are all files that its checkpoint does not name, also those of former attempts.
+   * During an install, it removes all files that the new checkpoint does not refer to, including the files of previous
+   * attempts.
    */
   async #reclaim(): Promise<boolean> {
     const { backedUp, machine } = this.#options
@@ -293,7 +298,7 @@ export class StreamSegments implements SealWriter, SegmentKeeper {
     return unused.length > 0
   }
 
-  /** Finds the files that former processes have left. */
+  /** Registers the files that previous runs of the node have left on disk. */
   async #list(): Promise<void> {
     if (this.#isListed) return
     this.#isListed = true

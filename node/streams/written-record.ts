@@ -1,6 +1,6 @@
 /**
- * Finds a record that an earlier process has written. After a crash the replay repeats the seals since the checkpoint.
- * The log may have lost a run meanwhile, and then the file has the only copy.
+ * Finds a record that was written before a restart. After a crash, the replay repeats the seals since the last
+ * checkpoint. If the log has lost a run in the meantime, the segment file has the only copy.
  */
 import { joinParts } from '../../wire/collections/byte-parts.ts'
 import { PAGE_BYTES, type Seal } from '../machine/index.ts'
@@ -8,7 +8,10 @@ import type { StreamFiles } from '../storage/stream-files.ts'
 import { checkPages, PAYLOAD_BYTES, pageBytes, readPage } from './page.ts'
 import { RecordReader } from './record.ts'
 
-/** Returns the record of the seal's run with this number. `'torn'`: only some of its pages are intact. */
+/**
+ * Returns the record of the seal's run with this number, or `'torn'` if the file has only a part of it or another
+ * record.
+ */
 export async function writtenRecord(
   files: Pick<StreamFiles, 'read'>,
   { before, runs }: Seal,
@@ -23,11 +26,11 @@ export async function writtenRecord(
   const pages = isIntact.map((_, i) => readPage(pageBytes(bytes, i)))
   const at = start % PAYLOAD_BYTES
   const record = joinParts(pages.map(({ payload }) => payload)).subarray(at, at + end - start)
-  // The pages may be of another history, if `meshmq repair` has cut the log.
+  // The pages may belong to a different history, if `meshmq repair` has truncated the log.
   const run = runs.run(number)
   const next = run.offset + run.count
   const reader = new RecordReader(record)
-  if (reader.lacking > 0 || reader.length !== end - start || reader.next !== next) return 'torn'
+  if (reader.missingBytes > 0 || reader.length !== end - start || reader.next !== next) return 'torn'
   const isContinued = pages.slice(1).every(({ offset, wallMs }) => offset === next && wallMs === run.wallMs)
   return isContinued && reader.read().wallMs === run.wallMs ? record : 'torn'
 }

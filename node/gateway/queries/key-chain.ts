@@ -1,4 +1,7 @@
-/** Reads the messages of one key. Each names the offset of the one before it, so the read goes backwards and never scans. */
+/**
+ * Reads the messages of one key. Each message stores the offset of the previous message with the same key, so the read
+ * follows this chain backwards and never scans the stream.
+ */
 import { MeshError } from '../../../wire/errors.ts'
 import type { OutgoingDelivery } from '../../../wire/frames/deliver.ts'
 import type { OffsetRange } from '../../../wire/model/stream.ts'
@@ -6,7 +9,7 @@ import type { Machine } from '../../machine/index.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
 import { messageOf, PAGE_BYTES_MAX, pageBytesOf, type StreamBodies } from './stream-bodies.ts'
 
-/** The most links that one query follows. One in a segment takes a binary search of its pages. */
+/** The most links that one query follows. Each link into a segment costs a binary search of the segment's pages. */
 const LINKS_MAX = 256
 
 export interface ChainSource {
@@ -15,7 +18,7 @@ export interface ChainSource {
   readonly segments: SegmentReader
 }
 
-/** The messages of the key from the offset `from` on and below `end`. `last` is the offset of a message with the key. */
+/** Asks for the key's messages from `from` (inclusive) to `end` (exclusive). The walk starts at the message `last`. */
 export interface ChainQuery {
   readonly stream: string
   readonly key: string
@@ -33,7 +36,10 @@ export type Chain =
     }
   /** The chain is too long for one answer, and continues at this offset. */
   | { readonly earlier: number }
-  /** The chain is broken below this offset: in a segment for good, or in the log of this node, or of all (`isLost`). */
+  /**
+   * The message just below `lostUntil` is missing. With `isFinal`, it is lost from a segment for good. Otherwise it is
+   * missing from this node's log, and with `isLost` from the logs of all members.
+   */
   | { readonly lostUntil: number; readonly isFinal: boolean; readonly isLost?: boolean | undefined }
 
 interface Link {
@@ -62,22 +68,24 @@ export async function readChain(source: ChainSource, { stream, key, from, end, l
   return { messages: messages.reverse(), ranges: ranges.reverse(), isWhole: offset !== undefined && offset < from }
 }
 
-/** Undefined: the retention has removed the message. */
+/** Reads the message at `offset` and its link to the previous one. Undefined if retention has removed the message. */
 async function linkAt({ machine, bodies, segments }: ChainSource, stream: string, offset: number) {
-  const place = machine.placeOf(stream, offset)
-  if (place === undefined) return undefined
+  const location = machine.placeOf(stream, offset)
+  if (location === undefined) return undefined
   const linked = (message: OutgoingDelivery, run: { offset: number; previous: number | undefined }): Link => {
     return { message, previous: offset > run.offset ? offset - 1 : run.previous }
   }
-  if ('envelope' in place) {
-    const position = place.position + offset - place.offset
-    const { messages, isLost } = await bodies.logged([{ partition: 0, offset, count: 1, index: place.index, position }])
-    return messages[0] === undefined ? { lostUntil: offset + 1, isFinal: false, isLost } : linked(messages[0], place)
+  if ('envelope' in location) {
+    const position = location.position + offset - location.offset
+    const { messages, isLost } = await bodies.logged([
+      { partition: 0, offset, count: 1, index: location.index, position },
+    ])
+    return messages[0] === undefined ? { lostUntil: offset + 1, isFinal: false, isLost } : linked(messages[0], location)
   }
-  const read = await segments.read(place, offset, 1, 1)
+  const read = await segments.read(location, offset, 1, 1)
   if (!('runs' in read)) return { lostUntil: offset + 1, isFinal: true }
   const run = read.runs[0]!
   const message = messageOf(run, offset - run.offset)
-  // A view would keep all the pages that were read for it.
+  // Copy the message, because a view would keep all the segment pages that were read in memory.
   return linked({ ...message, message: new Uint8Array(message.message) }, run)
 }

@@ -4,7 +4,7 @@ import type { PartitionPage, PartitionRead } from '../../../wire/frames/partitio
 import { runInSlices } from '../../base/time-slice.ts'
 import type { Machine, PartitionView } from '../../machine/index.ts'
 import { PAGE_BYTES_MAX, PAGE_MESSAGES_MAX, StreamBodies, type StreamBodiesOptions } from './stream-bodies.ts'
-import { lacking, noSuchStreamError, type StreamReads } from './stream-reads.ts'
+import { messagesMissingError, noSuchStreamError, type StreamReads } from './stream-reads.ts'
 
 export interface PartitionReadsOptions extends StreamBodiesOptions {
   readonly replica: { readonly machine: Pick<Machine, 'partition'>; readonly isAlone: boolean }
@@ -26,12 +26,12 @@ export class PartitionReads {
     const bytesMax = Math.min(read.bytesMax, PAGE_BYTES_MAX)
     const bodies = await (plan.sealed ? this.#bodies.sealed(plan.sealed, bytesMax) : this.#bodies.logged(plan.runs))
     if (bodies.ranges.length > 0 || bodies.missing === undefined) return bodies
-    // Meanwhile the messages may have been sealed, or removed.
+    // Messages are missing. They may have been sealed or removed during the read, so plan again.
     const now = this.#plan(read)
     const isMoved =
       now.sealed?.segment.name !== plan.sealed?.segment.name || now.runs[0]?.offset !== plan.runs[0]?.offset
     if (isMoved) return this.read(read)
-    if (plan.sealed === undefined && !bodies.isLost) throw lacking(read.stream)
+    if (plan.sealed === undefined && !bodies.isLost) throw messagesMissingError(read.stream)
     return { messages: [], ranges: [], lost: bodies.missing }
   }
 

@@ -1,4 +1,4 @@
-/** Reads the messages of streams from where they are: in the log, or in segments. */
+/** Reads the bodies of stream messages, from the log or from segment files. */
 import type { Clock, Entry } from '../../../raft/index.ts'
 import type { OutgoingDelivery } from '../../../wire/frames/deliver.ts'
 import { rowBytes } from '../../../wire/frames/split.ts'
@@ -8,13 +8,13 @@ import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
 import type { StoredRun } from '../../streams/record.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
 
-/** The limits of one answer. A larger message is alone in its answer. */
+/** The limits of one answer. A larger message gets an answer of its own. */
 export const PAGE_BYTES_MAX = 512 * 1024
 export const PAGE_MESSAGES_MAX = 4_096
 
 /** How long a read waits for an entry that is fetched from a peer. The peers may have sealed and dropped it. */
 const ENTRY_WAIT_MS = 2_000
-/** A message is copied if its entry is this many times larger than its run. */
+/** A message is copied out of its log entry if the entry is more than this many times larger than the message's run. */
 const SPARSE_FACTOR = 32
 const NO_BYTES = new Uint8Array(0)
 
@@ -28,9 +28,9 @@ export interface StreamBodiesOptions {
 export interface Bodies {
   readonly messages: readonly OutgoingDelivery[]
   readonly ranges: readonly OffsetRange[]
-  /** The next messages, which this node does not have. */
+  /** Set if the read stopped at messages that this node does not have. */
   readonly missing?: OffsetRange
-  /** Whether no other member has their log entry either. */
+  /** Whether no other member has the log entry of the missing messages either. */
   readonly isLost?: boolean
 }
 
@@ -65,7 +65,9 @@ export class StreamBodies {
     return { messages, ranges }
   }
 
-  /** Reads up to the first message that the log does not have. A tombstone is a message without bytes. */
+  /**
+   * Reads the runs from the log, and stops at the first missing message. A tombstone becomes a message without bytes.
+   */
   async logged(runs: readonly PlannedRun[]): Promise<Bodies> {
     const reader = new MessageReader()
     const messages: OutgoingDelivery[] = []
@@ -81,7 +83,7 @@ export class StreamBodies {
           return { messages, ranges, missing: [partition, offset + i, count - i], isLost: this.#isLost(index) }
         bytes += pageBytesOf(message)
         if (bytes > PAGE_BYTES_MAX && messages.length > 0) return { messages, ranges }
-        // A view would keep its whole entry in memory, and a page may need thousands of entries.
+        // A view would keep its whole entry in memory, and one answer may draw on thousands of entries.
         const isSparse = entry !== undefined && SPARSE_FACTOR * count * message.message.length < entry.data.length
         messages.push(isSparse ? { ...message, message: new Uint8Array(message.message) } : message)
         addRange(ranges, partition, offset + i, 1)
@@ -94,14 +96,14 @@ export class StreamBodies {
     return this.#options.replica.isAlone || this.#options.bodies.isLost(index)
   }
 
-  /** Undefined if this node does not hold the entry, and no peer has sent it in time. */
+  /** Resolves with the log entry, or with undefined if this node does not have it and no peer has sent it in time. */
   #entryAt(index: number): Promise<Entry | undefined> {
     const { bodies, clock } = this.#options
     if (bodies.isLost(index)) return Promise.resolve(undefined)
     const reading = this.#entries.get(index) ?? bodies.entryAt(index).finally(() => this.#entries.delete(index))
     this.#entries.set(index, reading)
     return new Promise((resolve) => {
-      // The only member fetches nothing, so its answer is final however long its disk takes.
+      // A single-node cluster has no peer to wait for, so it needs no timeout, however slow its disk is.
       const cancel = this.#options.replica.isAlone ? undefined : clock.setTimer(ENTRY_WAIT_MS, () => resolve(undefined))
       void reading.then(resolve).finally(cancel)
     })

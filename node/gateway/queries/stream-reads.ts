@@ -1,6 +1,6 @@
 /**
- * Serves the readers of streams. A reader is no replicated state: it asks its own node for the messages from an offset
- * on, by long polling.
+ * Serves the SDK's stream readers. A reader has no replicated state: it long-polls its own node for the messages from
+ * an offset on.
  */
 import { joinParts } from '../../../wire/collections/byte-parts.ts'
 import { MeshError } from '../../../wire/errors.ts'
@@ -26,7 +26,7 @@ import {
   type StreamBodiesOptions,
 } from './stream-bodies.ts'
 
-/** The longest wait of a long poll. So the query of a client that has gone does not stay. */
+/** The longest wait of a long poll, so that the query of a disconnected client is released soon. */
 const WAIT_MS_MAX = 5_000
 
 type Reads = 'planRead' | 'stream' | 'findTime' | 'lastOffsetOf' | 'placeOf' | 'isSkipped' | 'storeOf'
@@ -38,7 +38,9 @@ export interface StreamReadsOptions extends StreamBodiesOptions {
 export class StreamReads {
   readonly #options: StreamReadsOptions
   readonly #bodies: StreamBodies
-  /** For each stream, the functions that end the waits of its readers: at once, or if there is something to read. */
+  /**
+   * For each stream, the callbacks of its waiting readers. With `isOver`, a reader must stop waiting unconditionally.
+   */
   readonly #waiting = new Map<string, Set<(isOver: boolean) => void>>()
 
   constructor(options: StreamReadsOptions) {
@@ -50,7 +52,7 @@ export class StreamReads {
     return this.#options.replica.machine
   }
 
-  /** Describes the stream, with the offsets at this time of the wall clock. */
+  /** Returns the stream's info, including each partition's first offset at or after this wall-clock time. */
   async infoAt(name: string, wallMs: number): Promise<StreamInfo> {
     const info = this.#machine.stream(name)
     if (info === undefined) throw noSuchStreamError(name)
@@ -65,15 +67,16 @@ export class StreamReads {
   }
 
   /**
-   * Calls `done` as soon as a read would have a result or an error, and after the cursor's `waitMs` at the latest. It
-   * passes a cursor that is behind the messages which are not for this reader.
+   * Calls `done` as soon as a read would return a result or an error, and after the cursor's `waitMs` at the latest.
+   * `done` gets a cursor that is advanced past the messages that this reader skips.
    */
   whenReadable(name: string, cursor: StreamCursor, done: (unseen: StreamCursor) => void): void {
     let unseen = cursor
     const isReadable = () => {
       const plan = this.#machine.planRead(name, unseen, 1, 1)
       if (plan === undefined || (plan.gap ?? plan.sealed ?? plan.isIncomplete) !== undefined) return true
-      // The next search begins where this one has ended. So a reader of the oldest messages misses none that come now.
+      // Continue the next search where this one ended. This also pins the start of a reader that asked for the oldest
+      // offset, so that it misses no message that arrives now.
       if (plan.searched !== undefined || plan.runs.length === 0) unseen = { ...cursor, offsets: plan.offsets }
       if (plan.runs.length > 0 || plan.searched?.isAtEnd === false) return true
       return cursor.ends?.every((end, partition) => plan.offsets[partition]! >= end) === true
@@ -89,7 +92,7 @@ export class StreamReads {
     const unwatch = this.watch(name, end)
   }
 
-  /** Calls back after each change of the stream, and with true when the node stops. Returns the function that ends it. */
+  /** Calls `onChange` after each change of the stream, and with true when the node stops. Returns a cancel function. */
   watch(name: string, onChange: (isOver: boolean) => void): () => void {
     const waiting = this.#waiting.get(name) ?? new Set()
     this.#waiting.set(name, waiting.add(onChange))
@@ -98,7 +101,7 @@ export class StreamReads {
     }
   }
 
-  /** The stream has new messages, or was deleted. */
+  /** Wakes the stream's waiting readers. Call it when the stream has new messages or was deleted. */
   wake(name: string, isOver = false): void {
     for (const end of [...(this.#waiting.get(name) ?? [])]) end(isOver)
   }
@@ -121,15 +124,15 @@ export class StreamReads {
     }
     if (ranges.length > 0 || missing === undefined)
       return { ...pageOf(offsets, bodies), ...(searched && { isAtEnd: false }) }
-    // Meanwhile the messages may have been sealed, or removed.
+    // Messages are missing. They may have been sealed or removed during the read, so plan again.
     const now = this.#plan(name, cursor)
     const isMoved = now.sealed?.segment.name !== sealed?.segment.name || now.offsets[missing[0]] !== missing[1]
     if (isMoved || now.gap !== undefined) return this.read(name, cursor)
     if (sealed !== undefined || bodies.isLost) return { offsets, ranges, gap: missing }
-    throw lacking(name)
+    throw messagesMissingError(name)
   }
 
-  /** Null: the key has no value. */
+  /** Returns the value of a key in a store, or null if the key has no value. */
   async storedValue(name: string, key: string): Promise<StoredValue | null> {
     const row = this.store(name).get(key)
     if (row === undefined) return null
@@ -140,7 +143,7 @@ export class StreamReads {
       return { offset, wallMs, ...expiry, message: messages[0].message }
     }
     if (this.store(name).get(key)?.offset !== offset) return this.storedValue(name, key)
-    if (!isLost) throw lacking(name)
+    if (!isLost) throw messagesMissingError(name)
     throw new MeshError('OffsetGone', `the value of the key '${key}' of '${name}' is lost; set or delete the key`)
   }
 
@@ -164,26 +167,26 @@ export class StreamReads {
     const { offsets } = this.#plan(name, cursor)
     const { keyEnd, ends = [] } = cursor
     const [from = 0, { next } = { next: 0 }] = [offsets[0], partitions[0]]
-    if (keyEnd !== undefined && keyEnd >= next) throw lacking(name)
+    if (keyEnd !== undefined && keyEnd >= next) throw messagesMissingError(name)
     const end = Math.max(from, Math.min(keyEnd === undefined ? next : keyEnd + 1, ends[0] ?? next))
     const source = { machine, bodies: this.#bodies, segments: this.#options.segments() }
     const last = keyEnd ?? machine.lastOffsetOf(name, key)
     const chain = await readChain(source, { stream: name, key, from, end, last })
-    // Meanwhile the stream may have been replaced, and its messages sealed or removed.
+    // During the read, the stream may have been replaced, or its messages sealed or removed.
     const now = this.#plan(name, cursor)
     if ('earlier' in chain) return { offsets, ranges: [], earlier: chain.earlier }
     if ('messages' in chain) {
       if (!chain.isWhole && now.gap !== undefined) return { offsets, ranges: [], gap: now.gap }
       return pageOf(offsets, chain, { partition: 0, end })
     }
-    const place = machine.placeOf(name, chain.lostUntil - 1)
-    if (place === undefined || !(chain.isFinal || 'envelope' in place)) return this.#readKey(name, cursor, key)
-    if (!chain.isFinal && !chain.isLost) throw lacking(name)
+    const location = machine.placeOf(name, chain.lostUntil - 1)
+    if (location === undefined || !(chain.isFinal || 'envelope' in location)) return this.#readKey(name, cursor, key)
+    if (!chain.isFinal && !chain.isLost) throw messagesMissingError(name)
     return { offsets, ranges: [], gap: [0, from, Math.min(chain.lostUntil, end) - from] }
   }
 }
 
-/** `searched`: the reader has no further messages below this offset. */
+/** Builds the answer to a read. `searched` lets the reader advance to `end`: no further message below it is wanted. */
 function pageOf(
   offsets: readonly number[],
   { messages, ranges }: Bodies,
@@ -203,7 +206,7 @@ function replaced(name: string): MeshError {
   return new MeshError('Precondition', replacedStreamText(name))
 }
 
-export function lacking(name: string): MeshError {
+export function messagesMissingError(name: string): MeshError {
   return new MeshError('Overloaded', `this node lacks the next messages of the stream '${name}', and is fetching them`)
 }
 

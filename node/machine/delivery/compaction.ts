@@ -1,6 +1,7 @@
 /**
- * Writes to streams with the retention 'latest', and removes what they need no longer. A store has limits of its own.
- * All compacted streams share theirs, and may also have a retention by age and size.
+ * Writes to compacted streams and stores (both have the retention 'latest'), and drops the rows that they no longer
+ * need. Each store has its own limits. Compacted streams share cluster-wide limits, and may also have a retention by
+ * age and size.
  */
 import { limits } from '../../../wire/limits.ts'
 import {
@@ -23,17 +24,17 @@ const WRITE_WORK_MAX = 16
 
 export type Value = Omit<CompactedMessage, 'offset' | 'key' | 'timeMs' | 'wallMs'>
 
-/** The topic stands for the key of a message that has none. */
+/** Returns the key by which a message is compacted. A message without a key uses its topic. */
 export function compactionKeyOf({ key, topic }: Envelope): string {
   return key ?? topic
 }
 
-/** The most characters of the keys of a stream. */
+/** Returns the limit on the total length of a stream's keys. */
 export function charactersMaxOf({ maxKeys }: Stream): number {
   return limits.charactersPerKey * maxKeys + limits.keyCharactersExtra
 }
 
-/** Gives the key a value, or deletes it. The limits are checked before (key-writes.ts). */
+/** Sets the key's value, or deletes the key if `value` is undefined. key-writes.ts has already checked the limits. */
 export function putCompacted(
   context: ApplyContext,
   stream: Stream,
@@ -46,17 +47,17 @@ export function putCompacted(
   const offset = partition.takeOffset()
   streamTotals.countCompacted(stream, latest, -1)
   if (value !== undefined) latest.add({ offset, key, ...value, timeMs, wallMs })
-  // A needless tombstone could displace one that a reader needs.
+  // Add a tombstone only if the key has a value. A needless tombstone could displace one that a reader needs.
   else if (latest.get(key) !== undefined) {
-    const place = { index: 0, position: 0, bytes: 0 }
-    latest.add({ offset, key, ...place, isTombstone: true, timeMs, wallMs, timestampMs: wallMs, expiresMs: NEVER })
+    const location = { index: 0, position: 0, bytes: 0 }
+    latest.add({ offset, key, ...location, isTombstone: true, timeMs, wallMs, timestampMs: wallMs, expiresMs: NEVER })
   }
   streamTotals.countCompacted(stream, latest, 1)
-  // The caller has counted the row itself.
+  // Charge the extra work to the routing budget. The caller has already charged the new row.
   context.routing -= Math.max(0, compact(context, stream, partition) - 1)
 }
 
-/** Settles and drops a few rows, and sets the timer for the rest. Returns their number. */
+/** Settles or drops up to `WRITE_WORK_MAX` rows, and sets the timer for the rest. Returns the number of rows. */
 export function compact(context: ApplyContext, stream: Stream, partition: Partition): number {
   const { state } = context
   const most = WRITE_WORK_MAX
@@ -67,7 +68,10 @@ export function compact(context: ApplyContext, stream: Stream, partition: Partit
   return done
 }
 
-/** Does what is due in all partitions, for up to `most` rows. Returns their number. */
+/**
+ * Expires values, and settles or drops rows that are due, for up to `most` rows in all partitions. Returns the amount
+ * of work done.
+ */
 export function expireCompacted(context: ApplyContext, stream: Stream, most: number): number {
   const { state } = context
   const { timers, timeMs } = state
@@ -86,7 +90,10 @@ export function expireCompacted(context: ApplyContext, stream: Stream, most: num
   return done + (stream.partitions.length >> 4)
 }
 
-/** A value expires on time. Old rows are dropped in batches, since each check of an idle cluster takes a log entry. */
+/**
+ * Returns when the partition's timer must fire next. A value expires on time. Old rows are dropped in batches, because
+ * in an idle cluster each firing costs a log entry.
+ */
 export function dueMsOf({ timeMs }: State, { retention }: Stream, latest: CompactedMessages): number {
   const { expiring, oldestReplaced, oldestTombstone, oldestPending, rows } = latest
   const replacedMs = (oldestReplaced?.replacedMs ?? NEVER) + REPLACED_KEPT_MS
@@ -96,7 +103,10 @@ export function dueMsOf({ timeMs }: State, { retention }: Stream, latest: Compac
   return Math.min(expiring.first?.expiresMs ?? NEVER, dropMs)
 }
 
-/** Settles or drops one row. Rows are dropped by their age only if the time is given. False: there is nothing to do. */
+/**
+ * Settles or drops one row, and returns false if there is none. Rows are dropped for their age only if `nowMs` is
+ * given.
+ */
 function step(state: State, stream: Stream, partition: Partition, nowMs = Number.NEGATIVE_INFINITY): boolean {
   const latest = partition.latest!
   const { oldestPending: pending } = latest
@@ -115,7 +125,7 @@ function step(state: State, stream: Stream, partition: Partition, nowMs = Number
   return true
 }
 
-/** Returns the oldest row if the retention does not keep it, and moves `first` behind it. */
+/** Returns the oldest row if retention or a command removes it. Advances `first` past a row that retention removes. */
 function removedRow({ retention }: Stream, latest: CompactedMessages, nowMs: number): CompactedRow | undefined {
   const { first: row } = latest.rows
   if (row === undefined || row === latest.oldestPending) return undefined
@@ -124,7 +134,7 @@ function removedRow({ retention }: Stream, latest: CompactedMessages, nowMs: num
   return row.offset < latest.first ? row : undefined
 }
 
-/** A replaced message or a tombstone that is old, or for which the limits leave no room. */
+/** Returns a replaced message or a tombstone that can be dropped, because it is old or the limits need the space. */
 function needlessRow(
   { streamTotals }: State,
   stream: Stream,
@@ -141,14 +151,14 @@ function needlessRow(
     const hasTooMany = stream.isCompacted && compactedReplaced > ALL_REPLACED_MAX && latest.replaced > REPLACED_KEPT_MIN
     if (hasTooManyKeys || isTooLarge || hasTooMany || replaced.replacedMs + REPLACED_KEPT_MS <= nowMs) return replaced
   }
-  // The rows that a tombstone has replaced are gone by now.
+  // A tombstone is dropped only after the rows that it replaced, which are gone at this point.
   if (tombstone === undefined) return undefined
   const isOld = tombstone.timeMs + TOMBSTONE_KEPT_MS <= nowMs
   const hasNoRoom = stream.isCompacted ? hasTooManyKeys : exceedsKeys(stream, latest, TOMBSTONES_EXTRA)
   return hasNoRoom || isOld || (isTooLarge && tombstone.bytes > 0) ? tombstone : undefined
 }
 
-/** Whether the rows of a store exceed its limits by more than `extra` keys of the greatest length. */
+/** Whether the rows of a store exceed its key limits by more than `extra` keys of the maximum length. */
 function exceedsKeys(stream: Stream, { rows, characters }: CompactedMessages, extra: number): boolean {
   return rows.size > stream.maxKeys + extra || characters > charactersMaxOf(stream) + extra * limits.nameBytesMax
 }

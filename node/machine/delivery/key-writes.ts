@@ -1,4 +1,7 @@
-/** Checks messages against the streams that keep their keys: the offsets that appends expect, and the limits. */
+/**
+ * Checks messages before they are written to streams that track keys: the `expectedOffset` of a conditional append, and
+ * the limits on keys and bytes.
+ */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -10,7 +13,7 @@ import { envelopeOf } from '../stream/envelope.ts'
 import { partitionOf } from '../stream/partitioner.ts'
 import { charactersMaxOf, compactionKeyOf } from './compaction.ts'
 
-/** The most keys without messages that one message frees. */
+/** The most stale keys, whose messages retention has removed, that are cleaned up for each new message. */
 const FORGOTTEN_KEYS_MAX = 16
 
 /** The last message of a key. */
@@ -19,17 +22,19 @@ interface Last {
   readonly bytes: number
 }
 
-/** What the messages that have passed will do to a stream. */
+/** What the messages that were accepted so far will change in a stream. */
 interface Planned {
   next: number
   moreKeys: number
   moreCharacters: number
   bytes: number
-  /** The delayed messages that will write a key, the length of these keys, and the size of both. */
+  /**
+   * The number of delayed messages that will write a key, the length of their keys, and the size of keys and values.
+   */
   delayed: number
   delayedCharacters: number
   delayedBytes: number
-  /** Undefined: the key is deleted. */
+  /** The planned last message of each written key. Undefined if the key will be deleted. */
   readonly lasts: Map<string, Last | undefined>
 }
 
@@ -37,34 +42,35 @@ export function keepsKeys({ streams }: Route): boolean {
   return streams?.some(({ maxKeys, isCompacted }) => maxKeys > 0 || isCompacted) === true
 }
 
-/** The offset of the last message of the key. A key is forgotten with its last message. */
+/** Returns the offset of the key's last message, or undefined if there is none or retention has removed it. */
 export function lastOffsetOf({ keys, latest, partitions }: Stream, key: string): number | undefined {
   const offset = latest === undefined ? keys?.get(key) : latest.get(key)?.offset
   return latest === undefined && offset !== undefined && offset < partitions[0]!.first ? undefined : offset
 }
 
-/** Checks one message after the other, each as if those that have passed were stored. */
+/** Checks messages in order. Each message is checked as if the previously accepted messages were already stored. */
 export class KeyWrites {
   readonly #planned = new Map<Stream, Planned>()
   readonly #state: State
   readonly #partition: number | undefined
-  /** What the messages that have passed add to the compacted streams. */
+  /** The keys and bytes that the accepted messages will add to the compacted streams. */
   #compactedKeys = 0
   #compactedBytes = 0
 
-  /** `partition`: that of the route's target, if the messages name one. */
+  /** `partition` is the partition of the route's target stream, if the messages name one, as a Kafka batch does. */
   constructor(state: State, partition?: number) {
     this.#state = state
     this.#partition = partition
   }
 
   /**
-   * `isLater`: the message is delayed. It is taken when it is due, whatever the limits say. Until then every write leaves
-   * room for it, as if its key were new.
+   * Checks message `i` against all streams of the route, and returns a rejection or reserves its space. `isLater` means
+   * that the message is delayed. A delayed message is stored when it is due, regardless of the limits. So until then,
+   * every write must leave room for it as if its key were new.
    */
   take(route: Route, frame: PublishFrame, i: number, attributes: CommonAttributes | undefined, isLater: boolean) {
     const { target, streams = [] } = route
-    // A conflict is reported before the limit of another stream.
+    // Check the target first, so that a conflict is reported rather than the limit of another stream.
     let rejection = target && this.#take(target, frame, i, attributes?.keyWrite, isLater)
     for (const stream of streams) {
       const isTarget = stream === target
@@ -75,7 +81,10 @@ export class KeyWrites {
     return rejection
   }
 
-  /** A key that comes twice counts twice. A message that adds no key and no bytes passes up to twice the limits. */
+  /**
+   * Checks the cluster-wide limits of compacted streams. A new key that occurs twice in a frame is counted twice. A
+   * message that adds neither a key nor bytes is accepted up to twice the limits.
+   */
   #takeCompacted({ partitions }: Stream, frame: PublishFrame, i: number, number: number | undefined, keyWrite = 0) {
     const key = compactionKeyOf(envelopeOf(frame, i))
     const last = partitions[number ?? partitionOf(frame.keyOf(i), frame.session, partitions.length)]!.latest!.get(key)
@@ -85,7 +94,7 @@ export class KeyWrites {
     const { compactedValues, compactedValueBytes } = this.#state.streamTotals
     this.#compactedKeys += Number(isNew)
     this.#compactedBytes += moreBytes
-    // A write in a transaction adds a row until its end.
+    // Even an overwrite needs a limit, because in a Kafka transaction it adds a pending row until the transaction ends.
     const keysMax = isNew ? limits.compactedKeysMax : 2 * limits.compactedKeysMax
     const bytesMax = moreBytes > 0 ? limits.compactedBytesMax : 2 * limits.compactedBytesMax
     if (compactedValues + this.#compactedKeys > keysMax) {
@@ -95,7 +104,9 @@ export class KeyWrites {
     return full(`the values of the compacted streams would have more than ${limits.compactedBytesMax} bytes`)
   }
 
-  /** Says why `take` would reject a plain message with this key and size. Unlike `take`, it leaves the state unchanged. */
+  /**
+   * Returns the rejection that `take` would give a plain message with this key and size, without changing the state.
+   */
   static foresee(state: State, { streams = [] }: Route, key: string, size: number): Rejection | undefined {
     for (const stream of streams) {
       const { maxKeys, keys, partitions } = stream
@@ -109,7 +120,7 @@ export class KeyWrites {
 
   #take(stream: Stream, frame: PublishFrame, i: number, keyWrite = 0, isLater: boolean): Rejection | undefined {
     if (stream.maxKeys === 0) return undefined
-    // Each message makes room for its own key, if there is one to forget.
+    // Clean up stale keys first, which may make room for this message's key.
     stream.keys?.forgetBelow(stream.partitions[0]!.first, FORGOTTEN_KEYS_MAX)
     const key = stream.latest === undefined ? frame.keyOf(i) : compactionKeyOf(envelopeOf(frame, i))
     return this.#plan(stream, key, frame.size(i), keyWrite, isLater)
@@ -191,7 +202,7 @@ function lastOf(stream: Stream, key: string): Last | undefined {
   return offset === undefined ? undefined : { offset, bytes: 0 }
 }
 
-/** The result has the offset after the last message of the key, or 0. */
+/** Builds the rejection of a conditional append. `keyEnd` is the offset after the key's last message, or 0. */
 function conflict(name: string, key: string, expected: number | null, last: Last | undefined): Rejection {
   const text = (offset: number | null | undefined) => (typeof offset === 'number' ? `at offset ${offset}` : 'absent')
   const message = `the key '${key}' of '${name}' is ${text(last?.offset)}, not ${text(expected)}`

@@ -1,7 +1,7 @@
 /**
- * Seals the older runs of tails into segments, so that the state stays small however much a stream holds. The runs leave
- * the state at once, and an effect makes each node write their pages. Only size causes a seal: a slow stream stays in
- * the log.
+ * Seals the older runs of tails into segments, so that the state stays small however much a stream holds. A seal
+ * removes the runs from the state at once, and emits an effect that makes each node write them to its segment file.
+ * Only size triggers a seal, so the messages of a slow stream stay in the log.
  */
 import { limits } from '../../../wire/limits.ts'
 import { partitionPoint } from '../base/binary-search.ts'
@@ -18,9 +18,9 @@ import type { State, Stream } from '../state/state.ts'
 import type { Tail } from '../stream/tail.ts'
 import { recordUnmatchedInPartition } from './unmatched.ts'
 
-/** A tail is sealed when it has this share of a segment. */
+/** A tail is sealed when it reaches this fraction of the segment size. */
 const TAIL_SHARE = 1 / 4
-/** A segment has at most this share of each limit of the retention, since it is removed as a whole. */
+/** A segment holds at most this fraction of each retention limit, because its file can only be removed as a whole. */
 const RETENTION_SHARE = 1 / 10
 
 /** Call it after the partition has grown. */
@@ -39,8 +39,8 @@ function segmentBytesOf({ streamTotals }: State, { segmentBytes }: Stream): numb
 }
 
 /**
- * Seals all tails of at least half the average size, which frees a quarter or more. Their messages are often in the
- * same entries, and nodes read an entry once for all seals that come together.
+ * Seals all tails of at least half the average size, which frees at least a quarter of the total. Sealing them together
+ * is cheaper: their messages often share log entries, and a node reads each entry once for all seals of a pass.
  */
 function sealLongTails(context: ApplyContext): void {
   const { streams, streamTotals } = context.state
@@ -53,7 +53,7 @@ function sealLongTails(context: ApplyContext): void {
   }
 }
 
-/** The newer half stays, so that readers near the end need no segment. */
+/** Seals the older half of a tail. The newer half stays, so that readers near the end need no segment file. */
 function sealOlderHalf(context: ApplyContext, stream: Stream, number: number): void {
   const { state, index } = context
   const partition = stream.partitions[number]!

@@ -25,12 +25,12 @@ export const tooManyDelayed: Rejection = {
   message: `the streams hold ${limits.delayedBatchesMax} batches of delayed messages already`,
 }
 
-/** How many more delayed messages each of the streams can take, if each message becomes a run. */
+/** Returns how many more delayed messages can be sent to all of these streams, assuming one run per message. */
 export function capacityInStreams(state: State, streams: readonly Stream[]): number {
   return Math.floor((limits.delayedBatchesMax - state.streamTotals.delayedRuns) / streams.length)
 }
 
-/** The number of the partition that takes message `i`. */
+/** Returns the number of the partition that message `i` goes to. */
 export function partitionFor({ partitions }: Stream, published: PublishFrame, i: number): number {
   return partitions.length === 1 ? 0 : partitionOf(published.keyOf(i), published.session, partitions.length)
 }
@@ -83,7 +83,7 @@ export function runsOf(
   return runs
 }
 
-/** Returns a run with as many of these messages of the current frame as fit into one. */
+/** Returns a run of the current frame's messages from `first` on: as many as fit into one run, but at most `most`. */
 function runAt(
   { index, frame }: ApplyContext,
   published: PublishFrame,
@@ -100,12 +100,12 @@ function countThatFits(published: PublishFrame, first: number, count: number): n
   return partitionPoint(count, (more) => published.size(first, more + 1) <= RUN_BYTES_MAX) || 1
 }
 
-/** What only an append or a batch says about its messages. */
+/** Options that only a direct append to a stream, a Kafka batch or a Redis XADD can set. */
 export interface AppendOptions extends Pick<CommonAttributes, 'keyWrite' | 'ttlMs'> {
   readonly timestampMs?: number | undefined
-  /** The message says that its key is deleted, and is kept as its tombstone. */
+  /** The message is a Kafka tombstone: it deletes its key, and is itself kept for readers. */
   readonly isTombstone?: boolean
-  /** That of the first message in the keyspace. */
+  /** The Redis stream id of the first message. */
   readonly id?: bigint
 }
 
@@ -138,7 +138,7 @@ export function appendRun(
   context.markChanged(stream)
 }
 
-/** Ends the producer's transaction in the partition. Returns the work that it did. */
+/** Appends the marker that ends the producer's Kafka transaction in a partition. Returns the amount of work done. */
 export function appendMarker(
   context: ApplyContext,
   stream: Stream,
@@ -163,7 +163,10 @@ export function appendMarker(
   return work + compact(context, stream, partition)
 }
 
-/** Such a stream gets its messages one by one, unless it was bound to their topic while they were in a transaction. */
+/**
+ * Appends to a compacted stream or a store. The run has one message, unless the stream was bound to the topic while the
+ * messages were held in a Kafka transaction. In that case only the last message is kept, as all have the same key.
+ */
 function appendCompacted(
   context: ApplyContext,
   stream: Stream,
@@ -180,8 +183,8 @@ function appendCompacted(
   const { kind } = readKeyWrite(keyWrite)
   const keptMs = kind === 'update' ? partition.latest!.get(key)?.expiresMs : undefined
   const expiresMs = keptMs ?? context.state.timeMs + (stream.isCompacted ? Number.POSITIVE_INFINITY : ttlMs)
-  const place = { index, position: position + count - 1, bytes: Math.ceil(bytes / count) + key.length }
-  const value = kind === 'delete' ? undefined : { ...place, isTombstone, timestampMs, expiresMs }
+  const location = { index, position: position + count - 1, bytes: Math.ceil(bytes / count) + key.length }
+  const value = kind === 'delete' ? undefined : { ...location, isTombstone, timestampMs, expiresMs }
   putCompacted(context, stream, partition, key, value)
 }
 
@@ -199,12 +202,12 @@ function countDelayed({ streamTotals }: State, stream: Stream, run: DelayedRun, 
   streamTotals.delayedBytes += sign * run.bytes
 }
 
-/** Appends up to `most` delayed runs that are due. Returns their number. */
+/** Appends the delayed runs that are due, up to `most` units of work. Returns the amount of work done. */
 export function appendDue(context: ApplyContext, stream: Stream, clock: DueTime['clock'], most: number): number {
   const { state } = context
   const { runs, timer }: StreamDelay = stream.delays[clock]
   const nowMs = clock === 'wall' ? state.clockMs : state.timeMs
-  // Values that have expired by now go first, whichever timer is the earlier one.
+  // Expire values before appending, so that the result does not depend on which of the two timers fires first.
   let appended = stream.latest === undefined ? 0 : expireCompacted(context, stream, most)
   const marking = [...stream.groups].filter(({ cursor }) => cursor.removedDelayed.size > 0)
   for (let run = runs.first; run !== undefined && run.dueMs <= nowMs && appended < most; run = runs.first) {
@@ -212,7 +215,7 @@ export function appendDue(context: ApplyContext, stream: Stream, clock: DueTime[
     countDelayed(state, stream, run, -1)
     for (const { cursor } of marking) cursor.markDue(run, stream.partitions[run.partition]!.next)
     appendRun(context, stream, run.partition, run)
-    // A look-up in sixteen groups costs about as much as an append.
+    // A look-up in sixteen stream groups costs about as much as an append.
     appended += 1 + (marking.length >> 4)
   }
   if (runs.first === undefined) timersOf(state, clock).stop(timer)
@@ -224,7 +227,7 @@ export function timersOf(state: State, clock: DueTime['clock']): State['timers']
   return clock === 'wall' ? state.clockTimers : state.timers
 }
 
-/** Removes all messages that the retention does not keep, and plans the next check. Returns the work that it did. */
+/** Removes the messages that exceed the retention, and schedules the next check. Returns the amount of work done. */
 export function applyRetention(state: State, stream: Stream): number {
   if (stream.isCompacted) state.timers.setNoLater(stream.ageCheck, state.timeMs)
   if (stream.latest !== undefined) return 1
@@ -240,7 +243,7 @@ export function applyRetention(state: State, stream: Stream): number {
   }
   if (oldestMs + ageMs === Number.POSITIVE_INFINITY) state.timers.stop(stream.ageCheck)
   else state.timers.set(stream.ageCheck, Math.max(oldestMs + ageMs, state.timeMs + AGE_CHECK_MS_MIN))
-  // The next messages of a group may be in the tail now.
+  // Retention may have moved a stream group's next messages from a segment to the tail, so the group may refill now.
   for (const { queue } of stream.groups) markDirty(state, queue)
   return stream.partitions.length + stream.groups.size
 }

@@ -1,8 +1,10 @@
 /**
- * The messages of a partition with the retention 'latest': the last one of each key, as references into the log. For its
- * readers, it also keeps replaced messages and the tombstones of deleted keys for a while, as far as its limits leave room.
+ * The messages of a compacted partition (retention 'latest'): the last message of each key, as references into the log.
+ * As far as its limits allow, the partition also keeps replaced messages and the tombstones of deleted keys for a
+ * while, so that slow readers still see them.
  *
- * A message is pending until `settle` makes it the last one of its key. Only open transactions keep messages pending.
+ * A new message is pending until `settle` makes it the last message of its key. A message stays pending only while it
+ * waits for an open Kafka transaction.
  */
 import { Deque } from '../../../wire/collections/deque.ts'
 import { Heap } from '../base/heap.ts'
@@ -11,26 +13,26 @@ import { OffsetList, type OffsetRow } from './offset-list.ts'
 export interface CompactedMessage {
   readonly offset: number
   readonly key: string
-  /** Its place in the log. The index is 0 for a tombstone that no batch has sent. */
+  /** The log index and position of the message. The index is 0 for a tombstone that no Kafka batch has sent. */
   readonly index: number
   readonly position: number
-  /** The size of the message and its key. 0 without a place in the log. */
+  /** The size of the message and its key. 0 if the message is not in the log. */
   readonly bytes: number
   readonly isTombstone: boolean
   readonly timeMs: number
   readonly wallMs: number
-  /** No earlier than the time that its producer has given it. */
+  /** An upper bound of the timestamp that the producer gave the message. */
   readonly timestampMs: number
-  /** In machine time. Infinity: never. */
+  /** When the message expires, in machine time. Infinity if it has no TTL. */
   readonly expiresMs: number
 }
 
-/** What a row has beside its message follows from the other rows, so a checkpoint stores none of it. */
+/** The fields that a row adds to its message can be derived from the other rows, so checkpoints omit them. */
 export interface CompactedRow extends CompactedMessage, OffsetRow {
-  /** The offset and the machine time of the next message with its key. Infinity while there is none. */
+  /** The offset and the machine time of the next message with the same key. Infinity while there is none. */
   replacedBy: number
   replacedMs: number
-  /** Its position in the heap of expiring values, or in that of tombstones. */
+  /** The row's position in the heap of expiring values, or in the heap of tombstones. */
   slot: number
 }
 
@@ -49,13 +51,13 @@ export class CompactedMessages {
   readonly expiring = new Heap<CompactedRow>(slots, (a, b) => (a.expiresMs - b.expiresMs || a.offset - b.offset) < 0)
   /** A reader that has stopped below this offset may have missed a deletion. */
   completeFrom = 0
-  /** The retention or a command has removed the messages below this offset. Their rows may be left for a while. */
+  /** Retention or a command has removed the messages below this offset. Their rows are dropped later. */
   first = 0
   /** The last settled row of each key. */
   readonly #byKey = new Map<string, CompactedRow>()
-  /** In the order in which they were replaced. It may have removed rows, but not as its first. */
+  /** The replaced rows, in the order of their replacement. Removed rows may remain here, but never at the front. */
   readonly #replaced = new Deque<CompactedRow>()
-  /** Those that are the last rows of their keys. */
+  /** The tombstones that are the last rows of their keys. */
   readonly #tombstones = new Heap<CompactedRow>(slots, (a, b) => a.offset < b.offset)
   readonly #pending = new Deque<CompactedRow>()
   #bytes = 0
@@ -63,12 +65,12 @@ export class CompactedMessages {
   #characters = 0
   #valueCharacters = 0
 
-  /** The keys that have a value. */
+  /** The number of keys that have a value. */
   get values(): number {
     return this.#byKey.size - this.#tombstones.size
   }
 
-  /** The size of these values, and of the pending rows. */
+  /** The total size of the current values and the pending rows. */
   get valueBytes(): number {
     return this.#valueBytes
   }
@@ -86,12 +88,12 @@ export class CompactedMessages {
     return this.#bytes
   }
 
-  /** The length of the keys that have a value. */
+  /** The total length of the keys that have a value. */
   get valueCharacters(): number {
     return this.#valueCharacters
   }
 
-  /** The length of all keys. */
+  /** The total length of all keys, including those whose last row is a tombstone. */
   get characters(): number {
     return this.#characters
   }
@@ -108,7 +110,7 @@ export class CompactedMessages {
     return this.#tombstones.first
   }
 
-  /** Undefined if the key has no value. */
+  /** Returns the row with the key's current value, or undefined if the key has no value. */
   get(key: string): CompactedRow | undefined {
     const row = this.#byKey.get(key)
     return row?.isTombstone === false ? row : undefined
@@ -138,18 +140,18 @@ export class CompactedMessages {
     this.#valueBytes += bytes
   }
 
-  /** Makes `oldestPending` the last message of its key, or removes it. */
+  /** Makes `oldestPending` the last message of its key, or removes that row if its transaction was aborted. */
   settle(isAborted = false): void {
     const row = this.#pending.shift()!
     if (isAborted || row.isTombstone) this.#valueBytes -= row.bytes
     if (isAborted) return this.#remove(row)
-    const former = this.#byKey.get(row.key)
-    if (former === undefined) this.#characters += row.key.length
+    const previous = this.#byKey.get(row.key)
+    if (previous === undefined) this.#characters += row.key.length
     else {
-      this.#uncount(former)
-      former.replacedBy = row.offset
-      former.replacedMs = row.timeMs
-      this.#replaced.push(former)
+      this.#uncount(previous)
+      previous.replacedBy = row.offset
+      previous.replacedMs = row.timeMs
+      this.#replaced.push(previous)
     }
     this.#byKey.set(row.key, row)
     if (row.isTombstone) return this.#tombstones.put(row)
@@ -157,7 +159,7 @@ export class CompactedMessages {
     if (row.expiresMs < NEVER) this.expiring.put(row)
   }
 
-  /** Removes a settled row. No row before it may have the same key. */
+  /** Removes a settled row. The caller must have removed all older rows of the same key. */
   drop(row: CompactedRow): void {
     this.#remove(row)
     while (this.#replaced.first !== undefined && this.#replaced.first.removal < NEVER) this.#replaced.shift()

@@ -1,18 +1,18 @@
-/** Messages that wait for a time before they get their offsets in a stream. */
+/** A run of delayed messages. The messages get their offsets in the stream only when they are due. */
 import { Heap } from '../base/heap.ts'
 import type { LoggedRun } from './tail.ts'
 
 export interface DelayedRun extends LoggedRun {
   readonly dueMs: number
   readonly partition: number
-  /** The position in the heap. Nothing else of a run changes, so a checkpoint shares it. */
+  /** The run's position in the heap. All other fields are immutable, so a checkpoint need not copy the run. */
   slot: number
 }
 
-/** The most that delayed messages will add to the keys of a stream. */
+/** An upper bound of what the delayed messages of a stream will add to its keys and bytes when they become due. */
 export class DelayedSum {
   count = 0
-  /** The length of their keys, or of the topics that stand for them. */
+  /** The total length of the messages' keys. A message without a key counts with its topic. */
   characters = 0
   bytes = 0
 
@@ -23,7 +23,7 @@ export class DelayedSum {
   }
 }
 
-/** Returns a heap in which runs that are due together have the order of the log. */
+/** Returns a heap ordered by due time. Runs that are due at the same time keep their order in the log. */
 export function delayedRuns(): Heap<DelayedRun> {
   return new Heap<DelayedRun>(
     {

@@ -1,4 +1,4 @@
-/** What a stream stores about a message beside its bytes. All messages of a run have the same envelope. */
+/** The metadata that a stream stores with a message. All messages of a run (see tail.ts) share one envelope. */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { deliveredDestination, exchangeDestination } from '../../../wire/model/destination.ts'
@@ -10,11 +10,11 @@ export interface Envelope {
   readonly exchange: string | undefined
   readonly key: string | undefined
   readonly priority: number | undefined
-  /** The id of each message in the keyspace, less its offset. Only streams that the keyspace has changed store it. */
+  /** A message's Redis stream id minus its offset. Stored only in streams that a Redis command has changed. */
   readonly idBase?: bigint | undefined
 }
 
-/** Without a stored id, a message has the time at which it was stored, and its offset. */
+/** Returns a message's Redis stream id. Without `idBase`, the id consists of the storage time and the offset. */
 export function idAt(run: { readonly envelope: Envelope; readonly wallMs: number }, offset: number): bigint {
   return (run.envelope.idBase ?? idAtTime(run.wallMs)) + BigInt(offset)
 }
@@ -24,7 +24,7 @@ export function envelopeOf(published: PublishFrame, i: number): Envelope {
   return { topic, exchange, key: published.keyOf(i), priority: published.priorityOf(i) }
 }
 
-/** A destination that consumers see as this topic and exchange. */
+/** Returns a destination string whose deliveries show the envelope's topic and exchange. */
 export function envelopeDestination({ topic, exchange }: Envelope): string {
   return exchange === undefined ? topic : exchangeDestination({ exchange, keys: [topic] })
 }
@@ -35,7 +35,7 @@ export function isSameEnvelope(a: Envelope, b: Envelope): boolean {
   return isRoutedAlike && a.priority === b.priority && a.idBase === b.idBase
 }
 
-/** The size of the record of `count` messages that have `bytes` together. */
+/** Returns the size of the segment record for `count` messages with a total size of `bytes`. */
 export function recordBytesOf(
   { topic, exchange = '', key = '', idBase }: Envelope,
   count: number,
@@ -47,7 +47,7 @@ export function recordBytesOf(
   return RECORD_HEADER_BYTES + texts + optional + MESSAGE_HEADER_BYTES * count + bytes
 }
 
-/** The text was decoded from UTF-8, so its surrogates come in pairs. */
+/** Returns the string's size in UTF-8. The string was decoded from UTF-8, so it has no unpaired surrogates. */
 function utf8Length(text: string): number {
   let length = text.length
   for (let i = 0; i < text.length; i++) {

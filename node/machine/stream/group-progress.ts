@@ -1,25 +1,32 @@
 /**
- * Counts the messages of one partition that a consumer group or a reader group has read and missed. The retention does
- * not visit the groups, so a group records its losses when it moves, and a query adds those since then.
+ * Counts the messages of one partition that a Kafka group or a Redis group has read and missed. Retention does not
+ * update the groups. Instead, a group records its missed messages whenever its offset moves, and a query adds the
+ * messages that were missed since that move.
  */
 import type { Partition } from './partition.ts'
 
 export interface GroupProgress {
   readonly read: number
   readonly missed: number
-  /** The partition's first offset at the last move. A group that moves to a lower offset does not miss those messages again. */
+  /**
+   * The partition's first offset when the group last moved. Messages below it are never counted as missed twice, even
+   * if the group rewinds.
+   */
   readonly countedTo: number
 }
 
 export const NO_PROGRESS: GroupProgress = { read: 0, missed: 0, countedTo: 0 }
 
-/** A group without a valid offset misses nothing. Nor does the reader of a compacted stream, which gets the latest values. */
+/**
+ * Returns how many messages a group at `offset` has missed in total. The count does not grow while the group has no
+ * valid offset, or in a compacted stream, where the group still gets the last value of each key.
+ */
 export function missedAt(partition: Partition, { missed, countedTo }: GroupProgress, offset = -1): number {
   if (offset < 0 || partition.latest !== undefined) return missed
   return missed + partition.missedFrom(Math.max(offset, countedTo))
 }
 
-/** The progress of a group that leaves this offset, having read so many more messages. */
+/** Returns the progress of a group after it has moved away from `offset` and has read `read` more messages. */
 export function advanced(
   partition: Partition,
   progress: GroupProgress,

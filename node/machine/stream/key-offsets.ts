@@ -10,26 +10,29 @@ export class KeyOffsets {
   readonly #byKey = new Map<string, KeyRow>()
   #characters = 0
 
-  /** The length of all keys. */
+  /** The total length of all keys. */
   get characters(): number {
     return this.#characters
   }
 
-  /** The result may be below the partition's `first`, until `forgetBelow` has reached the key. */
+  /**
+   * Returns the offset of the key's last message. Until `forgetBelow` removes the key, the offset may be stale: below
+   * the partition's `first`.
+   */
   get(key: string): number | undefined {
     return this.#byKey.get(key)?.offset
   }
 
   set(key: string, offset: number): void {
-    const former = this.#byKey.get(key)
-    if (former === undefined) this.#characters += key.length
-    else this.rows.remove(former)
-    const row = { key: former?.key ?? key, offset, removal: Number.POSITIVE_INFINITY }
+    const previous = this.#byKey.get(key)
+    if (previous === undefined) this.#characters += key.length
+    else this.rows.remove(previous)
+    const row = { key: previous?.key ?? key, offset, removal: Number.POSITIVE_INFINITY }
     this.rows.push(row)
     this.#byKey.set(key, row)
   }
 
-  /** Removes up to `most` keys whose messages are all gone. */
+  /** Removes up to `most` keys whose last message is below the offset `first`. */
   forgetBelow(first: number, most: number): void {
     for (let left = most, row = this.rows.first; row !== undefined && row.offset < first && left > 0; left--) {
       this.rows.remove(row)

@@ -1,18 +1,19 @@
 /**
- * Rows in the order of their offsets, any of which can be removed. A removed row is only marked, and the array is replaced
- * when half of its rows are. So a checkpoint shares the array, and tells by the marks which rows it had.
+ * A list of rows sorted by offset, from which any row can be removed. Removal only marks the row, and the array is
+ * replaced once more than half of its rows are marked. So a checkpoint can share the array without copying it: the
+ * marks tell which rows were in the list when the checkpoint began.
  */
 import { partitionPoint } from '../base/binary-search.ts'
 
 export interface OffsetRow {
   readonly offset: number
-  /** The number of the removal that took the row out. Infinity while it is in the list. */
+  /** The value of the list's removal counter when this row was removed. Infinity while the row is in the list. */
   removal: number
 }
 
 export class OffsetList<Row extends OffsetRow> {
   #rows: Row[] = []
-  /** All rows before it are removed. */
+  /** All rows before this array index are removed. */
   #start = 0
   #size = 0
   #removals = 0
@@ -25,7 +26,7 @@ export class OffsetList<Row extends OffsetRow> {
     return this.#rows[this.#start]
   }
 
-  /** Its offset must be above all others. */
+  /** Appends a row, whose offset must be higher than all offsets in the list. */
   push(row: Row): void {
     this.#rows.push(row)
     this.#size++
@@ -40,13 +41,15 @@ export class OffsetList<Row extends OffsetRow> {
     this.#start = 0
   }
 
-  /** The first row after the leading ones for which the condition holds. */
+  /**
+   * Returns the first row for which `holds` is false, by binary search. `holds` must be true for a prefix of the rows.
+   */
   find(holds: (row: Row) => boolean): Row | undefined {
     const row = this.#rows[partitionPoint(this.#rows.length, (each) => holds(this.#rows[each]!))]
     return row && this.from(row.offset).next().value
   }
 
-  /** The rows from this offset on, as of this call. */
+  /** Iterates over the rows at or after `offset`. Changes to the list after this call do not affect the iterator. */
   from(offset: number): Iterator<Row, undefined> & Iterable<Row> {
     const [rows, end, removals] = [this.#rows, this.#rows.length, this.#removals]
     const start = Math.max(

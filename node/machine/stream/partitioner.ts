@@ -8,12 +8,12 @@ const view = new DataView(scratch.buffer)
 const SEED = 0x9747b28c
 const MULTIPLIER = 0x5bd1e995
 
-/** Messages without a key stay in the order of their sender, so its id stands for the key. */
+/** A message without a key is partitioned by its sender's id, which keeps the messages of one sender in order. */
 export function partitionOf(key: string | undefined, sender: number, partitions: number): number {
   return partitions === 1 ? 0 : (murmur2(key ?? String(sender)) & 0x7fffffff) % partitions
 }
 
-/** Austin Appleby's MurmurHash2 of the text in UTF-8, with Kafka's seed. The text must not be longer than a name. */
+/** Austin Appleby's MurmurHash2 of a string in UTF-8, with Kafka's seed. The string must fit `nameBytesMax`. */
 export function murmur2(text: string): number {
   const { written: length } = encoder.encodeInto(text, scratch)
   const tail = length & ~3

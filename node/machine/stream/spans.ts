@@ -1,10 +1,10 @@
-/** Sorted lists of spans of offsets that do not overlap. */
+/** A span is a range of offsets. These functions work on sorted lists of spans that do not overlap. */
 import { partitionPoint } from '../base/binary-search.ts'
 
-/** The offsets from `first` on and below `end`. */
+/** The offsets from `first` (inclusive) to `end` (exclusive). */
 export type Span = readonly [first: number, end: number]
 
-/** The number of the first span that ends after this offset. */
+/** Returns the array index of the first span that ends after `offset`. */
 export function spanAfter(spans: readonly Span[], offset: number): number {
   return partitionPoint(spans.length, (each) => spans[each]![1] <= offset)
 }
@@ -14,7 +14,7 @@ export function isInSpans(spans: readonly Span[], offset: number): boolean {
   return span !== undefined && span[0] <= offset
 }
 
-/** The span that has this offset, or the gap between the spans in which it is. */
+/** Returns the span that contains `offset`. If no span does, returns the gap between spans that contains it. */
 export function spanAround(spans: readonly Span[], offset: number): Span {
   const number = spanAfter(spans, offset)
   const span = spans[number]
@@ -22,14 +22,14 @@ export function spanAround(spans: readonly Span[], offset: number): Span {
   return [spans[number - 1]?.[1] ?? 0, span?.[0] ?? Number.POSITIVE_INFINITY]
 }
 
-/** A set of offsets. Neighbours share a span. */
+/** A set of offsets, stored as spans. Adjacent spans are merged. */
 export class OffsetSet {
   readonly spans: Span[] = []
   count = 0
-  /** For each span, the number of offsets before it. It is filled on demand, and cut where the spans change. */
+  /** For each span, the number of offsets in all earlier spans. Computed on demand, and truncated when spans change. */
   readonly #countsBefore = [0]
 
-  /** None of the offsets may be in a span yet. */
+  /** Adds the offsets from `first` to `end`, none of which may be in the set yet. */
   add(first: number, end: number): void {
     const { spans } = this
     const number = spanAfter(spans, first)
@@ -41,7 +41,10 @@ export class OffsetSet {
     this.#countsBefore.splice(Math.max(1, number))
   }
 
-  /** Forgets the spans that begin at this offset or before it. Returns the first offset from it on that is in none. */
+  /**
+   * Removes the spans that begin at or before `offset`. Returns the first offset at or after `offset` that none of
+   * these spans covered.
+   */
   pass(offset: number): number {
     const { spans } = this
     const passed = spans.splice(

@@ -1,18 +1,22 @@
 /**
- * The tail of a partition: its newest messages, as references into the log.
+ * The tail of a partition: its newest messages, which are not yet sealed into a segment file. The tail holds references
+ * into the log.
  *
- * A row is a run of neighbouring messages of one frame. Its number of messages and its sizes follow from the next row.
- * Rows are never overwritten, so checkpoints and seals share the arrays.
+ * Streams store messages in *runs*. A run is a sequence of consecutive messages from one publish frame that have the
+ * same envelope. Each run is one row in the tail, and later one record in a segment file.
+ *
+ * A run's message count and sizes are the differences between its row and the next row. Rows are never overwritten, so
+ * checkpoints and seals can share the arrays.
  */
 import { limits } from '../../../wire/limits.ts'
 import { partitionPoint } from '../base/binary-search.ts'
 import { MESSAGE_HEADER_BYTES } from '../base/segment.ts'
 import { type Envelope, isSameEnvelope, recordBytesOf } from './envelope.ts'
 
-/** A run ends before it would exceed this size. A larger message is a run by itself. */
+/** A run ends before it would exceed this size. A larger message forms a run of its own. */
 export const RUN_BYTES_MAX = 64 * 1024
 
-/** The first three columns are sums over all earlier runs. */
+/** The columns of a row. The first three are cumulative sums over all earlier runs. */
 const OFFSET = 0
 const BYTES = 1
 const RECORD_BYTES = 2
@@ -20,13 +24,13 @@ const INDEX = 3
 const POSITION = 4
 const TIME_MS = 5
 const WALL_MS = 6
-/** -1: there is none. */
+/** -1 if the key has no previous message. */
 const PREVIOUS = 7
 const TIMESTAMP_MS = 8
 const WIDTH = 9
 const ROWS_MIN = 4
 
-/** Neighbouring messages of one frame in the log. */
+/** A run's location in the log: the entry's index, and the position of the first message within the entry. */
 export interface LoggedRun {
   readonly index: number
   readonly position: number
@@ -35,7 +39,7 @@ export interface LoggedRun {
   readonly envelope: Envelope
 }
 
-/** The end of a transaction takes an offset, and has no message. */
+/** The marker that ends a Kafka transaction. A marker occupies one offset, and has no message. */
 export const MARKER: LoggedRun = {
   index: 0,
   position: 0,
@@ -52,23 +56,23 @@ export interface StreamRun extends LoggedRun {
   readonly offset: number
   /** The machine time at which the run was stored. */
   readonly timeMs: number
-  /** The same by the wall clock, but never less than that of the run before. */
+  /** The wall-clock time at which the run was stored, raised if necessary so that it never decreases between runs. */
   readonly wallMs: number
-  /** The latest time that a producer has given a message of this run or an earlier one. By default it is `wallMs`. */
+  /** The highest timestamp that a producer has given a message in this run or an earlier one. Defaults to `wallMs`. */
   readonly timestampMs: number
-  /** In a stream with keys, the offset of the last earlier message with the same key. */
+  /** In a stream with keys, the offset of the previous message with the same key. */
   readonly previous: number | undefined
 }
 
-/** The times of a run by which it can be found. */
+/** The fields by which runs can be searched for a time. */
 export type TimeField = 'wallMs' | 'timestampMs'
 
 export class Tail {
-  /** The sums after the last row. */
+  /** The cumulative sums over all runs, including the last one. */
   #sums: [offset: number, bytes: number, recordBytes: number]
   #rows = new Float64Array(0)
   #envelopes: Envelope[] = []
-  /** The rows in use, `#end` exclusive. */
+  /** The rows from `#start` (inclusive) to `#end` (exclusive) are in use. */
   #start = 0
   #end = 0
 
@@ -76,7 +80,7 @@ export class Tail {
     this.#sums = [next, 0, 0]
   }
 
-  /** The offset of the first run, or `next`. */
+  /** The offset of the first run, or `next` if the tail is empty. */
   get first(): number {
     return this.#sum(0, OFFSET)
   }
@@ -89,12 +93,12 @@ export class Tail {
     return this.#end - this.#start
   }
 
-  /** The size of the messages. */
+  /** The total size of the tail's messages. */
   get bytes(): number {
     return this.#sums[BYTES] - this.#sum(0, BYTES)
   }
 
-  /** The size of the runs in a segment. */
+  /** The size that the tail's runs will have as records in a segment file. */
   get recordBytes(): number {
     return this.#sums[RECORD_BYTES] - this.#sum(0, RECORD_BYTES)
   }
@@ -127,30 +131,32 @@ export class Tail {
     }
   }
 
-  /** The number of the run that has this offset, which must be from `first` on. `runs` for `next`. */
+  /**
+   * Returns the number of the run that contains `offset` (at least `first`), or `runs` if `offset` is `next` or more.
+   */
   numberAt(offset: number): number {
     return offset >= this.next ? this.runs : this.#runsWhile(OFFSET, (each) => each <= offset) - 1
   }
 
-  /** The first offset whose run has this time or a later one, or `next`. */
+  /** Returns the offset of the first run whose time is at or after `atMs`, or `next` if there is no such run. */
   offsetAtTime(atMs: number, field: TimeField = 'wallMs'): number {
     const older = this.#runsWhile(field === 'wallMs' ? WALL_MS : TIMESTAMP_MS, (each) => each < atMs)
     return this.#sum(older, OFFSET)
   }
 
-  /** The first offset that is left if every run up to this machine time is removed. */
+  /** Returns the offset of the first run that was stored after the machine time `timeMs`, or `next`. */
   offsetAfter(timeMs: number): number {
     const older = this.#runsWhile(TIME_MS, (each) => each <= timeMs)
     return this.#sum(older, OFFSET)
   }
 
-  /** The start of the fewest newest runs that have this many bytes, or of all runs. */
+  /** Returns the highest run offset from which at least `bytes` remain, or `first` if the tail is smaller than that. */
   offsetKeeping(bytes: number): number {
     const enough = this.#runsWhile(BYTES, (each) => this.#sums[BYTES] - each >= bytes)
     return this.#sum(Math.max(0, enough - 1), OFFSET)
   }
 
-  /** Gives the messages the next offsets. They extend the last run if they continue it and fit. */
+  /** Assigns the next offsets to the messages. If they continue the last run and fit, they are merged into that run. */
   append(run: LoggedRun, timeMs: number, wallMs: number, previous?: number, timestampMs = wallMs): void {
     const { count, bytes, envelope } = run
     const sums = this.#sums
@@ -178,7 +184,7 @@ export class Tail {
     sums[BYTES] += bytes
   }
 
-  /** Uses up an offset. The tail must be empty. */
+  /** Advances `next` by one offset without storing a message. The tail must be empty. */
   skip(): void {
     this.#sums[OFFSET]++
   }
@@ -189,7 +195,10 @@ export class Tail {
     if (4 * WIDTH * Math.max(ROWS_MIN, this.runs) < this.#rows.length) this.#reallocate()
   }
 
-  /** Returns the oldest runs in constant time. Later changes do not affect them, and nothing may be appended to them. */
+  /**
+   * Returns a read-only snapshot of the oldest runs, in constant time. The snapshot shares this tail's arrays, so
+   * nothing may be appended to it. Later changes to this tail do not affect it.
+   */
   oldest(runs = this.runs): Tail {
     const copy = new Tail(0)
     copy.#sums = [this.#sum(runs, OFFSET), this.#sum(runs, BYTES), this.#sum(runs, RECORD_BYTES)]
@@ -200,7 +209,10 @@ export class Tail {
     return copy
   }
 
-  /** A run must fit into a feed frame, which has fewer messages than a batch may have. */
+  /**
+   * Whether the messages can be merged into the last run. A run must fit into one feed frame, which holds fewer
+   * messages than a Kafka batch may have.
+   */
   #continues({ index, position, bytes, count: more }: LoggedRun, timeMs: number): boolean {
     const last = this.runs - 1
     if (index !== this.#value(last, INDEX) || timeMs !== this.#value(last, TIME_MS)) return false

@@ -1,29 +1,29 @@
-/** Sums over all streams, for their limits. */
+/** Totals over all streams, which the cluster-wide limits are checked against. */
 import type { CompactedMessages } from './compacted.ts'
 import type { Partition } from './partition.ts'
 
 export class StreamTotals {
-  /** The runs in tails, and their size as records. */
+  /** The number of runs in all tails, and their size as segment records. */
   tailRuns = 0
   tailBytes = 0
   delayedRuns = 0
   delayedBytes = 0
   segments = 0
   pages = 0
-  /** The spans of offsets that open and aborted transactions have. */
+  /** The number of offset spans: of open Kafka transactions, aborted ones, gaps, and deleted messages. */
   openSpans = 0
   abortedSpans = 0
   gapSpans = 0
   deletedSpans = 0
-  /** All rows of compacted streams and their size, and the replaced ones among them. */
+  /** The number and size of all rows of compacted streams, and the number of replaced rows among them. */
   compactedRows = 0
   compactedBytes = 0
   compactedReplaced = 0
-  /** Their values and pending rows. */
+  /** The number and size of the current values and pending rows of compacted streams. */
   compactedValues = 0
   compactedValueBytes = 0
 
-  /** Call it with -1 before a partition changes, and with 1 afterwards. */
+  /** Updates the totals. Call it with -1 before a partition changes, and with 1 afterwards. */
   count({ tail, segments, pages, openSpans, abortedSpans, gapSpans, deleted }: Partition, change: 1 | -1): void {
     this.tailRuns += change * tail.runs
     this.tailBytes += change * tail.recordBytes
@@ -35,7 +35,9 @@ export class StreamTotals {
     this.deletedSpans += change * (deleted?.spans.length ?? 0)
   }
 
-  /** The same for the rows of a partition. */
+  /**
+   * Updates the totals of compacted streams. Call it with -1 before a partition's rows change, and with 1 afterwards.
+   */
   countCompacted(
     { isCompacted }: { readonly isCompacted: boolean },
     latest: CompactedMessages | undefined,

@@ -1,4 +1,7 @@
-/** The part of `find` about the groups that have not taken the message yet. The client asks for one stream at a time. */
+/**
+ * The part of the `find` query that searches streams for a message that stream groups have not read yet. The client
+ * asks for one stream at a time.
+ */
 import type { FoundCopy, FoundMessage, Query } from '../../../../wire/frames/session.ts'
 import type { Machine } from '../../../machine/index.ts'
 import type { MessageSource } from '../message-source.ts'
@@ -7,8 +10,8 @@ import { locateUnread } from './scan.ts'
 type SeesQueue = (queue: string) => boolean
 
 /**
- * Adds the streams that are left to search to the last answer about the queues. If a queue has the message, the search is
- * limited to the streams that its topic or its copies point to.
+ * Adds the names of the streams that remain to be searched to the last answer of the search in queues. If a queue has
+ * the message, only the streams that are bound to its topic, or whose groups hold a copy, are named.
  */
 export function withStreams(machine: Machine, found: FoundMessage, seesQueue: SeesQueue): FoundMessage {
   const { rest, isKnown, copies, published } = found

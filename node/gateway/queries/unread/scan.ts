@@ -1,7 +1,7 @@
 /**
- * Serves `locate`, `find`, `list` and `peek` for the messages that a group has not taken from its stream yet. Streams have
- * no index of ids, so the messages are read, a part in each query: first the delayed ones, and then each partition. A
- * message that becomes due meanwhile is therefore not missed.
+ * Serves the queries `locate`, `find`, `list` and `peek` for the messages that a stream group has not read from its
+ * stream yet. Streams have no index of message ids, so the stream is scanned, a part in each query. The scan reads the
+ * delayed messages first and then each partition, so it does not miss a message that becomes due meanwhile.
  */
 
 import { MeshError } from '../../../../wire/errors.ts'
@@ -15,13 +15,13 @@ import { cursorText, type MessageSource, readCursor, SEARCH_MS } from '../messag
 import { PEEK_BYTES_MAX } from '../peek.ts'
 import { PAGE_BYTES_MAX } from '../stream-bodies.ts'
 
-/** The next offset to read, and where the partition ended when the scan reached it, or 0 before that. */
+/** The position of a scan: the next offset to read, and the partition's end when the scan reached it (0 until then). */
 type Progress = readonly [partition: number, offset: number, end: number]
-/** In place of a partition: the delayed messages, whose offset is a log index. */
+/** The pseudo-partition of the delayed messages. Its "offsets" are log indexes. */
 const DELAYED = -1
 const CURSOR_KIND = 'unread'
 
-/** The `after` of the first page of `listUnread`. */
+/** The cursor at which `listUnread` starts. */
 const FIRST_UNREAD = cursorText(CURSOR_KIND, [0, 0, 0])
 
 export interface UnreadPage {
@@ -30,7 +30,7 @@ export interface UnreadPage {
 }
 
 interface Scanned {
-  readonly messages: readonly { readonly message: OutgoingDelivery; readonly place: UnreadPosition }[]
+  readonly messages: readonly { readonly message: OutgoingDelivery; readonly location: UnreadPosition }[]
   readonly next: Progress
 }
 
@@ -38,7 +38,7 @@ export function isUnreadCursor(after: string | undefined): after is string {
   return after?.startsWith(CURSOR_KIND) === true
 }
 
-/** Finds the messages with these ids, with a row for each group of the view. */
+/** Finds the messages with these ids. Returns a row for each stream group of the view that has not read the message. */
 export async function locateUnread(
   source: MessageSource,
   view: UnreadView,
@@ -53,10 +53,11 @@ export async function locateUnread(
   const sinceIndex = Math.min(...ids.map(({ session }) => entryIndexOf(session)))
   const endMs = source.clock.now() + SEARCH_MS
   for await (const part of scan(source, view, after === undefined ? [DELAYED, 0, 0] : progressOf(after), sinceIndex)) {
-    for (const { message, place } of part.messages) {
+    for (const { message, location } of part.messages) {
       if (!sequences.has(message.sequence) || !sought.has(jobKey(message))) continue
-      const copies = view.copiesAt(place, message.topic)
-      // A stream has several copies of a message that has become a dead letter in several queues.
+      const copies = view.copiesAt(location, message.topic)
+      // Keep looking for a dead letter: a stream has several copies of a message that was dead-lettered by several
+      // queues.
       if (copies.length > 0 && historyOf(message.message) === undefined) sought.delete(jobKey(message))
       messages.push(...copies.map((copy) => rowOf(message, copy, withBodies)))
     }
@@ -67,7 +68,10 @@ export async function locateUnread(
   return { messages }
 }
 
-/** Lists the messages that are due, partition by partition, until a page that begins with `listed` has `most`. */
+/**
+ * Lists the unread messages that are not delayed, partition by partition. The answer already has the messages in
+ * `listed`, and is filled up to `most` messages.
+ */
 export async function listUnread(
   source: MessageSource,
   view: UnreadView,
@@ -79,13 +83,13 @@ export async function listUnread(
   const endMs = source.clock.now() + SEARCH_MS
   let bytes = listed.reduce((sum, { message }) => sum + message.length, 0)
   for await (const part of scan(source, view, progressOf(after), 0)) {
-    for (const { message, place } of part.messages) {
-      const [copy] = view.copiesAt(place, message.topic)
-      if (copy === undefined || !('offset' in place)) continue
+    for (const { message, location } of part.messages) {
+      const [copy] = view.copiesAt(location, message.topic)
+      if (copy === undefined || !('offset' in location)) continue
       const count = listed.length + messages.length
       bytes += message.message.length
       if (count >= most || (count > 0 && bytes > PEEK_BYTES_MAX)) {
-        return { messages, next: cursorText(CURSOR_KIND, [place.partition, place.offset, 0]) }
+        return { messages, next: cursorText(CURSOR_KIND, [location.partition, location.offset, 0]) }
       }
       messages.push(rowOf(message, copy, true))
     }
@@ -119,7 +123,7 @@ async function* scan(
     const offsets = page.ranges.flatMap(([, first, count]) => Array.from({ length: count }, (_, i) => first + i))
     const last = page.lost ?? page.ranges.at(-1)
     offset = last === undefined ? end : last[1] + last[2]
-    const messages = page.messages.map((message, i) => ({ message, place: { partition, offset: offsets[i]! } }))
+    const messages = page.messages.map((message, i) => ({ message, location: { partition, offset: offsets[i]! } }))
     yield { messages, next: [partition, offset, end] }
     await nextTurn(source.clock)
   }
@@ -139,7 +143,8 @@ async function* scanDelayed(
     for (const { run, isByClock } of byIndex.get(index)!) {
       for (let { position } = run; position < run.position + run.count; position++) {
         const message = entry && reader.read(entry, position, 1)
-        if (message !== undefined) messages.push({ message, place: { index, position, dueMs: run.dueMs, isByClock } })
+        if (message !== undefined)
+          messages.push({ message, location: { index, position, dueMs: run.dueMs, isByClock } })
       }
     }
     yield { messages, next: [DELAYED, index + 1, 0] }
@@ -158,12 +163,12 @@ function rowOf(
   { handle, ...copy }: UnreadCopy,
   withBody: boolean,
 ): UnreadPage['messages'][number] {
-  // A client that gets the message reads its dead-letter records from it.
+  // If the answer includes the body, the client reads the dead-letter records from the message itself.
   const deaths = withBody ? undefined : historyOf(message.message)?.deaths
   return {
     ...message,
     ...copy,
-    // A view would keep its whole entry or page in memory.
+    // Copy the body, because a view would keep its whole log entry or segment page in memory.
     message: withBody ? new Uint8Array(message.message) : new Uint8Array(0),
     ...(deaths && { deaths }),
     state: copy.untilMs === undefined ? 'ready' : 'delayed',

@@ -1,4 +1,4 @@
-/** Streams as AMQP clients and the management API see them, and as definitions list them. */
+/** Describes streams for AMQP clients, for RabbitMQ's management API, and for exported definitions. */
 import type { DefinedStream } from '../../../../wire/frames/session.ts'
 import { limits } from '../../../../wire/limits.ts'
 import { messageCount, type StreamBrief } from '../../../../wire/model/stream.ts'
@@ -18,7 +18,7 @@ export function streamBriefOf(stream: Stream): StreamBrief {
   }
 }
 
-/** Sorted by name. */
+/** Returns the definitions of all streams, sorted by name. */
 export function definedStreams(state: State): DefinedStream[] {
   return [...state.streams.keys()].sort().map((name) => {
     const stream = state.streams.get(name)!
@@ -35,7 +35,7 @@ export function definedStreams(state: State): DefinedStream[] {
       ...(stream.isCompacted && { compacted: true }),
       ...(stream.config !== '' && { config: stream.config }),
       ...(sources.length > 0 && { boundTo: sources }),
-      // A restored node has the arguments in another order.
+      // Sort the arguments, because a node that was restored from a checkpoint has them in a different order.
       ...(amqp && { amqp: Object.fromEntries(Object.entries(amqp).sort(([a], [b]) => (a < b ? -1 : 1))) }),
     }
   })

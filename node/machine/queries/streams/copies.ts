@@ -1,4 +1,7 @@
-/** Estimates the disk space that a publish will take in segments. The log has a message once, and each stream a copy. */
+/**
+ * Estimates the disk space that a publish will need in segment files. The log stores a message once, but each stream
+ * that receives the message seals its own copy.
+ */
 import { viewOf } from '../../../../wire/frame.ts'
 import { readPublishFrame } from '../../../../wire/frames/publish.ts'
 import { ROUTING_PER_ENTRY_MAX } from '../../base/constants.ts'
@@ -6,14 +9,14 @@ import { MESSAGE_HEADER_BYTES, RECORD_HEADER_BYTES } from '../../base/segment.ts
 import { route } from '../../routing/route.ts'
 import type { State } from '../../state/state.ts'
 
-/** The bytes of all copies but the first, which has about the size of the publish frame. */
+/** Returns the size of all copies except the first. The first copy is about as large as the publish frame itself. */
 export function extraCopyBytes(state: State, bytes: Uint8Array): number {
   const frame = state.streams.size > 1 ? readPublishFrame(bytes, viewOf(bytes), 0, bytes.length) : undefined
   if (frame === undefined) return 0
-  /** The extra copies for each topic. */
+  /** The number of extra copies for each topic of the frame. */
   const copies: number[] = []
   let [sum, cost] = [0, 0]
-  // No entry routes more. The rest of such a frame is sent again.
+  // Stop at the routing budget of one entry. The rest of such a frame is not applied, and is sent again.
   for (let i = 0, end = 0; i < frame.count && cost <= ROUTING_PER_ENTRY_MAX; i = end) {
     const topic = frame.topicNumber(i)
     end = frame.runEnd(i)

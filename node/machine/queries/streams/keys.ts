@@ -1,4 +1,4 @@
-/** Read-only views of streams that keep their keys: the messages of one key, and those of the retention 'latest'. */
+/** Read-only views of streams that track keys: the messages of one key, compacted streams, and stores. */
 import type { StoreKeys, StreamCursor } from '../../../../wire/model/stream.ts'
 import type { StreamSegment } from '../../base/segment.ts'
 import type { Stream } from '../../state/state.ts'
@@ -6,11 +6,11 @@ import type { CompactedMessage, CompactedMessages, CompactedRow } from '../../st
 import type { StreamRun } from '../../stream/tail.ts'
 import type { PlannedRun, ReadPlan, Wanted } from './streams.ts'
 
-/** The rows that one query may pass over, and the keys that one answer may have. */
+/** The most rows that one query may scan, and the most keys in one answer. */
 const SCAN_ROWS_MAX = 32_768
 const KEYS_MAX = 4_096
 
-/** Where the message at this offset is. Undefined: the retention has removed it. */
+/** Returns the run in the tail, or the segment, that holds this offset. Undefined if no such message is stored. */
 export function placeOf({ partitions }: Stream, offset: number): StreamRun | StreamSegment | undefined {
   const partition = partitions[0]!
   const { first, next, tail } = partition
@@ -19,8 +19,9 @@ export function placeOf({ partitions }: Stream, offset: number): StreamRun | Str
 }
 
 /**
- * The plan begins at its first message. Without one, it begins where the search has ended. It does not stop at the
- * cursor's `ends`, since the reader would then miss a key whose message is replaced meanwhile.
+ * Plans the next read of a compacted stream or a store. The plan's offset is that of its first message, or, if it has
+ * no message, the offset where the search ended. The plan ignores the cursor's `ends` as a bound. Otherwise the reader
+ * would miss a key whose message is replaced while it reads.
  */
 export function planCompactedRead(stream: Stream, cursor: StreamCursor, bytesMax: number, countMax: number): ReadPlan {
   const { partitions } = stream
@@ -33,7 +34,7 @@ export function planCompactedRead(stream: Stream, cursor: StreamCursor, bytesMax
   const partition = unread.reduce((first, each) => (nextMsOf(each) < nextMsOf(first) ? each : first), unread[0] ?? 0)
   const [from, snapshotEnd] = [offsets[partition] ?? 0, snapshotAt[partition] ?? 0]
   const { latest, stable } = partitions[partition]!
-  // The present value of a key makes up for any deletion of it.
+  // A reader of one key needs no tombstones if the key has a value now: that value supersedes any missed deletion.
   const needsTombstones = from > 0 && (key === undefined || latest!.get(key) === undefined)
   if (needsTombstones && latest!.completeFrom > Math.max(from, snapshotEnd))
     return { offsets, isIncomplete: true, runs: [] }
@@ -47,7 +48,7 @@ export function planCompactedRead(stream: Stream, cursor: StreamCursor, bytesMax
   return { offsets: offsets.with(partition, runs[0]?.offset ?? end), searched: { partition, end, isAtEnd }, runs }
 }
 
-/** Lists the rows for which `readAs` has an answer. They are all such rows below the returned `end`. */
+/** Plans a read of the wanted rows for which `readAs` returns a form. The result has all such rows below its `end`. */
 export function planRows(
   { partitions }: Stream,
   wanted: Wanted,
@@ -83,7 +84,7 @@ export function compactedOffsetsAtTime({ partitions }: Stream, wallMs: number): 
   return partitions.map(({ latest, next }) => latest!.rows.find((row) => row.wallMs < wallMs)?.offset ?? next)
 }
 
-/** What the readers of a store may ask. */
+/** The queries that a key-value store supports. */
 export interface StoreView {
   get(key: string): CompactedMessage | undefined
   keys(prefix: string, from: number): StoreKeys
@@ -93,7 +94,10 @@ export function storeViewOf(latest: CompactedMessages): StoreView {
   return { get: (key) => latest.get(key), keys: (prefix, from) => keysFrom(latest, prefix, from) }
 }
 
-/** Lists keys in the order of their last writes. So a key that is written meanwhile comes again, and none is left out. */
+/**
+ * Lists keys in the order of their last writes. So a key that is written during a listing appears again, and no key is
+ * skipped.
+ */
 function keysFrom({ rows }: CompactedMessages, prefix: string, from: number): StoreKeys {
   const keys: string[] = []
   let scanned = 0

@@ -1,4 +1,4 @@
-/** Read-only views of streams: their statistics, and the places of the messages that a reader needs next. */
+/** Read-only views of streams: their statistics, and read plans, which locate the messages that a reader needs next. */
 import {
   type OffsetRange,
   OLDEST_OFFSET,
@@ -15,7 +15,7 @@ import type { Partition } from '../../stream/partition.ts'
 import type { Span } from '../../stream/spans.ts'
 import { isMarker, type StreamRun } from '../../stream/tail.ts'
 
-/** The aborted or deleted spans that one read of a segment may pass. */
+/** The most spans of aborted or deleted offsets that one read of a segment may skip. */
 const SPANS_MAX = 1_024
 
 export function identityOf({ id, epoch }: Stream): string {
@@ -55,7 +55,9 @@ export function limitsOf({ ageMs, bytes, count }: Retention): RetentionLimits {
   return { ...(isLimit(ageMs) && { ageMs }), ...(isLimit(bytes) && { bytes }), ...(isLimit(count) && { count }) }
 }
 
-/** With the retention 'latest', the offsets from `first` on have gaps. */
+/**
+ * Returns a partition's offsets for adapters. In a compacted partition, not every offset from `first` on has a message.
+ */
 export function offsetsOf({ maxBytes }: Stream, partition: Partition): PartitionOffsets {
   const { latest, stable, next } = partition
   const endsWithDeletion = maxBytes > 0 || (latest !== undefined && latest.completeFrom >= stable)
@@ -82,28 +84,31 @@ export function streamInfoOf(stream: Stream): StreamInfo {
   }
 }
 
-/** Messages with consecutive offsets, which are neighbours in the log. Without any, the reader goes on at `offset`. */
+/**
+ * Messages that are consecutive both in their partition and in the log. With a `count` of 0, the row only tells the
+ * reader to continue at `offset`.
+ */
 export interface PlannedRun {
   readonly partition: number
   readonly offset: number
   readonly count: number
   readonly index: number
   readonly position: number
-  /** The message is the tombstone of a key, which is not in the log. */
+  /** Set if the message is the tombstone of a key. Such a tombstone has no bytes in the log. */
   readonly tombstone?: { readonly key: string; readonly wallMs: number }
 }
 
-/** The messages of a segment from `offset` on and below `end`. */
+/** The messages of a segment from `offset` (inclusive) to `end` (exclusive). */
 export interface SealedRange {
   readonly partition: number
   readonly segment: StreamSegment
   readonly offset: number
   readonly end: number
-  /** The offsets that the reader passes over. The state may forget them while the segment is read. */
+  /** The offsets that the reader skips. They are copied, since the state may forget them while the segment is read. */
   readonly skipped: readonly Span[]
 }
 
-/** The range from this offset on, as far as it is in one segment. */
+/** Returns the part of the wanted range that lies in the segment with its first offset. */
 export function sealedRange(
   partition: Partition,
   { partition: number, offset, end }: Wanted,
@@ -114,7 +119,7 @@ export function sealedRange(
   return { partition: number, segment, offset, end: Math.min(end, knownEnd, segment.next), skipped }
 }
 
-/** The offsets of a partition from `offset` on and below `end`. */
+/** The offsets of a partition from `offset` (inclusive) to `end` (exclusive). */
 export interface Wanted {
   readonly partition: number
   readonly offset: number
@@ -124,13 +129,13 @@ export interface Wanted {
 export interface ReadPlan {
   /** Where the read begins in each partition. */
   readonly offsets: readonly number[]
-  /** Messages that the reader needs next and that retention has removed. There are no runs then. */
+  /** Set if retention has removed the messages that the reader needs next. `runs` is then empty. */
   readonly gap?: OffsetRange
-  /** Tombstones that the reader has not seen are gone. There are no runs then. */
+  /** Set if tombstones that the reader has not seen were dropped. `runs` is then empty. */
   readonly isIncomplete?: true
-  /** Only with the retention 'latest': the runs are all that the reader needs below `end` of this partition. */
+  /** Only for compacted streams and stores: `runs` has all that the reader needs below `end` of this partition. */
   readonly searched?: { readonly partition: number; readonly end: number; readonly isAtEnd: boolean }
-  /** The next messages are in a segment. There are no runs then. */
+  /** Set if the next messages are in a segment file. `runs` is then empty. */
   readonly sealed?: SealedRange
   readonly runs: readonly PlannedRun[]
 }
@@ -140,7 +145,7 @@ interface Head {
   readonly partition: number
   offset: number
   readonly end: number
-  /** In a segment, only the time is known, and that is an estimate. */
+  /** The run of the next message. For a message in a segment, only an estimate of its time is known. */
   run: Pick<StreamRun, 'timeMs' | 'index' | 'position'> & ({ readonly segment: StreamSegment } | StreamRun)
 }
 
@@ -148,7 +153,7 @@ interface Head {
 export function planRead(stream: Stream, cursor: StreamCursor, bytesMax: number, countMax: number): ReadPlan {
   const { partitions } = stream
   const { ends } = cursor
-  // A replica that is behind may lack partitions that the reader knows.
+  // A replica that lags may not have all the partitions that the reader knows yet.
   const length = ends?.length ?? Math.max(cursor.offsets.length, partitions.length)
   const offsets = Array.from({ length }, (_, number) => {
     const offset = cursor.offsets[number] ?? 0
@@ -193,7 +198,7 @@ export function planRuns(
     if (isPassed) runs.push({ partition, offset: offset + count, count: 0, index: 0, position: 0 })
     else runs.push({ partition, offset, count, index: run.index, position: run.position + offset - run.offset })
     bytes += run.bytes
-    // The search for the earliest run counts too.
+    // Also count the cost of finding the earliest run among many partitions.
     messages += count + (heads.length >> 4)
     head.offset += count
     if (head.offset < end) head.run = runAt(partitions[partition]!, head.offset)
