@@ -10,7 +10,7 @@ import { isProtocolTag } from '../../../wire/model/protocol-defaults.ts'
 import { isRun } from '../base/ranges.ts'
 import { type Fields, isFields, readFields, type Value } from '../entry/msgpack-reader.ts'
 import type { NodeCommand } from '../entry/node-command.ts'
-import { hearMembers, noteDisruption } from '../kafka/rules/rebalance.ts'
+import { applyHeartbeats, noteDisruption } from '../kafka/rules/rebalance.ts'
 import {
   type AttachRejection,
   attachSession,
@@ -31,7 +31,7 @@ const commands: Readonly<Record<NodeCommand['type'], (context: ApplyContext, fie
   nodeStarted,
   advertise,
   nodeLost,
-  membersHeard: hearMembers,
+  membersHeard: applyHeartbeats,
   // Only the stamp of its entry matters, and that is applied already.
   advance: () => {},
 }

@@ -26,7 +26,7 @@ import {
 import { dedupPrefix, dedupProblem, duplicateOf, remember, retainsId } from '../delivery/dedup.ts'
 import { KeyWrites, keepsKeys } from '../delivery/key-writes.ts'
 import { findFull, mayReject } from '../delivery/overflow.ts'
-import { applyBatch } from '../kafka/produce.ts'
+import { applyProduce } from '../kafka/produce.ts'
 import { applyPipeline } from '../redis/pipeline.ts'
 import { appendRoute } from '../routing/append.ts'
 import { publishAuthorizer } from '../routing/authorize.ts'
@@ -68,7 +68,7 @@ export function applyPublish(
   if (!context.state.rules.keepsByteOrderMarks) frame?.dropByteOrderMarks()
   if (!context.state.rules.countsSizesByFlag) frame?.countSizesAsVersion4()
   processFrame(context, session, to, view, at, frame?.count, (from) => {
-    if (frame!.isBatch) return applyBatch(context, session, to, frame!, from)
+    if (frame!.isBatch) return applyProduce(context, session, to, frame!, from)
     if (frame!.isPipeline) return applyPipeline(context, session, to, frame!, from)
     const acks = frame!.acks
     if (acks === undefined) return publishFrom(context, session, to, frame!, from)

@@ -6,10 +6,10 @@
 import type { ControlCommand } from '../../../wire/frames/control.ts'
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { Value } from '../entry/msgpack-reader.ts'
-import { joinConsumerGroup, leaveConsumerGroup, syncConsumerGroup } from '../kafka/commands/members.ts'
-import { addToTransaction, commitInTransaction, finishTransaction, initProducer } from '../kafka/commands/producers.ts'
-import { deleteConsumerGroup } from '../kafka/rules/group-lifecycle.ts'
-import { commitOffsets, deleteOffsets } from '../kafka/rules/offsets.ts'
+import { joinGroup, leaveGroup, syncGroup } from '../kafka/commands/members.ts'
+import { addPartitionsOrOffsetsToTxn, endTxn, initProducerId, txnOffsetCommit } from '../kafka/commands/producers.ts'
+import { deleteGroup } from '../kafka/rules/group-lifecycle.ts'
+import { offsetCommit, offsetDelete } from '../kafka/rules/offsets.ts'
 import { closeSession } from '../lifecycle/sessions.ts'
 import { settleDetached, take } from '../sqs/commands.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -84,18 +84,18 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   addStreamReader: { apply: addStreamReader, machineVersion: 6 },
   removeStreamReader: { apply: removeStreamReader, machineVersion: 6 },
   trimStream: { apply: trimStream, machineVersion: 5 },
-  initProducer: { apply: initProducer, machineVersion: 5 },
-  addToTransaction: { apply: addToTransaction, machineVersion: 5 },
-  commitInTransaction: { apply: commitInTransaction, machineVersion: 5 },
-  endTransaction: { apply: finishTransaction, machineVersion: 5 },
+  initProducer: { apply: initProducerId, machineVersion: 5 },
+  addToTransaction: { apply: addPartitionsOrOffsetsToTxn, machineVersion: 5 },
+  commitInTransaction: { apply: txnOffsetCommit, machineVersion: 5 },
+  endTransaction: { apply: endTxn, machineVersion: 5 },
   declareGroup: { apply: declareGroup, machineVersion: 5 },
   seekGroup: { apply: seekGroup, machineVersion: 5 },
-  joinConsumerGroup: { apply: joinConsumerGroup, machineVersion: 5 },
-  syncConsumerGroup: { apply: syncConsumerGroup, machineVersion: 5 },
-  leaveConsumerGroup: { apply: leaveConsumerGroup, machineVersion: 5 },
-  commitOffsets: { apply: commitOffsets, machineVersion: 5 },
-  deleteOffsets: { apply: deleteOffsets, machineVersion: 5 },
-  deleteConsumerGroup: { apply: deleteConsumerGroup, machineVersion: 5 },
+  joinConsumerGroup: { apply: joinGroup, machineVersion: 5 },
+  syncConsumerGroup: { apply: syncGroup, machineVersion: 5 },
+  leaveConsumerGroup: { apply: leaveGroup, machineVersion: 5 },
+  commitOffsets: { apply: offsetCommit, machineVersion: 5 },
+  deleteOffsets: { apply: offsetDelete, machineVersion: 5 },
+  deleteConsumerGroup: { apply: deleteGroup, machineVersion: 5 },
   bind: { apply: addBinding },
   unbind: { apply: removeBinding },
   declareExchange: { apply: declareExchange, machineVersion: 4 },

@@ -1,6 +1,7 @@
 /**
- * Applies batches (wire/frames/batch.ts). A batch is validated and stored as a whole, and has one outcome: its first
- * offset. It goes to the partition that it names, and to all queues and other streams of its topic.
+ * The state machine's side of Kafka's Produce request: applies one record batch (wire/frames/batch.ts). A batch is
+ * validated and stored as a whole, and has one outcome: its first offset. The batch goes to the partition that it
+ * names, and also to all queues and other streams that are bound to its topic.
  */
 import type { BatchHeader } from '../../../wire/frames/batch.ts'
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
@@ -31,7 +32,7 @@ import { partitionKey, type StoredBatch } from './state/producers.ts'
 const DELETION = { keyWrite: keyWriteOf({ expected: undefined, kind: 'delete' }) }
 
 /** Returns the number of the first message that was not processed. Either all messages are processed, or none. */
-export function applyBatch(
+export function applyProduce(
   context: ApplyContext,
   session: Session,
   to: Attachment,
@@ -56,8 +57,8 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
   const topic = frame.topic(0)
   const stream = streamOf(state, session, topic, batch)
   if ('code' in stream) return stream
-  const place = { key: partitionKey(topic, batch.partition), stream: stream.id, count }
-  const former = producer && checkSequence(state, session, producer, place)
+  const target = { key: partitionKey(topic, batch.partition), stream: stream.id, count }
+  const former = producer && checkSequence(state, session, producer, target)
   if (former !== undefined) {
     if (!('code' in former)) state.totals.duplicates += count
     return former
@@ -101,7 +102,7 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
     state.producers.transactionRows++
     state.producers.heldMessages += run.count
   }
-  if (producer !== undefined) rememberBatch(state, session, producer, place, stored)
+  if (producer !== undefined) rememberBatch(state, session, producer, target, stored)
   return stored
 }
 
@@ -119,7 +120,7 @@ function deletesKey({ latest }: Stream, frame: PublishFrame, i: number): boolean
   return latest !== undefined && readKeyWrite(frame.commonAttributesOf(i)?.keyWrite ?? 0).kind === 'delete'
 }
 
-/** Charges the routing budget, and checks the limits of the stream and of all other queues and streams. */
+/** Charges the batch to the entry's routing budget, and checks the limits of all streams and queues that it goes to. */
 function capacityRejection(
   context: ApplyContext,
   session: Session,
@@ -163,7 +164,7 @@ function transactionCapacityRejection(
   const { queues } = others
   if (maxKeys > 0)
     return { code: 'Validation', message: `'${name}' keeps its keys, and takes no transactional batches` }
-  // A commit cannot fail, so the queues must have room for all messages that may still reach them.
+  // EndTxn cannot reject messages any more, so the queues must have room now for those of all open transactions.
   if (queues.length > 0 && capacityIn(state, queues) < state.producers.heldMessages + count) {
     return { code: 'QueueFull', message: 'the open transactions have more messages than the queues have room for' }
   }

@@ -1,4 +1,4 @@
-/** The commands with which members join a consumer group, get their assignments, and leave. */
+/** The state machine's side of Kafka's JoinGroup, SyncGroup and LeaveGroup requests. */
 import { limits } from '../../../../wire/limits.ts'
 import { type KafkaGroupCommand, type MemberProtocol, memberRejection } from '../../../../wire/model/consumer-group.ts'
 import type { Fields, Value } from '../../entry/msgpack-reader.ts'
@@ -10,7 +10,7 @@ import {
   isDuration,
   isInteger,
   isListOfMaps,
-  isShortText,
+  isShortString,
   opaqueRejection,
   readIdentity,
 } from '../rules/group-fields.ts'
@@ -20,7 +20,7 @@ import { charactersOf, type KafkaGroup, type Member } from '../state/groups.ts'
 
 type Join = Omit<Extract<KafkaGroupCommand, { readonly type: 'joinConsumerGroup' }>, 'type'>
 
-export function joinConsumerGroup(context: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
+export function joinGroup(context: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
   const { state } = context
   const join = readJoin(state, session, fields)
   if ('code' in join) return join
@@ -32,7 +32,7 @@ export function joinConsumerGroup(context: ApplyContext, session: Session, field
   return join.isNew || isReserved ? admit(context, session, known, join) : rejoin(context, known!, join)
 }
 
-export function syncConsumerGroup(context: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
+export function syncGroup(context: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
   const { state } = context
   const identity = readIdentity(state, session, fields)
   if ('code' in identity) return identity
@@ -57,7 +57,7 @@ export function syncConsumerGroup(context: ApplyContext, session: Session, field
   return undefined
 }
 
-export function leaveConsumerGroup(context: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
+export function leaveGroup(context: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
   const { state } = context
   const identity = readIdentity(state, session, fields)
   if ('code' in identity) return identity
@@ -72,7 +72,10 @@ export function leaveConsumerGroup(context: ApplyContext, session: Session, fiel
   return undefined
 }
 
-/** Adds a member or reserves its id. It takes the place of its reservation, or of the member that has its instance. */
+/**
+ * Adds a new member, or only reserves its id (`isPending`, Kafka's MEMBER_ID_REQUIRED). The member replaces its own
+ * reservation, or the static member with the same instance id.
+ */
 function admit(
   context: ApplyContext,
   session: Session,
@@ -83,27 +86,27 @@ function admit(
   const { consumerGroups } = state
   const { member: id, instance, client, host, sessionTimeoutMs, rebalanceTimeoutMs } = join
   if (join.isNew && (known?.members.has(id) || known?.pending.has(id))) return invalid('the id of the member is in use')
-  const former = instance === undefined ? known?.pending.get(id) : known?.instances.get(instance)
+  const previous = instance === undefined ? known?.pending.get(id) : known?.instances.get(instance)
   const protocols = join.isPending ? [] : join.protocols
-  const added = Number(former === undefined)
+  const added = Number(previous === undefined)
   const rejection =
     (known === undefined ? excessOfGroups(state, session.user) : undefined) ??
     excess(known?.size ?? 0, added, limits.membersPerConsumerGroupMax, 'members in the consumer group') ??
     excess(consumerGroups.members.size, added, limits.consumerGroupMembersMax, 'members in all consumer groups') ??
-    excessOfCharacters(state, known, charactersOf(protocols) - charactersOf(former?.protocols ?? []))
+    excessOfCharacters(state, known, charactersOf(protocols) - charactersOf(previous?.protocols ?? []))
   if (rejection !== undefined) return rejection
 
   const group = known ?? addKafkaGroup(state, join.group, session.user)
   const member: Member = {
     ...{ number: context.generateId(), id, instance, client, host, protocols, sessionTimeoutMs, rebalanceTimeoutMs },
-    ...{ assignment: former?.assignment ?? '', heardMs: state.timeMs, isJoining: false, mustSync: false },
+    ...{ assignment: previous?.assignment ?? '', heardMs: state.timeMs, isJoining: false, mustSync: false },
   }
-  const isLeader = former?.id === group.leader
-  if (former !== undefined) consumerGroups.removeMember(group, former)
+  const isLeader = previous?.id === group.leader
+  if (previous !== undefined) consumerGroups.removeMember(group, previous)
   consumerGroups.addMember(group, member, join.isPending === true)
   if (isLeader) group.leader = id
-  // A static member that has restarted keeps its assignment, and the others do not notice.
-  const isRestart = former?.instance !== undefined && group.state === 'stable'
+  // A static member that has restarted keeps its assignment, and causes no rebalance.
+  const isRestart = previous?.instance !== undefined && group.state === 'stable'
   if (!join.isPending && !(isRestart && electProtocol(state, group) === group.protocol)) {
     group.protocolType = join.protocolType
     member.isJoining = true
@@ -121,7 +124,8 @@ function rejoin(context: ApplyContext, group: KafkaGroup, join: Join): Rejection
     excessOfCharacters(state, group, charactersOf(join.protocols) - charactersOf(member!.protocols))
   if (member === undefined || rejection !== undefined) return rejection
   member.heardMs = state.timeMs
-  // A member that has missed its answer only asks again. The leader of a stable group joins to assign anew.
+  // A member that missed its JoinGroup response repeats the request, which needs no rebalance. But when the leader of a
+  // stable group joins again, it wants to compute new assignments.
   const mayRepeat = group.state === 'syncing' || (group.state === 'stable' && group.leader !== member.id)
   if (mayRepeat && isSame(member.protocols, join.protocols)) return undefined
   state.consumerGroups.setProtocols(member, join.protocols)
@@ -133,7 +137,7 @@ function rejoin(context: ApplyContext, group: KafkaGroup, join: Join): Rejection
   return undefined
 }
 
-/** A member that the leader has left out gets an empty assignment. */
+/** Stores the assignments from the leader's SyncGroup. A member that the leader left out gets an empty assignment. */
 function assignAll(
   context: ApplyContext,
   group: KafkaGroup,
@@ -174,7 +178,7 @@ function readJoin(state: State, session: Session, fields: Fields): Join | Reject
   if (isPending && (!isNew || identity.instance !== undefined)) {
     return invalid('only a new member without an instance can be pending')
   }
-  if (!isShortText(client) || !isShortText(host) || !isShortText(protocolType)) {
+  if (!isShortString(client) || !isShortString(host) || !isShortString(protocolType)) {
     return invalid(`client, host and protocolType must be strings of up to ${limits.nameBytesMax} characters`)
   }
   if (!isDuration(sessionTimeoutMs, limits.delayMsMax) || !isDuration(rebalanceTimeoutMs, limits.delayMsMax)) {
@@ -190,7 +194,7 @@ function readProtocols(value: Value): MemberProtocol[] | Rejection {
   if (!isListOfMaps(value, most)) return invalid(`the protocols must be a list of up to ${most}`)
   const protocols: MemberProtocol[] = []
   for (const { name, metadata } of value) {
-    if (!isShortText(name)) return invalid(`the name of a protocol has up to ${limits.nameBytesMax} characters`)
+    if (!isShortString(name)) return invalid(`the name of a protocol has up to ${limits.nameBytesMax} characters`)
     const rejection = opaqueRejection(metadata, 'the metadata of a member')
     if (rejection !== undefined) return rejection
     protocols.push({ name, metadata: metadata as string })

@@ -1,4 +1,7 @@
-/** Commands that create idempotent producers, and begin and end their transactions. */
+/**
+ * The state machine's side of Kafka's InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit and EndTxn
+ * requests.
+ */
 import { limits } from '../../../../wire/limits.ts'
 import { streamNameProblem } from '../../../../wire/model/names.ts'
 import { PRODUCER_EPOCH_MAX } from '../../base/constants.ts'
@@ -15,8 +18,11 @@ import { checkCommit, excessOfCommits } from '../rules/offsets.ts'
 import { endTransaction, openTransaction, raiseEpoch, rowsOf, transactionRowsRejection } from '../rules/transactions.ts'
 import { type KafkaTransaction, type Producer, partitionKey, rowsOfOffsets } from '../state/producers.ts'
 
-/** Without a name, each call makes a new producer. With one, it aborts the open transaction, and fences its producer. */
-export function initProducer(context: ApplyContext, session: Session, fields: Fields): CommandResult {
+/**
+ * InitProducerId. Without a transactional id (`name`), each call creates a new producer. With a known transactional id,
+ * the call aborts the open transaction and raises the epoch, which fences the previous producer instance.
+ */
+export function initProducerId(context: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { state } = context
   const { name, timeoutMs, producer: id, epoch } = fields
   if (name === undefined) return newProducer(context, session, '', 0)
@@ -41,8 +47,11 @@ export function initProducer(context: ApplyContext, session: Session, fields: Fi
   return resultOf(known)
 }
 
-/** Lets the transaction write to partitions, and commit offsets of a consumer group. It begins with the first call. */
-export const addToTransaction = onProducer(({ state }, producer, session, { partitions = [], group }) => {
+/**
+ * AddPartitionsToTxn and AddOffsetsToTxn: allows the transaction to write to partitions, or to commit the offsets of a
+ * Kafka group. The first call begins the transaction.
+ */
+export const addPartitionsOrOffsetsToTxn = onProducer(({ state }, producer, session, { partitions = [], group }) => {
   const keys = partitionKeysOf(state, session, partitions)
   if ('code' in keys) return keys
   if (group !== undefined && !isName(group)) return invalid('the group has no valid id')
@@ -57,8 +66,8 @@ export const addToTransaction = onProducer(({ state }, producer, session, { part
   return undefined
 })
 
-/** The offsets take effect with the commit. */
-export const commitInTransaction = onProducer(({ state }, { transaction, user }, session, fields) => {
+/** TxnOffsetCommit. The offsets take effect when the transaction commits. */
+export const txnOffsetCommit = onProducer(({ state }, { transaction, user }, session, fields) => {
   const offsets = transaction?.offsets.get(fields.group as string)
   if (offsets === undefined) return precondition('the producer has not added the group to a transaction')
   const checked = checkCommit(state, session, fields)
@@ -76,10 +85,10 @@ export const commitInTransaction = onProducer(({ state }, { transaction, user },
 })
 
 /**
- * A repeated command succeeds. Offsets reserve nothing, so the commit checks their limits again. If it is rejected, the
- * transaction stays open.
+ * EndTxn. A repeated request succeeds. TxnOffsetCommit reserves no capacity, so a commit checks the limits on offsets
+ * again. If that check rejects the commit, the transaction stays open.
  */
-export const finishTransaction = onProducer((context, producer, _session, { commit }) => {
+export const endTxn = onProducer((context, producer, _session, { commit }) => {
   const isCommitted = commit === true
   const excess = isCommitted ? excessOfOffsets(context.state, producer) : undefined
   if (excess !== undefined) return excess
@@ -88,7 +97,7 @@ export const finishTransaction = onProducer((context, producer, _session, { comm
   return precondition(`the producer has no open transaction to ${isCommitted ? 'commit' : 'abort'}`)
 })
 
-/** The consumer groups that the commit would create. */
+/** Counts the Kafka groups that committing the transaction would create. */
 function countNewGroups(state: State, { offsets }: KafkaTransaction<Due>): number {
   state.walked += offsets.size
   let count = 0
@@ -123,7 +132,7 @@ function onProducer(
 function newProducer(context: ApplyContext, session: Session, name: string, timeoutMs: number): CommandResult {
   const { state } = context
   const id = context.generateId()
-  // A client may have made up this id for its batches.
+  // A client may have used this id in its batches without calling InitProducerId.
   const madeUp = state.producers.get(id)
   if (madeUp !== undefined) state.producers.remove(madeUp)
   const excess = ensureCapacity(state, 1)
@@ -149,7 +158,7 @@ function partitionKeysOf(state: State, session: Session, partitions: Value): str
     if (typeof name !== 'string' || !Number.isInteger(number))
       return invalid('a partition is no pair of name and number')
     if (streamNameProblem(name) !== undefined) return noSuchStream(name)
-    // The marker is a write, so it needs the rights of a batch.
+    // The transaction's marker is written to the partition, so the user needs the same permissions as for Produce.
     const forbidden = authorize?.(name) ?? deny(state, session, 'queues', name)
     if (forbidden !== undefined) return { code: forbidden.code, message: forbidden.message }
     if (state.streams.get(name)?.partitions[number] === undefined) return noSuchStream(name)

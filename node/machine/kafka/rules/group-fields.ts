@@ -1,4 +1,4 @@
-/** Validates the fields that several commands about consumer groups share. No error text quotes invalid input. */
+/** Validates the fields that several commands of Kafka groups share. No error message quotes invalid input. */
 import { limits } from '../../../../wire/limits.ts'
 import type { MemberIdentity } from '../../../../wire/model/consumer-group.ts'
 import { queueNameProblem } from '../../../../wire/model/names.ts'
@@ -7,14 +7,14 @@ import { deny } from '../../routing/authorize.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { Session, State } from '../../state/state.ts'
 
-/** Only ASCII, so that the length of a value bounds its row in a checkpoint. */
+/** Base64 is ASCII, so the length of a value bounds the size of its row in a checkpoint. */
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/
 
 export function invalid(message: string): Rejection {
   return { code: 'Validation', message }
 }
 
-/** Returns the name of the group, if it is valid and the session may use it. */
+/** Returns the name of the Kafka group, or a rejection if the name is invalid or the session may not use it. */
 export function readGroupName(state: State, session: Session, { group }: Fields): string | Rejection {
   if (typeof group !== 'string' || queueNameProblem(group) !== undefined) {
     return invalid('the name of a consumer group must have the form of a queue name')
@@ -26,13 +26,13 @@ export function readIdentity(state: State, session: Session, fields: Fields): Me
   const group = readGroupName(state, session, fields)
   if (typeof group !== 'string') return group
   const { member, instance } = fields
-  if (isShortText(member) && (instance === undefined || (isShortText(instance) && instance !== ''))) {
+  if (isShortString(member) && (instance === undefined || (isShortString(instance) && instance !== ''))) {
     return { group, member, instance }
   }
   return invalid(`the ids of a member and of its instance must be strings of up to ${limits.nameBytesMax} characters`)
 }
 
-export function isShortText(value: Value): value is string {
+export function isShortString(value: Value): value is string {
   return typeof value === 'string' && value.length <= limits.nameBytesMax
 }
 
@@ -48,7 +48,7 @@ export function isListOfMaps(value: Value, most: number): value is readonly Fiel
   return Array.isArray(value) && value.length <= most && value.every(isFields)
 }
 
-/** Says why the value is not the metadata or the assignment of a member. */
+/** Validates a member's protocol metadata or assignment, which are opaque bytes in base64 with a size limit. */
 export function opaqueRejection(value: Value, what: string): Rejection | undefined {
   if (typeof value !== 'string' || !BASE64.test(value)) return invalid(`${what} is not in base64`)
   const padding = value.endsWith('==') ? 2 : Number(value.endsWith('='))

@@ -1,4 +1,4 @@
-/** Creates and deletes consumer groups, checks their limits, and computes when their timers must run. */
+/** Creates and deletes Kafka groups (DeleteGroups), checks their limits, and computes when their timers must fire. */
 import { limits } from '../../../../wire/limits.ts'
 import { EMPTY_KAFKA_GROUP_KEPT_MS } from '../../base/constants.ts'
 import type { Timer } from '../../base/timers.ts'
@@ -10,7 +10,7 @@ import { type Session, type State, timerFor } from '../../state/state.ts'
 import { charactersOf, KafkaGroup, type KafkaGroupDue, type Member } from '../state/groups.ts'
 import { readGroupName } from './group-fields.ts'
 
-/** The caller must start its timer. */
+/** Creates an empty group. The caller must start the group's timer. */
 export function addKafkaGroup(state: State, name: string, creator: string): KafkaGroup {
   const { consumerGroups } = state
   const timer = timerFor({ type: 'consumerGroup', group: name }, ++consumerGroups.made) as Timer<KafkaGroupDue>
@@ -32,7 +32,7 @@ export function removeKafkaGroup(state: State, group: KafkaGroup): void {
   if (consumerGroups.byName.size === 0) consumerGroups.disruptedMs = 0
 }
 
-export function deleteConsumerGroup({ state }: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
+export function deleteGroup({ state }: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
   const group = existingGroup(state, session, fields)
   if ('code' in group) return group
   if (group.state !== 'empty')
@@ -47,14 +47,17 @@ export function existingGroup(state: State, session: Session, fields: Fields): K
   return state.consumerGroups.byName.get(name) ?? { code: 'NotFound', message: `there is no consumer group '${name}'` }
 }
 
-/** Says why the user cannot create so many more groups. */
+/** Returns a rejection if `more` new groups would exceed the cluster's limit or the user's quota. */
 export function excessOfGroups(state: State, user: string, more = 1): Rejection | undefined {
   if (more === 0) return undefined
   const { size } = state.consumerGroups.byName
   return excess(size, more, limits.consumerGroupsMax, 'consumer groups') ?? quotaRejection(state, user, 'queues', more)
 }
 
-/** `moreInAll` also counts what the same change adds to other groups. */
+/**
+ * Returns a rejection if `more` characters of metadata and assignments would exceed the limit of the group, or if
+ * `moreInAll` would exceed the limit of the cluster. `moreInAll` includes what the same change adds to other groups.
+ */
 export function excessOfCharacters(
   state: State,
   group: KafkaGroup | undefined,
@@ -63,7 +66,7 @@ export function excessOfCharacters(
 ): Rejection | undefined {
   const { characters } = state.consumerGroups
   const [what, most] = ['characters in the metadata and assignments of', limits.charactersPerConsumerGroupMax]
-  // A group has no more than all groups, so its own characters rarely need counting.
+  // Counting one group's characters takes a loop. Skip it if even the total of all groups is within the limit.
   const present = group !== undefined && more > 0 && characters + more > most ? charactersIn(state, group) : 0
   return (
     excess(present, more, most, `${what} the consumer group`) ??
@@ -82,22 +85,24 @@ function charactersIn(state: State, group: KafkaGroup): number {
   return characters
 }
 
-/** A change that adds nothing is allowed even beyond the limit. */
+/**
+ * Returns a rejection if `present + more` exceeds `most`. A change that adds nothing is allowed even above the limit.
+ */
 export function excess(present: number, more: number, most: number, what: string): Rejection | undefined {
   if (more <= 0 || present + more <= most) return undefined
   return { code: 'LimitExceeded', message: `there would be more than ${most} ${what}` }
 }
 
 /**
- * The machine time at which a silent member is removed. When a node fails, its members need time to find another one, so
- * their timeouts start again. A member gains one timeout at most, or a node that restarts again and again would keep a
- * dead member for ever.
+ * Returns the machine time at which a member without heartbeats is removed. When a node fails, the members that it
+ * served need time to find another node, so the session timeouts restart. A member gains at most one extra timeout.
+ * Otherwise a node that restarts again and again would keep a dead member in its group forever.
  */
 export function expiryOf({ consumerGroups }: State, { heardMs, sessionTimeoutMs }: Member): number {
   return Math.max(heardMs, Math.min(consumerGroups.disruptedMs, heardMs + sessionTimeoutMs)) + sessionTimeoutMs
 }
 
-/** The machine time at which the group is deleted. Infinity while it is in use. */
+/** Returns the machine time at which the group is deleted, or Infinity while the group has members. */
 export function endOf(group: KafkaGroup): number {
   if (group.size > 0) return Number.POSITIVE_INFINITY
   return group.usedMs + (group.offsets.size > 0 ? group.retentionMs : EMPTY_KAFKA_GROUP_KEPT_MS)
@@ -109,7 +114,7 @@ export function dueMsOf(state: State, group: KafkaGroup): number {
   return dueMs
 }
 
-/** Call it when a deadline may have come closer. A heartbeat only moves one away, so it leaves the timer as it is. */
+/** Call it when a deadline of the group may have moved closer. A heartbeat only postpones one, so it needs no call. */
 export function resetTimer(state: State, group: KafkaGroup): void {
   state.walked += group.size
   state.timers.set(group.timer, dueMsOf(state, group))

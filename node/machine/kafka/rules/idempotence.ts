@@ -1,4 +1,4 @@
-/** Checks the sequences of idempotent producers, and forgets those that are idle. */
+/** Checks the sequence numbers in the Produce requests of idempotent producers, and forgets idle producers. */
 import { type BatchProducer, SEQUENCE_END } from '../../../../wire/frames/batch.ts'
 import { limits } from '../../../../wire/limits.ts'
 import {
@@ -17,14 +17,20 @@ export function fenced(id: number): Rejection {
   return { code: 'Fenced', message: `the producer ${id} has a later epoch` }
 }
 
-/** A producer whose user has been removed may be taken over. One that was made with a node's token needs `manage`. */
+/**
+ * Returns a rejection if the producer belongs to another user. Anyone may take over the producer of a removed user.
+ * Taking over a producer that was created with a node's token needs the permission `manage`.
+ */
 export function denyProducer(state: State, session: Session, { user }: Producer<Due>): Rejection | undefined {
   if (session.user === '' || session.user === user) return undefined
   const isFree = user === '' ? deny(state, session, 'manage') === undefined : state.users.get(user) === undefined
   return isFree ? undefined : { code: 'Forbidden', message: 'the producer belongs to another user' }
 }
 
-/** Returns the batch if it is stored already, or why it cannot be. Undefined: it is the next one. */
+/**
+ * Returns the stored batch if this batch is a duplicate, a rejection if it is fenced or out of sequence, and undefined
+ * if it is the producer's next batch.
+ */
 export function checkSequence(
   state: State,
   session: Session,
@@ -51,12 +57,12 @@ export function checkSequence(
     return { code: 'OutOfSequence', message: `the producer ${id} has sent the sequence ${sequence}, not ${expected}` }
   }
   if (known !== undefined) return undefined
-  // The producer must not free capacity by its own removal.
+  // Mark the producer as used, so that `ensureCapacity` does not evict this very producer.
   if (producer !== undefined) state.producers.touch(producer, state.timeMs)
   return ensureCapacity(state, 2)
 }
 
-/** Call it when the batch has passed `checkSequence`, and is stored. */
+/** Records a batch for duplicate detection. Call it after the batch has passed `checkSequence` and was stored. */
 export function rememberBatch(
   state: State,
   session: Session,
@@ -77,7 +83,7 @@ export function rememberBatch(
   state.producers.touch(producer, state.timeMs)
 }
 
-/** A producer that stays active is never forgotten, so it must not collect the rows of all streams that ever existed. */
+/** Drops a producer's sequences for deleted streams. An active producer never expires, so they would pile up. */
 function forgetDeletedStreams({ streams, producers }: State, { partitions }: Producer<Due>): void {
   for (const [key, { stream }] of partitions) {
     if (streams.get(splitPartitionKey(key)[0])?.id === stream) continue
@@ -94,7 +100,7 @@ export function addProducer(state: State, id: number, user: string, name: string
   return producer
 }
 
-/** Forgets idle producers until so many more rows fit. Returns a rejection if they do not. */
+/** Evicts idle producers until `rows` more rows fit. Returns a rejection if that does not free enough. */
 export function ensureCapacity(state: State, rows: number): Rejection | undefined {
   const { producers, timeMs } = state
   for (const list of [producers.plain, producers.named]) {
@@ -109,7 +115,7 @@ export function ensureCapacity(state: State, rows: number): Rejection | undefine
   return { code: 'Overloaded', message: `the cluster has ${most} that were used in the last 15 minutes` }
 }
 
-/** Forgets up to `most` producers that have been idle for long. Returns their number. */
+/** Forgets up to `most` producers whose idle time has run out. Returns how many it forgot. */
 export function expireProducers({ producers, timers, producerExpiry, timeMs }: State, most: number): number {
   let [done, nextMs] = [0, Number.POSITIVE_INFINITY]
   for (const list of [producers.plain, producers.named]) {

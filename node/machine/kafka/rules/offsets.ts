@@ -1,4 +1,7 @@
-/** The committed offsets of consumer groups. A commit is fenced here, so no former member can overwrite an offset. */
+/**
+ * The committed offsets of Kafka groups: the state machine's side of OffsetCommit and OffsetDelete. Commits are fenced
+ * here, so a member of a previous generation cannot overwrite an offset.
+ */
 import { limits } from '../../../../wire/limits.ts'
 import { memberRejection, type PartitionOffset, staleGeneration } from '../../../../wire/model/consumer-group.ts'
 import { streamNameProblem } from '../../../../wire/model/names.ts'
@@ -21,7 +24,7 @@ import {
   resetTimer,
 } from './group-lifecycle.ts'
 
-/** `streamId` tells the stream from a later one of the same name. */
+/** `streamId` distinguishes the stream from a later stream with the same name. */
 export interface CommittedOffset extends PartitionOffset {
   readonly streamId: number
 }
@@ -31,7 +34,7 @@ interface Commit {
   readonly offsets: CommittedOffset[]
 }
 
-export function commitOffsets(context: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
+export function offsetCommit(context: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
   const { state } = context
   const { retentionMs = OFFSETS_KEPT_MS } = fields
   const commit = checkCommit(state, session, fields, false)
@@ -47,8 +50,9 @@ export function commitOffsets(context: ApplyContext, session: Session, fields: F
 }
 
 /**
- * Validates and fences `{ group, generation, member, instance, offsets }`, with the session's rights and the limits. It
- * changes nothing. A transaction may commit while the group waits for assignments, and without naming a member.
+ * Validates the fields `{ group, generation, member, instance, offsets }` of an OffsetCommit or TxnOffsetCommit: checks
+ * generation and membership, the session's permissions, and the limits. Changes nothing. Unlike OffsetCommit,
+ * TxnOffsetCommit is allowed while the group waits for assignments, and need not name a member.
  */
 export function checkCommit(state: State, session: Session, fields: Fields, isTransaction = true): Commit | Rejection {
   const identity = readIdentity(state, session, fields)
@@ -71,8 +75,9 @@ export function checkCommit(state: State, session: Session, fields: Fields, isTr
 }
 
 /**
- * Stores offsets that `checkCommit` has accepted, in this entry or an earlier one. Creates the group if need be, for the
- * quota of `creator`, and skips the streams that were deleted since. The caller checks the limits (`excessOfCommits`).
+ * Stores offsets that `checkCommit` has accepted, in this entry or an earlier one, and skips the streams that were
+ * deleted since. If the group does not exist, it is created and counts toward the quota of `creator`. The caller must
+ * check the limits (`excessOfCommits`).
  */
 export function storeOffsets(
   { state }: ApplyContext,
@@ -92,7 +97,10 @@ export function storeOffsets(
   if (group.size === 0) resetTimer(state, group)
 }
 
-/** Where a group began to read is unknown, so the counts begin at its first commit. */
+/**
+ * Returns the group's counts of read and missed messages after a commit. The cluster does not know where a group
+ * started to read, so the counts begin at the group's first commit.
+ */
 function progressAfter(state: State, group: KafkaGroup, commit: PartitionOffset): GroupProgress {
   if (!state.rules.reportsAllProtocols) return NO_PROGRESS
   const partition = state.streams.get(commit.stream)!.partitions[commit.partition]!
@@ -102,7 +110,10 @@ function progressAfter(state: State, group: KafkaGroup, commit: PartitionOffset)
   return advanced(partition, progress, offset, read)
 }
 
-/** Another partition takes over the counts, since Prometheus would take a lower sum for a reset and a new loss. */
+/**
+ * Deletes one committed offset, and adds its counts of read and missed messages to another partition of the stream. If
+ * the sum dropped, Prometheus would see a counter reset, and report the remaining count as new losses.
+ */
 function deleteOffset(state: State, group: KafkaGroup, stream: string, number: number): void {
   const deleted = group.offsets.get(stream)?.get(number)
   state.consumerGroups.deleteOffset(group, stream, number)
@@ -113,7 +124,7 @@ function deleteOffset(state: State, group: KafkaGroup, stream: string, number: n
   other.progress = { ...progress, read: progress.read + deleted.progress.read, missed: progress.missed + missed }
 }
 
-export function deleteOffsets({ state }: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
+export function offsetDelete({ state }: ApplyContext, session: Session, fields: Fields): Rejection | undefined {
   const group = existingGroup(state, session, fields)
   if ('code' in group) return group
   const { partitions } = fields
@@ -129,7 +140,7 @@ export function deleteOffsets({ state }: ApplyContext, session: Session, fields:
   return undefined
 }
 
-/** Call it when the stream is deleted: a later one of the same name starts without offsets. */
+/** Deletes all groups' offsets in a deleted stream, so that a later stream with the same name starts without any. */
 export function forgetOffsetsOf(state: State, { name }: Stream): void {
   const { consumerGroups } = state
   state.walked += consumerGroups.byName.size
@@ -140,7 +151,7 @@ export function forgetOffsetsOf(state: State, { name }: Stream): void {
   }
 }
 
-/** Of several offsets for one partition, the last one counts. */
+/** Validates the offsets of a commit. If a partition is listed several times, its last offset wins. */
 function readOffsets(state: State, session: Session, value: Value): CommittedOffset[] | Rejection {
   if (!isListOfMaps(value, limits.partitionsMax)) return tooManyPartitions()
   state.walked += value.length
@@ -156,14 +167,14 @@ function readOffsets(state: State, session: Session, value: Value): CommittedOff
       const message = `the metadata of an offset has more than ${limits.offsetMetadataCharactersMax} characters`
       return { code: 'PayloadTooLarge', message }
     }
-    // A checkpoint stores -0 as 0.
+    // Adding 0 turns -0 into 0, which is how a checkpoint would restore it.
     const numbers = { streamId: stream.id, partition: (fields.partition as number) + 0, offset: offset + 0 }
     offsets.set(`${stream.id} ${numbers.partition}`, { stream: stream.name, ...numbers, metadata })
   }
   return [...offsets.values()]
 }
 
-/** Returns the stream, if the session may use it and it has the partition. */
+/** Returns the named stream, or a rejection if the session may not use it or the partition does not exist. */
 function streamOf(state: State, session: Session, { stream: name, partition }: Fields): Stream | Rejection {
   if (typeof name !== 'string' || !isInteger(partition)) return invalid('an offset names no stream or no partition')
   const stream = state.streams.get(name)
@@ -174,7 +185,7 @@ function streamOf(state: State, session: Session, { stream: name, partition }: F
   return { code: 'NotFound', message: `the stream '${name}' has no partition ${partition}` }
 }
 
-/** Says why the user cannot store all of these commits, each of which is for another group. */
+/** Returns a rejection if storing these commits together would exceed a limit. Each commit is for a different group. */
 export function excessOfCommits(state: State, user: string, commits: readonly Commit[]): Rejection | undefined {
   const { consumerGroups } = state
   let [addedGroups, addedOffsets, addedCharacters] = [0, 0, 0]
@@ -183,9 +194,9 @@ export function excessOfCommits(state: State, user: string, commits: readonly Co
     if (group === undefined && offsets.length > 0) addedGroups++
     let characters = 0
     for (const { stream, partition, metadata } of offsets) {
-      const former = group?.offsets.get(stream)?.get(partition)
-      if (former === undefined) addedOffsets++
-      characters += metadata.length - (former?.metadata.length ?? 0)
+      const previous = group?.offsets.get(stream)?.get(partition)
+      if (previous === undefined) addedOffsets++
+      characters += metadata.length - (previous?.metadata.length ?? 0)
     }
     addedCharacters += characters
     const rejection = excessOfCharacters(state, group, characters, addedCharacters)

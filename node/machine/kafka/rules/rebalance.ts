@@ -1,6 +1,7 @@
 /**
- * The phases of a rebalance, and the timeouts of members. All of it is replicated, so the loss of a node changes no
- * group. Machine time stands still while the cluster has no leader, so no member expires then.
+ * The phases of a Kafka group's rebalance, and the timeouts of its members. All of this state is replicated, so the
+ * loss of a node causes no rebalance. Machine time stands still while the cluster has no leader, so no member expires
+ * during an election.
  */
 import { REJOIN_WAIT_MS_MIN } from '../../base/constants.ts'
 import type { Fields } from '../../entry/msgpack-reader.ts'
@@ -9,10 +10,10 @@ import type { State } from '../../state/state.ts'
 import type { KafkaGroup, Member } from '../state/groups.ts'
 import { endOf, expiryOf, removeKafkaGroup, resetTimer } from './group-lifecycle.ts'
 
-/** Protocols carry generations as signed 32-bit numbers. */
+/** Kafka's protocol carries generations as signed 32-bit numbers. */
 const GENERATION_MAX = 2 ** 31 - 1
 
-/** Makes all members join again, unless they do so already. */
+/** Starts the join phase, in which all members must send JoinGroup again. Does nothing if that phase is under way. */
 export function startRebalance(state: State, group: KafkaGroup): void {
   if (group.state === 'joining') return
   group.state = 'joining'
@@ -23,14 +24,17 @@ export function startRebalance(state: State, group: KafkaGroup): void {
   }
 }
 
-/** Removes members or pending ids. The other members must then join again. */
+/** Removes members or reserved ids. If a member was removed, the group rebalances. */
 export function removeMembers(state: State, group: KafkaGroup, members: readonly Member[]): void {
   const before = group.members.size
   for (const member of members) state.consumerGroups.removeMember(group, member)
   if (group.members.size < before) startRebalance(state, group)
 }
 
-/** Ends each change of a group's members: starts the next generation if all have joined, and wakes those who wait. */
+/**
+ * Call it after each change of a group's members. Starts the next generation if all members have joined, resets the
+ * group's timer, and wakes the requests that wait for the group.
+ */
 export function finishChange({ state, effects }: ApplyContext, group: KafkaGroup): void {
   const hasAll = group.pending.size === 0 && [...group.members.values()].every(({ isJoining }) => isJoining)
   if (group.state === 'joining' && hasAll) startGeneration(state, group)
@@ -38,14 +42,17 @@ export function finishChange({ state, effects }: ApplyContext, group: KafkaGroup
   effects.push({ type: 'consumerGroupChanged', group: group.name })
 }
 
-/** The names among these that every member supports. */
+/** Returns those of the protocol names that every member supports. */
 export function commonProtocols(state: State, group: KafkaGroup, names: readonly string[]): string[] {
   state.walked += group.members.size * names.length
   const members = [...group.members.values()]
   return names.filter((name) => members.every(({ protocols }) => protocols.some((each) => each.name === name)))
 }
 
-/** Each member votes for the first of its protocols that all support. The order of the oldest member breaks a tie. */
+/**
+ * Elects the group's protocol (assignment strategy). Each member votes for the first of its protocols that all members
+ * support. The preference of the oldest member breaks a tie.
+ */
 export function electProtocol(state: State, group: KafkaGroup): string {
   const members = [...group.members.values()]
   const names = members[0]!.protocols.map(({ name }) => name)
@@ -57,7 +64,10 @@ export function electProtocol(state: State, group: KafkaGroup): string {
   return [...votes].reduce((best, each) => (each[1] > best[1] ? each : best))[0]
 }
 
-/** The rule of a group's timer. Returns its work. */
+/**
+ * Runs when a group's timer fires: removes expired members, ends an overdue phase, and deletes an unused group. Returns
+ * the amount of work done.
+ */
 export function checkDeadlines(context: ApplyContext, name: string): number {
   const { state } = context
   const group = state.consumerGroups.byName.get(name)!
@@ -76,8 +86,8 @@ export function checkDeadlines(context: ApplyContext, name: string): number {
   return state.walked - before
 }
 
-/** Applies a node's report of the members that it has heard. Unknown numbers are those of former members. */
-export function hearMembers({ state }: ApplyContext, { members }: Fields): void {
+/** Applies a node's report of the members from which it got a Heartbeat. Members that have left are ignored. */
+export function applyHeartbeats({ state }: ApplyContext, { members }: Fields): void {
   if (!state.rules.hasConsumerGroups || !Array.isArray(members)) return
   state.walked += members.length
   for (const number of members) {
@@ -86,12 +96,12 @@ export function hearMembers({ state }: ApplyContext, { members }: Fields): void 
   }
 }
 
-/** A node has failed or started again, so the members that it served could not be heard (`expiryOf`). */
+/** Records that a node has failed or restarted, which interrupts the heartbeats of its members (see `expiryOf`). */
 export function noteDisruption({ consumerGroups, timeMs }: State): void {
   if (consumerGroups.byName.size > 0) consumerGroups.disruptedMs = timeMs
 }
 
-/** Removes all members, for a state that goes to another cluster. The retention of the offsets starts again. */
+/** Removes the members of all groups when the state moves to another cluster. The retention of offsets restarts. */
 export function removeAllMembers(context: ApplyContext): void {
   for (const group of context.state.consumerGroups.byName.values()) {
     group.usedMs = context.state.timeMs
@@ -100,7 +110,10 @@ export function removeAllMembers(context: ApplyContext): void {
   }
 }
 
-/** Goes on without the members that are late. A static member that has not joined stays until its session times out. */
+/**
+ * Ends the join or sync phase at its deadline, and removes the members that are late. A static member that has not
+ * joined stays until its session times out.
+ */
 function endPhase(state: State, group: KafkaGroup): void {
   const members = [...group.members.values()]
   const isJoinPhase = group.state === 'joining'
@@ -110,7 +123,7 @@ function endPhase(state: State, group: KafkaGroup): void {
   removeMembers(state, group, members.filter(isLate))
   if (!isJoinPhase) return
   if (group.members.size === 0 || members.some(({ isJoining }) => isJoining)) startGeneration(state, group)
-  // Nobody could lead the generation.
+  // No member has joined, so none could lead the next generation. Keep waiting.
   else group.deadlineMs = state.timeMs + Math.max(REJOIN_WAIT_MS_MIN, rebalanceTimeoutOf(group))
 }
 

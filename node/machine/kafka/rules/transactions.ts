@@ -1,7 +1,7 @@
 /**
- * The transactions of producers. Their messages get offsets at once, and readers stop before the first open one. One
- * entry ends a transaction in all its partitions, and stores its offsets. Queues and other streams get its messages only
- * after the commit.
+ * Kafka transactions. The messages of a transaction get their offsets at once, and readers stop before the first offset
+ * of an open transaction. One log entry ends a transaction in all its partitions, and stores its committed offsets.
+ * Queues and other streams that are bound to the topics get the messages only after the commit.
  */
 
 import { limits } from '../../../../wire/limits.ts'
@@ -26,7 +26,7 @@ export function openTransaction(state: State, producer: Producer<Due>, timeoutAt
   return producer.transaction
 }
 
-/** Says why open transactions cannot have so many more rows. */
+/** Returns a rejection if `rows` more rows would exceed the limit for all open transactions together. */
 export function transactionRowsRejection({ producers }: State, rows: number): Rejection | undefined {
   if (producers.transactionRows + producers.committed.size + rows <= limits.transactionRowsMax) return undefined
   const most = `${limits.transactionRowsMax} partitions, offsets and batches for queues`
@@ -40,7 +40,7 @@ export function rowsOf({ partitions, offsets, held }: KafkaTransaction<Due>): nu
   )
 }
 
-/** Ends the open transaction. Returns the work that it did. */
+/** Commits or aborts the producer's open transaction. Returns the amount of work done. */
 export function endTransaction(context: ApplyContext, producer: Producer<Due>, isCommitted: boolean): number {
   const { state } = context
   const { producers } = state
@@ -67,7 +67,7 @@ export function endTransaction(context: ApplyContext, producer: Producer<Due>, i
   return work
 }
 
-/** Aborts the open transaction, if there is one, and fences the present epoch. Returns the work that it did. */
+/** Aborts the open transaction, if there is one, and fences the current epoch. Returns the amount of work done. */
 export function raiseEpoch(context: ApplyContext, producer: Producer<Due>): number {
   const work = producer.transaction === undefined ? 1 : endTransaction(context, producer, false)
   producer.epoch++
@@ -77,8 +77,8 @@ export function raiseEpoch(context: ApplyContext, producer: Producer<Due>): numb
 }
 
 /**
- * Call it before the frames of an entry. What the timer has left of earlier commits uses up the routing budget first, so
- * that no later publish overtakes it.
+ * Call it before the frames of an entry are applied. Messages of committed transactions that the timer has not routed
+ * yet get the entry's routing budget first, so that no later publish overtakes them.
  */
 export function releaseBeforePublishes(context: ApplyContext): void {
   if (context.state.producers.committed.size === 0) return
@@ -86,8 +86,9 @@ export function releaseBeforePublishes(context: ApplyContext): void {
 }
 
 /**
- * Aborts all open transactions, and forgets the transactional ids. Their producers may have gone on since this state, so no
- * epoch could tell their transactions from the ones in it.
+ * Aborts all open transactions, and forgets the transactional ids, when the state moves to another cluster. The
+ * producers may have begun further transactions since this state was saved, and no epoch could distinguish those from
+ * the transactions in this state.
  */
 export function forgetTransactionalIds(context: ApplyContext): void {
   const { producers } = context.state
@@ -97,7 +98,10 @@ export function forgetTransactionalIds(context: ApplyContext): void {
   }
 }
 
-/** Gives committed messages to the queues and other streams of their topics, whatever their limits. Returns the work. */
+/**
+ * Routes the messages of committed transactions to the queues and other streams of their topics, ignoring the limits of
+ * these destinations. Stops after about `most` units of work, and returns the amount of work done.
+ */
 export function releaseCommitted(context: ApplyContext, most: number): number {
   const { state } = context
   const { committed } = state.producers

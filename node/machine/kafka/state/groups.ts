@@ -1,4 +1,4 @@
-/** The data of consumer groups (wire/model/consumer-group.ts). The other files of this folder have the rules. */
+/** The state of Kafka's consumer groups (wire/model/consumer-group.ts). The rules are in ../rules/. */
 import type {
   ConsumerGroupState,
   KafkaGroupView,
@@ -20,10 +20,10 @@ export interface Member extends MemberView {
   assignment: string
   sessionTimeoutMs: number
   rebalanceTimeoutMs: number
-  /** The machine time of its last command, or of the last report that a node has heard it. */
+  /** The machine time of the member's last command, or of the last report of its heartbeat. */
   heardMs: number
   isJoining: boolean
-  /** It belongs to this generation, and has not asked for its assignment yet. */
+  /** Whether the member belongs to this generation, but has not sent SyncGroup yet. */
   mustSync: boolean
 }
 
@@ -31,7 +31,7 @@ type StoredOffset = Pick<PartitionOffset, 'offset' | 'metadata'> & { progress: G
 
 export class KafkaGroup implements KafkaGroupView {
   readonly name: string
-  /** The user for whose quota of queues it counts. Empty: none. */
+  /** The user whose quota of queues the group counts toward. Empty if there is none. */
   readonly creator: string
   state: ConsumerGroupState = 'empty'
   generation = 0
@@ -40,15 +40,15 @@ export class KafkaGroup implements KafkaGroupView {
   leader = ''
   readonly members = new Map<string, Member>()
   readonly instances = new Map<string, Member>()
-  /** Reserved ids whose clients have not joined yet. They have no protocols. */
+  /** Reserved member ids whose clients have not joined yet. These entries have no protocols. */
   readonly pending = new Map<string, Member>()
   readonly offsets = new Map<string, Map<number, StoredOffset>>()
-  /** The machine time until which the members must have joined, or synced. Infinity: there is no such deadline. */
+  /** The machine time at which the join or sync phase ends. Infinity if neither phase is under way. */
   deadlineMs = Number.POSITIVE_INFINITY
-  /** The machine time at which the group became empty, or of a later commit. */
+  /** The machine time at which the group became empty, or of its last commit if that is later. */
   usedMs = 0
   retentionMs = OFFSETS_KEPT_MS
-  /** Runs at the earliest deadline of the group and its members, or before. */
+  /** Fires no later than the earliest deadline of the group and its members. */
   readonly timer: Timer<KafkaGroupDue>
 
   constructor(name: string, creator: string, timer: Timer<KafkaGroupDue>) {
@@ -57,7 +57,7 @@ export class KafkaGroup implements KafkaGroupView {
     this.timer = timer
   }
 
-  /** The number of its members, the pending ones included. */
+  /** The number of members, including reserved ids. */
   get size(): number {
     return this.members.size + this.pending.size
   }
@@ -67,18 +67,21 @@ export class KafkaGroup implements KafkaGroupView {
   }
 }
 
-/** All consumer groups. Members and offsets change only through this class, which keeps their totals. */
+/** All Kafka groups. Members and offsets change only through this class, which maintains their totals. */
 export class KafkaGroups {
-  /** In the order in which they were made. */
+  /** The groups in the order of their creation. */
   readonly byName = new Map<string, KafkaGroup>()
-  /** The members of all groups by their numbers, the pending ones included. */
+  /** The members of all groups by member number, including reserved ids. */
   readonly members = new Map<number, Member>()
   offsets = 0
-  /** What counts toward `limits.consumerGroupCharactersMax`. */
+  /** The total length of protocols, assignments and offset metadata, for `limits.consumerGroupCharactersMax`. */
   characters = 0
   /** The machine time at which a node last failed or started. 0 while there is no group. */
   disruptedMs = 0
-  /** Orders the timers of groups as `byName` does. Only the order is part of the state. */
+  /**
+   * Counts created groups, so that timers that are due together fire in the order of `byName`. Only this order is
+   * replicated state, not the number.
+   */
   made = 0
 
   addMember(group: KafkaGroup, member: Member, isPending: boolean): void {
@@ -110,18 +113,18 @@ export class KafkaGroups {
 
   setOffset(group: KafkaGroup, { stream, partition, offset, metadata }: PartitionOffset, progress = NO_PROGRESS): void {
     const partitions = group.offsets.get(stream) ?? new Map<number, StoredOffset>()
-    const former = partitions.get(partition)
-    if (former === undefined) this.offsets++
-    this.characters += metadata.length - (former?.metadata.length ?? 0)
+    const previous = partitions.get(partition)
+    if (previous === undefined) this.offsets++
+    this.characters += metadata.length - (previous?.metadata.length ?? 0)
     group.offsets.set(stream, partitions.set(partition, { offset, metadata, progress }))
   }
 
   deleteOffset(group: KafkaGroup, stream: string, partition: number): void {
     const partitions = group.offsets.get(stream)
-    const former = partitions?.get(partition)
-    if (partitions === undefined || former === undefined) return
+    const previous = partitions?.get(partition)
+    if (partitions === undefined || previous === undefined) return
     this.offsets--
-    this.characters -= former.metadata.length
+    this.characters -= previous.metadata.length
     partitions.delete(partition)
     if (partitions.size === 0) group.offsets.delete(stream)
   }

@@ -1,6 +1,6 @@
 /**
- * Idempotent producers of batches, and their transactions. A producer is no session: it has a sequence for each
- * partition, and may send through several nodes at once.
+ * The state of Kafka's idempotent producers and their transactions. A producer is independent of sessions: it has a
+ * sequence number for each partition, and may send through several nodes at once.
  */
 
 import { Deque } from '../../../../wire/collections/deque.ts'
@@ -17,39 +17,41 @@ export interface StoredBatch {
   readonly wallMs: number
 }
 
-/** What a producer has written to one partition. It is replaced with each batch. */
+/** What a producer has written to one partition. The object is replaced with each batch. */
 export interface ProducerPartition {
   /** The id of the stream, which may have been deleted and created again since. */
   readonly stream: number
   readonly epoch: number
-  /** The last ones, oldest first. */
+  /** The producer's last batches, oldest first, for duplicate detection. */
   readonly batches: readonly StoredBatch[]
 }
 
 export interface KafkaTransaction<Due> {
-  /** The partitions that it may write to (`partitionKey`). Each gets a marker at its end. */
+  /**
+   * The partitions that the transaction may write to, by `partitionKey`. Each gets a marker when the transaction ends.
+   */
   readonly partitions: Set<string>
-  /** For each consumer group that it may commit to, the offsets by `partitionKey`. */
+  /** For each Kafka group that was added to the transaction, the offsets to commit, by `partitionKey`. */
   readonly offsets: Map<string, Map<string, PartitionOffset & { readonly streamId: number }>>
-  /** Its messages for queues and other streams, which get them at the commit. */
+  /** The messages for queues and other streams, which are held back until the commit. */
   readonly held: LoggedRun[]
   readonly timeout: Timer<Due>
 }
 
 export class Producer<Due> {
   readonly id: number
-  /** The user that it belongs to. Empty: none. */
+  /** The user who owns the producer. Empty if there is none. */
   readonly user: string
-  /** Its transactional id. Empty: it has no transactions. */
+  /** The transactional id. Empty if the producer is only idempotent. */
   readonly name: string
-  /** It has sent a batch after it was forgotten, so its sequences may begin anywhere. */
+  /** Whether the producer sent a batch after the cluster had forgotten it. Its sequences may then start anywhere. */
   wasForgotten = false
-  /** Only with a name. Otherwise each partition has its own. */
+  /** The epoch of a transactional producer. Other producers have a separate epoch in each partition. */
   epoch = 0
-  /** The epoch from which the producer itself has asked for the present one. -1: it has not. */
+  /** The previous epoch if the producer itself asked to raise it, or -1. It identifies a retried InitProducerId. */
   previousEpoch = -1
   timeoutMs = 0
-  /** The machine time of its last use. */
+  /** The machine time at which the producer was last used. */
   usedMs = 0
   /** How the last transaction of this epoch has ended. */
   ended: 'none' | 'committed' | 'aborted' = 'none'
@@ -63,14 +65,17 @@ export class Producer<Due> {
   }
 }
 
-/** The rows that offsets in a transaction count for. Long metadata counts several times, so that its size is bounded. */
+/**
+ * Returns how many rows these offsets count toward the limit on transactions. An offset with long metadata counts as
+ * several rows, so the limit also bounds the memory.
+ */
 export function rowsOfOffsets(offsets: Iterable<PartitionOffset>): number {
   let rows = 0
   for (const { metadata } of offsets) rows += 1 + Math.floor(metadata.length / CHARACTERS_PER_ROW)
   return rows
 }
 
-/** No stream has a space in its name. */
+/** The key is unambiguous, because stream names contain no spaces. */
 export function partitionKey(stream: string, partition: number): string {
   return `${stream} ${partition}`
 }
@@ -81,26 +86,29 @@ export function splitPartitionKey(key: string): [stream: string, partition: numb
 }
 
 export class Producers<Due> {
-  /** Both by id, the longest idle first. Those with a name are kept for longer. */
+  /**
+   * The producers without and with a transactional id, by producer id, least recently used first. Producers with a
+   * transactional id are kept for longer.
+   */
   readonly plain = new Map<number, Producer<Due>>()
   readonly named = new Map<number, Producer<Due>>()
   readonly byName = new Map<string, Producer<Due>>()
   /** The producers with an open transaction. */
   readonly active = new Set<Producer<Due>>()
-  /** The held runs of committed transactions, until their queues and streams have them. */
+  /** The held messages of committed transactions that have not been routed to their queues and streams yet. */
   readonly committed = new Deque<LoggedRun>()
-  /** The producers and their partitions. */
+  /** The number of producers plus the number of their partitions, for `limits.producerRowsMax`. */
   rows = 0
-  /** The partitions, groups, offsets and held runs of open transactions. */
+  /** The number of partitions, groups, offsets and held runs in all open transactions. */
   transactionRows = 0
-  /** The messages in the held runs of open and committed transactions. */
+  /** The number of held messages of open and committed transactions. */
   heldMessages = 0
 
   get(id: number): Producer<Due> | undefined {
     return this.plain.get(id) ?? this.named.get(id)
   }
 
-  /** Whether an open transaction has an offset of the group for this partition. */
+  /** Whether an open transaction is about to commit an offset of the group for this partition. */
   isCommitting(group: string, stream: string, streamId: number, partition: number): boolean {
     const key = partitionKey(stream, partition)
     for (const { transaction } of this.active) {
@@ -122,7 +130,7 @@ export class Producers<Due> {
     list.set(producer.id, producer)
   }
 
-  /** It must have no open transaction. */
+  /** Removes a producer, which must have no open transaction. */
   remove(producer: Producer<Due>): void {
     this.#listOf(producer).delete(producer.id)
     this.byName.delete(producer.name)
