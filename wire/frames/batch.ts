@@ -1,6 +1,7 @@
 /**
- * The header of a batch: a publish frame whose messages go to one partition of a stream, all or none. It takes the place
- * of the deliveries of a transaction (transaction-acks.ts). Batches exist since machine version 5.
+ * The header of a batch frame, which carries one Kafka record batch: a publish frame whose messages are appended
+ * atomically to one partition of a stream. The header occupies the section in which a transaction's frame lists its
+ * acknowledgements (transaction-acks.ts). Batches exist since machine version 5.
  *
  *     u32 BATCH_MARK | f64 partition | f64 timestamp | f64 producer | f64 epoch | f64 sequence | f64 1 if transactional
  *
@@ -8,17 +9,17 @@
  * priority and the deletion of a key count.
  */
 
-/** The first word of the section. No transaction has this many deliveries. */
+/** The first word of the header, in place of a count of acknowledgements. No transaction has this many. */
 const BATCH_MARK = 2 ** 30
 const FIELDS = 6
 export const BATCH_HEADER_BYTES = 4 + 8 * FIELDS
 
-/** Sequences of producers wrap at this number. */
+/** The sequence numbers of producers wrap around at this number. */
 export const SEQUENCE_END = 2 ** 31
 
 export interface BatchHeader {
   readonly partition: number
-  /** The latest time that the producer has given a message. Undefined: the messages get the time of the cluster. */
+  /** The highest timestamp that the producer gave a message. Undefined if the cluster assigns the timestamps. */
   readonly timestampMs: number | undefined
   /** Makes the batch idempotent. */
   readonly producer: BatchProducer | undefined
@@ -27,7 +28,7 @@ export interface BatchHeader {
 export interface BatchProducer {
   readonly id: number
   readonly epoch: number
-  /** The number of the first message among those of this producer and epoch in the partition. */
+  /** The sequence number of the first message. Sequences count separately for each producer, epoch and partition. */
   readonly sequence: number
   readonly isTransactional: boolean
 }
@@ -47,7 +48,7 @@ export function isBatchHeader(view: DataView, start: number): boolean {
   return start + 4 <= view.byteLength && view.getUint32(start, true) === BATCH_MARK
 }
 
-/** Reads a section whose end was validated. Undefined: one of its numbers is out of range. */
+/** Parses a header whose length was already validated. Returns undefined if one of its numbers is out of range. */
 export function readBatchHeader(view: DataView, start: number): BatchHeader | undefined {
   const numbers = Array.from({ length: FIELDS }, (_, i) => view.getFloat64(start + 4 + 8 * i, true))
   const [partition = 0, timestampMs = 0, id = 0, epoch = 0, sequence = 0, isTransactional = 0] = numbers

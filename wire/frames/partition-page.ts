@@ -1,4 +1,4 @@
-/** What a protocol adapter asks of a partition on its own node, and what it gets. */
+/** The request and the result of a read with which a protocol adapter reads a partition on its own node. */
 
 import type { OffsetRange } from '../model/stream.ts'
 import type { OutgoingDelivery } from './deliver.ts'
@@ -10,17 +10,17 @@ export interface PartitionRead {
   readonly partition: number
   readonly offset: number
   readonly end: number
-  /** The page may be smaller, and up to a run of messages larger. */
+  /** The approximate size of the result, which may be smaller, or larger by up to one run (64 KiB or one message). */
   readonly bytesMax: number
   /** Includes the messages of aborted transactions. */
   readonly withAborted: boolean
 }
 
 export interface PartitionPage {
-  /** A tombstone that the cluster has made has no bytes. */
+  /** The messages that were read. A tombstone that the cluster generated has no bytes. */
   readonly messages: readonly OutgoingDelivery[]
   /** The offsets of the messages. The next read begins at the end of the last range. */
   readonly ranges: readonly OffsetRange[]
-  /** The next messages, which are damaged on all members. The page is empty then. */
+  /** Set if the next messages are damaged on all members. The result has no messages then. */
   readonly lost?: OffsetRange
 }

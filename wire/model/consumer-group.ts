@@ -1,10 +1,10 @@
 /**
- * Consumer groups: members that divide the partitions of streams among themselves, and commit the offsets that they have
- * reached. The cluster coordinates the members, and does not interpret their metadata or their assignments. The error
- * texts are part of the replicated state.
+ * Kafka's consumer groups: members that divide the partitions of streams among themselves, and commit the offsets that
+ * they have reached. The cluster coordinates the members, and does not interpret their metadata or their assignments.
+ * The error messages are part of the replicated state.
  */
 
-/** A node reports the members that it has heard this often, milliseconds. */
+/** The interval at which a node reports the members from which it got heartbeats, milliseconds. */
 export const HEARTBEAT_REPORT_MS = 1_000
 
 /**
@@ -16,7 +16,7 @@ export type ConsumerGroupState = 'empty' | 'joining' | 'syncing' | 'stable'
 /** Checkpoints store the index in this list. */
 export const consumerGroupStates: readonly ConsumerGroupState[] = ['empty', 'joining', 'syncing', 'stable']
 
-/** The place of a consumer group in one stream. Kafka's clients create such groups. */
+/** The position of a consumer group in one stream. Kafka's clients create such groups. */
 export interface ConsumerGroupStats {
   /** The name of the group. */
   readonly group: string
@@ -47,7 +47,7 @@ export interface ConsumerGroupStats {
   }[]
 }
 
-/** A way to assign partitions that a member supports, and the member's input to it, in base64. */
+/** An assignment strategy that a member supports, and the member's metadata for that strategy, in base64. */
 export interface MemberProtocol {
   readonly name: string
   readonly metadata: string
@@ -67,60 +67,68 @@ export interface PartitionOffset {
   readonly metadata: string
 }
 
-/** The commands about consumer groups. All exist since machine version 5. */
+/** The commands of Kafka groups. All exist since machine version 5. */
 export type KafkaGroupCommand =
-  /** The member has joined when its `isJoining` is false again. */
+  /** JoinGroup. The join is complete when the member's `isJoining` is false again. */
   | (MemberIdentity & {
       readonly type: 'joinConsumerGroup'
-      /** The sender has just generated the id. A new static member replaces the one that has its `instance`. */
+      /** The sender has just generated the member id. A new static member replaces the member with its `instance`. */
       readonly isNew?: boolean | undefined
       /** With `isNew`: only reserves the id for `sessionTimeoutMs`, so that its client knows it before it joins. */
       readonly isPending?: boolean | undefined
       /** The name and the address of the member's client, for operators. */
       readonly client: string
       readonly host: string
-      /** The member is removed if it is not heard for this long. */
+      /** The member is removed after this long without a heartbeat. */
       readonly sessionTimeoutMs: number
-      /** How long each phase of a rebalance may wait. The longest of all members counts. */
+      /** How long each phase of a rebalance may take. The group uses the longest timeout of all its members. */
       readonly rebalanceTimeoutMs: number
-      /** All members must have the same type, and one protocol in common. They list the preferred one first. */
+      /**
+       * All members must have the same type and at least one protocol in common. The preferred protocol comes first.
+       */
       readonly protocolType: string
       readonly protocols: readonly MemberProtocol[]
     })
-  /** Each member sends it after it has joined. The `assignments` of the leader, in base64, make the group stable. */
+  /** SyncGroup, which each member sends after joining. The leader's `assignments` (base64) make the group stable. */
   | (MemberIdentity & {
       readonly type: 'syncConsumerGroup'
       readonly generation: number
-      /** If given, they must be those of the group. */
+      /** If given, the protocol and its type must match those of the group. */
       readonly protocolType?: string | undefined
       readonly protocol?: string | undefined
       readonly assignments: readonly { readonly member: string; readonly assignment: string }[]
     })
-  /** With an empty `member`, removes whichever member has the `instance`. */
+  /** LeaveGroup. With an empty `member`, it removes the static member that has the `instance`. */
   | (MemberIdentity & { readonly type: 'leaveConsumerGroup' })
-  /** Stores all offsets or none. A negative generation is for a group without members, which it may create. */
+  /**
+   * OffsetCommit. Stores all offsets or none. A negative generation commits to a group without members, and creates the
+   * group if necessary.
+   */
   | (MemberIdentity & {
       readonly type: 'commitOffsets'
       readonly generation: number
       readonly offsets: readonly PartitionOffset[]
       /**
-       * How long the group keeps its offsets while it is empty. Default: seven days. It shortens that time only if the
-       * commit replaces all offsets of the group.
+       * How long the group keeps its offsets while it is empty. Default: seven days. A commit can shorten this time
+       * only if it replaces all offsets of the group.
        */
       readonly retentionMs?: number | undefined
     })
-  /** Fails unless the group still has this generation, in which the sender has seen that no member reads the streams. */
+  /**
+   * OffsetDelete. The sender has checked that no member of `generation` subscribes to the streams, so the command fails
+   * if the generation has changed since.
+   */
   | {
       readonly type: 'deleteOffsets'
       readonly group: string
       readonly generation: number
       readonly partitions: readonly Pick<PartitionOffset, 'stream' | 'partition'>[]
     }
-  /** Deletes an empty group with its offsets. */
+  /** DeleteGroups. Deletes an empty group with its offsets. */
   | { readonly type: 'deleteConsumerGroup'; readonly group: string }
 
 export interface MemberView {
-  /** Identifies the member in the whole cluster. Nodes report by this number that they have heard it. */
+  /** Identifies the member in the whole cluster. Nodes use this number to report the member's heartbeats. */
   readonly number: number
   readonly id: string
   readonly instance: string | undefined
@@ -129,18 +137,18 @@ export interface MemberView {
   readonly protocols: readonly MemberProtocol[]
   /** In base64. Empty unless the group is stable. */
   readonly assignment: string
-  /** It has joined in this rebalance, and waits for the others. */
+  /** Whether the member has joined in this rebalance, and is waiting for the other members. */
   readonly isJoining: boolean
 }
 
-/** A group in a replica. It changes as entries are applied. */
+/** A Kafka group in the node's replica. The object changes as entries are applied. */
 export interface KafkaGroupView {
   readonly name: string
   readonly state: ConsumerGroupState
   readonly generation: number
   /** Empty if the group has never had a member. */
   readonly protocolType: string
-  /** The protocol and the id of the leader of this generation. Empty: none. */
+  /** The protocol of this generation, and the member id of its leader. Empty if there is none. */
   readonly protocol: string
   readonly leader: string
   readonly members: ReadonlyMap<string, MemberView>
@@ -155,7 +163,7 @@ export interface MemberRejection {
   readonly message: string
 }
 
-/** Says why this is not a member of the group, or not one of its present generation if `generation` is given. */
+/** Returns a rejection if the group has no such member, or if `generation` is given and is not the current one. */
 export function memberRejection(
   group: KafkaGroupView | undefined,
   { member, instance }: Omit<MemberIdentity, 'group'>,

@@ -1,4 +1,6 @@
-/** Streams: their retention, and what the queries about them answer. The error texts are part of the replicated state. */
+/**
+ * Streams: their retention, and the answers to queries about them. The error messages are part of the replicated state.
+ */
 import { exchangeDestination } from './destination.ts'
 import { DEFAULT_EXCHANGE } from './exchange.ts'
 import { streamNameProblem } from './names.ts'
@@ -50,19 +52,27 @@ export interface PartitionStats {
   readonly first: number
   /** The offset that the next message gets. */
   readonly next: number
-  /** Only while a transaction of a Kafka producer is open: its first offset, before which readers and groups wait. */
+  /**
+   * The first offset of the oldest open Kafka transaction, at which readers and groups wait. Absent if none is open.
+   */
   readonly stable?: number
-  /** Only if markers, aborted or deleted messages follow the newest message that can be read: the offset after it. */
+  /**
+   * The offset after the newest readable message. Present only if transaction markers, aborted messages or deleted
+   * messages follow that message.
+   */
   readonly readableEnd?: number
-  /** Only if confirmed messages wait behind an open transaction: the offset after the newest of them. */
+  /** The offset after the newest confirmed message. Present only if that message waits behind an open transaction. */
   readonly confirmedEnd?: number
   /** The size of the stored messages. It may include removed messages that share a segment or a batch with `first`. */
   readonly bytes: number
-  /** Only with the retention `'latest'`, whose offsets have gaps: the number of keys that have a message. */
+  /**
+   * The number of messages, present only if the offsets have gaps. With the retention `'latest'` it is the number of
+   * keys that have a message. Otherwise it is present if single messages were deleted.
+   */
   readonly count?: number
 }
 
-/** The ends of a partition, including those that its statistics leave out because they equal another one. */
+/** Returns all end offsets of a partition, including those that its statistics omit because they equal another one. */
 export function endsOf(
   partition: PartitionStats,
 ): Required<Pick<PartitionStats, 'stable' | 'readableEnd' | 'confirmedEnd'>> {
@@ -84,10 +94,10 @@ export interface StreamInfo {
   readonly segmentBytes: number
   readonly bindings: readonly string[]
   readonly partitions: readonly PartitionStats[]
-  /** Only if the stream keeps its keys: their number, and its limit. */
+  /** The number of keys and the limit on it. Present only if the stream tracks keys. */
   readonly keys?: number
   readonly maxKeys?: number
-  /** Only with the retention 'latest'. */
+  /** The limit on the size of all values. Present only for a store (retention 'latest'). */
   readonly maxBytes?: number
   /** Each partition keeps the last message of each key, as a compacted topic of Kafka does. */
   readonly isCompacted?: true
@@ -99,33 +109,38 @@ export interface StreamInfo {
   readonly offsetsAtTime?: readonly number[]
 }
 
-/** Where the cursor of a group is put. */
+/** Where the cursor of a stream group is placed. */
 export interface GroupStart {
   /** Default `'first'`. Partitions beyond a list of offsets begin at 0. */
   readonly start?: 'first' | 'new' | readonly number[]
-  /** With offsets: the identity of the stream that they are from. */
+  /** If `start` lists offsets: the identity of the stream that these offsets belong to. */
   readonly identity?: string
-  /** With offsets: one that the retention has removed stands for the oldest that is left. */
+  /** If `start` lists offsets: an offset that retention has removed is replaced by the oldest remaining one. */
   readonly orLater?: boolean
 }
 
-/** The place of a group in its stream. */
+/** The position of a group in its stream. */
 export interface GroupStats {
   /** The name of the stream. */
   readonly stream: string
-  /** The patterns of the topics that the group takes, sorted. Empty: all. */
+  /** The patterns of the topics that the group receives, sorted. Empty if it receives all topics. */
   readonly match: readonly string[]
   /** The messages that the group has still to deliver, without those in flight. With `match` it is an upper bound. */
   readonly lag: number
-  /** For each partition, the messages that the group has not taken into its queue yet. Undefined if the node is of release 0.3.0. */
+  /**
+   * For each partition, the messages that the group has not read into its queue yet. Undefined if the node is of
+   * release 0.3.0.
+   */
   readonly unread?: readonly number[]
-  /** About when the oldest of them was stored, in milliseconds since 1970. Undefined if there is none but retries. */
+  /**
+   * About when the oldest unread message was stored, in milliseconds since 1970. Undefined if only retries are left.
+   */
   readonly oldestMs?: number
-  /** The messages that were removed or lost before the group took them. With `match` it is an upper bound. */
+  /** The messages that were removed or lost before the group read them. With `match` it is an upper bound. */
   readonly missed: number
-  /** For each partition, the next offset that the group will take into its queue. */
+  /** For each partition, the next offset that the group will read into its queue. */
   readonly offsets: readonly number[]
-  /** True while the group takes no more, because all that it holds waits for a key or a retry. */
+  /** True while the group reads no more messages, because all messages in its queue wait for a key or a retry. */
   readonly isBlocked: boolean
 }
 
@@ -133,11 +148,11 @@ export interface GroupStats {
 export interface StreamBrief {
   readonly name: string
   readonly retention: RetentionLimits
-  /** The arguments with which an AMQP client has created it. */
+  /** The arguments with which an AMQP client created the stream. */
   readonly amqp?: AmqpDeclaration
   /** The messages that can be read. */
   readonly messages: number
-  /** All messages that have got an offset, also the removed ones. */
+  /** The number of all offsets that were ever assigned, including those of removed messages. */
   readonly appended: number
   readonly delayed: number
 }
@@ -150,11 +165,13 @@ export interface StreamOutline {
   readonly retention: RetentionLimits
   readonly isCompacted: boolean
   readonly isStore: boolean
-  /** The protocol that has created it. Undefined: it has no defaults that could yield. */
+  /**
+   * The protocol that created the stream. Undefined if the stream has no defaults that another protocol may override.
+   */
   readonly protocol: string | undefined
-  /** It is not bound to its own name, and nobody chose that. */
+  /** Whether the stream is not bound to its own name only by default, and not by an explicit choice. */
   readonly lacksBinding: boolean
-  /** The opaque settings of an adapter. Empty: none. */
+  /** The opaque settings of an adapter, or the empty string. */
   readonly config: string
 }
 
@@ -163,7 +180,7 @@ export interface PartitionOffsets {
   readonly first: number
   readonly stable: number
   readonly next: number
-  /** If the last offsets have no message, it has been deleted. Otherwise they are the end of a transaction. */
+  /** Why trailing offsets have no message. True: their messages were deleted. False: they are a transaction's end. */
   readonly endsWithDeletion: boolean
 }
 
@@ -177,33 +194,37 @@ export interface StreamCursor {
   readonly offsets: readonly number[]
   /** For each partition, the offset before which the reader stops. */
   readonly ends?: readonly number[]
-  /** Only the messages with this key. With the retention 'latest', also all those whose keys have a `prefix`. */
+  /**
+   * Reads only the messages with this key. With the retention 'latest', a reader can select keys by `prefix` instead.
+   */
   readonly key?: string
   readonly prefix?: string
-  /** With `key`: the offset of a message with that key, after which the reader stops for now. It is a page's `earlier`. */
+  /** With `key`: the offset of a message with that key, at which this read ends. Its value is `StreamPage.earlier`. */
   readonly keyEnd?: number
-  /** With the retention 'latest': below these offsets, only the messages that were the values of their keys then. */
+  /**
+   * With the retention 'latest': below these offsets, reads only the messages that were current values at that point.
+   */
   readonly snapshotAt?: readonly number[]
   /** How long the node may wait for a message before it answers with none. */
   readonly waitMs: number
 }
 
-/** Messages with consecutive offsets. Without any, the reader passes over the offsets before this one. */
+/** A range of consecutive offsets. With a `count` of 0, it tells the reader to skip ahead to `offset`. */
 export type OffsetRange = readonly [partition: number, offset: number, count: number]
 
 /** The answer to the query `readStream`. */
 export interface StreamPage {
-  /** The offsets of the cursor, for all partitions that are read and without `OLDEST_OFFSET`. */
+  /** The cursor's offsets for all partitions that are read, with `OLDEST_OFFSET` resolved. */
   readonly offsets: readonly number[]
   /** The offsets of the messages, in their order. */
   readonly ranges: readonly OffsetRange[]
   /** A deliver frame with the messages. Absent: there are none. */
   readonly messages?: Uint8Array
-  /** The next messages of a partition, which no longer exist. Such an answer has no messages. */
+  /** Set if the next messages of a partition no longer exist. Such an answer has no messages. */
   readonly gap?: OffsetRange
-  /** The key has too many messages for one answer, which has none. Those up to this offset must be read first. */
+  /** Set, in an empty answer, if the key has too many messages. The reader must first read those up to this offset. */
   readonly earlier?: number
-  /** Only with the retention 'latest': the stream had no further message. A tombstone is a message without bytes. */
+  /** Only with the retention 'latest': whether the stream had no further message. A tombstone has no bytes. */
   readonly isAtEnd?: boolean
 }
 
@@ -211,12 +232,12 @@ export interface StreamPage {
 export interface StoredValue {
   readonly offset: number
   readonly wallMs: number
-  /** By the wall clock. Absent without a TTL. */
+  /** When the value expires, by the wall clock. Absent without a TTL. */
   readonly expiresMs?: number
   readonly message: Uint8Array
 }
 
-/** The answer to the query `storeKeys`. `next` is the `offset` of the query for the rest. */
+/** The answer to the query `storeKeys`. If there are more keys, `next` is the `offset` for the next query. */
 export interface StoreKeys {
   readonly keys: readonly string[]
   readonly next?: number
@@ -224,18 +245,18 @@ export interface StoreKeys {
 
 const KEY_WRITE_KINDS = ['set', 'delete', 'update'] as const
 
-/** What an append demands of its key, and does to it. */
+/** The condition that an append places on its key, and the operation that it performs on the key. */
 export interface KeyWrite {
-  /** The offset of the key's last message. Null: it has none. Undefined: any. */
+  /** The expected offset of the key's last message. Null: the key must have no message. Undefined: no condition. */
   readonly expected: number | null | undefined
-  /** An update is a set that keeps the time at which the key's value expires, if it has a value. */
+  /** An update is like a set, but keeps the expiry time of the key's existing value. */
   readonly kind: (typeof KEY_WRITE_KINDS)[number]
 }
 
 /** The highest offset that an append may expect. */
 export const EXPECTED_OFFSET_MAX = 2 ** 50
 
-/** Returns the attribute `keyWrite`. Undefined: the message needs none. */
+/** Encodes the message attribute `keyWrite`. Returns undefined for an unconditional set, which needs no attribute. */
 export function keyWriteOf({ expected, kind }: KeyWrite): number | undefined {
   const condition = expected === undefined ? 0 : expected === null ? 1 : expected + 2
   return 4 * condition + KEY_WRITE_KINDS.indexOf(kind) || undefined
@@ -249,7 +270,7 @@ export function readKeyWrite(keyWrite: number): KeyWrite {
   }
 }
 
-/** The destination of the writes to a store, which reach nothing else. */
+/** Returns the destination for writes to a store. It routes to that store only. */
 export function storeDestination(name: string): string {
   return exchangeDestination({ exchange: DEFAULT_EXCHANGE, keys: [name] })
 }

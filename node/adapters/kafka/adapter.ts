@@ -52,7 +52,7 @@ class KafkaHandler implements ProtocolHandler {
     void connection.ended.then(() => this.#connections.delete(connection))
   }
 
-  /** The protocol has no message that a client reads before its first request. */
+  /** Kafka's protocol has no error that a server can send before the client's first request. */
   encodeRejection(): string {
     return ''
   }

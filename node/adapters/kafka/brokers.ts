@@ -1,6 +1,7 @@
 /**
- * The nodes as Kafka's brokers. Every node serves every request, so leaders and coordinators only spread the clients.
- * They follow from the replicated state, and so all nodes name the same ones.
+ * Presents the nodes as Kafka brokers. Every node can serve every request, so partition leaders and coordinators only
+ * serve to spread the clients over the nodes. They are derived from the replicated state, so all nodes name the same
+ * ones.
  */
 
 import { createHash } from 'node:crypto'
@@ -14,8 +15,8 @@ const PROTOCOL = 'kafka'
 /** How often a node checks that the cluster has its address, milliseconds. */
 const POLL_MS = 100
 /**
- * A node that stops appends this to its address, so that the cluster still knows which broker it belongs to. Nodes of
- * release 0.3.0 cannot parse such an address, and leave it out.
+ * A stopping node appends this suffix to its advertised address, so that the cluster still knows which broker the node
+ * belongs to. Nodes of release 0.3.0 cannot parse such an address, and omit it.
  */
 const STOPPED = ' stopped'
 
@@ -25,7 +26,7 @@ export interface Broker {
   readonly port: number
 }
 
-/** A member of the cluster that has had a port for Kafka. It is a replica of every partition. */
+/** A member of the cluster that has advertised a Kafka address. Metadata lists it as a replica of every partition. */
 export interface ReplicaNode {
   readonly node: string
   readonly nodeId: number
@@ -43,9 +44,9 @@ export class Brokers {
   }
 
   /**
-   * Nodes with the same address are one broker: KafkaJS merges brokers that share an address, and then silently drops
-   * the records for all but one. The broker has the number of the node that was advertised first, also while that is
-   * down, so a rolling restart changes no id.
+   * Nodes with the same address count as one broker, because KafkaJS merges brokers that share an address, and then
+   * silently drops the records for all but one of them. The broker's id is the number of the node that advertised the
+   * address first, even while that node is down. So a rolling restart changes no broker id.
    */
   get replicas(): ReplicaNode[] {
     const brokers = new Map<string, Broker>()
@@ -58,14 +59,14 @@ export class Brokers {
     return replicas.sort((a, b) => a.nodeId - b.nodeId)
   }
 
-  /** The brokers of the nodes that run. It may be empty while this node starts. */
+  /** The brokers of the running nodes. The list may be empty while this node starts. */
   get live(): Broker[] {
     return [...new Set(this.replicas.flatMap(({ isLive, broker }) => (isLive && broker) || []))]
   }
 
   /**
-   * Returns whether a client that wants the broker for a subject may reach this node, since both have the same address.
-   * That holds for all subjects while this node is not advertised.
+   * Returns a predicate that tells whether the broker for a subject (such as a group id) has this node's address. The
+   * predicate is true for all subjects while this node has not advertised its address.
    */
   ownSubjects(): (subject: string) => boolean {
     const { live, replicas } = this
@@ -73,7 +74,7 @@ export class Brokers {
     return (subject) => own === undefined || own.nodeId === brokerFor(live, subject)?.nodeId
   }
 
-  /** Resolves when there is a live broker. Rejects after an abort. */
+  /** Resolves when there is a live broker. Rejects if the signal is aborted. */
   async registered(signal: AbortSignal): Promise<void> {
     while (this.live.length === 0) {
       if (signal.aborted) throw new MeshError('Closed', 'the connection has closed')
@@ -81,7 +82,7 @@ export class Brokers {
     }
   }
 
-  /** Advertises the address, and again whenever the cluster has taken this node for lost. */
+  /** Advertises this node's address, and advertises it again whenever the cluster has marked the node as lost. */
   start(address: string): void {
     const { cluster, config, replica } = this.#host
     this.#address = address
@@ -93,14 +94,14 @@ export class Brokers {
     })
   }
 
-  /** Makes the other nodes name other leaders. */
+  /** Marks this node's address as stopped, so that the other nodes direct clients elsewhere. */
   stop(): void {
     this.#stopPolling()
     if (this.#host.replica.version >= STREAMS_VERSION) this.#host.cluster.advertise(PROTOCOL, this.#address + STOPPED)
   }
 }
 
-/** Chooses by rendezvous hashing, so the loss of a broker moves only what it had. */
+/** Chooses a subject's broker by rendezvous hashing, so the loss of a broker moves only that broker's subjects. */
 export function brokerFor(brokers: readonly Broker[], subject: string): Broker | undefined {
   let [best, bestScore] = [undefined as Broker | undefined, -1]
   for (const broker of brokers) {

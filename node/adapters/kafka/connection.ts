@@ -20,15 +20,18 @@ import { ConnectionLogin } from './login.ts'
 import type { Handler, RequestContext, Services } from './request-context.ts'
 
 const REQUEST_BYTES_MAX = 32 * 1024 * 1024
-/** The same before a login that the cluster needs. */
+/** The size limit of a request before the login, if the cluster requires a login. */
 const LOGIN_BYTES_MAX = 64 * 1024
 /** A larger request waits for the node's budget of large bodies before it is read. */
 const LARGE_BYTES = 2 * 1024 * 1024
-/** The requests that may be large. Only Produce is served then. The others get the error for their size at once. */
+/**
+ * The requests that may exceed `LARGE_BYTES`. Of these, only a large Produce is served. The others get an error
+ * response about their size at once. Any other large request closes the connection.
+ */
 const LARGE_APIS: readonly ApiName[] = ['Produce', 'JoinGroup', 'SyncGroup', 'OffsetCommit', 'TxnOffsetCommit']
-/** The requests of a connection that may wait for their responses. */
+/** The most requests of a connection that may be waiting for their responses. */
 const PENDING_MAX = 64
-/** As Kafka's connections.max.idle.ms. A large request must also arrive within a minute. */
+/** The idle timeout, like Kafka's connections.max.idle.ms, and the time within which a large request must arrive. */
 const IDLE_MS = 10 * 60_000
 const ARRIVAL_MS = 60_000
 
@@ -53,14 +56,14 @@ export class KafkaConnection {
   /** Resolves when the last request has been answered. */
   #answered: Promise<void> = Promise.resolve()
   #pending = 0
-  /** A request has begun that has not admitted the next one. */
+  /** True while the current request blocks the next one, until it calls `admitNext` or is answered. */
   #isBusy = false
-  /** What the frame that is being read takes of the budget of large bodies. */
+  /** The bytes that the frame being read has reserved in the node's budget of large bodies. */
   #arrivingBytes = 0
   #cancelTimer = () => {}
   #activeMs = systemClock.now()
 
-  /** `onError` gets the reason why the connection is closed, if the client cannot be told. */
+  /** `onError` gets the reason for closing the connection, when the protocol has no way to tell the client. */
   constructor(socket: Socket, services: Services, onError: (error: Error) => void) {
     const { host } = services
     this.#services = services
@@ -111,7 +114,7 @@ export class KafkaConnection {
   #admits(bytes: number): boolean {
     const { largeBodies } = this.#services.host
     if (bytes <= LARGE_BYTES || this.#stop.signal.aborted) return true
-    // The request before it may wait for long, and this one must not hold the budget meanwhile.
+    // The previous request may wait for a long time, and this request must not hold the budget meanwhile.
     if (this.#isBusy) {
       this.#socket.pause('busy')
       return false
@@ -139,14 +142,14 @@ export class KafkaConnection {
     const admitNext = () => {
       if (!isAdmitted) this.#isBusy = false
       isAdmitted = true
-      // The reader must first have left this frame.
+      // Resume later, because the frame reader may still be inside its call for this frame.
       queueMicrotask(() => this.#socket.resume('busy'))
     }
     this.#arrivingBytes = 0
     this.#isBusy = true
     this.#pending++
     const responding = this.#respond(frame, admitNext)
-    // The failure is handled in its turn.
+    // Prevents an unhandled rejection. The failure is handled below, when it is this response's turn.
     responding.catch(() => {})
     this.#answered = this.#answered
       .then(async () => {
@@ -210,7 +213,7 @@ export class KafkaConnection {
       address: this.#address,
       raw,
       signal: this.#stop.signal,
-      may: (right, subject) => host.may(raw.session, right, subject),
+      may: (permission, subject) => host.may(raw.session, permission, subject),
       catchUp: () => {
         catchingUp ??= host.cluster.catchUp()
         return catchingUp
@@ -218,12 +221,13 @@ export class KafkaConnection {
       admitNext,
     }
     const response = await handler(body, context)
-    // Without its session the connection has no permissions, and an error that says so would be final for the client.
+    // Without its session, the connection fails all permission checks. Close it instead of answering, because clients
+    // do not retry after an authorization error.
     if (!host.isAttached(raw.session)) throw new MeshError('SessionLost', 'the session of the connection has ended')
     return response
   }
 
-  /** The cluster ends the session when this node has no leader, or when the user is changed. */
+  /** Closes the socket when the session ends, which happens when this node has no leader or the user is changed. */
   #watch(client: Client): RawClient {
     const watch = async () => {
       for await (const { type } of client.status()) if (type === 'closed') this.#socket.end()
@@ -232,7 +236,9 @@ export class KafkaConnection {
     return RawClient.of(client)
   }
 
-  /** Closes the connection when it has had no request for so long. */
+  /**
+   * Checks after `ms` whether the connection has timed out: it is idle, has not logged in, or a large request is late.
+   */
   #closeAfter(ms: number): void {
     this.#cancelTimer()
     this.#cancelTimer = systemClock.setTimer(ms, () => {

@@ -79,19 +79,19 @@ export interface Failure {
   readonly errorMessage: string
 }
 
-/** Kafka's codes for the errors of the cluster that a request expects. `otherwise` must make the client try again. */
+/** Maps the cluster's errors that a request expects to Kafka's codes. `otherwise` must be a retriable code. */
 export type Translation = { readonly [Error in ErrorCode | 'otherwise']?: Code }
 
-/** Throws what is neither a KafkaError nor a MeshError. */
+/** Converts a KafkaError or a MeshError to the error fields of a response. Rethrows any other error. */
 export function failureOf(error: unknown, translation: Translation = {}): Failure {
   if (error instanceof KafkaError) return { errorCode: error.code, errorMessage: error.message }
   if (!(error instanceof MeshError)) throw error
-  // Any other code could make a client believe that nothing was written.
+  // If the outcome is unknown, use the fallback code. Any other code could tell the client that nothing was written.
   const known = error.outcome === 'unknown' ? undefined : translation[error.code]
   return { errorCode: known ?? translation.otherwise ?? Code.requestTimedOut, errorMessage: error.message }
 }
 
-/** Resolves with the result, or with the failure. */
+/** Runs `work`, and resolves with its result or with the error fields for its failure. */
 export async function attempt<T>(work: () => T | Promise<T>, translation?: Translation): Promise<T | Failure> {
   try {
     return await work()
@@ -100,7 +100,7 @@ export async function attempt<T>(work: () => T | Promise<T>, translation?: Trans
   }
 }
 
-/** The client has broken the protocol, and its connection is closed without an answer. */
+/** The client has violated the protocol. Its connection is closed without a response. */
 export class ProtocolError extends Error {
   override readonly name = 'ProtocolError'
 }

@@ -6,15 +6,15 @@ import type { Request, Response } from './codec/types.ts'
 import { Code, ProtocolError } from './errors.ts'
 
 const MECHANISM = 'PLAIN'
-/** The SDK's errors begin with the node's URL, which a client that has not logged in should not learn. */
+/** The SDK's error messages begin with the node's URL, which is hidden from a client that has not logged in. */
 const URL_PREFIX = /^\w+:\/\/\S*: /
 
 export class ConnectionLogin {
   /** Undefined until the login has succeeded. */
   client: Client | undefined
-  /** After version 0 of SaslHandshake, the next frame is the bare token. */
+  /** After version 0 of SaslHandshake, the next frame is the SASL token without a request header. */
   expectsBareToken = false
-  /** The connection is closed after the response. */
+  /** Whether the login has failed. The connection is then closed after the response. */
   hasFailed = false
   readonly #connect: (login: Login) => Promise<Client>
   #isHandshakeDone = false
@@ -33,7 +33,10 @@ export class ConnectionLogin {
     return { mechanisms }
   }
 
-  /** Rejects if the cluster cannot check the login now. An error in the response would make the client give up. */
+  /**
+   * Serves SaslAuthenticate. Rejects, which closes the connection, if the cluster cannot check the login right now. An
+   * error response would make the client give up instead of retrying.
+   */
   async authenticate(token: Buffer): Promise<Response<'SaslAuthenticate'>> {
     if (this.client !== undefined || !this.#isHandshakeDone) {
       return { errorCode: Code.illegalSaslState, errorMessage: 'SaslAuthenticate must follow SaslHandshake, once' }
@@ -53,7 +56,7 @@ export class ConnectionLogin {
     }
   }
 
-  /** The first other request of a connection without SASL. */
+  /** Logs in without credentials. Called at the first ordinary request of a connection that has not used SASL. */
   async anonymously(): Promise<Client> {
     if (this.#isHandshakeDone) throw new ProtocolError('SaslAuthenticate must follow SaslHandshake')
     this.client = await this.#connect({ user: '', password: '', isAnonymous: true }).catch((error: unknown) => {

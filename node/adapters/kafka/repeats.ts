@@ -1,13 +1,13 @@
-/** Requests may name something several times. Each is served once, so the work is bounded by what the cluster has. */
+/** A request may name a topic or partition several times. Each is served once, so repeats cannot multiply the work. */
 
-/** The last item for each key, and whether the key comes more than once. */
+/** Returns the last item for each key, together with whether the key occurs more than once. */
 export function withRepeats<Item>(items: readonly Item[], keyOf: (item: Item) => string): (readonly [Item, boolean])[] {
   const byKey = new Map<string, readonly [Item, boolean]>()
   for (const item of items) byKey.set(keyOf(item), [item, byKey.has(keyOf(item))])
   return [...byKey.values()]
 }
 
-/** Each topic once, with each of its partitions once. As in Kafka, the last mention counts. */
+/** Removes repeated topics and partitions. As in Kafka, the last occurrence of a partition wins. */
 export function distinctPartitions<Partition>(
   topics: readonly (readonly [name: string, partitions: readonly Partition[]])[],
   numberOf: (partition: Partition) => number,

@@ -17,7 +17,9 @@ const errorCodes: Partial<Record<Code, ErrorCode>> = {
   [Code.nonEmptyGroup]: 'Precondition',
 }
 
-/** The commands of the administrative requests. Clients retry the other requests without end. */
+/**
+ * The audit actions of the administrative requests. Other requests count as routine, since clients retry them forever.
+ */
 const actions: Partial<Record<ApiName, string>> = {
   CreateTopics: 'declareStream',
   CreatePartitions: 'growStream',
@@ -33,13 +35,13 @@ export function errorCodeOf({ code }: KafkaError): ErrorCode {
   return errorCodes[code] ?? 'Validation'
 }
 
-/** Rejected publishes are only counted. */
+/** Writes a rejection to the audit log. A rejected Produce is only counted in the metrics. */
 export function auditRejection({ host, raw, api }: RequestContext, subject: string, code: ErrorCode): void {
   if (api === 'Produce') return
   host.auditOf(raw.session)?.rejected({ action: actions[api] ?? api, subject, isRoutine: !(api in actions) }, code)
 }
 
-/** Logs the KafkaError of a change. A missing permission was already logged by its check. */
+/** Awaits a change, and audits its KafkaError. A denied permission was already audited where it was checked. */
 export async function audited<T>(context: RequestContext, subject: string, change: Promise<T>): Promise<T> {
   try {
     return await change

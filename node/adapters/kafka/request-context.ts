@@ -1,4 +1,4 @@
-/** What the handler of a request gets beside the request. */
+/** The context that the handler of a request gets together with the request. */
 import type { RawClient } from '../../../client/raw/index.ts'
 import type { Permission } from '../../../wire/model/permissions.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
@@ -10,7 +10,7 @@ import type { KafkaOptions } from './options.ts'
 export interface Services {
   readonly host: AdapterHost<KafkaOptions>
   readonly brokers: Brokers
-  /** Logs what a client has caused. Each message is logged at most once a second. */
+  /** Logs a problem that a client has caused. Each message is logged at most once a second. */
   readonly warn: (message: string, fields: Record<string, unknown>) => void
 }
 
@@ -18,7 +18,9 @@ export interface RequestContext extends Services {
   readonly api: ApiName
   readonly version: number
   readonly clientId: string
-  /** The request takes a part of the node's budget of large bodies, so it must not wait for other clients. */
+  /**
+   * Whether the request holds a part of the node's budget of large bodies. If so, it must not wait for other clients.
+   */
   readonly isLarge: boolean
   /** The IP address of the client. */
   readonly address: string
@@ -27,17 +29,18 @@ export interface RequestContext extends Services {
   /** Aborted when the connection has closed, or the node stops. */
   readonly signal: AbortSignal
   /** The permission check for everything that is read from the replica. */
-  may(right: Permission, subject?: string): boolean
+  may(permission: Permission, subject?: string): boolean
   /**
-   * Resolves when the replica has all that was confirmed before the request, after one ReadIndex for all calls. It
-   * comes before any answer that a replica which is behind could get wrong for good. Rejects with MeshError NoQuorum.
+   * Resolves when the replica has applied everything that was confirmed before the request. All calls of one request
+   * share one ReadIndex. Call it before any answer that a lagging replica could get wrong in a way that the client
+   * would not recover from. Rejects with MeshError NoQuorum.
    */
   catchUp(): Promise<void>
-  /** The next request begins as soon as this is called, and not only when this one has its response. */
+  /** Lets the connection start its next request before this request has its response. */
   admitNext(): void
 }
 
-/** Undefined: the request gets no response. A handler that throws closes the connection. */
+/** A handler that returns undefined sends no response. A handler that throws closes the connection. */
 export type Handler<Name extends ApiName> = (
   request: Request<Name>,
   context: RequestContext,

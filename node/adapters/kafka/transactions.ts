@@ -1,4 +1,4 @@
-/** The requests of idempotent and transactional producers, apart from Produce. */
+/** InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn, TxnOffsetCommit and EndTxn. */
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
 import { attempt, Code, type Translation } from './errors.ts'
@@ -30,8 +30,8 @@ export const initProducerId: Handler<'InitProducerId'> = async (request, context
   const failed = (errorCode: Code) => ({ errorCode, producerEpoch: -1 })
   if ((producerId === -1) !== (producerEpoch === -1)) return failed(Code.invalidRequest)
   if (name && (timeoutMs <= 0 || timeoutMs > limits.transactionMsMax)) return failed(Code.invalidTransactionTimeout)
-  const former = producerId === -1 ? {} : { producer: producerId, epoch: producerEpoch }
-  const command = { type: 'initProducer', ...(name !== null && { name, timeoutMs, ...former }) } as const
+  const previous = producerId === -1 ? {} : { producer: producerId, epoch: producerEpoch }
+  const command = { type: 'initProducer', ...(name !== null && { name, timeoutMs, ...previous }) } as const
   const init = async () => {
     const { producer, epoch } = await context.raw.command(command)
     return { producerId: producer as number, producerEpoch: epoch as number }
@@ -84,7 +84,7 @@ export const endTxn: Handler<'EndTxn'> = async (request, context) => {
     try {
       await context.raw.command({ type: 'endTransaction', ...producerOf(request), commit: request.committed })
     } catch (error) {
-      // The response has no field that could tell the client which limit it is.
+      // Log the reason, because the response has no field that could tell the client which limit it has hit.
       if (error instanceof MeshError && error.code === 'LimitExceeded') {
         context.warn('refused the commit of a transaction', { id: request.transactionalId, reason: error.message })
       }

@@ -57,7 +57,7 @@ export type OptionsOfAdapters<List extends AdapterList> = {
 interface ReplicaQueue extends BaseQueueStats, Pick<QueueSettings, 'protocol'> {
   /** The settings that an operator has overridden. */
   readonly overridden?: readonly string[]
-  /** The running redrives and moves of its messages, and the last ones that are done. */
+  /** The running redrives and moves of the queue's messages, and the most recent finished ones. */
   readonly redrives?: readonly {
     readonly redrive: number
     readonly to?: string
@@ -87,10 +87,13 @@ export interface ReplicaView {
   readonly prefixes: ReadonlySet<string>
   exchangeSettings(name: string): ExchangeSettings | undefined
   exchangeProtocol(name: string): ProtocolSettings | undefined
-  /** In the order of their creation. The array and its items keep their identity until they change, so they can key caches. */
+  /**
+   * The exchange's bindings, oldest first. The array and its items keep their identity until they change, so they can
+   * be used as cache keys.
+   */
   bindingsFrom(exchange: string): readonly ReplicaBinding[] | undefined
   declaredExchanges(): Iterable<{ readonly name: string }>
-  /** Whether some message to the exchange may reach one that reads headers. */
+  /** Whether a message to this exchange may reach an exchange that routes by headers. */
   mayReachHeaders(name: string): boolean
   /** Whether any exchange hashes the header of this name. */
   hashesHeader(name: string): boolean
@@ -107,7 +110,7 @@ export interface ReplicaView {
   ): { readonly streamId: number; readonly offsets: PartitionOffsets } | undefined
   consumerGroup(name: string): KafkaGroupView | undefined
   consumerGroups(): Iterable<KafkaGroupView>
-  /** Whether an open transaction has an offset of the consumer group for this partition. */
+  /** Whether an open Kafka transaction is about to commit an offset of the group for this partition. */
   isCommitting(group: string, stream: string, partition: number): boolean
   queueBrief(name: string): (QueueSettings & { readonly ready: number }) | undefined
   /** Takes longer than `queueBrief`, since it counts the consumers. */
@@ -115,44 +118,50 @@ export interface ReplicaView {
   queueSummaries(): Iterable<{ readonly name: string }>
   /** The session that the queue is exclusive to. */
   ownerOf(queue: string): number | undefined
-  /** Whether the queue gets the dead letters of others, and the names of those that name it. */
+  /** Whether the queue receives the dead letters of other queues, and the names of the queues that send them here. */
   keepsDeadLetters(queue: string): boolean
   deadLetterSources(queue: string): string[]
 }
 
 /**
- * No permission is checked. Calls reject with MeshError: NotFound, OffsetGone, or Overloaded while the node fetches the messages from a
- * peer.
+ * Reads the messages of single partitions, without checking permissions. Calls reject with MeshError: NotFound,
+ * OffsetGone, or Overloaded while the node fetches the messages from a peer.
  */
 interface PartitionReader {
   read(read: PartitionRead): Promise<PartitionPage>
-  /** No message of the partition has a later timestamp. */
+  /** Returns an upper bound of the timestamps of the partition's messages. */
   latestTimestamp(stream: string, partition: number): Promise<number>
-  /** An offset before which all messages have earlier timestamps. */
+  /** Returns an offset from which to search for a timestamp: all messages before it have earlier timestamps. */
   findTimestamp(stream: string, partition: number, timestampMs: number): Promise<number>
-  /** Calls back after each change of the stream. Returns the function that ends it. */
+  /** Calls `onChange` after each change of the stream. Returns a function that stops watching. */
   watch(stream: string, onChange: () => void): () => void
 }
 
 /** The cluster, as this node knows it. */
 export interface Cluster {
-  /** Empty until the node has joined it. */
+  /** The cluster's id. Empty until the node has joined the cluster. */
   readonly id: string
-  /** The node is a member, and knows a leader. */
+  /** Whether the node is a member and knows a leader. */
   readonly isReady: boolean
-  /** Resolves when the replica has all that was confirmed at the call (ReadIndex). Rejects with MeshError NoQuorum. */
+  /**
+   * Resolves when the replica has applied all that was confirmed before the call (ReadIndex). Rejects with MeshError
+   * NoQuorum.
+   */
   catchUp(): Promise<void>
   /** The last address of each member, in the order in which they were first advertised. */
   endpoints(protocol: string): Endpoint[]
-  /** Proposes this node's address once, and so it may be lost. An empty one withdraws it. Needs machine version 5. */
+  /** Proposes this node's address once, without retrying. An empty address withdraws it. Needs machine version 5. */
   advertise(protocol: string, address: string): void
 }
 
-/** The node's part in the coordination of consumer groups. */
+/** The node's part in the coordination of Kafka groups. */
 export interface Coordinator {
-  /** Keeps the member with this number alive. The cluster learns it with the node's next report. */
+  /** Records a heartbeat of the member with this number. The cluster learns of it with the node's next report. */
   hear(member: number): void
-  /** Calls back after each change of the group's members or phase, while the entry is applied. Returns the function that ends it. */
+  /**
+   * Calls `onChange` after each change of the group's members or phase, while the entry is applied. Returns a function
+   * that stops watching.
+   */
   watch(group: string, onChange: () => void): () => void
 }
 
@@ -163,12 +172,12 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly options: Omit<Options, 'listen'>
   /** For permission checks on traffic that bypasses the log. The cluster checks all other traffic. */
   readonly access: Pick<Access, 'hasUsers' | 'isOpen' | 'may'>
-  /** The same for the user of an SDK client, by its session. False once that is no longer attached here. */
-  readonly may: (session: number, right: Permission, subject?: string) => boolean
-  /** The name of that user. Empty for other clients, and undefined once the session is no longer attached here. */
+  /** Checks a permission of a session's user. False once the session is no longer attached to this node. */
+  readonly may: (session: number, permission: Permission, subject?: string) => boolean
+  /** The name of a session's user: empty if it has none, and undefined once the session is no longer attached here. */
   readonly userOf: (session: number) => string | undefined
   readonly isAttached: (session: number) => boolean
-  /** Undefined once the session is no longer attached here. */
+  /** The audit log for a session. Undefined once the session is no longer attached to this node. */
   readonly auditOf: (session: number) => AdapterAudit | undefined
   /** Counts messages that the adapter has rejected. The node itself counts those that reach the cluster. */
   readonly countRefused: (code: ErrorCode, count: number) => void
@@ -199,8 +208,8 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly accessKey: (id: string) => { readonly user: string; readonly secret: string } | undefined
   /**
    * Like `logIn`, for the user of an access key whose signature the adapter has verified. The client belongs to no
-   * socket, and closes when the key or its user is removed. Undefined is for an open cluster: that client closes when
-   * the cluster gets its first user. A rejection does not count as a failed login.
+   * socket, and closes when the key or its user is removed. In a cluster without users, pass undefined: that client
+   * closes when the cluster gets its first user. A rejection does not count as a failed login.
    */
   readonly connectAs: (accessKeyId: string | undefined, name: string) => Promise<Client>
   /** Counts and logs a request with an unknown access key or a wrong signature. */

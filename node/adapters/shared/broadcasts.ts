@@ -1,24 +1,29 @@
-/** The node's services for an adapter whose clients send and hear broadcasts. They check no permission. */
+/** The node's services for an adapter whose clients send and receive broadcasts. They check no permissions. */
 
-/** `shard` is a second space of channels, which no pattern matches. A channel is a topic of the SDK. */
+/**
+ * A channel is a topic of the SDK. Shard channels (Redis's SSUBSCRIBE) are a separate namespace that no pattern
+ * matches.
+ */
 export type ListenerKind = 'channel' | 'shard' | 'pattern'
 
 export interface Broadcasts {
-  /** The listener gets each later broadcast of any node. Returns the function that ends it. Throws MeshError. */
+  /**
+   * Subscribes the listener to later broadcasts from all nodes. Returns a function that unsubscribes. Throws MeshError.
+   */
   listen(listener: {
     readonly kind: ListenerKind
-    /** The channel, or a text that tells this pattern from all others. */
+    /** The channel's name, or a string that uniquely identifies the pattern. */
     readonly name: string
-    /** Each user gets only a share of the node's listeners and patterns. Empty: the client is no user. */
+    /** The client's user, or empty. Each user may use only a share of the node's listeners and patterns. */
     readonly user: string
     readonly matches?: ((channel: string) => boolean) | undefined
     /** Returns false if the listener may not read the channel. */
     deliver(channel: string, message: Uint8Array): boolean
-    /** Up to so many messages of another node have not arrived here. */
+    /** Reports that up to `count` broadcasts from another node have not arrived at this node. */
     missed(count: number): void
   }): () => void
   /** Resolves with the number of listeners that the message has reached. */
   send(channel: string, isShard: boolean, message: Uint8Array): Promise<number>
-  /** The number of listeners in the cluster for each of these names, or for all names, if it is above 0. */
+  /** Counts the cluster's listeners for each of these names, or for all names. Names without listeners are omitted. */
   counts(kind: ListenerKind, names: readonly string[] | null): Promise<Map<string, number>>
 }

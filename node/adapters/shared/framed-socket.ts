@@ -180,7 +180,8 @@ export class FramedSocket<Frame extends unknown[], Reader extends FrameDecoder, 
   }
 
   /**
-   * Input is still read, because closing a socket with unread bytes resets it, and the client loses the last output.
+   * Keeps reading and drops the input: closing a socket with unread bytes resets it, and the client loses the last
+   * output.
    */
   #discardInput(): void {
     this.#isDiscarding = true

@@ -83,7 +83,7 @@ export function adapterServicesOf(node: NodeContext): Omit<AdapterHost, 'options
   return { ...shared, origins, largeBodies, ...logins }
 }
 
-/** The sessions of these logins have the tag of the protocol. */
+/** Returns login functions that tag their sessions with the protocol's name. */
 function loginsFor(node: NodeContext, protocol: string): Pick<AdapterHost, 'logIn' | 'connectAs'> {
   const tagged: NodeContext = {
     ...node,
@@ -110,7 +110,7 @@ async function connectAs(node: NodeContext, accessKeyId: string | undefined, nam
   if (accessKeyId === undefined && !node.access.isOpen) {
     throw new MeshError('Unauthorized', 'the cluster needs the access key of a user')
   }
-  // The requests of many sockets share the client, so none of them may hold it back.
+  // The requests of many sockets share this client, so no single socket may apply backpressure to it.
   const remote = { ...unbuffered(undefined), accessKeyId }
   return node.connect({ name, ...CLIENT_SETTINGS }, remote)
 }

@@ -1,4 +1,4 @@
-/** For a declaration that has found its queue. */
+/** Handles a protocol's declaration of a queue that exists already. */
 
 import { MeshError } from '../../../wire/errors.ts'
 import type { ControlCommand } from '../../../wire/frames/control.ts'
@@ -6,8 +6,9 @@ import type { FixedSettings, SettingChanges } from '../../../wire/model/queue-se
 import type { AdapterHost } from './adapter.ts'
 
 /**
- * Declares a queue that another protocol has created: its defaults yield, and it gets these settings. If they contradict
- * a choice, nothing changes, and the caller's comparison reports that. Needs machine version 6.
+ * Declares a queue that another protocol has created: these settings replace the defaults of that protocol. If they
+ * contradict a setting that was chosen explicitly, nothing changes, and the caller reports the mismatch when it
+ * compares the settings. Needs machine version 6.
  */
 export async function joinQueue(
   client: { command(command: ControlCommand): Promise<unknown> },
@@ -23,8 +24,8 @@ export async function joinQueue(
 }
 
 /**
- * Counts as a declaration, so the queue stays even if a push of Redis has created it. Resolves with false if the queue has
- * gone meanwhile. Needs machine version 5.
+ * Marks the queue as declared, so that it is kept even if a Redis push created it implicitly. Resolves with false if
+ * the queue was deleted in the meantime. Needs machine version 5.
  */
 export async function keepQueue(
   client: { command(command: ControlCommand): Promise<unknown> },

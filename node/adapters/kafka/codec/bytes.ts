@@ -2,12 +2,12 @@
 
 const TWO_32 = 2 ** 32
 
-/** The bytes are not what their position demands. */
+/** The bytes of a request or a record are malformed. */
 export class DecodeError extends Error {
   override readonly name = 'DecodeError'
 }
 
-/** Every call throws DecodeError at the end of the bytes. */
+/** Every method throws DecodeError if it would read past the end of the bytes. */
 export class ByteReader {
   readonly bytes: Buffer
   at = 0
@@ -20,14 +20,14 @@ export class ByteReader {
     return this.bytes.length - this.at
   }
 
-  /** Passes over so many bytes, and returns where they begin. */
+  /** Skips `length` bytes, and returns the position at which they begin. */
   skip(length: number): number {
     if (!(length >= 0 && length <= this.left)) throw new DecodeError('a field is cut short')
     this.at += length
     return this.at - length
   }
 
-  /** The result is a view. */
+  /** Reads `length` bytes as a view, without copying them. */
   take(length: number): Buffer {
     return this.bytes.subarray(this.skip(length), this.at)
   }
@@ -41,7 +41,7 @@ export class ByteReader {
     return this.int(4) * TWO_32 + this.bytes.readUInt32BE(this.skip(4))
   }
 
-  /** An unsigned number of up to ten bytes with seven bits each. */
+  /** Reads an unsigned varint: up to ten bytes with seven bits each. */
   uvarint(): number {
     for (let value = 0, factor = 1; factor < 2 ** 70; factor *= 128) {
       const byte = this.bytes[this.skip(1)]!
@@ -51,7 +51,7 @@ export class ByteReader {
     throw new DecodeError('a number is too long')
   }
 
-  /** The same in zigzag encoding. */
+  /** Reads a signed varint in zigzag encoding. */
   varint(): number {
     const value = this.uvarint()
     return value % 2 === 0 ? value / 2 : -(value + 1) / 2
@@ -70,7 +70,7 @@ export class ByteWriter {
     return this.bytes.subarray(0, this.at)
   }
 
-  /** Reserves so many bytes, and returns where they begin. It may replace `bytes`. */
+  /** Reserves `length` bytes, and returns the position at which they begin. May replace the buffer `bytes`. */
   reserve(length: number): number {
     if (this.at + length > this.bytes.length) {
       const larger = Buffer.allocUnsafe(2 * (this.at + length))

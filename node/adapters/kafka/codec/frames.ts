@@ -4,9 +4,9 @@ import { DecodeError } from './bytes.ts'
 const SIZE_BYTES = 4
 
 export interface FrameLimits {
-  /** The size of the largest frame that may come now. */
+  /** The size limit for the next frame. */
   bytesMax(): number
-  /** Whether a frame of this size may be buffered. If not, the caller resumes the reader later. */
+  /** Whether a frame of this size may be buffered now. If not, the caller must call `resume` later. */
   admits(bytes: number): boolean
 }
 
@@ -58,7 +58,7 @@ export class FrameReader {
     }
   }
 
-  /** Returns the first chunk, after joining chunks until it has so many bytes. */
+  /** Returns the first chunk. If that is shorter than `bytes`, all buffered chunks are joined first. */
   #front(bytes: number): Buffer {
     if (this.#chunks[0]!.length < bytes) this.#chunks = [Buffer.concat(this.#chunks)]
     return this.#chunks[0]!

@@ -6,9 +6,11 @@ import type { Api, ApiName, Request, Response } from './types.ts'
 
 const namesByKey = new Map<number, ApiName>(Object.entries(apis).map(([name, { key }]) => [key, name as ApiName]))
 
-/** Ten times the partitions that a cluster can have, and as many as its consumer groups. */
+/**
+ * The most array elements in a request: ten times a cluster's limit on partitions, and equal to that on Kafka groups.
+ */
 const ELEMENTS_MAX = 10_000
-/** These requests have a list for each topic or group, whose elements cost little. */
+/** A higher total for requests with a nested list in each topic or group. The elements of these lists are cheap. */
 const NESTED_ELEMENTS_MAX = 100_000
 const NESTED: readonly ApiName[] = [
   'CreateTopics',
@@ -59,7 +61,7 @@ export function encodeResponse<Name extends ApiName>(
   const records: { readonly at: number; readonly bytes: Buffer }[] = []
   out.reserve(4)
   out.int(4, correlationId)
-  // A client that does not know yet which versions there are must be able to read this header.
+  // The ApiVersions response never has a flexible header: its client does not know the supported versions yet.
   if (layout.isFlexible && name !== 'ApiVersions') out.uvarint(0)
   const onRecords = (bytes: Buffer) => void (bytes.length > 0 && records.push({ at: out.at, bytes }))
   new StructureWriter(out, layout, onRecords).write(apis[name].response, body)

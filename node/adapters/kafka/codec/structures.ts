@@ -2,7 +2,7 @@
 import { type ByteReader, type ByteWriter, DecodeError } from './bytes.ts'
 import { type Field, NO_UUID } from './types.ts'
 
-/** A longer string is cut, since its length must fit into 15 bits. */
+/** A longer string is truncated, because its length must fit into 15 bits. */
 const STRING_BYTES_MAX = 32_767
 const SIZES = { int8: 1, int16: 2, int32: 4 } as const
 const NO_BYTES = Buffer.alloc(0)
@@ -28,7 +28,7 @@ function isNullable({ nullableFrom = Number.POSITIVE_INFINITY }: Field, { versio
   return nullableFrom <= version
 }
 
-/** Such a field begins with a byte that is negative for null. */
+/** A nullable structure begins with a byte that is negative for null. */
 function isNullableStructure(field: Field, layout: Layout): boolean {
   return typeof field.type !== 'string' && !field.isArray && isNullable(field, layout)
 }
@@ -111,7 +111,7 @@ export class StructureReader {
   }
 }
 
-/** `onRecords` gets the bytes of records instead of the writer, so that they are not copied. */
+/** Record batches are passed to `onRecords` instead of the writer, so that the caller can send them without a copy. */
 export class StructureWriter {
   readonly #out: ByteWriter
   readonly #layout: Layout
@@ -127,7 +127,7 @@ export class StructureWriter {
     for (const field of fields) {
       if (!isIn(field, this.#layout)) continue
       const given = structure[field.name]
-      // Clients take an empty error message for one.
+      // An absent error message must be null, because clients treat an empty string as an error.
       const value = given !== undefined ? given : field.name === 'errorMessage' ? null : initialOf(field)
       if (isNullableStructure(field, this.#layout)) {
         this.#out.int(1, value === null ? -1 : 1)

@@ -14,7 +14,7 @@ interface Scalars {
   records: Buffer
 }
 
-/** Without `from` and `to`, a field is in all offered versions. `initial` is its value in the others. */
+/** A field exists in the versions from `from` to `to`, by default in all. In other versions its value is `initial`. */
 export interface Field {
   readonly name: string
   readonly type: keyof Scalars | readonly Field[]
@@ -51,10 +51,10 @@ type Structure<Fields extends readonly Field[], IsWhole> = IsWhole extends true
   ? { readonly [F in Fields[number] as F['name']]: Value<F, true> }
   : { readonly [F in Fields[number] as F['name']]?: Value<F, false> | undefined }
 
-/** It has the fields of all offered versions. */
+/** A decoded request has the fields of all offered versions. */
 export type Request<Name extends ApiName> = Structure<(typeof apis)[Name]['request'], true>
 
-/** A field that is left out gets its initial value. One that the version lacks is not sent. */
+/** An omitted field gets its initial value. A field that the response's version does not have is not sent. */
 export type Response<Name extends ApiName> = Structure<(typeof apis)[Name]['response'], false>
 
 export const NO_UUID = '0'.repeat(32)

@@ -1,4 +1,4 @@
-/** ListGroups, DescribeGroups and DeleteGroups. A user sees the groups for which it has the permission `queues`. */
+/** ListGroups, DescribeGroups and DeleteGroups. A user sees only the groups that its permission `queues` covers. */
 import type { ConsumerGroupState, KafkaGroupView } from '../../../../wire/model/consumer-group.ts'
 import { decodeName } from '../../../../wire/model/name-escape.ts'
 import { attempt, Code, KafkaError } from '../errors.ts'
@@ -52,7 +52,7 @@ export const deleteGroups: Handler<'DeleteGroups'> = async ({ groupsNames }, con
   const errors = { ...groupErrors, NotFound: Code.groupIdNotFound, Precondition: Code.nonEmptyGroup }
   const remove = async (groupId: string) => {
     const group = permittedGroup(context, groupId, Code.groupIdNotFound)
-    // Only groups that exist take a command, which bounds the commands of one request.
+    // Send a command only for a group that exists. This bounds the number of commands that one request can cause.
     await context.catchUp()
     if (context.host.replica.consumerGroup(group) === undefined) {
       throw new KafkaError(Code.groupIdNotFound, 'there is no such group')
@@ -65,7 +65,7 @@ export const deleteGroups: Handler<'DeleteGroups'> = async ({ groupsNames }, con
   return { results: await Promise.all(results) }
 }
 
-/** Protocol, metadata and assignments are only told while they hold. */
+/** Describes a group. Protocol, metadata and assignments are included only while the group is stable. */
 function descriptionOf(group: KafkaGroupView) {
   const isStable = group.state === 'stable'
   const members = [...group.members.values()].map((member) => ({

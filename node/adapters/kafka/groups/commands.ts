@@ -1,4 +1,4 @@
-/** What the requests about consumer groups share: the names of groups, their commands, and Kafka's codes for errors. */
+/** Helpers for the requests about Kafka groups: group names, sending commands, and Kafka's error codes. */
 
 import { MeshError } from '../../../../wire/errors.ts'
 import type { ControlCommand } from '../../../../wire/frames/control.ts'
@@ -10,7 +10,7 @@ import { attempt, Code, KafkaError, type Translation } from '../errors.ts'
 import { auditRejection } from '../reporting.ts'
 import type { RequestContext } from '../request-context.ts'
 
-/** A command that is no larger as JSON fits into a frame. A frame that is too large would end the session. */
+/** A command whose JSON is within this size fits into a frame. A frame that is too large would end the session. */
 const COMMAND_BYTES_MAX = limits.smallMessageBytesMax
 
 export const groupErrors: Translation = {
@@ -27,7 +27,7 @@ export const groupErrors: Translation = {
   otherwise: Code.coordinatorNotAvailable,
 }
 
-/** Undefined if no group can have this id: it is empty, or too long. */
+/** Returns the cluster's name for a Kafka group id, or undefined if the id is empty or too long. */
 export function groupNameOf(id: string): string | undefined {
   const name = id.length > limits.nameBytesMax ? '' : encodeName(id)
   return queueNameProblem(name) === undefined ? name : undefined
@@ -42,7 +42,7 @@ export function permittedGroup(context: RequestContext, id: string, invalid: Cod
   throw new KafkaError(Code.groupAuthorizationFailed, `the user lacks the permission 'queues' for '${name}'`)
 }
 
-/** Throws like `permittedGroup`. */
+/** Returns the group and member that a request names. Throws like `permittedGroup`. */
 export function identityOf(
   context: RequestContext,
   request: { readonly groupId: string; readonly memberId: string; readonly groupInstanceId: string | null },
@@ -51,7 +51,7 @@ export function identityOf(
   return { group, member: request.memberId, instance: request.groupInstanceId || undefined }
 }
 
-/** When it resolves, the replica has applied the command. Rejects with MeshError. */
+/** Sends a command about a group, and resolves when this node's replica has applied it. Rejects with MeshError. */
 export async function send(
   { raw, warn, isLarge }: RequestContext,
   command: ControlCommand & { readonly group: string },
@@ -62,7 +62,7 @@ export async function send(
     }
     await raw.command(command)
   } catch (error) {
-    // The responses have no field that could tell the client which limit it is.
+    // Log the reason, because the responses have no field that could tell the client which limit it has hit.
     const isLimit =
       error instanceof MeshError && ['LimitExceeded', 'PayloadTooLarge', 'Validation'].includes(error.code)
     if (isLimit) warn('refused a request of a consumer group', { group: command.group, reason: error.message })
@@ -70,7 +70,7 @@ export async function send(
   }
 }
 
-/** Resolves with the code of the work's failure, or with none. */
+/** Runs `work`, and resolves with Kafka's error code for its failure, or with `Code.none`. */
 export async function codeOf(work: () => Promise<void>, translation = groupErrors): Promise<Code> {
   return (await attempt(work, translation))?.errorCode ?? Code.none
 }

@@ -1,4 +1,7 @@
-/** JoinGroup, SyncGroup, Heartbeat and LeaveGroup. The machine has the rules, so any node can serve any member. */
+/**
+ * JoinGroup, SyncGroup, Heartbeat and LeaveGroup. The rules are in the state machine (node/machine/kafka/), so any node
+ * can serve any member.
+ */
 import { randomUUID } from 'node:crypto'
 import { MeshError } from '../../../../wire/errors.ts'
 import { limits } from '../../../../wire/limits.ts'
@@ -25,7 +28,7 @@ const SKIP_ASSIGNMENT_FROM = 9
 const SYNC_PROTOCOL_FROM = 5
 /** From this version on, LeaveGroup has a list of members. */
 const LEAVE_LIST_FROM = 3
-/** The part of a client's id that is kept, so that a member's id can also hold a UUID. */
+/** A client id is truncated to this length, so that a member id has room for the client id and a UUID. */
 const CLIENT_CHARS_MAX = 200
 
 export const joinGroup: Handler<'JoinGroup'> = async (request, context) => ({
@@ -62,7 +65,7 @@ export const heartbeat: Handler<'Heartbeat'> = async (request, context) => {
   const { replica, coordinator } = context.host
   const errorCode = await codeOf(async () => {
     const identity = identityOf(context, request)
-    // The member may have joined through another node, a moment ago.
+    // The member may just have joined through another node, so catch up before rejecting it.
     if (memberRejection(replica.consumerGroup(identity.group), identity, request.generationId)) await context.catchUp()
     const [group, member] = findMember(context, identity, request.generationId)
     coordinator.hear(member.number)
@@ -81,12 +84,12 @@ export const leaveGroup: Handler<'LeaveGroup'> = (request, context) =>
     const members = await Promise.all(
       request.members.map(async (each) => ({ ...each, errorCode: await leave(each.memberId, each.groupInstanceId) })),
     )
-    // Clients try again only after an error of the whole request.
+    // Clients retry only after an error of the whole request, so report a member's retriable error there too.
     const retriable: readonly Code[] = [Code.coordinatorNotAvailable, Code.coordinatorLoadInProgress]
     return { errorCode: members.find(({ errorCode }) => retriable.includes(errorCode))?.errorCode, members }
   }, groupErrors)
 
-/** The request is advertised, since librdkafka would otherwise wait for it without an error. */
+/** ConsumerGroupHeartbeat is advertised only to reject it. Otherwise librdkafka would wait for it without an error. */
 export const consumerGroupHeartbeat: Handler<'ConsumerGroupHeartbeat'> = () => ({
   errorCode: Code.unsupportedVersion,
   errorMessage: 'meshmq has only the classic consumer group protocol: set group.protocol=classic',
@@ -107,7 +110,7 @@ async function join(request: Request<'JoinGroup'>, context: RequestContext): Pro
     : requested
   const command = {
     ...({ type: 'joinConsumerGroup', ...identity, client, host: context.address } as const),
-    // A heartbeat reaches the machine only with the node's next report.
+    // A heartbeat reaches the state machine only with the node's next report, so allow for that delay.
     sessionTimeoutMs: sessionTimeoutMs + HEARTBEAT_REPORT_MS,
     rebalanceTimeoutMs: Math.min(rebalanceTimeoutMs > 0 ? rebalanceTimeoutMs : sessionTimeoutMs, limits.delayMsMax),
     protocolType: request.protocolType,
@@ -122,12 +125,13 @@ async function join(request: Request<'JoinGroup'>, context: RequestContext): Pro
       return group.state === 'joining' ? 'missed' : generationFor(group, member, version, previousLeader)
     })
     if (joined !== 'missed') return joined
-    // The next rebalance began before this node saw the end of the last one. The client is still waiting, so it joins that too.
+    // The next rebalance began before this node saw the end of the last one. The client is still waiting for its
+    // response, so join the new rebalance on its behalf.
     await send(context, command)
   }
 }
 
-/** Only the leader learns the members. */
+/** Builds the JoinGroup response. Only the leader gets the list of members. */
 function generationFor(
   group: KafkaGroupView,
   { id: memberId }: MemberView,
@@ -137,8 +141,8 @@ function generationFor(
   const { generation: generationId, protocolType, protocol: protocolName, leader } = group
   const answer = { generationId, protocolType, protocolName, leader, memberId }
   if (leader !== memberId) return answer
-  // A static leader that has restarted must not assign, since a stable group takes no assignments. A client that cannot
-  // be told so is made to think that it follows.
+  // A static leader that has restarted must not compute assignments, because a stable group accepts none. Older
+  // versions have no field for this, so their client is told that it is not the leader.
   const skipAssignment = group.state === 'stable'
   if (skipAssignment && version < SKIP_ASSIGNMENT_FROM) {
     return { ...answer, leader: previousLeader === memberId ? '' : previousLeader }
@@ -149,14 +153,15 @@ function generationFor(
   return { ...answer, skipAssignment, members }
 }
 
-/** The metadata of the member for the protocol of the present generation. */
+/** Returns the member's metadata for the protocol of the current generation. */
 export function metadataOf({ protocol }: KafkaGroupView, { protocols }: MemberView): Buffer {
   return Buffer.from(protocols.find(({ name }) => name === protocol)?.metadata ?? '', 'base64')
 }
 
 /**
- * Resolves with the first result of `check`, which is called after each change of the group. The member counts as heard
- * meanwhile, since its connection can send no heartbeat. Rejects if it is removed, or the connection ends.
+ * Calls `check` now and after each change of the group, and resolves with its first defined result. Meanwhile this node
+ * reports heartbeats for the member, because the waiting connection cannot send any. Rejects if the member is removed
+ * or the connection ends.
  */
 async function waitAsMember<T>(
   context: RequestContext,
@@ -178,7 +183,7 @@ async function waitAsMember<T>(
       await new Promise<void>((resolve) => {
         wake = resolve
       })
-      // An installed checkpoint replaces the objects of the replica, so they are looked up each time.
+      // An installed checkpoint replaces the replica's objects, so group and member are looked up each time.
       result = check(...findMember(context, identity))
     }
     return result
@@ -205,7 +210,7 @@ function rebalancing(): KafkaError {
   return new KafkaError(Code.rebalanceInProgress, 'the member must join again')
 }
 
-/** Never ends inside a character. */
+/** Truncates an id to `CLIENT_CHARS_MAX`, without splitting a surrogate pair. */
 function shortened(id: string): string {
   return id.slice(0, CLIENT_CHARS_MAX).replace(/[\ud800-\udbff]$/, '')
 }

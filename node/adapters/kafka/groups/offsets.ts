@@ -9,7 +9,7 @@ import type { Handler, RequestContext } from '../request-context.ts'
 import { findStream, streamNameOf, topicOf } from '../topics/names.ts'
 import { codeOf, groupErrors, groupNameOf, identityOf, permittedGroup, send } from './commands.ts'
 
-/** From these versions on, OffsetFetch has an error for the whole group, and names several groups. */
+/** The first versions of OffsetFetch with an error code for the whole group, and with several groups in one request. */
 const GROUP_ERROR_FROM = 2
 const GROUPS_FROM = 8
 const NO_OFFSET = { offset: -1, metadata: '' }
@@ -29,7 +29,7 @@ interface Topic<Partition> {
 /** A partition of a request, with the name of its stream or with its own error. */
 type Found<Requested> = Requested & { readonly stream?: string; readonly errorCode?: Code }
 
-/** What a request commits, as a command has it. */
+/** The content of an OffsetCommit or TxnOffsetCommit, in the form of the cluster's commands. */
 type Commit = MemberIdentity & { readonly generation: number; readonly offsets: readonly PartitionOffset[] }
 
 export const offsetCommit: Handler<'OffsetCommit'> = (request, context) => {
@@ -40,7 +40,7 @@ export const offsetCommit: Handler<'OffsetCommit'> = (request, context) => {
   )
 }
 
-/** The partitions without an error of their own are committed together, or not at all. */
+/** Serves OffsetCommit and TxnOffsetCommit. The partitions without an error of their own are committed atomically. */
 export async function commit(
   request: Omit<Request<'OffsetCommit'>, 'retentionTimeMs'>,
   context: RequestContext,
@@ -79,7 +79,7 @@ export const offsetFetch: Handler<'OffsetFetch'> = async (request, context) => {
   const fetch = ({ groupId, topics }: Pick<Request<'OffsetFetch'>, 'groupId' | 'topics'>) =>
     attempt(async () => {
       const name = groupNameOf(groupId) && permittedGroup(context, groupId)
-      // A replica that is behind could send the client back, or to the end of the topic.
+      // A replica that lags could return an old offset or none, and the client would reread or skip records.
       await context.catchUp()
       const { replica } = context.host
       const isUnstable = (stream: string, partition: number) =>
@@ -103,7 +103,7 @@ export const offsetFetch: Handler<'OffsetFetch'> = async (request, context) => {
   return { topics }
 }
 
-/** The offsets of a topic that a member has subscribed to stay. */
+/** As in Kafka, the offsets of a topic cannot be deleted while a member subscribes to the topic. */
 export const offsetDelete: Handler<'OffsetDelete'> = (request, context) =>
   attempt(
     async () => {
@@ -159,7 +159,10 @@ export function findAll<Requested extends { readonly partitionIndex: number }>(
   )
 }
 
-/** Without `requested`, all offsets that the user may see. Each partition is answered once, which bounds the response. */
+/**
+ * Returns the requested offsets, or all offsets that the user may see if `requested` is null. Each partition is
+ * answered only once, which bounds the size of the response.
+ */
 function committedOf(
   { may }: RequestContext,
   group: KafkaGroupView | undefined,
@@ -192,7 +195,9 @@ function committedOf(
   })
 }
 
-/** The topics that the members have subscribed to. Undefined: a subscription cannot be read, so it may have any. */
+/**
+ * Returns the topics that the members subscribe to. Undefined if a subscription is unreadable: it could name any topic.
+ */
 function subscriptionsOf({ members, protocolType }: KafkaGroupView): Set<string> | undefined {
   if (members.size > 0 && protocolType !== 'consumer') {
     throw new KafkaError(Code.nonEmptyGroup, 'the members of the group are no consumers')
@@ -200,7 +205,7 @@ function subscriptionsOf({ members, protocolType }: KafkaGroupView): Set<string>
   const topics = new Set<string>()
   try {
     for (const { metadata } of [...members.values()].flatMap(({ protocols }) => protocols)) {
-      // Every version of a subscription begins with its number and the list of topics.
+      // Every version of a subscription begins with its version number and the list of topics.
       const from = new ByteReader(Buffer.from(metadata, 'base64'))
       from.skip(2)
       for (let left = from.int(4); left > 0; left--) topics.add(from.take(Math.max(0, from.int(2))).toString())

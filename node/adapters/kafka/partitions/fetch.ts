@@ -1,6 +1,6 @@
 /**
- * Fetch, without fetch sessions. The records of aborted transactions are left out for a consumer that reads committed
- * ones, so no response lists aborted transactions.
+ * Fetch, without fetch sessions. For a consumer with read_committed, the node itself omits the records of aborted
+ * transactions, so no response needs to list aborted transactions.
  */
 import type { PartitionOffsets, StreamOutline } from '../../../../wire/model/stream.ts'
 import { systemClock } from '../../../base/clock.ts'
@@ -14,9 +14,9 @@ import { offsetsOf, READ_COMMITTED, readErrors, visitPage } from './records.ts'
 
 /** The most bytes of records in one response, unless its first record is larger. */
 const RESPONSE_BYTES_MAX = 8 * 1024 * 1024
-/** About the bytes that a record has beside its message. */
+/** The approximate size that a record adds to its message. */
 const RECORD_BYTES = 8
-/** A longer wait ends with an empty response, and the client fetches again. */
+/** The longest wait of a Fetch. After that the response is empty, and the client fetches again. */
 const WAIT_MS_MAX = 30_000
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/
 
@@ -51,20 +51,22 @@ export const fetch: Handler<'Fetch'> = async (request, context) => {
   }
 }
 
-/** The bytes of all partitions of a response. */
+/** The size limit that all partitions of a response share. */
 class Budget {
   readonly bytesMax: number
   used = 0
-  /** The bytes of records that were read and have not fitted. */
+  /** The size of the records that were read but did not fit. */
   discarded = 0
-  /** A record has not fitted. */
+  /** Whether a record did not fit into the response. */
   isFull = false
 
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax
   }
 
-  /** None after many discarded bytes, or a large record would be read in vain from each partition. */
+  /**
+   * The bytes left. 0 once many bytes were discarded, so that a large record is not read in vain from every partition.
+   */
   get left(): number {
     return this.discarded > RESPONSE_BYTES_MAX ? 0 : this.bytesMax - this.used
   }
@@ -90,7 +92,7 @@ class Changes {
     )
   }
 
-  /** Resolves with true after a change since the last call, and with false at the deadline. */
+  /** Resolves with true once a stream has changed since the last call, or with false at the deadline. */
   async next(deadlineMs: number): Promise<boolean> {
     const [signal, leftMs] = [this.#signal, deadlineMs - systemClock.now()]
     if (leftMs <= 0 || signal.aborted) return false
@@ -119,7 +121,7 @@ type Wanted = Request<'Fetch'>['topics'][number]['partitions'][number]
 class PartitionFetch {
   stream: StreamOutline | undefined
   failure: Failure | undefined
-  /** A record has not fitted. */
+  /** Whether this partition gets no more records in this response, usually because a record did not fit. */
   isFull = false
   readonly #context: RequestContext
   #topic: string
@@ -144,14 +146,14 @@ class PartitionFetch {
   async open(findById: ReturnType<typeof topicFinder>): Promise<void> {
     const [context, { partition }] = [this.#context, this.#wanted]
     try {
-      // @platformatic/kafka 1.x has the topic's id here, in the versions that have its name.
+      // @platformatic/kafka 1.x sends the topic's id here, even in versions in which the field is the topic's name.
       if (UUID.test(this.#topic) && context.host.replica.kindOf(this.#topic) === undefined) {
         const found = await findById(this.#topic.replaceAll('-', '')).catch(() => undefined)
         this.#topic = found?.[0] ?? this.#topic
       }
       this.stream = await findStream(context, this.#topic, partition)
       if (this.#isInRange(offsetsOf(context, this.stream, partition))) return
-      // The client would jump to another offset, so the error must not come from a replica that is behind.
+      // OFFSET_OUT_OF_RANGE makes the client reset its offset, so the error must not come from a replica that lags.
       await context.catchUp()
       this.stream = await findStream(context, this.#topic, partition)
     } catch (error) {
@@ -171,7 +173,7 @@ class PartitionFetch {
     try {
       await this.#read(budget)
     } catch (error) {
-      // The client gets the records before the error, and meets it with its next request.
+      // If some records were read, return them. The client then gets the error with its next request.
       const failure = failureOf(error, readErrors)
       if (this.#batches.size === 0) this.failure = failure
       else this.isFull = true
@@ -215,7 +217,7 @@ class PartitionFetch {
     const most = Math.min(partitionMaxBytes, batches.size + budget.left)
     const visitor: Parameters<typeof visitPage>[2] = {
       page: (messages) => {
-        // Only a page of one record can be far above the limit.
+        // Preallocate the buffer. Not for a single record, which may be far above the limit and then is not added.
         const bytes = messages.reduce((sum, { message }) => sum + RECORD_BYTES + message.length, 0)
         if (messages.length > 1) batches.expect(Math.max(0, Math.min(bytes, most - batches.size)))
       },
@@ -235,7 +237,7 @@ class PartitionFetch {
       this.isFull = page?.isStopped ?? true
     }
     if (this.isFull || this.#sentEnd >= this.#offset) return
-    // The partition ends with offsets that have no record. The consumer's position must pass them.
+    // The partition ends with offsets that have no record. Send a batch that moves the consumer's position past them.
     if (offsets.endsWithDeletion) batches.addEmpty(this.#offset - 1, Date.now())
     else batches.addMarker(this.#offset - 1, Date.now())
     this.#sentEnd = this.#offset

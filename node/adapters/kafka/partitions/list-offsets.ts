@@ -1,4 +1,4 @@
-/** ListOffsets: the ends of a partition, and the first record from a timestamp on. */
+/** ListOffsets: the first and last offset of a partition, or the first record at or after a timestamp. */
 import type { StreamOutline } from '../../../../wire/model/stream.ts'
 import { attempt, Code, KafkaError } from '../errors.ts'
 import type { Handler, RequestContext } from '../request-context.ts'
@@ -36,14 +36,15 @@ export const listOffsets: Handler<'ListOffsets'> = async ({ topics, isolationLev
     if (timestamp >= 0) return await search(context, stream, partition, timestamp, end, false)
     const boundMs = Math.floor(await context.host.partitions.latestTimestamp(stream.name, partition))
     const found = await search(context, stream, partition, boundMs, end, false)
-    // The record with that timestamp may have been removed.
+    // The record with the highest timestamp may have been removed. Then scan the partition for the highest remaining
+    // one.
     return found.offset === undefined ? await search(context, stream, partition, 0, end, true) : found
   }
   const answers = []
   for (const { name, partitions } of topics) {
     const results = []
     for (const { partitionIndex, timestamp } of partitions) {
-      // The retention has passed the search, which the client repeats.
+      // Retention may remove the records during the search. This code makes the client repeat the request.
       const errors = { ...readErrors, OffsetGone: Code.notLeaderOrFollower }
       results.push({ partitionIndex, ...(await attempt(() => find(name, partitionIndex, timestamp), errors)) })
     }
@@ -52,7 +53,10 @@ export const listOffsets: Handler<'ListOffsets'> = async ({ topics, isolationLev
   return { topics: answers }
 }
 
-/** Finds the first record below `end` with this timestamp or a later one. With `wantsLatest`, the first of the latest. */
+/**
+ * Finds the first record below `end` whose timestamp is at least `timestampMs`. With `wantsLatest`, finds the first
+ * record with the highest timestamp instead.
+ */
 async function search(
   context: RequestContext,
   { name: stream, id: streamId }: StreamOutline,

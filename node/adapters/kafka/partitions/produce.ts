@@ -1,4 +1,4 @@
-/** Produce: each record batch becomes one batch of the cluster. Every `acks` is stored like `all`. */
+/** Produce: each record batch becomes one batch frame (wire/frames/batch.ts). Every `acks` is as durable as `all`. */
 import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
 import { keyWriteOf, type StreamOutline } from '../../../../wire/model/stream.ts'
 import { systemClock } from '../../../base/clock.ts'
@@ -16,11 +16,11 @@ import { type Configs, configOf, storedConfigs } from '../topics/settings.ts'
 
 const TIMEOUT_MS = 30_000
 const ZSTD_FROM_VERSION = 7
-/** The batches of one request beyond this size are refused, and the client sends them again. */
+/** Once a request has this many decompressed bytes, its further batches are refused, and the client retries them. */
 const REQUEST_BYTES_MAX = 4 * INFLATED_BYTES_MAX
-/** About the bytes that a message has beside its value. */
+/** The approximate size that a message adds to the record's value. */
 const MESSAGE_BYTES = 32
-/** After converting so many records and headers, a request lets the event loop run. */
+/** After converting this many records and headers, a request yields to the event loop. */
 const ITEMS_PER_SLICE = 32_768
 const DELETION = keyWriteOf({ expected: undefined, kind: 'delete' })
 
@@ -40,10 +40,10 @@ const translation: Translation = {
 
 /** What the batches of one request share. */
 interface Progress {
-  /** The replica has caught up, or has all partitions of the request. */
+  /** Whether the replica has caught up with the leader, or knows all partitions of the request. */
   readonly isCurrent: boolean
   bytesLeft: number
-  /** The records and headers of the present time slice. */
+  /** The number of records and headers that were converted in the current time slice. */
   items: number
 }
 
@@ -79,25 +79,25 @@ export const produce: Handler<'Produce'> = async (request, context) => {
         errorsOf(context, request, name),
       )
       const answer = stored.then((result) => ({ index, baseOffset: -1, ...result }))
-      // A failure is handled below, which may be in a later time slice.
+      // Prevents an unhandled rejection. The failure is handled below, possibly in a later time slice.
       answer.catch(() => {})
       answers.push(answer)
     }
     storing.push({ name, answers })
   }
-  // All batches have their positions in the session's order by now.
+  // All batches have their positions in the session's order now, so the next request cannot overtake them.
   context.admitNext()
   const responses = await Promise.all(
     storing.map(async ({ name, answers }) => ({ name, partitionResponses: await Promise.all(answers) })),
   )
   if (request.acks !== 0) return { responses }
   const failed = responses.flatMap(({ partitionResponses }) => partitionResponses).find((each) => 'errorCode' in each)
-  // This is how a client without acknowledgements learns that it needs new metadata.
+  // A client with acks=0 gets no response. Closing its connection is how it learns to refresh its metadata.
   if (failed !== undefined) throw new ProtocolError(`a batch with acks=0 was not stored: ${failed.errorMessage}`)
   return undefined
 }
 
-/** If the user may publish, what the cluster forbids is the use of another user's transactional id. */
+/** If the user may publish to the topic, a Forbidden error means that the transactional id belongs to another user. */
 function errorsOf({ may }: RequestContext, { transactionalId }: Request<'Produce'>, topic: string): Translation {
   const name = transactionalId === null ? undefined : streamNameOf(topic)
   if (name === undefined || !may('publish', name)) return translation
@@ -133,7 +133,7 @@ async function store(
     throw new KafkaError(Code.transactionalIdAuthorizationFailed, 'a transactional batch needs a transactional id')
   }
   const hasAppendTime = configOf(configs, 'message.timestamp.type') === 'LogAppendTime'
-  // A batch that fails may have cost as much as the largest one.
+  // Charge the maximum first, and refund it on success: a batch that fails may have cost as much as the largest one.
   progress.bytesLeft -= INFLATED_BYTES_MAX
   progress.items += ITEMS_PER_SLICE
   const frame = frameOf(batch, stream, partition, hasAppendTime, configs)
@@ -174,7 +174,9 @@ function frameOf(
   }
 }
 
-/** Throws KafkaError if a timestamp is outside of what the topic allows. */
+/**
+ * Returns the highest timestamp of the records. Throws KafkaError if one is outside the range that the topic allows.
+ */
 function latestTimestampOf(records: readonly ProducedRecord[], configs: Configs): number {
   const nowMs = Date.now()
   const fromMs = nowMs - Number(configOf(configs, 'message.timestamp.before.max.ms'))

@@ -8,14 +8,14 @@ import type { RequestContext } from '../request-context.ts'
 
 export const READ_COMMITTED = 1
 
-/** With the last one, the client requests metadata and tries again. */
+/** The fallback, NOT_LEADER_OR_FOLLOWER, makes the client refresh its metadata and retry. */
 export const readErrors: Translation = {
   NotFound: Code.unknownTopicOrPartition,
   OffsetGone: Code.offsetOutOfRange,
   otherwise: Code.notLeaderOrFollower,
 }
 
-/** Throws KafkaError if the stream has been deleted since. */
+/** Returns the partition's current offsets. Throws KafkaError if the stream was deleted in the meantime. */
 export function offsetsOf({ host }: RequestContext, { name, id }: StreamOutline, partition: number): PartitionOffsets {
   const view = host.replica.partition(name, partition)
   if (view?.streamId === id) return view.offsets
@@ -23,13 +23,16 @@ export function offsetsOf({ host }: RequestContext, { name, id }: StreamOutline,
 }
 
 export interface RecordVisitor {
-  /** Called before the records of each page. */
+  /** Called with all messages of one read, before their records are visited. */
   page?(messages: readonly OutgoingDelivery[]): void
   /** Returns false to stop before this record. */
   record(offset: number, record: KafkaRecord): boolean
 }
 
-/** Visits the records of one page. Resolves with the offset to go on at, and whether the visitor has stopped there. */
+/**
+ * Reads once from the partition, and visits the records. Resolves with the offset at which to continue, and whether the
+ * visitor has stopped there.
+ */
 export async function visitPage(
   { host, warn }: RequestContext,
   read: PartitionRead,

@@ -1,5 +1,5 @@
 /**
- * Opens the record batch of a producer (magic 2):
+ * Parses the record batch of a Produce request (magic 2):
  *
  *      0 i64 first offset   8 i32 size of the rest   12 i32 leader epoch   16 i8 magic   17 u32 CRC-32C of the rest
  *     21 i16 attributes   23 i32 last offset delta   27 i64 first timestamp   35 i64 latest timestamp
@@ -14,16 +14,16 @@ import { decompress } from './compression.ts'
 import { type ProducedRecord, readField } from './message.ts'
 
 export const BATCH_HEADER_BYTES = 61
-/** The bytes up to the end of the size, and of the checksum. */
+/** The positions at which the size field and the checksum field end. */
 export const SIZE_END = 12
 export const CHECKSUM_END = 21
 export const MAGIC = 2
 export const Attribute = { codec: 7, appendTime: 8, transactional: 16, control: 32 } as const
 
-/** The headers of all records of a batch. They compress well, and each one is converted. */
+/** The most headers in all records of a batch. Headers compress well, so the batch's size does not bound their cost. */
 export const HEADERS_MAX = 262_144
 
-/** The number of records that the header names. A batch without a plausible number counts as one record. */
+/** Returns the record count from the batch header, for the metrics. An implausible count is reported as one record. */
 export function recordsIn(bytes: Buffer | null): number {
   const count = bytes !== null && bytes.length >= BATCH_HEADER_BYTES ? bytes.readInt32BE(BATCH_HEADER_BYTES - 4) : 1
   return count >= 1 && count <= limits.batchMessagesMax ? count : 1
@@ -33,12 +33,12 @@ export class BatchReader {
   readonly codec: number
   readonly count: number
   readonly producer: BatchProducer | undefined
-  /** The headers of the records that have been read. */
+  /** The number of headers in the records that have been read. */
   headers = 0
   readonly #firstTimestampMs: number
   readonly #records: Buffer
 
-  /** Checks the header. Throws KafkaError. */
+  /** Parses and validates the batch header. Throws KafkaError. */
   constructor(bytes: Buffer, bytesMax: number) {
     if (bytes.length < BATCH_HEADER_BYTES) throw invalid('there is no whole record batch')
     const size = SIZE_END + bytes.readInt32BE(8)
@@ -75,7 +75,7 @@ export class BatchReader {
     this.#records = from.take(from.left)
   }
 
-  /** Throws KafkaError, or DecodeError if a record is malformed. */
+  /** Decompresses and parses the records. Throws KafkaError, or DecodeError if a record is malformed. */
   records(hasAppendTime: boolean): ProducedRecord[] {
     const from = new ByteReader(decompress(this.codec, this.#records))
     const records: ProducedRecord[] = []
@@ -84,11 +84,11 @@ export class BatchReader {
       // The attributes of a record are unused.
       from.skip(1)
       const timestampMs = this.#firstTimestampMs + from.varint()
-      // The offset delta follows from the position.
+      // Skip the offset delta, which follows from the record's position in the batch.
       from.varint()
       const [key, value] = [readField(from), readField(from)]
       const headers = from.take(end - from.at)
-      // A number that the bytes cannot hold is reported as malformed later.
+      // Count the headers. A count that exceeds the record's bytes is reported as malformed later.
       if (headers.length > 1) this.headers += Math.max(0, Math.min(new ByteReader(headers).varint(), headers.length))
       records.push({ key, value, headers, timestampMs, hasAppendTime })
     }

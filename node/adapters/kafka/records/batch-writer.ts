@@ -1,4 +1,4 @@
-/** Builds the record batches of one partition for a consumer. batch-reader.ts has the layout. They are not compressed. */
+/** Builds the uncompressed record batches of one partition for a Fetch response. batch-reader.ts has the layout. */
 import { crc32c } from '@node-rs/crc32'
 import { ByteWriter, varintSize, writeInt64 } from '../codec/bytes.ts'
 import { Attribute, BATCH_HEADER_BYTES, CHECKSUM_END, MAGIC, SIZE_END } from './batch-reader.ts'
@@ -26,7 +26,7 @@ export class BatchWriter {
     return this.#out.at
   }
 
-  /** Saves the copies that growing step by step would take. */
+  /** Preallocates `bytes`, which avoids the copies of growing the buffer step by step. */
   expect(bytes: number): void {
     this.#out.at = this.#out.reserve(bytes)
   }
@@ -37,7 +37,7 @@ export class BatchWriter {
     const out = this.#out
     const wanted = attributes + (hasAppendTime ? Attribute.appendTime : 0)
     const open = this.#batch
-    // All records of a batch with append time have its timestamp.
+    // With LogAppendTime, all records of a batch share the batch's timestamp.
     const isAlike = open?.attributes === wanted && (!hasAppendTime || open.firstMs === timestampMs)
     const known = isAlike && offset - open.firstOffset <= DELTA_MAX ? open : undefined
     const [offsetDelta, timeDelta] = [
@@ -60,13 +60,15 @@ export class BatchWriter {
     return true
   }
 
-  /** Adds the end of a transaction, which consumers pass over. */
+  /** Adds a transaction marker (a control record), which consumers skip. */
   addMarker(offset: number, timestampMs: number): void {
     this.add(offset, { ...COMMIT, timestampMs }, Number.POSITIVE_INFINITY, Attribute.transactional + Attribute.control)
     this.#end()
   }
 
-  /** Adds a batch without records, as compaction leaves them, so that consumers go on after this offset. */
+  /**
+   * Adds a batch without records, like those that Kafka's compaction leaves, so that consumers continue after `offset`.
+   */
   addEmpty(offset: number, timestampMs: number): void {
     this.#begin(offset, timestampMs, 0)
     this.#end()

@@ -1,4 +1,4 @@
-/** Decompresses the records of a batch. Each codec learns the size of its output before it exceeds the limit. */
+/** Decompresses the records of a batch. Each codec stops before its output exceeds the limit by much. */
 import zlib from 'node:zlib'
 import { Decompress } from 'fzstd'
 import { decompressFrameSync } from 'lz4-napi'
@@ -13,11 +13,11 @@ export const ZSTD = 4
 const SNAPPY_FRAMING = Buffer.from('\x82SNAPPY\0', 'latin1')
 const LZ4_MAGIC = 0x184d2204
 const ZSTD_MAGIC = 0xfd2fb528
-/** fzstd moves its whole window for each block. This bounds the bytes that it moves for one batch. */
+/** The library fzstd copies its whole window for each block. This bounds the bytes that it copies for one batch. */
 const ZSTD_MOVED_BYTES_MAX = 2 ** 31
 
 type Inflate = (bytes: Buffer, options: { readonly maxOutputLength: number }) => Buffer
-/** Node has it since 22.15. */
+/** Node has Zstandard built in since version 22.15. */
 const nativeZstd = (zlib as { zstdDecompressSync?: Inflate }).zstdDecompressSync
 
 const codecs: readonly ((bytes: Buffer) => Buffer)[] = [
@@ -60,7 +60,10 @@ function fromSnappy(bytes: Buffer): Buffer {
   return Buffer.concat(blocks.map((block) => uncompress(block)))
 }
 
-/** The library has no limit, so the blocks of the frame are counted first. A byte of a block yields up to 255. */
+/**
+ * The LZ4 library has no output limit, so first compute an upper bound from the frame's block headers. One compressed
+ * byte expands to at most 255 bytes.
+ */
 function fromLz4(bytes: Buffer): Buffer {
   const from = new ByteReader(bytes)
   const word = () => bytes.readUInt32LE(from.skip(4))
@@ -83,7 +86,7 @@ function fromLz4(bytes: Buffer): Buffer {
 
 function fromZstd(bytes: Buffer): Buffer {
   let moved = 0
-  for (const from = new ByteReader(bytes); from.left > 0; ) moved += passZstdFrame(from)
+  for (const from = new ByteReader(bytes); from.left > 0; ) moved += skipZstdFrame(from)
   if (moved > ZSTD_MOVED_BYTES_MAX) throw tooLarge()
   const parts: Uint8Array[] = []
   let size = 0
@@ -95,8 +98,8 @@ function fromZstd(bytes: Buffer): Buffer {
   return Buffer.concat(parts)
 }
 
-/** Returns the size of the frame's window times the number of its blocks. */
-function passZstdFrame(from: ByteReader): number {
+/** Skips one Zstandard frame, and returns the size of its window times the number of its blocks. */
+function skipZstdFrame(from: ByteReader): number {
   const number = (size: number) => from.take(size).reduceRight((sum, byte) => 256 * sum + byte, 0)
   if (number(4) !== ZSTD_MAGIC) throw new Error('it is no Zstandard frame')
   const flags = number(1)

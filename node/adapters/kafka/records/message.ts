@@ -4,7 +4,8 @@
  *
  *     u8 flags | f64 timestamp | varint length and bytes of the key, if flagged | the headers as the record had them
  *
- * The key of the message is that of the record as text, or its hash. Its headers are those of the record as text or bytes.
+ * The message's key is the record's key as a string, or a hash of the key if it is not a valid string. The message's
+ * headers are the record's headers, as strings or bytes.
  */
 import { isUtf8 } from 'node:buffer'
 import { createHash } from 'node:crypto'
@@ -25,17 +26,20 @@ const FIXED_BYTES = 9
 const HASH_PREFIX = 'sha256:'
 const NIL = 0xc0
 const BINARY_8 = 0xc4
-/** The MessagePack of a map up to the value of its first field, `kafka`. Its third byte is the number of fields. */
+/**
+ * The start of the properties in MessagePack, up to the value of the first field, `kafka`. The third byte is the number
+ * of fields.
+ */
 const PROPERTIES_START = Buffer.from('\xde\x00\x01\xa5kafka', 'latin1')
 const NO_HEADERS = Buffer.of(0)
 
 export interface KafkaRecord {
   readonly key: Uint8Array | null
   readonly value: Uint8Array | null
-  /** Their number and all of them, as in a record. */
+  /** The headers in Kafka's encoding: their count, followed by each name and value. */
   readonly headers: Uint8Array
   readonly timestampMs: number
-  /** The timestamp is the time at which the cluster accepted the record. */
+  /** Whether the timestamp is the time at which the cluster accepted the record (LogAppendTime). */
   readonly hasAppendTime: boolean
 }
 
@@ -45,7 +49,9 @@ export interface ProducedRecord extends KafkaRecord {
   readonly headers: Buffer
 }
 
-/** Appends the message, and returns its key. Throws DecodeError if the headers are malformed. */
+/**
+ * Encodes a record as a message into `out`, and returns the message's key. Throws DecodeError for malformed headers.
+ */
 export function writeMessage(out: ByteWriter, record: ProducedRecord): string | undefined {
   const { key, value, headers } = record
   const text = key === null ? undefined : textOf(key)
@@ -75,7 +81,7 @@ export function writeMessage(out: ByteWriter, record: ProducedRecord): string | 
   return keyBytes === undefined ? text : HASH_PREFIX + createHash('sha256').update(keyBytes).digest('base64url')
 }
 
-/** Undefined unless the key can be that of a message as it is. */
+/** Returns the record's key as a string, or undefined if it cannot be used unchanged as the key of a message. */
 function textOf(key: Buffer): string | undefined {
   if (key.length === 0 || key.length > limits.nameBytesMax) return undefined
   const text = key.toString()
@@ -96,7 +102,7 @@ function writeBinaryHead(out: ByteWriter, length: number): void {
   out.bytes.writeUIntBE(length, at + 1, 1 << form)
 }
 
-/** Writes a key, a value or a part of a header. */
+/** Writes bytes with a varint length, as used for a record's key and value and for a header's name and value. */
 export function writeField(out: ByteWriter, bytes: Uint8Array | null): void {
   out.varint(bytes?.length ?? -1)
   if (bytes !== null) out.put(bytes)
@@ -107,7 +113,7 @@ export function readField(from: ByteReader): Buffer | null {
   return length < 0 ? null : from.take(length)
 }
 
-/** Of headers with the same name, the last one counts. */
+/** Converts a record's headers to message properties. If a header name repeats, its last value wins. */
 function propertiesOf(bytes: Buffer): MessageProperties {
   const headers: Record<string, unknown> = {}
   for (const [name, value] of readHeaders(bytes)) {
@@ -124,14 +130,16 @@ function* readHeaders(bytes: Buffer): Iterable<readonly [string, Buffer | null]>
   if (count < 0 || from.left > 0) throw new DecodeError('the headers do not end with their record')
 }
 
-/** Never throws, whatever the publisher has sent. A message without bytes is a tombstone. */
+/**
+ * Converts a message to a record. Never throws, whatever the publisher sent. A message without bytes is a tombstone.
+ */
 export function recordOf(row: Pick<OutgoingDelivery, 'message' | 'key' | 'wallMs'>): KafkaRecord {
   const record = publishedRecordOf(row)
   const death = historyOf(row.message)?.deaths[0]
   return death === undefined ? record : { ...record, headers: withDeadLetterHeaders(record.headers, death) }
 }
 
-/** Appends headers that tell from where and why a dead letter has come to its stream. */
+/** Appends headers that tell which queue a dead letter came from, and why. */
 function withDeadLetterHeaders(headers: Uint8Array, { queue, reason, attempts, error }: DeadLetterNotice): Uint8Array {
   const added = Object.entries({ queue, reason, attempts, error }).filter(([, value]) => value !== undefined)
   const from = new ByteReader(Buffer.from(headers.buffer, headers.byteOffset, headers.length))
@@ -156,7 +164,10 @@ function publishedRecordOf(row: Pick<OutgoingDelivery, 'message' | 'key' | 'wall
 
 const fixedView = new DataView(new ArrayBuffer(8))
 
-/** Undefined unless `writeMessage` has written the message. Any client may have written something like it. */
+/**
+ * Restores the original record of a message that `writeMessage` wrote, and returns undefined for other messages. All
+ * fields are validated, because any client can publish a message that looks similar.
+ */
 function storedRecordOf(message: Uint8Array, key: Uint8Array | null, wallMs: number): KafkaRecord | undefined {
   if ((message[0]! & HAS_PROPERTIES) === 0) return undefined
   for (let i = 0; i < PROPERTIES_START.length; i++) {
@@ -182,7 +193,7 @@ function storedRecordOf(message: Uint8Array, key: Uint8Array | null, wallMs: num
   }
 }
 
-/** Malformed headers would make a consumer's library reject the whole batch. */
+/** Validates encoded headers, because malformed ones would make a consumer's library reject the whole batch. */
 function checked(headers: Buffer): Buffer<ArrayBuffer> {
   const from = new ByteReader(headers)
   const count = from.varint()
@@ -194,7 +205,7 @@ function checked(headers: Buffer): Buffer<ArrayBuffer> {
   return headers as Buffer<ArrayBuffer>
 }
 
-/** -1 says that the record has none. The bound keeps the differences within a batch exact. */
+/** Whether this is a valid timestamp; -1 means "none". The bound keeps the timestamp deltas within a batch exact. */
 export function isTimestamp(ms: number): boolean {
   return Number.isInteger(ms) && Math.abs(ms) < 2 ** 51
 }
@@ -208,7 +219,7 @@ function binaryAt(message: Uint8Array, at: number): Uint8Array | undefined {
   return first + length <= message.length ? message.subarray(first, first + length) : undefined
 }
 
-/** Bytes stay as they are, a string becomes UTF-8, and any other value becomes JSON. */
+/** Encodes a message's headers for a record. Bytes stay unchanged, a string becomes UTF-8, and any other value JSON. */
 function headersOf({ headers, contentType }: MessageProperties): Uint8Array {
   if (headers === undefined && contentType === undefined) return NO_HEADERS
   const all = { ...(contentType !== undefined && { 'content-type': contentType }), ...headers }

@@ -1,4 +1,4 @@
-/** Creates, widens, shortens and deletes topics. */
+/** CreateTopics, CreatePartitions, DeleteTopics and DeleteRecords. */
 import { MeshError } from '../../../../wire/errors.ts'
 import { limits } from '../../../../wire/limits.ts'
 import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
@@ -21,13 +21,13 @@ const translation: Translation = {
 
 const NAMED_TWICE: Failure = { errorCode: Code.invalidRequest, errorMessage: 'the request names the topic twice' }
 
-/** Rejects with MeshError: Conflict if the topic exists. */
+/** Creates a topic. Rejects with MeshError, whose code is Conflict if the topic exists. */
 export type CreateTopic = (
   name: string,
   options: { readonly partitions?: number; readonly configs: Configs; readonly validateOnly?: boolean },
 ) => Promise<void>
 
-/** Serves one request, for which it sends no more commands than a cluster can have topics. */
+/** Returns the function that creates topics for one request. It sends at most as many commands as topics can exist. */
 export function topicCreator({ raw, host }: RequestContext): CreateTopic {
   let commands = 0
   return async (name, { partitions = host.options.partitions ?? 1, configs, validateOnly = false }) => {
@@ -48,14 +48,20 @@ function declarationOf(stream: string, configs: Configs) {
   } as const
 }
 
-/** For a first use that would have created the topic, if another protocol had not come first. */
+/**
+ * Called when a Kafka client would have auto-created the topic, but another protocol created the stream first. Adds the
+ * binding that Kafka's creation would have added.
+ */
 export async function joinAtFirstUse({ host, may, raw }: RequestContext, name: string): Promise<void> {
   if (host.replica.streamOutline(name)?.lacksBinding !== true || !may('subscribe', name)) return
-  // A reader needs the metadata even without a quorum. The next request tries again.
+  // Ignore errors, because a consumer needs its metadata even without a quorum. The next request tries again.
   await raw.command({ ...declarationOf(name, {}), ifAbsent: true }).catch(() => {})
 }
 
-/** Gives a stream of another protocol what the creation of the topic would have given it. */
+/**
+ * Serves CreateTopics for a stream that another protocol created: applies the settings that Kafka's creation would
+ * have.
+ */
 async function joinTopic(
   { host, raw }: RequestContext,
   name: string,
@@ -65,7 +71,7 @@ async function joinTopic(
   if (stream?.protocol === undefined || stream.protocol === Protocol.kafka) return
   const partitions = partitionsOf(topic) ?? 1
   await raw.command({ ...declarationOf(name, checkedConfigs(topic.configs)), ifAbsent: true })
-  // More partitions would break the order of the keys that the stream has.
+  // Add partitions only to a stream that never had a message. Otherwise the order within each key would break.
   if (partitions <= stream.partitions || host.replica.streamBrief(name)?.appended !== 0) return
   await raw.command({ type: 'growStream', stream: name, partitions }).catch((error: unknown) => {
     if (!(error instanceof MeshError) || error.retryable) throw error
@@ -103,7 +109,10 @@ export const createTopics: Handler<'CreateTopics'> = async ({ topics, validateOn
   return { topics: results }
 }
 
-/** Any replication factor and any assignment is taken, since every node has every partition. */
+/**
+ * Returns the requested number of partitions, or undefined for the default. Any valid replication factor and replica
+ * assignment is accepted and ignored, because every node has every partition.
+ */
 function partitionsOf(topic: Request<'CreateTopics'>['topics'][number]): number | undefined {
   const { numPartitions, replicationFactor, assignments } = topic
   if (assignments.length > 0 && (numPartitions !== -1 || replicationFactor !== -1)) {
@@ -191,7 +200,7 @@ export const deleteRecords: Handler<'DeleteRecords'> = async ({ topics }, contex
   return { topics: await Promise.all(answers) }
 }
 
-/** A name that comes twice gets one error. */
+/** Runs `work` for each item. A name that occurs twice is not served, and gets a single error. */
 function forEachName<Item extends { readonly name: string }, Result>(
   items: readonly Item[],
   work: (item: Item) => Promise<Result>,

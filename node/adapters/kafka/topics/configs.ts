@@ -1,4 +1,4 @@
-/** Describes and changes the configs of topics. A broker has none that clients can read or change. */
+/** DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. Only topics have configs; brokers have none. */
 import { MeshError } from '../../../../wire/errors.ts'
 import { attempt, Code, KafkaError, type Translation } from '../errors.ts'
 import { withRepeats } from '../repeats.ts'
@@ -40,7 +40,7 @@ interface GivenConfig {
   readonly configOperation?: number
 }
 
-/** Throws KafkaError. */
+/** Validates and normalizes the configs of a request. Throws KafkaError. */
 export function checkedConfigs(given: readonly GivenConfig[]): Configs {
   return consistent(Object.fromEntries(given.map(({ name, value }) => [name, checkedConfig(name, value)])))
 }
@@ -62,7 +62,7 @@ export function describedConfigs(configs: Configs, withSynonyms = false) {
 }
 
 export const describeConfigs: Handler<'DescribeConfigs'> = async ({ resources, includeSynonyms }, context) => {
-  // A resource that comes several times is described once, with all its configs.
+  // A resource that is named several times is described once, with all its configs.
   const distinct = withRepeats(resources, keyOf).map(([each, isRepeated]) =>
     isRepeated ? { ...each, configurationKeys: null } : each,
   )
@@ -76,7 +76,7 @@ export const describeConfigs: Handler<'DescribeConfigs'> = async ({ resources, i
   return { results }
 }
 
-/** The configs that are not named get their defaults. */
+/** AlterConfigs replaces all configs: those that the request does not name are reset to their defaults. */
 export const alterConfigs: Handler<'AlterConfigs'> = async ({ resources, validateOnly }, context) => ({
   responses: await forEachAltered(context, resources, (each) =>
     alter(context, each, validateOnly, () => checkedConfigs(each.configs)),
@@ -144,7 +144,7 @@ async function alter(
       await context.raw.command(command)
       return {}
     } catch (error) {
-      // Another change has come first, and the replica has it by now.
+      // After a Conflict, retry: a concurrent change came first, and the replica has applied it by now.
       if (!(error instanceof MeshError) || error.code !== 'Conflict') throw error
     }
   }
@@ -154,7 +154,7 @@ function keyOf({ resourceType, resourceName }: Named): string {
   return `${resourceType} ${resourceName}`
 }
 
-/** A resource that comes twice is not changed, and each mention gets the error. */
+/** Runs `work` for each resource. A resource that is named twice is not changed, and each occurrence gets an error. */
 function forEachAltered<Item extends Named>(
   context: RequestContext,
   resources: readonly Item[],

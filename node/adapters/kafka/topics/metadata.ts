@@ -8,7 +8,7 @@ import type { Handler, RequestContext } from '../request-context.ts'
 import { type CreateTopic, joinAtFirstUse, topicCreator } from './administration.ts'
 import { permittedName, topicFinder, topicIdOf, visibleTopics } from './names.ts'
 
-/** The operations of Kafka's ACLs, by their bits. */
+/** The operations of Kafka's ACLs, with their bit positions in `authorizedOperations`. */
 export const Operation = {
   read: 3,
   write: 4,
@@ -29,7 +29,7 @@ export const metadata: Handler<'Metadata'> = async (request, context) => {
   const isAll = request.topics === null || (version === 0 && request.topics.length === 0)
   const mayCreate = request.allowAutoTopicCreation && host.options.autoCreateTopics !== false
   const requested = isAll ? [] : [...new Map(request.topics!.map((each) => [each.name || each.topicId, each])).values()]
-  // A replica that is behind could hide a topic that the client has just created, or name one that it has deleted.
+  // A replica that lags could omit a topic that the client has just created, or list one that it has deleted.
   if (isAll) await context.catchUp().catch(() => {})
   const [findById, create] = [topicFinder(context), mayCreate ? topicCreator(context) : undefined]
   const found = isAll
@@ -114,7 +114,7 @@ async function streamNamed(
   if (create !== undefined && replica.streamOutline(name) === undefined) {
     await create(name, { configs: {} }).catch((error: unknown) => {
       if (error instanceof MeshError && error.code === 'Conflict') return
-      // The response has no field for the reason.
+      // Log the reason, because the response has no field for it.
       context.warn('cannot create a topic at its first use', { topic, error: (error as Error).message })
       throw error
     })
@@ -129,7 +129,9 @@ function clusterOf({ host }: RequestContext, brokers: readonly Broker[]) {
   return { clusterId: host.cluster.id, controllerId: brokerFor(brokers, '')?.nodeId }
 }
 
-/** Every node has every partition. A node that is down stays a replica, so that monitoring sees it missing. */
+/**
+ * Every node is a replica of every partition. A node that is down stays a replica, so monitoring sees it out of sync.
+ */
 function partitionsOf(
   { name, partitions }: StreamOutline,
   brokers: readonly Broker[],
@@ -137,7 +139,8 @@ function partitionsOf(
 ) {
   const all = replicas.map(({ nodeId }) => nodeId)
   const inSync = replicas.flatMap(({ nodeId, isLive }) => (isLive ? nodeId : []))
-  // Clients avoid offline replicas, and a broker behind a load balancer outlives the node whose number it has.
+  // Clients avoid offline replicas. So a node that is down is not listed as offline while other nodes behind the same
+  // load balancer still serve its broker id.
   const offlineReplicas = all.filter((id) => !inSync.includes(id) && !brokers.some(({ nodeId }) => nodeId === id))
   return Array.from({ length: partitions }, (_, partitionIndex) => {
     const leaderId = brokerFor(brokers, `${name} ${partitionIndex}`)?.nodeId

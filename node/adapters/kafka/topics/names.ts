@@ -1,4 +1,6 @@
-/** A topic is the stream of the same name. Its id follows from that of the stream. */
+/**
+ * Maps Kafka topics to streams. A topic is the stream with the same name, and its id is derived from the stream's id.
+ */
 import { createHash } from 'node:crypto'
 import { decodeName, encodeName } from '../../../../wire/model/name-escape.ts'
 import { streamNameProblem } from '../../../../wire/model/names.ts'
@@ -9,13 +11,13 @@ import type { RequestContext } from '../request-context.ts'
 
 const TOPIC = /^(?!\.\.?$)[\w.-]{1,249}$/
 
-/** Undefined if Kafka has no such names. */
+/** Returns the name of the topic's stream, or undefined if the topic name is invalid. */
 export function streamNameOf(topic: string): string | undefined {
   const name = TOPIC.test(topic) ? encodeName(topic) : undefined
   return name !== undefined && streamNameProblem(name) === undefined ? name : undefined
 }
 
-/** Undefined for a stream that Kafka's clients cannot name. */
+/** Returns the name of the stream's topic, or undefined if the stream's name is not a valid topic name. */
 export function topicOf(stream: string): string | undefined {
   const topic = decodeName(stream)
   return streamNameOf(topic) === stream ? topic : undefined
@@ -46,7 +48,10 @@ export function knownStream(context: RequestContext, topic: string, partition = 
   return stream !== undefined && partition >= 0 && partition < stream.partitions ? stream : undefined
 }
 
-/** Rejects with KafkaError if the cluster has no such partition, or with MeshError if that cannot be known. */
+/**
+ * Returns the topic's stream, and catches up with the leader before it reports a missing one. Rejects with KafkaError
+ * if there is no such partition, or with MeshError if the node cannot find out.
+ */
 export async function findStream(context: RequestContext, topic: string, partition = 0): Promise<StreamOutline> {
   if (knownStream(context, topic, partition) === undefined) await context.catchUp()
   const stream = knownStream(context, topic, partition)
@@ -64,7 +69,9 @@ export function visibleTopics({ host, may }: RequestContext): (readonly [topic: 
   return topics.sort(([a], [b]) => (a < b ? -1 : 1))
 }
 
-/** Returns a function that finds the topics which the user may use by their ids. Its first call makes the index. */
+/**
+ * Returns a function that finds a topic by its id, among those that the user may use. Its first call builds the index.
+ */
 export function topicFinder(context: RequestContext): (id: string) => Promise<readonly [string, StreamOutline]> {
   let byId: Map<string, readonly [string, StreamOutline]> | undefined
   return async (id) => {

@@ -1,6 +1,7 @@
 /**
- * The configs of topics. A stream stores those that were set as JSON. Its retention and its compaction are its own, since
- * other clients may change them. Configs without a meaning here are kept and returned.
+ * The configs of topics. A stream stores the explicitly set configs as JSON. Retention and compaction are read from the
+ * stream's own settings instead, because clients of other protocols may change them. Configs that have no effect in
+ * meshmq are stored and returned.
  */
 import { Protocol, type ProtocolDefaults, STREAM_DEFAULTS } from '../../../../wire/model/protocol-defaults.ts'
 import type { RetentionLimits, StreamOutline } from '../../../../wire/model/stream.ts'
@@ -11,9 +12,9 @@ export const ConfigType = { boolean: 1, string: 2, int: 3, long: 5, double: 6, l
 interface Setting {
   readonly type: keyof typeof ConfigType
   readonly initial: string
-  /** The least number, or the words that are allowed, or their pattern. */
+  /** The minimum of a number, the list of allowed words, or a pattern for the value. */
   readonly allowed?: number | readonly string[] | RegExp
-  /** The greatest number, if it is less than that of the type. */
+  /** The maximum of a number, if it is lower than the maximum of its type. */
   readonly most?: number
 }
 
@@ -78,7 +79,7 @@ export function listOf(value: string): string[] {
   return value.split(',').flatMap((word) => word.trim() || [])
 }
 
-/** Returns the value as it is stored. Throws KafkaError. */
+/** Validates one config, and returns its normalized value. Throws KafkaError. */
 export function checkedConfig(name: string, given: string | null): string {
   const problem = (text: string) => new KafkaError(Code.invalidConfig, text)
   if (!Object.hasOwn(settings, name)) throw problem(`there is no topic config '${name.slice(0, 100)}'`)
@@ -111,7 +112,7 @@ export function consistent(configs: Configs): Configs {
   throw new KafkaError(Code.invalidConfig, `the topic config '${least}' must not exceed '${most}'`)
 }
 
-/** What a stream needs for these configs. */
+/** Returns the stream settings that implement these configs. */
 export function streamSettingsOf(configs: Configs): { retention: RetentionLimits; compacted: boolean; config: string } {
   const policy = listOf(configOf(configs, 'cleanup.policy'))
   const limitOf = (name: string) => {
@@ -124,7 +125,9 @@ export function streamSettingsOf(configs: Configs): { retention: RetentionLimits
   return { retention, compacted: policy.includes('compact'), config }
 }
 
-/** The settings of the stream that these configs leave to Kafka's defaults. */
+/**
+ * Returns the stream settings for which these configs only have Kafka's defaults, which another protocol may override.
+ */
 export function defaultsOf(configs: Configs): ProtocolDefaults {
   const protocol = Protocol.kafka
   if (configOf(configs, 'cleanup.policy') !== 'delete' || 'retention.ms' in configs)
@@ -132,7 +135,7 @@ export function defaultsOf(configs: Configs): ProtocolDefaults {
   return { protocol, names: 'retention.bytes' in configs ? ['ageMs', 'binding'] : STREAM_DEFAULTS }
 }
 
-/** The configs that were set, and those that say how the stream differs from them. */
+/** Returns a topic's configs: those that were set, corrected to match the stream's actual retention and compaction. */
 export function configsOf(stream: StreamOutline): Configs {
   const configs = { ...storedConfigs(stream.config) }
   const isCompacted = stream.isCompacted || stream.isStore
@@ -148,7 +151,7 @@ export function configsOf(stream: StreamOutline): Configs {
   return configs
 }
 
-/** Any client may have stored the text, so what is not a valid config is left out. */
+/** Parses a stream's stored configs. Any client may have stored the string, so an invalid one counts as no configs. */
 export function storedConfigs(text: string): Configs {
   if (text === '') return {}
   try {
