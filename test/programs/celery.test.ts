@@ -123,13 +123,12 @@ it('the backend rpc:// refuses chords', async () => {
   await expect(application.run(CHORDS)).rejects.toThrow('result backend does not support chords')
 })
 
-it('a result just below 1 MiB arrives, and the worker logs an error for a larger one', async () => {
+it('a result just below 1 MiB arrives, and the caller gets an error for a larger one', async () => {
   const program = `
 from tasks import text
 print(len(text.delay(1_048_000).get(timeout=30)))
-text.delay(1024 * 1024)`
-  expect(await onMeshmq.run(program)).toEqual(['1048000'])
-  await eventually(() => log().includes('a message of Pub/Sub may have'))
+print(text.delay(1024 * 1024).get(timeout=30, propagate=False))`
+  expect(await onMeshmq.run(program)).toEqual(['1048000', expect.stringContaining('a message of Pub/Sub may have')])
 })
 
 it('the Redis port as the broker fails with an error that recommends AMQP', async () => {

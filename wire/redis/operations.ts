@@ -11,6 +11,11 @@ import { storeDestination } from '../model/stream.ts'
 
 export const VALUE_STORE = 'meshmq.keys'
 
+/** For this long after a Redis client has used a stream, the cluster refuses changes that would lock the client out. */
+export const REDIS_CLIENT_ACTIVE_MS = 300_000
+/** The streams for which one session can register as a reader. */
+export const READERS_PER_SESSION_MAX = 256
+
 /** `other`: a queue or a stream that the keyspace cannot use, such as one with several partitions. */
 export const keyKinds = ['none', 'value', 'list', 'stream', 'other'] as const
 export type KeyKind = (typeof keyKinds)[number]

@@ -93,8 +93,8 @@ export interface Plan {
     operation: Operation<Type> & { readonly type: Type },
     messages?: readonly Uint8Array[],
   ): () => Result<Type>
-  /** Call it if the command appends to the stream or reads its entries without a group (stream-registrations.ts). */
-  useStream(name: string): void
+  /** Call it if the command reads the stream's entries without a group (stream-registrations.ts). */
+  registerReader(name: string): void
   /** What the key has when the command runs. */
   current(name: string): Promise<Current>
   /**

@@ -5,6 +5,8 @@ import type { Entry, EntryRange, KeyDescription, LogRange, Need, PipelineResult 
 /** Reads from the node's replica, which may lag. It checks no permission. */
 interface KeyspaceReplica {
   describe(name: string): KeyDescription
+  /** Describes the queue or stream of this name if Redis cannot use it. Returns undefined for any other key. */
+  whyUnusable(name: string): string | undefined
   /** What the transaction would have to be told, if it were applied now. */
   needsOf(transaction: RedisTransaction): Need[]
   /** How many messages a pop could take. */

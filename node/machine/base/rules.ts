@@ -127,6 +127,8 @@ const firstVersions = {
   expiresAllKeys: 6,
   /** A strict transaction is not applied if a queue or a stream would make one of its writes fail. */
   hasStrictTransactions: 6,
+  /** The elements that a Redis transaction removes from a list make room for those that it adds. */
+  countsNetListGrowth: 6,
   /** A pop that waits for a message is part of the state, and counts as use of its lists. */
   recordsBlockedPops: 6,
   /** A list that a push has created stays after a publish to it or a passive declaration, and a redrive of its dead letters creates it again. */

@@ -40,7 +40,7 @@ export function* captureKeyspace(state: State, steps: CaptureSteps): Capturing<R
 }
 
 function* keyStateRows({ queues, streams }: State, steps: CaptureSteps): Capturing<Rows> {
-  const rows = new TableRows(Section.keyStates, 6, 0, 1)
+  const rows = new TableRows(Section.keyStates, 9, 0, 1)
   const objects: (Queue | Stream)[] = []
   yield* steps.each([...queues.values(), ...streams.values()], (object) => {
     if (object.asKey !== undefined) objects.push(object)
@@ -48,9 +48,12 @@ function* keyStateRows({ queues, streams }: State, steps: CaptureSteps): Capturi
   // The default dead-letter queue has another position in the table after a restore.
   objects.sort((a, b) => a.id - b.id)
   yield* steps.each(objects, ({ name, asKey }) => {
-    const { sharesName, expiry, expiresInUse, poppedAt, wasPopAMove, frontPushes } = asKey!
+    const { sharesName, expiry, expiresInUse, poppedAt, wasPopAMove, frontPushes, activeUntilMs, forgottenAtTrim } =
+      asKey!
     const end = poppedAt === undefined ? 0 : 1 + listEnds.indexOf(poppedAt)
-    rows.add([name], [Number(sharesName), expiry.atMs, Number(expiresInUse), end, Number(wasPopAMove), frontPushes])
+    const ofList = [end, Number(wasPopAMove), frontPushes]
+    const ofStream = [activeUntilMs, forgottenAtTrim.count, forgottenAtTrim.end]
+    rows.add([name], [Number(sharesName), expiry.atMs, Number(expiresInUse), ...ofList, ...ofStream])
   })
   return rows
 }
@@ -127,6 +130,8 @@ export const keyspaceSections: Partial<Record<number, (state: State, from: Chunk
     key.poppedAt = listEnds[from.integer() - 1]
     key.wasPopAMove = from.flag()
     key.frontPushes = from.integer()
+    key.activeUntilMs = from.number()
+    key.forgottenAtTrim = { count: from.integer(), end: from.integer() }
   },
   [Section.blockedPops](state, from) {
     const name = from.text()

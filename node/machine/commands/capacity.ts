@@ -50,6 +50,12 @@ export class Capacity {
     return this.take({ queues: [], cost: 0 }, 0, false)
   }
 
+  /** Makes room for as many ready messages as the transaction removes. Call it before any `take`, and once for each queue. */
+  free(queue: Queue, messages: number, bytes: number): void {
+    this.#add(queue, -messages)
+    this.#ahead.set(queue, { messages: -messages, bytes: -bytes })
+  }
+
   #add(queue: Queue, copies: number): void {
     this.#copies.set(queue, (this.#copies.get(queue) ?? 0) + copies)
     this.#allCopies += copies

@@ -1,5 +1,5 @@
 /** Read-only access to the keyspace, for the node that serves its clients. Do not keep it beyond the next entry. */
-import type { RedisTransaction } from '../../../wire/redis/operations.ts'
+import { type RedisTransaction, VALUE_STORE } from '../../../wire/redis/operations.ts'
 import type { KeyDescription, Need, PipelineResult } from '../../../wire/redis/results.ts'
 import type { StreamSegment } from '../base/segment.ts'
 import { ROWS_PER_SLICE } from '../queries/queued-messages.ts'
@@ -35,6 +35,20 @@ export class KeyspaceView {
 
   describe(name: string): KeyDescription {
     return describe({ state: this.#state, nowMs: this.#state.timeMs }, name)
+  }
+
+  /** Describes the queue or stream of this name if Redis cannot use it. Returns undefined for any other key. */
+  whyUnusable(name: string): string | undefined {
+    if (kindOf(this.#state, name) !== 'other') return undefined
+    const stream = this.#state.streams.get(name)
+    if (stream === undefined) {
+      if (name === VALUE_STORE) return 'a store'
+      return this.#state.queues.get(name)!.group === undefined ? 'an exclusive queue' : "the queue of a stream's group"
+    }
+    if (stream.isCompacted) return 'a compacted stream'
+    return stream.latest === undefined
+      ? `a stream with ${stream.partitions.length} partitions`
+      : "a store or a stream with the retention 'latest'"
   }
 
   needsOf(transaction: RedisTransaction): Need[] {

@@ -95,6 +95,17 @@ it('A message of the size that the error names reaches another node', async () =
   expect((await message).length).toBe(1_048_568)
 })
 
+it('A message that is too large discards its whole transaction', async () => {
+  const [key, redis] = [newKey(), redisAt(mesh())]
+  const transaction = redis
+    .multi()
+    .setex(key, 60, 'v')
+    .publish(key, 'small')
+    .publish(key, Buffer.alloc(1024 * 1024))
+  expect(await errorOf(transaction.exec())).toMatch(/^EXECABORT .* a message of Pub\/Sub may have 1048568 bytes/)
+  expect(await redis.get(key)).toBeNull()
+})
+
 it('Channels are the topics of broadcasts', async () => {
   const [topic, redis, client, got] = [
     newKey(),

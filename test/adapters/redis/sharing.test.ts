@@ -3,15 +3,13 @@ import amqp from 'amqplib'
 import type { Redis } from 'ioredis'
 import { describe, expect, it } from 'vitest'
 import { RawClient } from '../../../client/raw/index.ts'
-import {
-  REGISTRATION_IDLE_MS,
-  StreamRegistrations,
-} from '../../../node/adapters/redis/execution/stream-registrations.ts'
+import { StreamRegistrations } from '../../../node/adapters/redis/execution/stream-registrations.ts'
+import { REDIS_CLIENT_ACTIVE_MS } from '../../../wire/redis/operations.ts'
 import { ManualClock } from '../../client/support/manual-clock.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { eventually } from '../../support/eventually.ts'
 import { connected, KAFKA, kafkaJsOf } from '../kafka/cluster.ts'
-import { errorOf, newKey, redisAt, untilBlocked, useCluster } from './cluster.ts'
+import { errorOf, newKey, redisAt, repliesOf, untilBlocked, useCluster } from './cluster.ts'
 
 const mesh = useCluster(1, { ...KAFKA, amqp: { listen: '127.0.0.1:0' } })
 const sdk = async () => closeAfterTest(await mesh().client('n1'))
@@ -27,8 +25,7 @@ describe('A Redis client without a group', () => {
   }
 
   it.for<[string, (redis: Redis, key: string) => Promise<unknown>]>([
-    ['XADD', (redis, key) => redis.xadd(key, '*', 'f', 'v')],
-    ['XADD in MULTI', (redis, key) => redis.multi().xadd(key, '*', 'f', 'v').exec()],
+    ['XREAD in MULTI', (redis, key) => redis.multi().xread('STREAMS', key, '0').exec()],
     ['XREAD', (redis, key) => redis.xread('STREAMS', newKey(), key, '0', '0')],
     ['XRANGE', (redis, key) => redis.xrange(key, '-', '+')],
   ])('prevents a second partition from its %s until it disconnects', async ([, use]) => {
@@ -51,32 +48,60 @@ describe('A Redis client without a group', () => {
     expect(await read).toEqual([[key, [[id, ['f', 'v']]]]])
   })
 
-  it('is known for a stream that was deleted and created again', async () => {
+  it('prevents a second partition by an XADD, also after it has disconnected', async () => {
     const [{ key, grow }, redis] = [await newStream(), redisAt(mesh())]
     await redis.xadd(key, '*', 'f', 'v')
-    await redis.del(key)
-    await redis.xadd(key, '*', 'f', 'v')
+    await redis.quit()
+    expect(await grow()).toContain('would lock out the Redis clients that have sent XADD in the last 5 minutes')
+  })
+
+  it('is known for a stream that was deleted and created again, however often', async () => {
+    const [{ key, grow }, redis] = [await newStream(), redisAt(mesh())]
+    for (let i = 0; i < 260; i++) {
+      await redis.multi().del(key).xgroup('CREATE', key, 'g', '$', 'MKSTREAM').xgroup('DESTROY', key, 'g').exec()
+      await redis.xrange(key, '-', '+')
+    }
     expect(await grow()).toMatch(/would lock out the Redis client '127.0.0.1:\d+'$/)
+  })
+
+  it('registers at its next read if the cluster has refused the registration', async () => {
+    const [{ key, grow }, raw] = [await newStream(), RawClient.of(await sdk())]
+    const registrations = new StreamRegistrations(raw, new ManualClock(), 'billing', () => 1)
+    await registrations.use([newKey()])
+    await registrations.use([key])
+    expect(await grow()).toContain('lock out')
+  })
+
+  it.for<[string, (redis: Redis, key: string) => Promise<unknown>]>([
+    ['XREAD', (redis, key) => redis.xread('BLOCK', 0, 'STREAMS', key, '$')],
+    ['BLPOP', (redis, key) => redis.blpop(key, 0)],
+  ])('gets an error if its %s waits for a name that becomes a stream with two partitions', async ([, block]) => {
+    const [key, other] = [newKey(), redisAt(mesh())]
+    const blocked = errorOf(block(redisAt(mesh()), key))
+    await untilBlocked(other, 1)
+    await (await sdk()).stream(key).declare({ retention: 'forever', partitions: 2 })
+    const cause = new RegExp(`^WRONGTYPE .*: '${key}' is a stream with 2 partitions`)
+    for (const error of [blocked, errorOf(other.xlen(key)), errorOf(other.xadd(key, '*', 'f', 'v'))]) {
+      expect(await error).toMatch(cause)
+    }
   })
 
   it('prevents nothing once it has been idle for minutes, and a blocked read is not idle', async () => {
     const [used, awaited, idle] = [await newStream(), await newStream(), await newStream()]
     const [raw, clock] = [RawClient.of(await sdk()), new ManualClock()]
-    const registrations = new StreamRegistrations(raw, clock, 'billing')
-    for (const [i, { key }] of [used, awaited, idle].entries()) await registrations.use(key, 1 + i)
+    const keys = [used.key, awaited.key, idle.key]
+    const registrations = new StreamRegistrations(raw, clock, 'billing', (key) => 1 + keys.indexOf(key))
+    await registrations.use(keys)
     let wake = () => {}
-    const blocked = registrations.whileBlocked([2], new Promise<void>((resolve) => (wake = resolve)))
-    await clock.advance(REGISTRATION_IDLE_MS - 1)
-    expect([registrations.use(used.key, 1), await idle.grow()]).toEqual([
-      undefined,
-      expect.stringContaining('lock out'),
-    ])
-    await clock.advance(REGISTRATION_IDLE_MS / 2)
+    const blocked = registrations.whileBlocked([awaited.key], new Promise<void>((resolve) => (wake = resolve)))
+    await clock.advance(REDIS_CLIENT_ACTIVE_MS - 1)
+    expect([registrations.use([used.key]), await idle.grow()]).toEqual([undefined, expect.stringContaining('lock out')])
+    await clock.advance(REDIS_CLIENT_ACTIVE_MS / 2)
     await eventually(async () => (await idle.grow()).startsWith('no error'))
     for (const { grow } of [used, awaited]) expect(await grow()).toContain('lock out')
     wake()
     await blocked
-    await clock.advance(2 * REGISTRATION_IDLE_MS)
+    await clock.advance(2 * REDIS_CLIENT_ACTIVE_MS)
     for (const { grow } of [used, awaited]) await eventually(async () => (await grow()).startsWith('no error'))
     expect(clock.timers).toBe(0)
   })
@@ -86,6 +111,16 @@ describe('A Redis client without a group', () => {
     await redis.pipeline().xlen(key).xinfo('STREAM', key).type(key).exec()
     expect(await grow()).toMatch(/^no error/)
   })
+})
+
+it('A worker can give a job back to a full list', async () => {
+  const [redis, key] = [redisAt(mesh()), newKey()]
+  await (await sdk()).queue(key).declare({ maxLength: 3, overflow: 'reject' })
+  await redis.rpush(key, 'a', 'b', 'c')
+  expect(repliesOf(await redis.multi().lrem(key, 1, 'c').lpush(key, 'c').exec())).toEqual([1, 3])
+  expect(repliesOf(await redis.multi().lpop(key).rpush(key, 'c').exec())).toEqual(['c', 3])
+  expect(await errorOf(redis.multi().lrem(key, 1, 'c').rpush(key, 'c', 'd').exec())).toContain('OOM')
+  expect(await redis.lrange(key, 0, -1)).toEqual(['a', 'b', 'c'])
 })
 
 it.for(['checkQueue', 'assertQueue'] as const)('A list stays for a busy worker after an AMQP %s', async (method) => {

@@ -5,7 +5,6 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { SegmentReader } from '../../../node/streams/segment-reader.ts'
 import { limits } from '../../../wire/limits.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
-import { eventually } from '../../support/eventually.ts'
 import { connected, KAFKA, kafkaJsOf } from '../kafka/cluster.ts'
 import { errorOf, newKey, redisAt, untilBlocked, useCluster } from './cluster.ts'
 
@@ -168,15 +167,6 @@ it('A stream is one for Redis, Kafka and the SDK, and its entries reach a bound 
   expect(await client.admin.consumerGroups({ stream: key })).toContainEqual(
     expect.objectContaining({ group: 'billing', lag: 3 }),
   )
-  await redis.xgroup('DESTROY', key, 'billing')
-  redis.disconnect()
-  await eventually(() =>
-    client
-      .stream(key)
-      .declare({ retention: 'forever', partitions: 2 })
-      .then(() => true),
-  )
-  expect(await errorOf(redisAt(mesh()).xlen(key))).toMatch(/^WRONGTYPE/)
 })
 
 describe('At the limits', () => {

@@ -56,3 +56,23 @@ it.for([
   run({ type: 'trim', name, length: 0 })
   expect(world.machine.queueStats('s.g')!.group!.missed).toBe(missed)
 })
+
+it('A trim among forgotten markers keeps at least its length, and the surplus does not grow', () => {
+  const { world, send, transactional, run } = stream(new World())
+  for (let i = 0; i < 20; i++) send(1000)
+  const producer = transactional()
+  for (let round = 0; round < 3; round++) {
+    for (let i = 0; i < 4500; i++) {
+      producer.send(1)
+      producer.end(true)
+    }
+    run({ type: 'trim', name, length: 4400 })
+    const { first, next } = world.machine.stream(name)!.partitions[0]!
+    // Each record of a transaction is followed by its marker.
+    const kept = Math.max(0, 20_000 - first) + Math.floor((next - Math.max(20_000, first)) / 2)
+    expect(kept).toBeGreaterThanOrEqual(4400)
+    expect(kept).toBeLessThan(2 * 4400)
+  }
+  const checkpoint = bytesOf(world.machine.checkpoint())
+  expect(bytesOf(restart(checkpoint).machine.checkpoint())).toEqual(checkpoint)
+})

@@ -82,6 +82,42 @@ it.for<[string, Operation[]]>([
   }
 })
 
+const pop = (name: string, fields = {}): Operation => ({ type: 'pop', name, end: 'right', max: 1, ...fields })
+const failing: Operation = { type: 'deleteGroup', name: 'none', group: 'g' }
+
+it.for<[string, Operation[], boolean]>([
+  ['a pop and a push', [pop('full'), push('full')], true],
+  ['a push and a pop', [push('full'), pop('full')], true],
+  ['a move away and a push', [move('full', 'other'), push('full')], true],
+  ['a deletion and two pushes', [{ type: 'delete', name: 'full' }, push('full'), push('full')], true],
+  ['a pop and two pushes', [pop('full'), push('full'), push('full')], false],
+  ['a pop of more than it has, and three pushes', [pop('full', { max: 9 }), ...Array(3).fill(push('full'))], false],
+  ['a rotation and a push', [move('full', 'full'), push('full')], false],
+  ['a skipped pop and a push', [failing, pop('full', { isChained: true }), push('full')], false],
+  ['a move to a stream and a push', [move('full', 'stream'), push('full')], false],
+])('A full list counts the net change of %s', ([, operations, isApplied]) => {
+  for (const settings of [{ maxLength: 2 }, { maxBytes: 4 }]) {
+    const { world, client, set } = scene()
+    set('full', { ...settings, overflow: 'reject' })
+    world.apply(frameOf(client, [push('full'), push('full'), append('stream')]))
+    const { stop } = pipelineResultOf(world.apply(frameOf(client, operations)))!
+    expect(stop).toEqual(isApplied ? undefined : expect.objectContaining({ code: 'QueueFull' }))
+    expect(world.machine.keyspace.describe('full').length).toBe(2)
+  }
+})
+
+it('An XADD prevents a second partition for five minutes', () => {
+  const { world, client } = scene()
+  const grow = () => codeOf(client.control({ type: 'declareStream', stream: 's', retention: {}, partitions: 2 }))
+  world.apply(frameOf(client, [append('s')]))
+  world.advance(200_000)
+  world.apply(frameOf(client, [append('s')]))
+  world.advance(290_000)
+  expect(grow()).toBe('Precondition')
+  world.advance(10_000)
+  expect(grow()).toBe('ok')
+})
+
 it('A group that moves back within a transaction does not pass the limit of pending entries', () => {
   const { world, client } = scene(new World())
   const max = limits.returnedMessagesMax

@@ -82,7 +82,7 @@ function range(isReversed: boolean): PlannedCommand {
         count = Math.max(0, integer(args[i + 1]))
       }
       const name = plan.name(args[1])
-      plan.useStream(name)
+      plan.registerReader(name)
       const read = planRange(plan, name, { from, to, count, isReversed })
       return async () => {
         const { entries, version } = await read()
@@ -150,7 +150,7 @@ function read(plan: Plan, args: Args): Answer {
       return { from: 0n, to: ID_MAX, count: Number(mark === '+'), isReversed: true, findsEnd: true }
     return { from: entryId(id) + 1n, to: ID_MAX, count, mayEndEarly: true }
   })
-  for (const name of names) plan.useStream(name)
+  for (const name of names) plan.registerReader(name)
   const readers = ranges.map((each, i) => planRange(plan, names[i]!, each, names.length))
   return async () => {
     const [rows, size] = [[] as Reply[], new ReplySize()]

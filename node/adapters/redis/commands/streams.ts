@@ -55,7 +55,6 @@ function add(plan: Plan, args: Args): Answer {
   const given = end < args.length ? readId(args[end]!) : {}
   if (!hasFields(args)) throw wrongArity('xadd')
   const name = plan.name(args[1])
-  plan.useStream(name)
   const isAlike = (other: Args) =>
     hasFields(other) && args.every((arg, i) => i === 0 || i > end || isSame(arg, other[i]!))
   const isJoined = given.id === undefined && trim?.max === undefined

@@ -7,13 +7,13 @@ import type { RawClient } from '../../../../client/raw/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
 import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
-import type { Condition, RedisTransaction } from '../../../../wire/redis/operations.ts'
+import { type Condition, namesOf, type Operation, type RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { Need, PipelineResult, Stop } from '../../../../wire/redis/results.ts'
 import { backgroundClock, systemClock } from '../../../base/clock.ts'
 import { Aggregate, ErrorReply, NO_ARRAY, type Reply } from '../codec/replies.ts'
 import type { Connection, Request } from '../command.ts'
-import { errorOf } from '../errors.ts'
-import { Planner, type Step } from './planner.ts'
+import { errorOf, wrongType } from '../errors.ts'
+import { type PlannedAnswer, Planner, type Step } from './planner.ts'
 import { Reads, ReplyTooLarge } from './reads.ts'
 import { StreamRegistrations } from './stream-registrations.ts'
 import { Blocked } from './waiters.ts'
@@ -141,8 +141,9 @@ export class Executor {
           }
         })
         const { applied, stopped, stop } = outcome
-        const registering = this.#register(raw, applied)
-        if (registering.length > 0) await Promise.all(registering)
+        const streams = applied.flatMap((step) => step.streams)
+        // The replies wait for new registrations, so that a client that has its reply is protected.
+        if (streams.length > 0) await this.#registrationsOf(raw).use(streams)
         if (applied.length > 0 || stop instanceof ErrorReply) return outcome
         if (stop !== undefined && stop.unmet < (watched?.length ?? 0)) return outcome
         if (stopped === undefined && watched === undefined) requests = requests.slice(0, 1)
@@ -153,19 +154,6 @@ export class Executor {
     } finally {
       release()
     }
-  }
-
-  /** Returns the new registrations. The replies wait for them, so that a client with a reply is never locked out. */
-  #register(raw: RawClient, applied: readonly Step[]): Promise<unknown>[] {
-    const registering: Promise<unknown>[] = []
-    for (const { streams } of applied) {
-      for (const name of streams) {
-        const id = this.#streamId(name)
-        const added = id === undefined ? undefined : this.#registrationsOf(raw).use(name, id)
-        if (added !== undefined) registering.push(added)
-      }
-    }
-    return registering
   }
 
   /** Undefined unless it is a stream that Redis can use, in a cluster that has registrations. */
@@ -181,7 +169,7 @@ export class Executor {
     this.#registrations?.close()
     const { name, peer } = this.#connection
     const client = name?.length ? `${name.toString().slice(0, CLIENT_NAME_MAX)} at ${peer}` : peer
-    this.#registrations = new StreamRegistrations(raw, backgroundClock, client)
+    this.#registrations = new StreamRegistrations(raw, backgroundClock, client, (stream) => this.#streamId(stream))
     return this.#registrations
   }
 
@@ -250,24 +238,30 @@ export class Executor {
     return result
   }
 
-  async #replyOf({ answer, count, writes }: Step['answers'][number]): Promise<Reply | Blocked> {
+  async #replyOf({ answer, count, writes, operations }: PlannedAnswer): Promise<Reply | Blocked> {
     try {
-      return await answer()
+      const reply = await answer()
+      return reply === wrongType ? this.#wrongTypeOf(operations) : reply
     } catch (thrown) {
       if (thrown instanceof MeshError && (writes || thrown.outcome !== 'not-applied')) {
         throw new UnknownOutcome(thrown.message)
       }
       if (thrown instanceof ReplyTooLarge && writes) throw new UnknownOutcome(thrown.text)
-      const reply = thrown instanceof MeshError ? errorOf(thrown) : thrown
+      const known = thrown === wrongType ? this.#wrongTypeOf(operations) : thrown
+      const reply = known instanceof MeshError ? errorOf(known) : known
       if (!(reply instanceof ErrorReply)) throw thrown
       return new Aggregate('sequence', new Array<Reply>(count).fill(reply))
     }
   }
 
-  #keepRegistered({ names }: Blocked, waiting: Promise<void>): Promise<void> {
-    if (this.#registrations === undefined) return waiting
-    const ids = names.flatMap((name) => this.#streamId(name) ?? [])
-    return this.#registrations.whileBlocked(ids, waiting)
+  /** Adds the cause to the error if one of the keys is a queue or stream that Redis cannot use at all. */
+  #wrongTypeOf(operations: readonly Operation[]): ErrorReply {
+    const { view } = this.#connection.services.host.keyspace
+    for (const name of operations.flatMap(namesOf)) {
+      const cause = view.whyUnusable(name)
+      if (cause !== undefined) return new ErrorReply(`${wrongType.text}: '${name}' is ${cause}, which Redis cannot use`)
+    }
+    return wrongType
   }
 
   /** Runs a blocked command again whenever it may succeed, until it does or its time is over. */
@@ -288,7 +282,10 @@ export class Executor {
       this.#output.onBlocked()
       for (let blocked = first; ; ) {
         this.#unpin(raw)
-        if (!isOver && !signal.aborted) await this.#keepRegistered(blocked, waiter.next(blocked))
+        if (!isOver && !signal.aborted) {
+          const woken = waiter.next(blocked)
+          await (this.#registrations?.whileBlocked(blocked.names, woken) ?? woken)
+        }
         signal.throwIfAborted()
         if (isOver) return NO_ARRAY
         const again = { ...request, args: blocked.args, waitedMs: systemClock.now() - startMs }

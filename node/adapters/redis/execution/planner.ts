@@ -36,13 +36,22 @@ class Dependency {
   }
 }
 
+export interface PlannedAnswer {
+  readonly answer: Answer
+  /** The number of requests that the answer replies to. */
+  readonly count: number
+  /** The operations that these requests have added. */
+  readonly operations: readonly Operation[]
+  /** If the requests have writes, an error must not claim that they were not applied. */
+  readonly writes: boolean
+}
+
 /** The commands of one transaction. */
 export class Step {
   readonly operations: Operation[] = []
   readonly conditions: Condition[] = []
   readonly messages: { readonly destination: string; readonly message: Uint8Array; readonly key?: string }[] = []
-  /** `count`: the requests that the answer is for. `writes`: it must not say that they were not applied. */
-  readonly answers: { readonly answer: Answer; readonly count: number; readonly writes: boolean }[] = []
+  readonly answers: PlannedAnswer[] = []
   /** The streams with which the connection registers when the step has been applied. */
   readonly streams: string[] = []
   transaction: RedisTransaction = { operations: this.operations, conditions: this.conditions }
@@ -129,8 +138,8 @@ export class Planner implements Plan {
     const before = operations.length
     this.#bytes += bytes
     const done = (answer: Answer) => {
-      const writes = operations.slice(before).some((each) => !isRead(each))
-      answers.push({ answer, count: this.#next - first, writes })
+      const added = operations.slice(before)
+      answers.push({ answer, count: this.#next - first, operations: added, writes: !added.every(isRead) })
     }
     // A command checks its arguments before it adds operations. Its conditions stay, since the error may depend on them.
     const failed = (thrown: unknown) => {
@@ -205,7 +214,7 @@ export class Planner implements Plan {
     else if (changes.at(-1) !== change) changes.push(change)
   }
 
-  useStream(name: string): void {
+  registerReader(name: string): void {
     this.#step.streams.push(name)
   }
 

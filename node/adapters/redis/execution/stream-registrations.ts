@@ -1,49 +1,70 @@
 /**
- * Registers a connection with the streams that it appends to or reads without a group, so that the cluster refuses a
- * change after which Redis could not use them. Pooled connections live for days, so a registration ends when it is idle.
+ * Registers a connection with the streams that it reads without a group, so that the cluster refuses a change after which
+ * Redis could not read them. The cluster would not know of these readers otherwise, since a read has no log entry.
+ * Pooled connections live for days, so a registration ends when it is idle.
  */
 import type { RawClient } from '../../../../client/raw/index.ts'
+import { READERS_PER_SESSION_MAX, REDIS_CLIENT_ACTIVE_MS } from '../../../../wire/redis/operations.ts'
 import type { NodeClock } from '../../../base/clock.ts'
 
-/** A registration ends this long after the last use of its stream, or up to `CHECK_MS` later. */
-export const REGISTRATION_IDLE_MS = 300_000
+/** The interval at which idle registrations are removed. */
 const CHECK_MS = 10_000
+
+interface Registration {
+  readonly stream: string
+  usedMs: number
+}
 
 /** The registrations of one session. They also end with that session. */
 export class StreamRegistrations {
   readonly raw: RawClient
   readonly #clock: NodeClock
   readonly #client: string
-  /** The time of the last use, by the id of the stream. That id is also the number of the reader. */
-  readonly #usedMs = new Map<number, number>()
+  readonly #idOf: (stream: string) => number | undefined
+  /** By the id of the stream, which also serves as the number of the reader in the session. */
+  readonly #all = new Map<number, Registration>()
   #cancelCheck: (() => void) | undefined
   /** The streams for which a command is blocked. */
-  #awaited: readonly number[] = []
+  #awaited: readonly string[] = []
 
-  /** `client` is the name that errors give the connection. */
-  constructor(raw: RawClient, clock: NodeClock, client: string) {
+  /** `client` is the name that errors give the connection. `idOf` returns undefined unless Redis can read the stream. */
+  constructor(raw: RawClient, clock: NodeClock, client: string, idOf: (stream: string) => number | undefined) {
     this.raw = raw
     this.#clock = clock
     this.#client = client
+    this.#idOf = idOf
   }
 
-  /** Undefined: the stream is registered already. Never rejects, since the command itself has succeeded. */
-  use(stream: string, id: number): Promise<unknown> | undefined {
-    const isKnown = this.#usedMs.has(id)
-    this.#usedMs.set(id, this.#clock.now())
-    this.#cancelCheck ??= this.#clock.setTimer(CHECK_MS, () => this.#removeIdle())
-    if (isKnown) return undefined
-    return this.raw.command({ type: 'addStreamReader', stream, reader: id, name: this.#client }).catch(() => {})
+  /**
+   * Registers those of the streams that are not registered yet, and returns undefined if there are none. The promise never
+   * rejects, since the read itself has succeeded. A registration that fails is repeated at the next read.
+   */
+  use(streams: readonly string[]): Promise<unknown> | undefined {
+    const missing = new Map<number, string>()
+    for (const stream of streams) {
+      const id = this.#idOf(stream)
+      if (id === undefined) continue
+      const known = this.#all.get(id)
+      if (known === undefined) missing.set(id, stream)
+      else known.usedMs = this.#clock.now()
+    }
+    if (missing.size === 0) return undefined
+    if (this.#all.size + missing.size > READERS_PER_SESSION_MAX) this.#removeUnused()
+    const fitting = [...missing].slice(0, READERS_PER_SESSION_MAX - this.#all.size)
+    return Promise.all(fitting.map(([id, stream]) => this.#add(id, stream)))
   }
 
   /** Waiting counts as use, so the registrations for these streams last until `reply` has settled. */
-  async whileBlocked<T>(ids: readonly number[], reply: Promise<T>): Promise<T> {
-    this.#awaited = ids
+  async whileBlocked<T>(streams: readonly string[], reply: Promise<T>): Promise<T> {
+    this.#awaited = streams
     try {
       return await reply
     } finally {
       this.#awaited = []
-      for (const id of ids) if (this.#usedMs.has(id)) this.#usedMs.set(id, this.#clock.now())
+      for (const stream of streams) {
+        const known = this.#all.get(this.#idOf(stream) ?? 0)
+        if (known !== undefined) known.usedMs = this.#clock.now()
+      }
     }
   }
 
@@ -51,12 +72,28 @@ export class StreamRegistrations {
     this.#cancelCheck?.()
   }
 
-  #removeIdle(): void {
-    for (const [id, usedMs] of this.#usedMs) {
-      if (this.#awaited.includes(id) || this.#clock.now() - usedMs < REGISTRATION_IDLE_MS) continue
-      this.#usedMs.delete(id)
+  #add(id: number, stream: string): Promise<unknown> {
+    this.#all.set(id, { stream, usedMs: this.#clock.now() })
+    this.#checkLater()
+    const adding = this.raw.command({ type: 'addStreamReader', stream, reader: id, name: this.#client })
+    return adding.catch(() => this.#all.delete(id))
+  }
+
+  #checkLater(): void {
+    this.#cancelCheck ??= this.#clock.setTimer(CHECK_MS, () => {
+      this.#cancelCheck = undefined
+      this.#removeUnused()
+      if (this.#all.size > 0) this.#checkLater()
+    })
+  }
+
+  /** Removes the registrations that are idle, and those whose streams have been deleted. */
+  #removeUnused(): void {
+    for (const [id, { stream, usedMs }] of this.#all) {
+      const isActive = this.#clock.now() - usedMs < REDIS_CLIENT_ACTIVE_MS || this.#awaited.includes(stream)
+      if (isActive && this.#idOf(stream) === id) continue
+      this.#all.delete(id)
       this.raw.command({ type: 'removeStreamReader', reader: id }).catch(() => {})
     }
-    this.#cancelCheck = this.#usedMs.size > 0 ? this.#clock.setTimer(CHECK_MS, () => this.#removeIdle()) : undefined
   }
 }

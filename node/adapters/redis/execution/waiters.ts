@@ -9,7 +9,10 @@ import { backgroundClock, nextTick } from '../../../base/clock.ts'
 import type { Keyspace } from '../../shared/keyspace.ts'
 import type { Args } from '../arguments.ts'
 
-/** No change is reported when the node installs a checkpoint or a user loses a permission, so all waiters are checked at this interval. */
+/**
+ * All waiters are checked at this interval, because no change is reported when the node installs a checkpoint, a user
+ * loses a permission, or a name becomes that of a queue or stream that Redis cannot use.
+ */
 const CHECK_MS = 1_000
 /** A blocked pop uses its queue so many times within `expiresMs`, but not more often than the shortest interval. */
 const RENEWALS_PER_EXPIRY = 3
@@ -112,7 +115,8 @@ export class Waiters {
   #checkLater(): void {
     this.#cancelCheck = backgroundClock.setTimer(CHECK_MS, () => {
       for (const [name, { all }] of this.#byName) {
-        for (const waiting of all) if (!waiting.mayUse(name)) wake(waiting)
+        const isUnusable = this.#keyspace.view.whyUnusable(name) !== undefined
+        for (const waiting of all) if (isUnusable || !waiting.mayUse(name)) wake(waiting)
         this.#note(name)
       }
       this.#checkLater()

@@ -2,10 +2,10 @@
 import { limits } from '../../../../wire/limits.ts'
 import type { ListenerKind } from '../../shared/broadcasts.ts'
 import { type Args, word } from '../arguments.ts'
-import { Aggregate, ErrorReply, type Reply } from '../codec/replies.ts'
+import { Aggregate, type Reply } from '../codec/replies.ts'
 import type { Command, Commands, Connection, PlannedCommand } from '../command.ts'
 import { subcommands } from '../commands/subcommands.ts'
-import { error, noLogin, quoted, wrongArity } from '../errors.ts'
+import { error, noLogin, quoted, Refusal, refusal, wrongArity } from '../errors.ts'
 import { matchesGlob } from '../glob.ts'
 import { messageOfString } from '../mapping.ts'
 import { bytesOfName, channelOf } from '../names.ts'
@@ -17,8 +17,8 @@ const SUBSCRIPTIONS_MAX = 10_000
 /** A node has few patterns, since it tries each on every new channel. */
 const PATTERNS_MAX = limits.broadcastPatternsMax / 8
 
-function forbidden(channel: Buffer): ErrorReply {
-  return new ErrorReply(`NOPERM this user has no permissions to access the ${quoted(channel)} channel`)
+function forbidden(channel: Buffer): Refusal {
+  return new Refusal(`NOPERM this user has no permissions to access the ${quoted(channel)} channel`)
 }
 
 function checkPattern(pattern: Buffer): void {
@@ -79,17 +79,19 @@ function publish(isShard: boolean): PlannedCommand {
     flags: ['pubsub'],
     plan(plan, args) {
       const { services, login } = plan.connection
-      const send = async ([, name, value]: Args): Promise<Reply> => {
-        const channel = channelOf(name!)
-        if (!services.host.may(login.raw!.session, 'publish', channel)) throw forbidden(name!)
-        if (value!.length > MESSAGE_BYTES_MAX) {
-          throw error(`a message of Pub/Sub may have ${MESSAGE_BYTES_MAX} bytes, and this one has ${value!.length}`)
-        }
-        return services.host.broadcasts.send(channel, isShard, messageOfString(value!))
+      const rejectionOf = ([, name, value]: Args): Refusal | undefined => {
+        if (!services.host.may(login.raw!.session, 'publish', channelOf(name!))) return forbidden(name!)
+        if (value!.length <= MESSAGE_BYTES_MAX) return undefined
+        return refusal(`a message of Pub/Sub may have ${MESSAGE_BYTES_MAX} bytes, and this one has ${value!.length}`)
       }
+      const send = async (request: Args): Promise<Reply> =>
+        rejectionOf(request) ??
+        services.host.broadcasts.send(channelOf(request[1]!), isShard, messageOfString(request[2]!))
       const all = [args, ...plan.takeFollowing(() => true)]
-      const failed = (thrown: unknown) => (thrown instanceof ErrorReply ? thrown : Promise.reject(thrown))
-      return async () => new Aggregate('sequence', await Promise.all(all.map((each) => send(each).catch(failed))))
+      // After the commit it would be too late to discard the other commands of the transaction.
+      const rejection = plan.isTransaction ? all.map(rejectionOf).find((each) => each !== undefined) : undefined
+      if (rejection !== undefined) throw rejection
+      return async () => new Aggregate('sequence', await Promise.all(all.map(send)))
     },
   }
 }

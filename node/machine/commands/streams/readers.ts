@@ -1,6 +1,7 @@
 /** The consumers of a stream that depend on its shape, and the changes that would lock them out. */
 import { limits } from '../../../../wire/limits.ts'
 import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
+import { READERS_PER_SESSION_MAX, REDIS_CLIENT_ACTIVE_MS } from '../../../../wire/redis/operations.ts'
 import type { Fields } from '../../entry/msgpack-reader.ts'
 import { noSuchStream } from '../../routing/streams.ts'
 import type { ApplyContext } from '../../state/apply-context.ts'
@@ -8,11 +9,10 @@ import type { Rejection } from '../../state/outcomes.ts'
 import type { Session, State, Stream } from '../../state/state.ts'
 import { type CommandResult, invalid, isIn, limitExceeded, precondition } from '../result.ts'
 
-const READERS_PER_SESSION_MAX = 256
 /** The most consumers that an error names. */
 const NAMED_MAX = 5
 
-/** Registers an AMQP consumer, or a Redis client without a group, until `removeStreamReader` or the end of its session. */
+/** Registers an AMQP consumer, or a Redis client that reads without a group, until `removeStreamReader` or the end of its session. */
 export function addStreamReader({ state }: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { reader, name } = fields
   if (!isIn(reader, Number.MAX_SAFE_INTEGER) || typeof name !== 'string' || name.length > limits.nameBytesMax) {
@@ -37,7 +37,7 @@ export function removeStreamReader(_context: ApplyContext, session: Session, { r
 /** Redis reads only streams with one partition, and an AMQP consumer cannot resume at its offset in any other. */
 export function lockOutByPartitions(state: State, stream: Stream): Rejection | undefined {
   if (!state.rules.refusesLockOuts || stream.partitions.length > 1) return undefined
-  const consumers = [...redisGroupsOf(state, stream), ...readersOf(state, stream)]
+  const consumers = [...redisGroupsOf(state, stream), ...readersOf(state, stream), ...redisWritersOf(state, stream)]
   return lockOut(`more partitions in '${stream.name}'`, consumers)
 }
 
@@ -46,7 +46,7 @@ export function lockOutByCompaction(state: State, stream: Stream): Rejection | u
   if (!state.rules.refusesLockOuts) return undefined
   state.walked += stream.groups.size
   const groups = Array.from(stream.groups, ({ queue }) => `the group '${queue.name}'`)
-  const clients = readersOf(state, stream, Protocol.redis)
+  const clients = [...readersOf(state, stream, Protocol.redis), ...redisWritersOf(state, stream)]
   return lockOut(`the compaction of '${stream.name}'`, [...redisGroupsOf(state, stream), ...groups, ...clients])
 }
 
@@ -63,6 +63,12 @@ function readersOf(state: State, { id }: Stream, only?: string): string[] {
     }
   }
   return readers
+}
+
+/** Writers need no registration, because the machine applies each XADD. */
+function redisWritersOf({ timeMs }: State, { asKey }: Stream): string[] {
+  if (asKey === undefined || asKey.activeUntilMs <= timeMs) return []
+  return [`the Redis clients that have sent XADD in the last ${REDIS_CLIENT_ACTIVE_MS / 60_000} minutes`]
 }
 
 function redisGroupsOf(state: State, { redisGroups }: Stream): string[] {

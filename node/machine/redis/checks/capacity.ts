@@ -10,11 +10,12 @@ import { listLength, objectKindOf, type WriteScope } from '../commands/keys.ts'
 import { othersOf } from '../commands/streams.ts'
 import { ensureStore } from '../commands/values.ts'
 import { storeOf } from '../rules/key-names.ts'
+import { removalsOf } from './removals.ts'
 import { messagesOf } from './validate.ts'
 
 export function capacityRejection(scope: WriteScope, operations: readonly Operation[]): Rejection | undefined {
   const { state, context, frame } = scope
-  const [keys, lists] = [new KeyWrites(state), new ListCapacity(scope)]
+  const [keys, lists] = [new KeyWrites(state), new ListCapacity(scope, operations)]
   let i = scope.message
   for (const operation of operations) {
     const { type, name } = operation
@@ -47,9 +48,12 @@ class ListCapacity {
   /** Queues that are not in the state, and have the overrides of the lists that will be created. */
   #placeholders: Map<string, Queue> | undefined
 
-  constructor(scope: WriteScope) {
+  constructor(scope: WriteScope, operations: readonly Operation[]) {
     this.#scope = scope
     this.#capacity = new Capacity(scope.context, scope.session, [])
+    if (operations.length === 1 || !scope.state.rules.countsNetListGrowth) return
+    for (const [queue, { messages, bytes }] of removalsOf(scope.state, operations))
+      this.#capacity.free(queue, messages, bytes)
   }
 
   route(route: Route, bytes: number): Rejection | undefined {

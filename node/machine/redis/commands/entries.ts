@@ -55,13 +55,15 @@ export class ByteBudget {
 }
 
 export class Entries {
+  readonly stream: Stream
   readonly partition: Partition
   readonly #sealed: SealedIds | undefined
   #offsets: Map<bigint, number> | undefined
 
-  constructor({ id, partitions }: Stream, sealed: readonly SealedIds[]) {
-    this.partition = partitions[0]!
-    this.#sealed = sealed.find(({ streamId }) => streamId === id)
+  constructor(stream: Stream, sealed: readonly SealedIds[]) {
+    this.stream = stream
+    this.partition = stream.partitions[0]!
+    this.#sealed = sealed.find(({ streamId }) => streamId === stream.id)
   }
 
   /** The first offset whose id is this one or higher. Undefined: it may be sealed, and the sender has not provided it. */

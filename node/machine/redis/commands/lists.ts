@@ -202,7 +202,7 @@ function afterPop({ state }: WriteScope, queue: Queue): void {
 }
 
 /** The number of messages of the average size that one result may have. */
-function countThatFits({ backlog, unsizedBytes, unsizedCount }: Queue): number {
+export function countThatFits({ backlog, unsizedBytes, unsizedCount }: Queue): number {
   const bytes = Math.max(1, unsizedBytes / Math.max(1, unsizedCount), backlog.waitingBytes / Math.max(1, backlog.ready))
   return Math.ceil(limits.returnedBytesMax / bytes)
 }

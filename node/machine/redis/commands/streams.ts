@@ -2,7 +2,7 @@
 
 import { Protocol, STREAM_DEFAULTS } from '../../../../wire/model/protocol-defaults.ts'
 import { ID_MAX, readId } from '../../../../wire/redis/entry-id.ts'
-import type { Operation } from '../../../../wire/redis/operations.ts'
+import { type Operation, REDIS_CLIENT_ACTIVE_MS } from '../../../../wire/redis/operations.ts'
 import type { Failure, Result } from '../../../../wire/redis/results.ts'
 import { liftDefaultRetention } from '../../commands/defaults.ts'
 import { declareStream } from '../../commands/streams/streams.ts'
@@ -14,6 +14,8 @@ import { route } from '../../routing/route.ts'
 import type { Route, State, Stream } from '../../state/state.ts'
 import type { Partition } from '../../stream/partition.ts'
 import { recountAsRouted } from '../counters.ts'
+import { hasForgottenGapsFrom, offsetKeepingAtLeast, recordForgottenGaps } from '../rules/forgotten-gaps.ts'
+import { keyStateOf } from '../rules/key-names.ts'
 import { Entries } from './entries.ts'
 import { lengthFrom, noKey, type ReadScope, rejected, streamAt, streamVersion, type WriteScope } from './keys.ts'
 
@@ -47,6 +49,7 @@ export function append(scope: WriteScope, operation: Operation<'append'>): Resul
   const first = firstIdOf(stream.partitions[0]!, operation, state.wallMs)
   if (typeof first !== 'bigint') return first
   if (!operation.creates) liftDefaultRetention(state, stream, Protocol.redis)
+  if (state.rules.refusesLockOuts) keyStateOf(stream).activeUntilMs = state.timeMs + REDIS_CLIENT_ACTIVE_MS
   const { queues, streams = [] } = othersOf(state, name)
   const isOneByOne = streams.length > 0 || queues.some((queue) => countsBytes(state, queue))
   let done = 0
@@ -81,7 +84,8 @@ export function trim(scope: WriteScope, operation: Operation<'trim'>): Result<'t
   const entries = new Entries(stream, scope.sealed)
   const { partition } = entries
   const { count, end } = trimmedPart(scope.state, entries, operation, partition.first)
-  if (count > 0) change(scope, stream, () => partition.trim(end))
+  if (count > 0 || end > partition.first) change(scope, stream, () => partition.trim(end))
+  if (scope.state.rules.countsConfirmedMessages) recordForgottenGaps(stream)
   return { count }
 }
 
@@ -96,6 +100,13 @@ export function trimmedPart(
   const { partition } = entries
   const countFrom = (offset: number) => lengthFrom(state, partition, offset)
   const present = countFrom(first)
+  if (state.rules.countsConfirmedMessages && hasForgottenGapsFrom(partition, first)) {
+    const byId = id === undefined ? first : entries.offsetOf(readId(id))
+    const byLength = length === undefined ? first : offsetKeepingAtLeast(entries.stream, length + erased)
+    const byMax = partition.offsetLeaving(Math.max(0, partition.countFrom(first) - max))
+    const end = Math.max(first, Math.min(Math.max(byId, byLength), byMax))
+    return { count: Math.max(0, present - countFrom(end)), end }
+  }
   const byId = id === undefined ? 0 : present - countFrom(entries.offsetOf(readId(id)))
   const byLength = length === undefined ? 0 : present - erased - length
   const count = Math.min(Math.max(0, byId, byLength), max)

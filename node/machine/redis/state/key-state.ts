@@ -3,6 +3,8 @@ import type { ListEnd } from '../../../../wire/redis/operations.ts'
 import { IDLE_LIST_KEPT_MS, MOVED_LIST_KEPT_MS } from '../../base/constants.ts'
 import type { Timer } from '../../base/timers.ts'
 
+export const NO_FORGOTTEN_GAPS: { readonly count: number; readonly end: number } = { count: 0, end: 0 }
+
 export class KeyState<Due> {
   /** A value has or had the same name, and no operation has changed the queue or stream since. The key is that value. */
   sharesName = false
@@ -16,6 +18,10 @@ export class KeyState<Due> {
   wasPopAMove = false
   /** The number of messages that were pushed to the front of the list, for their order keys. */
   frontPushes = 0
+  /** The machine time until which the last XADD protects the stream from changes that would lock out Redis. */
+  activeUntilMs = 0
+  /** The stream's forgotten gaps, as an earlier trim has saved them (rules/forgotten-gaps.ts). */
+  forgottenAtTrim = NO_FORGOTTEN_GAPS
 
   constructor(expiry: Timer<Due>) {
     this.expiry = expiry
