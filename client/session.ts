@@ -43,7 +43,7 @@ import type { QueueInfo } from './consume/consumer-setup.ts'
 import { OwnBindings } from './consume/own-bindings.ts'
 import { Receives } from './consume/receive.ts'
 import { SettleSender } from './consume/settle-sender.ts'
-import { Takes } from './consume/takes.ts'
+import { SqsReceives } from './consume/sqs-receives.ts'
 import { Watchdog } from './consume/watchdog.ts'
 import { Publisher } from './publish/publisher.ts'
 import type { SessionContext } from './publish/session-context.ts'
@@ -63,7 +63,7 @@ export class Session implements ConnectionCallbacks {
   readonly responders: Responders
   readonly broadcaster: Broadcaster
   readonly receives: Receives
-  readonly takes: Takes
+  readonly sqsReceives: SqsReceives
   readonly handleKinds = new HandleKinds()
   readonly subscriptions = new Set<BaseSubscription>()
   readonly #dispatchers = new Map<string, Dispatcher>()
@@ -147,7 +147,7 @@ export class Session implements ConnectionCallbacks {
       dispatcherOf: (name) => this.#dispatcherOf(name),
     }
     this.receives = new Receives(this.#context)
-    this.takes = new Takes(context)
+    this.sqsReceives = new SqsReceives(context)
     this.#watchdog = new Watchdog(clock, {
       consumers: () => this.#consumers.values(),
       // A group's unread messages may wait for an open transaction, which a new connection would not change.
@@ -342,12 +342,12 @@ export class Session implements ConnectionCallbacks {
         if (isFormer) return
         const { consumer, deliveries } = decodeDeliverFrame(frame)
         // Deliveries of a consumer that is being cancelled are requeued by the cluster.
-        return (this.#consumers.get(consumer) ?? this.takes.get(consumer))?.deliver(deliveries)
+        return (this.#consumers.get(consumer) ?? this.sqsReceives.get(consumer))?.deliver(deliveries)
       }
       case FrameKind.received: {
         if (isFormer) return
         const { consumer, count, taken = [] } = decodeSessionFrame(frame) as ReceivedNotice
-        this.takes.get(consumer)?.received(taken)
+        this.sqsReceives.get(consumer)?.received(taken)
         return this.#consumers.get(consumer)?.received(count)
       }
       case FrameKind.suspended:
@@ -437,7 +437,7 @@ export class Session implements ConnectionCallbacks {
   #resync(lastSequence: number, outcomes: readonly OutcomeNotice[], consumers: readonly number[]): void {
     this.publisher.sequencer.attached(lastSequence, outcomes)
     this.settles.attached()
-    this.takes.endAll()
+    this.sqsReceives.endAll()
     this.#compareConsumers(new Set(consumers))
     this.#scheduleFlush()
   }
@@ -458,7 +458,7 @@ export class Session implements ConnectionCallbacks {
   }
 
   #cancelled(incarnation: number, reason: string): void {
-    const cancelled = this.#consumers.get(incarnation) ?? this.takes.get(incarnation)
+    const cancelled = this.#consumers.get(incarnation) ?? this.sqsReceives.get(incarnation)
     cancelled?.cancelled(new MeshError('Cancelled', reason))
   }
 
@@ -468,7 +468,7 @@ export class Session implements ConnectionCallbacks {
    */
   #cancelAll(error: MeshError): void {
     for (const consumer of [...this.#consumers.values()]) consumer.cancelled(error)
-    this.takes.endAll(error)
+    this.sqsReceives.endAll(error)
   }
 
   #stalled(queue: string): void {

@@ -2,7 +2,7 @@
  * The SDK's interface for protocol adapters, which pass encoded messages. Adapters import only this file of the folder.
  */
 
-export type { Taken } from '../consume/takes.ts'
+export type { ReceivedMessage } from '../consume/sqs-receives.ts'
 export { accepted, type Settlement } from '../message/settlement.ts'
 export type { Packed, PositionAck } from '../publish/pending-items.ts'
 export { RawClient } from './raw-client.ts'

@@ -13,7 +13,7 @@ import type { MessageAttributes } from '../../wire/message/attributes.ts'
 import { checkQueueName } from '../../wire/model/name-checks.ts'
 import { sleep, within } from '../base/timeouts.ts'
 import { Client } from '../client.ts'
-import type { Taken, TakeOptions } from '../consume/takes.ts'
+import type { ReceivedMessage, SqsReceiveOptions } from '../consume/sqs-receives.ts'
 import type { Delivery } from '../message/message.ts'
 import type { BatchAck } from '../publish/pending-batch.ts'
 import type { OnResult, Packed, PubAck, Result } from '../publish/pending-items.ts'
@@ -124,11 +124,11 @@ export class RawClient {
   }
 
   /**
-   * Takes messages as detached deliveries. An abort ends the wait. The messages that were assigned by then are
-   * given back, unless the take has a `requestId`: it then resolves with them.
+   * Receives messages as detached deliveries. An abort ends the wait. The messages that were assigned by then are
+   * given back, unless the receive has a `requestId`: it then resolves with them.
    */
-  take(options: TakeOptions, signal: AbortSignal): Promise<Taken[]> {
-    return this.#session.takes.take(options, signal)
+  sqsReceive(options: SqsReceiveOptions, signal: AbortSignal): Promise<ReceivedMessage[]> {
+    return this.#session.sqsReceives.receive(options, signal)
   }
 
   /** Resolves when the cluster has applied all settlements so far. Rejects with Timeout at the command deadline. */

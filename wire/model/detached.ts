@@ -1,6 +1,6 @@
 /**
- * Detached deliveries: deliveries that belong to their queue and not to a session. Any session with the right to the
- * queue may settle one by its receipt, until its deadline. They exist since machine version 5.
+ * Detached deliveries belong to their queue and not to a session, as SQS's receives require. Any session with the
+ * permission for the queue may settle such a delivery by its receipt. They exist since machine version 5.
  */
 import type { MessageHandle } from './queued-message.ts'
 
@@ -11,25 +11,31 @@ export interface Receipt {
   readonly consumer: number
   readonly delivery: number
   readonly attempt: number
-  /** Finds the message when it is back in its queue. */
+  /** Identifies the message after the delivery has ended and the message is back in its queue. */
   readonly message: MessageHandle
 }
 
-/** What a `take` learns about each of its messages, beside the delivery itself. */
+/** What an SQS receive learns about each of its messages, beside the delivery itself. */
 export interface ReceivedRow extends Receipt {
-  /** When a `take` first got the message from this queue or, for a dead letter, from its source. Wall clock, milliseconds. */
+  /**
+   * When an SQS receive first got the message from this queue or, for a dead letter, from its source queue. Wall clock,
+   * milliseconds.
+   */
   readonly firstTakenMs: number
-  /** Its earlier deliveries that count for `maxAttempts`. */
+  /** The number of earlier deliveries of the message that count for `maxAttempts`. */
   readonly failures: number
-  /** Only for a dead letter: its deliveries in its source queue, and in the sources of that queue. */
+  /** Only for a dead letter: the number of its deliveries in its source queue, and in the sources of that queue. */
   readonly sourceAttempts?: number
 }
 
 export const detachedActions = ['ack', 'ackLate', 'release', 'return', 'extend'] as const
 /**
- * `ack` deletes the message while it is in flight. `ackLate` also deletes it after the deadline, even from another take or
- * as a dead letter. `release` requeues it and counts as a failure, as a deadline does. `return` undoes the delivery. `extend` sets the
- * deadline to `ms` from now, which may be earlier than before.
+ * What a settlement does:
+ * - `ack` deletes the message while it is in flight.
+ * - `ackLate` also deletes it after the deadline, even if another SQS receive holds it or it is a dead letter.
+ * - `release` requeues it and counts as a failure, as a deadline does.
+ * - `return` requeues it as if it had never been delivered.
+ * - `extend` sets the deadline to `ms` from now, which may be earlier than before.
  */
 export type DetachedAction = (typeof detachedActions)[number]
 
@@ -53,8 +59,9 @@ export type Unsettled = (typeof Unsettled)[keyof typeof Unsettled]
 
 export type DetachedCommand =
   /**
-   * Like `receive`, but the deliveries are detached, and `visibilityTimeoutMs` may be 0. The `received` frame has their
-   * receipts. Result: { consumer }, the number that the frames with the messages carry.
+   * An SQS receive. It is like the command `receive`, but the deliveries are detached, and `visibilityTimeoutMs` may be
+   * 0. The `received` frame has their receipts. Result: { consumer }, the number that the frames with the messages
+   * carry.
    */
   | {
       readonly type: 'take'
@@ -62,11 +69,14 @@ export type DetachedCommand =
       readonly max: number
       readonly waitMs: number
       readonly visibilityTimeoutMs: number
-      /** A message with a key is followed by the next ones of that key, whatever `perKey.concurrency` says. */
+      /**
+       * True: with a message that has a key, the receive also gets the next messages with that key, whatever
+       * `perKey.concurrency` says. FIFO queues of SQS work this way.
+       */
       readonly batchesKeys?: boolean | undefined
       /**
-       * A take that repeats this id within `limits.takeRepeatMs` gets the same deliveries with a new deadline, unless one
-       * of them has ended or was extended.
+       * A receive that repeats this id within `limits.takeRepeatMs` gets the same deliveries with a new deadline,
+       * unless one of them has ended or was extended.
        */
       readonly requestId?: string | undefined
     }

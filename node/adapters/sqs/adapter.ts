@@ -12,15 +12,18 @@ import { PendingRequest, type RequestContext } from './request.ts'
 import { ResponseBudget } from './response-budget.ts'
 
 const LOG_INTERVAL_MS = 1_000
-/** Longer than clients keep an idle connection, so that none sends a request into one that is closing. */
+/**
+ * This is longer than clients keep an idle connection, so that no client sends a request into a connection that is
+ * closing.
+ */
 const IDLE_TIMEOUT_MS = 120_000
-/** A client may pipeline its requests. Its connection is closed if more than these are unanswered. */
+/** A client may pipeline its requests. Its connection is closed if more than this many are unanswered. */
 const PIPELINED_MAX = 64
 /** The memory for unread responses, as a multiple of `gatewayPendingBytesMax`. */
 const RESPONSES_FACTOR = 4
 
 interface Connection {
-  /** Ends its long polls. */
+  /** Aborting it ends the long polls of the connection. */
   readonly controller: AbortController
   unanswered: number
 }
@@ -32,7 +35,7 @@ export function createHandler(host: AdapterHost<SqsOptions>): ProtocolHandler {
 class SqsHandler implements ProtocolHandler {
   readonly #context: RequestContext
   readonly #server = createServer({ keepAliveTimeout: IDLE_TIMEOUT_MS }, (request, response) =>
-    this.#take(request, response),
+    this.#accept(request, response),
   )
   readonly #connections = new Map<Socket, Connection>()
   #onDrained: (() => void) | undefined
@@ -74,7 +77,7 @@ class SqsHandler implements ProtocolHandler {
     return `HTTP/1.1 ${error.status} ${error.type}\r\n${headers}\r\n\r\n${body}`
   }
 
-  /** Long polls end without messages. Each connection is closed after its last response. */
+  /** Ends long polls without messages, and closes each connection after its last response. */
   async drain(graceMs: number): Promise<void> {
     await new Promise<void>((resolve) => {
       const cancel = systemClock.setTimer(this.#connections.size === 0 ? 0 : graceMs, resolve)
@@ -90,11 +93,11 @@ class SqsHandler implements ProtocolHandler {
     await this.#context.clients.closeAll()
   }
 
-  #take(incoming: IncomingMessage, response: ServerResponse): void {
+  #accept(incoming: IncomingMessage, response: ServerResponse): void {
     const connection = this.#connections.get(incoming.socket)
     if (connection === undefined || connection.unanswered >= PIPELINED_MAX) return void incoming.destroy()
     connection.unanswered++
-    // A response counts until the socket has taken it.
+    // The request counts as unanswered until its response has been handed to the socket.
     response.once('close', () => connection.unanswered--)
     const respond = async () => {
       const request = new PendingRequest(this.#context, incoming, response, connection.controller.signal)

@@ -40,8 +40,9 @@ export function checkedEntries<T extends Entry>(entries: readonly T[] = []): rea
 }
 
 /**
- * Starts all entries at once, in their order. If the cluster has taken none of them, the call fails with the cluster's
- * error, since clients retry only whole calls. An unknown outcome goes before a refusal.
+ * Starts all entries at once, in their order. If no entry succeeds and the cluster has failed one, the whole call fails
+ * with the cluster's error, since clients retry only whole calls. An error with an unknown outcome takes precedence
+ * over a refusal.
  */
 export async function runBatch<T extends Entry, Result extends object>(
   entries: readonly T[],
@@ -62,7 +63,7 @@ export async function runBatch<T extends Entry, Result extends object>(
     const { reason } = outcome
     if (reason instanceof MeshError && (ofCluster?.outcome ?? 'not-applied') === 'not-applied') ofCluster = reason
     const { error, code } = translated
-    // Clients send an entry again only if it is not their fault.
+    // Clients retry an entry only if `SenderFault` is false, so a temporary error must not set it.
     const isTemporary = reason instanceof MeshError && (reason.retryable || reason.code === 'LimitExceeded')
     const SenderFault = error.isSendersFault && !isTemporary
     batch.Failed.push({ Id, SenderFault, Code: code, Message: error.message })

@@ -4,13 +4,13 @@ import { backgroundClock } from '../../base/clock.ts'
 import type { MemoryBudget } from '../shared/memory-budget.ts'
 import { AwsError } from './codec/errors.ts'
 
-/** Messages of 1 MiB, if JSON escapes each of their bytes with six. */
+/** Has room for messages of 1 MiB even if JSON escapes each of their bytes as six characters. */
 export const BODY_BYTES_MAX = 6 * 1024 * 1024 + 256 * 1024
-/** Larger bodies count toward the node's budget. */
+/** Bodies above this size count toward the node's memory budget. */
 const SMALL_BYTES_MAX = 64 * 1024
 const READ_TIMEOUT_MS = 60_000
 
-/** Calls `use` with the body. Its share of the budget is free when that has ended. */
+/** Reads the body and calls `use` with it. The body counts toward the memory budget until `use` has finished. */
 export async function withBody<T>(
   request: IncomingMessage,
   budget: MemoryBudget,
@@ -27,7 +27,8 @@ export async function withBody<T>(
   budget.add(counted)
   try {
     const body = await read(request).finally(cancelTimeout)
-    // The size of a chunked body is known only now, and a long poll would hold the excess for its whole wait.
+    // A chunked body has reserved the maximum size. Free the excess now, or a long poll would hold it for its whole
+    // wait.
     budget.add(shareOf(body.length) - counted)
     counted = shareOf(body.length)
     return await use(body)

@@ -7,9 +7,12 @@ import { backgroundClock } from '../../base/clock.ts'
 import type { AdapterHost } from '../shared/adapter.ts'
 import { AwsError } from './codec/errors.ts'
 
-/** A client is closed when it has had no request for one to two of these intervals. It is above the longest poll. */
+/**
+ * A client is closed when it has had no request for one to two of these intervals. The interval is longer than the
+ * longest poll.
+ */
 const IDLE_MS = 120_000
-/** Has all that the adapter needs. */
+/** The first machine version that has all commands which the adapter needs. */
 const MACHINE_VERSION = 5
 
 interface Pooled {
@@ -20,7 +23,7 @@ interface Pooled {
 
 export class ClientPool {
   readonly #host: AdapterHost
-  /** The key is undefined in an open cluster. */
+  /** The clients by access key id. The id is undefined in a cluster without users. */
   readonly #open = new Map<string | undefined, Pooled>()
   readonly #connecting = new Map<string | undefined, Promise<RawClient>>()
   #cancelSweep: () => void
@@ -30,7 +33,7 @@ export class ClientPool {
     this.#cancelSweep = backgroundClock.setTimer(IDLE_MS, this.#sweep)
   }
 
-  /** Rejects with MeshError or AwsError. */
+  /** Returns the client for this access key, and connects it if needed. Rejects with MeshError or AwsError. */
   get(accessKeyId: string | undefined): RawClient | Promise<RawClient> {
     const known = this.#open.get(accessKeyId)
     if (known !== undefined && this.#host.isAttached(known.raw.session)) {
@@ -54,7 +57,8 @@ export class ClientPool {
     const client = await this.#host
       .connectAs(accessKeyId, `SQS ${accessKeyId ?? 'clients'}`)
       .catch((error: unknown) => {
-        // The request was taken without a check of its signature, which may be valid.
+        // The node believed the cluster to have no users, and did not check the request's signature. The signature may
+        // be valid, so the client should retry.
         const wasOpen = accessKeyId === undefined && error instanceof MeshError && error.code === 'Unauthorized'
         throw wasOpen
           ? new AwsError('ServiceUnavailable', 'The node has just learned of its users. Try again.', 503)

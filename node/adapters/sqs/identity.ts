@@ -12,6 +12,6 @@ export function userArn(user: string | undefined): string {
 export const getCallerIdentity = operation({
   input: {},
   output: { UserId: text, Account: text, Arn: text },
-  // The id is the `SenderId` of the caller's messages.
+  // `UserId` equals the `SenderId` of the caller's messages.
   handle: ({ user }) => ({ UserId: user || ACCOUNT, Account: ACCOUNT, Arn: userArn(user) }),
 })

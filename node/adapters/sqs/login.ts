@@ -1,4 +1,7 @@
-/** Decides who sends a request. The key is checked before the body is read, and the signature before it is parsed. */
+/**
+ * Authenticates a request. The access key is checked before the body is read, and the signature before the body is
+ * parsed.
+ */
 
 import type { IncomingMessage } from 'node:http'
 import { MeshError } from '../../../wire/errors.ts'
@@ -14,11 +17,14 @@ export interface Caller {
   readonly accessKeyId: string | undefined
   readonly user: string
   readonly region: string
-  /** Throws unless the request with this body is the caller's. */
+  /** Throws unless the caller has signed the request with this body. */
   verify(body: Uint8Array): void
 }
 
-/** Throws AwsError, or MeshError if the node cannot tell. */
+/**
+ * Identifies the caller by the request's headers. Throws AwsError, or MeshError if the node cannot reach its cluster to
+ * check the key.
+ */
 export async function callerOf(host: AdapterHost, request: IncomingMessage): Promise<Caller> {
   const { method = '', url = '/', rawHeaders, headers, socket } = request
   if (headers.origin !== undefined && !host.origins.accepts(headers.origin, headers.host)) {
@@ -27,11 +33,11 @@ export async function callerOf(host: AdapterHost, request: IncomingMessage): Pro
     )
   }
   const signature = translated(() => readSignature({ method, url, rawHeaders }))
-  // It becomes a part of ARNs.
+  // The region becomes a part of ARNs, so only plain names are accepted.
   const region = /^[\w-]{1,64}$/.exec(signature?.region ?? '')?.[0] ?? DEFAULT_REGION
   const id = signature?.accessKeyId
   if (host.access.isOpen && isLoopbackHost(socket.remoteAddress ?? '')) {
-    // A web page can send a GET without its origin.
+    // A web page can send a GET without an `Origin` header, so the check above does not stop it.
     if (method !== 'POST' && (signature === undefined || mayBeBrowser(request))) {
       throw denied('A cluster without users takes only POST requests, and signed requests that no browser has sent.')
     }
@@ -60,8 +66,8 @@ export async function callerOf(host: AdapterHost, request: IncomingMessage): Pro
 }
 
 /**
- * A page can change the User-Agent only for its own origin. That can be this port only through DNS rebinding, and then
- * the host is not a loopback name.
+ * Whether a browser may have sent the request. A page can change the User-Agent only for its own origin. This port can
+ * be that origin only through DNS rebinding, and then the `Host` header is not a loopback name.
  */
 function mayBeBrowser({ headers }: IncomingMessage): boolean {
   const { host = '', 'user-agent': agent = '', 'sec-fetch-site': site } = headers
@@ -72,7 +78,8 @@ function keyOf(host: AdapterHost, id: string): ReturnType<AdapterHost['accessKey
   try {
     return host.accessKey(id)
   } catch (error) {
-    // The node's `accessKeySecret` does not fit. A client must not conclude that its message is invalid.
+    // The node's `accessKeySecret` does not fit the key. Report that as a failed login, so that the client does not
+    // conclude that its message is invalid.
     throw error instanceof MeshError ? new AwsError('InvalidClientTokenId', error.message, 403) : error
   }
 }

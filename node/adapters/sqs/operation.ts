@@ -6,13 +6,13 @@ import { AwsError, invalidParameter, missingParameter, quoted } from './codec/er
 import type { Fields, Values } from './codec/shapes.ts'
 import type { SqsOptions } from './options.ts'
 
-/** The account in URLs and ARNs. Those in requests may have any other. */
+/** The account id in the URLs and ARNs that the adapter returns. Those in requests may have any account id. */
 export const ACCOUNT = '000000000000'
 
-/** One request. */
+/** The context of one request. */
 export interface Call {
   readonly host: AdapterHost<SqsOptions>
-  /** It has the permissions of the caller, and serves all requests with the same access key. */
+  /** An SDK client with the permissions of the caller. All requests with the same access key share it. */
   readonly client: RawClient
   /** Empty in an open cluster. */
   readonly user: string
@@ -26,15 +26,21 @@ export interface Call {
   readonly traceHeader: string | undefined
   /** Aborts when the caller is gone, or the node stops. */
   readonly signal: AbortSignal
-  /** The handler may set it. It runs when it is known whether the node has the memory to send the response. */
+  /**
+   * A callback that the handler may set. It runs before the response is written; `isSent` is false if the node lacks
+   * the memory to send the response.
+   */
   beforeResponse?: (isSent: boolean) => Promise<void>
 }
 
 export interface Operation {
   readonly input: Fields
-  /** Undefined: it has no result. */
+  /** Undefined if the operation has no result. */
   readonly output?: Fields
-  /** The operation needs no current replica: its command is judged by the cluster. All others wait for one. */
+  /**
+   * True if the operation need not wait for the local replica to catch up, because the cluster checks its command. All
+   * other operations wait.
+   */
   readonly skipsCatchUp?: true
   handle(call: Call, input: never): Promise<unknown> | unknown
 }
@@ -49,7 +55,7 @@ export function operation<Input extends Fields, Output extends Fields>(definitio
   return definition
 }
 
-/** An operation that is refused by name. */
+/** Returns an operation that always fails with an error which names the action and the reason. */
 export function unsupported(action: string, reason: string): Operation {
   return {
     input: {},
@@ -70,7 +76,7 @@ export function inRange<T extends number | undefined>(name: string, value: T, mi
   throw invalidParameter(`Value ${value} for parameter ${name} is invalid. It must be from ${min} to ${max}.`)
 }
 
-/** Checks the id of a group, a deduplication or a receive. */
+/** Checks a message group id, a deduplication id or a receive request id. */
 export function checkedId<T extends string | undefined>(name: string, value: T): T {
   if (value === undefined || /^[\x21-\x7e]{1,128}$/.test(value)) return value
   const rule = 'It must have 1 to 128 ASCII letters, digits and punctuation marks.'

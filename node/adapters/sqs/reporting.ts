@@ -7,7 +7,7 @@ import type { Call } from './operation.ts'
 
 const publishes = new Set(['SendMessage', 'SendMessageBatch', 'Publish', 'PublishBatch'])
 
-/** The operations whose every failure is audited, with their commands. */
+/** The operations of which every failure is audited, each with the command that names it in the audit log. */
 const changes: Readonly<Record<string, string>> = {
   DeleteQueue: 'deleteQueue',
   PurgeQueue: 'purgeQueue',
@@ -23,7 +23,10 @@ const changes: Readonly<Record<string, string>> = {
   SetSubscriptionAttributes: 'bindExchange',
   Unsubscribe: 'unbindExchange',
 }
-/** Of these and all other operations, only a missing permission is audited. */
+/**
+ * More operations with the commands that name them. For these and all unlisted operations, a failure is audited only if
+ * a permission is missing.
+ */
 const declarations: Readonly<Record<string, string>> = {
   CreateQueue: 'configureQueue',
   CreateTopic: 'declareExchange',
@@ -50,7 +53,7 @@ interface Request {
   readonly from: string | undefined
 }
 
-/** Runs the handler of an operation. */
+/** Runs the handler of an operation, and reports its rejections to the metrics or the audit log. */
 export function reported(call: Call, request: Request, handle: () => unknown): Promise<unknown> {
   return publishes.has(request.action) ? counted(call, request.input as Input, handle) : audited(call, request, handle)
 }
@@ -58,7 +61,8 @@ export function reported(call: Call, request: Request, handle: () => unknown): P
 async function counted({ host }: Call, input: Input, handle: () => unknown): Promise<unknown> {
   try {
     const result = await handle()
-    // The other entries have failed in the cluster.
+    // Count only the entries that are the sender's fault. The others have failed in the cluster, which counts them
+    // itself.
     const invalid = (result as Partial<BatchResult<object>>).Failed?.filter(({ SenderFault }) => SenderFault)
     if (invalid?.length) host.countRefused('Validation', invalid.length)
     return result
@@ -90,7 +94,7 @@ function errorCodeOf({ type }: AwsError): ErrorCode {
   return errorCodes[type] ?? 'Validation'
 }
 
-/** The name of the queue or topic. The input may be invalid. */
+/** Returns the name of the queue or topic that a request concerns, even if the input is invalid. */
 function subjectOf({ path }: Call, input: Input): string {
   const arn = input.TopicArn ?? input.ResourceArn ?? input.SubscriptionArn ?? input.SourceArn
   if (typeof arn === 'string') return arn.split(':', 6)[5] ?? arn

@@ -89,7 +89,7 @@ export class PendingRequest {
     const form = parseForm(query === undefined ? body.toString() : `${query}&${body}`)
     const action = form.children.get('Action')?.value
     if (!action && this.#request.method === 'GET') {
-      // As in SQS, whatever the request accepts.
+      // As in SQS, this error is XML, whatever the `Accept` header says.
       this.#type = XML_TYPE
       throw new AwsError('UnknownOperationException', 'This port serves SQS and SNS. The request names no action.', 404)
     }
@@ -141,8 +141,8 @@ export class PendingRequest {
       const encode = this.#type === XML_TYPE ? xmlError : queryJsonError
       return this.#response(error.status, encode(this.#service, error, this.#id))
     }
-    const formerCode = `${error.codeIn('sqs')};${error.isSendersFault ? 'Sender' : 'Receiver'}`
-    return this.#response(error.status, jsonError(error), { 'x-amzn-query-error': formerCode })
+    const queryCode = `${error.codeIn('sqs')};${error.isSendersFault ? 'Sender' : 'Receiver'}`
+    return this.#response(error.status, jsonError(error), { 'x-amzn-query-error': queryCode })
   }
 
   #response(status: number, body: string, more?: OutgoingHttpHeaders): Response {

@@ -15,14 +15,14 @@ interface Unread {
 
 export interface ResponseBudgetOptions {
   readonly bytesMax: number
-  /** How long a client has to read a response whose memory is needed. */
+  /** A response that has been unread for this long may be dropped, with its connection, when its memory is needed. */
   readonly timeoutMs: number
   readonly onClosing: (address: string | undefined) => void
 }
 
 export class ResponseBudget {
   readonly #options: ResponseBudgetOptions
-  /** The oldest is first. */
+  /** The large responses that are unread, oldest first. */
   readonly #unread = new Map<ServerResponse, Unread>()
   readonly #bytesByUser = new Map<string, number>()
   #bytes = 0
@@ -31,7 +31,10 @@ export class ResponseBudget {
     this.#options = options
   }
 
-  /** Counts the response until its socket has taken it. False: it does not fit, and must not be sent. */
+  /**
+   * Counts the response toward the budget until it has been handed to its socket. Returns false if it does not fit, and
+   * must not be sent.
+   */
   reserve(response: ServerResponse, user: string, bytes: number): boolean {
     if (bytes <= SMALL_BYTES_MAX || response.req.socket.destroyed) return true
     if (!this.#fits(user, bytes)) this.#closeOverdue(user, bytes)
@@ -42,7 +45,9 @@ export class ResponseBudget {
     return true
   }
 
-  /** A user may have as much as stays free, and always one response. So no user can hold up another. */
+  /**
+   * A user may hold as many bytes as then remain free, and may always have one response. So no user can block another.
+   */
   #fits(user: string, bytes: number): boolean {
     const own = this.#bytesByUser.get(user)
     return own === undefined || own + bytes <= this.#options.bytesMax - this.#bytes - bytes
@@ -52,7 +57,8 @@ export class ResponseBudget {
     const { timeoutMs, onClosing } = this.#options
     for (const [response, { sinceMs, user: owner }] of this.#unread) {
       if (systemClock.now() - sinceMs < timeoutMs || this.#fits(user, bytes)) return
-      // The memory of others is of no use to a user who has its half.
+      // A user can never hold more than half of the budget. If this user is at that limit, closing the responses of
+      // others would not help.
       if (owner !== user && 2 * (this.#bytesByUser.get(user)! + bytes) > this.#options.bytesMax) continue
       onClosing(response.req.socket.remoteAddress)
       response.destroy()

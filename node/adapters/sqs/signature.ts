@@ -1,8 +1,9 @@
 /**
  * Amazon's Signature Version 4, in the `Authorization` header or in the query of a presigned URL. A client signs a
- * canonical form of its request with a key that derives from its secret. The node computes the same, and compares.
+ * canonical form of its request with a key that derives from its secret. The node computes the same signature, and
+ * compares the two.
  *
- * Texts are as Node's HTTP server gives them: one character for each byte on the wire.
+ * Strings are as Node's HTTP server gives them: one character for each byte on the wire.
  */
 import { createHmac, hash, timingSafeEqual } from 'node:crypto'
 
@@ -20,12 +21,12 @@ export interface SignedRequest {
   readonly method: string
   /** The raw path and query. */
   readonly url: string
-  /** Names and values in turn. */
+  /** Header names and values, alternating. */
   readonly rawHeaders: readonly string[]
   readonly body: Uint8Array
 }
 
-/** What a request claims. Only `verifySignature` shows that it is true. */
+/** The signature as the request states it. It is not trusted until `verifySignature` has checked it. */
 export interface Signature {
   readonly accessKeyId: string
   readonly region: string
@@ -33,7 +34,7 @@ export interface Signature {
   /** The day for which the signing key was derived: `YYYYMMDD`. */
   readonly scopeDate: string
   readonly signedAtMs: number
-  /** Only a presigned URL has it. */
+  /** Undefined unless the request is a presigned URL. */
   readonly expiresSeconds: number | undefined
   /** Lower-case names. */
   readonly signedHeaders: readonly string[]
@@ -55,7 +56,7 @@ export class SignatureError extends Error {
 
 type Pair = readonly [name: string, value: string]
 
-/** The keys that have verified a request, by scope and secret. Deriving one takes four HMACs. */
+/** A cache of the signing keys that have verified a request, by scope and secret. Deriving a key takes four HMACs. */
 const signingKeys = new Map<string, Buffer>()
 
 /** Returns undefined if the request is not signed. Throws SignatureError if its signature is malformed. */
@@ -120,7 +121,7 @@ function signatureOf(
   if (credential.length > CREDENTIAL_CHARS_MAX) {
     throw incomplete(`the credential is longer than ${CREDENTIAL_CHARS_MAX} characters`)
   }
-  // An open cluster takes any key id, so the id may have slashes too.
+  // A cluster without users accepts any key id, so the id may have slashes too.
   const parts = credential.split('/')
   const [scopeDate = '', region = '', service = '', terminator] = parts.splice(-4)
   if (parts.length === 0 || terminator !== TERMINATOR) {
@@ -137,10 +138,10 @@ function signatureOf(
   return { accessKeyId: parts.join('/'), region, service, scopeDate, signedAtMs, expiresSeconds, signedHeaders, digest }
 }
 
-function onlyValue(pairs: readonly Pair[], name: string, place: string): string {
+function onlyValue(pairs: readonly Pair[], name: string, location: string): string {
   const [first, second] = pairs.filter((pair) => pair[0] === name)
-  if (first === undefined) throw incomplete(`${place} lacks ${name}`)
-  if (second !== undefined) throw incomplete(`${place} has ${name} twice`)
+  if (first === undefined) throw incomplete(`${location} lacks ${name}`)
+  if (second !== undefined) throw incomplete(`${location} has ${name} twice`)
   return first[1]
 }
 
@@ -178,7 +179,7 @@ function checkTime({ signedAtMs, expiresSeconds }: Signature, nowMs: number): vo
 function canonicalRequest({ method, url, rawHeaders, body }: SignedRequest, { signedHeaders }: Signature): string {
   const headers = headersOf(rawHeaders)
   if (!signedHeaders.includes('host')) throw incomplete("the header 'host' must be signed")
-  // This header selects the operation.
+  // This header selects the operation, so it must be signed.
   if (headers.has('x-amz-target') && !signedHeaders.includes('x-amz-target')) {
     throw incomplete("the header 'x-amz-target' must be signed")
   }
@@ -199,7 +200,7 @@ function canonicalRequest({ method, url, rawHeaders, body }: SignedRequest, { si
   )
 }
 
-/** Without empty and dot segments. The escapes of the raw path are escaped once more. */
+/** Returns the path without empty and dot segments. The escapes of the raw path are escaped once more. */
 function canonicalPath(url: string): string {
   const [path = ''] = url.split('?', 1)
   const segments: string[] = []
@@ -220,16 +221,19 @@ function canonicalQuery(query: readonly Pair[]): string {
     .join('&')
 }
 
-/** By lower-case names. Runs of white space become one space, and the values of a repeated header are joined. */
+/**
+ * Returns the headers by lower-case names. Consecutive white space becomes one space, and the values of a repeated
+ * header are joined.
+ */
 function headersOf(rawHeaders: readonly string[]): Map<string, string> {
   const headers = new Map<string, string>()
   for (let i = 0; i + 1 < rawHeaders.length; i += 2) {
     const name = rawHeaders[i]!.toLowerCase()
-    // `trim` and `\s` would also take the byte 0xa0, which may be part of a character.
+    // `trim` and `\s` would also remove the byte 0xa0, which may be part of a UTF-8 character.
     const raw = rawHeaders[i + 1]!
     const value = /^ | $| {2}|\t/.test(raw) ? raw.replace(/[ \t]+/g, ' ').replace(/^ | $/g, '') : raw
-    const former = headers.get(name)
-    headers.set(name, former === undefined ? value : `${former},${value}`)
+    const previous = headers.get(name)
+    headers.set(name, previous === undefined ? value : `${previous},${value}`)
   }
   return headers
 }

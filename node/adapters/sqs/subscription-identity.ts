@@ -3,13 +3,19 @@ import { hash } from 'node:crypto'
 import { limits } from '../../../wire/limits.ts'
 import { SUBSCRIPTION_KEY_CHARS } from '../../../wire/model/exchange.ts'
 
-/** The name of a topic may be one character longer than that of an exchange. Such a name is shortened, and keeps `.fifo`. */
+/**
+ * Returns the name of a topic's exchange. The name of a topic may be one character longer than that of an exchange.
+ * Such a name is shortened, and keeps `.fifo`.
+ */
 export function exchangeNameOf(topic: string): string {
   if (topic.length <= limits.nameBytesMax) return topic
   return `${topic.slice(0, 200)}~${hash('sha256', topic).slice(0, 32)}${topic.endsWith('.fifo') ? '.fifo' : ''}`
 }
 
-/** `topic` is the name of its exchange. The id has the form of a UUID. The key is short, since each published message has it. */
+/**
+ * Returns the id of a subscription, in the form of a UUID, and the key of its binding. `topic` is the name of the
+ * topic's exchange. The key is short, since each published message carries it.
+ */
 export function identityOf(topic: string, queue: string): { readonly id: string; readonly key: string } {
   const digest = hash('sha256', `${topic}\0${queue}`)
   const id = digest.replace(/^(.{8})(.{4}).(.{3}).(.{3})(.{12}).*/, '$1-$2-4$3-8$4-$5')

@@ -33,8 +33,8 @@ export function applyControl(
   forgetSeen(context.state, session, logHeader.seen(view, at))
   const expected = session.lastSequence + 1
   if (sequence < expected) {
-    // A duplicate gets the retained outcome, or plain success. It is sent even if the client has seen it, since the
-    // sender's node waits for an effect of each frame.
+    // A duplicate gets the retained outcome, or plain success. The outcome is sent even if the client has seen it,
+    // since the sender's node waits for an effect of each frame.
     sendOutcome(context, to, session.outcomes.get(sequence) ?? { sequence })
     return
   }

@@ -1,6 +1,7 @@
 /**
- * Applies a feed frame that names a stream: the leader's copy of the oldest dead letter that waits for it. A stream needs
- * the exact size of a message and stores no dead-letter records, so it cannot take a reference as a queue does.
+ * Applies a feed frame that names a stream. Such a frame has the leader's copy of the oldest dead letter that waits for
+ * the stream. A stream needs the exact size of a message and stores no dead-letter records, so it cannot store a
+ * reference as a queue does.
  *
  * The frame names the order key of its dead letter, so each is stored once, however many leaders propose it.
  */
@@ -11,7 +12,10 @@ import { storeInStreams } from '../delivery/streams.ts'
 import type { Feed } from '../entry/feed-frame.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 
-/** Without a copy, or beyond the stream's limits for keys, the default dead-letter queue gets the message. */
+/**
+ * Stores the copy in the stream. If the frame has no copy, or the copy exceeds the stream's limits for keys, the
+ * default dead-letter queue gets the message.
+ */
 export function applyDeadLetterCopy(context: ApplyContext, feed: Feed, copy: PublishFrame | undefined): void {
   const { state } = context
   const waiting = state.streamDeadLetters.of(feed.queue)

@@ -1,12 +1,13 @@
 /**
- * Applies feed frames (entry/feed-frame.ts). A frame enqueues its messages and moves the cursor in one step, and only if
- * the cursor is still as the leader saw it. So no message is fed twice, however many leaders propose it, and none after a
- * seek. The leader decides whether the group has room.
+ * Applies feed frames (entry/feed-frame.ts), with which the leader backfills a stream group from segment files. A frame
+ * enqueues its messages and moves the cursor in one step, and only if the cursor is still as the leader saw it. So no
+ * message is enqueued twice, however many leaders propose it, and none after a seek. The leader decides whether the
+ * group has room.
  *
  * Messages that the retention has removed since the leader read them are left out: they already count as missed.
  */
 import { logHeader } from '../../../wire/frame.ts'
-import { missedBetween, partsAround, take } from '../delivery/groups.ts'
+import { enqueueInGroup, missedBetween, partsAround } from '../delivery/groups.ts'
 import { forgetFailuresById } from '../delivery/results.ts'
 import { messagePosition } from '../entry/entry.ts'
 import { readFeedFrame } from '../entry/feed-frame.ts'
@@ -41,5 +42,5 @@ export function applyFeed(context: ApplyContext, bytes: Uint8Array, view: DataVi
   forgetFailuresById(context.state, group.queue, firstId, run.count)
   cursor.takenMs = feed.publishedMs
   const whole = { ...run, bytes: published.size(skipped, run.count), envelope: envelopeOf(published, 0) }
-  for (const part of partsAround(whole, firstFed, removed)) take(context, group, part)
+  for (const part of partsAround(whole, firstFed, removed)) enqueueInGroup(context, group, part)
 }

@@ -30,7 +30,10 @@ function isCurrent({ revision, run, dueMs, scheduledForMs }: Firing, schedule: S
   return isSameRow && Number.isFinite(scheduledForMs)
 }
 
-/** The due time goes back only if it is counted from an earlier time, and never to one that has had its run. */
+/**
+ * Changes the due time without a run. The due time goes back only if it was computed from an earlier time, as after the
+ * clock was set back, and never to a time that has had its run.
+ */
 function move(schedule: Schedule, { nextMs, scheduledForMs: fromMs }: Firing): Schedule | undefined {
   const isValid = nextMs > schedule.dueMs || (fromMs < schedule.fromMs && nextMs > schedule.firedMs)
   return isValid ? { ...schedule, isPlanned: true, dueMs: nextMs, fromMs } : undefined
@@ -51,7 +54,7 @@ function run(
   const routed = routeOfSchedule(state, schedule)
   context.routing -= routed.cost ?? 0
   if (!('code' in routed)) {
-    // The leader expected the run to be skipped. It proposes it again with its message.
+    // The leader expected the run to be skipped, and sent no message. It will propose the run again with the message.
     if (published === undefined) return undefined
     const { queues } = routed
     if (capacityOn(state, routed) === 0 || findFull(context, queues, published.countedSize(0))) return undefined

@@ -1,6 +1,6 @@
 /**
- * Tells senders where their messages are: the offsets of appends, or positions in the log. One outcome covers consecutive
- * messages of a frame that got consecutive offsets of one partition, since a session retains few outcomes.
+ * Tells senders where their messages are: the offsets of appends, or positions in the log. A session retains few
+ * outcomes, so one outcome covers all consecutive messages of a frame that got consecutive offsets in one partition.
  */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
@@ -32,7 +32,7 @@ export function reportOffsets(
     last.stream === stream &&
     last.first + last.result.count === first &&
     last.result.partition === partition
-  // Effects are performed after the entry, so the outcome has not been sent yet.
+  // Extend the last outcome in place. It has not been sent yet, since effects are performed after the entry.
   if (isContinued) last.result.count += count
   else {
     const result = { partition, offset, count }

@@ -45,7 +45,7 @@ export function applySettle(
   let heldSinceMs = 0
   for (let i = 0; i < items; i++) {
     const read = readSettleItem(view, at, i)
-    // Such a number would refer to a report, or into another frame.
+    // Drop an error number that is too high, since it would refer to a job report or into another frame.
     const item = hasResults && read.error >= REPORTS_AT ? { ...read, error: 0 } : read
     const consumer = session.consumers.get(item.consumer)
     if (consumer === undefined || consumer.queue.deleted || !isSettle(context.state, consumer, item) || rowsLeft <= 0) {
@@ -69,7 +69,9 @@ export function applySettle(
   })
 }
 
-/** Returns since when the consumer has had the first delivery of the run, or 0 if it no longer has it. */
+/**
+ * Returns the machine time at which the consumer got the first delivery of the run, or 0 if that delivery is not open.
+ */
 function startOf({ open }: Consumer, { firstDelivery }: ReadSettleItem): number {
   const row = open.lowerBound(firstDelivery)
   return row < open.endRow && open.isOpen(row) ? open.startAt(row) : 0

@@ -1,5 +1,5 @@
 /**
- * The rule for each kind of timer. An entry runs the timers that are due by its stamp, up to its work budget.
+ * The rule for each kind of timer. An entry runs the timers that are due by its timestamp, up to its work budget.
  *
  * A rule reschedules or stops its timer. If the timer is still due afterwards, it had more work than one run allows. It
  * is then set to a millisecond later, after all due timers, and continues in this entry if budget remains, or else in a
@@ -42,7 +42,8 @@ const rules: { readonly [T in Due['type']]: (context: ApplyContext, due: DueOf<T
   lease(context, { session }) {
     const untilMs = keptUntilMs(context.state, session)
     if (untilMs <= context.state.timeMs) {
-      // Kept deliveries end by their deadline, which is a failure, even if the session ends at the same moment.
+      // Expire the kept deliveries first, so that their deadline counts as a failure although the session ends at the
+      // same moment.
       for (const consumer of session.consumers.values()) if (consumer.kept.size > 0) expireDeliveries(context, consumer)
       return closeSession(context, session, 'expired')
     }
@@ -96,14 +97,14 @@ const rules: { readonly [T in Due['type']]: (context: ApplyContext, due: DueOf<T
   committedRelease: (context, _due, most) => releaseCommitted(context, most),
 }
 
-/** Runs the timers that the entry's stamp has passed. */
+/** Runs the timers that are due by the entry's timestamp. */
 export function runDueTimers(context: ApplyContext): void {
   const { timers, timeMs, clockTimers, clockMs } = context.state
   runTimers(context, timers, timeMs)
   if (clockTimers.size > 0) runTimers(context, clockTimers, clockMs)
 }
 
-/** In order of time, kind and id. */
+/** Runs the due timers of one clock in the order of time, kind and id, until the entry's budget is used up. */
 function runTimers(context: ApplyContext, timers: Timers<Due>, nowMs: number): void {
   const isShared = isWorkShared(context.state)
   /** Timers that have run and have work left. */
@@ -142,7 +143,7 @@ function releaseDelayed(context: ApplyContext, queue: Queue, most: number): numb
     endRetryDelay(context, queue, backlog.takeReturned())
   }
   while (released < most) {
-    // This entry has routed enough dead letters, so the timer's run is used up.
+    // This entry has used up its budget for routing dead letters, so end the timer's run.
     if (backlog.unrouted > 0 && backlog.dueMs <= timeMs && context.deadLetterRouting <= 0) released = most
     const run = released < most ? backlog.takePending(timeMs, most - released) : undefined
     if (run === undefined) break
@@ -181,9 +182,9 @@ function expireMessages(context: ApplyContext, queue: Queue, most: number): numb
 }
 
 /**
- * Ends the receives that have timed out without a message. That is certain only after all pending requeues and
- * dispatches are done. Otherwise a later entry ends them. Groups whose refills are postponed are dirty too, but delay
- * only their own receives.
+ * Ends the receives that have timed out without a message. That no message is available is certain only when all
+ * pending requeues and dispatches are done. If they are not, a later entry ends the receives. `postponedGroups` counts
+ * the dirty queues that are stream groups with a postponed refill; these delay only their own receives.
  */
 export function endWaits(context: ApplyContext, postponedGroups: number): void {
   const { state } = context
@@ -215,10 +216,14 @@ export function endWaits(context: ApplyContext, postponedGroups: number): void {
   }
 }
 
-/** The queue of a group is not empty while a feed is on its way, unless the feeds have stalled. */
+/**
+ * Whether a receive that has timed out should wait longer, because a backfill of its stream group is under way and has
+ * not stalled.
+ */
 function awaitsFeed(state: State, { queue, timedOutMs }: Consumer, dueMs: number): boolean {
   const { group, backlog, active } = queue
-  // Feeds may be waiting for the single active consumer, which would get their messages anyway.
+  // Do not wait while a single active consumer has deliveries. Backfills may be waiting for it, and it would get their
+  // messages anyway.
   if (group === undefined || backlog.hasNext || (active?.open.size ?? 0) > 0) return false
   const sinceMs = Math.max(Math.min(timedOutMs, dueMs), group.cursor.fedMs)
   return state.timeMs < sinceMs + FEED_STALL_MS && isBehind(state, group)

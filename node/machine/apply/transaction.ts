@@ -35,8 +35,8 @@ interface Validated {
   readonly attributes: MessageAttributes | undefined
   /** The id to retain. Undefined: there is none, or an earlier message of the transaction has it. */
   readonly name: DedupKey | undefined
-  /** Another message with the same id was stored before. */
-  readonly former: FirstMessage | undefined
+  /** Set if the message is a duplicate: the first message with the same dedup id. */
+  readonly original: FirstMessage | undefined
 }
 
 /** Returns the number of the first message that was not processed. Either all messages are processed, or none. */
@@ -53,25 +53,25 @@ export function applyTransaction(
   if (from === count || context.routing <= 0) return from
   const messages = from > 0 ? inParts : (problemWith(session, acks) ?? validate(context, session, frame, acks))
   if ('code' in messages) return rejectTransaction(context, session, to, from, count, messages)
-  // The positions of the other messages follow from that of the first.
+  // Only the position of the first message is reported, since those of the others follow from it.
   const isReported = session.reportsPositions && messages[0]?.attributes?.dedupId !== undefined
-  const outcomes = messages.filter((message, i) => message?.former !== undefined || (isReported && i === 0)).length
+  const outcomes = messages.filter((message, i) => message?.original !== undefined || (isReported && i === 0)).length
   if (!canRetainOutcome(state, session, outcomes)) return from
   const settle = (ack: ReadDeliveryAck) => settleRun(context, session.consumers.get(ack.consumer)!, itemOf(ack), [])
   for (const ack of acks) if (ack.rejected === undefined) settle(ack)
   for (const [i, message] of messages.entries()) {
     const sequence = ++session.lastSequence
     if (message === undefined) continue
-    const { routed, attributes, name, former } = message
-    const place = isReported && i === 0 ? positionOf(context, i) : undefined
-    if (former === undefined) {
-      if (place !== undefined) retainOutcome(context, session, to, { sequence, result: place })
+    const { routed, attributes, name, original } = message
+    const position = isReported && i === 0 ? positionOf(context, i) : undefined
+    if (original === undefined) {
+      if (position !== undefined) retainOutcome(context, session, to, { sequence, result: position })
       mergeOnWrite(context, session, frame.topic(frame.topicNumber(i)), routed)
       store(context, routed, frame, i, 1, attributes)
       if (name !== undefined) remember(state, session, name, attributes?.dedupMs)
     } else {
       state.totals.duplicates++
-      retainOutcome(context, session, to, { sequence, result: { ...duplicateOf(former), ...place } })
+      retainOutcome(context, session, to, { sequence, result: { ...duplicateOf(original), ...position } })
     }
   }
   // Dead letters come last, since their order keys follow those of the frame's messages (backlog/order-key.ts).
@@ -86,7 +86,10 @@ function itemOf({ consumer, delivery, rejected }: ReadDeliveryAck): ReadSettleIt
   return { consumer, firstDelivery: delivery, count: 1, outcome, ms: 0, error }
 }
 
-/** A client that sends a part of its transaction again has changed it. */
+/**
+ * The rejection for a transaction of which some sequences were applied before. A client that sends such a frame has
+ * changed its transaction.
+ */
 export const inParts: Rejection = { code: 'Protocol', message: 'a part of the transaction was judged before' }
 
 /** Rejects messages `from` to `count` together. Returns `from` if the outcome cannot be retained, and else `count`. */
@@ -164,11 +167,11 @@ function validate(
     const id = attributes?.dedupId
     const name = id === undefined ? undefined : new DedupKey(dedupPrefix(routed, destination) + id)
     const earlier = name && own.get(nameText(name.bytes, name.length))
-    const former =
+    const original =
       name && (state.dedup.find(name, state.timeMs) ?? (routed.dedupScope === undefined ? earlier : undefined))
     const isRetained = name !== undefined && earlier === undefined && retainsId(routed) && Boolean(attributes!.dedupMs)
-    messages.push({ routed, attributes, name: isRetained ? name : undefined, former })
-    if (former !== undefined) continue
+    messages.push({ routed, attributes, name: isRetained ? name : undefined, original })
+    if (original !== undefined) continue
     if (isRetained) {
       own.set(nameText(name.bytes, name.length), { session: session.id, sequence: session.lastSequence + 1 + i })
       characters += name.characters

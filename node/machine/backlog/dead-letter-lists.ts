@@ -17,7 +17,7 @@ export interface DeadLetterCount {
 
 const PREFIX = 'dead'
 
-/** The key of the list for this dead letter. */
+/** Returns the key of the list that holds a dead letter with this metadata. */
 export function deadLetterKey({ deaths, ttlMs }: MessageMetadata): string {
   return prefixOf(deaths[0]!.queue, deaths[0]!.reason) + ttlMs
 }
@@ -29,7 +29,10 @@ export class DeadLetterLists {
     this.#all = all
   }
 
-  /** Returns the oldest message that came from this queue, for this reason if one is given. */
+  /**
+   * Returns the oldest dead letter that came from the queue `origin`. If `reason` is given, only dead letters with that
+   * reason count.
+   */
   firstOf(origin: string, reason: DeathReason | undefined): MessageRun | undefined {
     let oldest: MessageRun | undefined
     for (const each of reason === undefined ? deathReasons : [reason]) {
@@ -41,16 +44,17 @@ export class DeadLetterLists {
     return oldest
   }
 
-  /** Returns the next queue that dead letters came from, in the order of names. */
+  /** Returns the name of the first source queue that sorts after `origin`. An empty `origin` gives the very first. */
   originAfter(origin: string): string | undefined {
-    // Reasons consist of letters, which sort before '~'. Queue names contain no spaces.
+    // This string sorts after all list keys of `origin`, since reasons consist of letters, which sort before '~', and
+    // queue names contain no spaces.
     const after = origin === '' ? PREFIX : `${PREFIX} ${origin} ~`
     const [key = ''] = this.#all.flatMap((lists) => lists.keyAfter(after) ?? []).sort()
     const [prefix, next] = key.split(' ')
     return prefix === PREFIX ? next : undefined
   }
 
-  /** In the order of names and reasons. */
+  /** Counts the dead letters for each source queue and reason, sorted by the name of the queue and then by reason. */
   counts(): DeadLetterCount[] {
     const counts: DeadLetterCount[] = []
     for (let queue = this.originAfter(''); queue !== undefined; queue = this.originAfter(queue)) {

@@ -1,30 +1,33 @@
 /**
- * The messages of a queue that have the same key. keyed-messages.ts manages the groups, and key-round-robin.ts orders
- * them.
+ * A key queue holds the messages of a queue that have the same key. keyed-messages.ts manages the key queues, and
+ * key-round-robin.ts orders them.
  */
 
 import type { RateLimiter } from '../base/rate-limiter.ts'
 import { byOrder, type MessageRun } from './order-key.ts'
 
 /**
- * The messages with one key. The group exists while it has messages, is busy, or has a rate limiter.
+ * The ready messages with one key. A key queue exists while it has messages, is busy, or has a rate limiter.
  *
- * Its messages that were moved back are in a second list, so that takes can pass them. That list is a `KeyQueue` too, but
- * `busy`, `batched` and `limiter` are only in its `owner`.
+ * Messages that were moved back are in a second list, so that SQS receives can skip them. That list is a `KeyQueue`
+ * too, but `busy`, `batched` and `limiter` are only in its `owner`.
  */
 export class KeyQueue {
   readonly key: string
-  /** The group of the key: this one, unless this is its `movedBack`. */
+  /** The main list of the key. It is this object, unless this object is the `movedBack` list of another. */
   readonly owner: KeyQueue
-  /** Undefined if no ready message of the key was moved back. */
+  /** The second list, with the ready messages that were moved back. Undefined if the key has none. */
   movedBack: KeyQueue | undefined
-  /** Among keys with the same priority, the lowest turn is served next. 0: a message was requeued unhandled. */
+  /**
+   * Among keys with the same priority, the lowest turn is served next. It is 0 after a delivery was undone, so that the
+   * key is served first.
+   */
   turn: number
-  /** Number of messages that are in flight, wait for a retry, or are suspects. */
+  /** Number of the key's messages that are in flight, wait for a retry, or are suspects. They keep the key *busy*. */
   busy = 0
-  /** Those of them that takes with `batchesKeys` hold, in their order. Undefined for most keys. */
+  /** The busy messages that SQS receives with `batchesKeys` hold, in queue order. Undefined for most keys. */
   batched: MessageRun[] | undefined
-  /** Undefined if no rate applies, or if the key was not used for long enough. */
+  /** Undefined if no rate limit applies, or if the key has had no delivery within the window of the limit. */
   limiter: RateLimiter | undefined
   /** Number of ready messages in this list. */
   length = 0
@@ -32,10 +35,10 @@ export class KeyQueue {
   head!: MessageRun
   /** The priority of `head`, cached because it is read often. */
   priority = 0
-  /** The rows of the other messages in the pool. 0: there are none. */
+  /** The first and the last row in the `MessagePool` of the runs after `head`. 0 if there are no such runs. */
   firstRow = 0
   lastRow = 0
-  /** Links of the list of keys that were added in the order of their turns (key-round-robin.ts). */
+  /** Whether the key is in the linked list of the round robin (key-round-robin.ts), and its neighbours there. */
   isInList = false
   before: KeyQueue | undefined
   after: KeyQueue | undefined
@@ -54,7 +57,7 @@ export class KeyQueue {
     this.turn = turn
   }
 
-  /** Of the two lists of the key, the one with the oldest message. */
+  /** This list or `movedBack`, whichever has the oldest message of the key. */
   get front(): KeyQueue {
     const { movedBack } = this
     return movedBack !== undefined && (this.length === 0 || byOrder(movedBack.head, this.head) < 0) ? movedBack : this

@@ -8,7 +8,10 @@ import { Heap } from '../base/heap.ts'
 import type { KeyQueue } from './key-queue.ts'
 import { byOrder } from './order-key.ts'
 
-/** Two keys have the same turn only if both have turn 0. */
+/**
+ * Orders keys by priority, then by turn. Two keys have the same turn only if both have turn 0; then the key with the
+ * older message comes first.
+ */
 export function isBefore(a: KeyQueue, b: KeyQueue): boolean {
   return (b.priority - a.priority || a.turn - b.turn || byOrder(a.head, b.head)) < 0
 }
@@ -20,8 +23,8 @@ export class KeyRoundRobin {
   readonly #heap = new Heap<KeyQueue>(
     {
       of: ({ turnSlot }) => turnSlot,
-      set(group, slot) {
-        group.turnSlot = slot
+      set(keyQueue, slot) {
+        keyQueue.turnSlot = slot
       },
     },
     isBefore,
@@ -35,27 +38,27 @@ export class KeyRoundRobin {
   }
 
   /** Adds the key unless it is present. A key must be removed before its sort order changes. */
-  put(group: KeyQueue): void {
-    if (group.isInList || group.turnSlot >= 0) return
+  put(keyQueue: KeyQueue): void {
+    if (keyQueue.isInList || keyQueue.turnSlot >= 0) return
     const last = this.#last
-    if (last !== undefined && !isBefore(last, group)) return this.#heap.put(group)
-    group.isInList = true
-    group.before = last
-    if (last === undefined) this.#first = group
-    else last.after = group
-    this.#last = group
+    if (last !== undefined && !isBefore(last, keyQueue)) return this.#heap.put(keyQueue)
+    keyQueue.isInList = true
+    keyQueue.before = last
+    if (last === undefined) this.#first = keyQueue
+    else last.after = keyQueue
+    this.#last = keyQueue
   }
 
-  remove(group: KeyQueue): void {
-    if (group.turnSlot >= 0) this.#heap.remove(group)
-    if (!group.isInList) return
-    const { before, after } = group
+  remove(keyQueue: KeyQueue): void {
+    if (keyQueue.turnSlot >= 0) this.#heap.remove(keyQueue)
+    if (!keyQueue.isInList) return
+    const { before, after } = keyQueue
     if (before === undefined) this.#first = after
     else before.after = after
     if (after === undefined) this.#last = before
     else after.before = before
-    group.isInList = false
-    group.before = undefined
-    group.after = undefined
+    keyQueue.isInList = false
+    keyQueue.before = undefined
+    keyQueue.after = undefined
   }
 }

@@ -26,7 +26,7 @@ const BLOCK_ROWS_MIN = 8
 const BLOCK_ROWS_MAX = 4096
 /** An empty queue keeps its block for the next frame if the block has at most this many rows. */
 const BLOCK_ROWS_KEPT = 64
-/** Numbers of a row in the column `times`. */
+/** How many numbers each row has in the column `times`. */
 const TIMES = 3
 
 interface Block {
@@ -34,7 +34,7 @@ interface Block {
   /** Position of each run's first message. */
   readonly positions: Uint32Array
   readonly counts: Uint32Array
-  /** Undefined while each message of the block is an ordinary one. */
+  /** Undefined while no message of the block has metadata or an explicit order key. */
   optional: OptionalColumns | undefined
   /**
    * Three numbers for each row: `ttlMs`, `expiresMs` and `enqueuedMs`. Runs whose metadata differs only in these times
@@ -54,7 +54,7 @@ export class MessageFifo {
   #last: Block | undefined
   /** The row of the first run that is left, in the first block. */
   #head = 0
-  /** Number of messages of that run that are gone. */
+  /** Number of messages that were already taken from the run in row `#head`. */
   #taken = 0
   #length = 0
 
@@ -119,7 +119,7 @@ export class MessageFifo {
     return run && { run, remove: () => this.#remove(blocks[slot - 1], block!, row, run) }
   }
 
-  /** The messages of the row that are not gone. */
+  /** Returns the messages of the row that were not taken yet. */
   #runAt(block: Block, row: number): MessageRun {
     const taken = block === this.#first && row === this.#head ? this.#taken : 0
     return runAt(block, row, taken, Number.POSITIVE_INFINITY)
@@ -168,7 +168,7 @@ export class MessageFifo {
     return new CapturedMessages(blocks, this.#head, this.#taken, this.#length)
   }
 
-  /** Goes on to the next run, because all messages of the first one are gone. */
+  /** Advances to the next row after all messages of the first run were taken. */
   #nextRow(block: Block): void {
     this.#taken = 0
     if (++this.#head < block.tail) return
@@ -224,8 +224,8 @@ function writeRow(block: Block, run: MessageRun): void {
 }
 
 /**
- * Returns the block and the row of the first run that is not passed, from row `head` of the first block on. If all are
- * passed, the block is one after the last.
+ * Returns the index of the block and the row of the first run for which `isPassed` is false. The search begins at row
+ * `head` of the first block. If `isPassed` is true for all runs, the index is `blocks.length`.
  */
 function seek(blocks: readonly Block[], head: number, isPassed: (run: MessageRun) => boolean): [number, number] {
   const isRowPassed = (block: Block, row: number) => isPassed(runAt(block, row, 0, Number.POSITIVE_INFINITY))
@@ -241,17 +241,17 @@ function seek(blocks: readonly Block[], head: number, isPassed: (run: MessageRun
 function setOptional(block: Block, row: number, run: MessageRun): void {
   const { metadata } = run
   const optional = block.optional!
-  const former = row === 0 ? undefined : optional.metadataAt(row - 1)
+  const previous = row === 0 ? undefined : optional.metadataAt(row - 1)
   optional.set(row, run, 0)
   if (block.times !== undefined) block.times[TIMES * row + 1] = 0
-  if (metadata === undefined || former === undefined) return
-  if (metadata.expiresMs === former.expiresMs && metadata.enqueuedMs === former.enqueuedMs) return
-  if (!isSameButForTimes(metadata, former)) return
+  if (metadata === undefined || previous === undefined) return
+  if (metadata.expiresMs === previous.expiresMs && metadata.enqueuedMs === previous.enqueuedMs) return
+  if (!isSameButForTimes(metadata, previous)) return
   block.times ??= new Float64Array(TIMES * block.indexes.length)
   block.times[TIMES * row] = metadata.ttlMs
   block.times[TIMES * row + 1] = metadata.expiresMs
   block.times[TIMES * row + 2] = metadata.enqueuedMs
-  optional.setMetadata(row, former)
+  optional.setMetadata(row, previous)
 }
 
 function metadataAt({ optional, times }: Block, row: number): MessageMetadata | undefined {
@@ -269,7 +269,7 @@ function isAlike(block: Block, row: number, run: MessageRun): boolean {
   return orderIndex === 0 || optional.numberAt(row) + counts[row]! === orderNumber
 }
 
-/** Returns up to `most` messages of the run in `row`, without the first `taken` ones, which are gone. */
+/** Returns up to `most` messages of the run in `row`, skipping its first `taken` messages. */
 function runAt(block: Block, row: number, taken: number, most: number): MessageRun {
   const { indexes, positions, counts, optional } = block
   const orderIndex = optional === undefined ? 0 : optional.indexAt(row)

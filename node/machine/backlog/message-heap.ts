@@ -18,8 +18,8 @@ const ROWS_MIN = 16
 const ARITY = 4
 
 /**
- * A row has three numbers: due time, log index, and one that is divided into words. They lie together, since they are
- * read together.
+ * A row has three 64-bit numbers: the due time, the log index, and one that is used as two 32-bit words. They are
+ * adjacent in memory, since they are read together.
  */
 const ROW_NUMBERS = 3
 const INDEX = 1
@@ -41,9 +41,9 @@ export class MessageHeap {
   #numbers = NO_NUMBERS
   /** The same memory as `#numbers`. */
   #words = NO_WORDS
-  /** Undefined while each message is an ordinary one. */
+  /** Undefined while no message has metadata or an explicit order key. */
   #optional: OptionalColumns | undefined
-  /** True while a capture and its heap may both have the columns. */
+  /** True while the columns may be shared between a heap and its capture. They are copied before they change. */
   #isShared = false
   #rowCount = 0
 
@@ -51,7 +51,7 @@ export class MessageHeap {
     return this.#rowCount
   }
 
-  /** Whether the columns are small enough to be kept for messages that come and go one by one. */
+  /** Whether the columns have their minimum size. An empty heap of this size is kept for reuse. */
   get isSmall(): boolean {
     return this.#numbers.length <= ROW_NUMBERS * ROWS_MIN
   }
@@ -122,7 +122,7 @@ export class MessageHeap {
   /** Removes all messages of the row. */
   removeRow(row: number): void {
     this.#own(this.#rowCount)
-    // Moving its ancestors down keeps the order below the first row, which is then free.
+    // Move each ancestor of the row down by one level. That keeps the heap order and frees the first row.
     for (let below = row; below > 0; below = Math.floor((below - 1) / ARITY)) {
       this.#move(Math.floor((below - 1) / ARITY), below)
     }
@@ -170,7 +170,7 @@ export class MessageHeap {
     const difference = this.#orderIndexAt(row) - this.#orderIndexAt(other)
     if (difference !== 0) return difference > 0
     if (this.#optional !== undefined) return this.#numberAt(row) > this.#numberAt(other)
-    // The numbers of published messages rise with their positions.
+    // Within one entry, the order numbers of published messages rise with their positions.
     return this.#words[ROW_WORDS * row + POSITION]! > this.#words[ROW_WORDS * other + POSITION]!
   }
 
@@ -186,7 +186,7 @@ export class MessageHeap {
     return publishedNumber(this.#words[ROW_WORDS * row + POSITION]!)
   }
 
-  /** Writes the run from its message `i` on. */
+  /** Writes the run into the row, skipping its first `i` messages. */
   #write(row: number, dueMs: number, run: MessageRun, i: number): void {
     this.#numbers[ROW_NUMBERS * row] = dueMs
     this.#numbers[ROW_NUMBERS * row + INDEX] = run.index
@@ -211,10 +211,10 @@ export class MessageHeap {
     if (!this.#isShared && ROW_NUMBERS * rowsMin <= this.#numbers.length) return
     let rows = ROWS_MIN
     while (rows < rowsMin) rows *= 2
-    const former = this.#words.subarray(0, ROW_WORDS * this.#rowCount)
+    const previous = this.#words.subarray(0, ROW_WORDS * this.#rowCount)
     this.#numbers = new Float64Array(ROW_NUMBERS * rows)
     this.#words = new Uint32Array(this.#numbers.buffer)
-    this.#words.set(former)
+    this.#words.set(previous)
     this.#optional = this.#optional?.resized(rows, this.#rowCount)
     this.#isShared = false
   }

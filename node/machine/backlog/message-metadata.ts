@@ -23,39 +23,45 @@ export interface DeadLetterRecord extends Omit<ToldDeath, 'error' | 'errorName' 
   readonly error?: ErrorLocation
   /** The destination by which the message first reached the queue. Undefined: its original destination. */
   readonly from?: string
-  /** The destination to which it was last republished. Undefined: it moved to another queue without routing. */
+  /** The destination to which the dead letter was last republished. Undefined: it went to a queue without routing. */
   readonly to?: string
   /** Set if the message was already a dead letter in this queue: the queue that it had come from. */
   readonly origin?: string
-  /** The queue was exclusive to a session of this user. Empty: of a session without a user. */
+  /** Set if the queue was exclusive: the user of the session that owned it. Empty if that session had no user. */
   readonly owner?: string
-  /** The queue was a list that is deleted when it is empty, and had this direction. */
+  /** Set if the queue was a Redis list that is deleted when it is empty: the end at which the list was pushed. */
   readonly pushedAt?: ListEnd
 }
 
-/** How a message came from another queue. Both numbers count from when it was last published, rejected or moved. */
+/**
+ * Marks a message that came from another queue. Both numbers count from when the message was last published, rejected
+ * or moved.
+ */
 export interface Transfer {
   /** Number of times that it was dead-lettered. Its latest dead-letter records describe these hops. */
   readonly hops: number
-  /** The product of the numbers of queues that these hops reached. */
+  /** How far the message has fanned out: the product of the numbers of queues that each hop has reached. */
   readonly copies: number
 }
 
 /** The transfer of a message that an operator has moved, or a consumer has rejected. */
 export const NO_HOPS: Transfer = { hops: 0, copies: 1 }
 
-/** What a dead letter keeps from the queue in which a take had it. */
+/** What a dead letter remembers of its source queue, if its last failure there was in an SQS receive. */
 export interface DeadLetterSource {
-  /** Its `copyId` in that queue, by which a receipt finds it. Empty: its dead-letter queue had too many of these. */
+  /**
+   * The message's `copyId` in the source queue, by which a late receipt finds it. Empty if the index of its dead-letter
+   * queue was full.
+   */
   readonly id: string
-  /** Its key orders it among the dead letters too. */
+  /** True if the message's key also orders it in the dead-letter queue. */
   readonly keepsKey: boolean
 }
 
 export interface MessageMetadata {
   /** Number of failures since the message was enqueued. */
   readonly failures: number
-  /** The error of the last of these failures. Undefined if it had none, and before machine version 5. */
+  /** The error of the last failure. Undefined if that failure had no error, and before machine version 5. */
   readonly lastError: ErrorLocation | undefined
   /** Number of consumers that crashed while they held the message, at most `CRASH_COUNT_MAX`. */
   readonly crashCount: number
@@ -64,12 +70,15 @@ export interface MessageMetadata {
   /** True while the message is in the queue in which it is a dead letter. */
   readonly isDead: boolean
   /**
-   * The message's own TTL in milliseconds, or infinity. Before machine version 5: that of its queue if it is shorter.
+   * The message's own TTL in milliseconds, or infinity. Before machine version 5 it is the queue's TTL if that is
+   * shorter.
    */
   readonly ttlMs: number
-  /** The machine time at which that TTL ends. */
+  /** The machine time at which `ttlMs` ends. */
   readonly expiresMs: number
-  /** The machine time at which it was enqueued. 0 if the queue had no TTL then, and before machine version 5. */
+  /**
+   * The machine time at which the message was enqueued. 0 if the queue had no TTL then, and before machine version 5.
+   */
   readonly enqueuedMs: number
   /**
    * The size of the message, rounded up to 7 significant bits, so that many messages share metadata. 0: unknown. Only
@@ -80,30 +89,40 @@ export interface MessageMetadata {
   readonly key: string | undefined
   /** The priority level in its queue (state/priorities.ts). */
   readonly priority: number
-  /** The priority that it was published with, if the level does not imply it. */
+  /** The priority that the message was published with, if it cannot be derived from the level in `priority`. */
   readonly given: number | undefined
-  /** The destination to which it was published. Undefined unless its queue needs that for dead letters. */
+  /**
+   * The destination to which the message was published. Undefined unless its queue needs that to route dead letters.
+   */
   readonly sent: string | undefined
-  /** Undefined if it was published into its queue, and before machine version 5. */
+  /** Undefined if the message was published directly into its queue, and before machine version 5. */
   readonly transfer: Transfer | undefined
-  /** The wall-clock time at which a take first got it from this queue or, for a dead letter, from its source. 0: none has. */
+  /**
+   * The wall-clock time at which an SQS receive first got the message from this queue or, for a dead letter, from its
+   * source queue. 0 if none has got it yet.
+   */
   readonly firstTakenMs: number
-  /** Takes get the message after those that were enqueued up to the entry with this index. 0: it was not moved back. */
+  /**
+   * The log index at which the message was moved back, or 0. SQS receives get the message only after those that were
+   * enqueued up to this index.
+   */
   readonly movedBackAt: number
-  /** Only for a dead letter whose last failure was in a take. A redrive or a move keeps its `id`. */
+  /** Only for a dead letter whose last failure was in an SQS receive. A redrive or a move keeps the `id`. */
   readonly source: DeadLetterSource | undefined
 }
 
-/** A message with this many consumer crashes is a suspected poison message, and is delivered in isolation. */
+/**
+ * A message with this many consumer crashes is a possible poison message (a suspect), and is delivered in isolation.
+ */
 export const CRASH_COUNT_MAX = 2
 
-const noDeaths: readonly DeadLetterRecord[] = []
+const noRecords: readonly DeadLetterRecord[] = []
 const forEver = { ttlMs: Number.POSITIVE_INFINITY, expiresMs: Number.POSITIVE_INFINITY }
 const none: MessageMetadata = {
   failures: 0,
   lastError: undefined,
   crashCount: 0,
-  deaths: noDeaths,
+  deaths: noRecords,
   isDead: false,
   ...forEver,
   enqueuedMs: 0,
@@ -122,7 +141,7 @@ const known: MessageMetadata[] = [none]
 const KNOWN_FAILURES_MAX = 1000
 /** Shared metadata that has only a size. There are about a thousand rounded sizes. */
 const sized = new Map<number, MessageMetadata>()
-/** Sizes up to this one are exact. Larger ones are rounded up to as many significant bits. */
+/** Sizes up to this one are stored exactly. Larger ones are rounded up to 7 significant bits. */
 const SIZES = 2 ** 7
 
 export function withFailure(metadata = none, lastError?: ErrorLocation): MessageMetadata {
@@ -152,7 +171,10 @@ function keptFields({ bytes, key, priority, given, sent }: MessageMetadata): Par
   return { bytes, key, priority, given, sent }
 }
 
-/** The last destination of the message. Undefined: the one to which it was published, which may not be known here. */
+/**
+ * Returns the destination to which the message was last republished, or else the one to which it was published. Returns
+ * undefined if it was never republished and the metadata does not have `sent`.
+ */
 export function destinationOf({ deaths, sent }: MessageMetadata = none): string | undefined {
   return deaths.find(({ to }) => to !== undefined)?.to ?? sent
 }
@@ -160,15 +182,15 @@ export function destinationOf({ deaths, sent }: MessageMetadata = none): string 
 /** Prepends the record, merging it with an earlier one for the same queue and reason. */
 function withRecord(record: DeadLetterRecord, metadata: MessageMetadata): readonly DeadLetterRecord[] {
   const { deaths } = metadata
-  const former = deaths.find(({ queue, reason }) => queue === record.queue && reason === record.reason)
-  if (former === undefined) {
+  const previous = deaths.find(({ queue, reason }) => queue === record.queue && reason === record.reason)
+  if (previous === undefined) {
     const from = deaths.find(({ to }) => to !== undefined)?.to
     const first = { ...record, ...(from !== undefined && { from }), ...(deaths.length === 0 && { isFirst: true }) }
-    // The very first record is never dropped.
+    // At the limit, drop the oldest record, but never that of the message's very first dead-lettering.
     const others = deaths.length < DEAD_LETTER_RECORDS_MAX ? deaths : deaths.toSpliced(deaths.findLastIndex(isLater), 1)
     return [first, ...others]
   }
-  const { count, from, isFirst, wallMs, firstWallMs = wallMs } = former
+  const { count, from, isFirst, wallMs, firstWallMs = wallMs } = previous
   const again = {
     ...record,
     count: count + 1,
@@ -176,7 +198,7 @@ function withRecord(record: DeadLetterRecord, metadata: MessageMetadata): readon
     ...(from !== undefined && { from }),
     ...(isFirst && { isFirst }),
   }
-  return [again, ...deaths.filter((each) => each !== former)]
+  return [again, ...deaths.filter((each) => each !== previous)]
 }
 
 function isLater({ isFirst }: DeadLetterRecord): boolean {
@@ -191,18 +213,18 @@ export function resetForMove(metadata = none): MessageMetadata | undefined {
 }
 
 /**
- * The metadata of a dead letter that is redriven to its source queue, if it was a dead letter there too. It becomes one
- * again, with its previous record first, so the next redrive takes it further back. Undefined: it was an ordinary
- * message there.
+ * Returns the metadata for a dead letter that is redriven to a source queue in which it was a dead letter already. It
+ * becomes a dead letter there again, with its previous record first, so the next redrive takes it one queue further
+ * back. Returns undefined if it was an ordinary message in the source queue.
  */
 export function returnedDead(metadata: MessageMetadata): MessageMetadata | undefined {
   const { deaths } = metadata
-  const former = deaths.find(({ queue }) => queue === deaths[0]!.origin)
-  if (former === undefined) return undefined
+  const previous = deaths.find(({ queue }) => queue === deaths[0]!.origin)
+  if (previous === undefined) return undefined
   return {
     ...none,
     ...keptFields(metadata),
-    deaths: [former, ...deaths.filter((each) => each !== former)],
+    deaths: [previous, ...deaths.filter((each) => each !== previous)],
     isDead: true,
   }
 }
@@ -213,7 +235,7 @@ export function withTransfer(metadata = none, transfer: Transfer): MessageMetada
 
 /** Shared metadata of new messages without a key and a size, indexed by priority level. */
 const byPriority: MessageMetadata[] = []
-/** The same for messages whose level does not imply their priority, indexed by the published priority. */
+/** Shared metadata of new messages that need the field `given`, indexed by that published priority. */
 const byGiven: MessageMetadata[] = []
 
 const KEYS_KNOWN = 2 ** 13
@@ -222,7 +244,7 @@ const KEYS_KNOWN = 2 ** 13
  * prefilled, because V8 reads sparse arrays slowly.
  */
 const byKey = new Array<MessageMetadata>(KEYS_KNOWN).fill(none)
-/** Keys mostly differ in their last characters. */
+/** How many characters at the end of a key are hashed for `byKey`. Keys mostly differ in their last characters. */
 const CHARACTERS_COMPARED = 4
 
 /** The metadata of a new message with this key and the default priority. It is cached, since keys repeat. */
@@ -267,7 +289,7 @@ export function withDestination(metadata = none, sent: string): MessageMetadata 
   return { ...metadata, sent }
 }
 
-/** The metadata of a message of this size. Undefined if there is nothing special about the message. */
+/** Adds the message's size to the metadata. A size of 0 is unknown, and leaves the metadata as it is. */
 export function withSize(metadata: MessageMetadata | undefined, bytes: number): MessageMetadata | undefined {
   if (bytes === 0) return metadata
   if (metadata !== undefined && metadata !== none) return { ...metadata, bytes }

@@ -41,19 +41,22 @@ class Page {
 /** A quick test of a run by some of its fields, for scans that would discard most runs. */
 export type RowTest = (index: number, orderIndex: number, priority: number) => boolean
 
-/** Rows that can be read. */
+/** Read access to the rows of a pool, or of its capture. */
 export interface PoolView {
   runAt(row: number): MessageRun
   next(row: number): number
   /** All rows that are in use come before this one. */
   readonly end: number
-  /** Whether the row has messages, which must then have metadata, and they pass the test. */
+  /**
+   * Whether the row is in use and its messages pass the test. All messages in the pool have metadata, so a row without
+   * it is free.
+   */
   passes(row: number, test: RowTest): boolean
 }
 
 export class MessagePool implements PoolView {
   readonly #pages: Page[]
-  /** Rows that were used before and are free. Each links to the next one. */
+  /** The first row of the free list, or 0. Each free row links to the next one. */
   #free = 0
   /** The first row that was never used. */
   #end: number
@@ -132,7 +135,7 @@ export class MessagePool implements PoolView {
     this.#free = row
   }
 
-  /** Returns the rows as they are now, whatever happens to them later. */
+  /** Returns a view of the rows as they are now. Later changes of the pool do not affect it. */
   capture(): PoolView {
     for (const page of this.#pages) page.isShared = true
     return new MessagePool([...this.#pages], this.#end)

@@ -11,7 +11,10 @@ export function needsOptionalColumns({ orderIndex, metadata }: MessageRun): bool
 
 export class OptionalColumns {
   readonly #rows: number
-  /** 0: the order key follows from the message's position in the log. Undefined while this holds for all messages. */
+  /**
+   * The `orderIndex` of each row. 0 means that the order key follows from the message's position in the log. Undefined
+   * while that holds for all rows.
+   */
   #indexes: Float64Array | undefined
   #numbers: Float64Array | undefined
   /** Undefined while no message has metadata. */

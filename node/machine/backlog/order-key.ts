@@ -27,10 +27,10 @@ export interface MessageRun {
   readonly metadata: MessageMetadata | undefined
 }
 
-/** Numbers for the messages of one frame. All queues together cannot hold more messages than this. */
+/** The range of order numbers that each frame has. All queues together cannot hold more messages than this. */
 const NUMBERS_PER_FRAME = 2 ** 32
 
-/** The number of a message that was published at this position. */
+/** The order number of a message that was published at this position. */
 export function publishedNumber(position: number): number {
   return (positionFrame(position) + 1) * NUMBERS_PER_FRAME + positionMessage(position)
 }
@@ -50,7 +50,10 @@ export type OrderKey = Pick<MessageRun, 'orderIndex' | 'orderNumber'>
 export const FRONT_INDEX = 1
 const FRONT_NUMBER_MAX = 2 ** 52
 
-/** The key of a message that goes to the front of its queue, ahead of the `earlier` ones that went there. */
+/**
+ * Returns the order key for a message that is pushed to the front of its queue. `earlier` counts the messages that were
+ * pushed to the front before, and the new key sorts before all of theirs.
+ */
 export function frontKey(earlier: number): OrderKey {
   return { orderIndex: FRONT_INDEX, orderNumber: FRONT_NUMBER_MAX - earlier }
 }
@@ -60,8 +63,8 @@ export function isAtFront({ orderIndex, orderNumber }: OrderKey): boolean {
 }
 
 /**
- * Returns `count` messages of the run, from its message `from` on. Field by field, since a spread takes several times
- * as long.
+ * Returns `count` messages of the run, beginning with its message number `from`. It copies field by field, since a
+ * spread takes several times as long.
  */
 export function partOf(run: MessageRun, from: number, count: number): MessageRun {
   const { index, position, attempts, orderIndex, metadata } = run
@@ -69,7 +72,7 @@ export function partOf(run: MessageRun, from: number, count: number): MessageRun
   return { index, position: position + from, count, attempts, orderIndex, orderNumber, metadata }
 }
 
-/** Returns the same messages with another metadata. It copies field by field, like `partOf`. */
+/** Returns a copy of the run with other metadata. It copies field by field, like `partOf`. */
 export function withMetadata(run: MessageRun, metadata: MessageMetadata | undefined): MessageRun {
   const { index, position, count, attempts, orderIndex, orderNumber } = run
   return { index, position, count, attempts, orderIndex, orderNumber, metadata }
@@ -85,7 +88,7 @@ export function byOrder(a: MessageRun, b: MessageRun): number {
   return enqueuedAt(a) - enqueuedAt(b) || numberOf(a) - numberOf(b)
 }
 
-/** Like `byOrder`, but a message that was pushed to the front counts by its place in the log. */
+/** Like `byOrder`, but a message that was pushed to the front sorts by its position in the log. */
 export function byArrival(a: MessageRun, b: MessageRun): number {
   if (isAtFront(a) && isAtFront(b)) return b.orderNumber - a.orderNumber
   const arrived = (run: MessageRun) => (isAtFront(run) ? run.index : enqueuedAt(run))

@@ -17,7 +17,7 @@ interface Sorted extends Slots {
 }
 
 export class PriorityLevelOrder {
-  /** By priority. */
+  /** The levels, indexed by priority. */
   readonly #sorted: Sorted[] = []
   readonly #stale: Sorted[] = []
   readonly #byAge = new Heap<Sorted>(slotsAt(0), (a, b) => byOrder(a.first!, b.first!) < 0)
@@ -36,7 +36,9 @@ export class PriorityLevelOrder {
     return this.#byAge.first?.level
   }
 
-  /** The level with the next expiry; on a tie the highest. Undefined if no message expires. */
+  /**
+   * The level whose messages expire next; on a tie, the one with the highest priority. Undefined if no message expires.
+   */
   get expiresFirst(): PriorityLevel | undefined {
     this.#sort()
     return this.#byExpiry.first?.level

@@ -7,7 +7,7 @@ import { ReadyLists } from './ready-lists.ts'
 import type { Found } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
-/** Ends the keys of the lists of messages that were moved back. */
+/** The suffix of the key of a list that holds moved-back messages. */
 const MOVED_BACK = ' back'
 
 export class PriorityLevel {
@@ -15,9 +15,12 @@ export class PriorityLevel {
   /** The round-robin turn. Of this level and the keys with the same priority, the lowest turn is served next. */
   turn = 0
   readonly #list = new ReadyList()
-  /** Dead letters and messages that expire. Undefined if there never was one, as in most queues. */
+  /**
+   * The lists of dead letters, of messages with a TTL, and of moved-back messages. Undefined if the level never had
+   * such a message, as in most queues.
+   */
   #lists: ReadyLists | undefined
-  /** An index of the messages in these lists that were moved back, with `movedBackAt` as their due time. */
+  /** An index of the moved-back messages in `#lists`. It uses `movedBackAt` in place of a due time to sort them. */
   #movedBack: SortedMessages | undefined
 
   constructor(priority: number) {
@@ -33,7 +36,7 @@ export class PriorityLevel {
     return expiresMs(this.#lists?.expiresFirst?.metadata)
   }
 
-  /** The lists among which the dead letters are. */
+  /** The lists of dead letters, of messages with a TTL, and of moved-back messages. */
   get lists(): ReadyLists | undefined {
     return this.#lists
   }
@@ -61,7 +64,7 @@ export class PriorityLevel {
     return this.#isListFirst ? this.#list.take(most) : this.#lists!.take(most)
   }
 
-  /** One of these messages has waited longest. */
+  /** The candidates for the message that has waited longest in this level. */
   get earliest(): readonly (MessageRun | undefined)[] {
     return [...this.#list.earliest, this.#lists?.first]
   }
@@ -71,7 +74,7 @@ export class PriorityLevel {
     return this.#list.length
   }
 
-  /** Takes the last of these messages. There must be one. */
+  /** Takes the last of the ordinary messages without a TTL. There must be one. */
   takeLast(): MessageRun {
     return this.#list.takeLast()
   }
@@ -82,7 +85,7 @@ export class PriorityLevel {
     return plain !== undefined && (other === undefined || byOrder(plain, other) < 0) ? plain : other
   }
 
-  /** Like `take`, from that message on. There must be one. */
+  /** Like `take`, but begins at `firstUnmoved`, which must exist. */
   takeUnmoved(most: number): MessageRun {
     if (this.firstMovedBack === undefined) return this.take(most)
     const key = listKey(this.firstUnmoved!)
@@ -113,7 +116,10 @@ export class PriorityLevel {
     return this.#lists!.takeExpiring(most)
   }
 
-  /** Finds the message in the list with this key, which is from `listKey`. It may have been moved back since. */
+  /**
+   * Finds the message in the list with this key, which is from `listKey`. Also searches the matching moved-back list,
+   * since the message may have been moved back after the key was computed.
+   */
   find(key: string | undefined, wanted: MessageRun): Found | undefined {
     const found = key === undefined ? this.#list.find(wanted) : this.#lists?.find(key, wanted)
     return found ?? this.#lists?.find((key ?? '') + MOVED_BACK, wanted)
@@ -125,7 +131,7 @@ export class PriorityLevel {
     this.#movedBack = undefined
   }
 
-  /** The list of ordinary messages without a TTL, then the other lists. */
+  /** Captures the list of ordinary messages without a TTL, followed by the other lists. */
   capture(): CapturedList[] {
     return [this.#list.capture(), ...(this.#lists?.capture() ?? [])]
   }

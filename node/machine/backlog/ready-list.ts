@@ -15,7 +15,7 @@ export interface CapturedList {
 }
 
 export class ReadyList {
-  /** The messages with a key from `frontKey`. Undefined if there never was one, as in most lists. */
+  /** The messages that were pushed to the front (`frontKey`). Undefined if there never was one, as in most lists. */
   #front: SortedMessages | undefined
   readonly #returned = new SortedMessages()
   readonly #ready = new MessageFifo()

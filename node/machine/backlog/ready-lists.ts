@@ -2,8 +2,9 @@
  * Several ready lists of one queue, each with a key. They hold messages that must be found without a scan: dead letters
  * by source queue, and expiring messages by TTL. Across all lists, messages are delivered in the order of enqueuing.
  *
- * Heaps order the lists by the age of their first messages, and by the expiry of these. Messages that were moved back
- * have lists of their own, so that takes can pass them while they keep their position for everything else.
+ * Heaps order the lists by the age of their first messages, and by the expiry of those messages. Messages that were
+ * moved back have lists of their own. So SQS receives can skip them, while they keep their position for all other
+ * consumers.
  */
 import { partitionPoint } from '../base/binary-search.ts'
 import { Heap, type Slots, slotsAt } from '../base/heap.ts'
@@ -26,7 +27,7 @@ class KeyedList extends ReadyList implements Slots {
 
 export class ReadyLists {
   readonly #byKey = new Map<string, KeyedList>()
-  /** Sorted. */
+  /** The keys of the lists, sorted. */
   readonly #keys: string[] = []
   readonly #byAge = new Heap<KeyedList>(slotsAt(0), (a, b) => byOrder(a.head, b.head) < 0)
   readonly #unmovedByAge = new Heap<KeyedList>(slotsAt(2), (a, b) => byOrder(a.head, b.head) < 0)
@@ -46,7 +47,7 @@ export class ReadyLists {
     return this.#byAge.first?.head
   }
 
-  /** The same among the messages that were not moved back. */
+  /** The first message of all lists, not counting messages that were moved back. */
   get firstUnmoved(): MessageRun | undefined {
     return this.#unmovedByAge.first?.head
   }
@@ -60,7 +61,7 @@ export class ReadyLists {
     return this.#byKey.get(key)?.length ?? 0
   }
 
-  /** The message that expires before the first messages of all other lists. */
+  /** Among the first messages of all lists, the one that expires first. */
   get expiresFirst(): MessageRun | undefined {
     return this.#byExpiry.first?.head
   }
@@ -98,13 +99,13 @@ export class ReadyLists {
     return afterRemoval(list?.find(wanted), () => this.#changed(list!, -1))
   }
 
-  /** Returns the next key in their order. */
+  /** Returns the first list key that sorts after `key`. */
   keyAfter(key: string): string | undefined {
     const slot = this.#indexOf(key)
     return this.#keys[slot] === key ? this.#keys[slot + 1] : this.#keys[slot]
   }
 
-  /** In the order of the keys. */
+  /** Captures the lists in the order of their keys. */
   capture(): CapturedList[] {
     return this.#keys.map((key) => this.#byKey.get(key)!.capture())
   }

@@ -1,7 +1,7 @@
 /** Finds one message in the middle of a list, and takes it out of its run. */
 import { afterFirst, type MessageRun, partOf } from './order-key.ts'
 
-/** A message that a list has. It is valid until the list changes. */
+/** A message that was found in a list. This object is valid until the list changes. */
 export interface Found {
   /** A run of this one message. */
   readonly run: MessageRun
@@ -27,7 +27,7 @@ export function runsAround(run: MessageRun, { position }: MessageRun): MessageRu
   return [partOf(run, 0, from), afterFirst(run, from + 1)].filter(({ count }) => count > 0)
 }
 
-/** Returns the same message, with a step that follows its removal. */
+/** Wraps `found`, so that its `remove` also calls `step`. */
 export function afterRemoval(found: Found | undefined, step: (run: MessageRun) => void): Found | undefined {
   if (found === undefined) return undefined
   const remove = () => {

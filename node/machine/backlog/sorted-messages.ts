@@ -25,8 +25,9 @@ export class SortedMessages {
   readonly #heapRowsMax: number
   #heaps: MessageHeap[] = []
   /**
-   * The first due time of each heap behind the first one, so that a search need not touch the heaps. Messages are
-   * taken from the first heap, and go to the last heap that begins before them. So only `find` changes these times.
+   * The first due time of each heap except the first, so that a search need not touch the heaps. Messages are taken
+   * from the first heap, and added to the last heap that begins before them. Neither changes these times; only a split
+   * or the removal of a single message does.
    */
   #beginnings: number[] = []
   #length = 0
@@ -60,8 +61,9 @@ export class SortedMessages {
   }
 
   /**
-   * Takes the first message, and those of the same run, at most `most` in all. The list must not be empty. A list from
-   * a checkpoint has other runs than the original, so the state must not depend on how many messages come at once.
+   * Takes the first message, and those of the same run, at most `most` in all. The list must not be empty. A list that
+   * was restored from a checkpoint is split into other runs than the original, so the state must not depend on how many
+   * messages one call returns.
    */
   take(most = 1): MessageRun {
     const heap = this.#heaps[0]!
@@ -102,7 +104,7 @@ export class SortedMessages {
   /** Finds the message if it has this due time. Without a due time the whole list is scanned. */
   find(wanted: MessageRun, dueMs: number | undefined): Found | undefined {
     const first = dueMs === undefined ? 0 : this.#indexOf(dueMs, wanted)
-    // A message that begins its heap is in the one after `first`.
+    // If the message is the first of its heap, it is in the heap after `first`. So search both heaps.
     const end = dueMs === undefined ? this.#heaps.length : Math.min(first + 2, this.#heaps.length)
     for (let slot = first; slot < end; slot++) {
       const heap = this.#heaps[slot]!
@@ -127,8 +129,8 @@ export class SortedMessages {
   }
 
   /**
-   * Returns the heaps in their order, without those at the front in which `isPassed` is true for all runs. The list
-   * must not change meanwhile, so this is for captures.
+   * Returns the heaps in their order, but skips leading heaps in which `isPassed` is true for all runs. The list must
+   * not change while the caller reads the heaps, so call it only on a capture.
    */
   heapsFrom(isPassed: (run: MessageRun, dueMs: number) => boolean): readonly MessageHeap[] {
     const heaps = this.#heaps
@@ -155,7 +157,7 @@ export class SortedMessages {
     return copy
   }
 
-  /** The same for this list followed by another, whose messages must all come later. */
+  /** Captures this list followed by `later` as one list. All messages of `later` must sort after those of this list. */
   captureWith(later: SortedMessages): SortedMessages | undefined {
     const [copy, rest] = [this.capture(), later.capture()]
     if (copy === undefined || rest === undefined) return copy ?? rest
@@ -165,7 +167,7 @@ export class SortedMessages {
     return copy
   }
 
-  /** The runs with their due times, in no order. The list must not change meanwhile, so this is for captures. */
+  /** Iterates over the runs with their due times, in no particular order. The list must not change meanwhile. */
   *rows(): Generator<{ readonly run: MessageRun; readonly dueMs: number }> {
     for (const heap of this.#heaps) {
       for (let row = 0; row < heap.rowCount; row++) yield { run: heap.runAt(row), dueMs: heap.dueAt(row) }
@@ -190,7 +192,7 @@ export class SortedMessages {
   /** Splits the full heap at this index, or appends a new heap. Returns the heap that the run belongs in. */
   #ensureCapacity(slot: number, dueMs: number, run: MessageRun): MessageHeap {
     const full = this.#heaps[slot]!
-    // Messages mostly come in their order. The last heap then stays full, and a new one begins.
+    // Messages mostly arrive in sorted order. In that case, leave the last heap full and begin a new one.
     if (slot === this.#heaps.length - 1 && endsBefore(full, dueMs, run)) {
       const last = new MessageHeap()
       this.#heaps.push(last)

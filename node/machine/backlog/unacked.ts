@@ -29,7 +29,7 @@ export class UnackedDeliveries {
   #attempts = NO_HALVES
   #deadlines = NO_FLOATS
   #starts = NO_FLOATS
-  /** Undefined while each message is an ordinary one. */
+  /** Undefined while no message has metadata or an explicit order key. */
   #optional: OptionalColumns | undefined
   #start = 0
   #end = 0
@@ -42,7 +42,7 @@ export class UnackedDeliveries {
     return this.#size
   }
 
-  /** The first row. The last one is before `endRow`. */
+  /** The first row in use. The rows in use end before `endRow`. */
   get startRow(): number {
     return this.#start
   }

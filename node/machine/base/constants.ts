@@ -21,20 +21,32 @@ export const TIMER_RUN_MAX = 4096
  */
 export const ROUTING_PER_ENTRY_MAX = 1_048_576
 
-/** One transaction of the keyspace may look at all pending entries, and do a little more (redis/checks/work.ts). */
+/**
+ * The most work of one Redis transaction. It is enough to visit all pending entries, and a little more
+ * (redis/checks/work.ts).
+ */
 export const TRANSACTION_WORK_MAX = ROUTING_PER_ENTRY_MAX + 65_536
-/** The markers and gaps that one operation passes over in a stream. */
+/** The most markers and gaps that one operation skips in a stream. */
 export const SKIPPED_RUNS_MAX = 1_000
-/** A queue that a push has created stays this long after its last message, since the next push often follows. */
+/**
+ * A queue that a Redis push has created stays this long after its last message has left, since the next push often
+ * follows.
+ */
 export const IDLE_LIST_KEPT_MS = 1_000
-/** The same after a move from the list. A job that is given back in this time finds the list with its direction. */
+/**
+ * How long such a queue stays after a message was moved out of it. A job that is given back in this time finds the list
+ * with its direction unchanged.
+ */
 export const MOVED_LIST_KEPT_MS = 900_000
-/** The time that a blocked pop gets to take a message whose TTL is shorter, since the pop needs an entry of its own. */
+/** How long a blocked pop has to take a message with a shorter TTL, since the pop needs a log entry of its own. */
 export const POP_GRACE_MS = 1_000
-/** The names that all blocked pops wait for. A further pop is not recorded, so its node repeats it at intervals. */
+/**
+ * The most names that all blocked pops together wait for. A pop beyond this limit is not recorded, so its node repeats
+ * it at intervals.
+ */
 export const BLOCKED_NAMES_MAX = 100_000
 
-/** What one unit of work on a committed transaction costs of that budget. */
+/** What one unit of work on a committed Kafka transaction costs, in the unit of ROUTING_PER_ENTRY_MAX. */
 export const COMMITTED_ROUTING_COST = 32
 
 /**
@@ -52,7 +64,7 @@ export const COMMAND_WORK_PER_ENTRY_MAX = 131_072
 /** The cost of applying changed settings to one queue, in the unit of COMMAND_WORK_PER_ENTRY_MAX. */
 export const SETTINGS_WORK = 8
 
-/** Reading this many bytes of an adapter's settings costs one such unit. */
+/** Reading this many bytes of an adapter's settings costs one unit of COMMAND_WORK_PER_ENTRY_MAX. */
 export const PROTOCOL_BYTES_PER_WORK = 8
 
 /** Maximum number of deliveries that one entry may dispatch. The next entries dispatch the remainder. */
@@ -117,16 +129,21 @@ export const REDRIVES_MAX = 100
  */
 export const SINGLE_MESSAGE_SCAN_MAX = 16_384
 
-/** A message that fails in a take moves to the back of its queue from this attempt on. */
+/** A message that fails in an SQS receive moves to the back of its queue from this attempt on. */
 export const MOVE_BACK_ATTEMPTS = 3
 
-/** With this `perKey.concurrency`, the highest one, a key orders nothing. It is the default for takes without `batchesKeys`. */
+/**
+ * The highest `perKey.concurrency`. With it, messages with the same key are not kept in order. It is the default for
+ * SQS receives without `batchesKeys`.
+ */
 export const UNORDERED_CONCURRENCY = 1000
 
-/** The deliveries of takes for up to this many messages are indexed (sqs/state/receives.ts). */
+/** The deliveries of an SQS receive are indexed if it asks for at most this many messages (sqs/state/receives.ts). */
 export const INDEXED_RECEIVE_MAX = 10
 
-/** A dead letter can be found by a receipt of its source queue if fewer such dead letters were ready when it came. */
+/**
+ * The most ready dead letters of one queue that are indexed by their source id. A late receipt finds only indexed ones.
+ */
 export const INDEXED_DEAD_LETTERS_MAX = 1_000_000
 
 /** One purge deletes about this many detached deliveries. Its client repeats it while there are more. */
@@ -138,31 +155,39 @@ export const SINGLE_MESSAGE_WORK = 1024
 /** A stream is checked for old messages at most this often, since a check of an idle cluster takes a log entry. */
 export const AGE_CHECK_MS_MIN = 1_000
 
-/** The runs at which the tail of a partition is sealed, whatever their size. */
+/** The tail of a partition is sealed when it has this many runs, whatever their size. */
 export const TAIL_RUNS_MAX = 100_000
 
 /** Limits of all tails together. They bound the memory, the checkpoints and the log that streams need. */
 export const ALL_TAILS_RUNS_MAX = 500_000
 export const ALL_TAILS_BYTES_MAX = 256 * 1024 * 1024
 
-/** With this many segments in all streams, further ones get the largest size, whatever `segmentBytes` says. */
+/**
+ * Once all streams together have this many segments, new segments get the largest size, whatever `segmentBytes` says.
+ */
 export const SMALL_SEGMENTS_MAX = 50_000
 
-/** Limits of the messages that a group has taken from its stream and that are not in flight. */
+/** Limits of the messages that a stream group has read from its stream and that are not in flight. */
 export const GROUP_MESSAGES_MAX = 100_000
 export const GROUP_BYTES_MAX = 64 * 1024 * 1024
 
 /** A refill ends with the run that reaches this many messages, so that one `receive` can get its maximum. */
 export const REFILL_MESSAGES = 1_000
 
-/** The runs that one refill may visit, and all refills of one entry. Matching a topic counts once for each pattern. */
+/**
+ * The most runs that one refill may visit, and that all refills of one entry may visit. Matching a topic counts once
+ * for each pattern.
+ */
 export const REFILL_WORK_MAX = 2_048
 export const REFILL_WORK_PER_ENTRY_MAX = 16_384
 
-/** Checking this many partitions for the next messages of a group is one unit of work, in any budget. */
+/** Checking this many partitions for the next messages of a stream group is one unit of work, in any budget. */
 export const PARTITIONS_PER_WORK = 8
 
-/** The runs whose topics one entry may check for the backlogs of groups. It counts like the work of refills. */
+/**
+ * The most runs whose topics one entry may check to count the backlogs of stream groups. The work is counted as for
+ * refills.
+ */
 export const MATCHING_WORK_PER_ENTRY_MAX = 16_384
 
 /**
@@ -172,30 +197,38 @@ export const MATCHING_WORK_PER_ENTRY_MAX = 16_384
 export const UNMATCHED_SPANS_PER_GROUP_MAX = 4_096
 export const UNMATCHED_SPANS_SHARED = 100_000
 
-/** The leader feeds a group that has ready messages until it holds this much. */
+/** The leader backfills a stream group that has ready messages until the group holds this many messages or bytes. */
 export const FEED_AHEAD_MESSAGES = 20_000
 export const FEED_AHEAD_BYTES = 8 * 1024 * 1024
 
-/** A receive that has timed out waits this much longer each time that it finds a feed on its way. */
+/**
+ * A receive that has timed out waits this much longer each time that a backfill of its stream group is still under way.
+ */
 export const FEED_WAIT_MS = 100
 
 /**
- * It gives up when it has waited this long without a feed taking effect, as on a full disk. A busy node may need seconds
- * for a feed, and the SDK's default deadline is 30 seconds after the timeout.
+ * Such a receive gives up when no backfill has taken effect for this long, as on a full disk. A busy node may need
+ * seconds for a backfill, and the SDK's default deadline is 30 seconds after the timeout.
  */
 export const FEED_STALL_MS = 20_000
 
-/** How long a consumer group without members stays: with offsets, unless its last commit says otherwise, and without. */
+/**
+ * How long a Kafka group without members is kept. The first time applies if the group has offsets, unless its last
+ * commit gave another time. The second applies if it has none.
+ */
 export const OFFSETS_KEPT_MS = 7 * 24 * 3_600_000
 export const EMPTY_KAFKA_GROUP_KEPT_MS = 10 * 60_000
 
-/** A rebalance that none of its static members has joined in time waits at least this much longer. */
+/**
+ * If none of a Kafka group's static members has joined a rebalance in time, the rebalance waits at least this much
+ * longer.
+ */
 export const REJOIN_WAIT_MS_MIN = 1_000
 
 /** A seek ends at most this many deliveries. */
 export const SEEK_IN_FLIGHT_MAX = 16_384
 
-/** How long a stream with the retention 'latest' keeps replaced messages and tombstones, if its limits leave room. */
+/** How long a compacted stream keeps replaced messages and tombstones, if its limits leave room. */
 export const REPLACED_KEPT_MS = 5 * 60_000
 export const TOMBSTONE_KEPT_MS = 24 * 3_600_000
 
@@ -206,10 +239,12 @@ export const TOMBSTONES_EXTRA = 256
 export const ALL_REPLACED_MAX = 250_000
 export const REPLACED_KEPT_MIN = 256
 
-/** The batches of a producer in one partition that are recognized when they come again. */
+/** How many of a Kafka producer's latest batches in each partition are remembered, to detect duplicates. */
 export const BATCHES_REMEMBERED = 5
 
-/** How long an idle producer is kept: without a name, with one, and when the cluster needs the room. */
+/**
+ * How long an idle Kafka producer is kept: without a name, with a name, and at least when the cluster needs the room.
+ */
 export const PRODUCER_KEPT_MS = 24 * 3_600_000
 export const NAMED_PRODUCER_KEPT_MS = 7 * 24 * 3_600_000
 export const PRODUCER_KEPT_MS_MIN = 15 * 60_000

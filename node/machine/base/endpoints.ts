@@ -1,4 +1,4 @@
-/** The addresses at which the protocol adapters of the nodes take clients. */
+/** The addresses at which the protocol adapters of the nodes accept clients. */
 import type { Endpoint } from '../../../wire/model/endpoint.ts'
 import { NODES_MAX } from './constants.ts'
 
@@ -19,7 +19,10 @@ export class Endpoints {
     this.#all.set(keyOf(endpoint), endpoint)
   }
 
-  /** A node keeps its number. Its first one is that at the end of its name, if that is free. */
+  /**
+   * Adds or updates an endpoint. A known node keeps its number. A new node gets the number at the end of its name, or
+   * else 1, and the next free number if that one is in use.
+   */
   advertise(advertised: Omit<StoredEndpoint, 'number'>): void {
     const known = this.#all.get(keyOf(advertised))
     if (known === undefined && this.#all.size >= NODES_MAX) return

@@ -6,18 +6,26 @@
 export const PAGE_BYTES = 4096
 export const PAGE_HEADER_BYTES = 32
 export const RECORD_HEADER_BYTES = 62
-/** A record of a stream with keys may have the former offset of its key. */
+/**
+ * The size of an optional field in the records of a stream with keys: the offset of the previous message with that key.
+ */
 export const PREVIOUS_BYTES = 8
-/** A record may have the id of its first message in the keyspace. */
+/** The size of an optional field of a record: the Redis id of its first message. */
 export const ID_BYTES = 16
-/** A record has the size of each message. */
+/** A record stores the size of each of its messages in this many bytes. */
 export const MESSAGE_HEADER_BYTES = 4
 
-/** A segment that grows is replaced by another object, so checkpoints and effects share these. */
+/**
+ * Describes a segment file. The object is immutable: a segment that grows gets a new one, so checkpoints and effects
+ * can share it.
+ */
 export interface StreamSegment {
   /** The name of its file. */
   readonly name: string
-  /** The epoch of its stream. A restored cluster extends no segment of the former one, which may do so too. */
+  /**
+   * The epoch of its stream. A cluster that was restored from a backup extends no segment of an earlier epoch, since
+   * the original cluster may extend it with other messages.
+   */
   readonly epoch: number
   /** The log index of its last seal. */
   readonly index: number
@@ -35,7 +43,10 @@ export interface StreamSegment {
   readonly timestampMs: number
 }
 
-/** The time of the first seal tells the file from those of other clusters, whose ids and offsets may be the same. */
+/**
+ * The name includes the wall-clock time of the first seal. That tells the file apart from those of other clusters,
+ * whose stream ids and offsets may be the same.
+ */
 export function segmentName(stream: number, partition: number, first: number, wallMs: number): string {
   return `${stream}-${partition}-${first}-${Math.max(0, Math.floor(wallMs))}.seg`
 }

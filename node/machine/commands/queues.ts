@@ -32,7 +32,7 @@ import {
 } from '../lifecycle/queues.ts'
 import { unreadBy } from '../queries/groups.ts'
 import { countsOf } from '../queries/stats.ts'
-import { dropDetached } from '../sqs/commands.ts'
+import { purgeInFlight } from '../sqs/commands.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { applyPolicy } from '../state/dispatch-policy.ts'
 import type { Rejection } from '../state/outcomes.ts'
@@ -279,7 +279,7 @@ function countsWithUnread(state: State, queue: Queue): ReturnType<typeof countsO
 export const dropMessages = onQueue((context, queue, _session, { detached }) => {
   const { state } = context
   const { group } = queue
-  const more = detached === true && state.rules.hasDetachedDeliveries && !dropDetached(context, queue) && { more: 1 }
+  const more = detached === true && state.rules.hasDetachedDeliveries && !purgeInFlight(context, queue) && { more: 1 }
   const { ready, delayed } = purgeQueue(state, queue)
   if (group === undefined) return { result: { ready, delayed, ...more } }
   // The messages of an open transaction are confirmed after the purge, so the group must still get them.

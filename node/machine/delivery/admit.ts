@@ -30,14 +30,17 @@ export function capacityIn(state: State, queues: readonly Queue[]): number {
   return Math.max(0, capacity)
 }
 
-/** The same for all queues and streams of a route. */
+/**
+ * How many more messages with these attributes all queues and streams of a route can take. Streams limit only delayed
+ * messages.
+ */
 export function capacityOn(state: State, { queues, streams }: Recipients, attributes?: CommonAttributes): number {
   const capacity = capacityIn(state, queues)
   if (streams === undefined || !isLater(state, attributes)) return capacity
   return Math.min(capacity, capacityInStreams(state, streams))
 }
 
-/** Returns why a routed message is rejected, apart from the lengths of its queues. */
+/** Returns why a routed message is rejected, or undefined. It does not check the length limits of the queues. */
 export function rejectionOf(
   state: State,
   route: Route,
@@ -55,7 +58,7 @@ function unroutable(destination: string): string {
   return `no queue gets messages with the key '${target.keys[0]}' from the exchange '${target.exchange}'`
 }
 
-/** Returns the rejection for messages beyond `capacityOn`. */
+/** Returns the rejection for messages that exceed `capacityOn`. */
 export function rejectionWhenFull(state: State, { queues, streams }: Recipients): Rejection {
   if (streams !== undefined && capacityIn(state, queues) > 0) return tooManyDelayed
   const full = queues.find((queue) => queue.length >= limits.queueMessagesMax)
@@ -67,8 +70,8 @@ export function rejectionWhenFull(state: State, { queues, streams }: Recipients)
 }
 
 /**
- * Stores the run of messages in all queues and streams in the same entry, so either all of them get it, or none. The messages have
- * the same key and the same priority. Returns the number of runs that were stored, in all of them together.
+ * Stores a run of messages in all its queues and streams in the same entry, so either all of them get it, or none. The
+ * messages must have the same key and the same priority. Returns the number of stored runs, summed over all recipients.
  */
 export function store(
   context: ApplyContext,
@@ -115,9 +118,9 @@ export function store(
 }
 
 /**
- * How many messages `store` may take at once. If each may become a separate run, the remaining routing budget limits
- * the number. So does the capacity of streams for delayed messages, which assumes a run for each message: the others may
- * still fit afterwards.
+ * The most messages that one call of `store` may get. If each message may become a separate run, the remaining routing
+ * budget limits the number. So does the capacity of streams for delayed messages. That capacity assumes a run for each
+ * message, so the remaining messages may still fit afterwards.
  */
 export function storeMax(
   context: ApplyContext,
@@ -140,7 +143,7 @@ interface Part {
 }
 
 function partsOf(published: PublishFrame, first: number, count: number, stored: StoredDestination): Part[] {
-  // Without headers, all of them store the same destination.
+  // Only headers differ between the messages of a run. If they are not stored, one part is enough.
   if (stored !== 'headers') return [{ first, count, sent: rememberedOf(published, first, stored) }]
   const parts: Part[] = []
   for (let i = first; i < first + count; i++) {
@@ -153,8 +156,8 @@ function partsOf(published: PublishFrame, first: number, count: number, stored: 
 }
 
 /**
- * Whether messages with these attributes need no per-queue processing. On this fast path `append` adds them to the
- * queues, and `finishAppend` does once what `store` does for each run.
+ * Whether messages with these attributes need no processing for each queue. On this fast path, `append` adds them to
+ * the queues, and `finishAppend` then does the bookkeeping once that `store` does for each run.
  */
 export function isFastPath(state: State, queues: readonly Queue[], attributes: CommonAttributes | undefined): boolean {
   if (attributes?.ttlMs !== undefined || isLater(state, attributes)) return false
@@ -266,7 +269,7 @@ function deadLetterRejected(context: ApplyContext, queue: Queue, published: Publ
   if (!state.rules.ordersRefusedPublishes) deadLetterRefused(context)
 }
 
-/** Call it at the end of a publish frame. */
+/** Dead-letters the publishes that `deadLetterRejected` has collected. Call it at the end of a publish frame. */
 export function deadLetterRefused(context: ApplyContext): void {
   const { refused = [] } = context
   context.refused = undefined

@@ -4,7 +4,7 @@
  */
 import { defaultRetryRule, type RetryRule } from '../../../wire/model/queue-settings.ts'
 
-/** Returns milliseconds: between half and all of the rule's backoff after this failure. */
+/** Returns a delay in milliseconds that is between half and all of the rule's backoff after this many failures. */
 export function retryBackoffMs(rule: RetryRule, failures: number, index: number, position: number): number {
   const { initialMs, factor, maxMs } = { ...defaultRetryRule, ...rule }
   let backoffMs = Math.min(initialMs, maxMs)

@@ -1,7 +1,7 @@
 /**
  * Dead letters: messages that were rejected or that failed too often. They leave their queue and are appended to
- * another one, with their counters reset. Their bodies stay where they are in the log. Those for a stream wait until the
- * leader has copied them (apply/dead-letter-copy.ts).
+ * another one, with their counters reset. Their bodies stay where they are in the log. Dead letters for a stream wait
+ * until the leader has copied them (apply/dead-letter-copy.ts).
  */
 import type { DeathReason } from '../../../wire/frames/deliver.ts'
 import { limits } from '../../../wire/limits.ts'
@@ -32,9 +32,9 @@ import { enqueue } from './enqueue.ts'
  * The default dead-letter queue, for all queues that name no other one. The upgrade to machine version 4 creates it.
  */
 export const DEAD_LETTERS = 'meshmq.dead-letters'
-/** The id of that queue. Generated ids are far higher. */
+/** The id of the default dead-letter queue. Generated ids are far higher. */
 const DEAD_LETTERS_ID = 1
-/** The TTL of that queue: two weeks. Operators can override it. */
+/** The TTL of the default dead-letter queue: two weeks. Operators can override it. */
 const KEPT_MS = 14 * 24 * 60 * 60 * 1000
 
 interface Targets {
@@ -50,12 +50,13 @@ export function createDeadLetterQueue({ queues }: State): void {
   queues.set(DEAD_LETTERS, queue)
 }
 
-/** Returns the queue that gets the dead letters of this one. Undefined: they are deleted, or published again. */
+/** Returns the queue that gets the dead letters of `queue`. Returns undefined if they are deleted, or republished. */
 export function deadLetterQueue(state: State, queue: Queue, reason: DeathReason): Queue | undefined {
   if (queue.name === DEAD_LETTERS) return undefined
   const setting = settingOf(state, queue, 'deadLetter')
   if (typeof setting === 'object') return undefined
-  // Only an operator can set maxAttempts for such a queue.
+  // With `deadLetter: false` dead letters are deleted, except those that have reached `maxAttempts`, which only an
+  // operator can set for such a queue.
   if (setting === false && reason !== 'failed') return undefined
   const named = typeof setting === 'string' && setting !== queue.name ? state.queues.get(setting) : undefined
   return named ?? defaultQueue(state)
@@ -66,7 +67,10 @@ function defaultQueue({ queues }: State): Queue | undefined {
   return fallback !== undefined && canKeepDeadLetters(fallback) ? fallback : undefined
 }
 
-/** Queues that are exclusive or not durable are deleted automatically, and would lose their dead letters. */
+/**
+ * Whether the queue may be a dead-letter queue. Exclusive and non-durable queues are deleted automatically, and would
+ * lose their dead letters.
+ */
 export function canKeepDeadLetters({ durable, owner }: Queue): boolean {
   return durable && owner === undefined
 }
@@ -119,7 +123,10 @@ export function makeDeadLetters(
   context.deaths.set(reason, (context.deaths.get(reason) ?? 0) + run.count)
 }
 
-/** A dead letter that would enter a cycle goes to the default dead-letter queue. */
+/**
+ * Returns the targets of a dead letter whose `deadLetter` setting names a queue or stream. A dead letter that would
+ * enter a cycle goes to the default dead-letter queue.
+ */
 function namedTargets(
   state: State,
   named: Queue | undefined,
@@ -134,8 +141,8 @@ function namedTargets(
 }
 
 /**
- * If the route is unknown, forbidden or exceeds the limit of hops or copies, the default dead-letter queue gets the
- * message.
+ * Returns the targets of a dead letter that is republished. If the route is unknown, forbidden or exceeds the limit of
+ * hops or copies, the default dead-letter queue gets the message.
  */
 function routedTargets(context: ApplyContext, metadata: MessageMetadata): Targets {
   const { queues, streams = [], cost } = deadLetterRoute(context.state, metadata)
@@ -167,7 +174,10 @@ function enqueueDead(
   holdForStreams(context, streams, { index, position, count, attempts: 0, ...context.nextOrderKey(count), metadata })
 }
 
-/** As many dead letters may wait for all streams together as one queue holds. */
+/**
+ * Holds dead letters until the leader copies them into the streams. All streams together may have as many waiting as
+ * one queue holds; further ones go to the default dead-letter queue.
+ */
 function holdForStreams(context: ApplyContext, streams: readonly Stream[], run: MessageRun): void {
   const waiting = context.state.streamDeadLetters
   if (waiting.count + run.count * streams.length > limits.queueMessagesMax) return keepInDefaultQueue(context, run)
@@ -177,7 +187,7 @@ function holdForStreams(context: ApplyContext, streams: readonly Stream[], run: 
   }
 }
 
-/** For dead letters that a stream cannot take. */
+/** Enqueues dead letters that a stream cannot take in the default dead-letter queue. */
 export function keepInDefaultQueue(context: ApplyContext, run: MessageRun): void {
   const fallback = defaultQueue(context.state)
   if (fallback === undefined) return
@@ -211,7 +221,7 @@ function defer(
   state.timers.setNoLater(fallback.release, state.timeMs)
 }
 
-/** Routes dead letters that `defer` has held. One copy of each is counted already. */
+/** Routes dead letters that `defer` has held. `defer` has already counted one copy of each in the totals. */
 export function routeDeferred(context: ApplyContext, fallback: Queue, run: MessageRun): void {
   const { totals } = context.state
   const targets = routedTargets(context, run.metadata!)

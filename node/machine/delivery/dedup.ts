@@ -1,10 +1,11 @@
 /**
  * Deduplication of publishes. While a `dedupId` is retained, a second message with the same id and destination is
- * confirmed as the first one and not stored. Only the id of a message that was stored is retained, unless its
- * exchange has the setting `deduplicates`.
+ * confirmed as the first one and not stored. An id is retained only if its message was stored, or its exchange has the
+ * setting `deduplicates`.
  *
- * No id is dropped early, unless its message was sent by name to a queue, and is removed by that id or the queue is
- * deleted, or purged with its detached deliveries. When the table is full, messages with a new id are rejected.
+ * An id is released early only if its message was sent to a queue by name, and then in three cases: the message is
+ * removed by that id, the queue is deleted, or the queue is purged with its detached deliveries. When the table is
+ * full, messages with a new id are rejected.
  */
 
 import type { OutcomeNotice } from '../../../wire/frames/session.ts'
@@ -18,14 +19,15 @@ import { quotaRejection } from '../state/quotas.ts'
 import type { Queue, Route, Session, State } from '../state/state.ts'
 
 /**
- * A user's ids and their destinations may have this many characters for each id of its quota. Only a message with many
- * routing keys has more.
+ * A user's ids and their destinations may have this many characters for each id of the user's quota. Only a message
+ * with many routing keys has more.
  */
 const CHARACTERS_PER_QUOTA_ID = 1024
 
 /**
- * Returns the prefix of the dedup keys for this destination. The id follows it. A queue, or the stream of an append, is
- * identified by its id, since a later one of the same name has not got the message. Neither topics nor queue names contain a space.
+ * Returns the prefix of the dedup keys for this destination. The dedup id follows it, after a space, which neither
+ * topics nor queue names contain. A queue, or the stream of an append, is identified by its id, since a later one with
+ * the same name has not got the message.
  */
 export function dedupPrefix({ queues, target: stream, dedupScope }: Route, destination: string): string {
   if (stream !== undefined) return `#${stream.id} `
@@ -54,7 +56,7 @@ export function dedupProblem(
   return excess ?? (isTight ? excessOfCluster(state, count, characters) : undefined)
 }
 
-/** Released ids do not count. */
+/** Checks the cluster's limits for dedup ids. Released ids do not count toward them. */
 function excessOfCluster({ dedup }: State, count: number, characters: number): Rejection | undefined {
   const { released } = dedup.accounts
   const { dedupIdsMax, dedupCharactersMax } = limits
@@ -80,7 +82,7 @@ function excessOfUser(state: State, user: string, count: number, characters: num
   return { code: 'LimitExceeded', message }
 }
 
-/** Records the id of the message with the session's last sequence, for `forMs`. */
+/** Retains a dedup id for `forMs`. Its first message is the one with the session's last sequence. */
 export function remember(state: State, session: Session, name: DedupKey, forMs = 0): void {
   if (forMs === 0) return
   const first = { session: session.id, sequence: session.lastSequence }
@@ -98,7 +100,7 @@ export function releaseDedupIds({ dedup, dedupExpiry, rules, timers }: State, qu
   timers.setNoLater(dedupExpiry, dedup.dueMs)
 }
 
-/** Releases the id if it is that of this message, which was sent to the queue by name. */
+/** Releases a dedup id of the queue, but only if the message with this session and sequence was the first to use it. */
 export function releaseDedupId(state: State, queue: Queue, { dedupId, session, sequence }: RememberedId): void {
   const { dedup, dedupExpiry, timeMs, timers } = state
   const name = new DedupKey(`#${queue.id} ${dedupId}`)

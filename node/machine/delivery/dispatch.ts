@@ -10,7 +10,7 @@ import { type DeadLetterRecord, isSuspect, type MessageMetadata, withSqsReceive 
 import { type MessageRun, withMetadata } from '../backlog/order-key.ts'
 import { ATTEMPTS_MAX } from '../base/constants.ts'
 import { idleListKeptMs } from '../redis/state/key-state.ts'
-import { detach, hasUnorderedTakes, receivedRows } from '../sqs/rules/receive.ts'
+import { detach, hasUnorderedReceives, receivedRows } from '../sqs/rules/receive.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import { advanceRing, joinRing, leaveRing, nextInRing, ringMembers } from '../state/consumer-ring.ts'
 import { countDelivered, rateCapacityOf, setThrottleTimer } from '../state/dispatch-policy.ts'
@@ -25,15 +25,16 @@ export function markDirty(state: State, queue: Queue): void {
 }
 
 /**
- * Sets the timer for the next message that expires. Messages with nearly the same TTL share a list, so one that leaves
- * may uncover another that expires earlier.
+ * Sets the timer for the next message that expires. Call it after messages have left too: messages with similar TTLs
+ * share a list, so the new first message of a list may expire earlier than the previous one.
  */
 export function watchExpiry({ rules, timers, timeMs }: State, { backlog, expiry }: Queue): void {
   if (rules.appliesTtlChanges) timers.setNoLater(expiry, Math.max(backlog.expiresMs, timeMs))
 }
 
 /**
- * Call it after messages left the queue other than by delivery. They may include expired ones that blocked dispatch.
+ * Call it after messages have left the queue other than by delivery. It updates the timers, and schedules dispatch,
+ * since the messages may include expired ones that had blocked it.
  */
 export function watchRemoval(state: State, queue: Queue): void {
   if (!state.rules.appliesTtlChanges) return
@@ -45,7 +46,8 @@ export function watchRemoval(state: State, queue: Queue): void {
 }
 
 /**
- * Whether expired messages must be removed before any other one leaves. A stopped timer means that no message expires.
+ * Whether the queue has expired messages, which must be removed before any other message leaves. If the expiry timer is
+ * stopped, no message expires.
  */
 export function hasExpired({ rules, timeMs }: State, { backlog, expiry }: Queue): boolean {
   return expiry.slot >= 0 && rules.appliesTtlChanges && backlog.expiresMs <= timeMs
@@ -55,15 +57,18 @@ export function hasExpired({ rules, timeMs }: State, { backlog, expiry }: Queue)
 export function grantCredit(state: State, consumer: Consumer): void {
   const { queue } = consumer
   if (queue.reserved !== undefined && queue.policy?.singleActive !== true)
-    takeReservation(state, queue.reserved, consumer)
+    cancelReservation(state, queue.reserved, consumer)
   if (consumer.next !== undefined || queue.deleted || !hasCredit(consumer)) return
   if (currentAttachment(consumer.session) === undefined) return
   joinRing(consumer)
   markDirty(state, queue)
 }
 
-/** Cancels the reservation of a busy consumer for a suspect if another consumer is idle. */
-function takeReservation(state: State, reserved: Consumer, consumer: Consumer): void {
+/**
+ * Cancels the reservation of a busy consumer for a possible poison message if `consumer` is idle and can take it
+ * instead.
+ */
+function cancelReservation(state: State, reserved: Consumer, consumer: Consumer): void {
   if (reserved.open.size === 0 || consumer.open.size > 0) return
   if (!hasCredit(consumer) || currentAttachment(consumer.session) === undefined) return
   consumer.queue.reserved = undefined
@@ -75,7 +80,7 @@ function takeReservation(state: State, reserved: Consumer, consumer: Consumer): 
 export function hasCredit(consumer: Consumer): boolean {
   const { ended, served, open, queue } = consumer
   if (ended || served || consumer.isSuspended || creditOf(consumer) <= 0 || queue.reserved === consumer) return false
-  // A consumer that holds a suspect gets no other message.
+  // A consumer that holds a possible poison message gets no other message.
   return open.size !== 1 || !isSuspect(open.metadataAt(open.startRow))
 }
 
@@ -106,7 +111,7 @@ export function updateChannelRings(state: State, channel: Channel): void {
   )
   for (const consumer of [...all.slice(next), ...all.slice(0, next)]) {
     grantCredit(state, consumer)
-    // It may get a suspect now.
+    // The reserved consumer is in no ring, but may be able to get its possible poison message now.
     if (consumer.queue.reserved === consumer) markDirty(state, consumer.queue)
   }
 }
@@ -120,7 +125,8 @@ export function releaseRole(state: State, consumer: Consumer): void {
 }
 
 /**
- * Returns a consumer that may get messages now. With `singleActive` it stays the same until its deliveries have ended.
+ * Returns a consumer that may get messages now. With `singleActive`, no other consumer is returned until the deliveries
+ * of the active one have ended.
  */
 export function nextConsumer(queue: Queue): Consumer | undefined {
   const { active, reserved, policy } = queue
@@ -145,7 +151,10 @@ export function fenceOf({ queue, fence }: Consumer): number | undefined {
   return queue.policy?.singleActive === true && fence > 0 ? fence : undefined
 }
 
-/** The queue has no suspect any more, so the consumer that was reserved for one gets other messages again. */
+/**
+ * Call it when the queue has no possible poison message any more. The consumer that was reserved for one gets other
+ * messages again.
+ */
 export function endReservation(state: State, queue: Queue): void {
   const { reserved } = queue
   queue.reserved = undefined
@@ -173,36 +182,39 @@ export function isDispatchable(state: State, queue: Queue): boolean {
   if (queue.isPaused) return false
   // Due messages that are not yet requeued come first, and expired messages must be removed first.
   if (backlog.returnsMs <= state.timeMs || (queue.expiry.slot >= 0 && backlog.expiresMs <= state.timeMs)) return false
-  const hasNext = backlog.hasNext || (retryingReceive(queue) ?? unorderedTake(state, queue)) !== undefined
+  const hasNext = backlog.hasNext || (retryingReceive(queue) ?? unorderedReceive(state, queue)) !== undefined
   if (candidate !== undefined && hasNext && rateCapacityOf(queue, state.timeMs) > 0) return true
   return backlog.suspects > 0 && (reserved === undefined ? candidate !== undefined : isIdle(reserved))
 }
 
-/** The take that would get a message which was requeued from a batch while later ones of its key are in flight. */
+/**
+ * Returns the waiting SQS receive that may get a requeued message of a key while later messages of that key are in
+ * flight. Undefined if there is no such receive or message.
+ */
 function retryingReceive({ takes, backlog, policy }: Queue): Consumer | undefined {
   return takes !== undefined && backlog.hasRetry && policy?.singleActive !== true ? takes.retrying.first : undefined
 }
 
-/** The take that gets a message of a busy key when no other message can be delivered. */
-function unorderedTake(state: State, queue: Queue): Consumer | undefined {
-  const take = queue.takes?.unordered.first
-  return take !== undefined && hasUnorderedTakes(state, queue) && queue.backlog.hasUnordered ? take : undefined
+/** Returns the waiting SQS receive that may get a message of a busy key when no other message can be delivered. */
+function unorderedReceive(state: State, queue: Queue): Consumer | undefined {
+  const receive = queue.takes?.unordered.first
+  return receive !== undefined && hasUnorderedReceives(state, queue) && queue.backlog.hasUnordered ? receive : undefined
 }
 
 /** Takes the next messages for the consumer, at most `most`. */
 function takeFor(state: State, { isSqsReceive, batchesKeys, queue }: Consumer, most: number): MessageRun {
   if (!isSqsReceive) return queue.backlog.take(most, state.timeMs)
-  return queue.backlog.takeDetached(most, state.timeMs, !batchesKeys && hasUnorderedTakes(state, queue))
+  return queue.backlog.takeDetached(most, state.timeMs, !batchesKeys && hasUnorderedReceives(state, queue))
 }
 
-/** Whether the consumer can take a suspect. */
+/** Whether the consumer has no deliveries and its channel has room, so that it can get a possible poison message. */
 function isIdle(consumer: Consumer): boolean {
   return consumer.open.size === 0 && !isBlocked(consumer)
 }
 
 /**
- * Returns a consumer without unacked deliveries, for a suspect. If all are busy, the next consumer is reserved: it gets
- * nothing more until it has settled its deliveries. This prevents starvation of the suspect.
+ * Returns a consumer without unacked deliveries, for a possible poison message. If all are busy, the next consumer is
+ * reserved: it gets nothing more until it has settled its deliveries. So the message cannot starve.
  */
 function idleConsumer(queue: Queue): Consumer | undefined {
   const { reserved, policy } = queue
@@ -229,9 +241,9 @@ interface Batch {
   readonly indexes: number[]
   readonly positions: number[]
   readonly attempts: number[]
-  /** Has holes for the messages that never were dead letters. */
+  /** The dead-letter records of each row. The array has holes for the messages that never were dead letters. */
   readonly deaths: (readonly DeadLetterRecord[])[]
-  /** Has holes for the messages that were published into the queue. */
+  /** True for the messages that came from another queue. The array has holes for the others. */
   readonly transferred: true[]
 }
 
@@ -240,7 +252,7 @@ interface Counts {
   redelivered: number
 }
 
-/** Returns how much of the allowance was used. */
+/** Dispatches the ready messages of one queue. Returns how much of `budget` was used. */
 function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): number {
   const { state } = context
   if (!isDispatchable(state, queue)) return 0
@@ -262,7 +274,7 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
     const retrying = retryingReceive(queue)
     const isRetry = retrying !== undefined && backlog.isRetryNext
     const isInTurn = !isRetry && backlog.hasNext
-    const consumer = isInTurn ? nextConsumer(queue) : isRetry ? retrying : unorderedTake(state, queue)
+    const consumer = isInTurn ? nextConsumer(queue) : isRetry ? retrying : unorderedReceive(state, queue)
     if (consumer === undefined) break
     if (batch?.consumer !== consumer) batch = batchFor(state, consumer, batches)
     if (batch === undefined) {
@@ -299,7 +311,10 @@ function dispatchQueue(context: ApplyContext, queue: Queue, budget: number): num
   return used
 }
 
-/** Delivers the messages that follow one of their key, at most `most`. Returns their number. */
+/**
+ * For an SQS receive with `batchesKeys`: delivers the next messages with the key of `first`, at most `most`. Returns
+ * their number.
+ */
 function deliverFollowing(
   state: State,
   batch: Batch,
@@ -334,7 +349,10 @@ function serve(context: ApplyContext, consumer: Consumer, count: number): void {
   }
 }
 
-/** Undefined if the consumer is still in its ring, but its session is no longer attached. */
+/**
+ * Returns the consumer's batch, and creates it if needed. Returns undefined if the consumer is still in its ring, but
+ * its session is no longer attached.
+ */
 function batchFor(state: State, consumer: Consumer, batches: Map<Consumer, Batch>): Batch | undefined {
   const known = batches.get(consumer)
   if (known !== undefined) return known

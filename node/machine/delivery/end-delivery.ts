@@ -52,7 +52,7 @@ export function requeueDelivered(
   const handedOver = how.why === 'returned' ? consumer.handedOver : undefined
   for (let row = firstRow; row < endRow && !queue.deleted; ) {
     const isHandedOver = !how.isUnhandled && (handedOver === undefined || holdsRun(handedOver, open.deliveryAt(row)))
-    const run = open.runAt(row, handedOver === undefined ? endRow : sameGroupEnd(open, handedOver, row, endRow))
+    const run = open.runAt(row, handedOver === undefined ? endRow : sameRangeEnd(open, handedOver, row, endRow))
     if (!isHandedOver) requeue(context, queue, { ...run, attempts: run.attempts - 1 }, how.dueMs, true)
     else if (!context.state.rules.countsFailures) requeue(context, queue, run, how.dueMs)
     else applyFault(context, consumer, row, run, how, firstRow)
@@ -89,7 +89,7 @@ export function removeDelivered(
 }
 
 /** Returns the end of the range of rows that are all in `handedOver`, or all outside it. */
-function sameGroupEnd(open: UnackedDeliveries, handedOver: Ranges, firstRow: number, endRow: number): number {
+function sameRangeEnd(open: UnackedDeliveries, handedOver: Ranges, firstRow: number, endRow: number): number {
   const isFirst = holdsRun(handedOver, open.deliveryAt(firstRow))
   let row = firstRow + 1
   while (row < endRow && holdsRun(handedOver, open.deliveryAt(row)) === isFirst) row++
@@ -110,11 +110,12 @@ function applyFault(
 ): void {
   const { queue } = consumer
   const { fault, dueMs } = how
-  // A dead letter counts no crashes, so it never becomes a suspect and stays where redrives and statistics find it.
+  // A dead letter counts no crashes. So it never becomes a possible poison message, and stays in the lists in which
+  // redrives and statistics find it.
   if (fault === 'none' || (fault === 'crash' && run.metadata?.isDead)) requeue(context, queue, run, dueMs, true)
   else if (fault === 'failure')
     fail(context, consumer, row, run, how, firstRow, how.isByRule ? ruleOf(context.state, queue) : undefined)
-  // A suspect was the only message of its consumer, so it caused the crash.
+  // A possible poison message was the only message of its consumer, so it has caused the crash.
   else if (isSuspect(run.metadata)) fail(context, consumer, row, run, how, firstRow, ruleOf(context.state, queue) ?? {})
   else requeue(context, queue, withMetadata(run, withCrash(run.metadata)), dueMs, true)
 }
@@ -162,7 +163,10 @@ function fail(
   }
 }
 
-/** The dead letters of a take remember their source, unless they are published again. */
+/**
+ * Dead-letters messages that have reached `maxAttempts`. If they failed in an SQS receive and are not republished, they
+ * get a `source`, by which a late receipt finds them.
+ */
 function deadLetterFailed(
   context: ApplyContext,
   consumer: Consumer,
@@ -180,8 +184,9 @@ function deadLetterFailed(
 }
 
 /**
- * Whether messages of a take with `batchesKeys` would reach the dead-letter queue before an earlier one of their key,
- * which is ready or which the take still holds. A take's messages of one key are in adjacent rows.
+ * Whether dead-lettering these messages of an SQS receive with `batchesKeys` would let them overtake an earlier message
+ * with their key, which is ready or which the receive still holds. A receive's messages with one key are in adjacent
+ * rows.
  */
 function wouldOvertake({ batchesKeys, open, queue }: Consumer, firstRow: number, run: MessageRun): boolean {
   if (!batchesKeys || !hasKey(run.metadata)) return false
@@ -202,7 +207,10 @@ function maxAttemptsOf(state: State, queue: Queue): number {
   return maxAttempts ?? Number.POSITIVE_INFINITY
 }
 
-/** `isUndone`: the messages are not at fault, so they are delivered next. */
+/**
+ * Requeues the messages, unless they have expired. `isUndone` is true if they are not at fault, so they are delivered
+ * next.
+ */
 function requeue(context: ApplyContext, queue: Queue, run: MessageRun, dueMs: number, isUndone = false): void {
   const { timers, timeMs } = context.state
   const expiresMs = queue.backlog.expiresMsOf(run.metadata)

@@ -44,12 +44,15 @@ function addToBacklog({ backlog }: Queue, run: MessageRun): void {
   else backlog.append(run)
 }
 
-/** The number of blocked pops for which the queue has no message yet. It may be negative. */
+/** The number of blocked Redis pops for which the queue has no message yet. It may be negative. */
 function unservedPops({ blockedPops }: State, { name, isPaused, backlog }: Queue): number {
   return isPaused ? 0 : blockedPops.countOn(name) - backlog.ready
 }
 
-/** The queue's TTL may change, so the message stores when it was enqueued, and not when that TTL ends. */
+/**
+ * Returns the metadata with the times for the message's expiry. The queue's TTL may change, so the message stores when
+ * it was enqueued, and not when that TTL ends.
+ */
 function timedMetadata(
   { rules }: State,
   timeMs: number,
@@ -66,7 +69,8 @@ function timedMetadata(
 export function afterEnqueue(context: ApplyContext, queue: Queue, count: number): void {
   const { state } = context
   queue.published += count
-  // The TTL of a list ends with its last message, which a consumer of any protocol may have taken.
+  // The TTL of a Redis list ends when the list becomes empty. A consumer of any protocol may have emptied it, so clear
+  // the TTL if these are the only messages.
   if (queue.asKey !== undefined && queue.backlog.ready + queue.backlog.suspects <= count) clearKeyTtl(state, queue)
   if (overflowOf(state, queue) === 'drop-oldest') context.overLimit.add(queue)
   markDirty(state, queue)
@@ -101,19 +105,20 @@ export function enqueueDelayed(context: ApplyContext, queue: Queue, run: Message
   enqueue(context, queue, { index, position, count, attempts, orderIndex, orderNumber, metadata }, run.metadata?.ttlMs)
 }
 
-/** What happens when the queue is full. Runs for each publish, as `ttlOf` does. */
+/** Returns the policy for a full queue. It runs for each publish, so it looks up overrides only if there are any. */
 export function overflowOf(state: State, queue: Queue): Overflow | undefined {
-  // The length limits of a group only bound what it takes from its stream.
+  // The length limits of a stream group only bound how much it reads from its stream.
   if (queue.group !== undefined) return undefined
   if (state.overrides.size === 0) return queue.settings.overflow
   const overflow = settingOf(state, queue, 'overflow')
   if (overflow !== undefined) return overflow
-  // An operator's limit relied on the application's `overflow`, which has been unset since. The limit still applies.
+  // An operator has set a limit that relied on the application's `overflow`, which has been unset since. The limit
+  // still applies.
   const { maxLength, maxBytes } = state.overrides.of(queue)
   return maxLength === undefined && maxBytes === undefined ? undefined : 'reject'
 }
 
-/** Runs for each publish, so it looks up overrides only if there are any. */
+/** Returns the queue's TTL, or infinity. It runs for each publish, so it looks up overrides only if there are any. */
 export function ttlOf(state: State, queue: Queue): number {
   const ttlMs = state.overrides.size === 0 ? queue.settings.ttlMs : settingOf(state, queue, 'ttlMs')
   return ttlMs ?? Number.POSITIVE_INFINITY

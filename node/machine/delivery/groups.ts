@@ -1,7 +1,8 @@
 /**
- * Refills groups. A group is a queue with a cursor in a stream. When one of its consumers has credit and nothing is ready,
- * references move from the tail into its backlog. If the cursor is in a segment, the leader proposes the messages in feed
- * frames. So all rules of queues hold for groups, and retention never removes a message that a group has taken.
+ * Refills stream groups. A stream group is a queue with a cursor in a stream. When one of its consumers has credit and
+ * nothing is ready, a *refill* copies references from the stream's tail into the group's backlog. If the cursor is in a
+ * segment file, the leader reads the messages and proposes them in feed frames, which is a *backfill*. So all rules of
+ * queues hold for groups, and retention never removes a message that a group has in its backlog.
  */
 
 import { limits } from '../../../wire/limits.ts'
@@ -30,8 +31,8 @@ import { countsBytes, settleArrivals } from './overflow.ts'
 import { recordUnmatched } from './unmatched.ts'
 
 /**
- * Call it at the end of an entry. The groups that exceed the entry's budget stay among the dirty queues. Returns their
- * number.
+ * Refills the groups that need it. Call it at the end of an entry. Groups that exceed the entry's budget stay among the
+ * dirty queues, and their number is returned.
  */
 export function refillGroups(context: ApplyContext): number {
   const { state } = context
@@ -59,7 +60,7 @@ export function refillGroups(context: ApplyContext): number {
     }
   }
   const undispatched = state.dirtyQueues.size
-  // Those that got nothing come first in the next entry.
+  // Groups that got no refill in this entry come first in the next one.
   for (const { queue } of [...waiting.filter((group) => !served.has(group)), ...waiting]) markDirty(state, queue)
   for (const group of seen) if (feedSizeOf(state, group) > 0) context.markFeedable(group)
   for (const stream of context.changedStreams) for (const group of stream.groups) recordUnmatched(context, group)
@@ -71,7 +72,10 @@ export function scanWorkOf({ stream }: StreamGroup): number {
   return Math.floor(stream.partitions.length / PARTITIONS_PER_WORK)
 }
 
-/** Whether a consumer waits or a take retries, and the tail of some partition has messages for the group. */
+/**
+ * Whether the group should be refilled: a consumer waits or an SQS receive retries a moved-back message, and the tail
+ * of some partition has unread messages.
+ */
 export function canRefill(state: State, group: StreamGroup, isRetrying = false): boolean {
   const { queue } = group
   return isOpen(queue) && (isRetrying || isStarved(queue)) && hasUnreadInTail(group) && roomIn(state, group) > 0
@@ -90,8 +94,9 @@ function isStarved(queue: Queue): boolean {
 }
 
 /**
- * How many messages the leader should propose from a segment. Feeds run ahead of the consumers, since they take time.
- * With a TTL they are like refills instead, or each expiry would make room for more messages that expire.
+ * How many messages the leader should propose from a segment. Backfills run ahead of the consumers, since they take
+ * time. If the group has a TTL, they wait for a starved consumer as refills do. Otherwise each expiry would make room
+ * for more messages that expire.
  */
 export function feedSizeOf(state: State, group: StreamGroup): number {
   if (!isBehind(state, group)) return 0
@@ -108,7 +113,7 @@ export function isBehind(state: State, group: StreamGroup): boolean {
   return !(isAhead && backlog.hasNext) && roomIn(state, group) > 0 && sealedPartitionOf(group) !== undefined
 }
 
-/** The next partition in turn whose cursor is in a segment. */
+/** Returns the next partition in the round robin in which the cursor is in a segment file. */
 export function sealedPartitionOf({ stream: { partitions }, cursor }: StreamGroup): number | undefined {
   for (let i = 0; i < partitions.length; i++) {
     const number = (cursor.turn + i) % partitions.length
@@ -118,7 +123,7 @@ export function sealedPartitionOf({ stream: { partitions }, cursor }: StreamGrou
   return undefined
 }
 
-/** Makes the group continue at these offsets. Feeds that are under way take no effect. */
+/** Makes the group continue at these offsets. Backfills that are under way have no effect. */
 export function moveCursor(state: State, group: StreamGroup, offsets: number[]): void {
   const { stream, cursor } = group
   state.walked += stream.partitions.length
@@ -129,12 +134,18 @@ export function moveCursor(state: State, group: StreamGroup, offsets: number[]):
   for (const [number, offset] of offsets.entries()) cursor.removed.take(number, 0, offset)
 }
 
-/** The messages of the partition that were removed ahead of the cursor, and that `cursor.missed` does not count yet. */
+/**
+ * Counts the messages of the partition that retention has removed before the group read them, and that `cursor.missed`
+ * does not count yet.
+ */
 export function missedIn(group: StreamGroup, number: number): number {
   return missedBetween(group, number, group.cursor.offsetOf(number), group.stream.partitions[number]!.first)
 }
 
-/** Counts the offsets from `first` on and below `end`, without those that are known to have no message for the group. */
+/**
+ * Counts the offsets from `first` up to but not including `end`, without those that are known to have no message for
+ * the group.
+ */
 export function missedBetween({ stream, cursor }: StreamGroup, number: number, first: number, end: number): number {
   if (end <= first) return 0
   const partition = stream.partitions[number]!
@@ -145,18 +156,24 @@ function isOpen({ deleted, isPaused }: Queue): boolean {
   return !deleted && !isPaused
 }
 
-/** How many more messages the group may take. A length limit drops none of its messages: it stays behind instead. */
+/**
+ * How many more messages the group may read from its stream. A length limit drops no message of a group: the group lags
+ * instead.
+ */
 export function roomIn(state: State, { queue, cursor }: StreamGroup): number {
   const { length } = queue.backlog
   const most = Math.min(GROUP_MESSAGES_MAX, settingOf(state, queue, 'maxLength') ?? Number.POSITIVE_INFINITY)
   const bytesMax = Math.min(GROUP_BYTES_MAX, settingOf(state, queue, 'maxBytes') ?? Number.POSITIVE_INFINITY)
-  // Nothing would wake an empty group that had no room.
+  // An empty group always has room for one message, since nothing would wake it otherwise.
   if (length === 0) return Math.max(1, most)
   const isFull = cursor.bytesOf(length) >= bytesMax || queuedCopies(state) >= limits.queuedMessagesMax
   return isFull ? 0 : Math.max(0, most - length)
 }
 
-/** Takes up to `most` messages from the tails, or a little more than `REFILL_MESSAGES` if that is less. */
+/**
+ * Reads messages from the tails of the partitions into the group: at most `most`, and at most a little more than
+ * `REFILL_MESSAGES`.
+ */
 export function refill(context: ApplyContext, group: StreamGroup, most = Number.POSITIVE_INFINITY): void {
   const { stream, cursor } = group
   const { partitions } = stream
@@ -188,7 +205,7 @@ export function refill(context: ApplyContext, group: StreamGroup, most = Number.
       const bytes = Math.ceil((run.bytes * count) / run.count)
       const whole = { index: run.index, position: run.position + skipped, count, bytes, envelope: run.envelope }
       const removed = cursor.removed.take(number, offset - count, offset)
-      for (const part of partsAround(whole, offset - count, removed)) take(context, group, part)
+      for (const part of partsAround(whole, offset - count, removed)) enqueueInGroup(context, group, part)
       work += removed.length
       taken += count
       if (count < alike) break
@@ -198,7 +215,7 @@ export function refill(context: ApplyContext, group: StreamGroup, most = Number.
   context.refills -= 1 + work + (partitions.length >> 4)
 }
 
-/** Splits a run that begins at `offset` into the parts between the removed offsets, which are in it. */
+/** Splits a run that begins at `offset` into the parts between the `removed` offsets, which must all lie in the run. */
 export function partsAround(run: LoggedRun, offset: number, removed: readonly number[]): LoggedRun[] {
   if (removed.length === 0) return [run]
   return [...removed, offset + run.count].flatMap((end, i) => {
@@ -209,13 +226,16 @@ export function partsAround(run: LoggedRun, offset: number, removed: readonly nu
   })
 }
 
-/** Enqueues messages of the stream. */
-export function take(context: ApplyContext, { queue, cursor }: StreamGroup, run: LoggedRun): void {
+/** Enqueues messages of the stream in the group. */
+export function enqueueInGroup(context: ApplyContext, { queue, cursor }: StreamGroup, run: LoggedRun): void {
   cursor.countTaken(queue.backlog.length, run.count, run.bytes)
   enqueueLogged(context, queue, run)
 }
 
-/** Enqueues messages of an earlier frame. Their places in the log do not rise, so they get order keys. Returns them with these keys. */
+/**
+ * Enqueues messages that an earlier frame has stored in the log. Their log positions need not follow those of the
+ * queue's other messages, so they get explicit order keys. Returns the run with these keys.
+ */
 export function enqueueLogged(
   context: ApplyContext,
   queue: Queue,

@@ -1,8 +1,8 @@
 /**
  * Length limits of queues: the settings `maxLength`, `maxBytes` and `overflow`. A full queue rejects publishes, or
  * dead-letters its oldest messages. Only ready messages count. So before a message is rejected or dropped, the
- * consumers get as many messages as they have credit for. Suspects do not count and are not dropped, because they must
- * be delivered in isolation.
+ * consumers get as many messages as they have credit for. Possible poison messages do not count and are not dropped,
+ * because they must be delivered in isolation.
  */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
@@ -43,7 +43,7 @@ export interface FullQueue {
   readonly rejection: Rejection
 }
 
-/** Returns the queue that rejects a message of this size. Undefined: all of them take it. */
+/** Returns the first queue that rejects a message of this size, or undefined if all of them accept it. */
 export function findFull(
   context: ApplyContext,
   queues: readonly Queue[],
@@ -78,8 +78,8 @@ function limitReached(state: State, queue: Queue, bytes: number, ahead = nothing
 }
 
 /**
- * How many messages of this size the queue takes before it rejects one. The size is a rounded one, or 0 if it is
- * unknown.
+ * How many messages of this size the queue accepts before it rejects one. `bytes` is a rounded size, or 0 if the size
+ * is unknown.
  */
 export function capacityOf(state: State, queue: Queue, bytes: number): number {
   const { backlog, length } = queue
@@ -101,7 +101,8 @@ export function countsBytes(state: State, queue: Queue): boolean {
 }
 
 /**
- * Splits a run of published messages by their sizes, which go into their metadata. `first` is its number in the frame.
+ * Splits a run of published messages by their sizes, which go into their metadata. `first` is the number of the run's
+ * first message in the frame.
  */
 export function* runsBySize(frame: PublishFrame, first: number, run: MessageRun): IterableIterator<MessageRun> {
   for (let i = 0; i < run.count; ) {

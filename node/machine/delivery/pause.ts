@@ -17,6 +17,6 @@ export function resumeQueue(state: State, queue: Queue): void {
   queue.isPaused = false
   state.timers.stop(queue.resumption)
   markDirty(state, queue)
-  // The pause has kept an empty list from being deleted.
+  // An empty Redis list is not deleted while it is paused, so check it now.
   if (queue.isTransient) watchRemoval(state, queue)
 }

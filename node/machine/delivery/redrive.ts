@@ -3,8 +3,9 @@
  * of a queue to another one. Either may last for hours, so it runs on a timer, a few messages at a time. It takes only
  * the messages that were present at its start, so a message that is dead-lettered again is not moved again.
  *
- * A move from a group may include its unread messages. It takes them from the stream as it needs them, also while the
- * group is paused. They get new order keys, so only the size of the backlog at its start limits such a move.
+ * A move from a stream group may include the group's unread messages. It reads them from the stream as it needs them,
+ * also while the group is paused. They get new order keys, so only the size of the backlog at its start limits such a
+ * move.
  *
  * A full target that rejects publishes also stops a transfer. The remaining messages stay in the source queue.
  */
@@ -31,11 +32,14 @@ import { enqueue } from './enqueue.ts'
 import { hasUnreadInTail, refill, roomIn, scanWorkOf, sealedPartitionOf } from './groups.ts'
 import { capacityOf } from './overflow.ts'
 
-/** A redrive with a limit moves messages this often in a second, or less often if its limit is lower. */
+/** A redrive with `perSecond` moves messages this many times a second, or less often if its rate is lower. */
 const MOVES_PER_SECOND = 10
 /** A redrive with `inOrder` checks this often whether the messages that it waits for are back. */
 const IN_ORDER_CHECK_MS = 500
-/** The further steps for a dead letter that keeps its key: those of other origins may precede it in the key's list. */
+/**
+ * The extra cost of moving a dead letter that keeps its key, since dead letters from other queues may precede it in its
+ * key queue.
+ */
 const KEYED_DEAD_LETTER_STEPS = 31
 
 /** Moves the next messages. Returns how many steps it took. `recreate` may create the missing queue of a dead letter. */
@@ -48,7 +52,7 @@ export function continueRedrive(
   const { state } = context
   const { timers, timeMs } = state
   const { isMove, max, perSecond, queue } = redrive
-  // Expired messages are removed first. Their timer is due, too.
+  // Wait until the expiry timer, which is due too, has removed the expired messages.
   if (isMove && queue.backlog.expiresMs <= timeMs) return 1
   if (redrive.inOrder && (queue.unsettled > 0 || queue.backlog.returnsMs !== Number.POSITIVE_INFINITY)) {
     timers.set(redrive.next, timeMs + IN_ORDER_CHECK_MS)
@@ -85,7 +89,8 @@ export function continueRedrive(
     steps += Math.max(1, count)
     if (!isMove && hasKey(first?.metadata)) steps = Math.min(most, steps + KEYED_DEAD_LETTER_STEPS)
     if (count > 0) continue
-    // A full target dispatches at the end of this entry, which may free capacity.
+    // The target is full. If this call has filled it, try again later, since its dispatch at the end of this entry may
+    // free capacity.
     mustWait = first !== undefined && moved > 0
     if (first !== undefined && !mustWait) redrive.stoppedAt ||= target!.name
     isDone = !mustWait && ((first !== undefined && redrive.to !== undefined) || !nextOrigin(redrive))
@@ -101,7 +106,7 @@ export function continueRedrive(
   return steps
 }
 
-/** How many messages the leader should feed to the group for a move that has run out of them. */
+/** How many messages the leader should backfill into the group for a move that has run out of messages. */
 export function feedSizeForMoves(state: State, group: StreamGroup): number {
   for (const move of state.redrives.values()) {
     if (move.queue !== group.queue || !move.movesUnread || move.isDone || firstOf(state, move) !== undefined) continue
@@ -116,7 +121,7 @@ export function endRedrive(state: State, redrive: Redrive): void {
 }
 
 /**
- * Ends the redrives from and to a deleted queue. Those from another queue are retained, so callers can read the result.
+ * Ends the redrives from and to a deleted queue. Redrives to it stay listed, so that their callers can read the result.
  */
 export function endRedrivesOf(state: State, queue: Queue): void {
   for (const redrive of state.redrives.values()) {
@@ -170,7 +175,7 @@ function moveNext(context: ApplyContext, redrive: Redrive, target: Queue, first:
 /** Where messages come from: the queue that they leave and, for dead letters, their queue of origin. */
 type Source = Pick<Redrive, 'queue' | 'isMove' | 'at'>
 
-/** Enqueues messages that were taken from their queue in the target. */
+/** Enqueues messages in `target` that the caller has taken out of the source queue. */
 export function transfer(
   context: ApplyContext,
   source: Source,
@@ -197,7 +202,7 @@ function movedMetadata(
   if (!rules.tracksTransfers) return resetForMove(metadata)
   const isBack = !isMove && target.name === at
   const moved = withTransfer((isBack ? returnedDead(metadata!) : undefined) ?? resetForMove(metadata), NO_HOPS)
-  // The worker that had the message last may still delete it.
+  // Keep the source id, since the SQS worker that had the message last may still delete it with its receipt.
   const id = metadata?.source?.id
   return id && hasIndexCapacity(target) ? { ...moved, source: { id, keepsKey: false } } : moved
 }
@@ -211,7 +216,7 @@ function takeWaiting(state: State, { queue, mayStop }: Redrive, first: MessageRu
   return suspect
 }
 
-/** Goes on to the next origin. Returns false if there is none. */
+/** Advances a redrive to the next queue that dead letters came from. Returns false if there is none. */
 function nextOrigin(redrive: Redrive): boolean {
   const { queue, origin, at, isMove } = redrive
   if (isMove) return false

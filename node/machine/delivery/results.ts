@@ -27,15 +27,15 @@ export function noteReport(
   const isValid = isIdPart(session) && isIdPart(sequence) && kind >= ReportKind.started && kind <= ReportKind.error
   if (!isValid || settingOf(context.state, consumer.queue, 'results') === undefined) return
   consumer.jobs ??= new Map()
-  const former = consumer.jobs.get(delivery)
+  const previous = consumer.jobs.get(delivery)
   const reported = locate(context, report, item)
   consumer.jobs.set(delivery, {
     session,
     sequence,
-    // Progress that could not be stored leaves the former one in place.
-    progress: kind === ReportKind.progress && typeof reported !== 'string' ? reported : former?.progress,
-    value: kind === ReportKind.value ? reported : former?.value,
-    error: kind === ReportKind.error ? reported : former?.error,
+    // If the new progress could not be stored, keep the previous one.
+    progress: kind === ReportKind.progress && typeof reported !== 'string' ? reported : previous?.progress,
+    value: kind === ReportKind.value ? reported : previous?.value,
+    error: kind === ReportKind.error ? reported : previous?.error,
   })
 }
 
@@ -112,14 +112,20 @@ export function dropResults(state: State, queue: Queue): void {
   queue.results = undefined
 }
 
-/** Messages that come back to the queue, as by a redrive, run again. So their failures are no longer final. */
+/**
+ * Deletes the failed results of messages that come back to the queue, as by a redrive. Their jobs run again, so the
+ * failures are no longer final.
+ */
 export function forgetFailures(state: State, queue: Queue, { index, position, count }: MessageRun): void {
   for (let i = 0; i < count && queue.results?.hasFailures; i++) {
     deleteResult(state, queue, queue.results.failureOf({ index, position: position + i }))
   }
 }
 
-/** The same for `count` messages from this id on. A feed gives them new places in the log. */
+/**
+ * Like `forgetFailures`, for `count` messages with consecutive ids from this one on. It is for backfills, which give
+ * messages new positions in the log.
+ */
 export function forgetFailuresById(state: State, queue: Queue, { session, sequence }: JobId, count: number): void {
   for (let i = 0; i < count && queue.results?.hasFailures; i++) {
     const result = queue.results.get({ session, sequence: sequence + i })
@@ -146,7 +152,7 @@ export function expireResults(state: State, queue: Queue, most: number): number 
   return deleted
 }
 
-/** When the oldest result must go. The queue must have results. */
+/** The machine time at which the oldest result must be deleted. The queue must have results. */
 export function dueMsOf({ timeMs }: State, { results }: Queue, rule: ResultRule): number {
   if (results!.size > maxOf(rule)) return timeMs
   return Math.max(timeMs, Math.ceil((results!.oldest!.timeMs + rule.ttlMs) / EXPIRY_STEP_MS) * EXPIRY_STEP_MS)

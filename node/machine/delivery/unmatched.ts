@@ -1,7 +1,8 @@
 /**
- * Records which unread messages of a group its `match` excludes, so that a group without consumers does not count them
- * as backlog. The machine knows topics only while their messages are in the tail, so it checks them at the end of each
- * entry and before they leave the tail. The cursor does not move: a later change of `match` may still select these messages.
+ * Records which unread messages of a stream group its `match` excludes, so that a group without consumers does not
+ * count them as backlog. The machine knows topics only while their messages are in the tail, so it checks them at the
+ * end of each entry and before they leave the tail. The cursor does not move: a later change of `match` may still
+ * select these messages.
  */
 import { PARTITIONS_PER_WORK, UNMATCHED_SPANS_PER_GROUP_MAX, UNMATCHED_SPANS_SHARED } from '../base/constants.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
@@ -9,7 +10,9 @@ import type { Stream, StreamGroup } from '../state/state.ts'
 import { matchesAny } from '../stream/cursor.ts'
 import { isMarker } from '../stream/tail.ts'
 
-/** Checks all partitions of the group. What exceeds the entry's budget is checked after the stream's next change. */
+/**
+ * Checks all partitions of the group. Messages beyond the entry's budget are checked after the stream's next change.
+ */
 export function recordUnmatched(context: ApplyContext, group: StreamGroup): void {
   if (!needsCheck(context, group)) return
   const { length } = group.stream.partitions
@@ -44,7 +47,8 @@ function checkTail(context: ApplyContext, { stream, cursor }: StreamGroup, numbe
     const end = run.offset + run.count
     context.matching -= topic === last.topic ? 1 : 1 + match.length
     if (topic !== last.topic) last = { topic, isMatch: matchesAny(match, topic) }
-    // The backlog leaves out markers, aborted and removed messages already.
+    // The backlog count already leaves out markers, aborted and removed messages, so they must not be recorded as
+    // unmatched too.
     const hasRemoved = removed.countFrom(number, offset) > removed.countFrom(number, end)
     const isUnmatched = !last.isMatch && !isMarker(run) && !partition.isAborted(offset) && !hasRemoved
     unmatched.add(number, isUnmatched ? offset : end, end)

@@ -37,14 +37,17 @@ export function useChannel(state: State, channel: Channel): void {
   if (open === 0 && consumers.size === 0 && limit === Number.POSITIVE_INFINITY) session.channels?.delete(number)
 }
 
-/** The options of a consumer. */
+/** The optional settings of a new consumer. */
 export interface ConsumerOptions {
   readonly channel?: Channel | undefined
   readonly isExclusive?: boolean
   readonly priority?: number
 }
 
-/** With `waitMs` it is a receive. */
+/**
+ * Creates a consumer and grants it credit. If `waitMs` is given, the consumer is a receive that waits this long for
+ * messages.
+ */
 export function startConsumer(
   context: ApplyContext,
   session: Session,
@@ -155,7 +158,10 @@ export function startReturn(state: State, consumer: Consumer, held: Ranges, loss
   state.work.push({ type: 'return', about: consumer })
 }
 
-/** The cost of scanning the consumer's unacked deliveries. It must be the same on a replica that was restored. */
+/**
+ * The cost of scanning the consumer's unacked deliveries. It must be equal on a replica that was restored from a
+ * checkpoint, which keeps no holes.
+ */
 function scanWork({ rules }: State, { open }: Consumer): number {
   return rules.countsNoHoles ? open.size : open.endRow
 }
@@ -206,7 +212,7 @@ export function expireDeliveries(context: ApplyContext, consumer: Consumer): num
     hasTimedOut ||= row > first
     if (row < end && isOpen(row)) nextMs = Math.min(nextMs, open.deadlineAt(row))
   }
-  // After all rows, since a restart changes how they are grouped.
+  // Suspend only after all rows are processed, since a restored replica may group the rows into other runs.
   if (hasTimedOut) suspend(context, consumer)
   if (nextMs === Number.POSITIVE_INFINITY) state.timers.stop(consumer.visibility)
   else state.timers.set(consumer.visibility, nextMs)
@@ -239,7 +245,10 @@ function expireRows(
   }
 }
 
-/** The row whose timeout is a failure even without a report, or -1. Later deliveries may only have waited behind it. */
+/**
+ * Returns the row whose timeout counts as a failure even if no handler was reported to have started it, or -1 (see
+ * UNSTARTED_ATTEMPTS_MAX). Only the oldest delivery qualifies, since later ones may merely have waited behind it.
+ */
 function forcedFailureRowOf({ open, isSuspended }: Consumer): number {
   return !isSuspended && open.size > 0 && open.attemptAt(open.startRow) >= UNSTARTED_ATTEMPTS_MAX ? open.startRow : -1
 }

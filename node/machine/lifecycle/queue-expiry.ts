@@ -1,7 +1,7 @@
 /**
  * A queue with `expiresMs` is deleted after it has been unused for that long. A queue is in use while it has a
- * consumer, including receives, or a blocked pop. Declaring it, changing its settings and counting its messages also count
- * as use. A queue that a push has created is checked in the same way, and deleted only if it is empty.
+ * consumer, including receives, or a blocked pop. Declaring it, changing its settings and counting its messages also
+ * count as use. A queue that a Redis push has created is checked in the same way, and deleted only if it is empty.
  */
 
 import { DEAD_LETTERS } from '../delivery/dead-letters.ts'
@@ -18,7 +18,10 @@ export function countUse(state: State, queue: Queue): void {
   else state.timers.set(queue.idleExpiry, state.timeMs + expiresMs)
 }
 
-/** Call it for a queue that later work relies on. For a queue that a push has created, this also counts as use. */
+/**
+ * Makes a queue that a Redis push has created permanent, because other work now relies on it. This also counts as use.
+ * Other queues are not affected.
+ */
 export function keepList(state: State, queue: Queue | undefined): void {
   if (!queue?.isTransient) return
   makePermanent(state, queue)

@@ -46,8 +46,8 @@ export function changeSettings(state: State, queue: Queue, settings: StoredQueue
 }
 
 /**
- * Counts the settings that concern other queues: the queue that `deadLetter` names cannot be deleted, `maxBytes`
- * needs sizes, and `protocol` has a shared limit.
+ * Updates the counters for settings that concern other queues: the queue that `deadLetter` names cannot be deleted,
+ * `maxBytes` makes all queues store message sizes, and `protocol` has a shared limit.
  */
 export function countSettings(state: State, queue: Queue, change: 1 | -1): void {
   const { deadLetter, maxBytes, protocol } = queue.settings
@@ -66,7 +66,7 @@ export function isWanted({ overrides }: State, { name, deadLetterOf }: Pick<Queu
   return deadLetterOf > 0 || overrides.namesDeadLetterQueue(name)
 }
 
-/** Whether a push has created the queue, and it is empty and unused now. */
+/** Whether a Redis push has created the queue, and it is empty and unused now. */
 export function isIdleList(state: State, queue: Queue): boolean {
   if (!queue.isTransient || queue.isPaused) return false
   if (queue.length + queue.consumers.size + queue.bindings.size > 0) return false
@@ -74,8 +74,8 @@ export function isIdleList(state: State, queue: Queue): boolean {
 }
 
 /**
- * Call it when these settings no longer apply. Restarts the `expiresMs` of their dead-letter queue, unless another
- * queue names it.
+ * Call it when these settings no longer apply. Restarts the idle expiry of the dead-letter queue that they name, unless
+ * another queue still names it.
  */
 export function releaseDeadLetterQueue(state: State, settings: StoredQueueSettings | undefined): void {
   const name = state.rules.suspendsDeadLetterQueueExpiry ? settings?.deadLetter : undefined

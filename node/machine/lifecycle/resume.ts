@@ -28,7 +28,10 @@ export function* resumeEffects(state: State, node: string, bootId: number): Iter
   }
 }
 
-/** The deliveries that the session has got and not settled. There are none if the session is not attached. */
+/**
+ * Returns the effects for the session's unacked deliveries, served receives and suspended consumers. There are none if
+ * the session is not attached.
+ */
 export function* owedEffects(session: Session): IterableIterator<Effect> {
   if (currentAttachment(session) === undefined) return
   for (const consumer of consumersOf(session)) {
@@ -55,7 +58,10 @@ function consumersOf(session: Session): Consumer[] {
   return [...session.consumers.values()].filter(({ queue }) => !queue.deleted)
 }
 
-/** Some of these deliveries may be settled already. The client was notified of that, or no longer holds them either. */
+/**
+ * Repeats the end of a served receive. `count` includes deliveries that are settled already. That does no harm, since
+ * the client was notified of those, or no longer holds them.
+ */
 function received(session: Session, { id, nextDelivery }: Consumer): Effect {
   return { type: 'received', to: currentAttachment(session)!, consumer: id, count: nextDelivery - 1 }
 }

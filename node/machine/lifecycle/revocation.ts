@@ -1,4 +1,4 @@
-/** Revokes what sessions are no longer permitted to have, after the rights of their user have changed. */
+/** Revokes what sessions are no longer permitted to have, after the permissions of their user have changed. */
 
 import { deny, denyQueue, denySource } from '../routing/authorize.ts'
 import { clearListenerCache } from '../routing/responders.ts'
@@ -9,8 +9,8 @@ import { cancelConsumer } from './consumers.ts'
 import { unbind, unbindExchange } from './queues.ts'
 
 /**
- * Cancels the consumers of the user's sessions, and removes the bindings of their exclusive queues, that the rights no
- * longer allow. Bindings of shared queues belong to no user, so they stay.
+ * Cancels the consumers of the user's sessions that the permissions no longer allow, and removes forbidden bindings
+ * from their exclusive queues. Bindings of shared queues belong to no user, so they stay.
  */
 export function endForbidden(context: ApplyContext, user: string): void {
   const { state } = context
@@ -38,9 +38,9 @@ function dropForbiddenBindings(state: State, session: Session, queue: Queue): Re
   for (const pattern of forbidden) unbind(state, queue, pattern)
   let rejection = forbidden[0] === undefined ? undefined : deny(state, session, 'subscribe', forbidden[0])
   for (const binding of state.exchanges.leadingTo(queue)) {
-    const lacking = denySource(state, session, binding.from.name, binding.key)
-    if (lacking !== undefined) unbindExchange(state, binding)
-    rejection ??= lacking
+    const denial = denySource(state, session, binding.from.name, binding.key)
+    if (denial !== undefined) unbindExchange(state, binding)
+    rejection ??= denial
   }
   return rejection
 }

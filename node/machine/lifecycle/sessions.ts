@@ -69,7 +69,10 @@ export function openSession(
   return undefined
 }
 
-/** Handles a duplicate of a command that took effect. The requester was answered then, so a rejection is harmless. */
+/**
+ * Handles a duplicate of an `openSession` command that took effect. The requester was answered the first time, so a
+ * rejection now is harmless.
+ */
 function repeatOpening(context: ApplyContext, opened: number, requester: Requester): AttachRejection | undefined {
   const session = context.state.sessions.get(opened)
   if (session === undefined) return lost
@@ -93,8 +96,9 @@ function rememberOpening(boot: BootState, nonce: number, session: number): void 
 }
 
 /**
- * A repeated connection number gets the same epoch again while that epoch is current. A lower number is rejected. So is
- * a number whose attachment has ended, since only a duplicate of its command can still arrive.
+ * Attaches an existing session to a new connection, and requeues the deliveries that the client no longer holds. A
+ * repeated connection number gets the same epoch again while that epoch is current. A lower number is rejected. So is a
+ * number whose attachment has ended, since only a duplicate of its command can still arrive.
  */
 export function attachSession(
   context: ApplyContext,
@@ -113,7 +117,8 @@ export function attachSession(
     return undefined
   }
   if (requester.connection <= session.connection) return supersededBy(session)
-  // A session that moves to another node stays one connection.
+  // A session that moves to another node still counts as one connection, so only a detached one is checked against the
+  // quota.
   const excess = session.attached === undefined ? quotaRejection(state, requester.user, 'connections') : undefined
   if (excess !== undefined) return excess
   const boot = bootFor(context, requester.node, requester.bootId)
@@ -124,9 +129,9 @@ export function attachSession(
   attachTo(context, session, boot)
   returnAllBut(state, session, held, {})
   for (const consumer of session.consumers.values()) {
-    // None of the receive's messages reached the client, which starts a new receive.
+    // None of the receive's messages reached the client. End the receive, since the client starts a new one.
     if (consumer.served && consumer.held?.length === 0) endConsumer(state, consumer)
-    // The notice of a suspension may have been lost with the former connection.
+    // The notice of a suspension may have been lost with the previous connection.
     else unsuspend(state, consumer)
   }
   notifyAttached(context, session, requester)
@@ -169,7 +174,9 @@ export function endGrace(state: State, session: Session): void {
   returnAllBut(state, session, keptDeliveries(state, session), { isCrash: true })
 }
 
-/** The deliveries that the client has asked to keep in any case, as long as their time is not over. */
+/**
+ * Returns the deliveries that the client has asked to keep while it is detached, and whose deadlines have not passed.
+ */
 function keptDeliveries({ timeMs }: State, session: Session): HeldDeliveries[] {
   const all: HeldDeliveries[] = []
   for (const { id, kept, open } of session.consumers.values()) {
@@ -180,7 +187,10 @@ function keptDeliveries({ timeMs }: State, session: Session): HeldDeliveries[] {
   return all
 }
 
-/** The time until which the client has asked to keep a delivery, if that is still to come. */
+/**
+ * Returns the latest deadline of the deliveries that the client has asked to keep, or the current time if that is
+ * later.
+ */
 export function keptUntilMs({ timeMs }: State, session: Session): number {
   let latestMs = timeMs
   for (const { kept, open } of session.consumers.values()) {
@@ -219,14 +229,17 @@ export function deleteNextExclusive(state: State, session: Session): boolean {
 }
 
 /**
- * Starts a new boot of the node, which ends the previous one. False if a later one is known, or there are too many
- * nodes.
+ * Starts a new boot of the node, which ends the previous one. Returns false if a later boot is known, or there are too
+ * many nodes.
  */
 export function startBoot(context: ApplyContext, node: string, bootId: number): boolean {
   return bootFor(context, node, bootId) instanceof BootState
 }
 
-/** The leader has lost contact with this boot. Later attachments to it are valid, since they prove that it is alive. */
+/**
+ * Invalidates the attachments of a boot with which the leader has lost contact. Later attachments to the boot are
+ * valid, since they prove that it is alive.
+ */
 export function loseBoot(context: ApplyContext, node: string, bootId: number): void {
   const boot = context.state.boots.get(node)
   if (boot === undefined || boot.bootId !== bootId || boot.lost) return
@@ -264,7 +277,8 @@ function bootFor(context: ApplyContext, node: string, bootId: number): BootState
     return { code: 'LimitExceeded', message: `${NODES_MAX} nodes are known already` }
   }
   if (latest !== undefined) voidAttachments(context, latest, Number.POSITIVE_INFINITY)
-  // All restores of a backup begin with the same state, which has no boots. The first boot id tells them apart.
+  // This is the first boot after a restore from a backup. All restores of one backup begin with the same state, so the
+  // boot id is added to the epochs of the streams to tell them apart.
   if (boots.size === 0) for (const stream of context.state.streams.values()) stream.epoch += bootId % 2 ** 48
   const boot = new BootState(node, bootId)
   boots.set(node, boot)

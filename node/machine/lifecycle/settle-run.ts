@@ -13,7 +13,7 @@ import { updateCredit } from './consumers.ts'
 
 export type StaleRange = readonly [consumer: number, first: number, count: number]
 
-/** Whether the consumer has the delivery open. */
+/** Whether the delivery is unacked, and not about to be requeued. */
 export function isHeld({ open, held }: Consumer, delivery: number): boolean {
   const row = open.lowerBound(delivery)
   if (row >= open.endRow || open.deliveryAt(row) !== delivery || !open.isOpen(row)) return false
@@ -21,8 +21,8 @@ export function isHeld({ open, held }: Consumer, delivery: number): boolean {
 }
 
 /**
- * Settles the unacked deliveries of one run, and lists the others in `stale`. Returns its work, in rows.
- * It stops behind the last open row. The limit for such rows is part of the machine version.
+ * Settles the unacked deliveries of one run, and lists the other deliveries of the run in `stale`. Returns the work
+ * done, in rows. The scan stops after the last open row. How the work is counted is part of the machine version.
  */
 export function settleRun(
   context: ApplyContext,
@@ -62,7 +62,10 @@ export function settleRun(
   return work
 }
 
-/** For the metrics of the session's node: a delivery that began at this time was acknowledged without a settle frame. */
+/**
+ * For the metrics of the session's node: reports that a delivery which began at `sinceMs` was acknowledged without a
+ * settle frame.
+ */
 export function reportAcknowledgement({ state, effects }: ApplyContext, session: Session, sinceMs: number): void {
   const to = currentAttachment(session)
   if (to === undefined || !state.rules.reportsAllProtocols) return

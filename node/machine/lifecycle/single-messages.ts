@@ -35,7 +35,10 @@ export function locate(queue: Queue, handle: MessageHandle): Located | undefined
   return undefined
 }
 
-/** Deliveries that are being requeued count neither as in flight nor as ready. */
+/**
+ * Finds the message among the consumer's unacked deliveries. A delivery that is being requeued is not found, since it
+ * is neither in flight nor ready.
+ */
 function heldBy(consumer: Consumer, wanted: MessageRun): Located | undefined {
   const { open, held } = consumer
   for (let row = open.startRow; row < open.endRow; row++) {
@@ -46,7 +49,7 @@ function heldBy(consumer: Consumer, wanted: MessageRun): Located | undefined {
   return undefined
 }
 
-/** Deletes the message. Its key is free at once, as after a visibility timeout. */
+/** Deletes the message. If it kept its key busy, the key is free at once, as after a visibility timeout. */
 export function removeMessage(context: ApplyContext, queue: Queue, message: Located): void {
   const { state } = context
   if (message.is === 'in-flight') {
@@ -70,7 +73,7 @@ export function removeWaiting(state: State, queue: Queue, message: Exclude<Locat
   afterChange(state, queue)
 }
 
-/** Deletes all messages in flight. None may be being requeued. */
+/** Deletes all messages in flight. No consumer of the queue may have a pending requeue. */
 export function removeInFlight(context: ApplyContext, queue: Queue): void {
   for (const consumer of [...queue.consumers.values()]) {
     const { open } = consumer
@@ -100,7 +103,9 @@ export function endRetryDelay(context: ApplyContext, queue: Queue, run: MessageR
   } else backlog.requeue(run)
 }
 
-/** Updates the timers of the queue, whose first messages may be others now. */
+/**
+ * Updates the timers of the queue after a message was removed or promoted, since other messages may be due first now.
+ */
 function afterChange(state: State, queue: Queue): void {
   const { backlog, release, schedule } = queue
   if (backlog.suspects === 0) endReservation(state, queue)

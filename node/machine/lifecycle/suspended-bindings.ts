@@ -1,8 +1,14 @@
-/** A subscription belongs to the name of its queue. Its binding is suspended while there is no queue that may use it. */
+/**
+ * An adapter's subscription, such as one to an SNS topic, belongs to the name of its queue. Its binding is suspended
+ * while no queue with that name exists that may use it.
+ */
 import { deny } from '../routing/authorize.ts'
 import type { Queue, State } from '../state/state.ts'
 
-/** Call it before a queue is deleted, and when a new queue becomes a group, to which no exchange may lead. */
+/**
+ * Suspends the subscriptions of the queue. Call it before the queue is deleted, and when a new queue becomes a stream
+ * group, to which no exchange may lead.
+ */
 export function suspendBindings({ exchanges, routes, rules }: State, queue: Queue): void {
   if (!rules.suspendsBindings || exchanges.countTo(queue) === 0) return
   const absent = exchanges.absentQueue(queue.name)
@@ -12,7 +18,7 @@ export function suspendBindings({ exchanges, routes, rules }: State, queue: Queu
   routes.clear()
 }
 
-/** Resumes the bindings that the creator of the new queue could have made itself. */
+/** Resumes the suspended bindings for the name of a new queue, if its creator has the permission to make them. */
 export function resumeBindings(state: State, queue: Queue): void {
   const { exchanges } = state
   const creator = { user: queue.creator }

@@ -1,30 +1,33 @@
 /**
- * Removes messages from a group that has not taken them yet. The stream keeps them for its other readers, so the group's
- * cursor marks them, and leaves them out when it passes them.
+ * Removes messages from a stream group that has not read them yet. The stream keeps them for its other readers. So the
+ * group's cursor marks them, and skips them when it reaches them.
  */
 import { limits } from '../../../wire/limits.ts'
 import type { UnreadHandle, UnreadPosition } from '../../../wire/model/queued-message.ts'
 import type { Rejection } from '../state/outcomes.ts'
 import type { State, StreamGroup } from '../state/state.ts'
 
-/** Whether the group has yet to reach the message at this place, and has not removed it. */
-export function isUnread({ stream, cursor }: StreamGroup, place: UnreadPosition): boolean {
-  if ('offset' in place) {
-    const { partition: number, offset } = place
+/** Whether the group has yet to reach the message at this position, and has not removed it. */
+export function isUnread({ stream, cursor }: StreamGroup, unread: UnreadPosition): boolean {
+  if ('offset' in unread) {
+    const { partition: number, offset } = unread
     const partition = stream.partitions[number]
     if (partition === undefined || offset < Math.max(partition.first, cursor.offsetOf(number))) return false
     if (cursor.unmatched.count(number, offset, offset + 1) > 0) return false
     return offset < partition.next && !partition.isSkipped(offset) && !cursor.removed.has(number, offset)
   }
-  const { index, position, dueMs, isByClock } = place
+  const { index, position, dueMs, isByClock } = unread
   const { first } = stream.delays[isByClock ? 'wall' : 'machine'].runs
-  // Runs leave the heap in this order, so no search is needed.
+  // Delayed runs leave the heap in sorted order. So the message is still delayed unless it sorts before the first run.
   const isDelayed =
     first !== undefined && (dueMs - first.dueMs || index - first.index || position - first.position) >= 0
   return isDelayed && !cursor.removedDelayed.has(index, position)
 }
 
-/** Returns the number of handles that named an unread message. Removes none if they might exceed a limit. */
+/**
+ * Marks the messages as removed, and returns how many handles named an unread message. If the handles might exceed a
+ * limit, it removes none and returns a rejection.
+ */
 export function removeUnread(state: State, group: StreamGroup, handles: readonly UnreadHandle[]): number | Rejection {
   const { queue, stream, cursor } = group
   state.walked += stream.partitions.length + state.groups.size

@@ -9,7 +9,10 @@ import type { Route, Session, State } from '../state/state.ts'
 import { deny } from './authorize.ts'
 import { noSuchStream } from './streams.ts'
 
-/** Returns `route`, that of the destination, unless the attributes name a stream. */
+/**
+ * Returns the route with the stream that the attributes name, or a rejection of the append. If they name no stream,
+ * returns `route`, the route of the destination, unchanged.
+ */
 export function appendRoute(
   state: State,
   session: Session,

@@ -1,6 +1,6 @@
 /**
- * Authorizes sessions by the rights (permissions) of their users as of this entry. So every replica decides alike, and
- * a change of rights takes effect with the next entry. Sessions without a user may do everything.
+ * Authorizes sessions by the permissions of their users as of this entry. So every replica decides alike, and a change
+ * of permissions takes effect with the next entry. Sessions without a user may do everything.
  */
 
 import { limits } from '../../../wire/limits.ts'
@@ -14,30 +14,35 @@ import type { Session, State } from '../state/state.ts'
 import { namedQueues, type RoutingRejection } from './exchanges.ts'
 import { route } from './route.ts'
 
-/** Queues that a subscription creates for itself. A client may use its own without a right to their names. */
+/**
+ * The names of the queues that a subscription creates for itself. A client may use its own without a permission for
+ * their names.
+ */
 const OWN_QUEUE = /^sub\.[^.]+$/
 
-/** Says which right the session lacks. The subject must be a valid name or pattern. */
+/** Returns a rejection if the session lacks the permission. The subject must be a valid name or pattern. */
 export function deny(
   { users }: State,
   session: Pick<Session, 'user'>,
-  right: Permission,
+  permission: Permission,
   subject?: string,
 ): Rejection | undefined {
   if (session.user === '') return undefined
-  if (isAllowed(users.get(session.user), right, subject)) return undefined
-  return { code: 'Forbidden', message: missingPermission(session.user, right, subject) }
+  if (isAllowed(users.get(session.user), permission, subject)) return undefined
+  return { code: 'Forbidden', message: missingPermission(session.user, permission, subject) }
 }
 
 /** Like `deny` for the pattern `#`, except that whole virtual hosts other than `/` may be denied. */
-export function denyInRoot(state: State, session: Session, right: 'queues' | 'publish'): Rejection | undefined {
+export function denyInRoot(state: State, session: Session, permission: 'queues' | 'publish'): Rejection | undefined {
   const user = state.users.get(session.user)
-  const denied = user?.denied[right]?.filter((pattern) => !isHostPattern(pattern, state.exchanges.virtualHosts)) ?? []
-  const isGranted = user !== undefined && isAllowed({ rights: user.rights, denied: { [right]: denied } }, right, '#')
-  return isGranted ? undefined : deny(state, session, right, '#')
+  const denied =
+    user?.denied[permission]?.filter((pattern) => !isHostPattern(pattern, state.exchanges.virtualHosts)) ?? []
+  const isGranted =
+    user !== undefined && isAllowed({ rights: user.rights, denied: { [permission]: denied } }, permission, '#')
+  return isGranted ? undefined : deny(state, session, permission, '#')
 }
 
-/** Says which right the session lacks for the use of a queue. It may use those that are exclusive to it. */
+/** Returns a rejection if the session may not use the queue. It may always use the queues that are exclusive to it. */
 export function denyQueue(state: State, session: Session, name: string): Rejection | undefined {
   return isOwn(state, session, name) ? undefined : deny(state, session, 'queues', name)
 }
@@ -48,29 +53,33 @@ export function isOwn(state: State, session: Session, name: string): boolean {
 }
 
 /**
- * Whether the user may access the dead letters that came from the queue `origin`, without the right to the queue that
- * holds them. Those of an exclusive queue are for its owner and for admins. A dead letter records its `formerOwner`,
- * since it outlasts such a queue.
+ * Whether the user may access the dead letters that came from the queue `origin`, without the permission for the queue
+ * that holds them. Dead letters of an exclusive queue are only for its owner and for admins. `previousOwner` is the
+ * owner in the dead-letter record, since a dead letter outlasts such a queue.
  */
 export function mayHaveDeadLettersOf(
   { users, queues }: State,
   name: string,
   origin: string,
-  formerOwner?: string,
+  previousOwner?: string,
 ): boolean {
   const user = users.get(name)
-  const owner = formerOwner ?? queues.get(origin)?.owner?.user
+  const owner = previousOwner ?? queues.get(origin)?.owner?.user
   const isPrivate = owner !== undefined && owner !== name && !isAllowed(user, 'admin')
   return !isPrivate && isAllowed(user, 'queues', origin)
 }
 
-/** Whether the session may make this queue for itself without a right to its name. */
+/**
+ * Whether the name is that of a subscription's queue and is free. A session may create such a queue without a
+ * permission for the name.
+ */
 export function isSubscription(state: State, name: string): boolean {
   return OWN_QUEUE.test(name) && !state.queues.has(name)
 }
 
 /**
- * Says which right the session lacks to bind from an exchange. Binding from `amq.topic` needs the right to subscribe.
+ * Returns a rejection if the session may not bind from the exchange. Binding from `amq.topic` needs the permission to
+ * subscribe.
  */
 export function denySource(state: State, session: Session, exchange: string, key: string): Rejection | undefined {
   if (exchange !== TOPICS_EXCHANGE) return deny(state, session, 'queues', exchange)
@@ -89,7 +98,10 @@ export function publishAuthorizer(
     if (topic.length > limits.nameBytesMax || user?.mayPublish(topic)) return undefined
     return { code: 'Forbidden', message: missingPermission(session.user, 'publish', topic) }
   }
-  /** A message that exchanges pass on to `amq.topic` arrives on all of its keys as topics. */
+  /**
+   * If exchanges pass a message on to `amq.topic`, each of its routing keys becomes a topic, and needs the permission
+   * to publish.
+   */
   const denyArrival = (destination: string, keys: readonly string[]): RoutingRejection | undefined => {
     if (!state.rules.checksArrivalTopics) return undefined
     const found = route(state, destination)

@@ -39,8 +39,8 @@ const SENT_CHARS_MAX = 8192
 export type StoredDestination = 'nothing' | 'keys' | 'headers'
 
 /**
- * `headers` includes the keys. If any headers exchange exists, every republished dead letter may reach it, perhaps by
- * way of other queues. Runs for each publish.
+ * Returns what the queue's messages must store. `headers` includes the keys. If any headers exchange exists, every
+ * republished dead letter may reach it, perhaps by way of other queues. Runs for each publish.
  */
 export function storedDestinationOf(state: State, queue: Queue): StoredDestination {
   const route = state.overrides.size === 0 ? queue.settings.deadLetter : settingOf(state, queue, 'deadLetter')
@@ -49,7 +49,7 @@ export function storedDestinationOf(state: State, queue: Queue): StoredDestinati
   return 'exchange' in route && route.key === undefined ? 'keys' : 'nothing'
 }
 
-/** The part of its destination that message `i` of the frame stores. */
+/** Returns the part of its destination that message `i` of the frame must store. */
 export function rememberedOf(published: PublishFrame, i: number, stored: StoredDestination): string | undefined {
   if (stored === 'nothing') return undefined
   const destination = published.topic(published.topicNumber(i))
@@ -77,7 +77,10 @@ function asExchangeDestination(destination: string): ExchangeDestination {
   return destinedExchange(destination) ?? { exchange: TOPICS_EXCHANGE, keys: [destination] }
 }
 
-/** Returns the destination to which a dead letter is published. Undefined: its key is not known. */
+/**
+ * Returns the destination to which a dead letter is republished. Returns undefined if the route needs the message's
+ * original routing keys, and the message has not stored them.
+ */
 export function deadLetterDestination(
   state: State,
   queue: Queue,
@@ -93,8 +96,9 @@ export function deadLetterDestination(
 }
 
 /**
- * The keys of the exchange '' are the full names of queues. All other exchanges see the names that these queues have
- * in the exchange's virtual host. In `/`, that holds only for AMQP's queues: the clients of others use full names.
+ * Converts the routing keys of a dead letter for `exchange`. The keys of the default exchange '' are the full names of
+ * queues, while all other exchanges see the names that these queues have in the exchange's virtual host. In the virtual
+ * host `/`, only the dead letters of AMQP's queues are converted, since clients of other protocols use full names.
  */
 function keysFor(
   { rules, exchanges }: State,
@@ -109,7 +113,7 @@ function keysFor(
   return sent.keys.map((key) => {
     const converted = needsNames ? host.fullName(key) : host.localName(key)
     if (routingKeyProblem(converted) === undefined) return converted
-    // No queue has a name that is too long, and no binding has a key with NUL.
+    // The converted key is too long or has NUL. No queue or binding could match it, so use a valid key in its place.
     return needsNames ? '' : key
   })
 }
@@ -128,14 +132,17 @@ export function queuesPassed({ deaths, transfer }: MessageMetadata): ReadonlySet
   return transfer && new Set(deaths.slice(0, transfer.hops).map(({ queue }) => queue))
 }
 
-/** Whether the next hop would drop the record of one of these queues. A cycle could then go undetected. */
+/**
+ * Whether the next hop would drop the dead-letter record of a queue that the message has passed. A cycle could then go
+ * undetected.
+ */
 export function hasTooManyHops({ transfer }: MessageMetadata): boolean {
   return transfer !== undefined && transfer.hops >= DEAD_LETTER_RECORDS_MAX - 1
 }
 
 /**
- * Leaves out stores, whose values a dead letter would overwrite. And a dead letter of a group never returns to its stream,
- * which would give it to all groups again.
+ * Returns the streams that may get the dead letter. Stores are left out, since it would overwrite their values. So is
+ * the stream of any stream group that the message has left, since all groups of that stream would get it again.
  */
 export function streamsForDeadLetter(
   state: State,
@@ -148,10 +155,13 @@ export function streamsForDeadLetter(
 }
 
 /**
- * Returns the queues and streams that get a dead letter, whose latest record has its destination, and the cost of finding them.
- * `queues` is undefined if the route depends on headers that the message does not store, has too many hops, makes too
- * many copies, leads to topics for which no user was authorized, or leads only to groups, and to streams that must
- * not get it.
+ * Returns the queues and streams that get a republished dead letter, and the cost of finding them. The latest
+ * dead-letter record has the destination. `queues` is undefined, and so the default dead-letter queue gets the message,
+ * if the route:
+ * - depends on headers that the message does not store,
+ * - has too many hops, or makes too many copies,
+ * - leads to topics for which no user was authorized, or
+ * - leads only to stream groups, and to streams that must not get the message.
  */
 export function deadLetterRoute(
   state: State,
@@ -188,8 +198,8 @@ export function deadLetterRoute(
 }
 
 /**
- * Whether an exchange passes a dead letter on to topics on which the user who made its queue may not publish. A route
- * that an operator has set, and one that names the topic, were checked when they were set.
+ * Whether an exchange passes a dead letter on to topics on which the creator of its queue may not publish. A route that
+ * an operator has set, and one that names the topic, were checked when they were set.
  */
 function exceedsCreator(state: State, name: string, { exchange, keys }: ExchangeDestination): boolean {
   if (exchange === TOPICS_EXCHANGE || state.users.size === 0 || !state.rules.checksArrivalTopics) return false
@@ -200,13 +210,17 @@ function exceedsCreator(state: State, name: string, { exchange, keys }: Exchange
   return !keys.every((key) => state.users.get(queue.creator)?.mayPublish(key))
 }
 
-/** The first fan-out of a dead letter is unrestricted, like that of a publish. */
+/**
+ * Whether a further fan-out would make too many copies of the dead letter. The first fan-out is unrestricted, like that
+ * of a publish.
+ */
 function multipliesTooOften({ copies }: Transfer, queues: number): boolean {
   return copies > 1 && queues > 1 && copies * queues > DEAD_LETTER_COPIES_MAX
 }
 
 /**
- * A route that leads back to its own queue has usually delivered the message to all of its queues. If each of them
+ * Whether too many of these queues republish their dead letters. Call it for a route that leads back to a queue that
+ * the message has left: such a route has usually delivered the message to all of its queues already. If each of them
  * republishes its copy, the number of copies is squared in one hop.
  */
 function feedEachOther(state: State, queues: readonly Queue[]): boolean {
@@ -217,7 +231,10 @@ function feedEachOther(state: State, queues: readonly Queue[]): boolean {
   return publishing.length ** 2 > DEAD_LETTER_COPIES_MAX
 }
 
-/** The rule of machine version 4, which detects neither moves nor cycles longer than the list of records. */
+/**
+ * What machine version 4 uses in place of `queuesPassed`. It detects neither moves nor cycles that are longer than the
+ * list of records.
+ */
 function queuesSinceRejection(deaths: readonly DeadLetterRecord[]): ReadonlySet<string> {
   const end = deaths.findIndex(({ reason }) => reason === 'rejected')
   return new Set((end < 0 ? deaths : deaths.slice(0, end)).map(({ queue }) => queue))

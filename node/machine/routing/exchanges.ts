@@ -26,9 +26,10 @@ const headersNeeded: Rejection = {
 }
 
 /**
- * Returns the queues and streams that get a message with these routing keys from the exchange, each once, in the order of
- * their ids, but not the streams that are bound to topics. `headers` is a string from `headersText`. Without it, a message that reaches a headers exchange is rejected. The
- * exchanges that the message reaches are added to `reached`, which must be empty.
+ * Returns the queues and streams that get a message with these routing keys from the exchange, each once, in the order
+ * of their ids. Streams that are bound to topics are not included. `headers` is a string from `headersText`. Without
+ * it, a message that reaches a headers exchange is rejected. The exchanges that the message reaches are added to
+ * `reached`, which must be empty.
  */
 export function routeExchange(
   state: State,
@@ -51,8 +52,8 @@ export function routeExchange(
 
 /**
  * Whether a dead letter would arrive on a topic for which no user was authorized to publish. A dead letter has no
- * publisher, so the bindings that lead to `amq.topic` authorize it: their creators had the right for the keys that they
- * match. One matching key must not authorize the other keys.
+ * publisher, so the bindings that lead to `amq.topic` authorize it: their creators had the permission for the keys that
+ * they match. One matching key must not authorize the other keys.
  *
  * `exchanges` are those that the dead letter reaches, and must include `amq.topic`.
  */
@@ -67,7 +68,8 @@ export function arrivesWithoutPermission(
   const read = new Headers(headers ?? NO_HEADERS)
   const leadsThere = (each: QueueExchange, some: readonly string[]) =>
     [...each.match(some, read).bindings].some(({ to }) => to === topics)
-  // An alternate exchange, and a binding of an exchange that ignores keys, need the right for all topics.
+  // Whoever made `amq.topic` an alternate exchange, or bound it to an exchange that ignores keys, had the permission
+  // for all topics.
   if ([...exchanges].some(({ alternate }) => alternate === TOPICS_EXCHANGE)) return false
   const last = [...exchanges].filter((each) => leadsThere(each, keys))
   if (last.some(({ kind }) => kind !== 'direct' && kind !== 'topic')) return false
@@ -85,7 +87,7 @@ export function isDefaultExchange(state: State, exchange: string): boolean {
   return namedQueues(state, exchange, []) !== undefined
 }
 
-/** A name that the table does not have leads nowhere. */
+/** Returns the queues or streams with these names, by id. Names that the table does not have are skipped. */
 function named<T extends Queue | Stream>(table: ReadonlyMap<string, T>, names: readonly string[]): T[] {
   if (table.size === 0) return []
   return byId(new Set(names.map((name) => table.get(name)).filter((each) => each !== undefined)))
@@ -102,7 +104,7 @@ function someOf(streams: readonly Stream[]): Route['streams'] {
 /** The queues, streams and exchanges that a message reaches. */
 interface Spread {
   readonly queues: ReadonlySet<Queue>
-  /** Without those that only their topic patterns lead to. */
+  /** The streams that bindings of exchanges lead to. Streams that are bound only to topic patterns are not included. */
   readonly streams: ReadonlySet<Stream>
   readonly exchanges: ReadonlySet<QueueExchange>
   readonly cost: number
@@ -161,7 +163,9 @@ export function routePublished(
   return exchange?.deduplicates && !('code' in found) ? { ...found, dedupScope: name } : found
 }
 
-/** Rejects the keys of a default exchange if one names a group. No other exchange leads to a group. */
+/**
+ * Rejects a publish to a default exchange if one of its keys names a stream group. No other exchange leads to a group.
+ */
 export function namedGroupRejection(state: State, exchange: string, keys: readonly string[]): Rejection | undefined {
   if (state.groups.size === 0) return undefined
   const group = namedQueues(state, exchange, keys)?.find((name) => state.queues.get(name)?.group !== undefined)

@@ -1,4 +1,4 @@
-/** Where the messages of a schedule go, with the rights of its owner. */
+/** Where the messages of a schedule go. They are published with the permissions of its owner. */
 
 import { missingPermission } from '../../../wire/model/permissions.ts'
 import type { Rejection } from '../state/outcomes.ts'
@@ -11,7 +11,7 @@ import { isStored } from './streams.ts'
 
 type Sender = Pick<Schedule, 'definition' | 'owner'>
 
-/** Says which right the owner lacks to publish the schedule's messages. */
+/** Returns a rejection if the owner lacks the permission to publish the schedule's messages. */
 export function denyOwner(state: State, { definition: { topic, queue }, owner }: Sender): Rejection | undefined {
   if (topic === undefined) return deny(state, { user: owner }, 'queues', queue)
   if (owner === '' || state.users.get(owner)?.mayPublish(topic)) return undefined

@@ -17,7 +17,10 @@ export function noSuchStream(name: string): Rejection {
   return { code: streamNameProblem(name) === undefined ? 'NotFound' : 'Validation', message: noSuchStreamText(name) }
 }
 
-/** A seek would drop any message of a group that its stream does not have. */
+/**
+ * The rejection for a message that is sent directly to a stream group. A seek would drop such a message, since the
+ * stream does not have it.
+ */
 export function onlyFromStream(group: string): Rejection {
   return { code: 'Precondition', message: `'${group}' is a group, and gets messages only from its stream` }
 }

@@ -1,4 +1,7 @@
-/** Commands that make, settle and delete detached deliveries (sqs/rules/receive.ts). */
+/**
+ * The commands behind SQS's actions ReceiveMessage, DeleteMessage, ChangeMessageVisibility and PurgeQueue. They create,
+ * settle and drop detached deliveries (sqs/rules/receive.ts).
+ */
 import { SettleOutcome } from '../../../wire/frames/settle.ts'
 import { limits } from '../../../wire/limits.ts'
 import { type DetachedSettlement, detachedActions, Unsettled } from '../../../wire/model/detached.ts'
@@ -13,11 +16,12 @@ import { endConsumer, startConsumer } from '../lifecycle/consumers.ts'
 import { openDeliveries } from '../lifecycle/resume.ts'
 import { isHeld, reportAcknowledgement, settleRun } from '../lifecycle/settle-run.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
-import { waitingTakesOf } from '../state/consumer-ring.ts'
+import { waitingReceivesOf } from '../state/consumer-ring.ts'
 import { type Consumer, currentAttachment, type Queue, type Session, type State } from '../state/state.ts'
 import { settleLate, settleOpen } from './rules/late-settlement.ts'
 import { receivedRows, repeatedReceive } from './rules/receive.ts'
 
+/** ReceiveMessage, which is the command `take` in the log. The receive waits like a consumer until messages arrive. */
 export const take = onQueue((context, queue, session, fields) => {
   const { state } = context
   const { max, waitMs, visibilityTimeoutMs, batchesKeys = false, requestId = '' } = fields
@@ -28,15 +32,15 @@ export const take = onQueue((context, queue, session, fields) => {
   if (typeof requestId !== 'string' || requestId.length > limits.nameBytesMax) {
     return invalid(`requestId is not a string of up to ${limits.nameBytesMax} characters`)
   }
-  const former = requestId === '' ? undefined : repeatedReceive(state, queue, requestId)
-  if (former !== undefined) return repeat(context, session, former, visibilityTimeoutMs)
+  const previous = requestId === '' ? undefined : repeatedReceive(state, queue, requestId)
+  if (previous !== undefined) return repeatReceive(context, session, previous, visibilityTimeoutMs)
   const excess = consumerRejection(state, session) ?? excessOfReceives(state, queue)
   if (excess !== undefined) return excess
   const consumer = startConsumer(context, session, queue, max as number, visibilityTimeoutMs, waitMs as number)
   consumer.isSqsReceive = true
   consumer.batchesKeys = batchesKeys
   consumer.retriesKeys = batchesKeys && state.rules.retriesWithinBatches
-  if (consumer.next !== undefined) waitingTakesOf(consumer)?.put(consumer)
+  if (consumer.next !== undefined) waitingReceivesOf(consumer)?.put(consumer)
   consumer.requestId = requestId
   return { result: { consumer: consumer.id } }
 })
@@ -53,20 +57,27 @@ function excessOfReceives({ detached }: State, queue: Queue): CommandResult {
   return detached.consumers.size >= takesMax ? limitExceeded(`${takesMax} receives hold messages already`) : undefined
 }
 
-/** Sends the deliveries of a take once more. The frames get a new number, since the first ones may still be under way. */
-function repeat(context: ApplyContext, session: Session, former: Consumer, ms: number): CommandResult {
-  const { size: count } = former.open
-  const item = { consumer: former.id, firstDelivery: 1, count, outcome: SettleOutcome.extended, ms, error: 0 }
-  settleRun(context, former, item, [])
+/**
+ * Answers a repeated ReceiveMessage with the deliveries of the first one, and restarts their visibility timeout. The
+ * frames carry a new consumer number, since the frames of the first answer may still be on their way.
+ */
+function repeatReceive(context: ApplyContext, session: Session, previous: Consumer, ms: number): CommandResult {
+  const { size: count } = previous.open
+  const item = { consumer: previous.id, firstDelivery: 1, count, outcome: SettleOutcome.extended, ms, error: 0 }
+  settleRun(context, previous, item, [])
   context.state.walked += count
   const [to, consumer] = [currentAttachment(session)!, context.generateId()]
   context.afterOutcome = [
-    ...Array.from(openDeliveries(to, former), (effect) => ({ ...effect, consumer })),
-    { type: 'received', to, consumer, count, taken: receivedRows(former) },
+    ...Array.from(openDeliveries(to, previous), (effect) => ({ ...effect, consumer })),
+    { type: 'received', to, consumer, count, taken: receivedRows(previous) },
   ]
   return { result: { consumer } }
 }
 
+/**
+ * DeleteMessage, ChangeMessageVisibility and their batch forms, which are the command `settleDetached` in the log. The
+ * result has the reason for each settlement that had no effect, by its index.
+ */
 export const settleDetached = onQueue((context, queue, session, { settlements }) => {
   if (!areSettlements(settlements)) return invalid(`settlements is not a list of 1 to ${limits.namedMessagesMax}`)
   reportDuration(context, session, settlements[0]!)
@@ -77,7 +88,10 @@ export const settleDetached = onQueue((context, queue, session, { settlements })
   return problems.length === 0 ? undefined : { result: Object.fromEntries(problems) }
 })
 
-/** The metrics take one sample from a batch. The start of a delivery that has timed out is no longer known. */
+/**
+ * Reports how long an acknowledged delivery was in flight. The metrics take one sample from each batch, and none from a
+ * delivery that has timed out, since its start time is no longer known.
+ */
 function reportDuration(
   context: ApplyContext,
   session: Session,
@@ -98,7 +112,8 @@ function settle(
   const { delivery, message } = settlement
   const holder = state.detached.consumers.get(settlement.consumer)
   state.walked++
-  // Two restores of one backup may give the same numbers to other deliveries, so the message is compared too.
+  // Two clusters that were restored from one backup may give the same delivery number to different messages. So the
+  // message's position in the log must match the receipt too.
   if (
     holder?.queue === queue &&
     isHeld(holder, delivery) &&
@@ -120,8 +135,11 @@ function isSettlement(value: Value): boolean {
   return areNumbers && isHandle(message) && isDelay(ms) && (detachedActions as readonly Value[]).includes(action)
 }
 
-/** Deletes the messages of the queue's detached deliveries, and its dedup ids. Returns false if another command must go on. */
-export function dropDetached(context: ApplyContext, queue: Queue): boolean {
+/**
+ * The part of PurgeQueue that an ordinary purge lacks: deletes the messages that SQS receives hold, and frees the
+ * queue's dedup ids. Returns false if messages are left, and the client must send the command again.
+ */
+export function purgeInFlight(context: ApplyContext, queue: Queue): boolean {
   const { state } = context
   if (state.rules.purgesDedupIds) releaseDedupIds(state, queue)
   let dropped = 0

@@ -19,7 +19,10 @@ import { generateId } from '../entry/entry.ts'
 import type { Effect } from './effect.ts'
 import type { Queue, State, Stream, StreamGroup } from './state.ts'
 
-/** The work of one entry, beside that of reading its frames. base/constants.ts has a bound for each kind. */
+/**
+ * The work that one entry has done, by kind, apart from reading its frames. base/constants.ts has a limit for each
+ * kind.
+ */
 export type EntryWork = Readonly<
   Record<
     'background' | 'routing' | 'deadLetterRouting' | 'commands' | 'settles' | 'assignments' | 'refills' | 'matching',
@@ -44,9 +47,9 @@ export class ApplyContext {
   /** The last dead-letter record of this entry. Messages that are dead-lettered together share it. */
   lastRecord: DeadLetterRecord | undefined
   readonly effects: Effect[] = []
-  /** Effects of the current command that its client can use only when it has the outcome. */
+  /** Effects of the current command that are sent after its outcome, since the client needs the outcome to use them. */
   afterOutcome: readonly Effect[] | undefined
-  /** How many messages became dead letters. Undefined while there is none, as in most entries. */
+  /** How many messages this entry has dead-lettered, by reason. Undefined while there is none, as in most entries. */
   deaths: Map<DeathReason, number> | undefined
   /** Remaining budget for deferred work and timers. May go below 0 by one unit. */
   work = WORK_PER_ENTRY_MAX
@@ -59,9 +62,12 @@ export class ApplyContext {
   settled = 0
   /** Number of deliveries that this entry may still dispatch. */
   assignments = ASSIGNMENTS_PER_ENTRY_MAX
-  /** Remaining budget for refills of groups. May go below 0 by one refill. */
+  /** Remaining budget for refilling stream groups from their streams. May go below 0 by one refill. */
   refills = REFILL_WORK_PER_ENTRY_MAX
-  /** Remaining budget for checking which unread messages match their groups. May go below 0 by one check. */
+  /**
+   * Remaining budget for checking which unread messages match the patterns of their stream groups. May go below 0 by
+   * one check.
+   */
   matching = MATCHING_WORK_PER_ENTRY_MAX
   /** Queues that may have exceeded their length limits. Their oldest messages are dropped at the end of the entry. */
   readonly overLimit = new Set<Queue>()
@@ -69,14 +75,19 @@ export class ApplyContext {
   zeroTtlQueues: Set<Queue> | undefined
   /** Publishes of this frame that full queues have rejected, and that become dead letters at its end. Mostly undefined. */
   refused: { readonly queue: Queue; readonly run: MessageRun }[] | undefined
-  /** The last outcome with offsets, and the number of its first message in the frame (apply/receipts.ts). */
+  /**
+   * The last outcome that reports stream offsets, and the number of its first message in the frame (apply/receipts.ts).
+   */
   receipt: Receipt | undefined
-  /** The ids of this entry that no frame has. */
+  /** How many of this entry's ids are not assigned to a frame, and so are left for `nextId` and `takeSpareId`. */
   spareIds = 0
   #extraIds = 0
   #unsealed: Map<Stream, Set<number>> | undefined
   #changedStreams: Set<Stream> | undefined
-  /** Groups that have given a take a message which was moved back. They are refilled, so that others can pass it. */
+  /**
+   * Stream groups that have delivered a moved-back message to an SQS receive. They are refilled from their streams, so
+   * that newer messages can overtake it.
+   */
   retryingGroups: Set<StreamGroup> | undefined
   #dispatchedGroups: Set<StreamGroup> | undefined
   #feedableGroups: Set<StreamGroup> | undefined
@@ -110,7 +121,7 @@ export class ApplyContext {
     return this.#changedStreams ?? []
   }
 
-  /** The group has delivered what it could, and may need more messages at the end of this entry. */
+  /** Records that the stream group has delivered what it could, so it may need a refill at the end of this entry. */
   markDispatched(group: StreamGroup): void {
     this.#dispatchedGroups ??= new Set()
     this.#dispatchedGroups.add(group)
@@ -122,7 +133,7 @@ export class ApplyContext {
     return groups
   }
 
-  /** Makes the leader look at the group after this entry. */
+  /** Makes the leader check after this entry whether the stream group needs a backfill from segment files. */
   markFeedable(group: StreamGroup): void {
     this.#feedableGroups ??= new Set()
     if (this.#feedableGroups.has(group)) return
@@ -144,7 +155,10 @@ export class ApplyContext {
     return generateId(this.index, this.frame + this.#extraIds)
   }
 
-  /** Lets the current frame create one more object of each kind. It takes a spare id, and ids still rise with the log. */
+  /**
+   * Lets the current frame create one more object of each kind. This uses up one of `spareIds`. Ids still rise with the
+   * log.
+   */
   nextId(): void {
     if (--this.spareIds < 0) throw new InvariantError('an entry has no more ids')
     this.#extraIds++
@@ -157,7 +171,7 @@ export class ApplyContext {
     return id
   }
 
-  /** The partition has grown while nothing may be sealed. */
+  /** Records that the partition has grown while sealing was disabled (`State.maySeal`), so that it is checked later. */
   markUnsealed(stream: Stream, partition: number): void {
     this.#unsealed ??= new Map()
     this.#unsealed.set(stream, (this.#unsealed.get(stream) ?? new Set<number>()).add(partition))

@@ -5,7 +5,7 @@
  */
 import { isWeight, WEIGHT_MAX } from '../../../wire/model/exchange.ts'
 
-/** A binding's share in the draw. */
+/** What the score of a binding is computed from. */
 export interface Share {
   /** The hash of the name of the binding's destination. */
   readonly seed: number
@@ -25,7 +25,10 @@ export function hashOf(text: string): number {
   return mix(hash)
 }
 
-/** Of equal scores the first wins. Undefined if there is no candidate. */
+/**
+ * Returns the candidate with the highest score for the value, or undefined if there is no candidate. On a tie the first
+ * one wins.
+ */
 export function winnerOf<T>(candidates: Iterable<readonly [T, Share]>, value: string): T | undefined {
   const hash = hashOf(value)
   let winner: T | undefined

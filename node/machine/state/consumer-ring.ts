@@ -28,8 +28,11 @@ export function* ringMembers(queue: Queue): IterableIterator<Consumer> {
   }
 }
 
-/** The index that has the take while it is in its ring, so that it can get messages which other consumers cannot. */
-export function waitingTakesOf({ queue, batchesKeys, retriesKeys }: Consumer): Heap<Consumer> | undefined {
+/**
+ * Returns the index that lists this SQS receive while it waits in its ring. Dispatch uses these indexes to find a
+ * receive for messages that other consumers cannot get. Undefined if the receive needs no index.
+ */
+export function waitingReceivesOf({ queue, batchesKeys, retriesKeys }: Consumer): Heap<Consumer> | undefined {
   if (!batchesKeys) return sqsReceivesOf(queue).unordered
   return retriesKeys ? sqsReceivesOf(queue).retrying : undefined
 }
@@ -37,7 +40,7 @@ export function waitingTakesOf({ queue, batchesKeys, retriesKeys }: Consumer): H
 /** Appends a consumer, which must not be in a ring, to the ring of its priority. */
 export function joinRing(consumer: Consumer): void {
   const { queue, priority } = consumer
-  if (consumer.isSqsReceive) waitingTakesOf(consumer)?.put(consumer)
+  if (consumer.isSqsReceive) waitingReceivesOf(consumer)?.put(consumer)
   const first = ringOf(queue, priority)
   if (first === undefined) {
     consumer.next = consumer
@@ -56,7 +59,7 @@ export function joinRing(consumer: Consumer): void {
 export function leaveRing(consumer: Consumer): void {
   const { queue, priority, next, previous } = consumer
   if (next === undefined || previous === undefined) return
-  if (consumer.isSqsReceive) waitingTakesOf(consumer)?.remove(consumer)
+  if (consumer.isSqsReceive) waitingReceivesOf(consumer)?.remove(consumer)
   next.previous = previous
   previous.next = next
   if (ringOf(queue, priority) === consumer) setRing(queue, priority, next === consumer ? undefined : next)
@@ -75,7 +78,10 @@ function ringOf({ ring, otherRings }: Queue, priority: number): Consumer | undef
   return other?.priority === priority ? other : undefined
 }
 
-/** Returns the index after all rings with a higher priority. Each consumer may have a different priority. */
+/**
+ * Returns the index of the first ring whose priority is not above `priority`. It is a binary search, since each
+ * consumer may have a different priority.
+ */
 function indexOf(rings: readonly Consumer[], priority: number): number {
   let low = 0
   let high = rings.length

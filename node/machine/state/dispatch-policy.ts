@@ -8,11 +8,11 @@ import { type DispatchPolicy, type Queue, type State, settingOf } from './state.
 
 /** Call it when settings of the queue have changed. Then call `markDirty`, since more messages may be deliverable. */
 export function applyPolicy(state: State, queue: Queue): void {
-  const { policy: former } = queue
+  const { policy: previous } = queue
   readPolicy(state, queue)
   const { policy, limiter, backlog } = queue
-  if (former === undefined && policy === undefined) return
-  if (!state.rules.boundsCommandWork || settingText(former?.perKey) !== settingText(policy?.perKey)) {
+  if (previous === undefined && policy === undefined) return
+  if (!state.rules.boundsCommandWork || settingText(previous?.perKey) !== settingText(policy?.perKey)) {
     state.walked += backlog.keyRows
     backlog.setRule(policy?.perKey ?? {}, state.timeMs)
   }

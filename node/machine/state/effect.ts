@@ -18,7 +18,10 @@ import type { StreamSegment } from '../base/segment.ts'
 import type { Tail } from '../stream/tail.ts'
 import type { JobResult } from './results.ts'
 
-/** These runs have left the state. Every node must write them, as the pages that `segment` has more than `before`. */
+/**
+ * These runs of a stream have been sealed and have left the state. Every node must append them to the segment file.
+ * They fill the pages that `segment` has beyond those of `before`.
+ */
 export interface Seal {
   readonly type: 'seal'
   readonly before: StreamSegment
@@ -47,17 +50,23 @@ export type Effect =
    * nothing to return, the outcome has no `result`.
    */
   | { readonly type: 'outcome'; readonly to: Attachment; readonly outcome: OutcomeNotice }
-  /** What a pipeline has done and read. It precedes the `confirm` of its frame, and is not repeated. */
+  /** The results of a Redis pipeline. This effect precedes the `confirm` of the frame, and is never sent again. */
   | { readonly type: 'pipelineResult'; readonly to: Attachment; readonly result: PipelineResult }
-  /** For the metrics: the messages of the pipeline that begins with this sequence. It precedes the `confirm` too. */
+  /**
+   * For the metrics: how many messages of the Redis pipeline that begins with `sequence` were accepted and refused.
+   * This effect precedes the `confirm` of the frame.
+   */
   | ({ readonly type: 'pipelineCounts'; readonly to: Attachment; readonly sequence: number } & MessageCounts)
   /** A frame was not applied, since frames before it are missing. The gateway sends again from `expected` on. */
   | { readonly type: 'gap'; readonly to: Attachment; readonly expected: number }
   /** A frame was not applied, since its epoch is not current: the session is no longer attached to the sender. */
   | { readonly type: 'staleFrame'; readonly session: number; readonly epoch: number }
-  /** For the metrics: the time in flight of a detached delivery or a pending entry that was acknowledged. */
+  /** For the metrics: how long an acknowledged message of an SQS receive or a Redis group was in flight. */
   | { readonly type: 'acknowledged'; readonly to: Attachment; readonly heldMs: number }
-  /** `heldMs`: the longest time in flight among the acknowledged messages. Undefined if none was acknowledged. */
+  /**
+   * The answer to a settle frame. `heldMs` is the longest time in flight among the acknowledged messages, or undefined
+   * if none was acknowledged.
+   */
   | {
       readonly type: 'settled'
       readonly to: Attachment
@@ -87,7 +96,7 @@ export type Effect =
     }
   /**
    * The end of a receive. It got deliveries 1 to `count` of its consumer, and gets no more. If `count` is 0, no message
-   * came while the receive waited, and the consumer has ended. `taken` has the receipts of a take.
+   * came while the receive waited, and the consumer has ended. For an SQS receive, `taken` has the receipts.
    */
   | {
       readonly type: 'received'
@@ -141,9 +150,15 @@ export type Effect =
   /** The stream has new messages or was deleted, so its waiting readers have an answer. */
   | { readonly type: 'streamChanged'; readonly stream: string }
   | Seal
-  /** The group with this id may need a feed, or the leader's last one is applied. */
+  /**
+   * The stream group whose queue has this id may need a backfill, or the leader's last backfill was applied. If the id
+   * is that of a stream, dead letters may be waiting to be copied into it.
+   */
   | { readonly type: 'feedable'; readonly queue: number }
-  /** A job has ended. `evicted`: the number of older results that `limits.resultsBytesMax` has cost. */
+  /**
+   * A job has ended. `evicted` is the number of older results that were deleted to stay within
+   * `limits.resultsBytesMax`.
+   */
   | {
       readonly type: 'resultStored'
       readonly queue: string
@@ -151,10 +166,12 @@ export type Effect =
       readonly sequence: number
       readonly omitted?: Omission
       readonly evicted: number
-      /** For the callers that wait, since the state may not have it after this entry. Since machine version 6. */
+      /**
+       * The result, for callers that wait for it. The same entry may evict it from the state. Since machine version 6.
+       */
       readonly result?: Pick<JobResult, 'state' | 'attempt' | 'wallMs' | 'value'>
     }
-  /** The members or the phase of the consumer group have changed, so its waiting members may have an answer. */
+  /** The members or the phase of the Kafka group have changed, so its waiting members may have an answer. */
   | { readonly type: 'consumerGroupChanged'; readonly group: string }
   /** A schedule was set or has run, so the leader may have something to propose. */
   | { readonly type: 'scheduleChanged' }
@@ -180,5 +197,8 @@ export type Effect =
   | { readonly type: 'failsOften'; readonly queue: string; readonly failures: number }
   /** The number of messages that this entry dead-lettered for this reason. */
   | { readonly type: 'deadLettered'; readonly reason: DeathReason; readonly count: number }
-  /** `nodeStarted` had a lower boot id than another process of this node, so that process started later. */
+  /**
+   * A `nodeStarted` command was refused, because the log has a higher boot id for this node. So another process of the
+   * node has started later.
+   */
   | { readonly type: 'bootRefused'; readonly node: string; readonly bootId: number }

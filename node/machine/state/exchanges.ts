@@ -65,12 +65,15 @@ export class Exchange<Q extends Named> {
   readonly hashHeader: string
   readonly delayed: boolean
   readonly deduplicates: boolean
-  /** The settings of an adapter, and what they use of their shared limit. `Exchanges.setProtocol` changes them. */
+  /**
+   * The opaque settings of an adapter, and how many bytes they count toward `limits.protocolBytesMax`. Only
+   * `Exchanges.setProtocol` changes them.
+   */
   protocol: ProtocolSettings | undefined = undefined
   protocolBytes = 0
   /** The exchange exists for as long as its virtual host does. */
   readonly isBuiltIn: boolean
-  /** The bindings that lead from it, in the order in which they were made. */
+  /** The bindings that lead from this exchange, in the order in which they were made. */
   readonly bindings = new Set<Binding<Q>>()
   /** The bindings, indexed by key. Used only by direct exchanges. */
   readonly #byKey = new Map<string, Set<Binding<Q>>>()
@@ -95,18 +98,20 @@ export class Exchange<Q extends Named> {
     this.isBuiltIn = isBuiltIn
   }
 
-  /** The bindings. It is the same array until they change, so a reader can cache what it derives from them. */
+  /**
+   * The bindings as an array. It is the same array until they change, so a reader can cache what it derives from them.
+   */
   get listed(): readonly Binding<Q>[] {
     this.#listed ??= [...this.bindings]
     return this.#listed
   }
 
-  /** Whether its bindings match by the headers of a message. */
+  /** Whether the exchange matches its bindings by the headers of a message. */
   get readsHeaders(): boolean {
     return this.kind === 'headers' || this.hashHeader !== ''
   }
 
-  /** Whether it needs the headers of a message to pass it on. */
+  /** Whether the exchange needs the headers of a message now, which it does not while it has no bindings. */
   get needsHeaders(): boolean {
     return this.readsHeaders && this.bindings.size > 0
   }
@@ -120,7 +125,10 @@ export class Exchange<Q extends Named> {
     return isOfAdapter && key.length === SUBSCRIPTION_KEY_CHARS && /^[\da-f]+$/.test(key)
   }
 
-  /** Returns the bindings that a message with one of the keys and with these headers matches. Some may come twice. */
+  /**
+   * Returns the bindings that match a message with one of the routing keys and with these headers. A binding may be
+   * listed twice.
+   */
   match(keys: readonly string[], headers: Headers): Match<Q> {
     if (this.kind === 'fanout') return { bindings: this.bindings, cost: this.bindings.size }
     if (this.kind === 'headers') return this.#matchHeaders(headers)
@@ -185,12 +193,14 @@ export class Exchanges<Q extends Named> {
   /** The sum of `protocolBytes` of all exchanges. */
   protocolBytes = 0
   readonly #byName = new Map<string, Exchange<Q>>()
-  /** The bindings that lead to each queue and exchange, by their identities. Those without one are absent. */
+  /** The bindings that lead to each target, by `identityOf`. A target without bindings has no entry. */
   readonly #leadingTo = new Map<Target<Q>, Map<string, Binding<Q>>>()
   /** The targets of the suspended bindings, by name. */
   readonly #absentQueues = new Map<string, AbsentQueue>()
   #bindings = 0
-  /** Number of declared exchanges that read headers, and of bindings that lead from any that does. */
+  /**
+   * Number of declared exchanges that read headers, plus the number of bindings from all exchanges that read headers.
+   */
   #headersUses = 0
 
   constructor() {
@@ -224,12 +234,15 @@ export class Exchanges<Q extends Named> {
     return this.#bindings
   }
 
-  /** Whether a message may come to a headers exchange, now or after the next binding. */
+  /** Whether a message may reach an exchange that reads headers, now or after the next binding. */
   get useHeaders(): boolean {
     return this.#headersUses > 0
   }
 
-  /** Whether some message to the exchange may reach one that reads headers. Also true if the search is too long. */
+  /**
+   * Whether a message to the named exchange may reach an exchange that reads headers. Also true if the search exceeds
+   * `SEARCH_VISITS_MAX`.
+   */
   mayReachHeaders(name: string): boolean {
     if (!this.useHeaders) return false
     let visits = 0
@@ -245,7 +258,7 @@ export class Exchanges<Q extends Named> {
     return false
   }
 
-  /** In the order in which they were made. */
+  /** Iterates over the exchanges in the order of their creation. */
   [Symbol.iterator](): IterableIterator<Exchange<Q>> {
     return this.#byName.values()
   }
@@ -281,7 +294,10 @@ export class Exchanges<Q extends Named> {
     return this.#leadingTo.get(target)?.size ?? 0
   }
 
-  /** The target of the suspended bindings for this name. It is stored only while it has some. */
+  /**
+   * Returns the stand-in target of the suspended bindings to the queue with this name. The table stores a stand-in only
+   * while bindings lead to it.
+   */
   absentQueue(name: string): AbsentQueue {
     return this.#absentQueues.get(name) ?? new AbsentQueue(name)
   }
@@ -290,13 +306,13 @@ export class Exchanges<Q extends Named> {
     return this.#absentQueues.values()
   }
 
-  /** Gives the binding another target, which must not have such a binding. */
+  /** Gives the binding another target. That target must not have an equal binding already. */
   redirect(binding: Binding<Q>, to: Target<Q>): void {
     this.#remove(binding)
     this.bind({ ...binding, to })
   }
 
-  /** Whether there is such a binding. */
+  /** Whether an equal binding exists. */
   has(binding: Binding<Q>): boolean {
     return this.#leadingTo.get(binding.to)?.has(identityOf(binding)) === true
   }

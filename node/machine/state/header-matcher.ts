@@ -1,7 +1,8 @@
 /**
- * Compares the arguments of a binding with the headers of a message, both in the text that wire/message/header-text.ts
- * defines. The argument `x-match` says how many must be equal: `all` (the default) or `any`. Those whose names begin
- * with `x-` do not count, unless `x-match` is `all-with-x` or `any-with-x`.
+ * Compares the arguments of a binding with the headers of a message. Both are in the text form that
+ * wire/message/header-text.ts defines. The argument `x-match` says how many arguments must equal their headers: `all`
+ * (the default) or `any`. Arguments whose names begin with `x-` do not count, unless `x-match` is `all-with-x` or
+ * `any-with-x`.
  */
 
 import { NO_HEADERS } from '../../../wire/message/header-text.ts'
@@ -10,7 +11,7 @@ import { matchModes } from '../../../wire/model/exchange.ts'
 /** A value that is compared by `===`. A value that JSON cannot represent is an array with one string. */
 type HeaderValue = null | boolean | number | string | readonly string[]
 
-/** The headers of one message. They are read when a headers exchange needs them. */
+/** The headers of one message. Their text is parsed only when an exchange needs the values. */
 export class Headers {
   readonly #text: string
   #values: ReadonlyMap<string, HeaderValue> | undefined
@@ -56,7 +57,7 @@ export class HeaderMatcher {
     this.#wanted = [...values].filter(([name]) => name !== 'x-match' && (hasX || !name.startsWith('x-')))
   }
 
-  /** The number of comparisons that a message takes at most, and one for the binding. */
+  /** The routing cost of this binding: the most comparisons that a message can take, plus one. */
   get cost(): number {
     return this.#wanted.length + 1
   }
@@ -75,7 +76,7 @@ function isSame(a: HeaderValue, b: HeaderValue): boolean {
   return Array.isArray(a) && Array.isArray(b) ? a.length > 0 && a[0] === b[0] : a === b
 }
 
-/** Undefined if the text has another form. */
+/** Parses headers or arguments. Returns undefined if the text does not have the form of headers. */
 function readValues(text: string): ReadonlyMap<string, HeaderValue> | undefined {
   if (text === NO_HEADERS) return new Map()
   let values: unknown

@@ -19,7 +19,7 @@ import type { Session, State } from './state.ts'
 export interface Rejection {
   readonly code: ErrorCode
   readonly message: string
-  /** Numbers that a program needs to react. */
+  /** Details in numbers, for a program that must react to the rejection. */
   readonly result?: OutcomeNotice['result']
 }
 

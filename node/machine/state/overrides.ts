@@ -29,12 +29,15 @@ export class Overrides {
   /** In the order in which they were set. */
   readonly #byPattern = new Map<string, Override>()
   readonly #trie = new TopicTrie<Override>()
-  /** Rises with each call of `set`. */
+  /** The order in which the overrides were set: each call of `set` assigns a higher number. */
   readonly #numbers = new WeakMap<Override, number>()
   #last = 0
   /** The merged overrides of each queue that was looked up. This is a cache, and not part of the state. */
   #found = new WeakMap<Named, ChangeableSettings>()
-  /** The queues that `deadLetter` names, and whether there is a `maxBytes`. Computed on first use. */
+  /**
+   * The names of the queues that overrides give as `deadLetter`, and whether an override has `maxBytes`. Computed on
+   * first use.
+   */
   #summary: { readonly deadLetterQueues: ReadonlySet<unknown>; readonly limitsBytes: boolean } | undefined
 
   /** Whether one of the overrides has `maxBytes`. */
@@ -69,7 +72,7 @@ export class Overrides {
     return this.#byPattern.get(pattern)
   }
 
-  /** Replaces the settings for the pattern. From now on they are the ones that were set last. */
+  /** Adds the override, or replaces the one with the same pattern. It then counts as the one that was set last. */
   set(override: Override): void {
     this.delete(override.pattern)
     this.#byPattern.set(override.pattern, override)
@@ -85,10 +88,10 @@ export class Overrides {
   delete(pattern: string): void {
     this.#found = new WeakMap()
     this.#summary = undefined
-    const former = this.#byPattern.get(pattern)
-    if (former === undefined) return
+    const previous = this.#byPattern.get(pattern)
+    if (previous === undefined) return
     this.#byPattern.delete(pattern)
-    this.#trie.remove(pattern, former)
+    this.#trie.remove(pattern, previous)
   }
 
   /** Returns the settings of the queue that an operator has set. */
@@ -96,7 +99,7 @@ export class Overrides {
     const known = this.#found.get(queue)
     if (known !== undefined) return known
     const age = (each: Override) => this.#numbers.get(each)!
-    // A later one replaces the settings of those before.
+    // Sort by rising precedence, since the merge below lets later overrides replace the settings of earlier ones.
     const sorted = [...this.#trie.match(queue.name)].sort(
       (a, b) => difference(specificityOf(a), specificityOf(b)) || age(a) - age(b),
     )

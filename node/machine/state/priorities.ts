@@ -21,12 +21,13 @@ export function orderedIn(
   return ordered(key, levelIn(maxPriority, priority), unimpliedPriority(state, maxPriority, priority))
 }
 
-/** The metadata of a message that goes from one queue to another. */
+/** Converts the priority level of a message that goes from one queue to another, whose `maxPriority` may differ. */
 export function reordered(state: State, from: Queue, to: Queue, metadata: MessageMetadata): MessageMetadata {
   const [before, after] = [from.settings.maxPriority, to.settings.maxPriority]
   if (before === undefined && after === undefined) return metadata
   const { priority: level, given } = metadata
-  // A level below the default is that of a message from before the queue got its `maxPriority`.
+  // A level below the default means that the message was enqueued before the queue got its `maxPriority`. Such a level
+  // is the published priority.
   const isPublished = before === undefined || level < defaults.priority
   const implied = level === defaults.priority ? undefined : isPublished ? level : level - defaults.priority
   const priority = given ?? implied
@@ -38,7 +39,10 @@ function levelIn(maxPriority: number | undefined, priority: number | undefined):
   return defaults.priority + Math.min(priority ?? 0, maxPriority)
 }
 
-/** Returns the priority if the level does not imply it: it is above `maxPriority`, or maps to the default level. */
+/**
+ * Returns the priority if it must be stored because the level does not imply it: the priority is above `maxPriority`,
+ * or maps to the default level. Otherwise returns undefined.
+ */
 function unimpliedPriority(
   state: State,
   maxPriority: number | undefined,

@@ -6,7 +6,7 @@ import { exceededQuota, QUOTAS, type Quota, type QuotaUsage } from '../../../wir
 import type { Rejection } from './outcomes.ts'
 import type { State, Stream } from './state.ts'
 
-/** The quotas for what streams reserve of the cluster's limits. */
+/** The quotas for the share of the cluster's limits that a user's streams reserve. */
 const RESERVED = ['keys', 'storeBytes', 'partitions'] as const satisfies readonly Quota[]
 
 type Reservation = Pick<QuotaUsage, (typeof RESERVED)[number]>
@@ -29,14 +29,16 @@ function reservationOf({ maxKeys, maxBytes, partitions }: Stream): Reservation {
   return { keys: maxKeys, storeBytes: maxBytes, partitions: partitions.length }
 }
 
-/** There are no more streams than `limits.partitionsMax`. */
+/**
+ * Sums what the user's streams reserve. The scan is bounded, since there are at most `limits.partitionsMax` streams.
+ */
 function reservedBy({ streams }: State, user: string, quota: keyof Reservation): number {
   let sum = 0
   for (const stream of streams.values()) if (stream.creator === user) sum += reservationOf(stream)[quota]
   return sum
 }
 
-/** Says why the user cannot have `count` more. Undefined: it can. */
+/** Returns a rejection if `count` more would exceed the user's quota. */
 export function quotaRejection(
   state: State,
   user: string,
@@ -49,8 +51,9 @@ export function quotaRejection(
 }
 
 /**
- * Says why the user cannot create a stream with this reservation, or raise that of `known` to it. A stream counts for
- * its creator. Another user also needs room for all of it, since the creator may have no quota.
+ * Returns a rejection if a quota forbids the user to create a stream with the reservation `wanted`, or to raise the
+ * reservation of the stream `known` to it. A stream counts against the quotas of its creator. If another user raises
+ * the reservation, all of it must fit that user's quotas too, since the creator may have none.
  */
 export function reservationRejection(
   state: State,

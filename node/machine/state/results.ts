@@ -7,7 +7,7 @@ import type { FinalState, Omission } from '../../../wire/model/job.ts'
 import { Heap } from '../base/heap.ts'
 import type { Timer } from '../base/timers.ts'
 
-/** The publisher's session and sequence of a message, as its consumer has reported them. */
+/** Identifies a job by the session and sequence with which its message was published. The consumer reports them. */
 export interface JobId {
   readonly session: number
   readonly sequence: number
@@ -38,7 +38,10 @@ export interface JobResult extends JobId {
   readonly wallMs: number
   /** The return value or the error. */
   readonly value: ReportedValue | undefined
-  /** Unless the job has completed: the place of its message, which may come back to the queue. */
+  /**
+   * The position of the job's message in the log, since the message may come back to the queue. Undefined if the job
+   * has completed.
+   */
   readonly message: LogPosition | undefined
 }
 
@@ -52,7 +55,7 @@ export function jobKey({ session, sequence }: JobId): string {
   return `${session}-${sequence}`
 }
 
-function placeKey({ index, position }: LogPosition): string {
+function positionKey({ index, position }: LogPosition): string {
   return `${index}-${position}`
 }
 
@@ -72,7 +75,8 @@ export class QueueResults<Queue, Due> {
   slot = -1
   readonly #byId = new Map<string, Link>()
   readonly #failures = new Map<string, JobResult>()
-  // A Map finds its first entry only after passing the deleted ones, so the order is a list of its own.
+  // The ends of a linked list of the results. The order of `#byId` would do, but a Map is slow to find its first entry
+  // after many deletions.
   #oldest: Link | undefined
   #newest: Link | undefined
 
@@ -97,9 +101,9 @@ export class QueueResults<Queue, Due> {
     return this.#byId.get(jobKey(id))?.result
   }
 
-  /** The failure of the message at this place. */
+  /** Returns the result of the failed job whose message has this position in the log. */
   failureOf(message: LogPosition): JobResult | undefined {
-    return this.#failures.get(placeKey(message))
+    return this.#failures.get(positionKey(message))
   }
 
   /** Returns up to `most` results, the newest first. */
@@ -110,14 +114,14 @@ export class QueueResults<Queue, Due> {
     return results
   }
 
-  /** No other result may have its id or its message. */
+  /** Adds the result as the newest. No stored result may have the same job id or the same message. */
   add(result: JobResult): void {
     const link: Link = { result, older: this.#newest, newer: undefined }
     if (this.#newest === undefined) this.#oldest = link
     else this.#newest.newer = link
     this.#newest = link
     this.#byId.set(jobKey(result), link)
-    if (result.message !== undefined) this.#failures.set(placeKey(result.message), result)
+    if (result.message !== undefined) this.#failures.set(positionKey(result.message), result)
     this.bytes += countedBytes(result)
   }
 
@@ -129,12 +133,12 @@ export class QueueResults<Queue, Due> {
     if (newer === undefined) this.#newest = older
     else newer.older = older
     this.#byId.delete(key)
-    if (result.message !== undefined) this.#failures.delete(placeKey(result.message))
+    if (result.message !== undefined) this.#failures.delete(positionKey(result.message))
     this.bytes -= countedBytes(result)
   }
 }
 
-/** The totals over all queues, and the queues with results in the order of their bytes. */
+/** The totals of results over all queues, and a heap of the queues by the size of their results. */
 export class Results<Queue extends { readonly id: number }, Due> {
   count = 0
   bytes = 0

@@ -1,6 +1,6 @@
 /**
- * The schedules of the cluster. The machine knows no calendar, since time zone data differs between nodes: a row has
- * its next due time, and the leader proposes the one after it with each run (apply/fire.ts).
+ * The schedules of the cluster. The machine knows no calendar, since time zone data differs between nodes. So each row
+ * stores its next due time, and with each run the leader proposes the following due time (apply/fire.ts).
  */
 
 import { queueDestination } from '../../../wire/model/destination.ts'
@@ -10,28 +10,36 @@ import { Tally } from '../base/tally.ts'
 /** A definition with its defaults filled in, without the owner and without absent fields. */
 export type StoredDefinition = Omit<ScheduleDefinition, 'owner'> & { readonly missed: MissedPolicy }
 
-/** A row is never changed, but replaced. So captures and the leader may keep it. */
+/** A row is never changed, only replaced. So captures and the leader may keep a reference to it. */
 export interface Schedule {
-  /** A generated id. It stands for the session in the ids of the schedule's messages. */
+  /** A generated id. The ids of the schedule's messages have it in place of a session id. */
   readonly id: number
   /** The generated id of the last command that changed the row. */
   readonly revision: number
   readonly definition: StoredDefinition
-  /** The user with whose rights the messages are published. Empty: they may go anywhere. */
+  /** The user with whose permissions the messages are published. Empty: they may go anywhere. */
   readonly owner: string
   /** False until the leader has computed the first due time of the rule. */
   readonly isPlanned: boolean
-  /** The next due time by the wall clock, or infinity. Before it is planned: the time at which the rule was set. */
+  /**
+   * The next due time by the wall clock, or infinity. While `isPlanned` is false, it is the time at which the rule was
+   * set.
+   */
   readonly dueMs: number
   /** The time from which `dueMs` was counted. If it lies in the future, the clock was set back. */
   readonly fromMs: number
-  /** The latest due time of this rule that has had its run, or 0. `dueMs` never goes back to it. */
+  /**
+   * The latest due time for which this rule has run, or 0. `dueMs` never goes back to this time, even if the clock
+   * does.
+   */
   readonly firedMs: number
   /** The number of runs so far, which is the sequence of the last message. */
   readonly runs: number
-  /** The runs whose message reached no queue. */
+  /** The number of runs whose message reached no queue. */
   readonly skipped: number
-  /** The runs that `runSchedule` has added and that have not happened yet. They come first. */
+  /**
+   * The number of runs that `runSchedule` has requested and that have not happened yet. They precede the regular runs.
+   */
   readonly requested: number
   /** The due time of the last run, and the wall-clock time at which it happened. 0 before the first run. */
   readonly lastDueMs: number
@@ -39,7 +47,7 @@ export interface Schedule {
 }
 
 export class Schedules {
-  /** In the order of their generated ids. */
+  /** The schedules, in the order of their generated ids. */
   readonly #byId = new Map<number, Schedule>()
   readonly #ids = new Map<string, number>()
   readonly #countsByOwner = new Tally()
@@ -49,7 +57,7 @@ export class Schedules {
     return this.#byId.size
   }
 
-  /** The size of all their messages. */
+  /** The total size of the messages of all schedules. */
   get bytes(): number {
     return this.#bytes
   }
@@ -72,8 +80,8 @@ export class Schedules {
 
   /** Adds the row, or replaces the one with its id and name. */
   set(schedule: Schedule): void {
-    const former = this.#byId.get(schedule.id)
-    if (former !== undefined) this.#count(former, -1)
+    const previous = this.#byId.get(schedule.id)
+    if (previous !== undefined) this.#count(previous, -1)
     this.#count(schedule, 1)
     this.#byId.set(schedule.id, schedule)
     this.#ids.set(schedule.definition.schedule, schedule.id)

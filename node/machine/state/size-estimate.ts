@@ -1,7 +1,7 @@
 /**
  * Messages have no stored size unless some queue had `maxBytes` when they were published. They may still reach such a
- * queue later, by a move or as dead letters. So each queue sums their sizes, and a message that leaves it is assigned
- * the average.
+ * queue later, by a move or as dead letters. So each queue sums the sizes of these messages, and a message that leaves
+ * the queue is assigned the average.
  */
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { type MessageMetadata, roundedSize, withSize } from '../backlog/message-metadata.ts'
@@ -20,14 +20,17 @@ export function countSizes(
   for (const queue of queues) addSizes(queue, count, bytes)
 }
 
-/** Call it when the queue has got the messages. */
+/** Adds messages without stored sizes to the queue's sums. Call it after they were enqueued. */
 export function addSizes(queue: Queue, count: number, bytes: number): void {
   const wasEmpty = queue.length === count
   queue.unsizedBytes = (wasEmpty ? 0 : queue.unsizedBytes) + bytes
   queue.unsizedCount = (wasEmpty ? 0 : queue.unsizedCount) + count
 }
 
-/** The metadata of a message that leaves the queue for another one. */
+/**
+ * Returns the metadata for a message that leaves the queue for another one. A message without a size gets the queue's
+ * average.
+ */
 export function withEstimatedSize(
   { unsizedBytes, unsizedCount }: Queue,
   metadata: MessageMetadata | undefined,

@@ -74,7 +74,7 @@ export type Due =
   | { readonly type: 'transactionTimeout'; readonly producer: Producer<Due> }
   | { readonly type: 'committedRelease' }
 
-/** Timers of the same time run in this order. New ones go to the end. */
+/** Timers that are due at the same time run in this order. Add new kinds at the end. */
 const TIMER_ORDER: readonly Due['type'][] = [
   'lease',
   'grace',
@@ -142,7 +142,9 @@ export class BootState {
   lost = false
   /** Attachments with lower epochs are invalid, even if their sessions are not detached yet. */
   voidBelow = 0
-  /** Machine time at which they became invalid. Grace periods and leases count from here. */
+  /**
+   * Machine time at which the attachments below `voidBelow` became invalid. Grace periods and leases count from here.
+   */
   voidAtMs = 0
 
   /** The sessions that this boot has opened, by nonce: the latest OPENINGS_REMEMBERED_MAX, in log order. */
@@ -158,27 +160,30 @@ export class Session {
   readonly id: number
   readonly name: string
   /**
-   * The name of the user that it belongs to. Empty: its client logged in with a token of the configuration, or without
-   * one.
+   * The name of the user that the session belongs to. Empty if its client logged in with a token of the configuration,
+   * or without credentials.
    */
   readonly user: string
   readonly leaseMs: number
   readonly detachGraceMs: number
-  /** Its client runs in the process of its node, and so cannot outlive that process. */
+  /** True if the client runs in the process of its node, and so cannot outlive that process. */
   isLocal = false
-  /** The tag of its client's protocol. Empty: unknown, as in all sessions that began before machine version 6. */
+  /** The tag of the client's protocol. Empty: unknown, as in all sessions that began before machine version 6. */
   protocol = ''
-  /** Its registered readers by their numbers, each with the id of its stream. Undefined for most sessions. */
+  /**
+   * The session's registered stream readers by their numbers, each with the id of its stream. Undefined for most
+   * sessions.
+   */
   streamReaders: Map<number, { readonly stream: number; readonly name: string }> | undefined
-  /** Its client learns where in the log its messages with a `dedupId` are. */
+  /** True if the outcome of a message with a `dedupId` tells the client the position of that message in the log. */
   reportsPositions = false
   /** Last sequence applied. Invariant: increases by one with each message or command. */
   lastSequence = 0
-  /** The client knows all outcomes up to it. Invariant: ≤ lastSequence, never falls. */
+  /** The client has seen all outcomes up to this sequence. Invariant: at most `lastSequence`, and never falls. */
   seen = 0
   /** Outcomes above `seen` that are not plain success, in order of sequence; at most limits.outcomesPerSessionMax. */
   readonly outcomes = new Map<number, OutcomeNotice>()
-  /** Highest connection number that was attached. */
+  /** The highest connection number with which the session was attached. */
   connection: number
   /** Undefined while detached. Its boot may have ended, so use `currentAttachment` to read it. */
   attached: { readonly to: Attachment; readonly boot: BootState } | undefined
@@ -187,7 +192,7 @@ export class Session {
   readonly exclusiveQueues = new Set<Queue>()
   /** Undefined if the session never had a channel, as is usual. */
   channels: Map<number, Channel> | undefined
-  /** Unacked deliveries of all its consumers. */
+  /** Number of unacked deliveries of all the session's consumers. */
   open = 0
   /** Runs while detached; ends the session. */
   readonly lease: Timer<Due>
@@ -212,11 +217,13 @@ export class Channel {
   readonly number: number
   /** Maximum number of unacked deliveries of all its consumers. */
   limit = Number.POSITIVE_INFINITY
-  /** Unacked deliveries of its consumers. Those of ended consumers count until they are requeued. */
+  /**
+   * Number of unacked deliveries of the channel's consumers. Those of ended consumers count until they are requeued.
+   */
   open = 0
-  /** In the order of their ids. */
+  /** The channel's consumers, in the order of their ids. */
   readonly consumers = new Map<number, Consumer>()
-  /** The limit is reached, so its consumers are not in their rings. */
+  /** True while the limit is reached. The channel's consumers are then not in the rings of their queues. */
   isFull = false
   /** The consumer that got the last message. The consumers after it are served first when there is capacity again. */
   last = 0
@@ -235,7 +242,7 @@ export class Channel {
 /** A session's subscription to a queue: until it is cancelled, or for one receive. */
 export class Consumer {
   readonly id: number
-  /** Only `detach` changes it. */
+  /** Changes only when an SQS receive gets its messages and moves to `State.detached` (`detach`). */
   session: Session
   readonly queue: Queue
   /** Maximum number of unacked deliveries. The unused part is its credit, unless its channel has less capacity. */
@@ -251,7 +258,7 @@ export class Consumer {
    * dispatches nothing until the requeue is done.
    */
   held: Ranges | undefined
-  /** Cancelled, or its session or queue is gone. */
+  /** True if the consumer was cancelled, or its session or queue is gone. */
   ended = false
   /** During a requeue, the deliveries that may have been handed to a handler. Undefined: any of them. */
   handedOver: Ranges | undefined
@@ -259,13 +266,13 @@ export class Consumer {
   hasCrashed = false
   /** Unacked deliveries that stay open while the session is detached, until their deadlines. */
   readonly kept = new Set<number>()
-  /** Its client reports which deliveries a handler has started, and resumes it after a suspension. */
+  /** True if the client reports which deliveries a handler has started, and resumes the consumer after a suspension. */
   reportsStarts = false
   /** The unacked deliveries that were reported as started. */
   readonly started = new Set<number>()
-  /** The unacked deliveries that have a report, by their numbers. Undefined for most consumers. */
+  /** The progress and results that the client has reported, by delivery number. Undefined for most consumers. */
   jobs: Map<number, RunningJob> | undefined
-  /** It gets no messages (delivery/suspension.ts). */
+  /** True while the consumer gets no messages, until its client resumes it (delivery/suspension.ts). */
   isSuspended = false
   /** Links in the ring of consumers with credit. Undefined while the consumer is not in a ring. */
   next: Consumer | undefined
@@ -277,23 +284,29 @@ export class Consumer {
    * changes it later.
    */
   wait: Timer<Consumer> | undefined
-  /** When a receive timed out that then went on to wait for a feed. Infinity for all other consumers. */
+  /**
+   * The machine time at which this receive timed out, if it then went on to wait for a backfill of its stream group.
+   * Infinity for all other consumers.
+   */
   timedOutMs = Number.POSITIVE_INFINITY
-  /** A receive that has got its messages. It ends when all of them are settled or requeued. */
+  /** True for a receive that has got its messages. It ends when all of them are settled or requeued. */
   served = false
-  /** A receive whose deliveries are detached (sqs/rules/receive.ts). */
+  /** True for an SQS receive, whose deliveries are detached from its session (sqs/rules/receive.ts). */
   isSqsReceive = false
-  /** A take that gets several messages of a key at once. */
+  /** True for an SQS receive that gets several messages of a key at once, as from a FIFO queue. */
   batchesKeys = false
-  /** Such a take that also gets a requeued message while later ones of its key are in flight. */
+  /**
+   * True for an SQS receive with `batchesKeys` that may get a requeued message while later ones of its key are in
+   * flight.
+   */
   retriesKeys = false
-  /** The id by which a take can be repeated. Empty: it cannot. */
+  /** The id by which an SQS receive can be repeated. Empty if it cannot be repeated. */
   requestId = ''
   /** The queue may have no other consumer, except receives. */
   isExclusive = false
   /** Consumers with a higher priority get messages first. */
   priority = 0
-  /** The fencing token: the log index at which it became the single active consumer. 0: it never was. */
+  /** The fencing token: the log index at which this consumer became the single active consumer. 0 if it never was. */
   fence = 0
 
   constructor(
@@ -321,47 +334,54 @@ export class Queue {
   readonly id: number
   readonly name: string
   readonly durable: boolean
-  /** The session that it is exclusive to. */
+  /** The session that the queue is exclusive to. */
   owner: Session | undefined
-  /** The user for whose quota it counts. Empty: none. */
+  /** The user against whose quota the queue counts. Empty: none. */
   creator = ''
-  /** As a list of the keyspace, the end that is the back of the queue. */
+  /** If the queue is used as a Redis list: the end of the list that is the back of the queue. */
   pushedAt: ListEnd | undefined
   asKey: KeyState<Due> | undefined
-  /** A push has created it and nobody has declared it, so it is deleted when it is empty and unused. */
+  /**
+   * True if a Redis push has created the queue and nobody has declared it. It is then deleted when it is empty and
+   * unused.
+   */
   isTransient = false
-  /** Undefined unless it takes its messages from a stream. */
+  /** Set if the queue is a stream group, which gets its messages from a stream. */
   group: StreamGroup | undefined
   /**
    * The settings that applications have declared. `settingOf` returns the effective ones. Only `changeSettings` writes
-   * it.
+   * this field.
    */
   settings: StoredQueueSettings = {}
-  /** The settings that yield to a second protocol (commands/defaults.ts). */
+  /**
+   * The settings that are only defaults of the protocol that created the queue. A second protocol may replace them
+   * (commands/defaults.ts).
+   */
   defaults: ProtocolDefaults | undefined
   /** How many queues name this one as their `deadLetter`. */
   deadLetterOf = 0
   /** True if the queue had no `perKey` at the upgrade to machine version 6. SQS's receives keep the order of its keys then. */
   predatesUnorderedReceives = false
-  /** The number of its consumers that share it with no other. */
+  /** The number of consumers with `isExclusive`. */
   exclusiveConsumers = 0
   readonly bindings = new Set<string>()
   readonly consumers = new Map<number, Consumer>()
-  /** How many of its consumers are receives. */
+  /** How many of the queue's consumers are receives. */
   receives = 0
-  /** Undefined if it never had a take. */
+  /** The indexes of the queue's SQS receives. Undefined if it never had one. */
   takes: SqsReceives<Consumer> | undefined
-  /** Its messages that are not in flight. */
+  /** The queue's messages that are not in flight. */
   readonly backlog = new Backlog()
   /** The next consumer in the ring of priority 0. Only consumer-ring.ts writes it. */
   ring: Consumer | undefined
-  /** The same for each other priority, the highest first. Undefined for most queues. */
+  /** The next consumer in the ring of each other priority, the highest priority first. Undefined for most queues. */
   otherRings: Consumer[] | undefined
   /**
-   * A consumer that is reserved for a suspect, and gets nothing until it has settled its deliveries. It is in no ring.
+   * The consumer that is reserved for a possible poison message. It is in no ring, and gets nothing until it has
+   * settled all its deliveries.
    */
   reserved: Consumer | undefined
-  /** With `singleActive`, the only one to get messages. It may have ended: then the next one follows. */
+  /** With `singleActive`, the only consumer that gets messages. If it has ended, the next consumer succeeds it. */
   active: Consumer | undefined
   /** Derived from the settings. Undefined for most queues. Only `applyPolicy` writes it. */
   policy: DispatchPolicy | undefined
@@ -378,7 +398,8 @@ export class Queue {
   /** Runs when messages expire, or before. */
   readonly expiry: Timer<Due>
   /**
-   * The machine time since which it has had a TTL without a break. Infinity: it has none. Only `applyTtl` writes it.
+   * The machine time since which the queue has had a TTL without a break. Infinity if it has none. Only `applyTtl`
+   * writes this field.
    */
   ttlSinceMs = Number.POSITIVE_INFINITY
   /** Runs while the queue exceeds its length limits, and drops the oldest messages. */
@@ -397,15 +418,18 @@ export class Queue {
   delivered = 0
   settled = 0
   redelivered = 0
-  /** The sums over the messages that were published without a size since it was last empty (size-estimate.ts). */
+  /**
+   * The total size and the number of the messages that were stored without a size since the queue was last empty
+   * (size-estimate.ts).
+   */
   unsizedBytes = 0
   unsizedCount = 0
   /** Messages that left this queue as dead letters. */
   deadLettered = 0
-  /** Undefined while it has no results. Only delivery/results.ts writes it. */
+  /** Undefined while the queue has no job results. Only delivery/results.ts writes this field. */
   results: QueueResults<Queue, Due> | undefined
 
-  /** Messages in it: ready, delayed, or delivered and not settled. */
+  /** Number of messages in the queue: ready, delayed, or delivered and not settled. */
   get length(): number {
     return this.backlog.length + this.unsettled
   }
@@ -433,42 +457,55 @@ export class Redrive {
   readonly id: number
   /** The queue that the messages leave. */
   readonly queue: Queue
-  /** True: all messages go, in their order. False: only dead letters. */
+  /** True: all ready messages are moved, in their order. False: only dead letters. */
   readonly isMove: boolean
   /**
-   * True: it stops at a full target, and skips the messages of busy keys. Its client can distinguish that from success.
+   * True: the transfer stops at a full target, and skips the messages of busy keys. It is set if the client can tell
+   * such a stop from success.
    */
   readonly mayStop: boolean
-  /** True: it waits while messages of the queue are in flight or wait for a retry. */
+  /** True: the transfer waits while messages of the queue are in flight or wait for a retry. */
   readonly inOrder: boolean
-  /** True: the queue is a group, and the move includes the messages that the group has not taken yet. */
+  /**
+   * True: the queue is a stream group, and the move includes the messages that the group has not read from its stream
+   * yet.
+   */
   readonly movesUnread: boolean
-  /** Undefined: each goes to the queue that it came from, or the target was deleted. */
+  /**
+   * The target queue. Undefined if each dead letter goes to the queue that it came from, or if the target was deleted.
+   */
   to: Queue | undefined
-  /** Only those that came from the queue of this name; empty: all. */
+  /** Moves only dead letters that came from the queue with this name. Empty: from any queue. */
   readonly origin: string
-  /** Only those that came from queues which this user may read; empty: all. */
+  /** Moves only dead letters that came from queues which this user may read. Empty: from any queue. */
   readonly user: string
-  /** Only those that left their queue for this reason. */
+  /** Moves only dead letters that left their queue for this reason. Undefined: for any reason. */
   readonly reason: DeathReason | undefined
-  /** 0: no limit. */
+  /** The most messages to move in a second. 0: no limit. */
   readonly perSecond: number
-  /** The maximum number of messages that go. Infinity: no limit. */
+  /** The most messages to move in all. Infinity: no limit. */
   readonly max: number
   /**
-   * Only messages enqueued before this order key, so that a message which is dead-lettered again is not moved again.
+   * Only messages that were enqueued before this order key are moved. So a message that is dead-lettered again is not
+   * moved again.
    */
   readonly endIndex: number
   readonly endNumber: number
-  /** Dead letters are moved by origin, in the order of names. This is the one that is being moved. */
+  /**
+   * The name of the source queue whose dead letters are being moved. The sources are processed in the order of their
+   * names.
+   */
   at = ''
   moved = 0
   /** A finished redrive is remembered for a while, so that its result can be read. */
   isDone = false
-  /** The name of a target that was full or has been deleted, so that messages were left. Empty: there is none. */
+  /**
+   * The name of the target at which the transfer stopped, because it was full or was deleted. Empty if it did not stop
+   * early.
+   */
   stoppedAt = ''
   isTargetDeleted = false
-  /** Runs when some more may be moved. */
+  /** Runs when the next messages may be moved. */
   readonly next: Timer<Due>
 
   constructor(fields: Omit<Redrive, 'at' | 'moved' | 'isDone' | 'stoppedAt' | 'isTargetDeleted' | 'next'>) {
@@ -503,47 +540,55 @@ export interface StreamDelay {
 export class Stream {
   readonly id: number
   readonly name: string
-  /** The user for whose quotas it counts. Empty: none. */
+  /** The user against whose quotas the stream counts. Empty: none. */
   readonly creator: string
   /**
-   * At first the time of its creation, since two restores of a backup may generate the same id. It changes with each
-   * restore, since offsets are then used again for other messages.
+   * Tells apart streams with the same id in clusters that were restored from one backup. It begins as the time of the
+   * stream's creation, and changes with each restore, since offsets are then used again for other messages.
    */
   epoch = 0
   retention: Retention
-  /** The settings that yield to a second protocol. Undefined for stores, and for streams from before machine version 6. */
+  /**
+   * The settings that are only defaults of the protocol that created the stream, and that a second protocol may
+   * replace. Undefined for stores, and for streams from before machine version 6.
+   */
   defaults: ProtocolDefaults | undefined
   /** A segment file grows up to this size. */
   segmentBytes = limits.segmentBytesMax
   readonly bindings = new Set<string>()
   readonly partitions: Partition[] = []
-  /** How many queues name it as their `deadLetter`. */
+  /** How many queues name this stream as their `deadLetter`. */
   deadLetterOf = 0
-  /** In the order of their ids. */
+  /** The stream groups that read this stream, in the order of their ids. */
   readonly groups = new Set<StreamGroup>()
-  /** In the order in which they were made. They read its first partition. */
+  /** The Redis groups by name, in the order of their creation. They read the stream's first partition. */
   readonly redisGroups = new Map<string, RedisGroup>()
   asKey: KeyState<Due> | undefined
-  /** The limit of its keys. 0: it keeps none. Otherwise it has one partition, and `keys` or `latest`. */
+  /**
+   * The most keys that the stream may have. 0: it does not track keys. Otherwise it has one partition, and either
+   * `keys` or `latest`.
+   */
   maxKeys = 0
   keys: KeyOffsets | undefined
-  /** The limit of the size of a store. 0: the stream is none. */
+  /** The most bytes that the stream may have if it is a store. 0: it is not a store. */
   maxBytes = 0
-  /** It has the retention 'latest' in any number of partitions, and reserves nothing. */
+  /**
+   * True for a compacted stream that may have any number of partitions and reserves no keys or bytes, unlike a store.
+   */
   isCompacted = false
   /** The opaque settings of an adapter. */
   config = ''
-  /** The arguments with which an AMQP client has created it. */
+  /** The arguments with which an AMQP client has created the stream. */
   amqp: AmqpDeclaration | undefined
   /** Runs when the oldest messages have reached the age of the retention, or up to a second later, and when a value expires. */
   readonly ageCheck: Timer<Due>
   readonly delays: { readonly machine: StreamDelay; readonly wall: StreamDelay }
   /** The number of messages in `delays`. */
   delayed = 0
-  /** The sums of those with a key, and of those without. */
+  /** The totals of the delayed messages with a key, and of those without one. */
   readonly delayedSums = { keyed: new DelayedSum(), keyless: new DelayedSum() }
 
-  /** With the retention 'latest': the messages of its first partition. */
+  /** The messages of the first partition if the stream is compacted (the retention 'latest'). Otherwise undefined. */
   get latest(): CompactedMessages | undefined {
     return this.partitions[0]?.latest
   }
@@ -561,7 +606,9 @@ export class Stream {
   }
 }
 
-/** Sets the limits of a stream that keeps its keys. With `maxBytes`, it has the retention 'latest'. */
+/**
+ * Sets the limits of a stream that tracks its keys. With `maxBytes` above 0 the stream is a store, and is compacted.
+ */
 export function keepKeys(stream: Stream, maxKeys: number, maxBytes: number): void {
   stream.maxKeys = maxKeys
   stream.maxBytes = maxBytes
@@ -569,7 +616,10 @@ export function keepKeys(stream: Stream, maxKeys: number, maxBytes: number): voi
   else stream.keys ??= new KeyOffsets()
 }
 
-/** Call it after partitions were added, too. Only a stream without messages and keys may change its kind. */
+/**
+ * Turns compaction on or off for all partitions. Call it again after partitions were added. Only a stream without
+ * messages and keys may change its kind.
+ */
 export function setCompacted(stream: Stream, isCompacted: boolean): void {
   if (stream.maxBytes > 0) return
   stream.isCompacted = isCompacted
@@ -579,7 +629,7 @@ export function setCompacted(stream: Stream, isCompacted: boolean): void {
   }
 }
 
-/** A queue that takes its messages from a stream (delivery/groups.ts). */
+/** A stream group: a queue that gets its messages from a stream (delivery/groups.ts). */
 export interface StreamGroup {
   readonly queue: Queue
   readonly stream: Stream
@@ -598,17 +648,17 @@ export type QueueBinding = Binding<Queue | Stream>
 
 /** The queues and streams that get the messages with a topic or a routing key. */
 export interface Route {
-  /** Each once, in order of their ids. */
+  /** Without duplicates, in the order of their ids. */
   readonly queues: readonly Queue[]
-  /** Each once. Undefined: there are none. */
+  /** Without duplicates. Undefined if there are none. */
   readonly streams?: readonly Stream[] | undefined
-  /** The one of `streams` that an append names. Cached routes have none. */
+  /** The stream among `streams` that the message names directly, if it is an append. Cached routes have none. */
   readonly target?: Stream
-  /** The cost of finding them: trie nodes, bindings and queues visited. Depends on the bindings alone. */
+  /** The cost of finding the route: the trie nodes, bindings and queues visited. It depends on the bindings alone. */
   readonly cost: number
   /** The route may depend on the message's headers, so another message with the same key may go elsewhere. */
   readonly usesHeaders?: boolean
-  /** The message passes through `amq.topic` on its way from an exchange. */
+  /** True if the message passes through `amq.topic` on its way from an exchange. */
   readonly reachesTopics?: boolean
   /** The exchange that the message is published to, if it has the setting `deduplicates`. */
   readonly dedupScope?: string
@@ -649,9 +699,15 @@ export interface Totals {
   returned: number
   /** Copies deleted with their queue, by a purge, or one by one. */
   dropped: number
-  /** Copies enqueued other than by a publish: dead letters, redriven or moved messages, and those that groups take. */
+  /**
+   * Copies enqueued other than by a publish: dead letters, redriven or moved messages, and those that stream groups
+   * read.
+   */
   joined: number
-  /** Failures: reported by a handler, by a visibility timeout, or by the crash of a consumer that held a suspect. */
+  /**
+   * Failures: reported by a handler, by a visibility timeout, or by the crash of a consumer that held a possible poison
+   * message.
+   */
   failed: number
   /** Messages that left their queue because they had failed too often or were too old. */
   died: number
@@ -665,7 +721,7 @@ export interface Totals {
   failedOften: number
 }
 
-/** The totals of machine version 3, which are the first ones. */
+/** Machine version 3 has only this many totals, which are the first fields of `Totals`. */
 const FIRST_TOTALS = 11
 
 /** Returns the names of the totals that the machine version has, in their order. */
@@ -681,7 +737,7 @@ export class State {
   timeMs = 0
   /** The wall-clock time that stamps messages. Before machine version 5 it never goes back. */
   wallMs = 0
-  /** The wall clock as of the last entry. It may go back. The same as `wallMs` in machine version 3. */
+  /** The wall clock as of the last entry. It may go back. In machine version 3 it equals `wallMs`. */
   clockMs = 0
   appliedIndex = 0
   /** Latest boot of each node. */
@@ -689,28 +745,37 @@ export class State {
   readonly sessions = new Map<number, Session>()
   readonly queues = new Map<string, Queue>()
   readonly consumers = new Map<number, Consumer>()
-  /** Has the takes that hold detached deliveries. It is not in `sessions`, and the order of its consumers is arbitrary. */
+  /**
+   * The session of all SQS receives that hold messages. It is not in `sessions`, and the order of its consumers is
+   * arbitrary.
+   */
   readonly detached = new Session(0, 'detached', 0, 0, 0)
-  /** Those of them that can be repeated, by queue and request id. */
+  /** The SQS receives in `detached` that can be repeated, by queue and request id. */
   readonly receivesByRequest = new Map<string, Consumer>()
   readonly bindings = new TopicTrie<Queue>()
-  /** In the order of their ids. No stream has the name of a queue. */
+  /** The streams, in the order of their ids. No stream has the name of a queue. */
   readonly streams = new Map<string, Stream>()
   readonly streamBindings = new TopicTrie<Stream>()
   readonly streamDeadLetters = new StreamDeadLetters<Stream>()
-  /** By the ids of their queues. */
+  /** The stream groups, by the ids of their queues. */
   readonly groups = new Map<number, StreamGroup>()
   readonly streamTotals = new StreamTotals()
   readonly redisGroupTotals = new RedisGroupTotals()
   readonly blockedPops = new BlockedPops<Due>()
-  /** Is told the name of each queue that may have a message to deliver. It is not part of the state. */
+  /** A callback that gets the name of each queue that may have a message to deliver. It is not part of the state. */
   onReady: ((queue: string) => void) | undefined
   readonly producers = new Producers<Due>()
-  /** Run when idle producers can be forgotten, and while `producers.committed` has runs. */
+  /**
+   * `producerExpiry` runs when idle Kafka producers can be forgotten. `committedRelease` runs while
+   * `producers.committed` has runs.
+   */
   readonly producerExpiry = timerFor({ type: 'producerExpiry' }, 0)
   readonly committedRelease = timerFor({ type: 'committedRelease' }, 0)
   readonly endpoints = new Endpoints()
-  /** False during a transaction of the keyspace, and for entries whose effects no node performs. It is not part of the state. */
+  /**
+   * Whether the tails of streams may be sealed now. False during a Redis transaction, and for entries whose effects no
+   * node performs. It is not part of the state.
+   */
   maySeal = true
   readonly exchanges = new Exchanges<Queue | Stream>()
   readonly listening = new TopicTrie<Listening>()
@@ -742,7 +807,7 @@ export class State {
     moved: 0,
     failedOften: 0,
   }
-  /** In the order in which they began. */
+  /** The redrives and moves, in the order in which they began. */
   readonly redrives = new Map<number, Redrive>()
   /** Settings of queues that an operator has set. */
   readonly overrides = new Overrides()
@@ -753,13 +818,13 @@ export class State {
   readonly results = new Results<Queue, Due>()
   /** Runs when dedup ids can be removed. */
   readonly dedupExpiry = timerFor({ type: 'dedup' }, 0)
-  /** Outcomes that all sessions keep. */
+  /** Number of outcomes that all sessions together retain. */
   outcomes = 0
   /** Number of queues for which an application has declared `maxBytes`. */
   byteLimits = 0
   /** The queues for which an application has declared a name as `deadLetter`, by that name. */
   readonly deadLetterSources = new Map<string, Set<Queue>>()
-  /** What the adapters' settings of queues use of `limits.protocolBytesMax`. */
+  /** How many bytes the adapters' settings of all queues count toward `limits.protocolBytesMax`. */
   protocolBytes = 0
   /**
    * Counts the queues, keys, consumers and bindings that commands and deletions visit. It is not part of the state:
@@ -771,7 +836,7 @@ export class State {
   /** Cache: topic → listeners. Cleared when a listener or the attachment of one changes. */
   readonly listenerCache = new TopicCache<readonly Listener[]>()
 
-  /** A membership entry raises it. */
+  /** The version of the rules by which entries are applied. A membership entry raises it. */
   get machineVersion(): number {
     return this.#machineVersion
   }
@@ -789,7 +854,7 @@ export function currentAttachment(session: Session): Attachment | undefined {
 }
 
 /**
- * Copies in queues: ready, delayed, or delivered and not settled. Follows from the totals, so it costs nothing to keep.
+ * Number of message copies in all queues: ready, delayed, or delivered and not settled. It is computed from the totals.
  */
 export function queuedCopies({ totals }: State): number {
   const { routedCopies, joined, acked, rejected, died, redriven, moved, dropped } = totals

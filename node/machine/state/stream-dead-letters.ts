@@ -5,7 +5,7 @@ import { SortedMessages } from '../backlog/sorted-messages.ts'
 interface Waiting<Stream> {
   readonly stream: Stream
   readonly messages: SortedMessages
-  /** Those whose last failure was in a take, by the id of their `source`. */
+  /** The dead letters whose last failure was in an SQS receive, by the id of their `source`. */
   readonly bySourceId: Map<string, MessageRun>
 }
 
@@ -14,12 +14,12 @@ export class StreamDeadLetters<Stream extends { readonly id: number }> {
   readonly #lists = new Map<number, Waiting<Stream>>()
   #count = 0
 
-  /** In all streams together. */
+  /** Number of dead letters that wait, over all streams. */
   get count(): number {
     return this.#count
   }
 
-  /** Ascending. */
+  /** The ids of the streams for which dead letters wait, ascending. */
   get streamIds(): number[] {
     return [...this.#lists.keys()].sort((a, b) => a - b)
   }
@@ -39,7 +39,7 @@ export class StreamDeadLetters<Stream extends { readonly id: number }> {
     this.#count += run.count
   }
 
-  /** Takes the oldest one. There must be one. */
+  /** Takes the oldest dead letter that waits for the stream with this id. There must be one. */
   take(id: number): MessageRun {
     return this.#removed(id, this.#lists.get(id)!.messages.take())
   }

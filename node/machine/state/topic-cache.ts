@@ -27,7 +27,7 @@ export class TopicCache<T> {
     this.#items += items
   }
 
-  /** Each topic with its value. */
+  /** Iterates over the cached topics and their values. */
   [Symbol.iterator](): IterableIterator<[topic: string, value: T]> {
     return this.#values.entries()
   }

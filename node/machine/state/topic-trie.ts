@@ -7,11 +7,13 @@
  */
 interface TrieNode<T> {
   readonly parent: TrieNode<T> | undefined
-  /** The word that leads here. A `#` node stays matched whatever word comes next. */
+  /**
+   * The word of the pattern that leads from the parent to this node. A `#` node stays matched whatever word comes next.
+   */
   readonly word: string
   readonly children: Map<string, TrieNode<T>>
   readonly values: Set<T>
-  /** The last step of a match that reached this node. */
+  /** The last value of `#step` in which a match reached this node. */
   reachedIn: number
 }
 
@@ -81,7 +83,7 @@ export class TopicTrie<T> {
     return values
   }
 
-  /** Returns the same values, each with its patterns that match. */
+  /** Like `match`, but maps each value to those of its patterns that match the topic. */
   matchPatterns(topic: string): Map<T, string[]> {
     const patterns = new Map<T, string[]>()
     for (const node of this.#reachedBy(topic)) {

@@ -1,7 +1,7 @@
 /**
- * The users of the cluster. A user logs in with a password or a token, of which the state has only hashes, or with an
- * access key, of which it has only the id. Each session belongs to its user, or to no user if its client logged in with
- * a token of the configuration.
+ * The users of the cluster. A user logs in with a password, a token or an access key. The state has only hashes of
+ * passwords and tokens, and only the ids of access keys. Each session belongs to its user, or to no user if its client
+ * logged in with a token of the configuration.
  */
 
 import {
@@ -17,12 +17,14 @@ import type { UserQuotas } from '../../../wire/model/quotas.ts'
 import { ROUTES_CACHED_MAX } from '../base/constants.ts'
 import { Tally } from '../base/tally.ts'
 
-const RIGHTS = [...Object.keys(patternPermissions), ...Object.keys(plainPermissions)] as readonly Permission[]
+const PERMISSIONS = [...Object.keys(patternPermissions), ...Object.keys(plainPermissions)] as readonly Permission[]
 
-/** Drops empty rights and orders the others, so that equal rights have one representation. */
+/** Drops empty permissions and orders the others, so that equal permissions have one representation. */
 function normalized(rights: UserRights): UserRights {
-  const given = RIGHTS.filter((right) => (isPlainPermission(right) ? rights[right] === true : rights[right]?.length))
-  return Object.fromEntries(given.map((right) => [right, rights[right]]))
+  const given = PERMISSIONS.filter((permission) =>
+    isPlainPermission(permission) ? rights[permission] === true : rights[permission]?.length,
+  )
+  return Object.fromEntries(given.map((permission) => [permission, rights[permission]]))
 }
 
 export function countPatterns(rights: UserRights): number {
@@ -55,19 +57,19 @@ export class StoredUser {
     return this.#denied
   }
 
-  /** Only `Users` calls it. */
+  /** Only `Users` calls this method, since it keeps a total of the patterns. */
   setPermissions(rights: UserRights, denied: DeniedPatterns): void {
     this.#rights = normalized(rights)
     this.#denied = normalized(denied)
     this.#publishes.clear()
   }
 
-  /** Number of patterns in all rights, denied ones included. */
+  /** Number of patterns in all the user's permissions, denied ones included. */
   get patterns(): number {
     return countPatterns(this.#rights) + countPatterns(this.#denied)
   }
 
-  /** Can change users, and can log in to do so, which an access key does not allow. */
+  /** Whether the user may change users and can log in to do so. An access key is not enough for that. */
   get isAdmin(): boolean {
     return this.#rights.admin === true && (this.password !== '' || this.tokens.size > 0)
   }
@@ -87,16 +89,19 @@ export class Users {
   readonly #byToken = new Map<string, StoredUser>()
   readonly #byAccessKey = new Map<string, StoredUser>()
   #patterns = 0
-  /** Number of queues by creator. Queues outlast their user, as sessions do. */
+  /**
+   * Number of queues by the name of their creator. Queues are still counted after their user was deleted, and so are
+   * sessions.
+   */
   readonly queues = new Tally()
-  /** Attached sessions by the names of their users. */
+  /** Number of attached sessions by the name of their user. */
   readonly connections = new Tally()
 
   get size(): number {
     return this.#byName.size
   }
 
-  /** Digests of all tokens. */
+  /** The users by the digests of their tokens. */
   get tokens(): ReadonlyMap<string, StoredUser> {
     return this.#byToken
   }
@@ -106,12 +111,12 @@ export class Users {
     return this.#byAccessKey
   }
 
-  /** Number of patterns in the rights of all users. */
+  /** Number of patterns in the permissions of all users. */
   get patterns(): number {
     return this.#patterns
   }
 
-  /** In the order in which they were made. */
+  /** Iterates over the users in the order of their creation. */
   [Symbol.iterator](): IterableIterator<StoredUser> {
     return this.#byName.values()
   }
@@ -143,10 +148,10 @@ export class Users {
     this.#patterns += user.patterns
   }
 
-  /** Without a digest the token is deleted. */
+  /** Adds or replaces the token with this name. If `digest` is undefined, deletes it. */
   setToken(user: StoredUser, name: string, digest: string | undefined): void {
-    const former = user.tokens.get(name)
-    if (former !== undefined) this.#byToken.delete(former)
+    const previous = user.tokens.get(name)
+    if (previous !== undefined) this.#byToken.delete(previous)
     user.tokens.delete(name)
     if (digest === undefined) return
     user.tokens.set(name, digest)

@@ -202,7 +202,7 @@ describe('A FIFO queue', () => {
     const [message] = await queue.receive({ ReceiveRequestAttemptId: 'one' })
     const raw = RawClient.of(closeAfterTest(await mesh().client('n1')))
     const late = { queue: queue.name, max: 1, waitMs: 0, visibilityTimeoutMs: 600_000, requestId: 'one' }
-    expect(await raw.take(late, AbortSignal.abort())).toHaveLength(1)
+    expect(await raw.sqsReceive(late, AbortSignal.abort())).toHaveLength(1)
     await raw.command({ type: 'countQueue', queue: queue.name })
     expect([await queue.bodies(), await errorOf(queue.delete(message))]).toEqual([[], 'no error'])
   })

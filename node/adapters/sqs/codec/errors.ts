@@ -1,6 +1,9 @@
 /** The errors of SQS and SNS. */
 
-/** The codes of the query protocol that differ from the type of the error. Clients of both protocols compare them. */
+/**
+ * The errors whose code in the query protocol differs from their type. Clients of the JSON protocol compare these codes
+ * too.
+ */
 const queryCodes: Readonly<Record<string, string>> = {
   QueueNameExists: 'QueueAlreadyExists',
   QueueDoesNotExist: 'AWS.SimpleQueueService.NonExistentQueue',

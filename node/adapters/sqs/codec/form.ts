@@ -2,11 +2,11 @@
 import { AwsError, invalidParameter } from './errors.ts'
 import { type Fields, fromBase64, queryName, type Shape, structure } from './shapes.ts'
 
-/** A batch of ten messages with ten attributes each has about 400. */
+/** The most parameters of a request. A batch of ten messages with ten attributes each has about 400. */
 const PARAMETERS_MAX = 2_000
 const DEPTH_MAX = 12
 
-/** The parameters whose names begin alike. */
+/** A node in the tree of parameter names. It has a child for each word that follows the next dot. */
 export interface Form {
   value?: string
   readonly children: Map<string, Form>
@@ -76,7 +76,7 @@ function read(form: Form, shape: Shape, name: string): unknown {
   }
 }
 
-/** In the order of their numbers. A single item may have no number. */
+/** Returns the items of a list or map in the order of their numbers. A single item may have no number. */
 function itemsOf(form: Form, wrapper: string | undefined): Form[] {
   const parent = wrapper === undefined ? form : form.children.get(wrapper)
   if (parent === undefined) return []

@@ -4,7 +4,7 @@ import { type Fields, fromBase64, type Shape, structure, toBase64 } from './shap
 
 export const JSON_TYPE = 'application/x-amz-json-1.0'
 
-/** A batch of ten messages with ten attributes each has about 400. */
+/** The most JSON values of a request. A batch of ten messages with ten attributes each has about 400. */
 const VALUES_MAX = 10_000
 
 /** Unknown fields are ignored, since newer clients may send some. */
@@ -21,7 +21,10 @@ export function readJson(body: string, fields: Fields): unknown {
   return read(value, structure(fields), 'the request')
 }
 
-/** Parsing and checking millions of small values would block the node for seconds. */
+/**
+ * Counts the values without parsing, since parsing and checking millions of small values would block the node for
+ * seconds.
+ */
 function hasTooManyValues(json: string): boolean {
   let values = 0
   let isInString = false

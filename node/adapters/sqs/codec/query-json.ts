@@ -10,7 +10,10 @@ export const QUERY_JSON_TYPE = 'application/json'
 /** The fields that Amazon names differently in these responses. */
 const fieldNames: Readonly<Record<string, string>> = { Messages: 'messages', QueueUrls: 'queueUrls' }
 
-/** Many HTTP libraries list JSON among other types by default, and their programs parse XML. */
+/**
+ * Whether the `Accept` header names JSON and nothing else. Many HTTP libraries list JSON among other types by default,
+ * although their programs expect XML.
+ */
 export function acceptsOnlyJson(accept = ''): boolean {
   return /^application\/json\s*(;[^,]*)?$/i.test(accept)
 }

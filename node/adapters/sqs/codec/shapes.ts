@@ -12,14 +12,20 @@ export interface Scalar<T> {
 export interface List<Item extends Shape> {
   readonly kind: 'list'
   readonly item: Item
-  /** The name that each item has in place of the field. Undefined: the items are the field's `member`s. */
+  /**
+   * If set, the query protocol has one element with this name for each item, and none for the list. Otherwise the items
+   * are `member` elements inside the list's element.
+   */
   readonly flattened: string | undefined
 }
 
 export interface Dictionary<Item extends Shape> {
   readonly kind: 'map'
   readonly item: Item
-  /** The name that each entry has in place of the field. Undefined: they are the field's `entry`s. */
+  /**
+   * If set, the query protocol has one element with this name for each entry, and none for the map. Otherwise the
+   * entries are `entry` elements inside the map's element.
+   */
   readonly flattened: string | undefined
   readonly key: string
   readonly value: string

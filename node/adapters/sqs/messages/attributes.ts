@@ -64,7 +64,10 @@ export function md5Of(body: string): string {
   return hash('md5', body)
 }
 
-/** By Amazon's rule: in the order of the names, each part after its length, and a byte that tells text from bytes. */
+/**
+ * Computes the MD5 by Amazon's rule: the attributes are sorted by name, each name, type and value is preceded by its
+ * length, and one byte before the value tells text from binary.
+ */
 export function md5OfAttributes(attributes: Attributes): string | undefined {
   if (attributes.size === 0) return undefined
   const md5 = createHash('md5')

@@ -1,15 +1,15 @@
 /**
- * Completes an envelope of SNS when it is received. Two fields cannot be stored in it: `UnsubscribeURL` differs between the
- * queues that share the stored message, and `SequenceNumber` is known only after the commit.
+ * Completes an SNS envelope when it is received. Two fields cannot be stored in it: `UnsubscribeURL` differs between
+ * the queues that share the stored message, and `SequenceNumber` is known only after the commit.
  */
 import { z } from 'zod'
-import type { Taken } from '../../../../client/raw/index.ts'
+import type { ReceivedMessage } from '../../../../client/raw/index.ts'
 import { exchangeNameOf, identityOf } from '../subscription-identity.ts'
 import { type SqsMessage, sequenceNumberOf } from './mapping.ts'
 
 /**
- * Half of the positions of one frame. So the numbers also rise between nodes of release 0.3.0, which add no offset, and
- * newer ones.
+ * A topic's sequence number is that of the queue plus this offset. It is only half of the positions of one frame, so
+ * the numbers still rise if some come from nodes of release 0.3.0, which add no offset.
  */
 const TOPIC_SEQUENCE_OFFSET = 2 ** 19
 
@@ -18,15 +18,22 @@ const contextSchema = z.object({
   topicArn: z.string(),
   /** Only from a FIFO topic: the number of copies of the message that are stored before this one. */
   copy: z.int().nonnegative().optional(),
-  /** The dead-letter queues that get the message, each with the subscribed queue in whose place it does. */
+  /** Pairs of a dead-letter queue that gets the message, and the subscribed queue for which it stands in. */
   redrives: z.array(z.tuple([z.string(), z.string()])).optional(),
 })
 
-/** It is stored beside the envelope. */
+/** What a receive needs to complete the envelope. It is stored in the properties of the message. */
 export type EnvelopeContext = z.infer<typeof contextSchema>
 
-/** Leaves other messages as they are. Any client may have written the context. */
-export function completeEnvelope(message: SqsMessage, queue: string, { delivery, receipt }: Taken): SqsMessage {
+/**
+ * Adds the missing fields to an SNS envelope, and returns any other message unchanged. The context is validated, since
+ * any client may have written it.
+ */
+export function completeEnvelope(
+  message: SqsMessage,
+  queue: string,
+  { delivery, receipt }: ReceivedMessage,
+): SqsMessage {
   const context = message.envelope === undefined ? undefined : contextSchema.safeParse(message.envelope).data
   if (context === undefined || !message.body.endsWith('}')) return message
   const { baseUrl, topicArn, copy, redrives } = context
@@ -43,8 +50,8 @@ export function completeEnvelope(message: SqsMessage, queue: string, { delivery,
   return { ...message, body: `${message.body.slice(0, -1)},${fields.slice(1)}` }
 }
 
-/** The queue to which a message of this queue was sent or published. */
-export function firstQueueOf(queue: string, { deaths }: Taken['delivery']): string {
+/** Returns the queue to which the message was originally sent or published. For a dead letter this is not `queue`. */
+export function firstQueueOf(queue: string, { deaths }: ReceivedMessage['delivery']): string {
   return deaths?.find(({ isFirst }) => isFirst)?.queue ?? deaths?.at(-1)?.queue ?? queue
 }
 

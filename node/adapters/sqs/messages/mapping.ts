@@ -10,17 +10,19 @@ import { toBase64 } from '../codec/shapes.ts'
 import { FORBIDDEN_CHARACTERS } from '../codec/xml.ts'
 import { type Attribute, type Attributes, isAttributeName } from './attributes.ts'
 
-/** Marks a body of another client that SQS cannot carry as it is. */
+/**
+ * The attribute that marks a body as base64. Clients of other protocols may send bodies that SQS cannot carry as text.
+ */
 const ENCODING_ATTRIBUTE = 'meshmq.encoding'
 
-/** What only clients of SQS see. */
+/** The fields of a message that only clients of SQS see. */
 interface Extras {
   readonly deduplicationId?: string | undefined
   readonly traceHeader?: string | undefined
   readonly sender?: string | undefined
   /** The context of an envelope of SNS. envelope.ts checks its type. */
   readonly envelope?: unknown
-  /** A topic has stored the message once for several queues, each of which gives it another `MessageId`. */
+  /** True if a topic has stored the message once for several queues. Each of them must give it another `MessageId`. */
   readonly isShared?: boolean | undefined
 }
 
@@ -50,7 +52,7 @@ export function encodeSqsMessage({ body, attributes, ...extras }: SqsMessage): U
   })
 }
 
-/** A Number becomes a number if no digit is lost. */
+/** Converts an attribute to a header value. An attribute of the type Number becomes a number if no digit is lost. */
 export function headerOf({ type, value }: Attribute): string | number | Uint8Array {
   return type.startsWith('Number') && String(Number(value)) === value ? Number(value) : value
 }
@@ -83,7 +85,7 @@ export function decodeSqsMessage(message: Uint8Array): SqsMessage {
   }
 }
 
-/** Undefined for a header without a value. */
+/** Converts a header to an attribute. Returns undefined for a header without a value. */
 function attributeOf(header: unknown, type = impliedType(header)): Attribute | undefined {
   if (header === null || header === undefined) return undefined
   if (header instanceof Uint8Array) return header.length > 0 ? { type, value: header } : undefined
@@ -96,7 +98,9 @@ function textIn(value: unknown): string | undefined {
   return typeof value === 'string' && !FORBIDDEN_CHARACTERS.test(value) ? value : undefined
 }
 
-/** Rises with the order of the log, and so with that of a message group. */
+/**
+ * Returns the `SequenceNumber` of a message. It rises with the position in the log, and so also within a message group.
+ */
 export function sequenceNumberOf({ index, position }: { readonly index: number; readonly position: number }): string {
   return ((BigInt(index) << 32n) + BigInt(position)).toString().padStart(20, '0')
 }

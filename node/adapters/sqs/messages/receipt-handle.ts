@@ -1,6 +1,6 @@
 /**
  * A receipt handle is the receipt of a detached delivery as text. It needs no signature, since the cluster checks the
- * caller's right to the queue. It begins with a letter, so that no command line takes it for a flag.
+ * caller's permission for the queue. It begins with a letter, so that no command line takes it for a flag.
  */
 
 import { z } from 'zod'
@@ -8,7 +8,7 @@ import type { Receipt } from '../../../../wire/model/detached.ts'
 import { hasLoneSurrogate } from '../../../../wire/model/name-checks.ts'
 import { AwsError, quoted } from '../codec/errors.ts'
 
-/** The format, and the Raft group of the queue. */
+/** The letter stands for the format of the handle, and the digit for the Raft group of the queue. */
 const PREFIX = 'R0'
 const CHARACTERS_MAX = 4_096
 

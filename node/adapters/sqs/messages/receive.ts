@@ -1,6 +1,6 @@
 /** ReceiveMessage. */
 
-import type { Taken } from '../../../../client/raw/index.ts'
+import type { ReceivedMessage } from '../../../../client/raw/index.ts'
 import { MeshError } from '../../../../wire/errors.ts'
 import { COPY_HASHES, messageUuid } from '../../../../wire/model/message-uuid.ts'
 import { AwsError, quoted } from '../codec/errors.ts'
@@ -16,12 +16,18 @@ import { receiptHandleOf } from './receipt-handle.ts'
 import { messageAttributeMap } from './send.ts'
 
 const MESSAGES_MAX = 10
-/** A receive that finds only messages for the dead-letter queue in so many takes returns none, once its wait is over. */
-const TAKES_MAX = 100
-/** Messages that are released must not time out first, which would count as a receive. */
+/**
+ * If this many receives in a row find only messages for the dead-letter queue, and the wait is over, the call returns
+ * no messages.
+ */
+const RECEIVES_MAX = 100
+/**
+ * The visibility timeout that is used in place of 0. The adapter must have time to release or return the messages,
+ * since a timeout would count as a receive.
+ */
 const HELD_MS_MIN = 1_000
 
-type TakeOptions = Parameters<Call['client']['take']>[0]
+type SqsReceiveOptions = Parameters<Call['client']['sqsReceive']>[0]
 
 const message = structure({
   MessageId: text,
@@ -61,15 +67,18 @@ export const receiveMessage = operation({
         requestId: checkedId('ReceiveRequestAttemptId', input.ReceiveRequestAttemptId) ?? '',
       }),
     }
-    const all = await takeDeliverable(call, options).catch((error) => explain(call, queue.name, error))
+    const all = await receiveDeliverable(call, options).catch((error) => explain(call, queue.name, error))
     if (all.length > 0) call.beforeResponse = (isSent) => finish(call, options, all, isSent)
     const system = [...AttributeNames, ...MessageSystemAttributeNames]
-    const Messages = all.map((taken) => messageOf(call, queue.name, taken, system, MessageAttributeNames))
+    const Messages = all.map((received) => messageOf(call, queue.name, received, system, MessageAttributeNames))
     return { Messages: Messages.length > 0 ? Messages : undefined }
   },
 })
 
-/** The cluster cancels a long poll if the queue is deleted, and also if the caller is removed or loses its right to it. */
+/**
+ * Throws the precise error for a failed receive. The cluster cancels a long poll if the queue is deleted, and also if
+ * the caller is removed or loses the permission for the queue.
+ */
 async function explain(call: Call, queue: string, error: unknown): Promise<never> {
   if (call.user !== '' && call.host.replica.user(call.user) === undefined) {
     throw new AwsError('InvalidClientTokenId', `The user ${quoted(call.user)} was removed.`, 403)
@@ -79,56 +88,72 @@ async function explain(call: Call, queue: string, error: unknown): Promise<never
 }
 
 /**
- * Messages may be ready although they have reached `maxReceiveCount`: the policy is newer, or they had to wait for earlier
- * ones of their group. A release makes them dead letters. The others go back too, so that the take which the caller gets
- * is whole, and can be repeated.
+ * Receives until it gets a batch in which no message has reached `maxReceiveCount`. Such messages may be ready because
+ * the redrive policy is newer than their failures, or because they had to wait for earlier ones of their message group.
+ * Releasing them makes them dead letters. The rest of such a batch is returned too, so that the caller gets one whole
+ * receive, which it can repeat.
  */
-async function takeDeliverable(call: Call, options: TakeOptions): Promise<Taken[]> {
+async function receiveDeliverable(call: Call, options: SqsReceiveOptions): Promise<ReceivedMessage[]> {
   const { queue } = options
   const visibilityTimeoutMs = options.visibilityTimeoutMs || HELD_MS_MIN
   const endMs = performance.now() + options.waitMs
-  for (let takes = 1, { waitMs } = options; ; takes++) {
-    const all = await call.client.take({ ...options, waitMs, visibilityTimeoutMs }, call.signal)
+  for (let receives = 1, { waitMs } = options; ; receives++) {
+    const all = await call.client.sqsReceive({ ...options, waitMs, visibilityTimeoutMs }, call.signal)
     const exhausted = exhaustedAmong(call, options, all)
     if (exhausted.size === 0) return all
-    await settleAll(call, queue, all, (taken) => (exhausted.has(taken) ? 'release' : 'return'))
+    await settleAll(call, queue, all, (received) => (exhausted.has(received) ? 'release' : 'return'))
     waitMs = Math.max(0, Math.ceil(endMs - performance.now()))
-    if (call.signal.aborted || (takes >= TAKES_MAX && waitMs === 0)) return []
+    if (call.signal.aborted || (receives >= RECEIVES_MAX && waitMs === 0)) return []
   }
 }
 
-/** In a FIFO queue, a message stays behind an earlier one of its group that has receives left, and is delivered with it. */
-function exhaustedAmong({ host }: Call, { queue, batchesKeys }: TakeOptions, all: readonly Taken[]): Set<Taken> {
+/**
+ * Returns the messages that have reached `maxReceiveCount`. In a FIFO queue, a message is exempt if an earlier one of
+ * its message group has receives left: it is delivered together with that one.
+ */
+function exhaustedAmong(
+  { host }: Call,
+  { queue, batchesKeys }: SqsReceiveOptions,
+  all: readonly ReceivedMessage[],
+): Set<ReceivedMessage> {
   const { deadLetter, maxAttempts } = host.replica.queueBrief(queue) ?? {}
-  const exhausted = new Set<Taken>()
+  const exhausted = new Set<ReceivedMessage>()
   if (typeof deadLetter !== 'string' || maxAttempts === undefined) return exhausted
   const liveGroups = new Set<string | undefined>()
-  for (const taken of all) {
-    const { key } = taken.delivery
-    if (taken.receipt.failures >= maxAttempts && !liveGroups.has(key)) exhausted.add(taken)
+  for (const received of all) {
+    const { key } = received.delivery
+    if (received.receipt.failures >= maxAttempts && !liveGroups.has(key)) exhausted.add(received)
     else if (batchesKeys && key !== undefined) liveGroups.add(key)
   }
   return exhausted
 }
 
-/** Undoes a receive whose response is not sent, and ends a visibility timeout of 0. After a failure, the timeout does. */
-async function finish(call: Call, options: TakeOptions, all: readonly Taken[], isSent: boolean): Promise<void> {
+/**
+ * Undoes a receive whose response is not sent, or releases its messages if the visibility timeout is 0. If the command
+ * for that fails, the messages come back at their deadline.
+ */
+async function finish(
+  call: Call,
+  options: SqsReceiveOptions,
+  all: readonly ReceivedMessage[],
+  isSent: boolean,
+): Promise<void> {
   const end = (action: 'release' | 'return') => settleAll(call, options.queue, all, () => action).catch(() => {})
   if (isSent && options.visibilityTimeoutMs === 0) await end('release')
-  // Another call with the same id may have got these deliveries, and the caller's retry will get them. Without a wait
-  // for the result, the memory of the response is freed at once.
+  // A receive with a request id is not undone: another call with that id may have got these deliveries, and the
+  // caller's retry will get them. The result is not awaited, so that the memory of the response is freed at once.
   else if (!isSent && !options.requestId) void end('return')
 }
 
 async function settleAll(
   { client }: Call,
   queue: string,
-  all: readonly Taken[],
-  actionOf: (taken: Taken) => 'release' | 'return',
+  all: readonly ReceivedMessage[],
+  actionOf: (received: ReceivedMessage) => 'release' | 'return',
 ): Promise<void> {
-  const settlements = all.map((taken) => {
-    const { firstTakenMs, failures, sourceAttempts, ...receipt } = taken.receipt
-    return { ...receipt, action: actionOf(taken) }
+  const settlements = all.map((received) => {
+    const { firstTakenMs, failures, sourceAttempts, ...receipt } = received.receipt
+    return { ...receipt, action: actionOf(received) }
   })
   await client.command({ type: 'settleDetached', queue, settlements })
 }
@@ -136,16 +161,16 @@ async function settleAll(
 function messageOf(
   call: Call,
   queue: string,
-  taken: Taken,
+  received: ReceivedMessage,
   systemNames: readonly string[],
   patterns: readonly string[],
 ): ValueOf<typeof message> {
-  const { delivery, receipt } = taken
-  const decoded = completeEnvelope(decodeSqsMessage(delivery.message), queue, taken)
+  const { delivery, receipt } = received
+  const decoded = completeEnvelope(decodeSqsMessage(delivery.message), queue, received)
   const attributes = new Map([...decoded.attributes].filter(([name]) => patterns.some((each) => matches(each, name))))
   const system = new Map<string, string>()
   for (const [name, value] of systemNames.length > 0
-    ? Object.entries(systemAttributesOf(call, queue, taken, decoded))
+    ? Object.entries(systemAttributesOf(call, queue, received, decoded))
     : []) {
     if (value !== undefined && (systemNames.includes('All') || systemNames.includes(name))) system.set(name, `${value}`)
   }
@@ -160,8 +185,13 @@ function messageOf(
   }
 }
 
-/** A message keeps its id as a dead letter, and after a move task. */
-function idOf({ client }: Call, queue: string, delivery: Taken['delivery'], { isShared }: SqsMessage): string {
+/** Returns the `MessageId`. A message keeps its id as a dead letter, and after a move task. */
+function idOf(
+  { client }: Call,
+  queue: string,
+  delivery: ReceivedMessage['delivery'],
+  { isShared }: SqsMessage,
+): string {
   const digest = isShared ? md5Of(firstQueueOf(queue, delivery)) : undefined
   const copy = digest === undefined ? undefined : Number.parseInt(digest.slice(0, 8), 16) % COPY_HASHES
   return messageUuid(client.idPrefix, delivery.session, delivery.sequence, copy)
@@ -172,18 +202,19 @@ function matches(pattern: string, name: string): boolean {
   return pattern.endsWith('.*') && name.startsWith(pattern.slice(0, -2))
 }
 
-function systemAttributesOf(call: Call, queue: string, { delivery, receipt }: Taken, decoded: SqsMessage) {
+function systemAttributesOf(call: Call, queue: string, { delivery, receipt }: ReceivedMessage, decoded: SqsMessage) {
   const { sourceAttempts } = receipt
-  const [death] = delivery.deaths ?? []
-  const source = sourceAttempts === undefined ? undefined : death
-  // As in SQS, so that a program can send a dead letter back within the interval of deduplication.
-  const deduplicationId = death === undefined ? decoded.deduplicationId : idOf(call, queue, delivery, decoded)
+  const [record] = delivery.deaths ?? []
+  const source = sourceAttempts === undefined ? undefined : record
+  // As in SQS, a dead letter has its message id as its deduplication id. So a program can send it back within the
+  // deduplication interval.
+  const deduplicationId = record === undefined ? decoded.deduplicationId : idOf(call, queue, delivery, decoded)
   return {
     SenderId: decoded.sender ?? ACCOUNT,
     SentTimestamp: Math.floor(delivery.wallMs),
     ApproximateReceiveCount: delivery.attempt + (sourceAttempts ?? 0),
     ApproximateFirstReceiveTimestamp: Math.floor(receipt.firstTakenMs),
-    // A FIFO topic passes its groups only to FIFO queues.
+    // A FIFO topic passes the message group id only to FIFO queues.
     MessageGroupId: isFifo(queue) || decoded.deduplicationId === undefined ? delivery.key : undefined,
     MessageDeduplicationId: isFifo(queue) ? deduplicationId : undefined,
     SequenceNumber: isFifo(queue) ? sequenceNumberOf(receipt.message) : undefined,

@@ -1,18 +1,24 @@
 /**
- * Stores a batch for a queue or topic. With FIFO, no entry may be stored behind a refused one of its message group, since
- * the sender's retry would reorder the group. So the valid entries are one transaction. If the cluster refuses that, they
- * are sent one at a time.
+ * Stores a batch for a queue or topic. With FIFO, no entry may be stored after a refused one of its message group,
+ * since the sender's retry would reorder the group. So the valid entries are sent as one transaction. If the cluster
+ * refuses the transaction, they are sent one at a time.
  */
 import type { Packed, PositionAck, RawClient } from '../../../../client/raw/index.ts'
 import { type ErrorCode, MeshError } from '../../../../wire/errors.ts'
 import { isFifo } from '../queues/names.ts'
 
-/** Below the size of a frame's table of destinations. */
+/** The most bytes of all destinations of one transaction. It is below the limit of a frame's table of destinations. */
 export const DESTINATIONS_BYTES_MAX = 1024 * 1024
 
-/** An entry that fails with one of these would fail again, so its group goes on. */
+/**
+ * An entry that fails with one of these codes would fail on a retry too, so the later entries of its message group are
+ * still sent.
+ */
 const INVALID: readonly ErrorCode[] = ['Validation', 'PayloadTooLarge', 'Precondition']
-/** These may spare other entries. All other errors would fail them too. */
+/**
+ * These errors concern one entry, so entries of other message groups may still succeed. Any other error fails all
+ * remaining entries.
+ */
 const REFUSALS: readonly ErrorCode[] = [...INVALID, 'QueueFull', 'LimitExceeded']
 
 export type StoredMessage = Pick<PositionAck, 'id' | 'index' | 'position'>
@@ -20,7 +26,10 @@ export type StoredMessage = Pick<PositionAck, 'id' | 'index' | 'position'>
 /** A valid entry. Its messages have the same key and the same `dedupId`. */
 export interface PreparedEntry<Result> {
   readonly messages: readonly Packed[]
-  /** The messages are on their way when it returns. */
+  /**
+   * Sends this entry by itself. It hands the messages to the client synchronously, so entries keep the order of the
+   * calls.
+   */
   sendAlone(): Promise<Result>
   resultOf(first: StoredMessage): Result
 }
@@ -34,7 +43,7 @@ export function sendBatch<Entry, Result>(
 ): Promise<Result>[] {
   if (!isFifo(destination.name)) return entries.map(async (entry) => await prepare(entry).sendAlone())
   const valid: PreparedEntry<Result>[] = []
-  // Runs when all entries are prepared.
+  // This callback runs after the `map` below has prepared all entries.
   const outcomes = Promise.resolve().then(
     async () => (await sendAtomically(client, valid)) ?? (await sendSequentially(valid)),
   )
@@ -46,13 +55,16 @@ export function sendBatch<Entry, Result>(
   })
 }
 
-/** Undefined: nothing was stored, and the entries need their own outcomes. */
+/**
+ * Sends the entries as one transaction. Returns undefined if nothing was stored, and the entries must be sent one at a
+ * time.
+ */
 async function sendAtomically<Result>(
   client: RawClient,
   entries: readonly PreparedEntry<Result>[],
 ): Promise<PromiseSettledResult<Result>[] | undefined> {
   const messages = entries.flatMap((entry) => entry.messages)
-  // Within a transaction, a topic takes messages with the same id for the copies of one message.
+  // Entries with equal dedup ids cannot share a transaction, since a topic would treat them as copies of one message.
   const hasDuplicates = new Set(messages.map(({ attributes }) => attributes!.dedupId)).size < entries.length
   const destinationBytes = messages.reduce((sum, { destination }) => sum + Buffer.byteLength(destination), 0)
   if (entries.length < 2 || hasDuplicates || destinationBytes > DESTINATIONS_BYTES_MAX) return undefined

@@ -71,7 +71,7 @@ function checkFifoEntries(queue: NamedQueue, entries: readonly Values<typeof mes
   }
 }
 
-/** Attributes count too. The entry is not checked yet. */
+/** The size of an entry's body and attributes. The entry may still be invalid. */
 export function sizeOfEntry(body = '', attributes?: ValueOf<typeof messageAttributeMap>): number {
   const given = Array.from(attributes ?? [], ([name, { DataType = '', StringValue, BinaryValue }]) => {
     return [name, { type: DataType, value: StringValue ?? BinaryValue ?? '' }] as const
@@ -130,7 +130,10 @@ function systemAttributesOf({ MessageSystemAttributes }: Values<typeof message>)
   throw invalidParameter(`The only system attribute that a sender may set is the String ${TRACE_HEADER}.`)
 }
 
-/** Also checks the other parameters that depend on the kind of the queue. Undefined for a standard queue. */
+/**
+ * Returns the deduplication id, or undefined for a standard queue. Also checks the other parameters that depend on the
+ * kind of the queue.
+ */
 function deduplicationIdOf(queue: NamedQueue, body: string, input: Values<typeof message>): string | undefined {
   const given = checkedId('MessageDeduplicationId', input.MessageDeduplicationId)
   if (!isFifo(queue.name)) {

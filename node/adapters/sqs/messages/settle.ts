@@ -15,7 +15,7 @@ type Read<F extends Fields> = (queue: string, input: Values<F>) => DetachedSettl
 
 const readDeletion: Read<typeof deletion> = (queue, { ReceiptHandle }) => {
   const { queue: id, consumer, delivery, attempt, message } = receiptOf(required('ReceiptHandle', ReceiptHandle))
-  // A spread with a further field takes several times as long.
+  // The fields are listed, since a spread with a further field takes several times as long.
   return { queue: id, consumer, delivery, attempt, message, action: isFifo(queue) ? 'ack' : 'ackLate' }
 }
 
@@ -30,7 +30,7 @@ const readChange: Read<typeof change> = (queue, { ReceiptHandle, VisibilityTimeo
   return seconds === 0 ? { ...receipt, action: 'release' } : { ...receipt, action: 'extend', ms: 1000 * seconds }
 }
 
-/** Throws if the settlement has failed in a way that SQS reports. A repeated deletion has not. */
+/** Throws if the settlement has failed in a way that SQS reports. Deleting a message twice is not an error. */
 function check({ action }: DetachedSettlement, problem: unknown): void {
   if (problem === undefined) return
   if (problem === Unsettled.foreign)
@@ -49,7 +49,10 @@ function settle({ client }: Call, queue: string, settlements: readonly DetachedS
   return client.command({ type: 'settleDetached', queue, settlements })
 }
 
-/** In this order, the messages of a group reach a dead-letter queue as they were sent. */
+/**
+ * Sorts settlements in the order of delivery, so that the messages of a message group reach a dead-letter queue in the
+ * order in which they were sent.
+ */
 function byDelivery(a: DetachedSettlement, b: DetachedSettlement): number {
   return a.consumer - b.consumer || a.delivery - b.delivery
 }
@@ -81,7 +84,7 @@ function batch<F extends Fields>(action: string, fields: F, read: Read<F>): Oper
       return await runBatch(checkedEntries(Entries), async (entry) => {
         const settlement = read(name, entry as Values<F>)
         valid.push(settlement)
-        // One command for all entries, when they have been read.
+        // All entries share one command, which is sent after all of them have been read.
         problems ??= Promise.resolve().then(() => settle(call, name, valid.sort(byDelivery)))
         check(settlement, (await problems)[valid.indexOf(settlement)])
         return {}

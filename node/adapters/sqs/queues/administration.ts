@@ -16,13 +16,20 @@ import { addTags, tagMap } from './tags.ts'
 const PAGE_MAX = 1_000
 const DEFAULT_RETENTION_MS = 4 * 24 * 60 * 60 * 1000
 /**
- * In a standard queue a message group orders nothing. It only takes turns with the others.
- * Receives need no setting for that since machine version 6, so this one yields to a second protocol.
+ * The setting for standard queues, in which a message group only takes turns with the others and orders nothing. Since
+ * machine version 6, SQS receives behave this way without the setting, so it is a default that a second protocol may
+ * replace.
  */
 const UNORDERED = { perKey: { concurrency: 1_000 } }
-/** Programs expect a new account to have no queues, and to be able to delete all that it lists. */
+/**
+ * ListQueues hides the default dead-letter queue. Programs expect a new account to have no queues, and to be able to
+ * delete all queues that it lists.
+ */
 const UNLISTED = 'meshmq.dead-letters'
-/** Each one deletes thousands of messages in flight. Receivers may take others meanwhile. */
+/**
+ * The most purge commands for one PurgeQueue. Each deletes thousands of messages in flight, but receivers may get
+ * others meanwhile.
+ */
 const PURGES_MAX = 200
 
 export const attributeMap = map(text, { flattened: 'Attribute' })
@@ -73,13 +80,17 @@ async function create(
   await call.client.command({ type: 'configureQueue', queue: name, settings, defaults, mustMatch: true })
 }
 
-/** Applies the attributes and tags to a queue that another protocol has created, unless it has some of SQS already. */
+/**
+ * Applies the attributes and tags to a queue that another protocol has created, unless the queue has SQS attributes
+ * already.
+ */
 async function join(call: Call, name: string, parsed: ReadonlyMap<string, string>, tags: ReadonlyMap<string, string>) {
   const { replica } = call.host
   const current = replica.version >= SHARING_VERSION ? replica.queueBrief(name) : undefined
   if (current === undefined) return
   if (storedValue(current, 'CreatedTimestamp') !== undefined) {
-    // The default retention has yielded to another protocol, and this call chooses one.
+    // SQS created the queue, but another protocol has removed its default retention. Apply the retention if this call
+    // names one.
     const seconds = current.ttlMs === undefined ? parsed.get('MessageRetentionPeriod') : undefined
     if (seconds !== undefined) await joinQueue(call.client, Protocol.sqs, name, { ttlMs: 1000 * Number(seconds) })
     return
@@ -130,7 +141,8 @@ export const deleteQueue = operation({
   async handle(call, { QueueUrl }) {
     const { name } = await queueAt(call, QueueUrl)
     const { replica } = call.host
-    // SQS deletes a dead-letter queue that others name. Here their policies go with it, unless other clients made them.
+    // SQS allows deleting a dead-letter queue that other queues name. So the command also removes the redrive policies
+    // of those queues, if SQS created them and the caller may use them.
     const sources = (replica.keepsDeadLetters(name) ? replica.deadLetterSources(name) : []).filter(
       (source) => mayUse(call, source) && storedValue(replica.queueBrief(source)!, 'CreatedTimestamp'),
     )
@@ -151,7 +163,10 @@ export const purgeQueue = operation({
 const paging = { MaxResults: integer, NextToken: text }
 const urlList = list(text, 'QueueUrl')
 
-/** There is a token only if the caller has asked for pages. */
+/**
+ * Returns one page of the URLs of the queues that the caller may use. It has a `NextToken` only if the caller has set
+ * `MaxResults`.
+ */
 async function urlPage(call: Call, all: Iterable<string>, token: string | undefined, most: number | undefined) {
   const visible: string[] = []
   await inSlices(systemClock, all, (name) => {
@@ -166,7 +181,7 @@ export const listQueues = operation({
   output: { QueueUrls: urlList, NextToken: text },
   async handle(call, { QueueNamePrefix = '', MaxResults, NextToken: token }) {
     const { replica } = call.host
-    // A queue that is deleted and created again during the scan comes twice.
+    // A set, since the scan returns a queue twice if it is deleted and created again meanwhile.
     const names = new Set<string>()
     await inSlices(systemClock, replica.queueSummaries(), ({ name }) => {
       if (name.startsWith(QueueNamePrefix) && name !== UNLISTED && replica.ownerOf(name) === undefined) names.add(name)

@@ -1,4 +1,4 @@
-/** The attributes of queues. Some are settings of meshmq, and the others are stored as they come. */
+/** The attributes of queues. Some map to settings of meshmq, and the others are stored as the client sent them. */
 import { defaults } from '../../../../wire/limits.ts'
 import type { SettingChanges } from '../../../../wire/model/queue-settings.ts'
 import { AwsError, quoted } from '../codec/errors.ts'
@@ -12,18 +12,21 @@ export const VISIBILITY_SECONDS_MAX = 12 * 60 * 60
 export const DELAY_SECONDS_MAX = 900
 export const WAIT_SECONDS_MAX = 20
 const RETENTION_SECONDS_MAX = 14 * 24 * 60 * 60
-/** Far more than can be stored, since white space is removed. */
+/** The longest JSON attribute that is parsed. It is far more than can be stored, since white space is removed first. */
 const JSON_CHARACTERS_MAX = 256 * 1024
 const DEFAULT_KEY_REUSE_SECONDS = '300'
 
 export interface Attribute {
-  /** Returns the value in its usual form, or undefined if it is invalid. Absent: the attribute cannot be set. */
+  /**
+   * Returns the value in its normalized form, or undefined if it is invalid. An attribute without `parse` cannot be
+   * set.
+   */
   readonly parse?: (value: string) => string | undefined
   /** The valid values, for the error message. */
   readonly rule?: string
   readonly byDefault?: string
   readonly isFifoOnly?: true
-  /** For an attribute that is not stored as it is. */
+  /** `read` and `write` convert an attribute that is computed or maps to a setting, and so is not stored as it is. */
   readonly read?: (queue: NamedQueue, call: Call) => string | number | undefined
   readonly write?: (value: string, queue: string, call: Call, stored: Stored) => SettingChanges
 }
@@ -37,13 +40,13 @@ export function number(min: number, max: number, byDefault?: number): Attribute 
   }
 }
 
-/** The first value is the default. */
+/** An attribute that has one of these values. The first value is the default. */
 export function oneOf(...values: [string, ...string[]]): Attribute {
   const parse = (value: string) => values.find((each) => each.toLowerCase() === value.toLowerCase())
   return { parse, rule: values.join(' or '), byDefault: values[0] }
 }
 
-/** An empty text removes it. */
+/** An attribute that is a JSON object. An empty string removes the attribute. */
 export const json: Attribute = {
   parse(value) {
     if (value.length > JSON_CHARACTERS_MAX) return undefined
@@ -103,7 +106,7 @@ const attributes: Readonly<Record<string, Attribute>> = {
   FifoThroughputLimit: { ...oneOf('perQueue', 'perMessageGroupId'), isFifoOnly: true },
 }
 
-/** The setting cannot be 0, so 1 ms stands for that. */
+/** Returns the queue's visibility timeout. The setting cannot be 0, so 1 ms stands for 0. */
 export function visibilityMsOf({
   settings: { visibilityTimeoutMs = defaults.visibilityTimeoutMs },
 }: NamedQueue): number {
@@ -117,7 +120,7 @@ export function attributeOf({ settings }: NamedQueue, name: string): string | un
   return (value === undefined || parse === undefined ? value : parse(value)) ?? byDefault
 }
 
-/** Leaves out those that the queue does not have. */
+/** Returns the attributes with these names, and leaves out those that the queue does not have. */
 export function readAttributes(call: Call, queue: NamedQueue, names: readonly string[]): Map<string, string> {
   for (const name of names) if (name !== 'All' && !Object.hasOwn(attributes, name)) throw unknownAttribute(name)
   const values = new Map<string, string>()
@@ -129,7 +132,7 @@ export function readAttributes(call: Call, queue: NamedQueue, names: readonly st
   return values
 }
 
-/** Returns the attributes in their usual form. Throws if one cannot be set on a queue of this name. */
+/** Returns the attributes in their normalized form. Throws if one cannot be set on a queue of this name. */
 export function parseAttributes(queue: string, given: ReadonlyMap<string, string>): Map<string, string> {
   const parsed = new Map<string, string>()
   for (const [name, value] of given) {
@@ -146,7 +149,10 @@ export function parseAttributes(queue: string, given: ReadonlyMap<string, string
   return parsed
 }
 
-/** Delayed messages keep their delay, so with a shorter one the next message of a group would overtake them. */
+/**
+ * Refuses to lower the delay of a FIFO queue that has delayed messages. They keep their delay, so the next message of
+ * their message group would overtake them.
+ */
 export function checkDelayChange({ host }: Call, queue: NamedQueue, parsed: ReadonlyMap<string, string>): void {
   const delay = parsed.get('DelaySeconds')
   const isShorter = delay !== undefined && Number(delay) < Number(attributeOf(queue, 'DelaySeconds'))
@@ -172,7 +178,10 @@ export function writeAttributes(
   return changes
 }
 
-/** The first of the parsed attributes that the queue has with another value, unless an operator has overridden it. */
+/**
+ * Returns the name of the first parsed attribute that has another value in the queue. Attributes that an operator has
+ * overridden are skipped.
+ */
 export function firstDifference(
   call: Call,
   queue: NamedQueue,

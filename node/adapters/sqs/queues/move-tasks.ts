@@ -1,6 +1,7 @@
 /**
- * Move tasks are the cluster's redrives and moves, which go on without their callers. The queue stores what the cluster
- * does not know of them. A task is listed for as long as the cluster remembers its redrive.
+ * Move tasks are the cluster's redrives and moves, which continue without their callers. Details of a task that the
+ * cluster does not record are stored in the settings of the source queue. A task is listed for as long as the cluster
+ * remembers its redrive.
  */
 import { AwsError, invalidParameter, quoted } from '../codec/errors.ts'
 import { integer, list, structure, text } from '../codec/shapes.ts'
@@ -17,10 +18,10 @@ interface Task {
   readonly redrive: number
   readonly startedMs: number
   readonly total: number
-  /** The cluster forgets a destination that is deleted. */
+  /** The name of the destination queue. It is stored here, since the redrive forgets a destination that is deleted. */
   readonly destination?: string | undefined
   readonly isCancelled?: true
-  /** Why it leaves messages behind. */
+  /** Why the task leaves messages behind. */
   readonly failure?: string | undefined
 }
 
@@ -41,7 +42,10 @@ function notFound(message: string): AwsError {
   return new AwsError('ResourceNotFoundException', message, 404)
 }
 
-/** Never rejects: a task runs and can be cancelled also without these details. */
+/**
+ * Updates the stored details of the queue's tasks. Never rejects, since a task runs and can be cancelled without these
+ * details.
+ */
 async function updateTasks(call: Call, queue: string, change: (tasks: Task[]) => Task[]): Promise<void> {
   await updateQueue(call, queue, (stored) => {
     stored.set(STORED_AS, JSON.stringify(change(JSON.parse(stored.get(STORED_AS) ?? '[]')).slice(-TASKS_MAX)))
@@ -123,7 +127,9 @@ export const cancelMoveTask = operation({
   },
 })
 
-/** For a deleted destination, SQS gives the code of the error. */
+/**
+ * Returns the `FailureReason` of a task that has stopped early. For a deleted destination, SQS gives the error code.
+ */
 function failureOfStop({ queue, reason }: { readonly queue: string; readonly reason: string }): string {
   return reason === 'deleted' ? 'AWS.SimpleQueueService.NonExistentQueue' : `The queue '${queue}' is ${reason}.`
 }

@@ -1,4 +1,7 @@
-/** The URLs and ARNs of queues. In those of requests only the name counts, since programs have Amazon's in their code. */
+/**
+ * The URLs and ARNs of queues. In a request only the queue name in them counts, since programs have Amazon's hosts and
+ * accounts in their code.
+ */
 import { limits } from '../../../../wire/limits.ts'
 import type { QueueSettings } from '../../../../wire/model/queue-settings.ts'
 import { AwsError, invalidParameter, missingParameter, quoted } from '../codec/errors.ts'
@@ -29,7 +32,10 @@ export function nameInArn(arn: string): string | undefined {
   return /^arn:[\w-]+:sqs:[^:]*:[^:]*:(.+)$/.exec(arn)?.[1]
 }
 
-/** Older clients send the request to the queue's URL, and leave the parameter out. */
+/**
+ * Returns the queue name in `url`, or in the request's path if `url` is absent. Older clients send the request to the
+ * queue's URL, and leave the parameter out.
+ */
 export function nameInUrl({ path }: Call, url: string | undefined): string {
   const address = url || path
   let end = address.length
@@ -53,12 +59,18 @@ export function checkNewName(name: string, wantsFifo: boolean): void {
   )
 }
 
-/** A name that is too long for a queue is not matched against the caller's patterns. */
+/**
+ * Whether the caller has the permission for the queue. A name that is too long for a queue is refused without matching
+ * it against the caller's patterns.
+ */
 export function mayUse({ host, client }: Call, name: string): boolean {
   return name.length <= limits.nameBytesMax && host.may(client.session, 'queues', name)
 }
 
-/** Throws unless the caller may use the name. Only then may it learn whether the name exists. */
+/**
+ * Throws unless the caller may use the name. Call it first, since other callers must not learn whether the queue
+ * exists.
+ */
 export function checkPermission(call: Call, name: string): void {
   if (mayUse(call, name)) return
   if (name.length > limits.nameBytesMax) throw invalidParameter(`The name ${quoted(name)} is too long for a queue.`)
@@ -67,7 +79,10 @@ export function checkPermission(call: Call, name: string): void {
   throw new AwsError('AccessDenied', `The user ${quoted(call.user)} lacks the right queues for ${quoted(name)}.`, 403)
 }
 
-/** The settings may be a moment old. Before it refuses, it waits until the replica is current. */
+/**
+ * Looks the queue up in the local replica, so the settings may be a moment old. Before it throws, it waits for the
+ * replica to catch up and looks again.
+ */
 export async function queueNamed(call: Call, name: string): Promise<NamedQueue> {
   const { replica, cluster } = call.host
   const known = mayUse(call, name) ? replica.queueBrief(name) : undefined

@@ -1,4 +1,7 @@
-/** A redrive policy is the settings `deadLetter` and `maxAttempts`. An allow policy says which queues may name a queue in theirs. */
+/**
+ * A redrive policy maps to the settings `deadLetter` and `maxAttempts`. The allow policy of a queue says which queues
+ * may name it as their dead-letter queue.
+ */
 import type { SettingChanges } from '../../../../wire/model/queue-settings.ts'
 import { type AwsError, invalidParameter, quoted } from '../codec/errors.ts'
 import type { Call } from '../operation.ts'
@@ -8,7 +11,10 @@ import { type Stored, storedValue } from './stored.ts'
 const RECEIVE_COUNT_MAX = 1_000
 const DEFAULT_RECEIVE_COUNT = 10
 const ALLOWED_SOURCES_MAX = 10
-/** Stores the `maxReceiveCount` of a policy that names its own queue. SQS accepts one, and messages stay in the queue. */
+/**
+ * The name under which `maxReceiveCount` is stored if a policy names its own queue. SQS accepts such a policy, and the
+ * messages stay in the queue.
+ */
 const OWN_RECEIVE_COUNT = 'ownReceiveCount'
 
 /** Without a policy, messages come again at once and without limit, and rejected ones go to the default dead-letter queue. */
@@ -34,7 +40,7 @@ export function isPolicyOf({ name, settings }: NamedQueue, policy: string, call:
   return deadLetter === settings.deadLetter && maxAttempts === settings.maxAttempts
 }
 
-/** `policy` is a JSON object, or empty. */
+/** Validates a redrive policy, and returns the settings that it maps to. `policy` is a JSON object, or empty. */
 export function redriveChanges(policy: string, queue: string, call: Call, stored: Stored): SettingChanges {
   stored.delete(OWN_RECEIVE_COUNT)
   const fields: Readonly<Record<string, unknown>> = JSON.parse(policy || '{}')
@@ -62,7 +68,7 @@ export function redriveChanges(policy: string, queue: string, call: Call, stored
   if (!allows(JSON.parse(storedValue(target, 'RedriveAllowPolicy') ?? '{}'), queue)) {
     throw invalidPolicy(`the RedriveAllowPolicy of ${quoted(deadLetter)} excludes this queue`)
   }
-  // `maxAttempts` alone implies a backoff after each timeout.
+  // Set the backoff to 0, since `maxAttempts` alone would imply a backoff after each timeout.
   return { deadLetter, maxAttempts, retry: { initialMs: 0 } }
 }
 

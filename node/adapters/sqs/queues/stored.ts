@@ -8,7 +8,7 @@ import type { Call } from '../operation.ts'
 import { type NamedQueue, queueNamed } from './names.ts'
 
 const PROTOCOL = 'sqs'
-/** A conflict means that another change has succeeded. */
+/** The most attempts of a conditional change. Each conflict means that another change has succeeded. */
 const ATTEMPTS_MAX = 20
 
 export type Stored = Map<string, string>
@@ -30,7 +30,10 @@ export function protocolOf(stored: Stored): ProtocolSettings {
   return { name: PROTOCOL, values: Object.fromEntries(stored) }
 }
 
-/** Repeats a conditional change while others come first. The replica has their changes when the conflict is known. */
+/**
+ * Retries a conditional change while it conflicts with others. By the time that a conflict is reported, the local
+ * replica has the other change, so no wait is needed.
+ */
 export async function retryConflicts(change: () => Promise<unknown>): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     try {
@@ -41,7 +44,10 @@ export async function retryConflicts(change: () => Promise<unknown>): Promise<vo
   }
 }
 
-/** `change` edits the stored values, and may return changes of other settings. No concurrent change is lost. */
+/**
+ * Changes the queue by compare-and-set, so no concurrent change is lost. `change` edits the stored values, and may
+ * return changes of other settings.
+ */
 export function updateQueue(
   call: Call,
   name: string,

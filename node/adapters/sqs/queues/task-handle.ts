@@ -5,7 +5,7 @@ import { nameInArn, queueArn } from './names.ts'
 
 const CHARACTERS_MAX = 2_048
 
-/** The UUID is the id of the redrive. */
+/** Returns the handle of a task. The UUID in it encodes the id of the redrive. */
 export function taskHandleOf(call: Call, queue: string, redrive: number): string {
   const taskId = redrive
     .toString(16)

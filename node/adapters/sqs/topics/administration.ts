@@ -35,7 +35,10 @@ import {
 } from './topic.ts'
 
 export const PAGE_SIZE = 100
-/** A random value that begins the topic's deduplication ids, so that those of a deleted topic do not count for a new one. */
+/**
+ * The name of a stored random value that prefixes the topic's deduplication ids. So the ids of a deleted topic do not
+ * count for a new one with the same name.
+ */
 export const INCARNATION = 'incarnation'
 const NO_RESOURCE = 'ResourceNotFound'
 
@@ -67,7 +70,7 @@ export const createTopic = operation({
       checkNewName(fullName, Attributes.get('FifoTopic')?.toLowerCase() === 'true')
       await declare(call, name, changed(new Map(name === fullName ? [] : [[FULL_NAME, fullName]])))
     }
-    // Another call may have come first.
+    // Read the topic again, since a concurrent call may have created it with other attributes.
     const topic = findTopic(call, name, TO_SEE)
     if (topic === undefined)
       throw invalidParameter(`The name ${quoted(name)} belongs to an exchange that is not a topic.`)
@@ -85,7 +88,7 @@ function checkNewName(name: string, wantsFifo: boolean): void {
   throw invalidParameter('The name of a topic ends with .fifo if its attribute FifoTopic is true, and only then.')
 }
 
-/** Leaves an exchange of this name as it is. */
+/** Creates the topic's exchange. If an exchange with this name exists, it is left as it is. */
 async function declare({ client }: Call, exchange: string, stored: Stored): Promise<void> {
   const deduplicates = isFifo(exchange)
   if (deduplicates) stored.set(INCARNATION, randomBytes(6).toString('base64url'))
@@ -143,7 +146,7 @@ export const setTopicAttributes = operation({
   },
 })
 
-/** Clients expect an empty result of the operations on tags. */
+/** Clients expect the operations on tags to have a result, though an empty one. */
 export const tagResource = operation({
   input: { ResourceArn: text, Tags: tagList },
   output: {},

@@ -10,7 +10,7 @@ const DEFAULT_MESSAGE_BYTES = 256 * 1024
 export const attributeMap = map(text, { key: 'key', value: 'value' })
 
 interface TopicAttribute extends Pick<Attribute, 'parse' | 'rule' | 'byDefault'> {
-  /** SNS returns it only once it is set, so even its default is stored. */
+  /** True if SNS returns the attribute only after it was set. It is then stored even if it equals the default. */
   readonly isHiddenByDefault?: true
 }
 
@@ -32,7 +32,7 @@ export const standardTopicAttributes: AttributeTable = {
     rule: 'up to 100 characters',
     byDefault: '',
   },
-  // Release 0.3.0 did not store an empty policy, so CreateTopic takes that as equal to none.
+  // Release 0.3.0 did not store an empty policy, so CreateTopic treats an empty policy as equal to none.
   Policy: hiddenByDefault({ ...json, byDefault: '{"Version":"2012-10-17","Statement":[]}' }),
   MaximumMessageSize: hiddenByDefault(number(1024, MESSAGE_BYTES_MAX, DEFAULT_MESSAGE_BYTES)),
   DeliveryPolicy: json,
@@ -57,7 +57,7 @@ export const subscriptionAttributes: AttributeTable = {
   DeliveryPolicy: json,
 }
 
-/** Any client may have written the stored value. */
+/** Returns the topic's size limit for messages. The stored value is checked, since any client may have written it. */
 export function messageBytesMaxOf({ protocol }: Topic): number {
   return Math.min(Number(protocol.values.MaximumMessageSize) || DEFAULT_MESSAGE_BYTES, MESSAGE_BYTES_MAX)
 }
@@ -94,7 +94,7 @@ export function attributesIn(table: AttributeTable, stored: Stored): Map<string,
   return values
 }
 
-/** The first name whose value differs. */
+/** Returns the name of the first attribute whose value differs between `a` and `b`. */
 export function differenceOf(table: AttributeTable, a: Stored, b: Stored): string | undefined {
   const valueIn = (stored: Stored, name: string) => stored.get(name) ?? table[name]?.byDefault
   return [...a.keys(), ...b.keys()].find((name) => valueIn(a, name) !== valueIn(b, name))

@@ -8,7 +8,7 @@ const tags = { integer: 2, bits: 3, null: 5, oid: 6, utf8: 12, utcTime: 23, time
 const COMMON_NAME = Buffer.from('550403', 'hex')
 const SHA256_WITH_RSA = Buffer.from('2a864886f70d01010b', 'hex')
 
-/** Returns it in PEM. It never expires. */
+/** Returns the certificate in PEM. It never expires. */
 export function certificateOf(key: KeyObject): string {
   const serialNumber = der('integer', Buffer.of(1))
   const algorithm = der('sequence', der('oid', SHA256_WITH_RSA), der('null'))
@@ -20,7 +20,7 @@ export function certificateOf(key: KeyObject): string {
   return new X509Certificate(der('sequence', content, algorithm, signature)).toString()
 }
 
-/** Encodes one value of less than 64 KiB. */
+/** Encodes one value of less than 64 KiB in DER. */
 function der(tag: keyof typeof tags, ...parts: (Buffer | string)[]): Buffer {
   const content = Buffer.concat(parts.map((part) => Buffer.from(part)))
   const { length } = content

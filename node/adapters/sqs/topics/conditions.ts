@@ -2,13 +2,16 @@
 import { BlockList, isIP } from 'node:net'
 import { type AwsError, invalidParameter, quoted } from '../codec/errors.ts'
 
-/** About a tenth of a second. A step is one comparison of short values. */
+/**
+ * The most steps of all filters for one request, which take about a tenth of a second. A step is one comparison of
+ * short values.
+ */
 const STEPS_MAX = 10_000_000
 const STEPS_PER_ADDRESS = 200
 const NUMBER_MAX = 1e9
 
 export type Scalar = string | number | boolean | null
-/** Gets all values that a message has for the key. */
+/** Tests all values that a message has for one key. */
 export type Condition = (values: readonly Scalar[], budget: Budget) => boolean
 type Test = (value: Scalar, budget: Budget) => boolean
 
@@ -140,14 +143,14 @@ function comparison(sign: unknown, bound: unknown): Test {
 function equalsIgnoringCase(operand: string): (value: string, budget: Budget) => boolean {
   const wanted = operand.toLowerCase()
   return (value, budget) => {
-    // No string is shorter in lower case.
+    // A longer value cannot match, since no string becomes shorter in lower case.
     if (value.length > wanted.length) return false
     budget.spend(4 + value.length)
     return value.toLowerCase() === wanted
   }
 }
 
-/** `*` matches any characters. A backslash escapes it, and itself. */
+/** In the pattern, `*` matches any characters. A backslash escapes `*` or another backslash. */
 function wildcard(pattern: string): (value: string, budget: Budget) => boolean {
   const parts = ['']
   for (let i = 0; i < pattern.length; i++) {
@@ -192,7 +195,7 @@ function cidr(block: string): (value: string, budget: Budget) => boolean {
   }
 }
 
-/** 0 unless the text is an IP address without a zone. */
+/** Returns the IP version, 4 or 6. Returns 0 unless the text is an IP address without a zone. */
 function versionOf(address: string): number {
   return address.length > 45 || address.includes('%') ? 0 : isIP(address)
 }

@@ -1,4 +1,4 @@
-/** The errors of SNS. The code that it shares with SQS throws those of SQS, which are translated here. */
+/** The errors of SNS. The code that SNS shares with SQS throws the errors of SQS, which are translated here. */
 import { MeshError } from '../../../../wire/errors.ts'
 import { AwsError } from '../codec/errors.ts'
 import { awsErrorOf } from '../errors.ts'
@@ -12,14 +12,14 @@ const translations: Readonly<Record<string, readonly [type: string, status: numb
   RequestThrottled: ['Throttled', 429],
 }
 
-/** Undefined for an error that is a fault of the adapter. */
+/** Translates a thrown error. Returns undefined for an unexpected one, which is a bug of the adapter. */
 export function snsErrorOf(thrown: unknown): AwsError | undefined {
   const error = awsErrorOf(thrown)
   const translation = error && translations[error.type]
   return translation === undefined ? error : new AwsError(translation[0], error!.message, translation[1])
 }
 
-/** For `catch`: gives a limit of the cluster the name that it has in this operation. */
+/** Returns a handler for `catch` that turns the cluster's `LimitExceeded` into an SNS error of this type. */
 export function limitAs(type: string): (error: unknown) => never {
   return (error) => {
     throw error instanceof MeshError && error.code === 'LimitExceeded' ? new AwsError(type, error.message, 403) : error

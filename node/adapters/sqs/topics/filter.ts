@@ -1,4 +1,4 @@
-/** Filter policies. They are compiled once, and judged on the attributes or the body of each message. */
+/** Filter policies. They are compiled once, and evaluated on the attributes or the body of each message. */
 import { quoted } from '../codec/errors.ts'
 import type { Attribute, Attributes } from '../messages/attributes.ts'
 import { type Budget, conditionOf, invalidPolicy, isObject, isOperator, isScalar, type Scalar } from './conditions.ts'
@@ -74,7 +74,7 @@ export class Candidate {
   }
 }
 
-/** Filters ignore bytes. */
+/** Returns the value of an attribute as filters see it. A binary attribute has no value for them. */
 function valueIn({ type, value }: Attribute): unknown {
   if (typeof value !== 'string') return []
   if (type === 'String.Array' || type === 'Number.Array') return parseJson(value) ?? value
@@ -94,12 +94,12 @@ export function parseJson(text: string): unknown {
 export type Filter = (message: Candidate, budget: Budget) => boolean
 
 /**
- * The objects that may have the keys below one path. In a body, a dot in a key is the same as nesting. So beside the
- * object at the path, its ancestors may have them, after the rest of the path as a prefix.
+ * The objects in which the keys below one path are looked up. In a body, a dot in a key means the same as nesting. So
+ * the scope has the object at the path, and also its ancestors, in which the rest of the path is a prefix of the key.
  */
 type Scope = readonly { readonly fields: Fields; readonly prefix: string }[]
 
-/** A key of a policy. `depth` is its level as written. */
+/** A key of a policy with its value. `depth` is its nesting level in the policy's JSON. */
 type Entry = readonly [key: string, value: unknown, depth: number]
 
 interface Rule {
@@ -130,7 +130,10 @@ function entriesOf(policy: Readonly<Record<string, unknown>>, depth: number): En
   return Object.entries(policy).map(([key, value]) => [key, value, depth])
 }
 
-/** `level` is the length of the entries' path. Beyond the limit a dot is an ordinary character, which bounds the recursion. */
+/**
+ * Compiles entries that must all match. `level` is the length of their path. Beyond `DEPTH_MAX` a dot is an ordinary
+ * character, which bounds the recursion.
+ */
 function allOf(entries: readonly Entry[], mayNest: boolean, level: number): Rule {
   const rules: Rule[] = []
   const nested = new Map<string, Entry[]>()
@@ -199,7 +202,7 @@ function fieldIn(scope: Scope, key: string, budget: Budget): Field {
   return all
 }
 
-/** Otherwise `$or` is an ordinary key. */
+/** Whether the value of `$or` is a list of alternative policies. If not, `$or` is an ordinary key. */
 function areAlternatives(value: unknown): value is readonly Readonly<Record<string, unknown>>[] {
   return (
     Array.isArray(value) &&

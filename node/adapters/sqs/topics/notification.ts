@@ -1,4 +1,4 @@
-/** A published message: its rules, and the two forms in which queues get it. */
+/** A published message: its validation, and the two forms in which queues get it, raw or in an envelope. */
 import { randomUUID } from 'node:crypto'
 import { AwsError, invalidParameter, quoted } from '../codec/errors.ts'
 import { map, text, toBase64, type Values } from '../codec/shapes.ts'
@@ -29,7 +29,7 @@ export type NotificationInput = Values<typeof notificationFields>
 
 export interface Notification {
   readonly id: string
-  /** The text for queues. */
+  /** The text that queues get. With `MessageStructure`, it is the text for the protocol `sqs`. */
   readonly body: string
   readonly subject: string | undefined
   readonly attributes: Attributes
@@ -70,7 +70,7 @@ function attributesOf({ MessageAttributes: given = new Map() }: NotificationInpu
     if (DataType === undefined)
       throw new AwsError('ValidationError', `The message attribute ${quoted(name)} has no DataType.`)
   }
-  // For SQS this type would be a number with a label.
+  // `Number.Array` is checked as a string, since the rules of SQS would take it for a number with a label.
   const isList = (name: string) => given.get(name)!.DataType === 'Number.Array'
   const asText = Array.from(
     given,
@@ -96,7 +96,10 @@ function bodyOf(message: string, structure: string | undefined): string {
   return typeof texts.sqs === 'string' && texts.sqs !== '' ? texts.sqs : texts.default
 }
 
-/** Also checks the other parameters that depend on the kind of the topic. */
+/**
+ * Returns the deduplication id, or undefined for a standard topic. Also checks the other parameters that depend on the
+ * kind of the topic.
+ */
 function deduplicationIdOf(topic: Topic, message: string, input: NotificationInput): string | undefined {
   const given = checkedId('MessageDeduplicationId', input.MessageDeduplicationId)
   if (!isFifo(topic.name)) {
@@ -132,7 +135,10 @@ export function encodeEnvelope(
   return encodeSqsMessage({ body, attributes: new Map(), deduplicationId, sender, traceHeader, envelope, isShared })
 }
 
-/** The envelope without the fields that a receive adds. As in SNS, that of a FIFO topic has no signature. */
+/**
+ * Returns the envelope without the fields that a receive adds (messages/envelope.ts). As in SNS, the envelope of a FIFO
+ * topic has no signature.
+ */
 export async function envelopeOf(call: Call, topic: Topic, notification: Notification): Promise<string> {
   const attributes = Array.from(notification.attributes, ([name, { type, value }]) => {
     return [name, { Type: type, Value: typeof value === 'string' ? value : toBase64(value) }] as const

@@ -1,6 +1,7 @@
 /**
- * Publish and PublishBatch. The adapter judges the filters, and names the chosen subscriptions as routing keys. Queues that
- * get the same form after the same delay share one stored message. All messages of a publish are one transaction.
+ * Publish and PublishBatch. The adapter evaluates the filters, and names the chosen subscriptions as routing keys.
+ * Queues that get the message in the same form and after the same delay share one stored message. All messages of a
+ * publish are one transaction.
  */
 import type { Packed } from '../../../../client/raw/index.ts'
 import { limits } from '../../../../wire/limits.ts'
@@ -36,9 +37,12 @@ import {
 import { subscribersOf } from './subscribers.ts'
 import { TO_PUBLISH, type Topic, topicArn, topicNamed, topicNameIn } from './topic.ts'
 
-/** The keys of other clients may have 255 bytes, and a destination 65,535. */
+/**
+ * The most binding keys of other clients in one stored message. Such a key may have 255 bytes, and a destination
+ * 65,535.
+ */
 const OTHER_KEYS_PER_MESSAGE = 128
-/** Each adds two names to the properties of the message. */
+/** The most dead-letter queues that share one stored message. Each adds two names to the properties of the message. */
 const REDRIVES_PER_MESSAGE = 32
 
 const result = { MessageId: text, SequenceNumber: text }
@@ -95,7 +99,7 @@ async function prepare(
   const notification = notificationOf(topic, input)
   const { id: MessageId, deduplicationId } = notification
   const recipients = recipientsOf(call, topic, notification, budget)
-  // A message that no queue gets counts as unroutable, and a FIFO topic remembers its id.
+  // Send the message even if no queue gets it, so that it counts as unroutable and a FIFO topic remembers its id.
   if (recipients.length === 0) recipients.push({ isRaw: true, delayMs: 0, keys: [], redrives: [] })
   const envelope = recipients.some(({ isRaw }) => !isRaw) ? await envelopeOf(call, topic, notification) : ''
   const messages = messagesOf(call, topic, notification, envelope, recipients)
@@ -112,7 +116,7 @@ interface Recipients {
   readonly isRaw: boolean
   readonly delayMs: number
   readonly keys: string[]
-  /** The dead-letter queues among them, each with the subscribed queue in whose place it gets the message. */
+  /** Pairs of a dead-letter queue among the recipients, and the subscribed queue for which it stands in. */
   readonly redrives: [string, string][]
 }
 
@@ -122,7 +126,8 @@ function recipientsOf(call: Call, topic: Topic, { body, attributes }: Notificati
   const all: Recipients[] = []
   const lastByKind = new Map<string, Recipients>()
   const add = (key: string, isRaw: boolean, delayMs: number, most: number, redrive?: [string, string]) => {
-    // A dead-letter queue may have a subscription of its own, and then gets both messages.
+    // Dead-letter queues get a stored message of their own, since such a queue may also be subscribed, and must then
+    // get both messages.
     const kind = `${isRaw} ${delayMs} ${redrive === undefined}`
     let last = lastByKind.get(kind)
     if (last === undefined || last.keys.length >= most) {
@@ -141,7 +146,7 @@ function recipientsOf(call: Call, topic: Topic, { body, attributes }: Notificati
     const { name } = binding.to
     const settings = call.host.replica.queueBrief(name) ?? {}
     const delayMs = 1000 * Number(attributeOf({ name, settings }, 'DelaySeconds'))
-    // One more key is the name of the topic.
+    // One routing key is reserved for the name of the topic.
     if (binding === own) add(binding.key, isRaw, delayMs, limits.routingKeysMax - 1)
     else add(binding.key, isRaw, delayMs, REDRIVES_PER_MESSAGE, [name, queue])
   }
@@ -156,7 +161,8 @@ function messagesOf(
   recipients: readonly Recipients[],
 ): Packed[] {
   const { name: exchange } = topic
-  // Other clients see the first key as the topic of a message. A binding with this key must get only one message.
+  // The first routing key is the topic's name, since other clients see that key as the topic of a message. It is left
+  // out if a binding has this key, which would otherwise get every copy.
   const first = subscribersOf(call, exchange).otherKeys.has(exchange) ? [] : [exchange]
   const headers = call.host.replica.mayReachHeaders(exchange) ? headersOf(notification) : undefined
   const shared = { key: notification.group, ...deduplicationOf(topic, notification) }
@@ -169,7 +175,8 @@ function messagesOf(
     size += Buffer.byteLength(destination)
     if (size > DESTINATIONS_BYTES_MAX) throw invalidParameter('The exchange of the topic has too many bindings.')
     const context = { ...origin, ...(isFifo(exchange) && { copy }), ...(redrives.length > 0 && { redrives }) }
-    // Nodes of release 0.3.0 ignore the mark, so the id would depend on the node that receives the message.
+    // Nodes of release 0.3.0 ignore `isShared`. So it is not set until all nodes are upgraded, or the `MessageId` would
+    // depend on the node that receives the message.
     const isShared = keys.length > 1 && call.host.replica.version >= SHARING_VERSION
     const bytes = isRaw
       ? encodeRaw(call, notification, isShared)

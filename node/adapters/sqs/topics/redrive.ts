@@ -19,8 +19,9 @@ export function checkRedrivePolicy(call: Call, topic: string, queue: string, sto
 }
 
 /**
- * Makes the bindings of dead-letter queues agree with the subscription of this queue, as far as the caller may use them.
- * Call it after each change. It is idempotent, so the retry of a failed call completes it.
+ * Updates the bindings of dead-letter queues to match the redrive policy of this queue's subscription, as far as the
+ * caller has permission for those queues. Call it after each change. It is idempotent, so the retry of a failed call
+ * completes it.
  */
 export async function updateRedriveBindings(call: Call, topic: string, queue: string): Promise<void> {
   // An older node would send every message through such a binding.
@@ -33,7 +34,7 @@ export async function updateRedriveBindings(call: Call, topic: string, queue: st
       .command({ type: 'unbindExchange', exchange: topic, queue: to.name, key, arguments: values })
       .catch(ignoreNotFound)
   }
-  // This comes last, in case a concurrent call has chosen a queue that was just unbound.
+  // Bind last, since a concurrent call may have chosen a queue that the loop above has just unbound.
   const target = wanted()
   if (target === undefined || !mayUse(call, target)) return
   const binding = { key: redriveKeyOf(topic, queue, target), arguments: argumentsOf(new Map([[REDRIVE_OF, queue]])) }

@@ -23,7 +23,10 @@ interface Signer {
   readonly key: KeyObject
   readonly certificate: string
   readonly path: string
-  /** Signatures are made one at a time, so that writes of the log do not queue behind them in the thread pool. */
+  /**
+   * The promise of the last signature. Signatures are made one at a time, so that writes of the log do not queue behind
+   * them in the thread pool.
+   */
   last: Promise<unknown>
 }
 

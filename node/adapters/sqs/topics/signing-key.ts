@@ -1,6 +1,7 @@
 /**
- * Derives the RSA key that signs envelopes from a secret. So all nodes have the same key, also after a restart, and neither
- * the log nor a backup contains it. Stored envelopes name the key: the derivation must never change.
+ * Derives the RSA key that signs envelopes from a secret. So all nodes have the same key, also after a restart, and
+ * neither the log nor a backup contains it. The derivation must never change, since stored envelopes name the key's
+ * certificate.
  */
 import { checkPrime, createPrivateKey, hkdfSync, type KeyObject } from 'node:crypto'
 import { promisify } from 'node:util'
@@ -18,7 +19,7 @@ export async function deriveSigningKey(secret: string): Promise<KeyObject> {
   return createPrivateKey({ format: 'jwk', key: { kty: 'RSA', ...Object.fromEntries(fields) } })
 }
 
-/** About one candidate in 355 is prime. */
+/** Derives candidates from the secret until one is prime, as about one in 355 is. */
 async function derivePrime(secret: string, label: string): Promise<bigint> {
   for (let attempt = 0; ; attempt++) {
     const bytes = Buffer.from(hkdfSync('sha256', secret, 'meshmq sns signing key', `${label} ${attempt}`, PRIME_BYTES))
@@ -28,7 +29,7 @@ async function derivePrime(secret: string, label: string): Promise<bigint> {
   }
 }
 
-/** Spares most candidates the trip to the thread pool, which is slow on a busy node. */
+/** Rejects most candidates without the primality test, which runs in the thread pool and is slow on a busy node. */
 function hasSmallFactor(odd: bigint): boolean {
   for (let divisor = 3n; divisor < 2_000n; divisor += 2n) if (odd % divisor === 0n) return true
   return false

@@ -17,7 +17,7 @@ import { type Filter, parseFilter, parseJson } from './filter.ts'
 export const REDRIVE_OF = 'RedriveOf'
 
 export interface Subscription {
-  /** The end of its ARN, in the form of a UUID. */
+  /** The last part of the subscription's ARN, in the form of a UUID. */
   readonly id: string
   readonly queue: string
   readonly binding: ReplicaBinding
@@ -28,20 +28,25 @@ export interface Subscription {
 }
 
 export interface Subscribers {
-  /** By their ids. */
+  /** The subscriptions by their ids. */
   readonly subscriptions: ReadonlyMap<string, Subscription>
-  /** The bindings of dead-letter queues, by the subscribed queue. Only one that the current policy names is used. */
+  /**
+   * The bindings of dead-letter queues, by the subscribed queue. Only the binding to the queue that the current policy
+   * names is used.
+   */
   readonly redriveBindings: ReadonlyMap<string, readonly ReplicaBinding[]>
   /** The keys of the bindings that other clients have made. */
   readonly otherKeys: ReadonlySet<string>
 }
 
 const subscribersByList = new WeakMap<readonly ReplicaBinding[], Subscribers>()
-/** A binding of another client has neither field. */
+/** What a binding is for. A binding that another client has made has neither field. */
 type Role = { readonly subscription?: Subscription; readonly redriveOf?: string }
 const roles = new WeakMap<ReplicaBinding, Role>()
 
-/** Takes constant time while the bindings stay the same. Each binding is parsed once. */
+/**
+ * Returns the subscribers of a topic. The result is cached until the bindings change, and each binding is parsed once.
+ */
 export function subscribersOf(call: Call, topic: string): Subscribers {
   const bindings = call.host.replica.bindingsFrom(topic) ?? []
   const known = subscribersByList.get(bindings)
@@ -57,7 +62,8 @@ export function subscribersOf(call: Call, topic: string): Subscribers {
     else if (redriveBindings.has(redriveOf)) redriveBindings.get(redriveOf)!.push(binding)
     else redriveBindings.set(redriveOf, [binding])
   }
-  // Each key is in one message, so that no queue gets two.
+  // Another client may have bound the key of a subscription. The key must be in only one stored message, or a queue
+  // would get two.
   for (const { binding } of subscriptions.values()) otherKeys.delete(binding.key)
   const subscribers = { subscriptions, redriveBindings, otherKeys }
   subscribersByList.set(bindings, subscribers)
@@ -99,7 +105,7 @@ function subscriptionOf(id: string, binding: ReplicaBinding): Subscription {
   try {
     return { ...unfiltered, filter: filterIn(stored) }
   } catch (error) {
-    // Another client has written an invalid policy. Without it the queue misses no message.
+    // Another client has written an invalid policy. Ignore the policy, so that the queue misses no message.
     if (error instanceof AwsError) return unfiltered
     throw error
   }

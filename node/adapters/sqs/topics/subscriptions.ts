@@ -15,10 +15,10 @@ import { checkRedrivePolicy, updateRedriveBindings } from './redrive.ts'
 import { argumentsOf, filterIn, type Subscription, subscribersOf } from './subscribers.ts'
 import { findTopic, TO_MANAGE, topicArn, topicNamed, topicNameIn, topicNames } from './topic.ts'
 
-/** These bound the work for a publish. Concurrent calls may exceed them by their number. */
+/** These limits bound the work for a publish. Concurrent calls may each add one more than a limit allows. */
 const SUBSCRIPTIONS_MAX = 10_000
 const FILTERS_MAX = 200
-/** An attempt to unsubscribe misses only a subscription that has changed meanwhile. */
+/** The most attempts to unsubscribe. An attempt fails only if the subscription has changed meanwhile. */
 const ATTEMPTS_MAX = 20
 /** The stored value that names the user who subscribed. */
 const SUBSCRIBER = 'User'
@@ -62,17 +62,17 @@ function queueOf(protocol: string, endpoint: string): string {
 }
 
 /**
- * Makes or replaces the binding in one command, and keeps its key. So a message that is on its way arrives once, by the
- * former or by the new attributes. Rejects with Conflict if the subscription is no longer `former`. A suspended
+ * Creates or replaces the binding in one command, and keeps its key. So a message that is on its way arrives once, by
+ * the previous or by the new attributes. Rejects with Conflict if the subscription is no longer `previous`. A suspended
  * subscription resumes if its queue exists.
  */
-async function bind(call: Call, topic: string, queue: string, stored: Stored, former: Subscription | undefined) {
+async function bind(call: Call, topic: string, queue: string, stored: Stored, previous: Subscription | undefined) {
   checkEndpoint(call, topic, queue)
   if (!suspendsSubscriptions(call) && call.host.replica.kindOf(queue) === undefined) {
     throw invalidParameter(`The queue does not exist: ${quoted(queue)}.`)
   }
   const most = limits.bindingArgumentCharsMax
-  // The attributes may use all of the room.
+  // If the attributes need all the room, leave out the name of the subscriber.
   if (argumentsOf(stored).length > most) stored.delete(SUBSCRIBER)
   const values = argumentsOf(stored)
   if (values.length > most) {
@@ -80,7 +80,7 @@ async function bind(call: Call, topic: string, queue: string, stored: Stored, fo
       `The attributes of the subscription have ${values.length} characters as JSON, and may have ${most}.`,
     )
   }
-  if (filterIn(stored) !== undefined && former?.filter === undefined) {
+  if (filterIn(stored) !== undefined && previous?.filter === undefined) {
     const filtered = [...subscribersOf(call, topic).subscriptions.values()].filter(({ filter }) => filter !== undefined)
     if (filtered.length >= FILTERS_MAX) {
       throw new AwsError('FilterPolicyLimitExceeded', `A topic may have ${FILTERS_MAX} filter policies.`, 403)
@@ -88,7 +88,7 @@ async function bind(call: Call, topic: string, queue: string, stored: Stored, fo
   }
   const binding = { exchange: topic, queue, key: identityOf(topic, queue).key, arguments: values }
   await call.client
-    .command({ type: 'bindExchange', ...binding, ifArguments: former?.binding.arguments ?? null })
+    .command({ type: 'bindExchange', ...binding, ifArguments: previous?.binding.arguments ?? null })
     .catch(limitAs('SubscriptionLimitExceeded'))
 }
 
@@ -176,19 +176,22 @@ export const listSubscriptionsByTopic = operation({
     pageAmong(call, [topicNamed(call, topicNameIn('TopicArn', TopicArn), TO_MANAGE).name], NextToken),
 })
 
-/** Reads only the topics that the page reaches. A place in the list is the topic, NUL and the id. */
+/**
+ * Returns one page of the subscriptions of these topics, and reads only the topics that the page reaches. A position in
+ * the list is the topic's name, NUL and the subscription's id.
+ */
 function pageAmong(call: Call, topics: string[], token: string | undefined) {
   const after = Buffer.from(token ?? '', 'base64url').toString()
   const found = new Map<string, readonly [string, Subscription]>()
   for (const topic of topics.filter((name) => name >= after.split('\0')[0]!).sort()) {
     if (found.size > PAGE_SIZE) break
     for (const subscription of subscribersOf(call, topic).subscriptions.values()) {
-      const place = `${topic}\0${subscription.id}`
-      if (place > after && mayUse(call, subscription.queue)) found.set(place, [topic, subscription])
+      const position = `${topic}\0${subscription.id}`
+      if (position > after && mayUse(call, subscription.queue)) found.set(position, [topic, subscription])
     }
   }
   const { names, next } = pageOf([...found.keys()], token, PAGE_SIZE)
-  return { Subscriptions: names.map((place) => rowOf(call, ...found.get(place)!)), NextToken: next }
+  return { Subscriptions: names.map((position) => rowOf(call, ...found.get(position)!)), NextToken: next }
 }
 
 function rowOf(call: Call, topic: string, { id, queue }: Subscription) {

@@ -6,23 +6,23 @@ import { retryConflicts, type Stored } from '../queues/stored.ts'
 import { exchangeNameOf } from '../subscription-identity.ts'
 
 const PROTOCOL = 'sns'
-/** The stored value that has the name of a topic whose exchange has a shortened one. */
+/** The name of the stored value that has a topic's full name, if the name of its exchange was shortened. */
 export const FULL_NAME = 'fullName'
 
 /** A topic, as the replica had it. */
 export interface Topic {
-  /** The name of its exchange. */
+  /** The name of the topic's exchange. */
   readonly name: string
   readonly protocol: ProtocolSettings
 }
 
-/** An operation needs one of these rights for the name of its topic. */
-type Rights = readonly ('queues' | 'publish')[]
+/** An operation needs one of these permissions for the name of its topic. */
+type Permissions = readonly ('queues' | 'publish')[]
 
-export const TO_MANAGE: Rights = ['queues']
-export const TO_PUBLISH: Rights = ['publish']
+export const TO_MANAGE: Permissions = ['queues']
+export const TO_PUBLISH: Permissions = ['publish']
 /** Publishers find the ARN of a topic by creating it, or by listing the topics. */
-export const TO_SEE: Rights = ['queues', 'publish']
+export const TO_SEE: Permissions = ['queues', 'publish']
 
 export function topicArn({ region, host }: Call, exchange: string): string {
   const fullName = host.replica.exchangeProtocol(exchange)?.values[FULL_NAME]
@@ -38,30 +38,33 @@ export function topicNameIn(parameter: string, arn = ''): string {
   return exchangeNameOf(name)
 }
 
-function hasPermission({ host, client }: Call, name: string, rights: Rights): boolean {
-  return rights.some((right) => host.may(client.session, right, name))
+function hasPermission({ host, client }: Call, name: string, permissions: Permissions): boolean {
+  return permissions.some((permission) => host.may(client.session, permission, name))
 }
 
-/** Throws unless the caller has one of the rights. Only then may it learn whether the topic exists. */
-export function findTopic(call: Call, name: string, rights: Rights): Topic | undefined {
-  if (hasPermission(call, name, rights)) return topicOf(call, name)
+/**
+ * Returns the topic, or undefined if there is none. Throws unless the caller has one of the permissions, since other
+ * callers must not learn whether the topic exists.
+ */
+export function findTopic(call: Call, name: string, permissions: Permissions): Topic | undefined {
+  if (hasPermission(call, name, permissions)) return topicOf(call, name)
   if (!call.host.isAttached(call.client.session)) {
     throw new AwsError('ServiceUnavailable', 'The node has lost its cluster.', 503)
   }
-  const message = `The user ${quoted(call.user)} lacks the right ${rights.join(' or ')} for ${quoted(name)}.`
+  const message = `The user ${quoted(call.user)} lacks the right ${permissions.join(' or ')} for ${quoted(name)}.`
   throw new AwsError('AuthorizationError', message, 403)
 }
 
 /** `missing` is the type of the error if there is no such topic. */
-export function topicNamed(call: Call, name: string, rights: Rights, missing = 'NotFound'): Topic {
-  const topic = findTopic(call, name, rights)
+export function topicNamed(call: Call, name: string, permissions: Permissions, missing = 'NotFound'): Topic {
+  const topic = findTopic(call, name, permissions)
   if (topic === undefined) throw new AwsError(missing, `The topic does not exist: ${quoted(name)}.`, 404)
   return topic
 }
 
-export function topicNames(call: Call, rights: Rights): string[] {
+export function topicNames(call: Call, permissions: Permissions): string[] {
   const all = Array.from(call.host.replica.declaredExchanges(), ({ name }) => name)
-  return all.filter((name) => topicOf(call, name) !== undefined && hasPermission(call, name, rights))
+  return all.filter((name) => topicOf(call, name) !== undefined && hasPermission(call, name, permissions))
 }
 
 function topicOf({ host: { replica } }: Call, name: string): Topic | undefined {
@@ -78,7 +81,7 @@ export function protocolWith(stored: Stored): ProtocolSettings {
   return { name: PROTOCOL, values: Object.fromEntries(stored) }
 }
 
-/** `change` returns the new stored values. No concurrent change is lost. */
+/** Changes the topic by compare-and-set, so no concurrent change is lost. `change` returns the new stored values. */
 export function updateTopic(
   call: Call,
   name: string,

@@ -1,7 +1,8 @@
 /**
- * Settles a message by a receipt whose delivery is over. The message may be back in its queue, in another take, or a dead
- * letter, which may have been redriven since. A message that a session holds is left to that session, and one that a
- * stream has stored stays there.
+ * DeleteMessage and ChangeMessageVisibility with a receipt whose delivery has ended, for example by its visibility
+ * timeout. By then the message may be back in its queue, be held by another SQS receive, or be a dead letter, which may
+ * even have been redriven. A late receipt has no effect on a message that the consumer of a session holds, or that a
+ * stream has stored.
  */
 import { SettleOutcome } from '../../../../wire/frames/settle.ts'
 import { limits } from '../../../../wire/limits.ts'
@@ -30,20 +31,23 @@ const outcomes = {
   extend: SettleOutcome.extended,
 } as const
 
-/** Applies the settlement to an open delivery of a take. */
+/** Applies the settlement to a delivery that an SQS receive still holds. */
 export function settleOpen(
   context: ApplyContext,
-  take: Consumer,
+  receive: Consumer,
   delivery: number,
   { action, ms = 0 }: DetachedSettlement,
 ): undefined {
   const isExtension = action === 'extend'
-  if (isExtension) forgetRequest(context.state, take)
-  const item = { consumer: take.id, firstDelivery: delivery, count: 1, outcome: outcomes[action], error: 0 }
-  settleRun(context, take, { ...item, ms: isExtension ? ms : 0 }, [])
+  if (isExtension) forgetRequest(context.state, receive)
+  const item = { consumer: receive.id, firstDelivery: delivery, count: 1, outcome: outcomes[action], error: 0 }
+  settleRun(context, receive, { ...item, ms: isExtension ? ms : 0 }, [])
 }
 
-/** Returns why the settlement has no effect. `settlements` is the number of settlements in its command. */
+/**
+ * Applies a settlement whose delivery has ended. Returns undefined on success, and otherwise the reason why it has no
+ * effect. `settlements` is the number of settlements in the command.
+ */
 export function settleLate(
   context: ApplyContext,
   queue: Queue,
@@ -53,7 +57,7 @@ export function settleLate(
   const { state } = context
   const { action, attempt, message, late, ms = 0 } = settlement
   state.walked += SINGLE_MESSAGE_WORK
-  if (!state.rules.settlesLate) return ackIfLatest(state, queue, settlement)
+  if (!state.rules.settlesLate) return deleteMessageByLatestReceipt(state, queue, settlement)
   const mayBeLate = action === 'ackLate' || (late === true && (action === 'extend' || action === 'release'))
   const wanted = runOf(message)
   const id = copyId(queue, wanted)
@@ -66,12 +70,15 @@ export function settleLate(
       ? settleOpen(context, consumer, consumer.open.deliveryAt(row), settlement)
       : Unsettled.requeued
   }
-  if (action === 'extend') return resumeDelivery(context, queue, found, ms, settlements)
-  return action === 'ackLate' ? ackWaiting(state, queue, found) : undefined
+  if (action === 'extend') return changeMessageVisibilityLate(context, queue, found, ms, settlements)
+  return action === 'ackLate' ? deleteWaitingMessage(state, queue, found) : undefined
 }
 
-/** Before the rule `settlesLate`, only the latest receipt could delete a message, and only while the message waited. */
-function ackIfLatest(
+/**
+ * Before the rule `settlesLate`, a late DeleteMessage worked only with the receipt of the latest attempt, and only
+ * while the message was not in flight.
+ */
+function deleteMessageByLatestReceipt(
   state: State,
   queue: Queue,
   { action, attempt, message }: DetachedSettlement,
@@ -79,10 +86,13 @@ function ackIfLatest(
   const found = locate(queue, message)
   if (found === undefined) return Unsettled.gone
   const isLatest = found.is !== 'in-flight' && found.run.attempts === attempt
-  return action === 'ackLate' && isLatest ? ackWaiting(state, queue, found) : Unsettled.requeued
+  return action === 'ackLate' && isLatest ? deleteWaitingMessage(state, queue, found) : Unsettled.requeued
 }
 
-/** A late deletion removes the dead letter. Other late settlements succeed and leave it, so that the worker can finish. */
+/**
+ * Settles a message that has left its queue as a dead letter. A late DeleteMessage removes the dead letter. A late
+ * ChangeMessageVisibility succeeds without a change, so that the worker can finish its job.
+ */
 function settleDeadLetter(
   context: ApplyContext,
   source: Queue,
@@ -101,16 +111,20 @@ function settleDeadLetter(
   if (settlement.action !== 'ackLate') return undefined
   if (inQueue === undefined) {
     state.streamDeadLetters.withdraw(stream!.id, run)
-    // The leader may be waiting for its copy of this dead letter to take effect.
+    // The leader may have proposed to copy this dead letter into the stream, and be waiting for that entry. This effect
+    // makes it look at the stream's dead letters again.
     context.effects.push({ type: 'feedable', queue: stream!.id })
     return undefined
   }
   const { queue, found } = inQueue
-  if (found.is !== 'in-flight') return ackWaiting(state, queue, found)
+  if (found.is !== 'in-flight') return deleteWaitingMessage(state, queue, found)
   return settleOpen(context, found.consumer, found.consumer.open.deliveryAt(found.row), settlement)
 }
 
-/** Looks in the dead-letter queue, and in the queues to which a redrive or a move may have taken the dead letter. */
+/**
+ * Finds the dead letter whose `copyId` in the queue `source` was `id`. Searches the dead-letter queue, and the queues
+ * to which a redrive or a move may have brought the message.
+ */
 function findDeadLetter(state: State, source: Queue, id: string): { queue: Queue; found: Located } | undefined {
   const targets = Array.from(state.redrives.values(), ({ to }) => to)
   for (const queue of [deadLetterQueue(state, source, 'failed'), source, ...targets]) {
@@ -124,14 +138,17 @@ function findDeadLetter(state: State, source: Queue, id: string): { queue: Queue
   return undefined
 }
 
-function ackWaiting(state: State, queue: Queue, message: Waiting): undefined {
+function deleteWaitingMessage(state: State, queue: Queue, message: Waiting): undefined {
   removeWaiting(state, queue, message)
   queue.settled++
   state.totals.acked++
 }
 
-/** Puts the message in flight again as the same attempt, and takes back the failure that its deadline has counted. */
-function resumeDelivery(
+/**
+ * A late ChangeMessageVisibility: puts the requeued message in flight again as the same attempt, and subtracts the
+ * failure that was counted when its visibility timeout ended.
+ */
+function changeMessageVisibilityLate(
   context: ApplyContext,
   queue: Queue,
   message: Waiting,
@@ -141,30 +158,33 @@ function resumeDelivery(
   const { state } = context
   const isAtLimit = queue.receives >= limits.takesPerQueueMax || state.detached.consumers.size >= limits.takesMax
   if (isAtLimit || message.is === 'suspect' || queue.policy?.singleActive === true) return Unsettled.requeued
-  const take = takeOfCommand(context, queue, most)
+  const receive = receiveOfCommand(context, queue, most)
   const metadata = withSqsReceive(message.run.metadata, state.wallMs)
   const run = withMetadata(message.run, { ...metadata, failures: Math.max(0, metadata.failures - 1) })
   queue.backlog.hold(run)
   removeWaiting(state, queue, message)
-  take.open.add(take.nextDelivery++, run, run.attempts, state.timeMs + ms, state.timeMs)
-  indexDelivery(take, run)
+  receive.open.add(receive.nextDelivery++, run, run.attempts, state.timeMs + ms, state.timeMs)
+  indexDelivery(receive, run)
   state.detached.open++
   queue.unsettled++
-  state.timers.setNoLater(take.visibility, state.timeMs + ms)
+  state.timers.setNoLater(receive.visibility, state.timeMs + ms)
   return undefined
 }
 
-/** A command can create one consumer, so the deliveries that it resumes share a take. */
-function takeOfCommand(context: ApplyContext, queue: Queue, most: number): Consumer {
+/**
+ * Returns the SQS receive that holds all deliveries which the current command resumes. They share one receive, because
+ * a command can create only one consumer.
+ */
+function receiveOfCommand(context: ApplyContext, queue: Queue, most: number): Consumer {
   const { detached, waits } = context.state
-  const take = detached.consumers.get(context.generateId()) ?? startConsumer(context, detached, queue, most, 0, 0)
-  take.isSqsReceive = true
-  take.served = true
-  waits.stop(take.wait!)
-  return take
+  const receive = detached.consumers.get(context.generateId()) ?? startConsumer(context, detached, queue, most, 0, 0)
+  receive.isSqsReceive = true
+  receive.served = true
+  waits.stop(receive.wait!)
+  return receive
 }
 
-/** Finds a message in the take that the index has for this id. */
+/** Looks up the SQS receive that holds the message with this id, and returns its delivery that passes `isWanted`. */
 function inSqsReceive({ takes }: Queue, id: string, isWanted: (run: MessageRun) => boolean): Located | undefined {
   const consumer = takes?.holders.get(id)
   if (consumer === undefined) return undefined

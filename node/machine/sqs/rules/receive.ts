@@ -1,7 +1,8 @@
 /**
- * A take is a receive whose deliveries are detached. While it waits, it belongs to its session. When it has got its
- * messages, it passes to `State.detached`, a session that is never attached and never ends. So deadlines, retries, dead
- * letters, queries and checkpoints treat its deliveries like all others, and no connection affects them.
+ * The rules of SQS's ReceiveMessage (the command `take`). An SQS receive is a consumer whose deliveries are detached
+ * from its session. While the receive waits, it belongs to its session. Once it has got its messages, it moves to
+ * `State.detached`, a session that is never attached and never ends. So deadlines, retries, dead letters, queries and
+ * checkpoints treat its deliveries like all others, and no connection affects them.
  */
 import { defaults, limits } from '../../../../wire/limits.ts'
 import type { ReceivedRow } from '../../../../wire/model/detached.ts'
@@ -27,29 +28,38 @@ export function detach(state: State, consumer: Consumer): void {
   state.detached.open += open.size
   for (let row = open.startRow; row < open.endRow; row++) indexDelivery(consumer, open.runAt(row, row + 1))
   if (consumer.requestId === '') return
-  const former = state.receivesByRequest.get(requestKey(consumer.queue, consumer.requestId))
-  if (former !== undefined) forgetRequest(state, former)
+  const previous = state.receivesByRequest.get(requestKey(consumer.queue, consumer.requestId))
+  if (previous !== undefined) forgetRequest(state, previous)
   rememberRequest(state, consumer)
 }
 
-/** Identifies a message in its queue. Its position in the log does not, since a queue may have several copies of it. */
+/**
+ * Returns an id that identifies a message in its queue. The position in the log would not do, since a queue may have
+ * several copies of one message.
+ */
 export function copyId({ id }: Queue, run: MessageRun): string {
   return `${id} ${enqueuedAt(run)} ${numberOf(run)}`
 }
 
-/** Call it for each message that a take gets, and with `isOpen` false when the delivery ends. */
-export function indexDelivery(take: Consumer, run: MessageRun, isOpen = true): void {
-  const { queue, batchesKeys } = take
+/**
+ * Updates the indexes of in-flight messages. Call it for each message that an SQS receive gets, and again with `isOpen`
+ * false when the delivery ends.
+ */
+export function indexDelivery(receive: Consumer, run: MessageRun, isOpen = true): void {
+  const { queue, batchesKeys } = receive
   const { holders } = sqsReceivesOf(queue)
-  const ids = indexedIds(take, run)
+  const ids = indexedIds(receive, run)
   for (const id of ids) {
-    if (isOpen) holders.set(id, take)
+    if (isOpen) holders.set(id, receive)
     else holders.delete(id)
   }
   if (batchesKeys && ids.length > 0) queue.backlog.setBatched(run, isOpen)
 }
 
-/** The ids by which the take is found while it holds the message. */
+/**
+ * Returns the ids under which `SqsReceives.holders` lists the receive while it holds the message. Large receives are
+ * not indexed.
+ */
 export function indexedIds({ queue, prefetch }: Consumer, run: MessageRun): string[] {
   if (prefetch > INDEXED_RECEIVE_MAX) return []
   const source = run.metadata?.source?.id
@@ -57,25 +67,31 @@ export function indexedIds({ queue, prefetch }: Consumer, run: MessageRun): stri
 }
 
 /**
- * Whether the queue's takes without `batchesKeys` get the messages of a key in any order, and many at a time, as in a
- * standard queue of SQS. They do unless a setting asks for an order or a limit, or the queue kept that order before the
- * upgrade.
+ * Whether SQS receives without `batchesKeys` may get many messages with one key at a time, in any order, as in a
+ * standard queue of SQS. They may, unless a setting of the queue asks for an order or a limit, or the queue kept the
+ * order of keys before the upgrade.
  */
-export function hasUnorderedTakes({ rules }: State, { policy, predatesUnorderedReceives }: Queue): boolean {
+export function hasUnorderedReceives({ rules }: State, { policy, predatesUnorderedReceives }: Queue): boolean {
   if (!rules.takesIgnoreKeyOrder || policy?.singleActive === true) return false
   const perKey = policy?.perKey
   if (perKey === undefined) return !predatesUnorderedReceives
   return perKey.concurrency === UNORDERED_CONCURRENCY && perKey.rate === undefined
 }
 
-/** Whether messages that have failed go to the back of their queue. Those that a key orders or limits never do. */
+/**
+ * Whether messages that have just failed in this consumer are *moved back*: SQS receives then get them only after the
+ * messages that are in the queue now. This never applies to messages whose key orders or limits their delivery.
+ */
 export function movesBack(state: State, { isSqsReceive, batchesKeys, queue }: Consumer, run: MessageRun): boolean {
   if (!state.rules.movesFailingMessagesBack || !isSqsReceive || batchesKeys || run.attempts < MOVE_BACK_ATTEMPTS)
     return false
-  return !hasKey(run.metadata) || hasUnorderedTakes(state, queue)
+  return !hasKey(run.metadata) || hasUnorderedReceives(state, queue)
 }
 
-/** The `source` of a message that has failed in the take for the last time, and goes to the dead-letter queue `to`. */
+/**
+ * Returns the `source` for the metadata of a message that has used up its attempts in an SQS receive, and goes to the
+ * dead-letter queue `to`. `isNamed` is true if the setting `deadLetter` names that queue.
+ */
 export function sourceOf(
   { rules, streamDeadLetters }: State,
   { queue, batchesKeys }: Consumer,
@@ -83,14 +99,16 @@ export function sourceOf(
   to: Queue,
   isNamed: boolean,
 ): DeadLetterSource {
-  // A dead letter for a stream has the default dead-letter queue as `to`.
+  // If the dead letter goes to a stream, `to` is the default dead-letter queue, so the limit for streams is checked
+  // too.
   const isIndexed = hasIndexCapacity(to) && (isNamed || streamDeadLetters.count < INDEXED_DEAD_LETTERS_MAX)
-  // Dead letters have no priorities, but the lists of keys would apply them.
+  // Dead letters are delivered without regard to priority, but key queues sort by priority. So a message with a
+  // priority does not keep its key.
   const keepsKey = rules.ordersDeadLettersByKey && batchesKeys && isNamed && !hasPriority(run.metadata!)
   return { id: isIndexed ? copyId(queue, run) : '', keepsKey }
 }
 
-/** Whether another message of the queue may be indexed by the id of its `source`. */
+/** Whether the queue's index of dead letters by source id (`bySourceId`) has room for one more. */
 export function hasIndexCapacity({ backlog }: Queue): boolean {
   return (backlog.sqsDeadLetters?.bySourceId.size ?? 0) < INDEXED_DEAD_LETTERS_MAX
 }
@@ -117,7 +135,10 @@ export function receivedRows({ id, queue, open }: Consumer): ReceivedRow[] {
   return rows
 }
 
-/** The records are newest first. Each one names the queue in which the message had failed before, if any. */
+/**
+ * Sums the delivery attempts in the chain of queues that the dead letter has left. The records are newest first, and
+ * the `origin` of each names the queue in which the message had failed before, if any.
+ */
 function sourceAttemptsOf(deaths: readonly DeadLetterRecord[]): number {
   let attempts = 0
   let source = deaths[0]?.queue
@@ -129,25 +150,28 @@ function sourceAttemptsOf(deaths: readonly DeadLetterRecord[]): number {
   return attempts
 }
 
-/** The take that a new one with this id repeats. Undefined: there is none, or its deliveries have changed. */
+/**
+ * Returns the earlier receive that a ReceiveMessage with this request id repeats. Returns undefined if there is none,
+ * if it is too old, or if one of its deliveries has ended or was extended.
+ */
 export function repeatedReceive(
   { receivesByRequest, timeMs }: State,
   queue: Queue,
   requestId: string,
 ): Consumer | undefined {
-  const take = receivesByRequest.get(requestKey(queue, requestId))
-  if (take === undefined || take.open.size !== take.nextDelivery - 1) return undefined
-  return timeMs < take.open.startAt(take.open.startRow) + limits.takeRepeatMs ? take : undefined
+  const receive = receivesByRequest.get(requestKey(queue, requestId))
+  if (receive === undefined || receive.open.size !== receive.nextDelivery - 1) return undefined
+  return timeMs < receive.open.startAt(receive.open.startRow) + limits.takeRepeatMs ? receive : undefined
 }
 
-export function rememberRequest({ receivesByRequest }: State, take: Consumer): void {
-  receivesByRequest.set(requestKey(take.queue, take.requestId), take)
+export function rememberRequest({ receivesByRequest }: State, receive: Consumer): void {
+  receivesByRequest.set(requestKey(receive.queue, receive.requestId), receive)
 }
 
-export function forgetRequest({ receivesByRequest, detached }: State, take: Consumer): void {
-  if (take.session === detached && take.requestId !== '')
-    receivesByRequest.delete(requestKey(take.queue, take.requestId))
-  take.requestId = ''
+export function forgetRequest({ receivesByRequest, detached }: State, receive: Consumer): void {
+  if (receive.session === detached && receive.requestId !== '')
+    receivesByRequest.delete(requestKey(receive.queue, receive.requestId))
+  receive.requestId = ''
 }
 
 export function requestKey({ id }: Queue, requestId: string): string {

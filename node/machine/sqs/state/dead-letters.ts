@@ -1,6 +1,7 @@
 /**
- * Indexes of the ready messages of a queue that have a `source`: dead letters, also after a redrive or a move. The
- * messages themselves are in the other lists of the backlog, so a checkpoint stores nothing of this.
+ * Indexes of the ready messages of a queue that became dead letters in an SQS receive, and so have a `source`. The
+ * messages may have been redriven or moved since. They are stored in the other lists of the backlog, so a checkpoint
+ * does not store these indexes.
  */
 import { deadLetterKey } from '../../backlog/dead-letter-lists.ts'
 import { hasKey } from '../../backlog/keyed-messages.ts'
@@ -8,12 +9,12 @@ import { type MessageRun, partOf } from '../../backlog/order-key.ts'
 import { ReadyLists } from '../../backlog/ready-lists.ts'
 
 export class SqsDeadLetters {
-  /** By the id that each had in its source queue. */
+  /** The messages by the `copyId` that each had in its source queue. */
   readonly bySourceId = new Map<string, MessageRun>()
-  /** Those that keep their keys, by source queue and reason, for redrives and statistics. */
+  /** The dead letters that keep their keys, by source queue and reason. Redrives and statistics read these lists. */
   readonly keyed = new ReadyLists()
 
-  /** Call it when the dead letters become ready, or stop being ready. */
+  /** Call it with `change` 1 when the messages become ready, and with -1 when they stop being ready. */
   update(run: MessageRun, change: 1 | -1): void {
     const metadata = run.metadata!
     const { id } = metadata.source!

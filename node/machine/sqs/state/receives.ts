@@ -1,29 +1,35 @@
-/** Indexes of the takes of a queue (sqs/rules/receive.ts). They are derived, so a checkpoint does not store them. */
+/**
+ * Indexes of the SQS receives of a queue (sqs/rules/receive.ts). They are derived from the consumers, so a checkpoint
+ * does not store them.
+ */
 import { Heap } from '../../base/heap.ts'
 
-export class SqsReceives<Take extends { readonly id: number }> {
-  /** The takes that hold messages, by the `copyId` of each message. A dead letter also has that of its source. */
-  readonly holders = new Map<string, Take>()
-  /** The takes with `retriesKeys` that are in the queue's ring, the oldest first. */
-  readonly retrying = oldestFirst<Take>()
-  /** The same for the takes without `batchesKeys`. */
-  readonly unordered = oldestFirst<Take>()
+export class SqsReceives<Receive extends { readonly id: number }> {
+  /**
+   * The receives that hold messages, by the `copyId` of each message. A dead letter is also listed under the id that it
+   * had in its source queue.
+   */
+  readonly holders = new Map<string, Receive>()
+  /** The waiting receives with `retriesKeys`, oldest first. A waiting receive is one in the queue's consumer ring. */
+  readonly retrying = oldestFirst<Receive>()
+  /** The waiting receives without `batchesKeys`, oldest first. */
+  readonly unordered = oldestFirst<Receive>()
 }
 
-function oldestFirst<Take extends { readonly id: number }>(): Heap<Take> {
-  const slots = new Map<Take, number>()
-  return new Heap<Take>(
+function oldestFirst<Receive extends { readonly id: number }>(): Heap<Receive> {
+  const slots = new Map<Receive, number>()
+  return new Heap<Receive>(
     {
-      of: (take) => slots.get(take) ?? -1,
-      set: (take, slot) => (slot < 0 ? slots.delete(take) : slots.set(take, slot)),
+      of: (receive) => slots.get(receive) ?? -1,
+      set: (receive, slot) => (slot < 0 ? slots.delete(receive) : slots.set(receive, slot)),
     },
     (a, b) => a.id < b.id,
   )
 }
 
-export function sqsReceivesOf<Take extends { readonly id: number }>(queue: {
-  takes: SqsReceives<Take> | undefined
-}): SqsReceives<Take> {
+export function sqsReceivesOf<Receive extends { readonly id: number }>(queue: {
+  takes: SqsReceives<Receive> | undefined
+}): SqsReceives<Receive> {
   queue.takes ??= new SqsReceives()
   return queue.takes
 }

@@ -4,7 +4,10 @@
  */
 import { Tally } from '../../base/tally.ts'
 
-/** The ids of the messages that one user has sent to one queue by name, or to all other destinations. */
+/**
+ * Counts the dedup ids of one user for one queue, to which the messages were sent by name. The user's ids for all other
+ * destinations share one account.
+ */
 export interface DedupAccount {
   /** Empty: no user. */
   readonly user: string
@@ -13,7 +16,8 @@ export interface DedupAccount {
   ids: number
   characters: number
   /**
-   * The serial number of the release, which a capture compares with its own. Infinity until the account is released.
+   * The serial number of the account's release, or infinity until then. A capture uses it to tell whether the release
+   * came before it.
    */
   releasedAt: number
 }
@@ -21,7 +25,7 @@ export interface DedupAccount {
 export class DedupAccounts {
   readonly idsByUser = new Tally()
   readonly charactersByUser = new Tally()
-  /** Released ids that still take memory. */
+  /** The ids that are released, but whose rows still take memory. */
   readonly released = { ids: 0, characters: 0 }
   /** Accounts that have ids and are not released, by queue and user. */
   readonly #open = new Map<number, Map<string, DedupAccount>>()
@@ -60,7 +64,9 @@ export class DedupAccounts {
     if (ofQueue.size === 0) this.#open.delete(queue)
   }
 
-  /** Releases the ids of the queue, so that they count for no limit. Takes one step for each user who has some. */
+  /**
+   * Releases the ids of the queue, so that they count for no limit. It takes one step for each user who has ids there.
+   */
   release(queue: number): void {
     for (const account of this.#open.get(queue)?.values() ?? []) {
       const { ids, characters } = account
@@ -70,7 +76,10 @@ export class DedupAccounts {
     }
   }
 
-  /** Releases one id of the account. Returns its new account, in which earlier captures still find the user. */
+  /**
+   * Releases one id of the account, and returns a new, released account for that id. The new account keeps the user,
+   * since earlier captures may still read it.
+   */
   releaseOne(account: DedupAccount, characters: number): DedupAccount {
     const released = { ...account, ids: 0, characters: 0, releasedAt: ++this.#releases }
     this.count(account, -1, -characters)

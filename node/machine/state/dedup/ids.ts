@@ -6,24 +6,24 @@
  * publish nor a capture depends on the number of ids.
  *
  * There may be a million ids, so they are rows in pages of typed arrays, which the garbage collector does not scan. A
- * row is immutable except for its links and its account, and a page is dropped when all its ids have expired. So a capture can share
- * the pages.
+ * row is immutable except for its links and its account, and a page is dropped when all its ids have expired. So a
+ * capture can share the pages.
  *
- * The ids of a deleted queue, and of messages that were removed by them, are released: they are not found and count for
- * no limit, but their rows stay. When half of all rows are released, an incremental sweep drops them and
+ * An id is *released* when its queue is deleted, or when its message is removed by that id. A released id is not found
+ * and counts for no limit, but its row stays. When half of all rows are released, an incremental sweep drops them and
  * copies the other rows to new pages.
  */
 import { partitionPoint } from '../../base/binary-search.ts'
 import { type DedupAccount, DedupAccounts, isReleased } from './accounts.ts'
 import { type DedupKey, destinationOf, hasId, nameText } from './key.ts'
 
-/** The first message with an id. */
+/** Identifies the first message that was published with a dedup id. */
 export interface FirstMessage {
   readonly session: number
   readonly sequence: number
 }
 
-/** A first message with its destination, as in its key (key.ts). */
+/** A first message together with its destination, in the form that its `DedupKey` has (key.ts). */
 export interface AddressedMessage extends FirstMessage {
   readonly destination: string
 }
@@ -32,15 +32,15 @@ export interface AddressedMessage extends FirstMessage {
 export interface DedupOwner {
   /** Empty: no user. */
   readonly user: string
-  /** True: its queue was deleted or its message removed, so it counts against no quota. */
+  /** True if the id's queue was deleted or its message was removed. The id then counts against no quota. */
   readonly isReleased: boolean
 }
 
 /** The progress of a sweep. */
 export interface Sweep {
-  /** The time of the group that it has reached. */
+  /** The expiry time of the group of ids that the sweep has reached. */
   readonly timeMs: number
-  /** How many rows at the front of this group it has yet to visit. */
+  /** How many rows at the front of that group the sweep has yet to visit. */
   readonly left: number
 }
 
@@ -56,7 +56,7 @@ export interface DedupEntry extends FirstMessage, DedupOwner {
 }
 
 /** The ids that expire in the same second. */
-interface Group {
+interface ExpiryGroup {
   /** The row that expires next. */
   first: number
   last: number
@@ -69,8 +69,8 @@ const PAGE_ROWS = 2 ** PAGE_BITS
 const AT_MASK = PAGE_ROWS - 1
 const BUCKETS_MIN = 256
 /**
- * The numbers of a bucket: its first row, or 0, and one bit for the hash of each of its rows. Most new ids find their
- * bit unset. Then no row has to be read, which saves cache misses.
+ * A hash bucket has two numbers: its first row, or 0, and a filter with one bit set for the hash of each of its rows.
+ * Most new ids find their bit unset. Then no row has to be read, which saves cache misses.
  */
 const BUCKET_NUMBERS = 2
 const FILTER = 1
@@ -80,13 +80,16 @@ const FILTER = 1
  */
 const BUCKET_ROWS_MAX = 16
 
-/** The numbers of a row: session and sequence of the first message, and the machine time at which the id expires. */
+/**
+ * A row has three numbers in `Page.numbers`: session and sequence of the first message, and the machine time at which
+ * the id expires.
+ */
 const ROW_NUMBERS = 3
 const SEQUENCE = 1
 const UNTIL_MS = 2
 /**
- * The other numbers of a row: its hash, the next row of its bucket, the next one of its group, the end of its name, and
- * the length of this name as a string.
+ * A row has five numbers in `Page.links`: its hash, the next row of its bucket, the next row of its expiry group, the
+ * end of its name in `Page.names`, and the length of that name as a string.
  */
 const ROW_LINKS = 5
 const NEXT = 1
@@ -98,7 +101,7 @@ class Page {
   readonly number: number
   readonly numbers = new Float64Array(ROW_NUMBERS * PAGE_ROWS)
   readonly links = new Int32Array(ROW_LINKS * PAGE_ROWS)
-  /** Has holes for the rows without an account. */
+  /** The account of each row. The array has holes for the rows without an account. */
   readonly accounts: (DedupAccount | undefined)[] = []
   /** The names of the rows, concatenated, in UTF-8. */
   names = new Uint8Array(16 * PAGE_ROWS)
@@ -161,11 +164,11 @@ export class DedupIds {
   readonly #open: Page[] = []
   /** Rows by their names, for ids whose bucket was full. */
   readonly #overflow = new Map<string, number>()
-  readonly #groups = new Map<number, Group>()
+  readonly #groups = new Map<number, ExpiryGroup>()
   /** The expiry times of the groups, ascending. */
   readonly #times: number[] = []
-  /** The group that was added to last. */
-  #lastGroup: Group | undefined
+  /** The expiry group to which the last id was added. The next id usually goes there too. */
+  #lastGroup: ExpiryGroup | undefined
   #lastTimeMs = 0
   #size = 0
   #characters = 0
@@ -173,7 +176,7 @@ export class DedupIds {
   /** Undefined while no sweep is running. Other modules write it only to restore a checkpoint. */
   sweep: Sweep | undefined
 
-  /** Number of rows, including those of ids that are released, or whose time is over. */
+  /** Number of rows, including those of released and expired ids that are not removed yet. */
   get size(): number {
     return this.#size
   }
@@ -188,13 +191,13 @@ export class DedupIds {
     return this.sweep === undefined ? (this.#times[0] ?? Number.POSITIVE_INFINITY) : 0
   }
 
-  /** Returns the first message with this name, unless its time is over or the id is released. */
+  /** Returns the first message with this dedup key. Returns undefined if the id is unknown, expired or released. */
   find(name: DedupKey, nowMs: number): FirstMessage | undefined {
     const row = this.#rowOf(name, nowMs)
     return row === 0 ? undefined : firstMessage(this.#pages[row >>> PAGE_BITS]!, row & AT_MASK)
   }
 
-  /** Returns the valid row with this name, or 0. */
+  /** Returns the row with this name that is neither expired nor released, or 0. */
   #rowOf(name: DedupKey, nowMs: number): number {
     const { hash } = name
     for (let row = this.#rowsToSearch(hash); row !== 0; ) {
@@ -208,8 +211,8 @@ export class DedupIds {
   }
 
   /**
-   * Returns the first messages that have this id, in UTF-8, whatever their destinations. Yields after each `slice` rows,
-   * and the table may change meanwhile.
+   * Scans the table for the first messages with this id, whatever their destinations. `id` is in UTF-8. Yields after
+   * each `slice` rows, and the table may change meanwhile.
    */
   *findEverywhere(id: Uint8Array, nowMs: number, slice: number): Generator<undefined, AddressedMessage[]> {
     const found: AddressedMessage[] = []
@@ -240,7 +243,7 @@ export class DedupIds {
   }
 
   /**
-   * The time of an earlier message with the same name must be over, or its id released. `account` is from
+   * Adds an id. An earlier id with the same name must be expired or released. `account` is the result of
    * `accounts.open`, or `RELEASED`.
    */
   add(name: RowName, first: FirstMessage, untilMs: number, nowMs: number, account?: DedupAccount): void {
@@ -303,7 +306,7 @@ export class DedupIds {
   }
 
   /** Drops the first row of the group. An id that is not released gets a new row at the end of the group. */
-  #sweepFirst(group: Group, nowMs: number): void {
+  #sweepFirst(group: ExpiryGroup, nowMs: number): void {
     const page = this.#pages[group.first >>> PAGE_BITS]!
     const at = group.first & AT_MASK
     const account = page.accounts[at]
@@ -344,7 +347,7 @@ export class DedupIds {
     group.size++
   }
 
-  #groupAt(timeMs: number): Group {
+  #groupAt(timeMs: number): ExpiryGroup {
     const known = this.#groups.get(timeMs)
     if (known !== undefined) return known
     const group = { first: 0, last: 0, size: 0 }
@@ -368,10 +371,13 @@ export class DedupIds {
     else putFirst(this.#buckets, row, page)
   }
 
-  /** A sweep may copy an expired id, and a checkpoint has released ones. These must not hide a newer row. */
+  /**
+   * Adds the row to `#overflow`, unless a row with the same name is valid for longer. That can happen when a sweep
+   * copies an expired id, or a checkpoint restores a released one.
+   */
   #addOverflow(name: string, row: number): void {
-    const former = this.#overflow.get(name)
-    if (former === undefined || this.#untilMsOf(former) <= this.#untilMsOf(row)) this.#overflow.set(name, row)
+    const previous = this.#overflow.get(name)
+    if (previous === undefined || this.#untilMsOf(previous) <= this.#untilMsOf(row)) this.#overflow.set(name, row)
   }
 
   #untilMsOf(row: number): number {
@@ -411,10 +417,10 @@ export class DedupIds {
 
   /** Doubles the number of buckets. */
   #grow(): void {
-    const former = this.#buckets
-    const buckets = new Int32Array(2 * former.length)
-    for (let bucket = 0; bucket < former.length; bucket += BUCKET_NUMBERS) {
-      for (let row = former[bucket]!; row !== 0; ) {
+    const previous = this.#buckets
+    const buckets = new Int32Array(2 * previous.length)
+    for (let bucket = 0; bucket < previous.length; bucket += BUCKET_NUMBERS) {
+      for (let row = previous[bucket]!; row !== 0; ) {
         const next = this.#nextOf(row)
         putFirst(buckets, row, this.#pages[row >>> PAGE_BITS]!)
         row = next
@@ -423,7 +429,7 @@ export class DedupIds {
     this.#buckets = buckets
   }
 
-  #removeFirst(group: Group): void {
+  #removeFirst(group: ExpiryGroup): void {
     const row = group.first
     const page = this.#pages[row >>> PAGE_BITS]!
     const at = ROW_LINKS * (row & AT_MASK)
@@ -444,14 +450,14 @@ export class DedupIds {
 /** A snapshot of the ids. It can be read once. */
 export class CapturedIds {
   readonly #pages: readonly (Page | undefined)[]
-  readonly #groups: readonly Group[]
-  /** Releases with a higher serial number came after the capture. */
+  readonly #groups: readonly ExpiryGroup[]
+  /** The serial number of the last release before the capture. Later releases must not show in it. */
   readonly #releases: number
   #group = 0
   /** Number of ids that are left to be read. */
   left: number
 
-  constructor(pages: readonly (Page | undefined)[], groups: readonly Group[], size: number, releases: number) {
+  constructor(pages: readonly (Page | undefined)[], groups: readonly ExpiryGroup[], size: number, releases: number) {
     this.#releases = releases
     this.#pages = pages
     this.#groups = groups
@@ -494,7 +500,7 @@ function putFirst(buckets: Int32Array, row: number, { links }: Page): void {
   buckets[bucket + FILTER]! |= filterBitOf(links[at]!)
 }
 
-/** 0: the id is released. */
+/** Returns the machine time at which the row's id expires, or 0 if the id is released. */
 function validUntilMs({ numbers, accounts }: Page, at: number): number {
   const account = accounts[at]
   return account !== undefined && isReleased(account) ? 0 : numbers[ROW_NUMBERS * at + UNTIL_MS]!

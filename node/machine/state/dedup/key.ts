@@ -12,15 +12,15 @@ const HASH_START = 0x811c9dc5 | 0
 
 export class DedupKey {
   readonly bytes: Uint8Array
-  /** Number of bytes that the name has now. */
+  /** Number of bytes of `bytes` that the key uses now. */
   length: number
-  /** Length of the name as a string. */
+  /** Length of the key as a string. */
   characters = 0
-  /** An integer of 32 bits, with a sign. V8 would allocate memory for larger ones. */
+  /** A signed 32-bit integer. V8 would allocate memory for larger numbers. */
   hash = 0
   /** The id of the queue that the message was sent to by name. 0: it was sent to a topic or an exchange. */
   readonly queue: number
-  /** Length, characters and hash of the first part alone. */
+  /** The length, characters and hash of the prefix alone, from which `read` continues. */
   readonly #startLength: number
   readonly #startCharacters: number
   readonly #startHash: number
@@ -76,12 +76,12 @@ export function nameText(bytes: Uint8Array, length = bytes.length): string {
 const SPACE = 0x20
 const EXCHANGE_MARK = 0x2a
 
-/** The destination of the key from `start` to `end`, which has this id. */
+/** Returns the destination part of the key in `bytes` from `start` to `end`. The key must end with `id`. */
 export function destinationOf(bytes: Uint8Array, start: number, end: number, id: Uint8Array): string {
   return nameText(bytes.subarray(start, end - id.length - (bytes[start] === EXCHANGE_MARK ? 2 : 1)))
 }
 
-/** Whether the key from `start` to `end` has this id after its destination (`dedupPrefix`). */
+/** Whether the key in `bytes` from `start` to `end` consists of a destination (`dedupPrefix`) and this id. */
 export function hasId(bytes: Uint8Array, start: number, end: number, id: Uint8Array): boolean {
   const idAt = end - id.length
   if (idAt < start + 2 || bytes[idAt - 1] !== SPACE) return false

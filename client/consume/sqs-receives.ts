@@ -1,6 +1,7 @@
 /**
- * Takes: receives whose deliveries are detached (wire/model/detached.ts). The client only collects their frames. It keeps
- * nothing afterwards, and a message that does not reach the caller is redelivered at its deadline.
+ * The client's side of SQS receives (the command `take`), whose deliveries are detached (wire/model/detached.ts). The
+ * client only collects the frames of a receive, and keeps nothing afterwards. A message that does not reach the caller
+ * is redelivered at its deadline.
  */
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
@@ -10,54 +11,60 @@ import type { DetachedCommand, ReceivedRow } from '../../wire/model/detached.ts'
 import { onAbort } from '../base/abort.ts'
 import type { SessionContext } from '../publish/session-context.ts'
 
-export type TakeOptions = Omit<Extract<DetachedCommand, { type: 'take' }>, 'type'>
+export type SqsReceiveOptions = Omit<Extract<DetachedCommand, { type: 'take' }>, 'type'>
 
-export interface Taken {
+export interface ReceivedMessage {
   readonly delivery: IncomingDelivery
   readonly receipt: ReceivedRow
 }
 
-/** The takes of a session whose frames are still to come. */
-export class Takes {
+/** The SQS receives of a session that still wait for frames. */
+export class SqsReceives {
   readonly #context: SessionContext
-  readonly #pending = new Map<number, Take>()
+  readonly #pending = new Map<number, SqsReceive>()
 
   constructor(context: SessionContext) {
     this.#context = context
   }
 
-  async take(options: TakeOptions, signal: AbortSignal): Promise<Taken[]> {
-    let take!: Take
+  async receive(options: SqsReceiveOptions, signal: AbortSignal): Promise<ReceivedMessage[]> {
+    let receive!: SqsReceive
     await this.#context.command({ type: 'take', ...options }, this.#context.commandTimeoutMs, (result, isLate) => {
       const { consumer } = result
       if (typeof consumer !== 'number') throw new MeshError('Protocol', 'the answer to take names no consumer')
-      take = new Take(this.#context, options, consumer, () => this.#pending.delete(consumer))
-      this.#pending.set(consumer, take)
-      if (isLate) take.abandon()
+      receive = new SqsReceive(this.#context, options, consumer, () => this.#pending.delete(consumer))
+      this.#pending.set(consumer, receive)
+      if (isLate) receive.abandon()
     })
-    if (signal.aborted) take.abandon()
-    const unwatch = onAbort(signal, () => take.abandon())
-    const result = await take.result
+    if (signal.aborted) receive.abandon()
+    const unwatch = onAbort(signal, () => receive.abandon())
+    const result = await receive.result
     unwatch()
     if (result instanceof MeshError) throw result
-    if (!take.isAbandoned || take.isRepeatable) return result
-    take.giveBack()
+    if (!receive.isAbandoned || receive.isRepeatable) return result
+    receive.giveBack()
     return []
   }
 
-  get(consumer: number): Take | undefined {
+  get(consumer: number): SqsReceive | undefined {
     return this.#pending.get(consumer)
   }
 
-  /** Ends all takes, since their frames may be lost: with the error, or else with the messages that they have. */
+  /**
+   * Ends all receives, since their frames may be lost. They fail with `error` if it is given, and otherwise return the
+   * messages that have arrived.
+   */
   endAll(error?: MeshError): void {
-    for (const take of [...this.#pending.values()]) take.end(error)
+    for (const receive of [...this.#pending.values()]) receive.end(error)
   }
 }
 
-class Take {
-  readonly result: Promise<Taken[] | MeshError>
-  /** A repetition may have handed the same deliveries to another caller, so they are never given back. */
+class SqsReceive {
+  readonly result: Promise<ReceivedMessage[] | MeshError>
+  /**
+   * True if the receive has a `requestId`. A repeated request may have handed the same deliveries to another caller, so
+   * such deliveries are never given back.
+   */
   readonly isRepeatable: boolean
   isAbandoned = false
   readonly #context: SessionContext
@@ -68,9 +75,14 @@ class Take {
   readonly #deliveries: IncomingDelivery[] = []
   /** Undefined until the cluster has ended the wait. */
   #receipts: readonly ReceivedRow[] | undefined
-  #resolve!: (result: Taken[] | MeshError) => void
+  #resolve!: (result: ReceivedMessage[] | MeshError) => void
 
-  constructor(context: SessionContext, { queue, waitMs, requestId }: TakeOptions, consumer: number, onEnd: () => void) {
+  constructor(
+    context: SessionContext,
+    { queue, waitMs, requestId }: SqsReceiveOptions,
+    consumer: number,
+    onEnd: () => void,
+  ) {
     this.isRepeatable = Boolean(requestId)
     this.#context = context
     this.#queue = queue
@@ -96,7 +108,10 @@ class Take {
     this.end(error)
   }
 
-  /** Ends the wait. The cluster may have assigned messages already, and then its receipts precede the outcome. */
+  /**
+   * Cancels the wait. If the cluster has already assigned messages, their receipts arrive before the outcome of the
+   * `cancel` command.
+   */
   abandon(): void {
     if (this.isAbandoned) return
     this.isAbandoned = true
@@ -107,7 +122,7 @@ class Take {
     void this.#send({ type: 'cancel', consumer: this.#consumer }).then(end)
   }
 
-  /** Undoes the deliveries, which no caller has got. */
+  /** Returns the messages to the queue as if they had never been delivered. Call it only if no caller has seen them. */
   giveBack(): void {
     const all = (this.#receipts ?? []).map((receipt) => ({ ...receipt, action: 'return' as const }))
     while (all.length > 0) {
@@ -123,7 +138,7 @@ class Take {
     this.#cancelDeadline()
     this.#onEnd()
     const receipts = this.#receipts
-    // After a missing delivery, the others could overtake a message of their key.
+    // Drop the deliveries after a missing one, since they could overtake an earlier message with the same key.
     const missing = this.#deliveries.findIndex(({ delivery }, i) => delivery !== receipts?.[i]?.delivery)
     const deliveries = missing < 0 ? this.#deliveries : this.#deliveries.slice(0, missing)
     this.#resolve(error ?? deliveries.map((delivery, i) => ({ delivery, receipt: receipts![i]! })))
