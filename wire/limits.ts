@@ -52,9 +52,9 @@ export const limits = {
   consumersPerSessionMax: 50_000,
   /** Consumers of all sessions. */
   consumersMax: 200_000,
-  /** Takes that hold detached deliveries. They count for no session. */
+  /** SQS receives that hold detached deliveries. They count for no session. */
   takesMax: 200_000,
-  /** A take is rejected while so many takes and receives of its queue wait or hold messages. */
+  /** An SQS receive is rejected while this many receives of any kind on its queue wait or hold messages. */
   takesPerQueueMax: 120_000,
   /** How long a take can be repeated by its `requestId`, milliseconds. */
   takeRepeatMs: 5 * 60 * 1000,

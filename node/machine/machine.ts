@@ -122,7 +122,7 @@ import type { StreamTotals } from './stream/totals.ts'
 export type { QueueStats, SessionSummary } from './queries/stats.ts'
 export type { Listener, Totals } from './state/state.ts'
 
-/** Log indexes for the work of `leaveCluster`. */
+/** The number of log indexes that `leaveCluster` may use for its work. */
 const ENTRIES_TO_LEAVE = 2 ** 24
 
 function isTooHigh({ timeMs, wallMs, clockMs }: Required<EntryStamp>): boolean {
@@ -244,7 +244,10 @@ export class Machine {
     return session === undefined ? undefined : summaryOf(session)
   }
 
-  /** Sessions attached to the node's latest boot, if it is the given one. */
+  /**
+   * The sessions that are attached to the node's latest boot. There are none if `bootId` is given and is not the
+   * latest.
+   */
   *sessionsOf(node: string, bootId?: number): IterableIterator<SessionSummary> {
     const boot = this.#state.boots.get(node)
     if (boot === undefined || (bootId !== undefined && bootId !== boot.bootId)) return
@@ -298,7 +301,7 @@ export class Machine {
     return this.#state.exchanges.get(name)?.protocol
   }
 
-  /** It is the same array until the bindings change. */
+  /** The bindings that lead from the exchange. It is the same array until the bindings change. */
   bindingsFrom(exchange: string): readonly { key: string; arguments: string; to: { name: string } }[] | undefined {
     return this.#state.exchanges.get(exchange)?.listed
   }
@@ -390,7 +393,10 @@ export class Machine {
     return queue !== undefined && settingOf(this.#state, queue, 'results') !== undefined
   }
 
-  /** Undefined unless there is such a queue and it has the setting `results`. Do not keep it beyond the next entry. */
+  /**
+   * A live view of the queue's jobs. Undefined unless the queue exists and has the setting `results`. Do not keep the
+   * view beyond the next entry.
+   */
   jobs(name: string): QueueJobs | undefined {
     const queue = this.#state.queues.get(name)
     return queue && settingOf(this.#state, queue, 'results') && new QueueJobs(this.#state, queue)
@@ -433,7 +439,7 @@ export class Machine {
     return findCopies(this.#state, wanted)
   }
 
-  /** Finds the entries that may have fed messages which are still in a queue. It scans like `find`. */
+  /** Finds the log entries that may have backfilled messages which are still in a queue. It scans like `find`. */
   fedEntries(): Generator<undefined, Float64Array> {
     return findFedEntries(this.#state)
   }
@@ -484,7 +490,8 @@ export class Machine {
   }
 
   /**
-   * Returns a page of definitions: the queues after the one of this name. The first page also has settings and users.
+   * Returns a page of definitions, with the queues whose names come after `after`. The first page also has settings and
+   * users.
    */
   definitions(after: string, most: number): Definitions {
     return definitionsOf(this.#state, after, most)
@@ -509,7 +516,7 @@ export class Machine {
     return this.#state.queues.size
   }
 
-  /** Sorted. */
+  /** The names of all queues, sorted. */
   queueNames(): string[] {
     return [...this.#state.queues.keys()].sort()
   }
@@ -532,7 +539,7 @@ export class Machine {
     return [...this.#state.streams.values()].flatMap(({ partitions }) => partitions.flatMap(({ segments }) => segments))
   }
 
-  /** Sorted by name. */
+  /** All streams, sorted by name. */
   streams(): StreamInfo[] {
     return [...this.#state.streams.keys()].sort().map((name) => this.stream(name)!)
   }
@@ -562,7 +569,10 @@ export class Machine {
     return stream && lastOffsetOf(stream, key)
   }
 
-  /** Where a message of the first partition is. Undefined: it is gone. */
+  /**
+   * Returns the run or the segment that has this message of the stream's first partition. Undefined if the message is
+   * gone.
+   */
   placeOf(name: string, offset: number): StreamRun | StreamSegment | undefined {
     const stream = this.#state.streams.get(name)
     return stream && placeOf(stream, offset)
@@ -573,7 +583,7 @@ export class Machine {
     return this.#state.streams.get(name)?.partitions[0]?.isSkipped(offset) === true
   }
 
-  /** Undefined unless the stream has the retention 'latest'. */
+  /** Undefined unless the stream exists and is a store. */
   storeOf(name: string): StoreView | undefined {
     const stream = this.#state.streams.get(name)
     return stream !== undefined && stream.maxBytes > 0 ? storeViewOf(stream.latest!) : undefined
@@ -589,29 +599,35 @@ export class Machine {
     return [...this.#state.streams.values()].map(outlineOf)
   }
 
-  /** Do not keep it beyond the next entry. */
+  /** A live view of one partition. Do not keep it beyond the next entry. */
   partition(name: string, number: number): PartitionView | undefined {
     const stream = this.#state.streams.get(name)
     return stream?.partitions[number] && new PartitionView(stream, number)
   }
 
-  /** Do not keep it beyond the next entry. */
+  /** A live view of Redis's keyspace. Do not keep it beyond the next entry. */
   get keyspace(): KeyspaceView {
     return new KeyspaceView(this.#state)
   }
 
-  /** Calls back whenever a queue may have a message to deliver. That is during an entry, so it may only take a note. */
+  /**
+   * Sets a callback for whenever a queue may have a message to deliver. It runs while an entry is being applied, so it
+   * may only note the queue's name.
+   */
   watchQueues(onReady: ((queue: string) => void) | undefined): void {
     this.#state.onReady = onReady
   }
 
-  /** Whether an open transaction has an offset of the consumer group for this partition. */
+  /** Whether an open Kafka transaction has an offset of the consumer group for this partition. */
   isCommitting(group: string, stream: string, partition: number): boolean {
     const id = this.#state.streams.get(stream)?.id
     return id !== undefined && this.#state.producers.isCommitting(group, stream, id, partition)
   }
 
-  /** In the order in which they were first advertised. `isRunning` is as far as the leader knows. */
+  /**
+   * The endpoints of a protocol, in the order in which they were first advertised. `isRunning` reflects what the leader
+   * knows.
+   */
   endpoints(protocol: string): Endpoint[] {
     const { endpoints, boots } = this.#state
     return [...endpoints]
@@ -622,28 +638,31 @@ export class Machine {
       })
   }
 
-  /** The ids of the queues of all groups. */
+  /** The ids of the queues of all stream groups. */
   groupIds(): IterableIterator<number> {
     return this.#state.groups.keys()
   }
 
-  /** All groups, in the order in which they were made. Groups may come and go while they are listed. */
+  /** All stream groups, in the order in which they were made. Groups may come and go while they are listed. */
   *groups(): IterableIterator<GroupStats & { readonly queue: string }> {
     for (const group of this.#state.groups.values())
       yield { queue: group.queue.name, ...groupStatsOf(this.#state, group) }
   }
 
-  /** The messages that a group, or any group of a stream, has not taken yet. Undefined: there is no such group. */
+  /**
+   * A view of the messages that a stream group, or any group of a stream, has not read yet. Undefined if there is no
+   * such group.
+   */
   unread(kind: 'group' | 'stream', name: string): UnreadView | undefined {
     return unreadViewOf(this.#state, kind, name)
   }
 
-  /** The names of all groups and their streams. */
+  /** The names of all stream groups and their streams. */
   groupNames(): { readonly queue: string; readonly stream: string }[] {
     return Array.from(this.#state.groups.values(), ({ queue, stream }) => ({ queue: queue.name, stream: stream.name }))
   }
 
-  /** Undefined if the group needs no feed now. */
+  /** Plans the next backfill of the stream group with this id. Undefined if it needs none now. */
   planFeed(id: number): FeedPlan | undefined {
     const group = this.#state.groups.get(id)
     return group && planFeed(this.#state, group)
@@ -654,7 +673,7 @@ export class Machine {
     return this.#state.streamDeadLetters
   }
 
-  /** Undefined if no dead letter waits for the stream with this id. */
+  /** Plans which dead letters to copy into the stream with this id. Undefined if none waits for it. */
   planCopies(id: number, most: number): CopyPlan | undefined {
     return planCopies(this.#state, id, most)
   }
@@ -668,12 +687,15 @@ export class Machine {
     return this.#state.consumerGroups.byName.get(name)
   }
 
-  /** In the order in which they were made. */
+  /** All Kafka groups, in the order in which they were made. */
   consumerGroups(): IterableIterator<KafkaGroupView> {
     return this.#state.consumerGroups.byName.values()
   }
 
-  /** The machine time at which the member with this number was last heard. Undefined: there is no such member. */
+  /**
+   * The machine time of the last heartbeat of the Kafka group member with this number. Undefined if there is no such
+   * member.
+   */
   memberHeardMs(number: number): number | undefined {
     return this.#state.consumerGroups.members.get(number)?.heardMs
   }
@@ -687,7 +709,7 @@ export class Machine {
     return this.#state.schedules.size
   }
 
-  /** In the order in which they were made. */
+  /** All schedules, in the order in which they were made. */
   schedules(): Schedule[] {
     return [...this.#state.schedules]
   }
@@ -710,7 +732,7 @@ export class Machine {
     return this.#state.users.size
   }
 
-  /** In the order in which they were made. */
+  /** All users, in the order in which they were made. */
   users(): StoredUser[] {
     return [...this.#state.users]
   }
@@ -755,13 +777,13 @@ export class Machine {
   }
 
   /** Whether the user may access the dead letters that came from the queue `origin`, in whichever queue they are. */
-  mayHaveDeadLettersOf(user: string, origin: string, formerOwner?: string): boolean {
-    return mayHaveDeadLettersOf(this.#state, user, origin, formerOwner)
+  mayHaveDeadLettersOf(user: string, origin: string, previousOwner?: string): boolean {
+    return mayHaveDeadLettersOf(this.#state, user, origin, previousOwner)
   }
 
   /**
-   * Copies the definitions, a row for each call of `next`, for a dry run of the session's commands. Undefined: the
-   * session has ended.
+   * Copies the definitions for a dry run of the session's commands. Each call of `next` copies one row. Undefined if
+   * the session has ended.
    */
   dryRun(id: number): Generator<undefined, DryRun> | undefined {
     const session = this.#state.sessions.get(id)
@@ -769,7 +791,8 @@ export class Machine {
   }
 
   /**
-   * Equal on replicas that applied the same entries. Walks the whole state: for tests and checks, not for every entry.
+   * A hash that is equal on replicas that applied the same entries. It walks the whole state, so it is for tests and
+   * checks, not for every entry.
    */
   stateHash(): string {
     return hashState(this.#state)
@@ -790,14 +813,14 @@ export class Machine {
     return runAtOnce(this.checkpointInSteps())
   }
 
-  /** The same in short steps. */
+  /** Like `checkpoint`, but captures the state in short steps. */
   checkpointInSteps(): Capturing<MachineCheckpoint> {
     return MachineCheckpoint.capture(this.#state, this.#group)
   }
 
   /**
    * Replaces the state by one that came from a checkpoint: from then on this machine behaves like the one that was
-   * captured. Throws CheckpointFormatError when that was a machine of another group.
+   * captured. Throws CheckpointFormatError if that was a machine of another Raft group.
    */
   restore(restored: RestoredState): void {
     if (restored.group !== this.#group) throw new CheckpointFormatError(`a checkpoint of group ${restored.group}`)
@@ -830,7 +853,7 @@ export class Machine {
     const { timeMs, wallMs, clockMs } = state
     const advance = encodeEntry({ timeMs, wallMs, clockMs }, [encodeNodeCommand(this.#group, { type: 'advance' })])
     state.appliedIndex = first
-    // Each entry does a bounded amount of this work.
+    // Each entry does a bounded amount of work, so apply entries until none is left.
     while (state.work.size > 0 || state.dirtyQueues.size > 0) this.apply(state.appliedIndex + 1, 0, advance)
     state.maySeal = true
     state.boots.clear()

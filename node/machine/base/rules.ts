@@ -21,13 +21,13 @@ const firstVersions = {
   /** Timers that are due together share the work of an entry. */
   sharesTimerWork: 4,
   hasUsers: 4,
-  /** A message that exchanges pass on to `amq.topic` needs the right to publish for each of its routing keys. */
+  /** A message that exchanges pass on to `amq.topic` needs the permission to publish for each of its routing keys. */
   checksArrivalTopics: 5,
-  /** An operator who redirects dead letters needs the right to the queues that they come from. */
+  /** An operator who redirects dead letters needs the permission for the queues that they come from. */
   protectsDeadLetterOrigins: 5,
   /** A user may purge and unbind its queues, redrive their dead letters and change its own password. */
   hasSelfService: 5,
-  /** A user may have patterns that are denied in spite of its rights. */
+  /** A user may have patterns that are denied in spite of the user's permissions. */
   hasDeniedPatterns: 5,
   /** Queues and dedup ids are attributed to the user who created them, and users may have quotas. */
   hasQuotas: 5,
@@ -35,7 +35,7 @@ const firstVersions = {
   hasAccessKeys: 5,
   /** Deleting a queue frees the dedup ids of messages that were sent to it by name. */
   releasesDedupIds: 5,
-  /** The audit log also has removed bindings and exchanges, rejected settings, and every missing right. */
+  /** The audit log also has removed bindings and exchanges, rejected settings, and every missing permission. */
   auditsRemovals: 5,
   /** The audit log and the counters cover pipelines and detached deliveries, and consumer groups count missed messages. */
   reportsAllProtocols: 6,
@@ -151,17 +151,26 @@ const firstVersions = {
   movesUnreadMessages: 6,
   /** The backlog and the missed messages of a group leave out those that its `match` is known to exclude. */
   countsMatchingMessages: 6,
-  /** A purge may include detached deliveries, and a change of settings may depend on the former `protocol`. */
+  /** A purge may include detached deliveries, and a change of settings may depend on the previous `protocol`. */
   hasDetachedDeliveries: 5,
-  /** A message that fails in takes again and again goes to the back of its queue, for takes only. */
+  /**
+   * A message that fails repeatedly in SQS receives goes to the back of its queue. Other consumers still see it at its
+   * position.
+   */
   movesFailingMessagesBack: 6,
-  /** A take without `batchesKeys` gets the messages of busy keys too, unless the queue has `perKey` or `singleActive`. */
+  /**
+   * An SQS receive without `batchesKeys` gets the messages of busy keys too, unless the queue has `perKey` or
+   * `singleActive`.
+   */
   takesIgnoreKeyOrder: 6,
-  /** A take with `batchesKeys` may get a message again while later ones of its key are in flight. */
+  /** An SQS receive with `batchesKeys` may get a message again while later ones of its key are in flight. */
   retriesWithinBatches: 6,
   /** A receipt can settle its message after further deliveries, and delete it when it has become a dead letter. */
   settlesLate: 6,
-  /** The dead letters of a take with `batchesKeys` are delivered by the rules for their keys. */
+  /**
+   * Messages that become dead letters in an SQS receive with `batchesKeys` stay ordered by their keys in the
+   * dead-letter queue.
+   */
   ordersDeadLettersByKey: 6,
   /** A purge that includes detached deliveries also frees the dedup ids of messages that were sent to the queue by name. */
   purgesDedupIds: 6,

@@ -30,7 +30,7 @@ const changes: readonly CommandType[] = [
   'setUser',
   'removeUser',
 ]
-/** What the rule `auditsRemovals` adds. */
+/** The commands that the rule `auditsRemovals` adds to the audit log. */
 const removals: readonly CommandType[] = [
   'unbind',
   'unbindExchange',
@@ -39,7 +39,7 @@ const removals: readonly CommandType[] = [
   'addVirtualHost',
   'removeVirtualHost',
 ]
-/** Changes that exist since machine version 5. */
+/** The audited commands that exist since machine version 5. */
 const laterChanges: readonly CommandType[] = [
   'removeMessages',
   'promoteMessages',
@@ -102,7 +102,7 @@ export function auditOf(
   if (typeof subject !== 'string' || !state.rules.hasUsers) return undefined
   const isReported = state.rules.auditsRemovals
     ? reportRule(state, session, fields)
-    : formerRule(state, session, action, subject)
+    : previousRule(state, session, action, subject)
   const reset =
     action === 'commitOffsets' && state.rules.reportsAllProtocols ? resetOf(state, subject, fields) : undefined
   return (code) => {
@@ -125,7 +125,9 @@ export function auditOf(
   }
 }
 
-/** Says after a command whether it is reported. `code` is that of its rejection. */
+/**
+ * Decides after a command whether it is reported. `code` is the code of its rejection, or undefined if it succeeded.
+ */
 type ReportRule = (code: string | undefined) => boolean
 
 function reportRule(state: State, session: Session, fields: Fields): ReportRule {
@@ -141,14 +143,15 @@ function reportRule(state: State, session: Session, fields: Fields): ReportRule 
   }
   const isDryRun = action === 'seekGroup' && fields.dryRun === true
   if (!isListed || isDryRun || isTemporary(state, session, queue)) return (code) => code === 'Forbidden'
-  // Applications declare their queues and schedules, and remove old bindings at each start. Only a change or a rejection is reported.
+  // Applications declare their queues and schedules, and remove old bindings, at each start. So only a change or a
+  // rejection is reported.
   if (action === 'configureQueue') {
     const hasChanged = watchSettings(state, queue)
     return (code) => code !== undefined || hasChanged()
   }
   if (action === 'setSchedule' || action === 'removeSchedule') {
-    const former = state.schedules.get(fields.schedule as string)
-    return (code) => code !== undefined || state.schedules.get(fields.schedule as string) !== former
+    const previous = state.schedules.get(fields.schedule as string)
+    return (code) => code !== undefined || state.schedules.get(fields.schedule as string) !== previous
   }
   if (action !== 'unbind' && action !== 'unbindExchange' && action !== 'unbindStream') return () => true
   const count = () => state.bindings.size + state.exchanges.bindings + state.streamBindings.size
@@ -157,12 +160,15 @@ function reportRule(state: State, session: Session, fields: Fields): ReportRule 
 }
 
 /** The rule before `auditsRemovals`. */
-function formerRule(state: State, session: Session, action: CommandType, subject: string): ReportRule {
+function previousRule(state: State, session: Session, action: CommandType, subject: string): ReportRule {
   if (!changes.includes(action) || isTemporary(state, session, subject)) return () => false
   return action === 'configureQueue' ? watchSettings(state, subject) : () => true
 }
 
-/** Clients create and delete their own queues all the time. Such a queue may be gone before the command. */
+/**
+ * Whether the queue is exclusive to the session, or was that of a subscription and is gone. Clients create and delete
+ * such queues all the time.
+ */
 function isTemporary(state: State, session: Session, queue: string): boolean {
   return state.queues.get(queue)?.owner === session || isSubscription(state, queue)
 }
@@ -173,7 +179,10 @@ function watchSettings(state: State, queue: string): () => boolean {
   return () => before !== undefined && settingsOf(state, queue) !== before
 }
 
-/** The same for the retention and the number of partitions of a stream. */
+/**
+ * Returns a function that says whether the stream existed at this call, and its retention or its number of partitions
+ * has changed since.
+ */
 function watchStream({ streams }: State, name: string): () => boolean {
   const stream = streams.get(name)
   if (stream === undefined) return () => false
@@ -184,8 +193,9 @@ function watchStream({ streams }: State, name: string): () => boolean {
 }
 
 /**
- * Describes a commit from outside the group that moves committed offsets. Tools reset a group that way, and consumers
- * that assign partitions to themselves commit their progress that way. So a commit that only moves forward is routine.
+ * Describes a commit that moves the offsets of a Kafka group and comes from outside the group. Tools reset a group that
+ * way, and consumers that assign partitions to themselves commit their progress that way. So a commit that only moves
+ * forward is routine.
  */
 function resetOf(state: State, name: string, { generation, offsets }: Fields) {
   const group = state.consumerGroups.byName.get(name)
@@ -216,7 +226,7 @@ function bindingText({ type, pattern, key, queue, toExchange }: Fields): string 
 function accessKeyText({ type, accessKeys }: Fields): string | undefined {
   if (type !== 'setUser' || !isFields(accessKeys)) return undefined
   const valid = Object.entries(accessKeys).filter(([id, change]) => accessKeyProblem(id, change) === undefined)
-  // Enough to replace all keys of a user.
+  // The limit on named keys is enough for a command that replaces all keys of a user.
   const named = valid.slice(0, 2 * limits.accessKeysPerUserMax)
   return named.map(([id, change]) => `${change === null ? 'remove' : 'add'} access key ${id}`).join(', ') || undefined
 }

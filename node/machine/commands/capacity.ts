@@ -1,4 +1,4 @@
-/** The capacity of queues and streams, less what the messages that were validated so far will use. */
+/** Tracks the remaining capacity of queues and streams while the messages of a transaction are validated. */
 import type { ReadDeliveryAck } from '../../../wire/frames/transaction-acks.ts'
 import { limits } from '../../../wire/limits.ts'
 import { roundedSize } from '../backlog/message-metadata.ts'
@@ -44,7 +44,7 @@ export class Capacity {
     return isFull ? full('the queues', limits.queuedMessagesMax) : undefined
   }
 
-  /** The same for a queue that does not exist yet. */
+  /** Like `take`, for a message to a queue that does not exist yet. */
   takeInNewQueue(): Rejection | undefined {
     this.#allCopies++
     return this.take({ queues: [], cost: 0 }, 0, false)

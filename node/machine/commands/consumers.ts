@@ -12,9 +12,9 @@ import { Channel, type Queue, type Session, type State, settingOf } from '../sta
 import { type CommandResult, invalid, isIn, limitExceeded, onQueue } from './result.ts'
 
 /** The limit of machine version 3. */
-const FORMER_CONSUMERS_PER_SESSION_MAX = 1024
+const PREVIOUS_CONSUMERS_PER_SESSION_MAX = 1024
 
-/** AMQP's clients give any number of 32 bits. */
+/** Clients of AMQP may give any 32-bit number as the priority of a consumer. */
 const PRIORITY_MAX = 2 ** 31
 
 /** The numbers of AMQP's channels have 16 bits. */
@@ -42,7 +42,7 @@ export function limitChannel(
   return undefined
 }
 
-/** Returns the channel of this number, which may be new. */
+/** Returns the session's channel with this number, and creates it if needed. */
 function channelOf(session: Session, number: Value): Channel | Rejection {
   if (number !== 0 && !isIn(number, CHANNEL_NUMBER_MAX))
     return invalid(`channel is not from 0 to ${CHANNEL_NUMBER_MAX}`)
@@ -72,7 +72,7 @@ export function receiveRejection(max: Value, waitMs: Value): Rejection | undefin
 
 /** Says why the session cannot have another consumer. */
 export function consumerRejection({ rules, consumers, detached }: State, session: Session): Rejection | undefined {
-  const most = rules.hasConsumerOptions ? limitOf(rules, 'consumersPerSessionMax') : FORMER_CONSUMERS_PER_SESSION_MAX
+  const most = rules.hasConsumerOptions ? limitOf(rules, 'consumersPerSessionMax') : PREVIOUS_CONSUMERS_PER_SESSION_MAX
   if (session.consumers.size >= most) return limitExceeded(`the session has ${most} consumers already`)
   if (consumers.size - detached.consumers.size < limits.consumersMax) return undefined
   return limitExceeded(`there are ${limits.consumersMax} consumers already`)

@@ -1,6 +1,7 @@
 /**
- * Merges the defaults of two protocols that share a queue or stream, so that the order of their starts does not matter. A
- * chosen setting replaces a default, and of two defaults the one that keeps data stays.
+ * Merges the defaults of two protocols that share a queue or stream, so that it does not matter which of their programs
+ * starts first. A setting that a user has chosen replaces a default. Of two defaults, the one that keeps data longer
+ * wins.
  */
 import { destinedExchange, destinedQueue } from '../../../wire/model/destination.ts'
 import {
@@ -25,7 +26,7 @@ import type { Queue, Retention, Route, Session, State, Stream } from '../state/s
 import { invalid } from './result.ts'
 import { bindStream, newBindings } from './streams/bindings.ts'
 
-/** The SDK sends only what its caller has chosen. */
+/** The SDK has no defaults: it sends only the settings that its caller has chosen. */
 const SDK: ProtocolDefaults = { protocol: Protocol.sdk, names: [] }
 const NO_LIMIT = Number.POSITIVE_INFINITY
 const FOREVER: Retention = { ageMs: NO_LIMIT, bytes: NO_LIMIT, count: NO_LIMIT }
@@ -50,7 +51,7 @@ function isDefault({ defaults }: Queue | Stream, name: DefaultName): boolean {
   return defaults?.names.includes(name) === true
 }
 
-/** Records that somebody chose these settings. */
+/** Records that a user has chosen these settings, so they no longer count as defaults. */
 export function markChosen(subject: Queue | Stream, chosen: readonly string[]): void {
   const { defaults } = subject
   subject.defaults = defaults && { ...defaults, names: defaults.names.filter((name) => !chosen.includes(name)) }
@@ -60,7 +61,10 @@ export function isSecondProtocol({ defaults }: Queue | Stream, protocol: string)
   return defaults !== undefined && defaults.protocol !== protocol
 }
 
-/** Call it when a queue has got its first settings. No second protocol can declare an exclusive queue. */
+/**
+ * Records which settings of a new queue are defaults of its protocol. An exclusive queue needs no record, since no
+ * second protocol can declare it.
+ */
 export function recordDefaults(queue: Queue, { protocol, names: given }: ProtocolDefaults): void {
   const { settings, owner } = queue
   const { deadLetter, maxPriority } = settings
@@ -71,17 +75,26 @@ export function recordDefaults(queue: Queue, { protocol, names: given }: Protoco
   if (owner === undefined && names.length > 0) queue.defaults = { protocol, names }
 }
 
-/** For the upgrade. Only AMQP's queues have stored enough to tell their defaults from choices. */
+/**
+ * Records the defaults of existing queues when the machine version is raised. Only AMQP's queues have stored enough to
+ * tell their defaults from choices.
+ */
 export function recordExistingDefaults({ queues }: State): void {
   for (const queue of queues.values()) recordDefaults(queue, amqpDefaultsOf(queue.settings) ?? SDK)
 }
 
-/** A queue without settings keeps the most, so the merge of two protocols' defaults is to have none. */
+/**
+ * Returns the queue's settings without its defaults. This is the result of a merge, since a queue without a setting
+ * keeps the most data.
+ */
 export function chosenSettings(queue: Queue): StoredQueueSettings {
   return Object.fromEntries(Object.entries(queue.settings).filter(([name]) => !isDefault(queue, name as DefaultName)))
 }
 
-/** The caller must have the permission `queues` for the queue. */
+/**
+ * Drops the queue's defaults if `protocol` is not the one that created it. The caller must have the permission `queues`
+ * for the queue.
+ */
 export function mergeQueueDefaults(context: ApplyContext, queue: Queue, protocol: string): void {
   if (!isSecondProtocol(queue, protocol)) return
   countProtocolWork(context.state, queue.settings.protocol)
@@ -91,8 +104,9 @@ export function mergeQueueDefaults(context: ApplyContext, queue: Queue, protocol
 }
 
 /**
- * `defaults` names the limits of `wanted` that nobody chose. With `mayExtend`, the longer of two choices wins. A
- * declaration never removes messages: if the stream has outgrown a chosen limit, its messages count as stored just now.
+ * Merges a second protocol's retention `wanted` into that of the stream. `defaults` names the limits of `wanted` that
+ * no user chose. With `mayExtend`, the longer of two chosen limits wins. A declaration never removes messages: if the
+ * stream has outgrown a chosen limit, its messages count as stored just now.
  */
 export function mergeRetention(
   state: State,
@@ -131,7 +145,10 @@ function hasExceeded({ wallMs }: State, { epoch, partitions }: Stream, limit: ke
   )
 }
 
-/** For a protocol whose streams keep their messages by default. The caller must have the permission `queues`. */
+/**
+ * Removes the stream's default retention limits, for a second protocol whose streams keep their messages by default.
+ * The caller must have the permission `queues`.
+ */
 export function liftDefaultRetention(state: State, stream: Stream, protocol: string): void {
   if (!isSecondProtocol(stream, protocol)) return
   if (!RETENTION_LIMITS.some((limit) => isDefault(stream, limit) && stream.retention[limit] !== NO_LIMIT)) return
@@ -139,14 +156,17 @@ export function liftDefaultRetention(state: State, stream: Stream, protocol: str
   state.walked += applyRetention(state, stream)
 }
 
-/** For a protocol that binds its streams to their names. Without the permission `subscribe`, nothing changes. */
+/**
+ * Binds the stream to its own name, for a second protocol that does so by default. Without the permission `subscribe`,
+ * nothing changes.
+ */
 export function addDefaultBinding(state: State, session: Session, stream: Stream, protocol: string): void {
   const { name, bindings } = stream
   if (!isSecondProtocol(stream, protocol) || !isDefault(stream, 'binding') || bindings.has(name)) return
   if (!('code' in newBindings(state, session, stream, [name]))) bindStream(state, stream, name)
 }
 
-/** The number of the stream's bindings that somebody chose. */
+/** The number of the stream's bindings that a user chose, which excludes the default binding to its name. */
 export function chosenBindings(stream: Stream): number {
   return stream.bindings.size - Number(isDefault(stream, 'binding') && stream.bindings.has(stream.name))
 }
@@ -164,7 +184,7 @@ export function mergeOnWrite(context: ApplyContext, session: Session, destinatio
   if (exchange === undefined ? destinedQueue(destination) === undefined : !isDefaultExchange(state, exchange)) return
   const mayChange = ({ name }: Queue | Stream) => context.commandWork > 0 && !deny(state, session, 'queues', name)
   for (const queue of route.queues) if (mayChange(queue)) mergeQueueDefaults(context, queue, protocol)
-  // The SDK has no default retention.
+  // The SDK has no default retention, so there is nothing to merge for streams.
   if (protocol === Protocol.sdk) return
   for (const stream of route.streams ?? []) if (mayChange(stream)) liftDefaultRetention(state, stream, protocol)
 }

@@ -59,7 +59,7 @@ export function declareExchange({ state }: ApplyContext, _session: Session, fiel
   if (excess !== undefined) return excess
   state.exchanges.add(declared)
   state.exchanges.setProtocol(declared, protocol, countedBytesOf(protocol))
-  // It may be the alternate of another exchange.
+  // The new exchange may be the alternate of another one, so cached routes may be outdated.
   state.routes.clear()
   return undefined
 }
@@ -119,7 +119,7 @@ export function deleteExchange(
   return undefined
 }
 
-/** The start of the reserved names in the virtual host of this exchange. */
+/** Returns the prefix of the reserved exchange names in the virtual host of this exchange. */
 function reservedStart({ exchanges }: State, name: string): string {
   const { prefix } = Namespace.of(name, exchanges.virtualHosts)
   return prefix === undefined ? RESERVED_EXCHANGES : `${prefix}.${RESERVED_EXCHANGES}`
@@ -156,7 +156,7 @@ export function bindExchange(context: ApplyContext, session: Session, fields: Fi
     state.exchanges.bind(binding)
     state.routes.clear()
   }
-  // Afterwards, since an auto-delete exchange goes with its last binding.
+  // Remove the replaced bindings only now, since an auto-delete exchange is deleted with its last binding.
   for (const each of replaced) if (each.arguments !== binding.arguments) removeBinding(state, each)
   if (!(to instanceof AbsentQueue)) removeSuspended(state, binding)
   return undefined
@@ -167,7 +167,10 @@ function removeSuspended(state: State, binding: QueueBinding): void {
   state.exchanges.unbind({ ...binding, to: state.exchanges.absentQueue(binding.to.name) })
 }
 
-/** The bindings, active or suspended, that differ from this one at most in their arguments, if they meet the condition. */
+/**
+ * Returns the bindings, active or suspended, that differ from the given one at most in their arguments. Returns a
+ * conflict if none has the arguments `ifArguments`, or if that is null and one exists.
+ */
 function replacedBy(state: State, { from, to, key }: QueueBinding, ifArguments: Value): QueueBinding[] | Rejection {
   if (typeof (ifArguments ?? '') !== 'string') return invalid('ifArguments is neither a text nor null')
   if (from.name === TOPICS_EXCHANGE && ifArguments !== undefined)
@@ -217,7 +220,7 @@ function bindingOf(state: State, session: Session, fields: Fields): QueueBinding
   return 'code' in to ? to : { from, to, key, arguments: values }
 }
 
-/** A subscription may name a queue that does not exist. */
+/** Returns a stand-in target if the binding is a subscription that names a queue which does not exist. */
 function absentTargetOf(state: State, from: QueueExchange, key: string, fields: Fields): AbsentQueue | undefined {
   const { queue: name, toExchange } = fields
   if (!state.rules.suspendsBindings || !from.isSubscriptionKey(key)) return undefined

@@ -1,4 +1,4 @@
-/** Commands that create groups and move their cursors. All other commands about a group are those of queues. */
+/** Commands that create stream groups and move their cursors. All other commands about a group are those of queues. */
 import { limits } from '../../../wire/limits.ts'
 import { patternProblem, queueNameProblem } from '../../../wire/model/names.ts'
 import { replacedStreamText } from '../../../wire/model/stream.ts'
@@ -36,7 +36,7 @@ export const declareGroup = onStream((context, stream, session, fields) => {
   if (known === undefined && 'code' in start) return start
   const rejection = configureQueue(context, session, { queue: name, settings })
   if (rejection !== undefined) return rejection
-  // Taking over an exclusive group that is not durable deletes it, and makes a new queue.
+  // Look the queue up again: taking over an exclusive group that is not durable deletes it, and creates a new queue.
   const queue = state.queues.get(name)!
   const group = queue.group ?? addStreamGroup(state, queue, stream)
   const { cursor } = group
@@ -52,7 +52,10 @@ export const declareGroup = onStream((context, stream, session, fields) => {
   return undefined
 })
 
-/** Moves the cursor, and drops all messages that the group has taken. The result is the lag before and after. */
+/**
+ * Moves the cursor, and drops all messages that the group has read from its stream. The result is the lag before and
+ * after.
+ */
 export const seekGroup = onQueue((context, queue, _session, fields) => {
   const { state } = context
   const { group, name } = queue
@@ -87,11 +90,14 @@ function capacityRejection({ groups }: State, stream: Stream): Rejection | undef
   return stream.groups.size < most ? undefined : limitExceeded(`the stream '${stream.name}' has ${most} groups already`)
 }
 
-/** Resolves `start`. Offsets count only in the stream whose `identity` is named. */
+/**
+ * Resolves `start` to an offset for each partition. Explicit offsets are accepted only if `identity` is that of the
+ * stream.
+ */
 function offsetsOf(state: State, stream: Stream, { start = 'first', identity, orLater }: Fields): number[] | Rejection {
   const { name, partitions } = stream
   state.walked += partitions.length
-  // The messages of an open transaction are new when it commits.
+  // 'new' begins at the stable offset, since the messages of an open transaction are new when it commits.
   if (start === 'first' || start === 'new')
     return partitions.map((each) => (start === 'new' ? each.stable : each.first))
   if (!Array.isArray(start) || start.length > partitions.length) {

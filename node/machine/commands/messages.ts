@@ -74,7 +74,7 @@ export const redriveMessages = onQueue((context, queue, session, { messages, to:
   return rejection ?? { result }
 })
 
-/** Removes the messages that the queue, if it is a group, has not taken yet. Returns their number. */
+/** If the queue is a stream group, removes the named messages that it has not read yet. Returns their number. */
 function removeFromStream(state: State, { group }: Queue, handles: Value): number | Rejection {
   if (!state.rules.removesUnreadMessages || group === undefined || !areHandles(handles)) return 0
   const unread = handles.filter((handle) => handle.unread !== undefined).map((handle) => handle.unread!)
@@ -82,7 +82,10 @@ function removeFromStream(state: State, { group }: Queue, handles: Value): numbe
   return unread.length === 0 ? 0 : removeUnread(state, group, unread)
 }
 
-/** The user to whose dead letters a command on the queue is restricted. Empty: it may name any message. */
+/**
+ * Returns the session's user if a command on the queue may name only dead letters from that user's queues. Returns ''
+ * if it may name any message.
+ */
 function restrictedUser(state: State, session: Session, queue: Queue): string {
   return denyQueue(state, session, queue.name) === undefined ? '' : session.user
 }

@@ -18,12 +18,12 @@ import { changedSettings, changeProblem, cycleRejection, settingsRejection } fro
 
 export function overrideSettings(context: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { state } = context
-  const former = typeof fields.queues === 'string' ? state.overrides.get(fields.queues) : undefined
+  const previous = typeof fields.queues === 'string' ? state.overrides.get(fields.queues) : undefined
   const result = changeOverrides(context, session, fields)
   if (result !== undefined) return result
   if (state.rules.appliesSettingsByMatch) {
     for (const queue of queuesMatching(state, fields.queues as string)) applySettings(context, queue)
-    releaseDeadLetterQueue(state, former?.settings)
+    releaseDeadLetterQueue(state, previous?.settings)
     return undefined
   }
   for (const queue of state.queues.values()) {
@@ -61,13 +61,13 @@ function changeOverrides(
     const problem = problemWith(state, name, value)
     if (problem !== undefined) return invalid(problem)
   }
-  const former = state.overrides.get(pattern)
-  const changed = changedSettings(former?.settings ?? {}, settings as SettingChanges)
+  const previous = state.overrides.get(pattern)
+  const changed = changedSettings(previous?.settings ?? {}, settings as SettingChanges)
   if (Object.keys(changed).length === 0) {
     state.overrides.delete(pattern)
     return undefined
   }
-  if (former === undefined && state.overrides.size >= limits.overridesMax) {
+  if (previous === undefined && state.overrides.size >= limits.overridesMax) {
     return limitExceeded(`there are settings for ${limits.overridesMax} patterns of queues already`)
   }
   const rejection = settingsRejection(state, changed, state.queues.get(pattern)?.settings.overflow)
@@ -75,7 +75,7 @@ function changeOverrides(
   const all = [...state.overrides]
   state.walked += all.length
   const isNoAdmin = state.rules.protectsDeadLetterOrigins && deny(state, session, 'admin') !== undefined
-  const sparesExclusive = settings.deadLetter === undefined ? former?.sparesExclusive === true : isNoAdmin
+  const sparesExclusive = settings.deadLetter === undefined ? previous?.sparesExclusive === true : isNoAdmin
   state.overrides.set({ pattern, settings: changed, sparesExclusive })
   const cycle = typeof changed.deadLetter === 'string' ? cycleRejection(state, changed.deadLetter) : undefined
   if (cycle !== undefined) state.overrides.replaceAll(all)
@@ -86,7 +86,7 @@ function changeOverrides(
 function problemWith(state: State, name: string, value: unknown): string | undefined {
   if (!isQueueSetting(name, state.machineVersion)) return 'a queue has no such setting'
   if (queueSettings[name].isFixed) return `${name} cannot change, so only a program can set it`
-  // An adapter changes it on the condition that it is still as read, which an override would prevent for good.
+  // An adapter changes `protocol` by compare-and-set. With an override, the comparison would fail for good.
   if (name === 'protocol' && value !== null) return 'protocol belongs to an adapter, so only a program can set it'
   return changeProblem(state, name, value)
 }

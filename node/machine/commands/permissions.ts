@@ -1,6 +1,6 @@
 /**
- * The right (permission) that each command needs. A command that is missing here does not compile. Invalid fields are
- * left for the command to reject, so that no error text contains arbitrary client input.
+ * The permission that each command needs. A command that is missing here does not compile. Invalid fields are left for
+ * the command to reject, so that no error text contains arbitrary client input.
  */
 
 import type { ControlCommand } from '../../../wire/frames/control.ts'
@@ -82,16 +82,16 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
     const isItsOwn = typeof fields.redrive === 'number' && state.redrives.get(fields.redrive)?.user === session.user
     return isItsOwn ? undefined : useQueue(state, session, fields)
   },
-  // A user without the right to the queue may name the dead letters of its own queues. The commands check that.
+  // A user without the permission for the queue may name the dead letters of its own queues. The commands check that.
   removeMessages: denyOwnDeadLetters,
   promoteMessages: denyOwnDeadLetters,
   redriveMessages: (state, session, fields) =>
     denyOwnDeadLetters(state, session, fields) ?? useOf(state, session, fields.to),
-  // These depend on the schedule's owner, and are checked in schedules.ts.
+  // The permissions for these commands depend on the schedule's owner, and are checked in schedules.ts.
   setSchedule: nothing,
   removeSchedule: nothing,
   runSchedule: nothing,
-  // streams.ts checks the right to subscribe to each pattern.
+  // streams/streams.ts checks the permission to subscribe to each pattern.
   declareStream: useStream,
   bindStream: useStream,
   unbindStream: useStream,
@@ -101,7 +101,8 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   configureStream: manageOrUseStream,
   growStream: manageOrUseStream,
   trimStream: manageOrUseStream,
-  // A producer belongs to its user. producers.ts checks that, and the rights to streams and groups.
+  // A producer belongs to its user. kafka/commands/producers.ts checks that, and the permissions for streams and
+  // groups.
   initProducer: nothing,
   addToTransaction: nothing,
   commitInTransaction: nothing,
@@ -109,7 +110,7 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   deleteStream: (state, session) => deny(state, session, 'manage'),
   declareGroup: (state, session, fields) =>
     useStream(state, session, fields) ?? needs.configureQueue(state, session, fields),
-  // A seek reads the stream anew, which the right to one of its groups does not allow.
+  // A seek reads the stream anew, which the permission for one of its groups does not allow.
   seekGroup: (state, session, fields) => {
     const stream = typeof fields.queue === 'string' ? state.queues.get(fields.queue)?.group?.stream.name : undefined
     return useQueue(state, session, fields) ?? useStream(state, session, { stream })
@@ -117,7 +118,7 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   bind: (state, session, fields) =>
     useQueue(state, session, fields) ?? denyPattern(state, session, 'subscribe', fields),
   unbind: useQueue,
-  // coordinator/ checks the right to the group, and to the stream of each offset.
+  // The commands in kafka/commands/ check the permission for the group, and for the stream of each offset.
   joinConsumerGroup: nothing,
   syncConsumerGroup: nothing,
   leaveConsumerGroup: nothing,
@@ -151,7 +152,7 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   removeUser: (state, session) => deny(state, session, 'admin'),
 }
 
-/** Says which right the session lacks for the command. */
+/** Returns a rejection if the session lacks a permission for the command. */
 export function denyCommand(state: State, session: Session, fields: Fields): Rejection | undefined {
   if (session.user === '') return undefined
   return needs[fields.type as ControlCommand['type']](state, session, fields)
@@ -163,12 +164,15 @@ export function keepsDeadLetters(state: State, name: string): boolean {
   return queue !== undefined && (name === DEAD_LETTERS || isWanted(state, queue))
 }
 
-/** The user to whose dead letters a permitted redrive is restricted. Empty: it takes all that its fields select. */
+/**
+ * For a permitted redrive: returns the session's user if it may move only dead letters from that user's queues. Returns
+ * '' if it may move all that its fields select.
+ */
 export function redriveUser(state: State, session: Session, fields: Fields): string {
   return denyFullRedrive(state, session, fields) === undefined ? '' : session.user
 }
 
-/** Says which right the session lacks to redrive dead letters whatever queues they came from. */
+/** Returns a rejection if the session may not redrive dead letters regardless of the queues that they came from. */
 function denyFullRedrive(state: State, session: Session, fields: Fields): Rejection | undefined {
   const { to, origin } = fields
   const rejection = useQueue(state, session, fields)
@@ -177,7 +181,7 @@ function denyFullRedrive(state: State, session: Session, fields: Fields): Reject
   return to === undefined && origin === undefined ? deny(state, session, 'manage') : useOf(state, session, to ?? origin)
 }
 
-/** The same for a redrive that takes only the dead letters of the user's queues. */
+/** Returns a rejection if the session may not even redrive the dead letters that came from its user's queues. */
 function denyOwnRedrive(state: State, session: Session, fields: Fields): Rejection | undefined {
   const { to, origin } = fields
   const rejection = denyOwnDeadLetters(state, session, fields) ?? useOf(state, session, to)
@@ -186,7 +190,9 @@ function denyOwnRedrive(state: State, session: Session, fields: Fields): Rejecti
   return deny(state, session, 'queues', origin) ?? exclusiveMessages(origin)
 }
 
-/** Says which right the session lacks to reach the dead letters of its user's queues in this queue. */
+/**
+ * Returns a rejection if the session may not access the dead letters in this queue that came from its user's queues.
+ */
 function denyOwnDeadLetters(state: State, session: Session, fields: Fields): Rejection | undefined {
   const { queue } = fields
   const isOpen = typeof queue === 'string' && keepsDeadLetters(state, queue) && !deny(state, session, 'queues')
@@ -206,8 +212,8 @@ function isOwnPassword({ rules, users }: State, session: Session, fields: Fields
 }
 
 /**
- * Says which right an operator lacks for the queues whose dead letters are redirected. Otherwise `manage` would be
- * enough to route the messages of any queue to a place where the operator can read them.
+ * Returns a rejection if an operator lacks the permission for the queues whose dead letters an override redirects.
+ * Otherwise `manage` would be enough to route the messages of any queue to where the operator can read them.
  */
 function denyOrigins(state: State, session: Session, { queues: pattern, settings }: Fields): Rejection | undefined {
   const to = isFields(settings) ? settings.deadLetter : undefined
@@ -226,19 +232,19 @@ function useOf(state: State, session: Session, queue: Value): Rejection | undefi
   return denyQueue(state, session, queue)
 }
 
-/** The names of exchanges need the same right as those of queues. */
+/** The names of exchanges need the same permission as those of queues. */
 function denyExchange(state: State, session: Session, name: Value): Rejection | undefined {
   if (typeof name !== 'string' || exchangeNameProblem(name) !== undefined) return undefined
   return deny(state, session, 'queues', name)
 }
 
 /**
- * Says which right the session lacks to bind the named exchange. Binding from `amq.topic` needs the right of a
- * subscriber, and binding to it that of a publisher.
+ * Returns a rejection if the session may not make the binding. Binding from `amq.topic` needs the permission to
+ * subscribe, and binding to it needs the permission to publish.
  */
 function denyBinding(state: State, session: Session, fields: Fields): Rejection | undefined {
   const { exchange, toExchange, queue, key } = fields
-  // The command rejects what is not valid.
+  // Invalid fields are left for the command to reject.
   if (typeof exchange !== 'string' || exchangeNameProblem(exchange) !== undefined) return undefined
   if (typeof key !== 'string') return undefined
   const from = denySource(state, session, exchange, key)
@@ -249,7 +255,7 @@ function denyBinding(state: State, session: Session, fields: Fields): Rejection 
   return useOf(state, session, queue) ?? denyTarget(state, session, toExchange, passed)
 }
 
-/** Says which right the session lacks to route messages with keys that match the pattern to this exchange. */
+/** Returns a rejection if the session may not route messages with keys that match the pattern to this exchange. */
 function denyTarget(state: State, session: Session, exchange: Value, pattern: string): Rejection | undefined {
   return exchange === TOPICS_EXCHANGE
     ? deny(state, session, 'publish', pattern)
@@ -259,14 +265,14 @@ function denyTarget(state: State, session: Session, exchange: Value, pattern: st
 function denyPattern(
   state: State,
   session: Session,
-  right: 'subscribe' | 'respond',
+  permission: 'subscribe' | 'respond',
   { pattern }: Fields,
 ): Rejection | undefined {
   if (typeof pattern !== 'string' || patternProblem(pattern) !== undefined) return undefined
-  return deny(state, session, right, pattern)
+  return deny(state, session, permission, pattern)
 }
 
-/** Says which right the session lacks for the dead-letter destination in the settings. */
+/** Returns a rejection if the session lacks a permission for the dead-letter destination in the settings. */
 function denyDeadLetterTarget(state: State, session: Session, { settings }: Fields): Rejection | undefined {
   const to = isFields(settings) ? settings.deadLetter : undefined
   if (to === undefined || queueSettingProblem('deadLetter', to) !== undefined) return undefined

@@ -95,7 +95,8 @@ export function declareQueue(context: ApplyContext, session: Session, fields: Fi
 
 /**
  * Creates the queue, or changes the named settings and leaves the others. With `mustMatch`, an existing queue is only
- * compared, and never changed. The defaults of the queue's creator yield if the caller has another protocol.
+ * compared, and never changed. If the caller has another protocol than the queue's creator, the creator's defaults are
+ * dropped.
  */
 export function configureQueue(
   context: ApplyContext,
@@ -110,21 +111,22 @@ export function configureQueue(
   const { state } = context
   const caller = readDefaults(state, defaults, QUEUE_DEFAULTS)
   if ('code' in caller) return caller
-  const former = state.queues.get(name)
-  countProtocolWork(state, former?.settings.protocol)
+  const previous = state.queues.get(name)
+  countProtocolWork(state, previous?.settings.protocol)
   if (ifProtocol !== undefined && state.rules.hasDetachedDeliveries) {
-    const conflict = former === undefined ? noSuchQueue(name) : protocolConflict(former.settings.protocol, ifProtocol)
+    const conflict =
+      previous === undefined ? noSuchQueue(name) : protocolConflict(previous.settings.protocol, ifProtocol)
     if (conflict !== undefined) return conflict
   }
-  const isKept = mustMatch === true && former !== undefined
+  const isKept = mustMatch === true && previous !== undefined
   const onlyAdds = ifUnset === true && state.rules.mergesDefaults
-  if (onlyAdds && former === undefined) return noSuchQueue(name)
-  // A change that depends on `protocol` is no declaration.
+  if (onlyAdds && previous === undefined) return noSuchQueue(name)
+  // A compare-and-set change (`ifProtocol`) does not declare the queue, so it merges no defaults.
   const merges =
-    former !== undefined && !isKept && ifProtocol === undefined && isSecondProtocol(former, caller.protocol)
-  const present = merges ? chosenSettings(former) : (former?.settings ?? {})
+    previous !== undefined && !isKept && ifProtocol === undefined && isSecondProtocol(previous, caller.protocol)
+  const present = merges ? chosenSettings(previous) : (previous?.settings ?? {})
   const changed = changedSettings(isKept ? {} : present, changes)
-  const rejection = isKept ? undefined : changeRejection(state, former, changed)
+  const rejection = isKept ? undefined : changeRejection(state, previous, changed)
   if (rejection !== undefined) return rejection
   if (exclusive) takeOver(state, name, session, durable)
   const existing = state.queues.get(name)
@@ -177,8 +179,8 @@ function isSameSetting(a: QueueSettings, b: QueueSettings, name: string): boolea
 }
 
 /**
- * Says which fixed setting differs from the wanted one, if one is wanted. With `inAll`, every setting must be as
- * wanted.
+ * Describes the first fixed setting that `wanted` names with another value. With `inAll`, all settings are compared,
+ * even those that `wanted` lacks.
  */
 function differenceOf(
   is: QueueSettings,
@@ -196,7 +198,7 @@ function differenceOf(
 /**
  * Transfers an exclusive queue, with its messages and bindings, to a client that replaces its owner: the owner has been
  * disconnected for longer than its grace period, and the new client has the same name and user. Otherwise a service
- * whose process was killed would not get its queue back before the lease of its former session expires.
+ * whose process was killed would not get its queue back before the lease of its previous session expires.
  */
 function takeOver(state: State, name: string, successor: Session, durable: boolean | undefined): void {
   const queue = state.queues.get(name)
@@ -260,14 +262,17 @@ function useRejection(state: State, queue: Queue, ifUnused: Value, ifEmpty: Valu
   return use && { code: 'Precondition', message: `the queue '${queue.name}' has ${use}` }
 }
 
-/** An AMQP client that has checked a queue publishes to it without a further check, so a list must stay from now on. */
+/**
+ * Counts the messages and consumers of a queue. It also makes a Redis list permanent, since an AMQP client that has
+ * checked a queue publishes to it without a further check.
+ */
 export const countMessages = onQueue(({ state }, queue) => {
   if (state.rules.keepsSharedLists) keepList(state, queue)
   countUse(state, queue)
   return { result: countsWithUnread(state, queue) }
 })
 
-/** The messages that a group has not taken yet count as ready ones. */
+/** The numbers of ready messages and consumers. The messages that a stream group has not read yet count as ready. */
 function countsWithUnread(state: State, queue: Queue): ReturnType<typeof countsOf> {
   const { group } = queue
   state.walked += queue.consumers.size + (group?.stream.partitions.length ?? 0)
@@ -275,7 +280,9 @@ function countsWithUnread(state: State, queue: Queue): ReturnType<typeof countsO
   return { ready: ready + (group === undefined ? 0 : unreadBy(state, group)), consumers }
 }
 
-/** A group also passes over the messages that it has not taken yet. They count as ready ones. */
+/**
+ * Purges the queue. A stream group also skips the messages that it has not read yet, which the result counts as ready.
+ */
 export const dropMessages = onQueue((context, queue, _session, { detached }) => {
   const { state } = context
   const { group } = queue

@@ -1,4 +1,6 @@
-/** Commands that set, remove and run schedules. They check their own rights, which depend on the schedule's owner. */
+/**
+ * Commands that set, remove and run schedules. They check their own permissions, which depend on the schedule's owner.
+ */
 
 import { limits } from '../../../wire/limits.ts'
 import { loginNameProblem } from '../../../wire/model/permissions.ts'
@@ -29,7 +31,7 @@ export function setSchedule(context: ApplyContext, session: Session, fields: Fie
   const known = state.schedules.get(definition.schedule)
   const isSame = known !== undefined && JSON.stringify(known.definition) === JSON.stringify(definition)
   // Every instance of a service may make the same call, as whatever user. That changes nothing while the owner has the
-  // right to publish.
+  // permission to publish.
   if (isSame && (known.owner === owner || (fields.owner === undefined && !denyOwner(state, known)))) return undefined
   const isAdded = owner === session.user && known?.owner !== owner
   const rejection =
@@ -57,7 +59,7 @@ export function removeSchedule({ state }: ApplyContext, session: Session, { sche
   return { result: { count: Number(known !== undefined) } }
 }
 
-/** A later user of the same name must not inherit them. */
+/** Removes the schedules of a deleted user, so that a later user with the same name does not inherit them. */
 export function removeSchedulesOf(state: State, owner: string): void {
   const { schedules } = state
   if (schedules.countOf(owner) === 0) return
@@ -86,7 +88,7 @@ function replace({ state, effects }: ApplyContext, schedule: Schedule): void {
   effects.push({ type: 'scheduleChanged' })
 }
 
-/** Says which right the session lacks to change the schedule, if there is one. */
+/** Returns a rejection if the schedule exists and the session may not change it. */
 function denySchedule(state: State, session: Session, known: Schedule | undefined): Rejection | undefined {
   const rejection = known === undefined || known.owner === session.user ? undefined : deny(state, session, 'manage')
   if (rejection === undefined) return undefined
@@ -96,7 +98,9 @@ function denySchedule(state: State, session: Session, known: Schedule | undefine
   }
 }
 
-/** The queue need not exist yet, but its name must not belong to something that takes no runs. */
+/**
+ * Checks the queue of a schedule. It need not exist yet, but its name must not be that of a stream or a stream group.
+ */
 function queueRejection({ queues, streams }: State, { queue }: StoredDefinition): Rejection | undefined {
   if (queue === undefined) return undefined
   if (streams.has(queue)) return precondition(`'${queue}' is a stream or a store; schedule a topic that it is bound to`)

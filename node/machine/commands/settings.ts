@@ -36,7 +36,10 @@ export function changedSettings(
   return Object.fromEntries(all.map(([name, value]) => [name, typeof value === 'object' ? { ...value } : value]))
 }
 
-/** Says why no queue can have these settings now. `declared` is the `overflow` that applies if they have none. */
+/**
+ * Returns a rejection if no queue can have these settings now. `declared` is the `overflow` that applies if they have
+ * none.
+ */
 export function settingsRejection(
   state: State,
   settings: StoredQueueSettings,
@@ -79,10 +82,10 @@ export function changeRejection(
     settingsRejection(state, settings) ?? protocolExcess(state, queue?.settings.protocol, settings.protocol)
   // No queue can name a dead-letter queue that does not exist, so a new queue is in no cycle.
   if (rejection !== undefined || queue === undefined) return rejection
-  const former = queue.settings
+  const previous = queue.settings
   changeSettings(state, queue, settings)
   const cycle = cycleRejection(state, queue.name)
-  changeSettings(state, queue, former)
+  changeSettings(state, queue, previous)
   return cycle
 }
 
@@ -98,7 +101,10 @@ export function cycleRejection(state: State, first: string): Rejection | undefin
   return undefined
 }
 
-/** The `sources` of a deletion. Undefined if they are invalid. Counts the work of the caller's pass over them. */
+/**
+ * Parses the field `sources` of a deletion, and charges the work of the caller's pass over it. Returns undefined if it
+ * is invalid.
+ */
 export function sourceNames(state: State, sources: Value): readonly string[] | undefined {
   if (sources === undefined || !state.rules.releasesDeadLetterSources) return []
   if (!Array.isArray(sources) || sources.length > RELEASED_SOURCES_MAX) return undefined
@@ -106,7 +112,10 @@ export function sourceNames(state: State, sources: Value): readonly string[] | u
   return sources.every((name) => typeof name === 'string') ? sources : undefined
 }
 
-/** Says why the queue cannot be deleted, even if `released` of the queues that name it no longer do. */
+/**
+ * Returns a rejection if the queue cannot be deleted. `released` is the number of queues whose `deadLetter` the
+ * deletion unsets, so they no longer need this queue.
+ */
 export function deletionRejection(state: State, queue: Queue, released = 0): Rejection | undefined {
   const { name } = queue
   if (!state.rules.countsFailures) return undefined

@@ -151,7 +151,7 @@ function rejectionOf({ users }: State, known: StoredUser | undefined, changes: C
 function accessKeyRejectionOf(users: Users, known: StoredUser | undefined, { accessKeys }: Changes): CommandResult {
   const after = new Set(known?.accessKeys)
   for (const [id, change] of Object.entries(accessKeys)) {
-    // A removal is rejected too: its caller would believe that the key is revoked.
+    // Removing another user's key is rejected too, or the caller would believe that the key is revoked.
     const owner = users.accessKeys.get(id) ?? known
     if (owner !== known) return { code: 'Precondition', message: `the access key ${id} belongs to '${owner!.name}'` }
     change === null ? after.delete(id) : after.add(id)
@@ -160,7 +160,10 @@ function accessKeyRejectionOf(users: Users, known: StoredUser | undefined, { acc
   return limitExceeded(`a user has at most ${limits.accessKeysPerUserMax} access keys`)
 }
 
-/** A user must not lock everybody out. Holders of a token of the configuration can always get in. */
+/**
+ * Whether `user` is the last admin, whom a session must not remove or demote. A session without a user is exempt, since
+ * holders of a token of the configuration can always log in.
+ */
 function isLastAdmin(users: Users, session: Session, user: StoredUser | undefined): boolean {
   if (session.user === '' || !user?.isAdmin) return false
   for (const other of users) if (other !== user && other.isAdmin) return false

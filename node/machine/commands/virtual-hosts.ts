@@ -44,7 +44,7 @@ export function addVirtualHost({ state }: ApplyContext, _session: Session, field
     )
   }
   exchanges.addVirtualHost(prefix)
-  // Its built-in exchanges may be the alternates of others.
+  // The host's built-in exchanges may be the alternates of others, so cached routes may be outdated.
   state.routes.clear()
   return undefined
 }
@@ -81,7 +81,7 @@ function escapedNameOf(state: State, prefix: string): string | undefined {
   return queueWith(state, `${prefix}%2E`) ?? exchangeWith(state, `${prefix}%2E`)
 }
 
-/** Names an override that would apply to queues whose names have this start. */
+/** Names an override whose pattern begins with `start`. */
 function overrideWith({ overrides }: State, start: string): string | undefined {
   const patterns = [...overrides].map(({ pattern }) => ({ name: pattern }))
   return firstOf(
@@ -90,7 +90,7 @@ function overrideWith({ overrides }: State, start: string): string | undefined {
   )
 }
 
-/** Names a queue or stream whose name has this start. */
+/** Names a queue or stream whose name begins with `start`. */
 function queueWith(state: State, start: string, onlyShared = false): string | undefined {
   state.walked += state.queues.size + state.streams.size
   const matches = [...state.queues.values()].filter(({ name, owner }) => {
@@ -100,7 +100,7 @@ function queueWith(state: State, start: string, onlyShared = false): string | un
   return firstOf('queue', matches) ?? firstOf('stream', streams)
 }
 
-/** Names a declared exchange whose name has this start. */
+/** Names a declared exchange whose name begins with `start`. */
 function exchangeWith(state: State, start: string): string | undefined {
   state.walked += state.exchanges.declared.size
   return firstOf(
@@ -109,7 +109,10 @@ function exchangeWith(state: State, start: string): string | undefined {
   )
 }
 
-/** Names a queue, override or exchange that routes messages to a name with this start, which need not exist. */
+/**
+ * Names a queue, override or exchange that routes messages to a name which begins with `start`. The target need not
+ * exist.
+ */
 function referrerTo(state: State, start: string): string | undefined {
   state.walked += state.queues.size + state.exchanges.declared.size + state.overrides.size
   const overrides = [...state.overrides].filter(({ settings }) => deadLetterTarget(settings)?.startsWith(start))
@@ -125,7 +128,10 @@ function referrerTo(state: State, start: string): string | undefined {
   )
 }
 
-/** Whether an AMQP queue whose name has this start republishes its dead letters to a name that has not. */
+/**
+ * Whether the queue is an AMQP queue whose name begins with `start`, and republishes its dead letters to a name that
+ * does not.
+ */
 function deadLettersLeave({ name, settings }: Queue, start: string): boolean {
   const { amqp, deadLetter } = settings
   if (amqp === undefined || typeof deadLetter !== 'object' || !('exchange' in deadLetter)) return false
@@ -137,7 +143,10 @@ function deadLetterTarget({ deadLetter }: StoredQueueSettings): string | undefin
   return deadLetter.exchange === '' ? deadLetter.key : deadLetter.exchange
 }
 
-/** Takes the lowest name, so that the text does not depend on the order of a table. */
+/**
+ * Describes one of the items for an error message. It picks the lowest name, so that the text does not depend on the
+ * order of a table.
+ */
 function firstOf(noun: string, items: readonly { readonly name: string }[]): string | undefined {
   if (items.length === 0) return undefined
   return `the ${noun} '${items.reduce((first, each) => (each.name < first.name ? each : first)).name}'`

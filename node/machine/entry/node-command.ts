@@ -56,7 +56,7 @@ export type NodeCommand =
    * machine version 5) means that the node's process has exited. A local session then gets no grace period.
    */
   | { readonly type: 'detach'; readonly session: number; readonly epoch: number; readonly isNodeDown?: boolean }
-  /** The node has started again. Detaches every session that is still attached to one of its former boots. */
+  /** The node has started again. Detaches every session that is still attached to one of its previous boots. */
   | ({ readonly type: 'nodeStarted' } & Boot)
   /** The leader can no longer reach this boot. Detaches its sessions. */
   | ({ readonly type: 'nodeLost' } & Boot)

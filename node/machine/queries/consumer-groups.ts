@@ -1,4 +1,4 @@
-/** The lag of consumer groups, and of the reader groups of the keyspace. */
+/** The lag of Kafka groups and of Redis groups. */
 
 import type { ConsumerGroupStats } from '../../../wire/model/consumer-group.ts'
 import type { KafkaGroup } from '../kafka/state/groups.ts'
@@ -7,8 +7,8 @@ import type { State, Stream } from '../state/state.ts'
 import { missedAt } from '../stream/group-progress.ts'
 
 /**
- * Yields the rows of each group whose name comes after `after`, in the order of names. `only` names one stream. Entries
- * may be applied between two groups.
+ * Yields the rows of each group whose name comes after `after`, in the order of names. A group has a row for each of
+ * its streams, or just for the stream `only`. Entries may be applied between two groups.
  */
 export function* consumerGroupStats(state: State, after: string, only?: string): Generator<ConsumerGroupStats[]> {
   const { byName } = state.consumerGroups
@@ -36,7 +36,10 @@ export function* consumerGroupStats(state: State, after: string, only?: string):
   }
 }
 
-/** Groups of both kinds with one name share a row, which has the position of the one that is further behind. */
+/**
+ * A Kafka group and a Redis group with the same name share a row, which has the position of the one that is further
+ * behind.
+ */
 function merged(a: ConsumerGroupStats, b: ConsumerGroupStats): ConsumerGroupStats {
   const sum = (field: 'missed' | 'read' | 'unsettled') => (a[field] ?? 0) + (b[field] ?? 0)
   return { ...(b.lag > a.lag ? b : a), missed: sum('missed'), read: sum('read'), unsettled: sum('unsettled') }

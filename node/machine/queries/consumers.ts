@@ -2,7 +2,10 @@
 import type { QueueConsumer } from '../../../wire/frames/session.ts'
 import { type Consumer, currentAttachment, type Queue, type Session, type State } from '../state/state.ts'
 
-/** Returns the oldest consumers and then the blocked pops, at most `most`. A pop has the number of its session. */
+/**
+ * Returns the oldest consumers and then the blocked Redis pops, at most `most`. A pop has the id of its session as its
+ * consumer number.
+ */
 export function consumersOf(
   { blockedPops, sessions }: State,
   { name, consumers }: Queue,

@@ -5,7 +5,7 @@ import type { State } from '../state/state.ts'
 export interface CopyPlan {
   /** The id of the stream. */
   readonly stream: number
-  /** The names of its groups. */
+  /** The names of the stream's groups. */
   readonly groups: ReadonlySet<string>
   /** Single messages, oldest first. */
   readonly letters: readonly MessageRun[]

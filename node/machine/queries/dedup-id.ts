@@ -11,8 +11,9 @@ import { ROWS_PER_SLICE } from './queued-messages.ts'
 const ROUTES_PER_SLICE = 64
 
 /**
- * A move or a failure may bring any message to the queue, so all destinations count while they are few. Otherwise only
- * those count that lead to the queue, or to the origin that the filter names. Yields after each time slice.
+ * Returns the first messages with this dedup id. A move or a failure may bring any message to the queue, so those of
+ * all destinations are returned while they are few. Otherwise only destinations count that lead to the queue, or to the
+ * origin that the filter names. Yields after each time slice.
  */
 export function* messagesWithDedupId(
   state: State,
@@ -32,7 +33,10 @@ export function* messagesWithDedupId(
   return preferred.length === 0 && target.backlog.deadLetters !== undefined ? all : preferred
 }
 
-/** `destination` is as in a dedup key. That has no headers, so a route that needs them may lead anywhere. */
+/**
+ * Whether a message to this destination may reach the queue. `destination` comes from a dedup key, which has no
+ * headers, so a route that needs headers may lead anywhere.
+ */
 function mayLeadTo(state: State, destination: string, queue: Queue): boolean {
   const id = queueIdOf(destination)
   if (id !== 0) return id === queue.id

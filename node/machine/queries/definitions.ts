@@ -8,7 +8,7 @@ import { definedSchedules } from './schedules.ts'
 import { definedStreams } from './streams/briefs.ts'
 import { virtualHostNames } from './virtual-hosts.ts'
 
-/** Begins the cursor of a page of schedules. No queue name does. */
+/** The prefix of the cursor for a page of schedules. No queue name begins with it. */
 const SCHEDULES_MARK = '#'
 
 /**

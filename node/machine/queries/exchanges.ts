@@ -34,7 +34,10 @@ export function definedExchanges(state: State): DefinedExchange[] {
   return all.filter(({ exchange, boundTo }) => boundTo.length > 0 || !state.exchanges.get(exchange)!.isBuiltIn)
 }
 
-/** Leaves out those whose name is in use, since an import would resume them. */
+/**
+ * Returns the suspended bindings of the exchange. It leaves out those whose target name is in use, since an import
+ * would resume them.
+ */
 function suspendedFrom({ queues, streams }: State, exchange: QueueExchange): Pick<DefinedExchange, 'suspended'> {
   const suspended = exchange.listed
     .filter(({ to, key }) => to instanceof AbsentQueue && exchange.isSubscriptionKey(key))

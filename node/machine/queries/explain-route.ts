@@ -16,7 +16,7 @@ export interface RoutedQueue {
   readonly queue: string
   /** The patterns of its bindings that match the topic, sorted. */
   readonly patterns: readonly string[]
-  /** The bindings by which exchanges pass the message on to it. Absent: none. */
+  /** The bindings by which exchanges pass the message on to the queue. Absent if there are none. */
   readonly boundTo?: readonly ExchangeSource[]
 }
 
@@ -32,7 +32,7 @@ export interface RoutedResponder {
 export interface Destinations {
   /** Sorted by name. */
   readonly queues: readonly RoutedQueue[]
-  /** The streams that get it, sorted by name. Absent: none. */
+  /** The streams that get the message, sorted by name. Absent if there are none. */
   readonly streams?: readonly (Omit<RoutedQueue, 'queue'> & { readonly stream: string })[]
   /** In the order in which the clients connected first. */
   readonly responders: readonly RoutedResponder[]
@@ -50,14 +50,14 @@ export function destinationsOf(state: State, topic: string, to?: ExchangeMessage
   if (from === undefined) return undefined
   const headers = to?.headers ?? NO_HEADERS
   const { queues, streams: bound, exchanges } = spread(state, from, [topic], headers)
-  const taken = new Set<QueueBinding>()
+  const matching = new Set<QueueBinding>()
   for (const each of exchanges) {
-    for (const binding of each.match([topic], new Headers(headers)).bindings) taken.add(binding)
+    for (const binding of each.match([topic], new Headers(headers)).bindings) matching.add(binding)
   }
   const isOnTopic = [...exchanges].some(({ name }) => name === TOPICS_EXCHANGE)
   const patternsOf = isOnTopic ? state.bindings.matchPatterns(topic) : new Map<Queue, string[]>()
   const bindingsOf = (target: Queue | Stream, patterns: string[] = []) => {
-    const sources = [...state.exchanges.leadingTo(target)].filter((binding) => taken.has(binding)).map(sourceOf)
+    const sources = [...state.exchanges.leadingTo(target)].filter((binding) => matching.has(binding)).map(sourceOf)
     return { patterns: patterns.sort(), ...(sources.length > 0 && { boundTo: sources }) }
   }
   const routed = [...queues].map((queue) => ({ queue: queue.name, ...bindingsOf(queue, patternsOf.get(queue)) }))

@@ -15,12 +15,14 @@ import { wallOf } from './stats.ts'
 /** A message in one queue. */
 export interface MessageCopy extends Omit<FoundCopy, 'deaths'> {
   readonly deaths: readonly DeadLetterRecord[]
-  /** The place of the message in the log. */
+  /** The position of the message in the log. */
   readonly index: number
   readonly position: number
 }
 
-/** A run of messages of one queue. `describe` returns their state if the message is among them. */
+/**
+ * A run of messages of one queue. `describe` returns their state, and is called only if the run has a wanted message.
+ */
 interface Row {
   readonly run: MessageRun
   readonly describe: () => Pick<MessageCopy, 'state'> & Partial<MessageCopy>
@@ -28,7 +30,7 @@ interface Row {
 
 const waiting = () => ({ state: 'waiting' }) as const
 
-/** Yields after each slice. */
+/** Finds the copies of the wanted messages in all queues. Yields after each time slice. */
 export function* findCopies(state: State, wanted: LogPositions): Generator<undefined, MessageCopy[]> {
   const copies: MessageCopy[] = []
   yield* visitRows(state, (queue, { run, describe }) => {
@@ -45,8 +47,8 @@ export function* findCopies(state: State, wanted: LogPositions): Generator<undef
 }
 
 /**
- * Returns the indexes of the entries whose feeds may have messages that are still in a queue, ascending. Such messages
- * have order keys, unlike those that a publish has enqueued.
+ * Returns the indexes of the log entries that may have backfilled messages which are still in a queue, ascending. Such
+ * messages have explicit order keys, unlike those that a publish has enqueued.
  */
 export function* findFedEntries(state: State): Generator<undefined, Float64Array> {
   const indexes = new Set<number>()

@@ -1,4 +1,4 @@
-/** Read-only views of groups: their lag, and what the leader must feed next. */
+/** Read-only views of stream groups: their lag, and what the leader must backfill next. */
 import type { GroupStats } from '../../../wire/model/stream.ts'
 import { feedSizeOf, missedIn, roomIn, sealedPartitionOf } from '../delivery/groups.ts'
 import { feedSizeForMoves } from '../delivery/redrive.ts'
@@ -12,8 +12,8 @@ export function readyIn({ backlog, group }: Queue): number {
 }
 
 /**
- * The messages that the group has not taken yet, or would have to take from other offsets. It is an upper bound if the
- * group has a `match`, since not all topics are known.
+ * Counts the messages of each partition that the group has not read yet, or would have to read from other `offsets`. It
+ * is an upper bound if the group has a `match`, since not all topics are known.
  */
 function unreadByPartition({ stream, cursor }: StreamGroup, offsets: readonly number[] = cursor.offsets): number[] {
   return stream.partitions.map((partition, number) => {
@@ -24,7 +24,10 @@ function unreadByPartition({ stream, cursor }: StreamGroup, offsets: readonly nu
   })
 }
 
-/** Their sum for the outcome of a command, which depends on the machine version. */
+/**
+ * Counts the group's unread messages in all partitions for the outcome of a command. How they are counted depends on
+ * the machine version.
+ */
 export function unreadBy(
   { rules }: State,
   group: StreamGroup,
@@ -38,7 +41,10 @@ function sumOf(counts: readonly number[]): number {
   return counts.reduce((sum, count) => sum + count, 0)
 }
 
-/** About when the oldest message of the group's backlog was stored in the stream. Infinity: there is none. */
+/**
+ * The approximate time at which the oldest message of the group's backlog was stored in the stream. Infinity if there
+ * is none.
+ */
 export function oldestMsOf({ queue, stream, cursor }: StreamGroup): number {
   if (cursor.removed.size + cursor.unmatched.spans > 0 && readyIn(queue) === 0) return Number.POSITIVE_INFINITY
   return stream.partitions.reduce(
@@ -67,10 +73,13 @@ export function groupStatsOf(state: State, group: StreamGroup): GroupStats {
   }
 }
 
-/** The next messages for a group whose cursor is in a segment. Those from `from` on and below `offset` are gone. */
+/**
+ * The next backfill for a group whose cursor is in a segment. Retention has removed the messages from `from` up to but
+ * not including `offset`.
+ */
 export interface FeedPlan extends Pick<Feed, 'queue' | 'revision' | 'from'>, SealedRange {
   readonly match: readonly string[]
-  /** How many messages the group may take. */
+  /** How many messages the group has room for. */
   readonly room: number
 }
 

@@ -15,7 +15,10 @@ export interface InFlightMessage {
   readonly client: string
   /** The node that serves the client. Undefined while the client has no connection. */
   readonly node?: string
-  /** By the wall clock, milliseconds. Undefined if machine version 3 delivered the message. */
+  /**
+   * When the consumer got the message, by the wall clock, milliseconds. Undefined if machine version 3 delivered the
+   * message.
+   */
   readonly sinceMs?: number
   /** The message is requeued at this time, unless its consumer settles or extends it before. */
   readonly untilMs: number

@@ -6,7 +6,7 @@ import { type Queue, type State, settingOf } from '../state/state.ts'
 import { ROWS_PER_SLICE } from './queued-messages.ts'
 import { wallOf } from './stats.ts'
 
-/** A job with the place of its value. */
+/** A job whose value is still a reference into the log. */
 export interface StoredJob extends Omit<JobRow, 'value' | 'omitted'> {
   readonly value: ReportedValue | undefined
 }
@@ -27,9 +27,9 @@ export class QueueJobs {
   }
 
   /**
-   * Finds the queues whose dead letters may arrive in this one, directly or through others, as those of a delay queue do.
-   * The route of a dead letter may depend on the message, so it counts for every queue with bindings. Yields after each
-   * time slice.
+   * Finds the queues whose dead letters may arrive in this one, directly or through others, as those of a delay queue
+   * do. The route of a republished dead letter may depend on the message, so a queue that republishes counts as a
+   * source of every queue with bindings. Yields after each time slice.
    */
   *sources(): Generator<undefined, string[]> {
     const state = this.#state
@@ -54,7 +54,7 @@ export class QueueJobs {
     return [...found].slice(1).map(({ name }) => name)
   }
 
-  /** The newest first. */
+  /** Returns up to `most` jobs that have ended, the newest first. */
   latest(most: number): StoredJob[] {
     return this.#queue.results?.latest(most).map(jobOf) ?? []
   }

@@ -1,7 +1,7 @@
 /**
  * Lists the messages of a queue in pages. A cursor is the sort key of the last message, so it stays valid while
- * messages come and go, and on every node. Sorted lists are entered by binary search. Only messages with keys, suspects
- * and deliveries are scanned, in time slices.
+ * messages come and go, and on every node. Sorted lists are entered by binary search. Only messages with keys, possible
+ * poison messages and deliveries are scanned, in time slices.
  */
 import type { MessageState } from '../../../wire/model/queued-message.ts'
 import { levelOf } from '../backlog/backlog.ts'
@@ -14,9 +14,12 @@ import { delayedCopy, delayedLists, heldCopy, type QueuedCopy, ROWS_PER_SLICE, r
 import { wallOf } from './stats.ts'
 
 /**
- * Messages are sorted by the first three numbers. Ready ones: negated priority and order key. Delayed ones: machine
- * time at which they are due, and order key. Those in flight: machine time of the delivery, consumer and delivery.
- * `offsetMs` converts wall-clock times to machine times. It is that of the first page, so all pages sort alike.
+ * Messages are sorted by the first three numbers:
+ * - ready messages by negated priority, and the two parts of the order key
+ * - delayed messages by the machine time at which they are due, and the two parts of the order key
+ * - messages in flight by the machine time of the delivery, consumer and delivery number
+ *
+ * `offsetMs` converts wall-clock times to machine times. All pages use the value of the first page, so they sort alike.
  */
 export type ListCursor = readonly [rank: number, major: number, minor: number, offsetMs: number]
 
@@ -85,7 +88,10 @@ function* listDelayed(
   }
 }
 
-/** `offer` returns the number of messages that come after the cursor. */
+/**
+ * Offers the runs of a sorted list to the page until it has enough. `offer` returns how many messages of a run come
+ * after the cursor.
+ */
 function* listSorted(
   messages: SortedMessages,
   page: ListPage,
@@ -125,7 +131,7 @@ class ListPage {
   readonly most: number
   readonly #after: ListCursor
   readonly #rows: Row[] = []
-  /** No message after this one can be on the page. */
+  /** The sort key of the last message of a full page. No message after it can be on the page. */
   #last: ListCursor = [Number.POSITIVE_INFINITY, 0, 0, 0]
   #scanned = 0
 

@@ -26,7 +26,10 @@ export class PartitionView {
     return offsetsOf(this.#stream, this.#partition)
   }
 
-  /** No message has a later timestamp. A compacted partition is scanned, and yields after each time slice. */
+  /**
+   * Returns a timestamp that no message of the partition exceeds. For a compacted partition it scans, and yields after
+   * each time slice.
+   */
   *latestTimestamp(): Generator<undefined, number> {
     let latestMs = this.#partition.timestampMs ?? 0
     let scanned = 0
@@ -37,7 +40,10 @@ export class PartitionView {
     return latestMs
   }
 
-  /** An offset before which all messages have earlier timestamps, or the segment in which it is. Yields likewise. */
+  /**
+   * Returns an offset before which all messages have earlier timestamps, or the segment in which that offset is. For a
+   * compacted partition it scans, and yields after each time slice.
+   */
   *findTimestamp(timestampMs: number): Generator<undefined, number | StreamSegment> {
     const { latest, next } = this.#partition
     if (latest === undefined) return this.#partition.findTimestamp(timestampMs)

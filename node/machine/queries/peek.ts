@@ -8,26 +8,26 @@ import type { Queue } from '../state/state.ts'
 export interface PeekedMessages {
   readonly indexes: readonly number[]
   readonly positions: readonly number[]
-  /** How often each was delivered so far. */
+  /** How often each message was delivered so far. */
   readonly attempts: readonly number[]
   readonly deaths: readonly (readonly DeadLetterRecord[] | undefined)[]
 }
 
 /** Selects dead letters. Without a filter all messages match. */
 export interface DeadLetterFilter {
-  /** The queue that they came from. */
+  /** The queue that the dead letters came from. */
   readonly origin?: string | undefined
   readonly reason?: DeathReason | undefined
   /** Selects dead letters by their latest record. */
   readonly isVisible?: ((record: DeadLetterRecord) => boolean) | undefined
 }
 
-/** Messages whose delay is not over are left out. */
+/** Returns the `most` oldest ready messages that match the filter. Messages whose delay is not over are left out. */
 export function peek(queue: Queue, most: number, filter: DeadLetterFilter = {}): PeekedMessages {
   return rowsOf(oldestRuns(queue, most, filter), most)
 }
 
-/** The runs of the `most` oldest ready messages, in their order. Later ones may follow. */
+/** Returns the runs of the `most` oldest ready messages, in their order. More runs may follow them. */
 export function oldestRuns({ backlog }: Queue, most: number, filter: DeadLetterFilter = {}): MessageRun[] {
   const { lists, suspects } = backlog.capture()
   const runs: MessageRun[] = []

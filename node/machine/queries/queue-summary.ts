@@ -72,7 +72,10 @@ export class QueueSummary {
     return this.#queue.deleted
   }
 
-  /** Only for a group with a backlog: about when its oldest message was stored in the stream, by the wall clock. */
+  /**
+   * Only for a stream group with a backlog: the approximate wall-clock time at which its oldest message was stored in
+   * the stream.
+   */
   get oldestInStreamMs(): number | undefined {
     const { group } = this.#queue
     const oldestMs = group && oldestMsOf(group)
@@ -90,7 +93,10 @@ export class QueueSummary {
 export interface OldestMessage {
   /** The log index at which the message began to wait, so queues can be compared by it. */
   readonly index: number
-  /** The wall-clock time of dead-lettering, milliseconds. For other messages, the stamp of the entry has the time. */
+  /**
+   * For a dead letter, the wall-clock time of its dead-lettering, milliseconds. For other messages, the timestamp of
+   * the entry at `index` has the time.
+   */
   readonly wallMs?: number
 }
 

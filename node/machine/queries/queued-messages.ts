@@ -25,7 +25,7 @@ export const ROWS_PER_SLICE = 16 * 1024
 
 type StateFields = 'state' | 'untilMs' | 'sinceMs' | 'consumer' | 'client' | 'node'
 
-/** A message in a queue, without what only the log has. */
+/** Describes a message in a queue, without the fields that only the log has. */
 export interface QueuedCopy extends Pick<QueuedMessage, StateFields | 'handle' | 'attempt' | 'isDead' | 'failures'> {
   readonly deaths: readonly DeadLetterRecord[]
   readonly lastError: ErrorLocation | undefined
@@ -38,13 +38,16 @@ export function readyCopy(run: MessageRun): QueuedCopy {
   return { state: 'ready', handle: handleOf(run), attempt: attempts + 1, isDead, failures, deaths, lastError }
 }
 
-/** `dueMs` is the time by which its list is sorted, and `untilMs` the same by the wall clock. */
+/**
+ * Describes a delayed message. `dueMs` is the due time by which its list is sorted, and `untilMs` is that time by the
+ * wall clock.
+ */
 export function delayedCopy(run: MessageRun, dueMs: number, untilMs: number): QueuedCopy {
   const copy = readyCopy(run)
   return { ...copy, state: 'delayed', handle: { ...copy.handle, dueMs }, untilMs: Math.round(untilMs) }
 }
 
-/** `open` has the consumer's deliveries, or is a capture of them. */
+/** Describes a message in flight. `open` has the consumer's deliveries, or is a capture of them. */
 export function heldCopy(state: State, { id, session }: Consumer, open: UnackedDeliveries, row: number): QueuedCopy {
   const copy = readyCopy(open.runAt(row, row + 1))
   const node = currentAttachment(session)?.node
@@ -106,8 +109,8 @@ export function* locateCopies(
 }
 
 /**
- * Returns the indexes of the entries that have the queue's messages, ascending. An index may repeat. `onlyFed` leaves out
- * the messages without order keys, which cannot be from a feed.
+ * Returns the indexes of the entries that have the queue's messages, ascending. An index may repeat. `onlyFed` leaves
+ * out the messages without explicit order keys, which cannot be from a backfill.
  */
 export function* entriesOf(state: State, queue: Queue, onlyFed: boolean): Generator<undefined, Float64Array> {
   const indexes: number[] = []
@@ -177,7 +180,7 @@ function* visitWaiting(
   }
 }
 
-/** A message in one group. */
+/** A message that one stream group has not read yet. */
 export interface UnreadCopy {
   readonly queue: string
   readonly handle: UnreadHandle
@@ -188,14 +191,14 @@ export interface UnreadCopy {
 /** The delayed runs of a stream, by their log indexes. */
 export type DelayedByIndex = Map<number, { readonly run: DelayedRun; readonly isByClock: boolean }[]>
 
-/** The view for the group of this name, or for all groups of the stream of this name. */
+/** Returns the view for the group with this name, or for all groups of the stream with this name. */
 export function unreadViewOf(state: State, kind: 'group' | 'stream', name: string): UnreadView | undefined {
   const groups =
     kind === 'group' ? [state.queues.get(name)?.group ?? []].flat() : [...(state.streams.get(name)?.groups ?? [])]
   return groups.length === 0 ? undefined : new UnreadView(state, groups)
 }
 
-/** A live view of the messages that some groups of one stream have not taken yet. */
+/** A live view of the messages that some groups of one stream have not read yet. */
 export class UnreadView {
   readonly #state: State
   readonly #stream: Stream
@@ -237,13 +240,13 @@ export class UnreadView {
     return byIndex
   }
 
-  /** One copy for each group that will take the message at this place. */
-  copiesAt(place: UnreadPosition, topic: string): UnreadCopy[] {
-    const due = 'dueMs' in place && {
-      untilMs: Math.round(place.isByClock ? place.dueMs : wallOf(this.#state, place.dueMs)),
+  /** Returns one copy for each group that will read the message at this position. */
+  copiesAt(position: UnreadPosition, topic: string): UnreadCopy[] {
+    const due = 'dueMs' in position && {
+      untilMs: Math.round(position.isByClock ? position.dueMs : wallOf(this.#state, position.dueMs)),
     }
     return this.#groups
-      .filter((group) => isUnread(group, place) && matchesAny(group.cursor.match, topic))
-      .map(({ queue }) => ({ queue: queue.name, handle: { ...place, queue: queue.id }, ...due }))
+      .filter((group) => isUnread(group, position) && matchesAny(group.cursor.match, topic))
+      .map(({ queue }) => ({ queue: queue.name, handle: { ...position, queue: queue.id }, ...due }))
   }
 }

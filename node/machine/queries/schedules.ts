@@ -1,4 +1,4 @@
-/** What keeps schedules from publishing, and their rows in definitions. */
+/** Explains why a schedule does not publish, and lists schedules for the export of definitions. */
 import type { ScheduleDefinition, ScheduleProblem } from '../../../wire/model/schedule.ts'
 import { roundedSize } from '../backlog/message-metadata.ts'
 import { capacityOn, rejectionWhenFull } from '../delivery/admit.ts'
@@ -9,14 +9,14 @@ import type { Rejection } from '../state/outcomes.ts'
 import { bytesOf, type Schedule } from '../state/schedules.ts'
 import type { State } from '../state/state.ts'
 
-/** A run is overdue, or the clock was set back, if the difference is more than this. Milliseconds. */
+/** A run counts as overdue, or the clock as set back, if the times differ by more than this. Milliseconds. */
 const TOLERANCE_MS = 10_000
 /** A page of definitions ends after this many characters of schedules. */
 const PAGE_CHARS = 1024 * 1024
-/** More than the characters of a definition beside its message. */
+/** An upper bound for the characters of a schedule's definition, not counting its message. */
 const ROW_CHARS = 1_500
 
-/** Says why a run would reach no queue now. `charge` is told the work of routing. */
+/** Returns why a run would reach no queue now. `charge` is called with the cost of routing. */
 export function obstacleTo(state: State, schedule: Schedule, charge?: (cost: number) => void): Rejection | undefined {
   const routed = routeOfSchedule(state, schedule)
   charge?.(routed.cost ?? 0)
@@ -27,7 +27,10 @@ export function obstacleTo(state: State, schedule: Schedule, charge?: (cost: num
   return KeyWrites.foresee(state, routed, schedule.definition.schedule, bytesOf(schedule))
 }
 
-/** `nowMs` is the wall clock of the cluster, since that of the state stands still while no entry is applied. */
+/**
+ * Returns why the schedule does not publish as it should. `nowMs` is the wall clock of the cluster, since the clock in
+ * the state stands still while no entry is applied.
+ */
 export function problemOf(state: State, schedule: Schedule, nowMs: number): ScheduleProblem | undefined {
   const { dueMs, fromMs, requested } = schedule
   const { code, message = '' } = obstacleTo(state, schedule) ?? {}

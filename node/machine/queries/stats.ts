@@ -9,7 +9,7 @@ import { type Consumer, currentAttachment, type Queue, type Redrive, type Sessio
 import { boundTo } from './exchanges.ts'
 import { groupStatsOf, readyIn } from './groups.ts'
 
-/** Includes the effective settings, whether declared or overridden. */
+/** The statistics of a queue. They include the effective settings, whether declared or overridden. */
 export interface QueueStats extends QueueFigures {
   /** Patterns, sorted. */
   readonly bindings: readonly string[]
@@ -17,7 +17,7 @@ export interface QueueStats extends QueueFigures {
   readonly boundTo?: readonly ExchangeSource[]
 }
 
-/** All about a queue but its bindings, of which there may be many. */
+/** The statistics of a queue without its bindings, of which there may be many. */
 export interface QueueFigures extends BaseQueueStats, ChangeableSettings {
   readonly paused: boolean
   /** The settings that an operator has set, sorted. They win over those that an application declares. */
@@ -57,7 +57,7 @@ export interface RedriveStats {
 export interface SessionSummary {
   readonly session: number
   readonly name: string
-  /** Empty: its client logged in with a token of the configuration, or without one. */
+  /** The session's user. Empty if its client logged in with a token of the configuration, or without credentials. */
   readonly user: string
   /** Undefined while the session is detached. */
   readonly attachment: Attachment | undefined
@@ -155,7 +155,7 @@ export function countsOf(queue: Queue): { readonly ready: number; readonly consu
 
 /** Counts the consumers whose clients are connected, or will soon be again. */
 export function countPresent(queue: Queue): number {
-  // A queue that only takes read may have very many of them.
+  // Skip the scan if all consumers are receives. A queue that only SQS clients read may have very many of them.
   if (queue.consumers.size === queue.receives) return 0
   let count = 0
   for (const consumer of queue.consumers.values()) if (isPresent(consumer) && consumer.wait === undefined) count++

@@ -31,7 +31,7 @@ export function contentsOf(state: State, name: string): VirtualHostContents | un
   if (!state.exchanges.virtualHosts.has(prefix)) return undefined
   const isInside = (each: { readonly name: string }) => each.name.startsWith(`${prefix}.`)
   const queues = [...state.queues.values()].filter((each) => each.owner === undefined && isInside(each))
-  // A queue can be deleted only after those whose dead letters it gets.
+  // Sort dead-letter queues last, since a queue can be deleted only after those whose dead letters it gets.
   queues.sort((a, b) => a.deadLetterOf - b.deadLetterOf)
   const exchanges = [...state.exchanges.declared].filter(isInside)
   const names = (all: readonly { readonly name: string }[]) => all.slice(0, NAMES_MAX).map((each) => each.name)
