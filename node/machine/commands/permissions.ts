@@ -91,7 +91,7 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   setSchedule: nothing,
   removeSchedule: nothing,
   runSchedule: nothing,
-  // streams/streams.ts checks the permission to subscribe to each pattern.
+  // streams/bindings.ts checks the permission to subscribe to each pattern.
   declareStream: useStream,
   bindStream: useStream,
   unbindStream: useStream,
@@ -118,7 +118,7 @@ const needs: Readonly<Record<ControlCommand['type'], Need>> = {
   bind: (state, session, fields) =>
     useQueue(state, session, fields) ?? denyPattern(state, session, 'subscribe', fields),
   unbind: useQueue,
-  // The commands in kafka/commands/ check the permission for the group, and for the stream of each offset.
+  // The rules in kafka/ check the permission for the group, and for the stream of each offset.
   joinConsumerGroup: nothing,
   syncConsumerGroup: nothing,
   leaveConsumerGroup: nothing,
