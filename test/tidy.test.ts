@@ -1,7 +1,8 @@
 import { existsSync, readdirSync } from 'node:fs'
 import path from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { storedBoots, storedConsumers, storedQueues, storedSessions } from '../node/machine/checkpoint/columns.ts'
+import { Section } from '../node/machine/checkpoint/format.ts'
+import { sections } from '../node/machine/checkpoint/sections.ts'
 import { CompactFormat } from '../node/machine/entry/entry.ts'
 import { EnvelopeKind } from '../node/peers/envelope.ts'
 import { errorKinds } from '../wire/errors.ts'
@@ -185,15 +186,22 @@ describe('the documents', () => {
     expect(readText('docs/internals/STORAGE.md')).toContain(documented)
   })
 
-  it('list the columns of what a checkpoint stores', () => {
-    const documented = Object.fromEntries(
-      tableRows(readText('docs/internals/STORAGE.md'), 'Section')!.map(([name, , row]) => [name, row]),
+  it('list the sections of a checkpoint in their order, and the columns of each table', () => {
+    const documented = tableRows(readText('docs/internals/STORAGE.md'), 'Section')!
+    const withoutNotes = (cell = '') => cell.replaceAll(/ \([^)]*\)/g, '')
+    expect(documented.map(([section]) => withoutNotes(section))).toEqual(
+      Object.entries(Section).map(([name, section]) => `${section} ${name}`),
     )
-    const columnsOf = (section: string) => documented[section]?.replaceAll(/ \([^)]*\)/g, '').split(', ')
-    expect(columnsOf('2 boots')).toEqual(storedBoots.names)
-    expect(columnsOf('4 sessions')).toEqual(storedSessions.names)
-    expect(columnsOf('8 queues')).toEqual(storedQueues.names)
-    expect(columnsOf('10 consumers')).toEqual(storedConsumers.names)
+    for (const [i, section] of Object.values(Section).entries()) {
+      const columns = sections.get(section)?.columns
+      if (columns === undefined) continue
+      // The list of columns ends at the first period. A column's note names its first machine version, if it has one.
+      const listed = documented[i]![2]!.split('. ')[0]!.matchAll(/(\w+)(?: \((?:since (\d))?[^)]*\))?/g)
+      expect(
+        Array.from(listed, ([, name, since]) => [name, since && Number(since)]),
+        `section ${section}`,
+      ).toEqual(Object.entries(columns).map(([name, { since }]) => [name, since?.machineVersion]))
+    }
   })
 
   it('list every limit with its value', () => {

@@ -138,9 +138,9 @@ export const plantedBugs: readonly PlantedBug[] = [
     rule: 'a checkpoint holds the last sequence number of each session',
     edits: [
       {
-        file: 'node/machine/checkpoint/restore.js',
-        find: 'session.lastSequence = row.lastSequence;',
-        replace: 'session.lastSequence = Math.min(0, row.lastSequence);',
+        file: 'node/machine/checkpoint/sessions.js',
+        find: 'Object.assign(session, fields);',
+        replace: 'Object.assign(session, fields, { lastSequence: 0 });',
       },
     ],
     finder: { workload: 'exactly-once', nemesis: 'kill', seconds: 20, seed: 1, nodeOptions: small },

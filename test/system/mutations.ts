@@ -131,14 +131,14 @@ const storage: readonly Mutation[] = [
     '',
   ]),
   mutate('restore no outcomes from a checkpoint', 'a repeat gets its old outcome (trap 35)', [
-    'node/machine/checkpoint/restore.ts',
-    '      addNew(session.outcomes, outcome.sequence, outcome)\n',
+    'node/machine/checkpoint/sessions.ts',
+    '        addNew(session.outcomes, outcome.sequence, outcome)\n',
     '',
   ]),
   mutate('restore sessions that have published nothing', 'a checkpoint holds how far each session came (trap 35)', [
-    'node/machine/checkpoint/restore.ts',
-    '    session.lastSequence = row.lastSequence\n',
-    '    session.lastSequence = Math.min(0, row.lastSequence)\n',
+    'node/machine/checkpoint/sessions.ts',
+    'Object.assign(session, fields)',
+    'Object.assign(session, fields, { lastSequence: 0 })',
   ]),
   mutate('compact without regard to what queues refer to', 'live bodies outlive the log (trap 43)', [
     'node/checkpointing/checkpointer.ts',

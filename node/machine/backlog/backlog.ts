@@ -31,10 +31,14 @@ import { afterRemoval, type Found } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
 /** A copy of a backlog, made by `capture`. An undefined list has no messages. The lists can be read only once. */
-export interface CapturedBacklog extends CapturedDelayed {
+export interface CapturedBacklog extends CapturedUnkeyed {
+  readonly keyed: CapturedKeyed | undefined
+}
+
+/** A copy of a backlog without the lists of its keys. */
+export interface CapturedUnkeyed extends CapturedDelayed {
   /** The list of ordinary messages, then the other lists. */
   readonly lists: readonly CapturedList[]
-  readonly keyed: CapturedKeyed | undefined
   /** Suspected poison messages (`isSuspect`), which are delivered in isolation. */
   readonly suspects: readonly SortedMessages[]
 }
@@ -529,14 +533,22 @@ export class Backlog {
 
   /**
    * Returns the messages that are in the backlog now. The copy can be read later, whatever happens to the backlog. A
-   * long backlog takes no more time than a short one.
+   * long backlog takes no more time than a short one, but each key is visited.
    */
   capture(): CapturedBacklog {
+    return { ...this.captureUnkeyed(), keyed: this.#keyed?.capture() }
+  }
+
+  /** Copies the lists of the keys, and yields after each key. The backlog must not change in between. */
+  *captureKeyed(): Generator<undefined, CapturedKeyed | undefined> {
+    return this.#keyed && (yield* this.#keyed.captureInSteps())
+  }
+
+  captureUnkeyed(): CapturedUnkeyed {
     return {
       lists: [this.#defaultLevel, ...this.#levels.filter((level) => level !== this.#defaultLevel)].flatMap((level) =>
         level.capture(),
       ),
-      keyed: this.#keyed?.capture(),
       // All of them were delivered before.
       suspects: this.#suspects.capture().flatMap(({ returned }) => returned ?? []),
       ...this.captureDelayed(),

@@ -472,9 +472,19 @@ export class KeyedMessages {
   }
 
   capture(): CapturedKeyed {
+    const steps = this.captureInSteps()
+    for (;;) {
+      const step = steps.next()
+      if (step.done) return step.value
+    }
+  }
+
+  /** Yields after the list of each key. The messages must not change in between. */
+  *captureInSteps(): Generator<undefined, CapturedKeyed> {
     const heads: MessageRun[] = []
     const firstRows: number[] = []
     for (const { length, head, firstRow } of this.#lists()) {
+      yield
       if (length === 0) continue
       heads.push(head)
       firstRows.push(firstRow)

@@ -1,21 +1,17 @@
 /** Divides the capture of a large state into short steps. A small state takes a single step. */
 
-/** The queues, sessions, consumers or rows that one step visits: a few milliseconds at most. */
+/** The number of objects and rows that one step visits, which takes a few milliseconds at most. */
 export const STEP_ITEMS = 2_048
 
-/** Yields after each step. No entry may be applied until it has returned. */
+/** A capture in progress, which yields after each step. No entry may be applied until the generator has returned. */
 export type Capturing<T> = Generator<undefined, T>
 
-export class CaptureSteps {
-  #items = 0;
-
-  *each<T>(items: Iterable<T>, visit: (item: T) => void): Capturing<void> {
-    for (const item of items) {
-      visit(item)
-      if (++this.#items < STEP_ITEMS) continue
-      this.#items = 0
-      yield
-    }
+/** Turns a generator that yields after each item into one that yields after each step. */
+export function* inSteps<T>(items: Generator<undefined, T>): Capturing<T> {
+  for (let count = 1; ; count++) {
+    const item = items.next()
+    if (item.done) return item.value
+    if (count % STEP_ITEMS === 0) yield
   }
 }
 
@@ -25,4 +21,27 @@ export function runAtOnce<T>(steps: Generator<undefined, T>): T {
     const step = steps.next()
     if (step.done) return step.value
   }
+}
+
+/** The rows that a capture finds. An undefined item is no row, but counts toward the length of the step. */
+export type Found<T> = Iterable<T | undefined>
+
+/** Finds at most one row for each item. */
+export function* map<T, R>(items: Found<T>, rowOf: (item: T, position: number) => R | undefined): Found<R> {
+  let position = 0
+  for (const item of items) yield item === undefined ? undefined : rowOf(item, position++)
+}
+
+/** Finds any number of rows for each item. */
+export function* flatMap<T, R>(items: Found<T>, rowsOf: (item: T, position: number) => Found<R> | undefined): Found<R> {
+  let position = 0
+  for (const item of items) {
+    yield undefined
+    const rows = item === undefined ? undefined : rowsOf(item, position++)
+    if (rows !== undefined) yield* rows
+  }
+}
+
+export function* concat<T>(...lists: Iterable<T>[]): Iterable<T> {
+  for (const list of lists) yield* list
 }

@@ -1,18 +1,21 @@
 /**
  * A checkpoint of the machine: its state at one log index. The state is captured while no entry is applied
- * (capture.ts). It is encoded later, in steps, while the machine already applies further entries.
+ * (capture.ts). The capture is encoded later, in steps, while the machine already applies further entries.
  */
 
 import { InvariantError } from '../base/invariant-error.ts'
-import { LiveMessages } from '../entry/live-messages.ts'
+import type { LiveMessages } from '../entry/live-messages.ts'
 import type { State } from '../state/state.ts'
 import { Capture } from './capture.ts'
-import type { Capturing } from './capture-steps.ts'
+import { type Capturing, inSteps } from './capture-steps.ts'
 import { ChunkWriter, Section } from './format.ts'
 import type { Rows } from './rows.ts'
+import { sections } from './sections.ts'
 
-/** Rows that are written in one step: a fraction of a millisecond. */
+/** The number of rows that one step writes, which takes a fraction of a millisecond. */
 const STEP_ROWS = 256
+
+type CapturedRows = readonly [section: Section, rows: Rows]
 
 export class MachineCheckpoint {
   /** Index of the last entry that was applied to the state. */
@@ -21,17 +24,17 @@ export class MachineCheckpoint {
   readonly #steps: IterableIterator<Uint8Array | undefined>
   #isWritten = false
 
-  private constructor(index: number, rows: readonly Rows[], references: LiveMessages) {
+  private constructor(index: number, rows: readonly CapturedRows[], references: LiveMessages) {
     this.index = index
     this.#references = references
     this.#steps = this.#encode(rows)
   }
 
   static *capture(state: State, group: number): Capturing<MachineCheckpoint> {
-    const [index, references] = [state.appliedIndex, new LiveMessages()]
-    const rows = yield* new Capture(state, references).rows(group)
+    const [index, capture] = [state.appliedIndex, new Capture(state, group)]
+    const rows = yield* inSteps(captureSections(capture))
     if (state.appliedIndex !== index) throw new InvariantError('an entry was applied during the capture of the state')
-    return new MachineCheckpoint(index, rows, references)
+    return new MachineCheckpoint(index, rows, capture.references)
   }
 
   /**
@@ -60,11 +63,11 @@ export class MachineCheckpoint {
     return this.#references
   }
 
-  *#encode(captured: readonly Rows[]): IterableIterator<Uint8Array | undefined> {
+  *#encode(captured: readonly CapturedRows[]): IterableIterator<Uint8Array | undefined> {
     const out = new ChunkWriter()
-    for (const rows of captured) {
+    for (const [section, rows] of captured) {
       while (!rows.isDone) {
-        out.begin(rows.section)
+        out.begin(section)
         rows.begin(out)
         let written = writeStep(out, rows)
         while (!rows.isDone && !out.isFull) {
@@ -85,7 +88,20 @@ export class MachineCheckpoint {
   }
 }
 
-/** Writes some rows of a piece, at least one. Returns their number. */
+/** Captures all sections in their stored order. Yields after each object or row that was visited. */
+function* captureSections(capture: Capture): Generator<undefined, CapturedRows[]> {
+  yield* capture.captureBacklogs()
+  const captured: CapturedRows[] = []
+  for (const [section, codec] of sections) {
+    for (const rows of codec.capture(capture)) {
+      if (rows !== undefined) captured.push([section, rows])
+      yield
+    }
+  }
+  return captured
+}
+
+/** Writes at least one row of a piece. Returns the number of rows that were written. */
 function writeStep(out: ChunkWriter, rows: Rows): number {
   let written = 0
   do {

@@ -1,319 +1,173 @@
 /**
- * The columns in which a checkpoint stores boots, sessions, queues and consumers. Each column is described once.
- * Capture (capture.ts), restoration (restore.ts) and the table in docs/internals/STORAGE.md follow from it.
- * If a new field of one of these objects is neither stored nor listed as derived, the application does not compile.
- *
- * A row has its strings first, then its numbers, both in the order of the columns. This order is the format. A column
- * that came with a later machine version is stored from that version on. Rows of earlier versions get its default.
+ * The types of the columns of checkpoint tables (table.ts). A type converts a value for writing and checks it on reading,
+ * so the two directions cannot disagree.
  */
 
-import { type DeathReason, deathReasons } from '../../../wire/frames/deliver.ts'
-import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
 import type { StoredQueueSettings } from '../../../wire/model/queue-settings.ts'
+import { InvariantError } from '../base/invariant-error.ts'
 import type { Timer } from '../base/timers.ts'
-import type { Override } from '../state/overrides.ts'
-import type { BootState, Consumer, Queue, Redrive, Session, State } from '../state/state.ts'
-import type { CaptureSteps, Capturing } from './capture-steps.ts'
-import type { ChunkReader } from './format.ts'
-import { type RowText, TableRows } from './rows.ts'
+import type { State } from '../state/state.ts'
+import { type ChunkReader, present } from './format.ts'
+import type { Restoration } from './restore.ts'
 import { readSettings, settingsText } from './settings.ts'
 
-interface Since {
-  /** The machine version that brought the column. Undefined for the first version. */
-  readonly machineVersion?: number
+/** A captured value. A function computes a string when its row is written, so it may read only immutable values. */
+export type Cell = number | string | (() => string)
+
+/** Stores values of the type `In`, and reads them as values of the type `Out`. */
+export interface Column<In, Out = In> {
+  /** The first machine version that stores the column, and the value that is restored from earlier versions. */
+  readonly since?: { readonly machineVersion: number; readonly byDefault: Out }
+  readonly store: (value: In) => Cell
+  readonly read: (from: ChunkReader, into: Restoration) => Out
 }
 
-/** How a row stores a value of one type, and what the reader returns. */
-interface ColumnType<V, R> extends Since {
-  /** The value for rows that do not have the column. */
-  readonly byDefault?: R
-  /** The strings of a row come before its numbers, so columns with strings are the first ones. */
-  readonly isText?: true
-  store(value: V): number | RowText
-  read(from: ChunkReader): R
+/** A column whose value is no field of the object, but is computed from the object and the state. */
+export interface Computed<T, Out> extends Column<never, Out> {
+  readonly of: (object: T, state: State) => unknown
 }
 
-/** A column that is not a field of the object. Its value is computed from the object and the state. */
-interface Computed<T, R> extends Since {
-  readonly byDefault?: R
-  of(object: T, state: State): number
-  read(from: ChunkReader): R
+/** The time of a timer that is stopped. */
+export const NEVER = Number.POSITIVE_INFINITY
+
+export const text: Column<string> = { store: (value) => value, read: (from) => from.text() }
+
+/** Any number, including fractions and infinity. Use it for every point in time: the clocks of nodes have fractions. */
+export const real: Column<number> = { store: (value) => value, read: (from) => from.number() }
+
+/** A whole number from 0 to 2^53. Any other value fails the capture, so no unreadable checkpoint replaces the log. */
+export const integer: Column<number> = {
+  store(value) {
+    if (Number.isSafeInteger(value) && value >= 0) return value
+    throw new InvariantError(`${value} is not a non-negative integer, so a checkpoint cannot store it in this column`)
+  },
+  read: (from) => from.integer(),
 }
 
-const text: ColumnType<string, string> = { isText: true, store: (value) => value, read: (from) => from.text() }
-const settings: ColumnType<StoredQueueSettings, StoredQueueSettings> = {
-  isText: true,
+export const flag: Column<boolean> = { store: Number, read: (from) => from.flag() }
+
+/** The time at which the timer runs, or `NEVER`. */
+export const timer: Column<Timer<unknown>, number> = { store: ({ atMs }) => atMs, read: real.read }
+
+export const settings: Column<StoredQueueSettings> = {
   // Settings are replaced and never changed, so the capture can leave their encoding to the later steps.
   store: (value) => () => settingsText(value),
   read: (from) => readSettings(from.text()),
 }
-/** From 0 to 2^53. */
-const integer: ColumnType<number, number> = { store: (value) => value, read: (from) => from.integer() }
-/** A time, or a limit that may be infinite. */
-const real: ColumnType<number, number> = { store: (value) => value, read: (from) => from.number() }
-const flag: ColumnType<boolean, boolean> = { store: Number, read: (from) => from.flag() }
-/** The time at which the timer runs, or infinity while it is stopped. */
-const timer: ColumnType<Timer<never>, number> = { store: ({ atMs }) => atMs, read: (from) => from.number() }
-/** The id of another object, which an earlier section holds. */
-const reference: ColumnType<{ readonly id: number }, number> = { store: ({ id }) => id, read: (from) => from.integer() }
 
-/** The id of another object, or 0 if there is none. */
-const optionalReference: ColumnType<{ readonly id: number } | undefined, number> = {
-  store: (value) => value?.id ?? 0,
-  read: (from) => from.integer(),
+/** Stores values in a column of another type. */
+export function converted<Stored, In, Out = In>(
+  column: Column<Stored>,
+  store: (value: In) => Stored,
+  read: (stored: Stored, into: Restoration) => Out,
+): Column<In, Out> {
+  return { store: (value) => column.store(store(value)), read: (from, into) => read(column.read(from, into), into) }
 }
 
-/** A number from 1 on, in the order of `deathReasons`. 0: none. */
-const optionalReason: ColumnType<DeathReason | undefined, DeathReason | undefined> = {
-  store: (value) => (value === undefined ? 0 : deathReasons.indexOf(value) + 1),
-  read: (from) => deathReasons[from.integer() - 1],
+/** Stores a value as its index in the list, so new values must be added at the end. */
+export function oneOf<const T>(values: readonly T[], noun: string): Column<T> {
+  const indexes = [...values.keys()]
+  return converted(
+    integer,
+    (value) => values.indexOf(value),
+    (index) => values[present(indexes[index], noun)]!,
+  )
 }
 
-function since<V, R>(machineVersion: number, column: ColumnType<V, R>, byDefault?: R): ColumnType<V, R> {
-  return { ...column, machineVersion, ...(byDefault !== undefined && { byDefault }) }
+/** Stores a list of strings as one string. No item may be empty or contain the separator. */
+export function joined<T extends string>(separator: string): Column<readonly T[]> {
+  return converted(
+    text,
+    (items) => items.join(separator),
+    (stored) => (stored === '' ? [] : (stored.split(separator) as T[])),
+  )
 }
 
-function computedFlag<T>(of: (object: T, state: State) => boolean): Computed<T, boolean> {
-  return { of: (object, state) => Number(of(object, state)), read: flag.read }
+/** A reference to an object that an earlier section has restored, stored as the object's id. */
+export function byId<T>(noun: string, find: (id: number, into: Restoration) => T | undefined) {
+  return converted(
+    integer,
+    ({ id }: { readonly id: number }) => id,
+    (id, into) => present(find(id, into), noun),
+  )
 }
 
-function flagSince4<T>(of: (object: T, state: State) => boolean): Computed<T, boolean> {
-  return { ...computedFlag(of), machineVersion: 4, byDefault: false }
+/** A reference that is stored as the object's name. */
+export function byName<T>(noun: string, find: (name: string, state: State) => T | undefined) {
+  return converted(
+    text,
+    ({ name }: { readonly name: string }) => name,
+    (name, { state }) => present(find(name, state), noun),
+  )
 }
 
-type AnyColumn<T> = ColumnType<never, unknown> | Computed<T, unknown>
-type ReadRow<S> = { readonly [K in keyof S]: S[K] extends { read(from: ChunkReader): infer R } ? R : never }
+/** A reference that is stored as the number of the object's row. */
+export function byRow<T>(noun: string, rowsOf: (into: Restoration) => readonly T[]): Column<number, T> {
+  return converted(
+    integer,
+    (row) => row,
+    (row, into) => present(rowsOf(into)[row], noun),
+  )
+}
 
-/** One section of simple rows. */
-class StoredRows<T, S extends Readonly<Record<string, AnyColumn<T>>>> {
-  readonly #columns: readonly (readonly [name: string, column: AnyColumn<T>])[]
+export const bootByRow = byRow('boot', ({ boots }) => boots)
+export const sessionById = byId('session', (id, { sessions }) => sessions.get(id))
+export const queueById = byId('queue', (id, { queues }) => queues.get(id))
+export const consumerById = byId('consumer', (id, { consumers }) => consumers.get(id))
+export const streamById = byId('stream', (id, { streams }) => streams.get(id))
+export const queueByName = byName('queue', (name, { queues }) => queues.get(name))
+export const streamByName = byName('stream', (name, { streams }) => streams.get(name))
 
-  constructor(columns: S) {
-    this.#columns = Object.entries(columns)
-  }
+/** A reference by id that may be absent, which is stored as 0. */
+export function optionalById<T>(noun: string, objectsOf: (into: Restoration) => ReadonlyMap<number, T>) {
+  return converted(
+    integer,
+    (object: { readonly id: number } | undefined) => object?.id ?? 0,
+    (id, into) => (id === 0 ? undefined : present(objectsOf(into).get(id), noun)),
+  )
+}
 
-  /** Names of the columns, in their order. */
-  get names(): readonly string[] {
-    return this.#columns.map(([name]) => name)
-  }
+/** A value that may be absent, which is stored as `absent`. */
+export function optional<T>(column: Column<T>, absent: T): Column<T | undefined> {
+  return converted(
+    column,
+    (value) => value ?? absent,
+    (stored) => (stored === absent ? undefined : stored),
+  )
+}
 
-  #columnsOf({ machineVersion }: State) {
-    return this.#columns.filter(([, { machineVersion: since = FIRST_MACHINE_VERSION }]) => since <= machineVersion)
-  }
+/** A column that is stored from this machine version on. Rows of earlier versions are restored with the default. */
+export function since<In, Out>(machineVersion: number, column: Column<In, Out>, byDefault: Out): Column<In, Out> {
+  return { ...column, since: { machineVersion, byDefault } }
+}
 
-  /** Copies the stored fields of the objects. */
-  *capture(
-    section: TableRows['section'],
-    objects: readonly T[],
-    state: State,
-    steps: CaptureSteps,
-  ): Capturing<TableRows> {
-    const columns = this.#columnsOf(state)
-    const texts = columns.filter(([, column]) => 'isText' in column).length
-    const rows = new TableRows(section, columns.length - texts, objects.length, texts)
-    const getters = columns.map(([name, column]): ((object: T, state: State) => number | RowText) => {
-      if ('of' in column) return column.of
-      const { store } = column
-      return (object) => store(object[name as keyof T] as never)
-    })
-    yield* steps.each(objects, (object) => {
-      rows.row()
-      for (const get of getters) {
-        const value = get(object, state)
-        if (typeof value === 'number') rows.put(value)
-        else rows.text(value)
-      }
-    })
-    return rows
-  }
+export function computed<T, In, Out>(
+  column: Column<In, Out>,
+  of: (object: T, state: State) => NoInfer<In>,
+): Computed<T, Out> {
+  return { ...column, of }
+}
 
-  /** Returns the values of the next row, by the names of their columns. */
-  read(from: ChunkReader, { machineVersion }: State): ReadRow<S> {
-    const row: Record<string, unknown> = {}
-    for (const [name, column] of this.#columns) {
-      const isThere = (column.machineVersion ?? FIRST_MACHINE_VERSION) <= machineVersion
-      row[name] = isThere ? column.read(from) : column.byDefault
-    }
-    return row as ReadRow<S>
-  }
+/** Declares several columns of one type. */
+export function allOf<const Name extends string, C>(names: readonly Name[], column: C): NoInfer<Record<Name, C>> {
+  return Object.fromEntries(names.map((name) => [name, column])) as Record<Name, C>
 }
 
 /**
- * `columns` are stored. `derived` are the fields that follow from others or have a section of their own. If a field is
- * in neither of the two, the compiler reports an error with its name.
+ * Declares the columns that store objects of the type `T`. `derived` lists the fields that follow from other data or
+ * have a section of their own. If a field is neither a column nor derived, the compiler reports an error with its name.
  */
-function stored<T>() {
+export function fieldsOf<T>() {
   return <
-    const S extends { readonly [K in keyof T]?: ColumnType<T[K], unknown> | Computed<T, unknown> } & Readonly<
-      Record<string, AnyColumn<T>>
+    const C extends { readonly [K in keyof T]?: Column<T[K], unknown> | Computed<T, unknown> } & Readonly<
+      Record<string, Column<never, unknown> | Computed<T, unknown>>
     >,
     const D extends readonly (keyof T)[],
   >(
-    columns: S,
+    columns: C,
     _derived: D &
-      ([Exclude<keyof T, keyof S | D[number]>] extends [never]
+      ([Exclude<keyof T, keyof C | D[number]>] extends [never]
         ? unknown
-        : { readonly forgotten: Exclude<keyof T, keyof S | D[number]> }),
-  ): StoredRows<T, S> => new StoredRows<T, S>(columns)
+        : { readonly forgotten: Exclude<keyof T, keyof C | D[number]> }),
+  ): C => columns
 }
-
-export const storedBoots = stored<BootState>()(
-  {
-    node: text,
-    bootId: integer,
-    isLatest: computedFlag((boot, state) => state.boots.get(boot.node) === boot),
-    lost: flag,
-    voidBelow: real,
-    voidAtMs: real,
-  },
-  ['sessions', 'openings'],
-)
-
-export const storedSessions = stored<Session>()(
-  {
-    name: text,
-    protocol: since(6, text, ''),
-    id: integer,
-    isAlive: computedFlag(({ id }, state) => state.sessions.has(id)),
-    leaseMs: integer,
-    detachGraceMs: integer,
-    lastSequence: integer,
-    seen: integer,
-    connection: integer,
-    lease: timer,
-    grace: timer,
-    isLocal: since(5, flag, false),
-    reportsPositions: since(5, flag, false),
-  },
-  ['user', 'outcomes', 'attached', 'consumers', 'listeners', 'exclusiveQueues', 'channels', 'streamReaders', 'open'],
-)
-
-export const storedQueues = stored<Queue>()(
-  {
-    name: text,
-    settings: since(4, settings, {}),
-    creator: since(5, text, ''),
-    id: integer,
-    durable: flag,
-    // The owner of a deleted queue is not needed, and may have ended.
-    owner: { of: ({ owner, deleted }) => (deleted ? 0 : (owner?.id ?? 0)), read: integer.read },
-    deleted: flag,
-    release: timer,
-    published: integer,
-    delivered: integer,
-    settled: integer,
-    redelivered: integer,
-    deadLettered: since(4, integer, 0),
-    expiry: since(4, timer, Number.POSITIVE_INFINITY),
-    overflow: since(4, timer, Number.POSITIVE_INFINITY),
-    isPaused: since(4, flag, false),
-    resumption: since(4, timer, Number.POSITIVE_INFINITY),
-    throttle: since(4, timer, Number.POSITIVE_INFINITY),
-    isThrottled: flagSince4(({ limiter }) => limiter?.isThrottled === true),
-    /** Infinity if the queue has no rate limiter. The section `bursts` has the limiter's other data. */
-    checkMs: {
-      of: ({ limiter }) => limiter?.checkMs ?? Number.POSITIVE_INFINITY,
-      read: real.read,
-      machineVersion: 4,
-      byDefault: Number.POSITIVE_INFINITY,
-    },
-    schedule: since(4, timer, Number.POSITIVE_INFINITY),
-    ttlSinceMs: since(5, real, Number.POSITIVE_INFINITY),
-    unsizedBytes: since(5, real, 0),
-    unsizedCount: since(5, integer, 0),
-    predatesUnorderedReceives: since(6, flag, false),
-  },
-  [
-    'bindings',
-    'consumers',
-    'receives',
-    'takes',
-    'backlog',
-    'ring',
-    'otherRings',
-    'reserved',
-    'active',
-    'policy',
-    'limiter',
-    'unsettled',
-    'returning',
-    'isDirty',
-    'length',
-    'deadLetterOf',
-    'defaults',
-    'group',
-    'exclusiveConsumers',
-    'results',
-    'idleExpiry',
-    'asKey',
-    'pushedAt',
-    'isTransient',
-  ],
-)
-
-export const storedOverrides = stored<Override>()(
-  {
-    pattern: text,
-    settings,
-    sparesExclusive: since(5, flag, false),
-  },
-  [],
-)
-
-export const storedConsumers = stored<Consumer>()(
-  {
-    requestId: since(5, text, ''),
-    id: integer,
-    /** 0: its deliveries are detached. */
-    session: reference,
-    queue: reference,
-    prefetch: integer,
-    visibilityTimeoutMs: integer,
-    isReceive: computedFlag(({ wait }) => wait !== undefined),
-    served: flag,
-    nextDelivery: integer,
-    ended: flag,
-    visibility: timer,
-    isReturning: computedFlag(({ held }) => held !== undefined),
-    wait: { of: ({ wait }) => wait?.atMs ?? Number.POSITIVE_INFINITY, read: real.read },
-    hasCrashed: since(4, flag, false),
-    /** The section `handedOver` lists these deliveries. */
-    hasHandedOver: flagSince4(({ handedOver }) => handedOver !== undefined),
-    isReserved: flagSince4((consumer) => consumer.queue.reserved === consumer),
-    isActive: flagSince4((consumer) => consumer.queue.active === consumer),
-    fence: since(4, integer, 0),
-    reportsStarts: since(5, flag, false),
-    isSuspended: since(5, flag, false),
-    timedOutMs: since(5, real, Number.POSITIVE_INFINITY),
-    isSqsReceive: since(5, flag, false),
-    batchesKeys: since(5, flag, false),
-    retriesKeys: since(6, flag, false),
-  },
-  ['channel', 'isExclusive', 'priority', 'open', 'held', 'handedOver', 'kept', 'started', 'jobs', 'next', 'previous'],
-)
-
-export const storedRedrives = stored<Redrive>()(
-  {
-    origin: text,
-    at: text,
-    user: since(5, text, ''),
-    stoppedAt: since(5, text, ''),
-    id: integer,
-    queue: reference,
-    to: optionalReference,
-    reason: optionalReason,
-    perSecond: integer,
-    endIndex: integer,
-    endNumber: integer,
-    moved: integer,
-    isDone: flag,
-    next: timer,
-    isMove: flag,
-    max: real,
-    isTargetDeleted: since(5, flag, false),
-    mayStop: since(5, flag, false),
-    inOrder: since(5, flag, false),
-    movesUnread: since(6, flag, false),
-  },
-  [],
-)

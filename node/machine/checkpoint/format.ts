@@ -1,6 +1,5 @@
 /**
- * The bytes of a checkpoint. It consists of chunks, which hold sections. Writing and reading make no object for each
- * row.
+ * The bytes of a checkpoint. It consists of chunks, which hold sections. sections.ts lists their codecs.
  *
  *     chunk    u32 checksum of the rest | u32 number of the chunk | piece*
  *     piece    u8 section | u32 rows | the section's head, if it has one | rows
@@ -22,7 +21,7 @@ export class CheckpointFormatError extends Error {
 }
 
 /**
- * The sections in their stored order. The writer sorts by this table, and the reader checks against it. A section
+ * The sections in their stored order. The writer follows this table, and the reader checks against it. A section
  * follows those that its rows refer to. Numbers are never reused, so a newer section has a higher number, whatever its
  * position.
  */
@@ -104,7 +103,7 @@ export const Section = {
   consumerGroupMembers: 97,
   memberProtocols: 98,
   committedOffsets: 99,
-  /** Streams that keep their keys. */
+  /** Streams that track the last offset of each key. */
   streamKeys: 82,
   keyOffsets: 83,
   /** Streams that are compacted or have the settings of an adapter. */
@@ -121,7 +120,7 @@ export const Section = {
   transactionOffsets: 118,
   transactionRuns: 119,
   endpoints: 120,
-  /** The keyspace: queues that were pushed, and streams that it has changed. */
+  /** This section and the following ones hold the state of Redis's lists and streams. */
   lists: 150,
   streamIds: 151,
   deletedSpans: 152,
@@ -137,15 +136,7 @@ export type Section = (typeof Section)[keyof typeof Section]
 
 const sectionOrder: readonly number[] = Object.values(Section)
 
-/** Sorts by section. Items of the same section keep their order. */
-export function inSectionOrder<T extends { readonly section: Section }>(items: readonly T[]): T[] {
-  const groups = new Map(sectionOrder.map((section): [number, T[]] => [section, []]))
-  for (const item of items) groups.get(item.section)!.push(item)
-  // `flat` is ten times slower.
-  return ([] as T[]).concat(...groups.values())
-}
-
-/** Whether a piece of the section may follow one of the section `before`. */
+/** Whether a piece of `section` may follow a piece of the section `before`. */
 export function mayFollow(section: number, before: number): boolean {
   // Release 0.2.0 wrote `idleExpiry` before the exchanges. Neither refers to the other, so both orders can be read.
   if (before === Section.idleExpiry && (section === Section.exchanges || section === Section.exchangeBindings))
@@ -156,13 +147,12 @@ export function mayFollow(section: number, before: number): boolean {
 const HEADER_BYTES = 8
 const PIECE_BYTES = 5
 /**
- * A chunk ends when it has this many bytes. Its last row may go beyond that, by less than ROW_BYTES_MAX, since no row
- * is longer.
+ * A chunk ends when it has this many bytes. Its last row may exceed the limit, but no row is as long as ROW_BYTES_MAX.
  */
 const CHUNK_BYTES = 128 * 1024
 const ROW_BYTES_MAX = 128 * 1024
 /**
- * A chunk also ends after this much work, which bounds the time for one chunk. The unit is a row that is only copied.
+ * A chunk also ends after this much work, which bounds the time for one chunk. The unit is the cheapest row.
  */
 const CHUNK_WORK = 32 * 1024
 
@@ -211,7 +201,7 @@ export class ChunkWriter {
     this.#rows += rows
   }
 
-  /** Counts the work for a row beside its bytes. */
+  /** Adds the estimated cost of a row to the chunk's work (see CHUNK_WORK). */
   count(work: number): void {
     this.#work += work
   }
@@ -295,7 +285,7 @@ export class ChunkReader {
   readonly #view: DataView
   #at = HEADER_BYTES
 
-  /** Throws unless the bytes are chunk `number`, unchanged. */
+  /** Throws unless the chunk has a valid checksum and the expected number. */
   constructor(chunk: Uint8Array, number: number) {
     this.#bytes = chunk
     this.#view = viewOf(chunk)
@@ -317,8 +307,8 @@ export class ChunkReader {
   }
 
   /**
-   * Reads the number of rows in a piece. Each row has at least one byte, so a number that is too large is found at
-   * once.
+   * Reads the number of rows in a piece. Each row has at least one byte, so a number that exceeds the remaining bytes
+   * is rejected.
    */
   rows(): number {
     this.#need(4)
@@ -413,4 +403,21 @@ function checksum(bytes: Uint8Array, start: number, end: number): number {
 function mix(hash: number, word: number): number {
   const product = Math.imul(hash ^ word, 0x01000193)
   return product ^ (product >>> 15)
+}
+
+/** Rejects the checkpoint unless the condition holds. */
+export function ensure(isValid: boolean, problem: string): asserts isValid {
+  if (!isValid) throw new CheckpointFormatError(problem)
+}
+
+/** Returns the object that a row refers to. Rejects the checkpoint if the object is missing. */
+export function present<T>(item: T | undefined, noun: string): T {
+  if (item === undefined) throw new CheckpointFormatError(`a row refers to an unknown ${noun}`)
+  return item
+}
+
+/** Adds a restored object to a map. Rejects the checkpoint if the key is in use. */
+export function addNew<K, T>(items: Map<K, T>, key: K, item: T): void {
+  if (items.has(key)) throw new CheckpointFormatError(`${String(key)} is there twice`)
+  items.set(key, item)
 }

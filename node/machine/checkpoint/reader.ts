@@ -9,8 +9,9 @@
 import { InvariantError } from '../base/invariant-error.ts'
 import type { LiveEntrySet } from '../entry/live-messages.ts'
 import type { State } from '../state/state.ts'
-import { CheckpointFormatError, ChunkReader, mayFollow, Section } from './format.ts'
+import { CheckpointFormatError, ChunkReader, mayFollow, present, Section } from './format.ts'
 import { Restoration } from './restore.ts'
+import { finishRestoration, sections } from './sections.ts'
 
 export class CheckpointReader {
   readonly #restoration = new Restoration()
@@ -23,8 +24,8 @@ export class CheckpointReader {
   #isBroken = false
 
   /**
-   * Reads the next chunk, and does not keep its bytes. Throws CheckpointFormatError. After that, the checkpoint cannot
-   * be read.
+   * Reads the next chunk, and does not keep its bytes. Throws CheckpointFormatError if the chunk is invalid, and
+   * rejects all further chunks from then on.
    */
   push(chunk: Uint8Array): void {
     if (this.#isBroken || this.#isWhole) throw new CheckpointFormatError('a chunk behind the last one that can be read')
@@ -59,12 +60,12 @@ export class CheckpointReader {
       if (from.integer() !== this.#chunks || from.integer() !== this.#rows || rows !== 1) {
         throw new CheckpointFormatError('the checkpoint has more or fewer rows than it says')
       }
-      this.#restoration.check()
+      finishRestoration(this.#restoration)
       this.#isWhole = true
       return
     }
     this.#rows += rows
-    this.#restoration.read(section, rows, from)
+    present(sections.get(section as Section), `section ${section}`).restore(from, rows, this.#restoration)
   }
 }
 

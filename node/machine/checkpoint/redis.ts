@@ -1,189 +1,158 @@
-/** The keyspace in a checkpoint: the ends of lists, the ids and deleted messages of streams, and their reader groups. */
+/** The state of Redis's lists and streams in a checkpoint: entry ids, deleted entries, groups, expiry and blocked pops. */
 import { idText, isIdText, readId } from '../../../wire/redis/entry-id.ts'
 import { listEnds } from '../../../wire/redis/operations.ts'
 import { blockPop } from '../redis/rules/blocked-pops.ts'
 import { keyStateOf, objectAt } from '../redis/rules/key-names.ts'
 import { type PendingEntry, type RedisConsumer, RedisGroup } from '../redis/state/group.ts'
 import type { Queue, State, Stream } from '../state/state.ts'
-import type { CaptureSteps, Capturing } from './capture-steps.ts'
-import { CheckpointFormatError, type ChunkReader, type ChunkWriter, Section } from './format.ts'
-import { progressColumns, readProgress } from './kafka/groups.ts'
-import { type Rows, TABLE_WORK, TableRows } from './rows.ts'
+import { concat, type Found, flatMap, map } from './capture-steps.ts'
+import {
+  byId,
+  byName,
+  converted,
+  flag,
+  integer,
+  NEVER,
+  oneOf,
+  optional,
+  queueByName,
+  real,
+  streamByName,
+  text,
+  timer,
+} from './columns.ts'
+import { type ChunkWriter, ensure, present } from './format.ts'
+import { progressColumns } from './kafka/groups.ts'
+import { ListRows, TABLE_WORK } from './rows.ts'
+import { partitionAt } from './streams/streams.ts'
+import { type Sections, table } from './table.ts'
 
-export function* captureKeyspace(state: State, steps: CaptureSteps): Capturing<Rows[]> {
-  const { queues, streams } = state
-  const lists = new TableRows(Section.lists, 2, 0, 1)
-  const ids = new TableRows(Section.streamIds, 0, 0, 3)
-  const deleted = new TableRows(Section.deletedSpans, 2, 0, 1)
-  const groups = new TableRows(Section.redisGroups, 1 + progressColumns(state).length, 0, 3)
-  const consumers = new TableRows(Section.readerConsumers, 2, 0, 3)
-  const pending: Rows[] = []
-  yield* steps.each(queues.values(), ({ name, pushedAt, isTransient }) => {
-    if (pushedAt !== undefined) lists.add([name], [listEnds.indexOf(pushedAt), Number(isTransient)])
-  })
-  for (const { name, partitions, redisGroups } of streams.values()) {
-    const first = partitions[0]!
-    if (first.lastId !== undefined) ids.add([name, idText(first.lastId), idText(first.maxDeletedId)], [])
-    for (const span of first.deleted?.spans ?? []) deleted.add([name], span)
-    for (const group of redisGroups.values()) {
-      groups.add(
-        [name, group.name, idText(group.lastId)],
-        [group.offset ?? Number.POSITIVE_INFINITY, ...progressColumns(state, group.progress)],
-      )
-      for (const consumer of group.consumers.values()) {
-        consumers.add([name, group.name, consumer.name], [consumer.seenMs, consumer.activeMs])
+const entryId = converted(text, idText, (stored) => {
+  ensure(isIdText(stored), 'an id of a message is invalid')
+  return readId(stored)
+})
+
+export const redisSections = {
+  lists: table({
+    columns: { queue: queueByName, pushedAt: oneOf(listEnds, 'end of a list'), isTransient: flag },
+    rows: ({ state }) =>
+      map(
+        state.queues.values(),
+        (queue) => queue.pushedAt && { queue, pushedAt: queue.pushedAt, isTransient: queue.isTransient },
+      ),
+    restore: ({ queue, ...fields }) => Object.assign(queue, fields),
+  }),
+  streamIds: table({
+    columns: { stream: streamByName, lastId: entryId, maxDeletedId: entryId },
+    rows: ({ state }) =>
+      map(state.streams.values(), (stream) => {
+        const { lastId, maxDeletedId } = stream.partitions[0]!
+        return lastId === undefined ? undefined : { stream, lastId, maxDeletedId }
+      }),
+    restore: ({ stream, ...ids }) => Object.assign(partitionAt({ stream, partition: 0 }), ids),
+  }),
+  deletedSpans: table({
+    columns: { stream: streamByName, first: integer, end: integer },
+    rows: ({ state }) =>
+      flatMap(state.streams.values(), (stream) =>
+        map(stream.partitions[0]!.deleted?.spans ?? [], ([first, end]) => ({ stream, first, end })),
+      ),
+    restore({ stream, first, end }) {
+      const partition = partitionAt({ stream, partition: 0 })
+      const isInOrder = first > (partition.deleted?.spans.at(-1)?.[1] ?? partition.first)
+      ensure(isInOrder && first < end && end <= partition.next, 'deleted messages are not in their partition')
+      partition.delete(first, end)
+    },
+  }),
+  redisGroups: table({
+    columns: { stream: streamByName, name: text, lastId: entryId, offset: optional(real, NEVER), ...progressColumns },
+    rows: ({ state }) =>
+      inGroups(state, ({ name, lastId, offset, progress }, stream) => [{ stream, name, lastId, offset, ...progress }]),
+    restore({ stream: { redisGroups }, name, lastId, offset, ...progress }, { state }) {
+      ensure(!redisGroups.has(name), 'a Redis group is there twice')
+      redisGroups.set(name, Object.assign(new RedisGroup(name, state.redisGroupTotals), { lastId, offset, progress }))
+    },
+  }),
+  readerConsumers: table({
+    columns: { stream: streamByName, group: text, name: text, seenMs: real, activeMs: real },
+    rows: ({ state }) =>
+      inGroups(state, ({ name: group, consumers }, stream) =>
+        map(consumers.values(), ({ name, seenMs, activeMs }) => ({ stream, group, name, seenMs, activeMs })),
+      ),
+    restore({ stream, group: groupName, name, seenMs, activeMs }) {
+      const group = present(stream.redisGroups.get(groupName), 'Redis group')
+      ensure(!group.consumers.has(name), 'a consumer is there twice')
+      group.addConsumer(name, seenMs, activeMs)
+    },
+  }),
+  pendingEntries: {
+    capture: ({ state }) =>
+      inGroups(state, ({ name, pending }, stream) => {
+        const entries = pending.toArray()
+        return [new ListRows([stream.name, name], entries.length, (row) => entries[row]!, writePendingEntry)]
+      }),
+    restore(from, rows, into) {
+      const group = present(streamByName.read(from, into).redisGroups.get(from.text()), 'Redis group')
+      let consumer: RedisConsumer | undefined
+      for (let row = 0; row < rows; row++) {
+        const name = from.text()
+        consumer = present(name === '' ? consumer : group.consumers.get(name), 'Redis consumer')
+        const [id, offset] = [entryId.read(from, into), from.integer()]
+        group.hold({ id, offset, consumer, deliveredMs: from.number(), deliveries: from.integer() })
       }
-      if (group.pending.size > 0) pending.push(new PendingRows(name, group))
-    }
-  }
-  return [lists, ids, deleted, groups, consumers, ...pending, yield* keyStateRows(state, steps), blockedPopRows(state)]
-}
-
-function* keyStateRows({ queues, streams }: State, steps: CaptureSteps): Capturing<Rows> {
-  const rows = new TableRows(Section.keyStates, 9, 0, 1)
-  const objects: (Queue | Stream)[] = []
-  yield* steps.each([...queues.values(), ...streams.values()], (object) => {
-    if (object.asKey !== undefined) objects.push(object)
-  })
-  // The default dead-letter queue has another position in the table after a restore.
-  objects.sort((a, b) => a.id - b.id)
-  yield* steps.each(objects, ({ name, asKey }) => {
-    const { sharesName, expiry, expiresInUse, poppedAt, wasPopAMove, frontPushes, activeUntilMs, forgottenAtTrim } =
-      asKey!
-    const end = poppedAt === undefined ? 0 : 1 + listEnds.indexOf(poppedAt)
-    const ofList = [end, Number(wasPopAMove), frontPushes]
-    const ofStream = [activeUntilMs, forgottenAtTrim.count, forgottenAtTrim.end]
-    rows.add([name], [Number(sharesName), expiry.atMs, Number(expiresInUse), ...ofList, ...ofStream])
-  })
-  return rows
-}
-
-function blockedPopRows({ blockedPops }: State): Rows {
-  const rows = new TableRows(Section.blockedPops, 2, 0, 1)
-  for (const [session, { names, timeout }] of blockedPops.bySession) {
-    for (const name of names) rows.add([name], [session, timeout.atMs])
-  }
-  return rows
-}
-
-/** The pending entries of one group. An empty text stands for the consumer of the row before. */
-class PendingRows implements Rows {
-  readonly section = Section.pendingEntries
-  readonly #head: readonly string[]
-  readonly #entries: readonly PendingEntry[]
-  #row = 0
-  #consumer: RedisConsumer | undefined
-
-  constructor(stream: string, { name, pending }: RedisGroup) {
-    this.#head = [stream, name]
-    this.#entries = pending.toArray()
-  }
-
-  get isDone(): boolean {
-    return this.#row === this.#entries.length
-  }
-
-  begin(out: ChunkWriter): void {
-    for (const text of this.#head) out.text(text)
-    this.#consumer = undefined
-  }
-
-  write(out: ChunkWriter): void {
-    const { id, offset, consumer, deliveredMs, deliveries } = this.#entries[this.#row++]!
-    out.text(consumer === this.#consumer ? '' : consumer.name)
-    out.text(idText(id))
-    for (const value of [offset, deliveredMs, deliveries]) out.number(value)
-    out.count(2 * TABLE_WORK)
-    this.#consumer = consumer
-  }
-}
-
-export function restorePendingEntries(state: State, rows: number, from: ChunkReader): void {
-  const group = groupAt(state, from)
-  let consumer: RedisConsumer | undefined
-  for (let row = 0; row < rows; row++) {
-    const name = from.text()
-    consumer = present(name === '' ? consumer : group.consumers.get(name))
-    group.hold({
-      id: idAt(from),
-      offset: from.integer(),
-      consumer,
-      deliveredMs: from.number(),
-      deliveries: from.integer(),
-    })
-  }
-}
-
-/** Reads one row of each section. */
-export const keyspaceSections: Partial<Record<number, (state: State, from: ChunkReader) => void>> = {
-  [Section.lists]({ queues }, from) {
-    const queue = present(queues.get(from.text()))
-    queue.pushedAt = present(listEnds[from.integer()])
-    queue.isTransient = from.flag()
+    },
   },
-  [Section.keyStates](state, from) {
-    const key = keyStateOf(present(objectAt(state, from.text())))
-    key.sharesName = from.flag()
-    const expiresMs = from.number()
-    if (Number.isFinite(expiresMs)) state.timers.set(key.expiry, expiresMs)
-    key.expiresInUse = from.flag()
-    key.poppedAt = listEnds[from.integer() - 1]
-    key.wasPopAMove = from.flag()
-    key.frontPushes = from.integer()
-    key.activeUntilMs = from.number()
-    key.forgottenAtTrim = { count: from.integer(), end: from.integer() }
-  },
-  [Section.blockedPops](state, from) {
-    const name = from.text()
-    blockPop(state, present(state.sessions.get(from.integer())), [name], from.number())
-  },
-  [Section.streamIds](state, from) {
-    const partition = present(streamAt(state, from).partitions[0])
-    partition.lastId = idAt(from)
-    partition.maxDeletedId = idAt(from)
-  },
-  [Section.deletedSpans](state, from) {
-    const partition = present(streamAt(state, from).partitions[0])
-    const [first, end] = [from.integer(), from.integer()]
-    const isInOrder = first > (partition.deleted?.spans.at(-1)?.[1] ?? partition.first)
-    if (!isInOrder || first >= end || end > partition.next) {
-      throw new CheckpointFormatError('deleted messages are not in their partition')
-    }
-    partition.delete(first, end)
-  },
-  [Section.redisGroups](state, from) {
-    const { redisGroups } = streamAt(state, from)
-    const name = from.text()
-    if (redisGroups.has(name)) throw new CheckpointFormatError('a reader group is there twice')
-    const group = new RedisGroup(name, state.redisGroupTotals)
-    group.lastId = idAt(from)
-    const offset = from.number()
-    group.offset = Number.isFinite(offset) ? offset : undefined
-    group.progress = readProgress(state, from)
-    redisGroups.set(name, group)
-  },
-  [Section.readerConsumers](state, from) {
-    const [group, name] = [groupAt(state, from), from.text()]
-    if (group.consumers.has(name)) throw new CheckpointFormatError('a consumer is there twice')
-    group.addConsumer(name, from.number(), from.number())
-  },
+  keyStates: table({
+    columns: {
+      object: byName('queue or stream', (name, state) => objectAt(state, name)),
+      sharesName: flag,
+      expiry: timer,
+      expiresInUse: flag,
+      poppedAt: oneOf([undefined, ...listEnds], 'end of a list'),
+      wasPopAMove: flag,
+      frontPushes: integer,
+      activeUntilMs: real,
+      forgottenCount: integer,
+      forgottenEnd: integer,
+    },
+    *rows({ state }) {
+      const objects: (Queue | Stream)[] = []
+      for (const object of concat<Queue | Stream>(state.queues.values(), state.streams.values())) {
+        if (object.asKey !== undefined) objects.push(object)
+        yield undefined
+      }
+      // The rows are sorted because a restore changes the position of the default dead-letter queue among the queues.
+      objects.sort((a, b) => a.id - b.id)
+      yield* map(objects, (object) => {
+        const key = object.asKey!
+        return { ...key, object, forgottenCount: key.forgottenAtTrim.count, forgottenEnd: key.forgottenAtTrim.end }
+      })
+    },
+    restore({ object, expiry, forgottenCount, forgottenEnd, ...fields }, { state }) {
+      const key = Object.assign(keyStateOf(object), fields)
+      key.forgottenAtTrim = { count: forgottenCount, end: forgottenEnd }
+      state.timers.setNoLater(key.expiry, expiry)
+    },
+  }),
+  blockedPops: table({
+    columns: { name: text, session: byId('session', (id, { state }) => state.sessions.get(id)), timeout: timer },
+    rows: ({ state }) =>
+      flatMap(state.blockedPops.bySession, ([id, { names, timeout }]) =>
+        map(names, (name) => ({ name, session: { id }, timeout })),
+      ),
+    restore: ({ name, session, timeout }, { state }) => blockPop(state, session, [name], timeout),
+  }),
+} satisfies Sections
+
+/** Finds rows in each Redis group of each stream. */
+function inGroups<R>({ streams }: State, rowsOf: (group: RedisGroup, stream: Stream) => Found<R>): Found<R> {
+  return flatMap(streams.values(), (stream) => flatMap(stream.redisGroups.values(), (group) => rowsOf(group, stream)))
 }
 
-function streamAt({ streams }: State, from: ChunkReader): Stream {
-  return present(streams.get(from.text()))
-}
-
-function groupAt(state: State, from: ChunkReader): RedisGroup {
-  return present(streamAt(state, from).redisGroups.get(from.text()))
-}
-
-function idAt(from: ChunkReader): bigint {
-  const text = from.text()
-  if (!isIdText(text)) throw new CheckpointFormatError('an id of a message is invalid')
-  return readId(text)
-}
-
-function present<T>(item: T | undefined): T {
-  if (item === undefined) throw new CheckpointFormatError('a row refers to a part of the keyspace that is not there')
-  return item
+/** The name of the consumer is empty if it is the same as in the previous row. */
+function writePendingEntry(out: ChunkWriter, entry: PendingEntry, previous: PendingEntry | undefined): void {
+  out.text(entry.consumer === previous?.consumer ? '' : entry.consumer.name)
+  out.text(idText(entry.id))
+  for (const value of [entry.offset, entry.deliveredMs, entry.deliveries]) out.number(value)
+  out.count(2 * TABLE_WORK)
 }

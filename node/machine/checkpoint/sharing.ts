@@ -1,55 +1,48 @@
-/** What protocols need to share queues and streams, in a checkpoint: their defaults, and the readers of streams. */
+/** The state that lets protocols share queues and streams, in a checkpoint: their defaults, and the readers of streams. */
 import type { DefaultName } from '../../../wire/model/protocol-defaults.ts'
-import type { State } from '../state/state.ts'
-import type { CaptureSteps, Capturing } from './capture-steps.ts'
-import { CheckpointFormatError, type ChunkReader, Section } from './format.ts'
-import { type Rows, TableRows } from './rows.ts'
+import type { Queue, Stream } from '../state/state.ts'
+import { concat, flatMap, map } from './capture-steps.ts'
+import { byId, byName, integer, joined, settings, streamByName, text } from './columns.ts'
+import { type Sections, table } from './table.ts'
 
-export function* captureSharing({ queues, streams, sessions }: State, steps: CaptureSteps): Capturing<Rows[]> {
-  const rows = new TableRows(Section.protocolDefaults, 0, 0, 3)
-  yield* steps.each([...queues.values(), ...streams.values()], ({ name, defaults }) => {
-    if (defaults === undefined) return
-    rows.row()
-    for (const text of [name, defaults.protocol, defaults.names.join()]) rows.text(text)
-  })
-  const readers = new TableRows(Section.streamReaders, 3, 0, 1)
-  yield* steps.each(sessions.values(), ({ id, streamReaders = [] }) => {
-    for (const [number, { stream, name }] of streamReaders) {
-      readers.row()
-      readers.text(name)
-      for (const value of [id, number, stream]) readers.put(value)
-    }
-  })
-  return [rows, readers, captureRetentionGrace(streams)]
-}
-
-function captureRetentionGrace(streams: State['streams']): Rows {
-  const rows = new TableRows(Section.retentionGrace, 3, 0, 1)
-  for (const { name, partitions } of streams.values()) {
-    for (const [number, { grace }] of partitions.entries()) {
-      if (grace !== undefined) rows.add([name], [number, grace.sinceMs, grace.end])
-    }
-  }
-  return rows
-}
-
-export function restoreRetentionGrace({ streams }: State, from: ChunkReader): void {
-  const partition = streams.get(from.text())?.partitions[from.integer()]
-  if (partition === undefined)
-    throw new CheckpointFormatError('a grace period belongs to a partition that is not there')
-  partition.grace = { sinceMs: from.number(), end: from.integer() }
-}
-
-export function restoreDefaults({ queues, streams }: State, from: ChunkReader): void {
-  const [name, protocol, names] = [from.text(), from.text(), from.text()]
-  const subject = queues.get(name) ?? streams.get(name)
-  if (subject === undefined) throw new CheckpointFormatError('defaults belong to a queue or stream that is not there')
-  subject.defaults = { protocol, names: names === '' ? [] : (names.split(',') as DefaultName[]) }
-}
-
-export function restoreStreamReader({ sessions }: State, from: ChunkReader): void {
-  const [name, session] = [from.text(), sessions.get(from.integer())]
-  if (session === undefined) throw new CheckpointFormatError('a reader belongs to a session that is not there')
-  session.streamReaders ??= new Map()
-  session.streamReaders.set(from.integer(), { stream: from.integer(), name })
-}
+export const sharingSections = {
+  streamDeclarations: table({
+    columns: { stream: streamByName, settings },
+    rows: ({ state }) =>
+      map(state.streams.values(), (stream) => stream.amqp && { stream, settings: { amqp: stream.amqp } }),
+    restore({ stream, settings }) {
+      stream.amqp = settings.amqp
+    },
+  }),
+  protocolDefaults: table({
+    columns: {
+      owner: byName('queue or stream', (name, { queues, streams }) => queues.get(name) ?? streams.get(name)),
+      protocol: text,
+      names: joined<DefaultName>(','),
+    },
+    rows: ({ state: { queues, streams } }) =>
+      map(
+        concat<Queue | Stream>(queues.values(), streams.values()),
+        (owner) => owner.defaults && { ...owner.defaults, owner },
+      ),
+    restore({ owner, ...defaults }) {
+      owner.defaults = defaults
+    },
+  }),
+  streamReaders: table({
+    columns: {
+      name: text,
+      session: byId('session', (id, { state }) => state.sessions.get(id)),
+      number: integer,
+      stream: integer,
+    },
+    rows: ({ state }) =>
+      flatMap(state.sessions.values(), (session) =>
+        map(session.streamReaders ?? [], ([number, reader]) => ({ ...reader, session, number })),
+      ),
+    restore({ session, number, ...reader }) {
+      session.streamReaders ??= new Map()
+      session.streamReaders.set(number, reader)
+    },
+  }),
+} satisfies Sections

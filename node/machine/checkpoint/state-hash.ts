@@ -3,8 +3,8 @@
  * 32-bit lanes of FNV-1a with different seeds detect divergence; they do not withstand an adversary.
  *
  * Since machine version 4 it is the hash of the checkpoint's bytes, so it covers everything that is stored. Version 3
- * hashes the fields directly, in the order of ids and names. Every build must reproduce that exactly, since replicas of
- * different builds are compared by it.
+ * hashes the fields directly, in the order of ids and names. Every build must compute the same hashes, since they
+ * are used to compare replicas of different builds.
  */
 
 import { FIRST_MACHINE_VERSION } from '../../../wire/machine-version.ts'
@@ -24,7 +24,7 @@ export function hashState(state: State): string {
   return runAtOnce(runAtOnce(captureForHash(state)))
 }
 
-/** Version 3 takes one step. */
+/** Captures the state for its hash. A state of machine version 3 is hashed at once, in a single step. */
 export function* captureForHash(state: State): Capturing<Hashing> {
   const hash = new Hash()
   if (state.rules.extendsCheckpoints) return hashChunks(hash, (yield* MachineCheckpoint.capture(state, 0)).steps())

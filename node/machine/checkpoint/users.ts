@@ -1,6 +1,4 @@
-/**
- * The users in a checkpoint, and the sessions that belong to them. Clusters without users have none of these sections.
- */
+/** The users in a checkpoint, and the sessions that they own. A cluster without users has none of these sections. */
 
 import {
   type PatternRight,
@@ -9,135 +7,91 @@ import {
   plainPermissions,
 } from '../../../wire/model/permissions.ts'
 import { QUOTAS } from '../../../wire/model/quotas.ts'
-import type { Session, State } from '../state/state.ts'
-import type { StoredUser, Users } from '../state/users.ts'
-import { CheckpointFormatError, type ChunkReader, Section } from './format.ts'
-import { type Rows, TableRows } from './rows.ts'
+import { flatMap, map } from './capture-steps.ts'
+import { allOf, byRow, flag, integer, NEVER, optional, real, since, text } from './columns.ts'
+import { ensure, present } from './format.ts'
+import type { Restoration } from './restore.ts'
+import { type Sections, table } from './table.ts'
 
-/** Checkpoints store indexes into these lists. The index of a denied pattern is that of its right plus `DENIED`. */
+/** The order of these lists is part of the format. */
 const PATTERN_RIGHTS = Object.keys(patternPermissions) as readonly PatternRight[]
 const PLAIN_RIGHTS = Object.keys(plainPermissions) as readonly PlainRight[]
+/** A permission is stored as its index in `PATTERN_RIGHTS`. This number is added for a denied pattern. */
 const DENIED = 64
 
-type Patterns = { [R in PatternRight]?: string[] }
+const userByRow = byRow('user', ({ users }) => users)
 
-/** Returns the rows in the order of their sections. */
-export function captureUsers({ users, rules }: State, sessions: readonly Session[]): Rows[] {
-  const quotas = rules.hasQuotas ? QUOTAS : []
-  const all = new TableRows(Section.users, PLAIN_RIGHTS.length + quotas.length, users.size, 2)
-  const tokens = new TableRows(Section.userTokens, 1, 0, 2)
-  const accessKeys = new TableRows(Section.userAccessKeys, 1, 0, 1)
-  const patterns = new TableRows(Section.userRights, 2, 0, 1)
-  let number = 0
-  const putPattern = (pattern: string, index: number) => {
-    patterns.row()
-    patterns.text(pattern)
-    patterns.put(number)
-    patterns.put(index)
-  }
-  for (const user of users) {
-    all.row()
-    all.text(user.name)
-    all.text(user.password)
-    for (const right of PLAIN_RIGHTS) all.put(Number(user.rights[right] === true))
-    for (const quota of quotas) all.put(user.quotas[quota] ?? Number.POSITIVE_INFINITY)
-    for (const [name, digest] of user.tokens) {
-      tokens.row()
-      tokens.text(name)
-      tokens.text(digest)
-      tokens.put(number)
-    }
-    for (const id of user.accessKeys) {
-      accessKeys.row()
-      accessKeys.text(id)
-      accessKeys.put(number)
-    }
-    for (const [index, right] of PATTERN_RIGHTS.entries()) {
-      for (const pattern of user.rights[right] ?? []) putPattern(pattern, index)
-      for (const pattern of user.denied[right] ?? []) putPattern(pattern, index + DENIED)
-    }
-    number++
-  }
-  const owners = new TableRows(Section.sessionUsers, 1, 0, 1)
-  for (const { id, user } of sessions) {
-    if (user === '') continue
-    owners.row()
-    owners.text(user)
-    owners.put(id)
-  }
-  return [all, tokens, accessKeys, patterns, owners]
+export const userSections = {
+  users: table({
+    columns: {
+      name: text,
+      password: text,
+      ...allOf(PLAIN_RIGHTS, flag),
+      ...allOf(QUOTAS, since(5, optional(real, NEVER), undefined)),
+    },
+    rows: ({ state }) =>
+      map(state.users, ({ name, password, rights, quotas }) => ({
+        name,
+        password,
+        ...recordOf(PLAIN_RIGHTS, (right) => rights[right] === true),
+        ...recordOf(QUOTAS, (quota) => quotas[quota]),
+      })),
+    restore(row, { state, users }) {
+      ensure(state.users.get(row.name) === undefined, `the user '${row.name}' is there twice`)
+      const user = state.users.add(row.name)
+      user.password = row.password
+      user.quotas = recordOf(
+        QUOTAS.filter((quota) => row[quota] !== undefined),
+        (quota) => row[quota]!,
+      )
+      users.push({ user, rights: Object.fromEntries(PLAIN_RIGHTS.map((right) => [right, row[right]])), denied: {} })
+    },
+  }),
+  userTokens: table({
+    columns: { name: text, digest: text, user: userByRow },
+    rows: ({ state }) =>
+      flatMap(state.users, ({ tokens }, user) => map(tokens, ([name, digest]) => ({ name, digest, user }))),
+    restore: ({ name, digest, user: { user } }, { state }) => state.users.setToken(user, name, digest),
+  }),
+  userAccessKeys: table({
+    columns: { id: text, user: userByRow },
+    rows: ({ state }) => flatMap(state.users, ({ accessKeys }, user) => map(accessKeys, (id) => ({ id, user }))),
+    restore({ id, user: { user } }, { state }) {
+      ensure(!state.users.accessKeys.has(id), `the access key ${id} is there twice`)
+      state.users.addAccessKey(user, id)
+    },
+  }),
+  userRights: table({
+    columns: { pattern: text, user: userByRow, permission: integer },
+    rows: ({ state }) =>
+      flatMap(state.users, ({ rights, denied }, user) =>
+        PATTERN_RIGHTS.flatMap((right, index) => [
+          ...(rights[right] ?? []).map((pattern) => ({ pattern, user, permission: index })),
+          ...(denied[right] ?? []).map((pattern) => ({ pattern, user, permission: index + DENIED })),
+        ]),
+      ),
+    restore({ pattern, user, permission }) {
+      const [patterns, index] = permission < DENIED ? [user.rights, permission] : [user.denied, permission - DENIED]
+      const right = present(PATTERN_RIGHTS[index], 'permission')
+      patterns[right] ??= []
+      patterns[right].push(pattern)
+    },
+  }),
+  sessionUsers: table({
+    columns: { user: text, session: integer },
+    rows: ({ sessions }) => map(sessions, ({ id, user }) => (user === '' ? undefined : { user, session: id })),
+    restore: ({ user, session }, { sessionUsers }) => sessionUsers.set(session, user),
+  }),
+} satisfies Sections
+
+/** Sets the collected permissions, and counts the queues and connections of each user toward its quotas. */
+export function finishUsers({ state, users: restored }: Restoration): void {
+  const { users, queues, sessions } = state
+  for (const { user, rights, denied } of restored) users.setPermissions(user, rights, denied)
+  for (const { creator } of queues.values()) users.queues.add(creator, 1)
+  for (const { user, attached } of sessions.values()) if (attached !== undefined) users.connections.add(user, 1)
 }
 
-/** Reads the same sections. */
-export class UserRestoration {
-  readonly #state: State
-  readonly #users: Users
-  readonly #all: StoredUser[] = []
-  readonly #rights = new Map<StoredUser, { readonly rights: Patterns; readonly denied: Patterns }>()
-  readonly #owners = new Map<number, string>()
-
-  constructor(state: State) {
-    this.#state = state
-    this.#users = state.users
-  }
-
-  user(from: ChunkReader): void {
-    const name = from.text()
-    if (this.#users.get(name) !== undefined) throw new CheckpointFormatError(`the user '${name}' is there twice`)
-    const user = this.#users.add(name)
-    user.password = from.text()
-    this.#all.push(user)
-    const rights = Object.fromEntries(PLAIN_RIGHTS.map((right) => [right, from.flag()]))
-    this.#rights.set(user, { rights, denied: {} })
-    const quotas = this.#state.rules.hasQuotas ? QUOTAS.map((quota) => [quota, from.number()]) : []
-    user.quotas = Object.fromEntries(quotas.filter(([, most]) => most !== Number.POSITIVE_INFINITY))
-  }
-
-  token(from: ChunkReader): void {
-    const name = from.text()
-    const digest = from.text()
-    this.#users.setToken(this.#userAt(from), name, digest)
-  }
-
-  accessKey(from: ChunkReader): void {
-    const id = from.text()
-    if (this.#users.accessKeys.has(id)) throw new CheckpointFormatError(`the access key ${id} is there twice`)
-    this.#users.addAccessKey(this.#userAt(from), id)
-  }
-
-  pattern(from: ChunkReader): void {
-    const pattern = from.text()
-    const both = this.#rights.get(this.#userAt(from))!
-    const index = from.integer()
-    const rights = index < DENIED ? both.rights : both.denied
-    const right = PATTERN_RIGHTS[index < DENIED ? index : index - DENIED]
-    if (right === undefined) throw new CheckpointFormatError('a user has a right that is unknown')
-    const patterns = rights[right] ?? []
-    patterns.push(pattern)
-    rights[right] = patterns
-  }
-
-  owner(from: ChunkReader): void {
-    const user = from.text()
-    this.#owners.set(from.integer(), user)
-  }
-
-  /** The user of a session, whose row comes later. */
-  ownerOf(session: number): string {
-    return this.#owners.get(session) ?? ''
-  }
-
-  /** Call it after all rows are read. */
-  finish(): void {
-    const { users, queues, sessions } = this.#state
-    for (const [user, { rights, denied }] of this.#rights) users.setPermissions(user, rights, denied)
-    for (const { creator } of queues.values()) users.queues.add(creator, 1)
-    for (const { user, attached } of sessions.values()) if (attached !== undefined) users.connections.add(user, 1)
-  }
-
-  #userAt(from: ChunkReader): StoredUser {
-    const user = this.#all[from.integer()]
-    if (user === undefined) throw new CheckpointFormatError('a row refers to a user that is not there')
-    return user
-  }
+function recordOf<Name extends string, T>(names: readonly Name[], valueFor: (name: Name) => T): Record<Name, T> {
+  return Object.fromEntries(names.map((name) => [name, valueFor(name)])) as Record<Name, T>
 }

@@ -1,8 +1,14 @@
-/** The work that a capture and a query do in one step, on a state with many queues. */
+/** The work that a capture and a query do in one step, on a large state. */
 import { afterEach, describe, expect, it, vi } from 'vitest'
+import { Capture } from '../../../node/machine/checkpoint/capture.ts'
 import { runAtOnce, STEP_ITEMS } from '../../../node/machine/checkpoint/capture-steps.ts'
+import { Section } from '../../../node/machine/checkpoint/format.ts'
+import { sections } from '../../../node/machine/checkpoint/sections.ts'
+import { TableRows } from '../../../node/machine/checkpoint/table.ts'
+import type { ControlCommand } from '../../../wire/frames/control.ts'
+import { producerScene } from '../kafka/producers/scene.ts'
 import { scene } from '../support/scene.ts'
-import { World } from '../support/world.ts'
+import { type Client, codeOf, World } from '../support/world.ts'
 
 const QUEUES = 3 * STEP_ITEMS
 
@@ -47,6 +53,53 @@ describe('a capture', () => {
     steps.next()
     configure('later')
     expect(() => runAtOnce(steps)).toThrow('an entry was applied during the capture')
+  })
+})
+
+describe('a table whose rows grow with the state', () => {
+  const ROWS = 3 * STEP_ITEMS
+  const names = Array.from({ length: ROWS }, (_, i) => `n${i}`)
+  const control = (client: Client, command: ControlCommand) => {
+    client.seen = client.sequence - 1
+    expect(codeOf(client.control(command))).toBe('ok')
+  }
+  const fills: Record<string, (made: ReturnType<typeof producerScene>) => void> = {
+    'keys of one queue'({ world, client, configure }) {
+      configure('q')
+      for (let first = 0; first < ROWS; first += 512) {
+        const attributes = names.slice(first, first + 512).map((key) => ({ key }))
+        world.apply({ ...client.publishFrame(...attributes.map(() => '#q')), attributes })
+      }
+    },
+    'stream groups'({ client }) {
+      for (const [i, name] of names.entries()) {
+        const stream = `s${i >> 9}`
+        if (i % 512 === 0) control(client, { type: 'declareStream', stream, retention: {} })
+        control(client, { type: 'declareGroup', stream, queue: `${stream}.${name}` })
+      }
+    },
+    producers({ client }) {
+      for (const _ of names) control(client, { type: 'initProducer' })
+    },
+  }
+
+  it.each(Object.keys(fills))('is captured in steps: %s', (name) => {
+    const made = producerScene({}, new World())
+    fills[name]!(made)
+    const added = vi.spyOn(TableRows.prototype, 'add').mock.calls
+    const totals = [0]
+    for (const _ of made.world.machine.checkpointInSteps()) totals.push(added.length)
+    totals.push(added.length)
+    expect(added.length).toBeGreaterThan(ROWS)
+    expect(Math.max(...totals.slice(1).map((total, i) => total - totals[i]!))).toBeLessThanOrEqual(STEP_ITEMS)
+  })
+
+  it('lets the messages of many keys be captured in steps too', () => {
+    const made = producerScene({}, new World())
+    fills['keys of one queue']!(made)
+    const capture = made.world.machine.inspect((state) => new Capture(state, 0))
+    // The codec yields once for each key that it visits, and each item counts toward the length of a step.
+    expect([...sections.get(Section.keyed)!.capture(capture)].length).toBeGreaterThan(ROWS)
   })
 })
 

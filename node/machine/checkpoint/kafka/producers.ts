@@ -1,129 +1,144 @@
-/** Producers and their transactions in a checkpoint, and the endpoints of adapters. */
+/** Kafka's producers and their transactions in a checkpoint, and the endpoints of adapters. */
 
-import type { LiveEntrySet, LiveMessages } from '../../entry/live-messages.ts'
 import { openTransaction } from '../../kafka/rules/transactions.ts'
 import { type KafkaTransaction, Producer, partitionKey, rowsOfOffsets } from '../../kafka/state/producers.ts'
 import type { Due, State } from '../../state/state.ts'
-import { CheckpointFormatError, type ChunkReader, Section } from '../format.ts'
-import { type Rows, TableRows } from '../rows.ts'
-import { RunRows, readRuns } from '../streams/streams.ts'
+import type { LoggedRun } from '../../stream/tail.ts'
+import { concat, type Found, flatMap, map } from '../capture-steps.ts'
+import { allOf, byId, computed, flag, integer, NEVER, oneOf, real, text, timer } from '../columns.ts'
+import { ensure, present } from '../format.ts'
+import { readRuns, runRows } from '../streams/runs.ts'
+import { type Sections, table } from '../table.ts'
 
-const ENDINGS = ['none', 'committed', 'aborted'] as const
-/** In place of a producer: the runs of committed transactions. */
+/** The runs of committed transactions have this number in place of a producer id. */
 const COMMITTED = -1
 
-export function captureProducers(state: State, references: LiveMessages): Rows[] {
-  const { producers, producerExpiry, committedRelease } = state
-  const timers = new TableRows(Section.producerTimers, 2)
-  const all = new TableRows(Section.producers, 8, 0, 2)
-  const batches = new TableRows(Section.producerBatches, 7, 0, 1)
-  const partitions = new TableRows(Section.transactionPartitions, 1, 0, 1)
-  const groups = new TableRows(Section.transactionGroups, 1, 0, 1)
-  const offsets = new TableRows(Section.transactionOffsets, 4, 0, 3)
-  const runs: Rows[] = []
-  const captureRuns = (id: number, held: KafkaTransaction<Due>['held']) =>
-    runs.push(
-      new RunRows(Section.transactionRuns, [id], held.length, (row) => ({ run: held[row]!, more: [] }), references),
-    )
-  if (producerExpiry.slot >= 0 || committedRelease.slot >= 0)
-    timers.add([], [producerExpiry.atMs, committedRelease.atMs])
-  for (const producer of [...producers.plain.values(), ...producers.named.values()]) {
-    const { id, epoch, previousEpoch, timeoutMs, usedMs, transaction } = producer
-    const timeoutAtMs = transaction?.timeout.atMs ?? Number.POSITIVE_INFINITY
-    const flags = [Number(producer.wasForgotten), ENDINGS.indexOf(producer.ended)]
-    all.add([producer.user, producer.name], [id, epoch, previousEpoch, timeoutMs, usedMs, ...flags, timeoutAtMs])
-    for (const [key, partition] of producer.partitions) {
-      for (const { sequence, count, offset, wallMs } of partition.batches) {
-        batches.add([key], [id, partition.stream, partition.epoch, sequence, count, offset, wallMs])
+const producerById = byId('producer', (id, { state }) => state.producers.get(id))
+
+export const producerSections = {
+  producerTimers: table({
+    columns: { producerExpiry: timer, committedRelease: timer },
+    rows: ({ state }) => (state.producerExpiry.slot >= 0 || state.committedRelease.slot >= 0 ? [state] : []),
+    restore({ producerExpiry, committedRelease }, { state }) {
+      state.timers.setNoLater(state.producerExpiry, producerExpiry)
+      state.timers.setNoLater(state.committedRelease, committedRelease)
+    },
+  }),
+  producers: table({
+    columns: {
+      user: text,
+      name: text,
+      id: integer,
+      epoch: integer,
+      previousEpoch: real,
+      timeoutMs: integer,
+      usedMs: real,
+      wasForgotten: flag,
+      ended: oneOf(['none', 'committed', 'aborted'], 'outcome of a transaction'),
+      timeoutAtMs: computed(real, ({ transaction }: Producer<Due>) => transaction?.timeout.atMs ?? NEVER),
+    },
+    rows: ({ state }) => producersOf(state),
+    restore({ user, name, id, timeoutAtMs, ...fields }, { state }) {
+      ensure(state.producers.get(id) === undefined && !state.producers.byName.has(name), 'a producer is there twice')
+      const producer = Object.assign(new Producer<Due>(id, user, name), fields)
+      state.producers.add(producer)
+      if (Number.isFinite(timeoutAtMs)) openTransaction(state, producer, timeoutAtMs)
+    },
+  }),
+  producerBatches: table({
+    columns: {
+      partitionKey: text,
+      producer: producerById,
+      ...allOf(['stream', 'epoch', 'sequence', 'count', 'offset'], integer),
+      wallMs: real,
+    },
+    rows: ({ state }) =>
+      flatMap(producersOf(state), (producer) =>
+        flatMap(producer.partitions, ([partitionKey, { stream, epoch, batches }]) =>
+          batches.map((batch) => ({ partitionKey, producer, stream, epoch, ...batch })),
+        ),
+      ),
+    restore({ partitionKey, producer, stream, epoch, ...batch }, { state }) {
+      const known = producer.partitions.get(partitionKey)
+      if (known === undefined) state.producers.rows++
+      producer.partitions.set(partitionKey, { stream, epoch, batches: [...(known?.batches ?? []), batch] })
+    },
+  }),
+  transactionPartitions: table({
+    columns: { partitionKey: text, producer: producerById },
+    rows: ({ state }) =>
+      inTransactions(state, ({ partitions }, producer) =>
+        map(partitions, (partitionKey) => ({ partitionKey, producer })),
+      ),
+    restore: ({ partitionKey, producer }, { state }) => countRows(state, producer).partitions.add(partitionKey),
+  }),
+  transactionGroups: table({
+    columns: { group: text, producer: producerById },
+    rows: ({ state }) =>
+      inTransactions(state, ({ offsets }, producer) => map(offsets.keys(), (group) => ({ group, producer }))),
+    restore: ({ group, producer }, { state }) => countRows(state, producer).offsets.set(group, new Map()),
+  }),
+  transactionOffsets: table({
+    columns: {
+      ...allOf(['group', 'stream', 'metadata'], text),
+      producer: producerById,
+      streamId: integer,
+      partition: integer,
+      offset: real,
+    },
+    rows: ({ state }) =>
+      inTransactions(state, ({ offsets }, producer) =>
+        flatMap(offsets, ([group, ofGroup]) => map(ofGroup.values(), (offset) => ({ ...offset, group, producer }))),
+      ),
+    restore({ group, producer, ...row }, { state }) {
+      const offsets = countRows(state, producer, rowsOfOffsets([row])).offsets.get(group)
+      present(offsets, 'group of a transaction').set(partitionKey(row.stream, row.partition), row)
+    },
+  }),
+  transactionRuns: {
+    *capture({ state, references }) {
+      const rowsOf = (id: number, runs: readonly LoggedRun[]) =>
+        runRows(
+          [id],
+          runs.length,
+          (row) => runs[row]!,
+          () => [],
+          references,
+        )
+      yield* inTransactions(state, ({ held }, { id }) => [rowsOf(id, [...held])])
+      yield rowsOf(COMMITTED, [...state.producers.committed])
+    },
+    restore(from, rows, into) {
+      const [{ producers }, id] = [into.state, from.number()]
+      for (const run of readRuns(from, rows, into)) {
+        ensure(run.index !== 0, 'a transaction holds a marker')
+        producers.heldMessages += run.count
+        if (id === COMMITTED) producers.committed.push(run)
+        else countRows(into.state, present(producers.get(id), 'producer')).held.push(run)
       }
-    }
-    if (transaction === undefined) continue
-    for (const key of transaction.partitions) partitions.add([key], [id])
-    for (const [group, ofGroup] of transaction.offsets) {
-      groups.add([group], [id])
-      for (const { stream, streamId, partition, offset, metadata } of ofGroup.values()) {
-        offsets.add([group, stream, metadata], [id, streamId, partition, offset])
-      }
-    }
-    captureRuns(id, [...transaction.held])
-  }
-  captureRuns(COMMITTED, [...producers.committed])
-  const endpoints = new TableRows(Section.endpoints, 2, 0, 3)
-  for (const { protocol, node, address, bootId, number } of state.endpoints) {
-    endpoints.add([protocol, node, address], [bootId, number])
-  }
-  return [timers, all, batches, partitions, groups, offsets, ...runs, endpoints]
+    },
+  },
+  endpoints: table({
+    columns: { protocol: text, node: text, address: text, bootId: integer, number: integer },
+    rows: ({ state }) => state.endpoints,
+    restore: (endpoint, { state }) => state.endpoints.put(endpoint),
+  }),
+} satisfies Sections
+
+function producersOf({ producers }: State): Iterable<Producer<Due>> {
+  return concat(producers.plain.values(), producers.named.values())
 }
 
-type Restore = (state: State, from: ChunkReader) => void
-
-/** The sections whose rows are read one by one. */
-export const producerSections: Readonly<Record<number, Restore>> = {
-  [Section.producerTimers]({ timers, producerExpiry, committedRelease }, from) {
-    for (const timer of [producerExpiry, committedRelease]) timers.setNoLater(timer, from.number())
-  },
-  [Section.producers](state, from) {
-    const [user, name] = [from.text(), from.text()]
-    const producer = new Producer<Due>(from.integer(), user, name)
-    if (state.producers.get(producer.id) !== undefined || state.producers.byName.has(name)) throw invalid()
-    producer.epoch = from.integer()
-    producer.previousEpoch = from.number()
-    producer.timeoutMs = from.integer()
-    producer.usedMs = from.number()
-    producer.wasForgotten = from.integer() === 1
-    producer.ended = ENDINGS[from.integer()] ?? 'none'
-    state.producers.add(producer)
-    const timeoutAtMs = from.number()
-    if (Number.isFinite(timeoutAtMs)) openTransaction(state, producer, timeoutAtMs)
-  },
-  [Section.producerBatches]({ producers }, from) {
-    const [key, producer, stream, epoch] = [from.text(), producers.get(from.integer()), from.integer(), from.integer()]
-    const batch = { sequence: from.integer(), count: from.integer(), offset: from.integer(), wallMs: from.number() }
-    if (producer === undefined) throw invalid()
-    const known = producer.partitions.get(key)
-    if (known === undefined) producers.rows++
-    producer.partitions.set(key, { stream, epoch, batches: [...(known?.batches ?? []), batch] })
-  },
-  [Section.transactionPartitions](state, from) {
-    const key = from.text()
-    addRowTo(state, from.integer()).partitions.add(key)
-  },
-  [Section.transactionGroups](state, from) {
-    const group = from.text()
-    addRowTo(state, from.integer()).offsets.set(group, new Map())
-  },
-  [Section.transactionOffsets](state, from) {
-    const [group, stream, metadata] = [from.text(), from.text(), from.text()]
-    const [id, streamId, partition, offset] = [from.integer(), from.integer(), from.integer(), from.number()]
-    const row = { stream, streamId, partition, offset, metadata }
-    const offsets = addRowTo(state, id, rowsOfOffsets([row])).offsets.get(group)
-    if (offsets === undefined) throw invalid()
-    offsets.set(partitionKey(stream, partition), row)
-  },
-  [Section.endpoints]({ endpoints }, from) {
-    const [protocol, node, address] = [from.text(), from.text(), from.text()]
-    endpoints.put({ protocol, node, address, bootId: from.integer(), number: from.integer() })
-  },
+/** Finds rows in each open transaction. */
+function inTransactions<R>(
+  state: State,
+  rowsOf: (transaction: KafkaTransaction<Due>, producer: Producer<Due>) => Found<R>,
+): Found<R> {
+  return flatMap(producersOf(state), (producer) => producer.transaction && rowsOf(producer.transaction, producer))
 }
 
-export function restoreTransactionRuns(state: State, references: LiveEntrySet, rows: number, from: ChunkReader): void {
-  const id = from.number()
-  for (const run of readRuns(state, references, rows, from)) {
-    if (run.index === 0) throw invalid()
-    state.producers.heldMessages += run.count
-    if (id === COMMITTED) state.producers.committed.push(run)
-    else addRowTo(state, id).held.push(run)
-  }
-}
-
-/** Counts one more row of the producer's transaction, and returns that. */
-function addRowTo({ producers }: State, id: number, rows = 1): KafkaTransaction<Due> {
-  const transaction = producers.get(id)?.transaction
-  if (transaction === undefined) throw invalid()
+/** Counts restored rows toward the limit for open transactions. Returns the producer's open transaction. */
+function countRows({ producers }: State, { transaction }: Producer<Due>, rows = 1): KafkaTransaction<Due> {
   producers.transactionRows += rows
-  return transaction
-}
-
-function invalid(): CheckpointFormatError {
-  return new CheckpointFormatError('a row does not fit its producer')
+  return present(transaction, 'transaction')
 }

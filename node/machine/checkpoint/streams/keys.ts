@@ -1,132 +1,116 @@
-/** The keys of streams in a checkpoint: their limits, their last offsets, and the rows of the retention 'latest'. */
+/** The keys of streams in a checkpoint: their limits, their last offsets, and the messages of compacted partitions. */
 
-import type { LiveEntrySet, LiveMessages } from '../../entry/live-messages.ts'
-import { keepKeys, type State, type Stream, setCompacted } from '../../state/state.ts'
+import { keepKeys, setCompacted } from '../../state/state.ts'
 import type { OffsetList, OffsetRow } from '../../stream/offset-list.ts'
-import { CheckpointFormatError, type ChunkReader, type ChunkWriter, Section } from '../format.ts'
-import { type Rows, TABLE_WORK, TableRows } from '../rows.ts'
-import { storedTimestamp, timestampOf } from './streams.ts'
+import type { Partition } from '../../stream/partition.ts'
+import { map } from '../capture-steps.ts'
+import { flag, integer, streamByName, text } from '../columns.ts'
+import { type ChunkReader, type ChunkWriter, ensure, present } from '../format.ts'
+import { ListRows, type Rows, TABLE_WORK } from '../rows.ts'
+import { type Sections, table } from '../table.ts'
+import { storedTimestamp, timestampOf } from './runs.ts'
+import { inPartitions, partitionAt } from './streams.ts'
 
-export function captureStreamKeys({ streams }: State, references: LiveMessages): Rows[] {
-  const settings = new TableRows(Section.streamKeys, 3, 0, 1)
-  const configs = new TableRows(Section.streamConfigs, 1, 0, 2)
-  const compacted = new TableRows(Section.compactedPartitions, 3, 0, 1)
-  const lists: Rows[] = []
-  for (const stream of streams.values()) {
-    const { name, maxKeys, maxBytes, keys, isCompacted, config, partitions } = stream
-    if (isCompacted || config !== '') configs.add([name, config], [Number(isCompacted)])
-    if (maxKeys > 0) settings.add([name], [maxKeys, maxBytes, stream.latest?.completeFrom ?? 0])
-    if (keys !== undefined) lists.push(new KeyRows(Section.keyOffsets, name, [], keys.rows, () => {}))
-    for (const [number, { latest, next }] of partitions.entries()) {
-      if (latest === undefined) break
-      if (isCompacted) compacted.add([name], [number, latest.first, latest.completeFrom])
-      const head = [number, latest.oldestPending?.offset ?? next]
-      const rows = new KeyRows(Section.latestMessages, name, head, latest.rows, (out, row) => {
-        for (const value of [row.index, row.position, row.bytes, Number(row.isTombstone)]) out.number(value)
-        for (const value of [row.timeMs, row.wallMs, row.expiresMs]) out.number(value)
-        out.number(storedTimestamp(row))
-        if (row.index > 0) references.add(row.index, row.position)
-        if (row.index > 0) references.ofStreams.add(row.index)
-      })
-      lists.push(rows)
-    }
-  }
-  return [settings, configs, compacted, ...lists]
-}
+export const streamKeySections = {
+  streamKeys: table({
+    columns: { stream: streamByName, maxKeys: integer, maxBytes: integer, completeFrom: integer },
+    rows: ({ state }) =>
+      map(state.streams.values(), (stream) => {
+        const { maxKeys, maxBytes, latest } = stream
+        return maxKeys > 0 ? { stream, maxKeys, maxBytes, completeFrom: latest?.completeFrom ?? 0 } : undefined
+      }),
+    restore({ stream, maxKeys, maxBytes, completeFrom }) {
+      ensure(
+        stream.partitions.length === 1 && stream.maxKeys === 0 && maxKeys > 0,
+        'the keys of a stream do not fit the stream',
+      )
+      keepKeys(stream, maxKeys, maxBytes)
+      if (stream.latest !== undefined) stream.latest.completeFrom = completeFrom
+    },
+  }),
+  keyOffsets: {
+    capture: ({ state }) =>
+      map(state.streams.values(), ({ name, keys }) => keys && keyRows([name], keys.rows, () => {})),
+    restore(from, rows, into) {
+      const stream = streamByName.read(from, into)
+      const keys = present(stream.keys, 'stream with keys')
+      for (let row = 0; row < rows; row++) keys.set(from.text(), readOffset(from, stream.partitions[0]!))
+    },
+  },
+  streamConfigs: table({
+    columns: { stream: streamByName, config: text, isCompacted: flag },
+    rows: ({ state }) =>
+      map(state.streams.values(), (stream) => {
+        const { config, isCompacted } = stream
+        return isCompacted || config !== '' ? { stream, config, isCompacted } : undefined
+      }),
+    restore({ stream, config, isCompacted }) {
+      stream.config = config
+      setCompacted(stream, isCompacted)
+    },
+  }),
+  compactedPartitions: table({
+    columns: { stream: streamByName, partition: integer, first: integer, completeFrom: integer },
+    rows: ({ state }) =>
+      inPartitions(state, ({ latest }, at) =>
+        latest && at.stream.isCompacted
+          ? [{ ...at, first: latest.first, completeFrom: latest.completeFrom }]
+          : undefined,
+      ),
+    restore({ first, completeFrom, ...at }) {
+      Object.assign(present(partitionAt(at).latest, 'compacted partition'), { first, completeFrom })
+    },
+  }),
+  latestMessages: {
+    capture: ({ state, references }) =>
+      inPartitions(state, ({ latest, next }, at) => {
+        if (latest === undefined) return undefined
+        const head = [at.stream.name, at.partition, latest.oldestPending?.offset ?? next]
+        const rows = keyRows(head, latest.rows, (out, row) => {
+          for (const value of [row.index, row.position, row.bytes, Number(row.isTombstone)]) out.number(value)
+          for (const value of [row.timeMs, row.wallMs, row.expiresMs]) out.number(value)
+          out.number(storedTimestamp(row))
+          if (row.index > 0) references.add(row.index, row.position)
+          if (row.index > 0) references.ofStreams.add(row.index)
+        })
+        return [rows]
+      }),
+    restore(from, rows, into) {
+      const { state, references } = into
+      const partition = partitionAt({ stream: streamByName.read(from, into), partition: from.integer() })
+      const [latest, pendingFrom] = [present(partition.latest, 'compacted partition'), from.integer()]
+      for (let row = 0; row < rows; row++) {
+        const [key, offset] = [from.text(), readOffset(from, partition)]
+        const [index, position, bytes, isTombstone] = [from.integer(), from.uint32(), from.integer(), from.flag()]
+        const [timeMs, wallMs, expiresMs, own] = [from.number(), from.number(), from.number(), from.number()]
+        ensure(index <= state.appliedIndex, 'a compacted message is not in the log')
+        if (index > 0) for (const set of [references, references.ofStreams]) set.add(index)
+        const timestampMs = timestampOf(own, wallMs)
+        latest.add({ offset, key, index, position, bytes, isTombstone, timeMs, wallMs, timestampMs, expiresMs })
+        if (offset < pendingFrom) latest.settle()
+      }
+    },
+  },
+} satisfies Sections
 
-/** Each row begins with its key and its offset. */
-class KeyRows<Row extends OffsetRow & { readonly key: string }> implements Rows {
-  readonly section: Section
-  readonly #stream: string
-  readonly #head: readonly number[]
-  readonly #rows: Iterator<Row, undefined>
-  readonly #writeRest: (out: ChunkWriter, row: Row) => void
-  #left: number
-
-  constructor(
-    section: Section,
-    stream: string,
-    head: readonly number[],
-    list: OffsetList<Row>,
-    writeRest: (out: ChunkWriter, row: Row) => void,
-  ) {
-    this.section = section
-    this.#stream = stream
-    this.#head = head
-    this.#rows = list.from(0)
-    this.#left = list.size
-    this.#writeRest = writeRest
-  }
-
-  get isDone(): boolean {
-    return this.#left === 0
-  }
-
-  begin(out: ChunkWriter): void {
-    out.text(this.#stream)
-    for (const value of this.#head) out.number(value)
-  }
-
-  write(out: ChunkWriter): void {
-    const row = this.#rows.next().value!
-    this.#left--
+/** Rows that begin with a key and its offset. They are written from a snapshot of the list, which copies no row. */
+function keyRows<Row extends OffsetRow & { readonly key: string }>(
+  head: readonly (string | number)[],
+  list: OffsetList<Row>,
+  writeRest: (out: ChunkWriter, row: Row) => void,
+): Rows {
+  const rows: Iterator<Row, undefined> = list.from(0)
+  const write = (out: ChunkWriter, row: Row) => {
     out.text(row.key)
     out.number(row.offset)
-    this.#writeRest(out, row)
+    writeRest(out, row)
     out.count(TABLE_WORK)
   }
+  return new ListRows(head, list.size, () => rows.next().value!, write)
 }
 
-export function restoreStreamKeys(state: State, from: ChunkReader): void {
-  const stream = state.streams.get(from.text())
-  const [maxKeys, maxBytes, completeFrom] = [from.integer(), from.integer(), from.integer()]
-  if (stream?.partitions.length !== 1 || stream.maxKeys > 0 || maxKeys === 0) throw invalidKeys()
-  keepKeys(stream, maxKeys, maxBytes)
-  if (stream.latest !== undefined) stream.latest.completeFrom = completeFrom
-}
-
-export function restoreStreamConfig({ streams }: State, from: ChunkReader): void {
-  const stream = streams.get(from.text())
-  if (stream === undefined) throw invalidKeys()
-  stream.config = from.text()
-  setCompacted(stream, from.integer() === 1)
-}
-
-export function restoreCompactedPartition({ streams }: State, from: ChunkReader): void {
-  const latest = streams.get(from.text())?.partitions[from.integer()]?.latest
-  if (latest === undefined) throw invalidKeys()
-  latest.first = from.integer()
-  latest.completeFrom = from.integer()
-}
-
-export function restoreKeyOffsets({ streams }: State, rows: number, from: ChunkReader): void {
-  const stream = streams.get(from.text())
-  if (stream?.keys === undefined) throw invalidKeys()
-  for (let row = 0; row < rows; row++) stream.keys.set(from.text(), offsetIn(stream.partitions[0]!, from))
-}
-
-export function restoreCompacted(state: State, references: LiveEntrySet, rows: number, from: ChunkReader): void {
-  const partition = state.streams.get(from.text())?.partitions[from.integer()]
-  if (partition?.latest === undefined) throw invalidKeys()
-  const pendingFrom = from.integer()
-  for (let row = 0; row < rows; row++) {
-    const [key, offset] = [from.text(), offsetIn(partition, from)]
-    const [index, position, bytes, isTombstone] = [from.integer(), from.uint32(), from.integer(), from.integer() === 1]
-    const [timeMs, wallMs, expiresMs, own] = [from.number(), from.number(), from.number(), from.number()]
-    if (index > state.appliedIndex) throw invalidKeys()
-    if (index > 0) for (const set of [references, references.ofStreams]) set.add(index)
-    const timestampMs = timestampOf(own, wallMs)
-    partition.latest.add({ offset, key, index, position, bytes, isTombstone, timeMs, wallMs, timestampMs, expiresMs })
-    if (offset < pendingFrom) partition.latest.settle()
-  }
-}
-
-function offsetIn({ next }: Stream['partitions'][number], from: ChunkReader): number {
+function readOffset(from: ChunkReader, { next }: Partition): number {
   const offset = from.integer()
-  if (offset >= next) throw invalidKeys()
+  ensure(offset < next, 'the offset of a key is not in its partition')
   return offset
-}
-
-function invalidKeys(): CheckpointFormatError {
-  return new CheckpointFormatError('the keys of a stream do not fit the stream')
 }

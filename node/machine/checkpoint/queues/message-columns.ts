@@ -1,51 +1,52 @@
 /**
  * How a checkpoint stores a message: its position in the log, its order key if it has an explicit one, and its metadata
- * if it has any. Writer and reader are both here, so that they stay in step.
+ * if it has any. The writer and the reader are both in this file, so that they are changed together.
  *
  *     log index, signed, as the difference to the row before |
  *     4 × position + 2 if metadata follows + 1 if an order key follows |
  *     order index, as the difference to the log index | order number | metadata
  *
- * The metadata is 0 if it is the same as the last one in the piece, and otherwise:
+ * The metadata is stored as 0 if it equals the previous metadata in the piece. Otherwise it is:
  *
  *     1 + 4 × crashCount + flags | failures | ttlMs | expiresMs | bytes | number of dead-letter records | records |
  *     priority and key | destination | published priority, if the level does not imply it | enqueuedMs | hops, copies |
  *     index and position of the last error | firstTakenMs | movedBackAt | id and keepsKey of the source
  *
- * The last nine are there if the flags say so: 2, 16, 32, 64, 128, 256, 512, 1024 and 2048.
- * Flag 1 is for a dead letter.
- * Priority and key are 2 × priority level + 1 if a key follows, key. A dead-letter record is:
+ * Each of the nine parts after the records is present only if its flag is set: 2, 16, 32, 64, 128, 256, 512, 1024 and
+ * 2048, in this order. Flag 1 marks a dead letter. The part 'priority and key' is twice the priority level, plus 1 if
+ * a key follows, and then that key. A dead-letter record is:
  *
- *     reason + flags | queue, before it | attempts | wallMs | error index | error position | count, firstWallMs |
+ *     queue | reason + flags | attempts | wallMs | error index | error position | count, firstWallMs |
  *     from | to | origin | owner
  *
- * An error index of 0 stands for no error, and has no position. The last ones are there if the flags say so: 8, 16, 32,
- * 128 and 256. Flag 64 is for the first record. Flags 512 and 1024 are for a list that was pushed at the left or right.
+ * An error index of 0 means that there is no error, and no position follows it. Each of the last five parts is present
+ * only if its flag is set: 8, 16, 32, 128 and 256, in this order. Flag 64 marks the first record. Flags 512 and 1024
+ * mark a message from a Redis list that was pushed at its left or right end.
  *
  * Machine version 3 has neither order keys nor metadata, so its rows hold the plain position. In its rows of messages
  * that were never delivered, the difference of the log index has no sign.
  */
-import { deathReasons } from '../../../wire/frames/deliver.ts'
-import { defaults } from '../../../wire/limits.ts'
+import { deathReasons } from '../../../../wire/frames/deliver.ts'
+import { defaults } from '../../../../wire/limits.ts'
 import {
   CRASH_COUNT_MAX,
   type DeadLetterRecord,
   internMetadata,
   isSameMetadata,
   type MessageMetadata,
-} from '../backlog/message-metadata.ts'
-import { FRONT_INDEX, type MessageRun } from '../backlog/order-key.ts'
-import { DEAD_LETTER_RECORDS_MAX } from '../base/constants.ts'
-import type { IndexSet } from '../base/index-set.ts'
-import { InvariantError } from '../base/invariant-error.ts'
-import { rulesOf } from '../base/rules.ts'
-import type { LiveMessages } from '../entry/live-messages.ts'
-import { PRIORITY_LEVEL_MAX } from '../state/priorities.ts'
-import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from './format.ts'
+} from '../../backlog/message-metadata.ts'
+import { FRONT_INDEX, type MessageRun } from '../../backlog/order-key.ts'
+import { DEAD_LETTER_RECORDS_MAX } from '../../base/constants.ts'
+import type { IndexSet } from '../../base/index-set.ts'
+import { InvariantError } from '../../base/invariant-error.ts'
+import { rulesOf } from '../../base/rules.ts'
+import type { LiveMessages } from '../../entry/live-messages.ts'
+import { PRIORITY_LEVEL_MAX } from '../../state/priorities.ts'
+import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from '../format.ts'
 
 export type MessageColumns = Pick<MessageRun, 'index' | 'position' | 'orderIndex' | 'orderNumber' | 'metadata'>
 
-/** Flags of metadata, beside 1 for a dead letter and 2 for an order. */
+/** The flags of metadata, besides 1 for a dead letter and 2 for a priority or key. */
 const [SENT, GIVEN, JOINED, TRANSFER, LAST_ERROR, TAKEN, MOVED_BACK, SOURCE] = [16, 32, 64, 128, 256, 512, 1024, 2048]
 /** Flags of a dead-letter record. */
 const [AGAIN, FROM, TO, FIRST, ORIGIN, OWNER, LEFT, RIGHT] = [8, 16, 32, 64, 128, 256, 512, 1024]
@@ -58,7 +59,7 @@ function hasFlag(flags: number, value: number): boolean {
   return (flags & value) !== 0
 }
 
-/** What writer and reader must know about the rows. */
+/** The properties of a section that change how its messages are stored. */
 interface RowFormat {
   readonly machineVersion: number
   /** The rows are messages that were never delivered, in their order. */
@@ -88,7 +89,7 @@ export class MessageColumnWriter {
     const ahead = index - this.#index
     this.#index = index
     if (!rulesOf(this.#format.machineVersion).extendsCheckpoints) {
-      // The first release can't read compacted entries.
+      // Release 0.1.0 cannot read log entries from which messages were cut out, so the whole entry is kept.
       this.#references.addEntry(index)
       if (orderIndex !== 0 || metadata !== undefined) {
         throw new InvariantError('a message has an order key or metadata before machine version 4')

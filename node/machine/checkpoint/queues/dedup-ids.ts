@@ -1,30 +1,37 @@
 /**
  * The dedup ids in a checkpoint, in the order of their expiry.
  *
- *     head   time of the timer | time that a sweep has reached, or infinity | rows that it has left there
+ *     head   time of the timer | time that a sweep has reached, or infinity | ids of that time that remain to be swept
  *     row    name | session | sequence | until | owner | name of the user, if the owner is OTHER_USER
  *
- * Sweep and owner are stored since machine version 5.
+ * The sweep and the owner are stored since machine version 5.
  */
 
-import { RELEASED } from '../state/dedup/accounts.ts'
-import type { CapturedIds, Sweep } from '../state/dedup/ids.ts'
-import { DedupKey } from '../state/dedup/key.ts'
-import type { State } from '../state/state.ts'
-import { CheckpointFormatError, type ChunkReader, type ChunkWriter, Section } from './format.ts'
-import { type Rows, TABLE_WORK } from './rows.ts'
+import { RELEASED } from '../../state/dedup/accounts.ts'
+import type { CapturedIds, Sweep } from '../../state/dedup/ids.ts'
+import { DedupKey } from '../../state/dedup/key.ts'
+import type { State } from '../../state/state.ts'
+import { CheckpointFormatError, type ChunkReader, type ChunkWriter } from '../format.ts'
+import { type Rows, TABLE_WORK } from '../rows.ts'
+import type { Sections } from '../table.ts'
 
-/** The id counts for the user that was named last in this piece, or for no user if none was. */
+/** The id counts toward the quota of the last user that this piece has named, or of no user if it has named none. */
 const SAME_USER = 0
 const OTHER_USER = 1
 const IS_RELEASED = 2
+
+export const dedupSections = {
+  dedup: {
+    capture: ({ state }) => (state.dedup.size === 0 ? [] : [new DedupRows(state)]),
+    restore: (from, rows, { state }) => restoreDedupIds(state, rows, from),
+  },
+} satisfies Sections
 
 function hasOwners({ rules }: State): boolean {
   return rules.hasQuotas || rules.releasesDedupIds
 }
 
-export class DedupRows implements Rows {
-  readonly section = Section.dedup
+class DedupRows implements Rows {
   readonly #timerMs: number
   readonly #sweep: Sweep | undefined
   readonly #ids: CapturedIds
@@ -66,8 +73,7 @@ export class DedupRows implements Rows {
   }
 }
 
-/** Reads one piece. */
-export function restoreDedupIds(state: State, rows: number, from: ChunkReader): void {
+function restoreDedupIds(state: State, rows: number, from: ChunkReader): void {
   const { dedup, dedupExpiry, timers, timeMs } = state
   const timerMs = from.number()
   if (timerMs !== Number.POSITIVE_INFINITY) timers.set(dedupExpiry, timerMs)

@@ -1,0 +1,57 @@
+/** The versions, clocks and totals of the machine in a checkpoint, and its deferred work. */
+import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../../wire/machine-version.ts'
+import { BootState, totalNames, type Work, type WorkType, workSubjects } from '../state/state.ts'
+import { map } from './capture-steps.ts'
+import { integer, oneOf } from './columns.ts'
+import { CHECKPOINT_VERSION, type ChunkWriter, ensure, present } from './format.ts'
+import { ListRows, TABLE_WORK } from './rows.ts'
+import { type Sections, table } from './table.ts'
+
+export const machineSections = {
+  /** This section is no declared table, since the machine version in its row determines the columns that follow. */
+  machine: {
+    capture({ state, group }) {
+      const { machineVersion, timeMs, wallMs, clockMs, appliedIndex, totals, rules } = state
+      const clocks = rules.hasClock ? [timeMs, wallMs, clockMs] : [timeMs, wallMs]
+      const row = [CHECKPOINT_VERSION, machineVersion, group, ...clocks, appliedIndex]
+      for (const name of totalNames(state)) row.push(totals[name])
+      const write = (out: ChunkWriter) => {
+        for (const number of row) out.number(number)
+        out.count(TABLE_WORK)
+      }
+      return [new ListRows([], 1, () => row, write)]
+    },
+    restore(from, rows, into) {
+      const { state } = into
+      const version = from.integer()
+      ensure(version === CHECKPOINT_VERSION, `version ${version} of checkpoints is unknown`)
+      const machine = from.integer()
+      ensure(
+        machine >= FIRST_MACHINE_VERSION && machine <= MACHINE_VERSION,
+        `version ${machine} of the machine is unknown`,
+      )
+      ensure(rows === 1, 'the machine is there twice')
+      state.machineVersion = machine
+      into.group = from.integer()
+      state.timeMs = from.number()
+      state.wallMs = from.number()
+      state.clockMs = state.rules.hasClock ? from.number() : state.wallMs
+      state.appliedIndex = from.integer()
+      for (const name of totalNames(state)) state.totals[name] = from.integer()
+    },
+  },
+  /** `subject` is the row number of a boot, or the id of a consumer, queue or session. */
+  work: table({
+    columns: { type: oneOf(Object.keys(workSubjects) as WorkType[], 'type of work'), subject: integer },
+    rows: ({ state, boots }) =>
+      map(state.work, ({ type, about }) => ({
+        type,
+        subject: about instanceof BootState ? boots.indexOf(about) : about.id,
+      })),
+    restore({ type, subject }, into) {
+      const kind = workSubjects[type]
+      const about = kind === 'boot' ? into.boots[subject] : into[`${kind}s`].get(subject)
+      into.state.work.push({ type, about: present(about, kind) } as Work)
+    },
+  }),
+} satisfies Sections

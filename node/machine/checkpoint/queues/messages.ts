@@ -1,0 +1,329 @@
+/**
+ * The messages of queues in a checkpoint. There may be millions of rows, so they are not declared as tables: they are
+ * written straight from the backlog's lists. The head of each piece is the id of the queue.
+ */
+import type { CapturedUnkeyed } from '../../backlog/backlog.ts'
+import { type CapturedKeyed, hasKey } from '../../backlog/keyed-messages.ts'
+import type { CapturedMessages } from '../../backlog/message-fifo.ts'
+import { isBehind, type MessageRun } from '../../backlog/order-key.ts'
+import type { SortedMessages } from '../../backlog/sorted-messages.ts'
+import type { UnackedDeliveries } from '../../backlog/unacked.ts'
+import { ATTEMPTS_MAX } from '../../base/constants.ts'
+import { indexDelivery } from '../../sqs/rules/receive.ts'
+import type { Capture } from '../capture.ts'
+import { flatMap, map } from '../capture-steps.ts'
+import { consumerById, queueById, streamById } from '../columns.ts'
+import { CheckpointFormatError, type ChunkReader, type ChunkWriter, ensure } from '../format.ts'
+import type { Restoration } from '../restore.ts'
+import type { Rows } from '../rows.ts'
+import type { SectionCodec, Sections } from '../table.ts'
+import { MessageColumnReader, type MessageColumns, MessageColumnWriter } from './message-columns.ts'
+
+/** The measured cost of writing a row, in the unit of `TABLE_WORK`. */
+const OPEN_WORK = 4
+const HEAP_WORK = 12
+const READY_WORK = 1
+
+export const messageSections = {
+  open: {
+    capture: (capture) =>
+      map(capture.consumers, ({ id, open }) => {
+        const deliveries = open.capture()
+        return deliveries && new OpenRows(id, deliveries, writerOf(capture), capture.state.rules.storesDeliveryTimes)
+      }),
+    restore: restoreOpen,
+  },
+  returned: {
+    capture: captureHeaps(({ lists, suspects }) => [...lists.map(({ returned }) => returned), ...suspects]),
+    restore: restoreRequeued({ isDelayed: false }),
+  },
+  delayed: { capture: captureHeaps(({ delayed }) => [delayed]), restore: restoreRequeued({ isDelayed: true }) },
+  pending: { capture: captureHeaps(({ pending }) => [pending]), restore: restoreNotEnqueued('postpone') },
+  scheduled: { capture: captureHeaps(({ scheduled }) => [scheduled]), restore: restoreNotEnqueued('schedule') },
+  ready: {
+    capture: (capture) =>
+      flatMap(capture.backlogs, ([id, { lists }]) =>
+        lists.map(({ ready }) => ready && new ReadyRows(id, ready, writerOf(capture, true))),
+      ),
+    restore(from, rows, into) {
+      const [{ backlog }, messageColumns] = [queueById.read(from, into), readerOf(into, true)]
+      let before: MessageRun | undefined
+      for (let row = 0; row < rows; row++) {
+        const run = runOf(messageColumns.read(from), from.uint32(), 0)
+        const isInOrder = before === undefined || isBehind(run, before) || followsRefused(run, before)
+        ensure(run.count > 0 && isInOrder, 'a run of messages is empty or out of order')
+        before = run
+        backlog.append(run)
+        into.copies += run.count
+      }
+    },
+  },
+  keyed: {
+    *capture(capture) {
+      for (const { id, backlog } of capture.queues) {
+        const keyed = yield* backlog.captureKeyed()
+        yield keyed && new KeyedRows(id, keyed, writerOf(capture))
+      }
+    },
+    restore(from, rows, into) {
+      const [{ backlog }, messageColumns] = [queueById.read(from, into), readerOf(into)]
+      for (let row = 0; row < rows; row++) {
+        const run = runOf(messageColumns.read(from), from.uint32(), from.integer())
+        ensure(run.count > 0 && hasKey(run.metadata), 'a message has no key')
+        backlog.restoreKeyed(run)
+        into.copies += run.count
+      }
+    },
+  },
+  streamDeadLetters: {
+    capture(capture) {
+      const letters = capture.state.streamDeadLetters
+      return map(letters.streamIds, (id) => new HeapRows(id, letters.of(id)!.messages.capture()!, writerOf(capture)))
+    },
+    restore(from, rows, into) {
+      const [stream, messageColumns] = [streamById.read(from, into), readerOf(into)]
+      for (let row = 0; row < rows; row++) {
+        const [dueMs, run] = [from.number(), runOf(messageColumns.read(from), 1, from.integer())]
+        ensure(dueMs === 0 && run.metadata?.isDead === true, 'a dead letter for a stream is delayed or has no record')
+        into.state.streamDeadLetters.add(stream, run)
+      }
+    },
+  },
+} satisfies Sections
+
+function writerOf({ state, references }: Capture, isReady = false): MessageColumnWriter {
+  return new MessageColumnWriter({ machineVersion: state.machineVersion, isReady }, references)
+}
+
+function readerOf({ state, references }: Restoration, isReady = false): MessageColumnReader {
+  return new MessageColumnReader({ machineVersion: state.machineVersion, isReady }, references)
+}
+
+function captureHeaps(heapsOf: (backlog: CapturedUnkeyed) => (SortedMessages | undefined)[]): SectionCodec['capture'] {
+  return (capture) =>
+    flatMap(capture.backlogs, ([id, backlog]) =>
+      heapsOf(backlog).map((messages) => messages && new HeapRows(id, messages, writerOf(capture))),
+    )
+}
+
+function restoreRequeued({ isDelayed }: { readonly isDelayed: boolean }): SectionCodec['restore'] {
+  return (from, rows, into) => {
+    const [{ backlog }, messageColumns] = [queueById.read(from, into), readerOf(into)]
+    for (let row = 0; row < rows; row++) {
+      const dueMs = from.number()
+      ensure(dueMs > 0 === isDelayed, 'the due time of a message does not match its section')
+      const columns = messageColumns.read(from)
+      const attempts = from.integer()
+      // A delivery that reached no handler is not an attempt, so a requeued message may have 0 attempts.
+      const isUnattempted = attempts === 0 && into.state.rules.countsFailures
+      const run = runOf(columns, 1, isUnattempted ? 0 : attemptsOf(attempts))
+      backlog.hold(run)
+      backlog.requeue(run, dueMs)
+    }
+    into.copies += rows
+  }
+}
+
+/** Restores messages that were published with a delay, or for a time of the wall clock. */
+function restoreNotEnqueued(add: 'postpone' | 'schedule'): SectionCodec['restore'] {
+  return (from, rows, into) => {
+    const [{ backlog }, messageColumns] = [queueById.read(from, into), readerOf(into)]
+    for (let row = 0; row < rows; row++) {
+      const dueMs = from.number()
+      backlog[add](runOf(messageColumns.read(from), 1, 0), dueMs)
+      ensure(from.integer() === 0, 'a message was delivered before it was enqueued')
+    }
+    into.copies += rows
+  }
+}
+
+function restoreOpen(from: ChunkReader, rows: number, into: Restoration): void {
+  const consumer = consumerById.read(from, into)
+  const { open, session, queue, channel } = consumer
+  const messageColumns = readerOf(into)
+  let delivery = 0
+  let deadlineMs = 0
+  let startMs = 0
+  const hasStarts = into.state.rules.storesDeliveryTimes
+  for (let row = 0; row < rows; row++) {
+    delivery += from.integer()
+    const columns = messageColumns.read(from)
+    const mixed = from.integer()
+    if (mixed % 2 === 1) deadlineMs = from.number()
+    if (mixed % 2 === 1 && hasStarts) startMs = from.number()
+    const isRising = open.size === 0 || delivery > open.deliveryAt(open.endRow - 1)
+    if (!isRising || delivery >= consumer.nextDelivery) throw new CheckpointFormatError('a delivery out of order')
+    const attempts = attemptsOf(Math.floor(mixed / 2))
+    const run = runOf(columns, 1, attempts)
+    open.add(delivery, run, attempts, deadlineMs, startMs)
+    if (queue.deleted) continue
+    queue.backlog.hold(run)
+    if (consumer.isSqsReceive) indexDelivery(consumer, run)
+  }
+  session.open += rows
+  if (channel !== undefined) {
+    channel.open += rows
+    channel.isFull = channel.capacity <= 0
+  }
+  if (queue.deleted) return
+  queue.unsettled += rows
+  into.copies += rows
+}
+
+/**
+ * Before the rule `ordersRefusedPublishes`, a message that a full queue refused and dead-lettered was enqueued before
+ * the later messages of the same frame, although its order key sorts after them.
+ */
+function followsRefused(run: MessageRun, before: MessageRun): boolean {
+  return run.orderIndex === 0 && before.orderIndex === run.index && before.index === run.index
+}
+
+/** Copies field by field, since object spread is 40 times slower and there may be millions of rows. */
+function runOf(columns: MessageColumns, count: number, attempts: number): MessageRun {
+  const { index, position, orderIndex, orderNumber, metadata } = columns
+  return { index, position, count, attempts, orderIndex, orderNumber, metadata }
+}
+
+function attemptsOf(value: number): number {
+  if (value >= 1 && value <= ATTEMPTS_MAX) return value
+  throw new CheckpointFormatError(`${value} is no number of attempts`)
+}
+
+/** The unacked deliveries of one consumer, in the order of their numbers. */
+class OpenRows implements Rows {
+  readonly #consumer: number
+  readonly #open: UnackedDeliveries
+  readonly #messageColumns: MessageColumnWriter
+  #row: number
+  #delivery = 0
+  #deadlineMs = 0
+  #startMs = 0
+  readonly #hasStarts: boolean
+
+  constructor(consumer: number, open: UnackedDeliveries, messageColumns: MessageColumnWriter, hasStarts: boolean) {
+    this.#consumer = consumer
+    this.#hasStarts = hasStarts
+    this.#open = open
+    this.#messageColumns = messageColumns
+    this.#row = open.startRow
+  }
+
+  get isDone(): boolean {
+    return this.#row === this.#open.endRow
+  }
+
+  begin(out: ChunkWriter): void {
+    out.number(this.#consumer)
+    this.#messageColumns.begin()
+    this.#delivery = 0
+    this.#deadlineMs = 0
+    this.#startMs = 0
+  }
+
+  write(out: ChunkWriter): void {
+    const open = this.#open
+    const row = this.#row
+    const delivery = open.deliveryAt(row)
+    const deadlineMs = open.deadlineAt(row)
+    const message = open.runAt(row, row + 1)
+    out.number(delivery - this.#delivery)
+    this.#messageColumns.write(out, message, message.count)
+    const startMs = this.#hasStarts ? open.startAt(row) : 0
+    // The deliveries of one entry have the same times, so the times are written only if they differ from the previous row.
+    const isSame = deadlineMs === this.#deadlineMs && startMs === this.#startMs
+    out.number(2 * message.attempts + (isSame ? 0 : 1))
+    if (!isSame) out.number(deadlineMs)
+    if (!isSame && this.#hasStarts) out.number(startMs)
+    out.count(OPEN_WORK)
+    this.#delivery = delivery
+    this.#deadlineMs = deadlineMs
+    this.#startMs = startMs
+    do this.#row++
+    while (this.#row < open.endRow && !open.isOpen(this.#row))
+  }
+}
+
+/** Messages of one queue. Each piece begins with the id of the queue. */
+abstract class MessageRows implements Rows {
+  readonly #queue: number
+  protected readonly messageColumns: MessageColumnWriter
+
+  constructor(queue: number, messageColumns: MessageColumnWriter) {
+    this.#queue = queue
+    this.messageColumns = messageColumns
+  }
+
+  begin(out: ChunkWriter): void {
+    out.number(this.#queue)
+    this.messageColumns.begin()
+  }
+
+  abstract get isDone(): boolean
+  abstract write(out: ChunkWriter): void
+}
+
+/** The requeued or delayed messages of a queue, in their order. */
+class HeapRows extends MessageRows {
+  readonly #messages: SortedMessages
+
+  /** Writing empties the list, so it must be a captured copy. */
+  constructor(queue: number, messages: SortedMessages, messageColumns: MessageColumnWriter) {
+    super(queue, messageColumns)
+    this.#messages = messages
+  }
+
+  get isDone(): boolean {
+    return this.#messages.length === 0
+  }
+
+  write(out: ChunkWriter): void {
+    out.number(this.#messages.dueMs)
+    const run = this.#messages.take()
+    this.messageColumns.write(out, run, run.count)
+    out.number(run.attempts)
+    out.count(HEAP_WORK)
+  }
+}
+
+/** The messages of a queue that have keys, key by key, as runs. */
+class KeyedRows extends MessageRows {
+  readonly #messages: CapturedKeyed
+
+  constructor(queue: number, messages: CapturedKeyed, messageColumns: MessageColumnWriter) {
+    super(queue, messageColumns)
+    this.#messages = messages
+  }
+
+  get isDone(): boolean {
+    return this.#messages.left === 0
+  }
+
+  write(out: ChunkWriter): void {
+    const run = this.#messages.next()
+    this.messageColumns.write(out, run, run.count)
+    out.number(run.count)
+    out.number(run.attempts)
+    out.count(HEAP_WORK)
+  }
+}
+
+/** The messages of a queue that were never delivered, as runs. */
+class ReadyRows extends MessageRows {
+  readonly #messages: CapturedMessages
+
+  constructor(queue: number, messages: CapturedMessages, messageColumns: MessageColumnWriter) {
+    super(queue, messageColumns)
+    this.#messages = messages
+  }
+
+  get isDone(): boolean {
+    return this.#messages.left === 0
+  }
+
+  write(out: ChunkWriter): void {
+    const run = this.#messages.next()
+    this.messageColumns.write(out, run, run.count)
+    out.number(run.count)
+    out.count(READY_WORK)
+  }
+}

@@ -1,0 +1,57 @@
+/** The codecs of all sections of a checkpoint. If a section of format.ts has none, this file does not compile. */
+
+import { exchangeSections } from './exchanges.ts'
+import { Section } from './format.ts'
+import { kafkaGroupSections } from './kafka/groups.ts'
+import { producerSections } from './kafka/producers.ts'
+import { machineSections } from './machine.ts'
+import { consumerSections } from './queues/consumers.ts'
+import { dedupSections } from './queues/dedup-ids.ts'
+import { messageSections } from './queues/messages.ts'
+import { finishQueues, queueSections } from './queues/queues.ts'
+import { resultSections } from './queues/results.ts'
+import { redisSections } from './redis.ts'
+import type { Restoration } from './restore.ts'
+import { scheduleSections } from './schedules.ts'
+import { sessionSections } from './sessions.ts'
+import { sharingSections } from './sharing.ts'
+import { streamGroupSections } from './streams/groups.ts'
+import { streamKeySections } from './streams/keys.ts'
+import { finishStreams, streamSections } from './streams/streams.ts'
+import type { SectionCodec } from './table.ts'
+import { finishUsers, userSections } from './users.ts'
+
+/** The section `end` describes the checkpoint itself, so checkpoint.ts writes it and reader.ts reads it. */
+const codecs: Record<Exclude<keyof typeof Section, 'end'>, SectionCodec> = {
+  ...machineSections,
+  ...userSections,
+  ...sessionSections,
+  ...queueSections,
+  ...consumerSections,
+  ...messageSections,
+  ...resultSections,
+  ...dedupSections,
+  ...exchangeSections,
+  ...scheduleSections,
+  ...streamSections,
+  ...streamGroupSections,
+  ...streamKeySections,
+  ...sharingSections,
+  ...kafkaGroupSections,
+  ...producerSections,
+  ...redisSections,
+}
+
+/** The codecs by the numbers of their sections, in the stored order. */
+export const sections: ReadonlyMap<Section, SectionCodec> = new Map(
+  Object.entries(Section).flatMap(([name, section]) =>
+    name === 'end' ? [] : [[section, codecs[name as keyof typeof codecs]]],
+  ),
+)
+
+/** Runs the derivations and checks that need all rows. */
+export function finishRestoration(restoration: Restoration): void {
+  finishUsers(restoration)
+  finishStreams(restoration)
+  finishQueues(restoration)
+}

@@ -1,0 +1,138 @@
+/**
+ * Declares a section of a checkpoint as a table. Writing and reading both follow from the table's columns:
+ *
+ *     kept: table({
+ *       columns: { consumer: consumerById, delivery: integer },
+ *       rows: ({ consumers }) => flatMap(consumers, (consumer) => map(consumer.kept, (delivery) => ({ consumer, delivery }))),
+ *       restore: ({ consumer, delivery }) => consumer.kept.add(delivery),
+ *     })
+ *
+ * The order of the columns is the stored format. The capture copies the rows one by one, and may pause after each.
+ */
+
+import type { State } from '../state/state.ts'
+import type { Capture } from './capture.ts'
+import type { Found } from './capture-steps.ts'
+import type { Cell, Column, Computed } from './columns.ts'
+import type { ChunkReader, ChunkWriter, Section } from './format.ts'
+import type { Restoration } from './restore.ts'
+import { type Rows, TABLE_WORK } from './rows.ts'
+
+/** Captures and restores one section. Sections with a head, or with rows of varying form, implement it by hand. */
+export interface SectionCodec {
+  /** The columns, if the section is a table. */
+  readonly columns?: Columns
+  capture(capture: Capture): Found<Rows>
+  /** Reads the head and the rows of one piece. */
+  restore(from: ChunkReader, rows: number, into: Restoration): void
+}
+
+/** Codecs by the names of their sections. */
+export type Sections = { readonly [Name in keyof typeof Section]?: SectionCodec }
+
+type AnyColumn = Column<never, unknown> & Partial<Computed<never, unknown>>
+type Columns = Readonly<Record<string, AnyColumn>>
+
+/** An object that a row can be captured from: it has a field for each column that is not computed. */
+type RowSource<C extends Columns> = {
+  readonly [K in keyof C as C[K] extends { of: unknown } ? never : K]: Parameters<C[K]['store']>[0]
+}
+type ReadRow<C extends Columns> = { readonly [K in keyof C]: ReturnType<C[K]['read']> }
+
+interface Table<C extends Columns> {
+  readonly columns: C
+  /** Finds the rows in the state. Use `map` and `flatMap` (capture-steps.ts), so that a long search takes many steps. */
+  rows(capture: Capture): Found<NoInfer<RowSource<C>>>
+  /** Checks a row, and adds it to the state. */
+  restore(row: NoInfer<ReadRow<C>>, into: Restoration): void
+}
+
+export function table<C extends Columns>({ columns, rows, restore }: Table<C>): SectionCodec {
+  const named = Object.entries(columns)
+  return {
+    columns,
+    *capture(capture) {
+      let captured: TableRows | undefined
+      for (const row of rows(capture)) {
+        if (row !== undefined) {
+          captured ??= new TableRows(named, capture.state)
+          captured.add(row)
+        }
+        yield undefined
+      }
+      yield captured
+    },
+    restore(from, count, into) {
+      for (let i = 0; i < count; i++) {
+        const row: Record<string, unknown> = {}
+        for (const [name, column] of named) {
+          row[name] = isStored(column, into.state) ? column.read(from, into) : column.since!.byDefault
+        }
+        restore(row as ReadRow<C>, into)
+      }
+    },
+  }
+}
+
+function isStored({ since }: AnyColumn, { machineVersion }: State): boolean {
+  return since === undefined || since.machineVersion <= machineVersion
+}
+
+/** The captured rows of a table. Numbers are kept in a typed array, so that they cause no garbage collection. */
+export class TableRows implements Rows {
+  readonly #getters: readonly ((row: never) => Cell)[]
+  readonly #isText: boolean[] = []
+  readonly #texts: Exclude<Cell, number>[] = []
+  #numbers = new Float64Array(8)
+  #numberCount = 0
+  /** The positions of the next values to write, and the number of rows that are not written yet. */
+  #textAt = 0
+  #numberAt = 0
+  #left = 0
+
+  constructor(columns: readonly (readonly [name: string, column: AnyColumn])[], state: State) {
+    this.#getters = columns
+      .filter(([, column]) => isStored(column, state))
+      .map(
+        ([name, { of, store }]) =>
+          (row) =>
+            store((of === undefined ? row[name] : of(row, state)) as never),
+      )
+  }
+
+  get isDone(): boolean {
+    return this.#left === 0
+  }
+
+  add(row: object): void {
+    for (const get of this.#getters) {
+      const cell = get(row as never)
+      if (this.#left === 0) this.#isText.push(typeof cell !== 'number')
+      if (typeof cell === 'number') this.#addNumber(cell)
+      else this.#texts.push(cell)
+    }
+    this.#left++
+  }
+
+  #addNumber(value: number): void {
+    if (this.#numberCount === this.#numbers.length) {
+      const numbers = new Float64Array(2 * this.#numbers.length)
+      numbers.set(this.#numbers)
+      this.#numbers = numbers
+    }
+    this.#numbers[this.#numberCount++] = value
+  }
+
+  begin(): void {}
+
+  write(out: ChunkWriter): void {
+    for (const isText of this.#isText) {
+      if (isText) {
+        const text = this.#texts[this.#textAt++]!
+        out.text(typeof text === 'string' ? text : text())
+      } else out.number(this.#numbers[this.#numberAt++]!)
+    }
+    this.#left--
+    out.count(TABLE_WORK)
+  }
+}
