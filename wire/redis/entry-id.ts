@@ -1,6 +1,6 @@
 /**
- * The id of a stream's message in the keyspace: two unsigned numbers of 64 bits, which are usually a time in milliseconds
- * and a count. As one number of 128 bits, ids rise with the offsets.
+ * The id of a stream entry, as Redis has it: two unsigned 64-bit numbers, which are usually a time in milliseconds and
+ * a sequence number. Here an id is one 128-bit number. Ids rise with the offsets of their entries.
  */
 
 export const ID_PART_MAX = 2n ** 64n - 1n

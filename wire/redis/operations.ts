@@ -1,9 +1,14 @@
 /**
- * The keyspace: one namespace of values, lists and streams, for protocols whose commands name a key and have a result. A
- * value is in the store `VALUE_STORE`, and a list is a queue. It exists since machine version 5.
+ * The operations in which the Redis adapter expresses commands for the state machine. They exist since machine version
+ * 5. Redis keys are one namespace of values (strings and hashes), lists and streams. A value is kept in the store
+ * `VALUE_STORE`, and a list is a queue.
  *
- * A pipeline is a list of transactions, and a transaction is a list of operations that take effect together. Operations
- * with a `count` use the next messages of their frame (wire/frames/pipeline.ts). Ids are texts (entry-id.ts).
+ * A pipeline is a list of transactions, and a transaction is a list of operations that take effect together. An
+ * operation with a `count` uses that many of the next messages of its frame (wire/frames/pipeline.ts). Entry ids are
+ * strings (entry-id.ts).
+ *
+ * The types and field names of operations are stored in log entries, so they must not change. `OperationFields` gives
+ * the Redis commands for each type. The functions in node/machine/redis/commands/ are named after those commands.
  */
 import { queueDestination } from '../model/destination.ts'
 import type { MessageHandle } from '../model/queued-message.ts'
@@ -16,15 +21,15 @@ export const REDIS_CLIENT_ACTIVE_MS = 300_000
 /** The streams for which one session can register as a reader. */
 export const READERS_PER_SESSION_MAX = 256
 
-/** `other`: a queue or a stream that the keyspace cannot use, such as one with several partitions. */
+/** `other` is a queue or stream that Redis cannot use, such as a stream with several partitions. */
 export const keyKinds = ['none', 'value', 'list', 'stream', 'other'] as const
 export type KeyKind = (typeof keyKinds)[number]
 
-/** A list is a queue. Either of its ends may be the front. */
+/** The ends of a list. Either of them may be the front of the list's queue. */
 export const listEnds = ['left', 'right'] as const
 export type ListEnd = (typeof listEnds)[number]
 
-/** How the new TTL must compare with the old one, in which no TTL counts as the longest. */
+/** The options NX, XX, GT and LT of EXPIRE. A key without a TTL counts as having the longest one. */
 export const ttlConditions = ['none', 'some', 'longer', 'shorter'] as const
 
 export interface OfGroup {
@@ -35,69 +40,95 @@ export interface OfConsumer extends OfGroup {
   readonly consumer: string
 }
 
-/** The fields of each operation, beside its type and the name of its key. */
+/** The fields of each type of operation, besides `type` and the `name` of its key. */
 export interface OperationFields {
+  /** GET, EXISTS, TYPE, TTL, LLEN, XLEN and the other commands that read one key. */
   describe: object
-  /** Replaces a value. `ttlMs`: how long it lives, or `kept` for as long as the one before. */
+  /** SET, and the write of commands such as INCR and HSET. `ttlMs` is the value's TTL, and `kept` means KEEPTTL. */
   put: { readonly ttlMs?: number | 'kept' | undefined; readonly count: 1 }
-  /** A TTL of 0 deletes the key. Without one, it does not expire any more. */
+  /** EXPIRE and its variants. A `ttlMs` of 0 deletes the key, and a missing `ttlMs` means PERSIST. */
   expire: { readonly ttlMs?: number | undefined; readonly when: readonly (typeof ttlConditions)[number][] }
-  /** A queue that no push has created, or that is in use, is only purged. */
+  /** DEL. A queue that was not created by a push, or that is in use, is only purged. */
   delete: object
 
+  /** LPUSH and RPUSH. */
   push: { readonly end: ListEnd; readonly count: number }
   /**
-   * Takes from the first of `name` and `others` that has a message, and counts as use of all. With `to`, the messages go to
-   * that list.
+   * LPOP, RPOP and their blocking variants. Pops from the first list among `name` and `others` that has a message, and
+   * counts as use of all these lists. With `to` it is LMOVE, and the messages go to that list.
    */
   pop: {
     readonly others?: readonly string[] | undefined
     readonly end: ListEnd
     readonly max: number
     readonly to?: { readonly name: string; readonly end: ListEnd } | undefined
-    /** If it finds nothing, its sender waits so long for a message. Until then the lists are in use. */
+    /** If the pop finds nothing, its client blocks for this long. The lists count as in use during that time. */
     readonly waitMs?: number | undefined
   }
-  /** `start` and `stop` are inclusive. They count from the left, or from the right if they are negative. */
+  /**
+   * LRANGE and LINDEX. `start` and `stop` are inclusive. They count from the left, or from the right if they are
+   * negative.
+   */
   peek: { readonly start: number; readonly stop: number }
-  /** `pushed`: messages that earlier pushes of the transaction have added, by their numbers in the frame. */
+  /**
+   * LREM. `messages` are stored elements. `pushed` are elements that earlier pushes of the transaction have added,
+   * given by their numbers in the frame.
+   */
   remove: { readonly messages: readonly MessageHandle[]; readonly pushed?: readonly number[] | undefined }
 
-  /** `id` is that of the first message. With `isLowest`, a later one of the same millisecond will do. */
+  /**
+   * XADD. `id` is the id of the first entry, and is generated if it is missing. `isLowest` stands for an id such as
+   * `5-*`: a higher id of the same millisecond may be used. `creates` is false for NOMKSTREAM.
+   */
   append: {
     readonly count: number
     readonly creates: boolean
     readonly id?: string | undefined
     readonly isLowest?: boolean | undefined
   }
-  /** Removes the oldest messages, `max` at most, until `length` are left or none is below `id`. */
+  /** XTRIM, and the trim of XADD. `length` is MAXLEN, `id` is MINID, and `max` is LIMIT. */
   trim: { readonly length?: number | undefined; readonly id?: string | undefined; readonly max?: number | undefined }
+  /** XDEL. */
   erase: { readonly ids: readonly string[] }
-  /** The messages from one id to the other, inclusive. `rest` is from an earlier result, and replaces the ids. */
+  /**
+   * XRANGE, XREVRANGE and XREAD. `from` and `to` are inclusive. `rest` continues the range of an earlier result, and
+   * then replaces the ids.
+   */
   range: {
     readonly from: string
     readonly to: string
     readonly max: number
     readonly isReversed?: boolean | undefined
     readonly rest?: RangeRest | undefined
-    /** The sender wants more than `max` messages, and reads them after the transaction. */
+    /** The client wants more than `max` entries, and the adapter will read the remainder after the transaction. */
     readonly isContinued?: boolean | undefined
   }
-  /** Describes a stream, and with `depth` 1 its groups or one of them, and with 2 their consumers. Each lists `max` entries. */
+  /**
+   * XINFO, and the summary of XPENDING. A `depth` of 0 describes the stream, 1 adds all its groups or only `group`, and
+   * 2 adds their consumers. Each group and consumer lists up to `max` pending entries.
+   */
   inspect: { readonly depth: number; readonly group?: string | undefined; readonly max?: number | undefined }
 
-  /** The group goes on after the id `after`, or after the last message. */
+  /** XGROUP CREATE. The group starts after the id `after`, or at the end of the stream. `creates` is MKSTREAM. */
   createGroup: OfGroup & { readonly after?: string | undefined; readonly creates: boolean }
+  /** XGROUP SETID. */
   moveGroup: OfGroup & { readonly after?: string | undefined }
+  /** XGROUP DESTROY. */
   deleteGroup: OfGroup
+  /** XGROUP CREATECONSUMER. */
   addConsumer: OfConsumer
-  /** Its pending entries go with it. */
+  /** XGROUP DELCONSUMER, which also drops the consumer's pending entries. */
   deleteConsumer: OfConsumer
-  /** Reads the group's next messages. With `holds`, they are pending until they are acknowledged. */
+  /**
+   * XREADGROUP with `>`: reads the group's next entries. They become pending if `holds` is set, which means without
+   * NOACK.
+   */
   take: OfConsumer & { readonly max: number; readonly holds: boolean }
-  /** Delivers the consumer's pending entries from this id on again. */
+  /** XREADGROUP with an id such as 0: delivers the consumer's pending entries again, beginning at the id `from`. */
   retake: OfConsumer & { readonly from: string; readonly max: number }
+  /** XACK. */
   acknowledge: OfGroup & { readonly ids: readonly string[] }
+  /** XPENDING with a range of ids. */
   listPending: OfGroup & {
     readonly from: string
     readonly to: string
@@ -105,21 +136,26 @@ export interface OperationFields {
     readonly minIdleMs: number
     readonly consumer?: string | undefined
   }
-  /** Gives pending entries to the consumer. Those whose messages are gone are dropped. */
+  /**
+   * XCLAIM: assigns pending entries to the consumer. A pending entry is dropped if its stream no longer has the entry.
+   */
   claim: OfConsumer & {
     readonly ids: readonly string[]
     readonly minIdleMs: number
-    /** The claim counts as a delivery, and ends when its messages have too many bytes for one result. */
+    /**
+     * False for JUSTID. If true, the claim counts as a delivery, and stops when its entries have too many bytes for one
+     * result.
+     */
     readonly delivers: boolean
-    /** The idle time and the number of deliveries that the entries get. */
+    /** The options IDLE or TIME, and RETRYCOUNT: the idle time and the delivery count that the entries get. */
     readonly idleMs?: number | undefined
     readonly deliveries?: number | undefined
-    /** Messages that are not pending are claimed too. */
+    /** FORCE: entries that are not pending are claimed too. */
     readonly isForced?: boolean | undefined
-    /** The group goes on after this id, unless it has passed it. */
+    /** LASTID: moves the group to this id, unless the group has passed it. */
     readonly after?: string | undefined
   }
-  /** The same for the first `max` idle entries from an id on, among ten times as many. */
+  /** XAUTOCLAIM: claims up to `max` idle entries, beginning at the id `from`. It inspects at most ten times as many. */
   claimIdle: OfConsumer & {
     readonly from: string
     readonly max: number
@@ -141,7 +177,7 @@ export type Operation<Type extends OperationType = OperationType> = {
   }
 }[Type]
 
-/** These change nothing, so a node answers a pipeline of them from its replica. */
+/** These operations change nothing, so a node answers a pipeline that has only these from its replica. */
 const READS = ['describe', 'peek', 'range', 'inspect', 'listPending'] as const satisfies readonly OperationType[]
 export type ReadType = (typeof READS)[number]
 
@@ -149,7 +185,7 @@ export function isRead(operation: Operation): operation is Operation<ReadType> {
   return (READS as readonly string[]).includes(operation.type)
 }
 
-/** Whether the operation changes its key as a list or as a stream, and not as a value or a key of any kind. */
+/** Whether the operation is a write that is specific to lists or streams. SET, EXPIRE and DEL are not. */
 export function changesListOrStream(operation: Operation): boolean {
   const { type } = operation
   return type !== 'put' && type !== 'expire' && type !== 'delete' && !isRead(operation)
@@ -159,26 +195,38 @@ export function deletesKey(operation: Operation): boolean {
   return operation.type === 'delete' || (operation.type === 'expire' && operation.ttlMs === 0)
 }
 
-/** What must hold for a key before a transaction. */
+/**
+ * What must hold for a key before a transaction is applied. WATCH uses this, and so do commands that have read the key
+ * first.
+ */
 export interface Condition {
   readonly name: string
   readonly version?: string | undefined
   readonly kinds?: readonly KeyKind[] | undefined
-  /** These messages are ready in the list. */
+  /** These messages must be ready in the list. */
   readonly messages?: readonly MessageHandle[] | undefined
 }
 
-/** Consecutive messages with consecutive ids. The id is empty for the marker of a transaction. */
+/**
+ * Consecutive entries with consecutive ids. `id` is the id of the first entry, and is empty for the marker of a Kafka
+ * transaction.
+ */
 export type IdRange = readonly [offset: number, count: number, id: string]
 
-/** The machine reads no segment, so the sender provides those ids of sealed messages that a transaction needs. */
+/**
+ * The ids of sealed entries that a transaction needs. The sender provides them, because the machine does not read
+ * segments.
+ */
 export interface SealedIds {
   readonly streamId: number
   /** For each id, the offset of the first message that has it or a higher one. */
   readonly offsets: readonly (readonly [id: string, offset: number])[]
-  /** In the order of their offsets. */
+  /** Ranges of entries with their ids, in the order of their offsets. */
   readonly runs: readonly IdRange[]
-  /** The runs have reached the sender's limit. A `take` ends where they do, unless it has no message by then. */
+  /**
+   * `runs` has reached the sender's size limit. XREADGROUP then ends where the ranges end, instead of asking for more
+   * ids, provided that it has found at least one entry.
+   */
   readonly isFull?: boolean | undefined
 }
 
@@ -186,7 +234,10 @@ export interface RedisTransaction {
   readonly operations: readonly Operation[]
   readonly conditions?: readonly Condition[] | undefined
   readonly sealed?: readonly SealedIds[] | undefined
-  /** It is not applied if one of its writes would fail only because keys are queues and streams, or cut a range short. */
+  /**
+   * Set for EXEC. The transaction is rejected if one of its writes would fail only because keys are queues and streams,
+   * or would remove entries that an earlier range has yet to read.
+   */
   readonly isStrict?: boolean | undefined
 }
 

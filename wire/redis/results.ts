@@ -1,27 +1,36 @@
-/** The results of operations (operations.ts). They never leave their node, and say where messages are without their bodies. */
+/**
+ * The results of Redis operations (operations.ts). A result never leaves its node. It has the positions of messages,
+ * but not their bodies.
+ */
 import type { ErrorCode } from '../errors.ts'
 import type { MessageHandle } from '../model/queued-message.ts'
 import type { KeyKind, OperationType, RangeRest } from './operations.ts'
 
-/** Neighbouring messages in the log. */
+/** Consecutive messages of one log entry. */
 export interface LogRange {
   readonly index: number
   readonly position: number
   readonly count: number
 }
 
-/** Consecutive messages of a stream. With neither a place nor a segment, they are gone. */
+/**
+ * Consecutive entries of a stream, which are either in the log or in a segment. If the range has neither, the entries
+ * have been deleted.
+ */
 export interface EntryRange {
   readonly offset: number
   readonly count: number
-  /** That of the first message. A segment has the ids too, so its runs may lack it. */
+  /**
+   * The id of the first entry. It may be undefined for a range in a segment, since the ids are read from the segment
+   * too.
+   */
   readonly id: bigint | undefined
   readonly place?: LogRange
-  /** Only the node knows what it is. */
+  /** The node's StreamSegment, a type that wire/ does not know. */
   readonly segment?: object
 }
 
-/** A message of a stream as the node has read it. It is undefined if it is gone. */
+/** An entry of a stream, as the node has read it. `message` is undefined if the entry has been deleted. */
 export interface Entry {
   readonly id: bigint
   readonly message: Uint8Array | undefined
@@ -29,18 +38,24 @@ export interface Entry {
 
 export interface KeyDescription {
   readonly kind: KeyKind
-  /** Changes when the key does. It is empty for a missing key and for an empty list. */
+  /** Changes whenever the key does. It is empty for a missing key and for an empty list. */
   readonly version: string
   /** The number of messages of a list or a stream. */
   readonly length: number
-  /** Infinity: it does not expire. */
+  /** The remaining TTL. Infinity if the key does not expire. */
   readonly ttlMs?: number
   readonly place?: LogRange
-  /** Of a missing value: the list or stream that has shared its name, for the operations that ask for that kind. */
+  /**
+   * For a missing value whose name a list or stream shares: the description of that list or stream. LLEN, XLEN and
+   * XREAD use it.
+   */
   readonly shadowed?: KeyDescription | undefined
-  /** Of a list: it is deleted when it has not been used for so long. Undefined while a blocked pop keeps it. */
+  /**
+   * For a list: the time without use after which its queue is deleted. Undefined if it is not deleted, or while a
+   * blocked pop keeps it.
+   */
   readonly expiresMs?: number | undefined
-  /** Of a list, in machine version 5: it still has that kind after its deletion. */
+  /** For a list in machine version 5: its queue was declared, so the key is still a list after DEL. */
   readonly isDeclared?: boolean | undefined
 }
 
@@ -54,7 +69,7 @@ export interface PendingRow {
 export interface ConsumerRow {
   readonly name: string
   readonly pending: number
-  /** The times since its last attempt, and since it last got a message. */
+  /** The times since the consumer's last attempt to get an entry, and since its last success. */
   readonly idleMs: number
   readonly inactiveMs: number | undefined
   readonly entries: readonly PendingRow[]
@@ -63,7 +78,10 @@ export interface ConsumerRow {
 export interface GroupRow {
   readonly name: string
   readonly lastId: bigint
-  /** The messages that it has passed and that it has yet to read. Undefined while it is ahead of its stream's ids. */
+  /**
+   * The numbers of entries that the group has passed and has yet to read. Undefined if the group was set to an id that
+   * its stream had not reached.
+   */
   readonly read: number | undefined
   readonly lag: number | undefined
   readonly pending: number
@@ -88,16 +106,18 @@ export interface Results extends Record<OperationType, object> {
   expire: Counted
   delete: Counted
   push: { readonly length: number }
-  /** No name: all lists are empty. */
+  /** `name` is the list that was popped. It is undefined if no list had a message. */
   pop: { readonly name: string | undefined; readonly places: readonly LogRange[] }
-  /** From left to right. */
+  /** The messages in their order from left to right. */
   peek: { readonly messages: readonly MessageHandle[] }
   remove: Counted
-  /** The id of the first message. */
+  /** The id of the first appended entry. */
   append: { readonly id: bigint }
   trim: Counted
   erase: Counted
-  /** `rest`: the range has more offsets. `lastId` and `version` are those of the stream. */
+  /**
+   * `rest` is set if the range has more offsets than this result covers. `lastId` and `version` describe the stream.
+   */
   range: Entries & {
     readonly rest: RangeRest | undefined
     readonly lastId: bigint
@@ -116,18 +136,21 @@ export interface Results extends Record<OperationType, object> {
   moveGroup: object
   deleteGroup: Counted
   addConsumer: Counted
-  /** The number of its pending entries. */
+  /** The number of pending entries that the consumer had. */
   deleteConsumer: Counted
   take: Entries
   retake: Entries
   acknowledge: Counted
   listPending: { readonly entries: readonly PendingRow[] }
   claim: Entries
-  /** `next`: the first id that it has not looked at, or 0. */
+  /**
+   * `next` is the cursor: the first id that XAUTOCLAIM has not inspected, or 0 at the end. `dropped` are the ids of
+   * deleted entries.
+   */
   claimIdle: Entries & { readonly dropped: readonly bigint[]; readonly next: bigint }
 }
 
-/** An operation that has failed has changed nothing. The others of its transaction still take effect. */
+/** A failed operation has changed nothing. The other operations of its transaction still take effect. */
 export type Failure =
   | {
       readonly failure:
@@ -144,22 +167,28 @@ export type Failure =
 
 export type Result<Type extends OperationType = OperationType> = Results[Type] | Failure
 
-/** The offsets for some ids, or the ids of `count` messages from an offset on. */
+/**
+ * What the machine needs to know about sealed entries: the offsets of `ids`, or the ids of `count` entries beginning at
+ * `offset`.
+ */
 export type Need = { readonly name: string; readonly streamId: number } & (
   | { readonly ids: readonly bigint[] }
   | { readonly offset: number; readonly count: number }
 )
 
-/** Why a transaction was not applied. `unmet` is the number of a condition. */
+/** Why a transaction was not applied. `unmet` is the index of the condition that does not hold. */
 export type Stop =
   | { readonly unmet: number }
   | { readonly needs: readonly Need[] }
   | { readonly code: ErrorCode; readonly message: string }
 
-/** The leading transactions have results. The next one has `stop`, or none if the entry had no budget left for it. */
+/**
+ * `results` belongs to the first transactions of the pipeline, which were applied. `stop` says why the next one was
+ * not. It is undefined if all were applied, or if the log entry had no work budget left.
+ */
 export interface PipelineResult {
   readonly results: readonly (readonly Result[])[]
   readonly stop?: Stop | undefined
-  /** Of a read from a replica: it has seen a key whose TTL is over by the node's clock, but not yet in machine time. */
+  /** A read from a replica has seen a key whose TTL has ended by the node's clock, but not yet in machine time. */
   readonly mayBeExpired?: boolean | undefined
 }

@@ -14,7 +14,7 @@ const WORD_BYTES_MAX = 64
 
 const invalidId = error('Invalid stream ID specified as stream command argument')
 
-/** In upper case. Empty if the argument is missing. */
+/** Returns the argument as text in upper case, or an empty string if the argument is missing or too long. */
 export function word(arg: Uint8Array | undefined): string {
   return textOf(arg).toUpperCase()
 }
@@ -35,7 +35,7 @@ export function required(arg: Buffer | undefined): Buffer {
   return arg
 }
 
-/** A signed number of 64 bits. */
+/** Parses a signed 64-bit integer. */
 export function int64(arg: Uint8Array, problem: ErrorReply = notAnInteger): bigint {
   const text = textOf(arg)
   const value = INTEGER.test(text) ? BigInt(text) : undefined
@@ -43,7 +43,7 @@ export function int64(arg: Uint8Array, problem: ErrorReply = notAnInteger): bigi
   return value
 }
 
-/** The same as a safe integer, to which larger ones are reduced. */
+/** Parses a signed 64-bit integer, and clamps it to JavaScript's safe integers. */
 export function integer(arg: Buffer | undefined, problem?: ErrorReply): number {
   return Math.max(-Number.MAX_SAFE_INTEGER, Math.min(Number(int64(required(arg), problem)), Number.MAX_SAFE_INTEGER))
 }
@@ -58,7 +58,9 @@ export function timeoutMs(arg: Buffer): number {
   return ms
 }
 
-/** `count`: the second part of an id that has only its first. */
+/**
+ * Parses an id such as `5-1`. If the argument has only the time, as in `5`, then `count` becomes the sequence number.
+ */
 export function entryId(arg: Uint8Array, count = 0n): bigint {
   const [, first, second] = ID.exec(textOf(arg)) ?? []
   if (first === undefined) throw invalidId
@@ -73,7 +75,9 @@ export function looseId(arg: Buffer, count = 0n): bigint {
   return text === '-' ? 0n : text === '+' ? ID_MAX : entryId(arg, count)
 }
 
-/** An inclusive end of a range. A leading `(` excludes the id itself. */
+/**
+ * Parses the start or end of an id range, and returns it as an inclusive bound. A leading `(` excludes the id itself.
+ */
 export function rangeEnd(arg: Buffer, which: 'start' | 'end'): bigint {
   const count = which === 'start' ? 0n : ID_PART_MAX
   if (arg.length < 2 || arg[0] !== 0x28) return looseId(arg, count)

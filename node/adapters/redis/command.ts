@@ -1,4 +1,4 @@
-/** What a command is, and what it has to work with. */
+/** The interfaces between commands and the rest of the Redis adapter. */
 
 import type { RawClient } from '../../../client/raw/index.ts'
 import type { MessageHandle } from '../../../wire/model/queued-message.ts'
@@ -16,7 +16,7 @@ import type { Subscriptions } from './pubsub/subscriptions.ts'
 /** What all connections of a node share. */
 export interface Services {
   readonly host: AdapterHost
-  /** By their names in upper case. */
+  /** All commands, by their names in upper case. */
   readonly commands: ReadonlyMap<string, Command>
   readonly connections: { readonly size: number }
   readonly startedMs: number
@@ -36,11 +36,11 @@ export interface Connection {
   version: 2 | 3
   database: number
   name: Buffer | undefined
-  /** The commands since MULTI. */
+  /** The commands that were queued since MULTI. Undefined outside a transaction. */
   queued: QueuedCommands | undefined
   readonly watched: Map<string, Condition>
   readonly subscriptions: Subscriptions
-  /** Writes a reply before that of the current command. */
+  /** Writes an additional reply, ahead of the reply to the current command. */
   send(reply: Reply): void
   /** Logs in anonymously if that is needed and allowed. Rejects with an error reply. */
   client(): Promise<RawClient>
@@ -56,18 +56,18 @@ export interface QueuedCommands {
 }
 
 export interface Request {
-  /** Undefined: it is unknown. */
+  /** Undefined if the adapter does not have this command. */
   readonly command: Command | undefined
   readonly args: Args
   readonly bytes: number
-  /** For how long it has been blocked. */
+  /** How long the request has already been blocked. */
   readonly waitedMs?: number
 }
 
-/** Makes the reply from the results. It may throw an error reply. */
+/** Builds a command's reply once its operations have their results. It may throw an error reply. */
 export type Answer = () => Reply | Blocked | Promise<Reply | Blocked>
 
-/** An element that a transaction pushes, with its number in the frame. */
+/** An element that the current transaction pushes, with the number of its message in the frame. */
 export interface PushedElement {
   readonly number: number
   readonly message: Uint8Array
@@ -75,7 +75,10 @@ export interface PushedElement {
 
 export interface ListChanges {
   readonly removed: MessageHandle[]
-  /** The pushed elements that are still there, for each end in the order of the pushes. */
+  /**
+   * The elements that the transaction has pushed and not removed again, for each end of the list, in the order of the
+   * pushes.
+   */
   readonly pushed: Record<ListEnd, PushedElement[]>
 }
 
@@ -88,30 +91,36 @@ export interface Plan {
   /** For how long the command has been blocked before this attempt. */
   readonly waitedMs: number
   name(key: Buffer | undefined): string
-  /** Returns the function that gives the operation's result to the answer. */
+  /** Adds an operation. Returns a function with which the command's answer can get the operation's result. */
   add<Type extends OperationType>(
     operation: Operation<Type> & { readonly type: Type },
     messages?: readonly Uint8Array[],
   ): () => Result<Type>
   /** Call it if the command reads the stream's entries without a group (stream-registrations.ts). */
   registerReader(name: string): void
-  /** What the key has when the command runs. */
+  /**
+   * Predicts the key's content at the moment when the command runs, and adds the condition that makes the prediction
+   * safe.
+   */
   current(name: string): Promise<Current>
   /**
-   * Call it before the command reads a list from the replica. Returns what the earlier commands of the transaction push and
-   * remove. No other change of the list's elements may precede the command.
+   * Returns the elements that earlier commands of the transaction push to the list or remove from it. Call it before
+   * reading the list from the replica. If an earlier command changes the list in another way, this ends the plan.
    */
   earlierChanges(name: string): ListChanges
-  /** If it does not hold, the commands are planned again. */
+  /** Adds a condition for the machine to check. If the condition is not met, the commands are planned again. */
   require(condition: Condition): void
-  /** Takes the next requests for the same command while they pass the test. The answer must have a reply for each. */
+  /**
+   * Merges the following requests for the same command into the current one, for as long as they pass the test, and
+   * returns their arguments. The answer must have a reply for each of them.
+   */
   takeFollowing(test: (args: Args) => boolean): Args[]
 }
 
 interface CommandInfo {
-  /** The number of words with its name. Negative: at least so many. */
+  /** The number of arguments, including the command's name. A negative arity is a minimum. */
   readonly arity: number
-  /** The positions of its first and last key, the latter from the end if it is negative. */
+  /** The positions of the first and the last key among the arguments. A negative position counts from the end. */
   readonly keys?: readonly [first: number, last: number]
   readonly flags?: readonly ('write' | 'readonly' | 'blocking' | 'movablekeys' | 'pubsub' | 'no_auth' | 'no_multi')[]
 }
@@ -119,19 +128,24 @@ interface CommandInfo {
 /** For a command that writes one key, which is its first argument. */
 export const writing = { keys: [1, 1], flags: ['write'] } as const
 
-/** Adds operations on the keyspace to a plan. It may be planned again and again, so it must change nothing else. */
+/**
+ * A command that adds operations to a plan. It may be planned several times, so `plan` must have no other side effect.
+ */
 export interface PlannedCommand extends CommandInfo {
   readonly plan: (plan: Plan, args: Args) => Answer | Promise<Answer>
 }
 
-/** Runs once, after all earlier commands have their replies. In a transaction that is after the commit. */
+/**
+ * A command that this node runs by itself, once, after all earlier commands have their replies. In a transaction it
+ * runs after the commit.
+ */
 interface LocalCommand extends CommandInfo {
   readonly run: (connection: Connection, args: Args) => Reply | Promise<Reply>
-  /** It runs at once after MULTI, too. */
+  /** The command is not queued after MULTI, but runs at once. */
   readonly isImmediate?: true
 }
 
-/** Ends a transaction, and returns its commands for the executor. */
+/** EXEC, which ends a transaction and returns the queued commands for the executor. */
 interface ExecCommand extends CommandInfo {
   readonly take: (connection: Connection) => { readonly requests: readonly Request[]; readonly watched: Condition[] }
   readonly isImmediate: true
@@ -139,5 +153,5 @@ interface ExecCommand extends CommandInfo {
 
 export type Command = PlannedCommand | LocalCommand | ExecCommand
 
-/** By their names in upper case. */
+/** Commands by their names in upper case. */
 export type Commands = Readonly<Record<string, Command>>

@@ -1,4 +1,6 @@
-/** One connection of a Redis client. Its commands take effect in their order, and so do their replies. */
+/**
+ * One connection of a Redis client. Its commands take effect and get their replies in the order in which they arrived.
+ */
 
 import type { Socket } from 'node:net'
 import type { RawClient } from '../../../client/raw/index.ts'
@@ -22,19 +24,25 @@ import { RequestQueue } from './request-queue.ts'
 import { RedisSocket, type Stall } from './socket.ts'
 import { unknownCommand } from './unsupported.ts'
 
-/** A message of the greatest size, and the rest of its command. */
+/** A request may be almost as large as the largest message. The margin is for the encoding of its fields. */
 const REQUEST_BYTES_MAX = limits.messageBytesMax - 16 * 1024
-/** The same before a login that the cluster needs. */
+/** The size limit for requests of a client that still has to log in. */
 const LOGIN_BYTES_MAX = 16 * 1024
-/** A larger request waits for the node's budget of large bodies before it is read, and must arrive within a minute. */
+/**
+ * A request above this size is read only when it fits into the node's budget for large bodies. It must then arrive
+ * within `ARRIVAL_MS`.
+ */
 const LARGE_BYTES = 2 * 1024 * 1024
 const ARRIVAL_MS = 60_000
-/** As Redis's default limit for the output buffer of a subscriber. */
+/** The most unsent bytes for a subscriber. This is Redis's default limit for a subscriber's output buffer. */
 const SUBSCRIBER_BYTES_MAX = 32 * 1024 * 1024
-/** RESP2 could not tell the replies of other commands from messages. */
+/** The only commands that a subscriber may send in RESP2, where other replies could not be told from messages. */
 const SUBSCRIBER_COMMANDS = /^([PS]?(UN)?SUBSCRIBE|PING|QUIT|RESET)$/
 const KEEP_ALIVE_MS = 300_000
-/** A web page can send an HTTP request to loopback, whose lines would be inline commands. */
+/**
+ * A web page can send an HTTP request to loopback, and the lines of its body would run as inline commands. These words
+ * reveal such a request.
+ */
 const HTTP_WORDS = new Set(['POST', 'HOST:'])
 
 export class RedisConnection implements Connection {
@@ -53,21 +61,27 @@ export class RedisConnection implements Connection {
   readonly #writer = new ReplyWriter()
   readonly #address: string | undefined
   readonly #executor: Executor
-  /** Ends blocked commands. */
+  /** Is aborted to end blocked commands. */
   readonly #stop = new AbortController()
-  /** Ends the wait for the client to read. */
+  /** Is aborted to stop waiting for the client to read its replies. */
   readonly #stopWriting = new AbortController()
   #hasInputEnded = false
   readonly #requests = new RequestQueue()
-  /** Undefined while there are no requests. */
+  /** The loop that runs the requests. Undefined while there are none. */
   #running: Promise<void> | undefined
-  /** No further request begins. */
+  /** Once this is set, no further request is started. */
   #isClosing = false
-  /** Malformed input, which is reported after the requests before it. */
+  /** The error for malformed input. It is sent after the replies to the requests before that input. */
   #problem: ErrorReply | undefined
-  /** A large request that is arriving or waiting has a part of the budget of large bodies. */
+  /**
+   * The state of the request that holds a share of the node's budget for large bodies: it is still arriving, or waits
+   * to be run.
+   */
   #large: 'arriving' | 'waiting' | undefined
-  /** Messages for a subscriber wait while the replies of an EXEC are written, and count as unsent. */
+  /**
+   * Pub/Sub messages that are held back while the reply to an EXEC is written. They count towards the subscriber's
+   * unsent bytes.
+   */
   #pushes: { readonly replies: Reply[]; bytes: number } | undefined
   readonly #slice = new TimeSlice(systemClock)
   #cancelTimer = () => {}
@@ -100,7 +114,7 @@ export class RedisConnection implements Connection {
       limits: {
         bytesMax: () => (this.login.isNeeded ? LOGIN_BYTES_MAX : REQUEST_BYTES_MAX),
         admits: (bytes) => this.#admits(bytes),
-        // Requests behind a login that is under way may be larger.
+        // The size limit rises after a login, so the requests behind a login are not parsed until it has finished.
         mustWait: () => this.#requests.isFull || (this.login.isNeeded && this.#running !== undefined),
       },
       backlogs,
@@ -159,7 +173,7 @@ export class RedisConnection implements Connection {
     if (this.#running === undefined) this.#socket.end()
   }
 
-  /** The client decides how long a stall lasts, so its large request must not keep the shared budget meanwhile. */
+  /** The client decides how long a stall lasts, so its large request must release the node's shared budget. */
   #stall(stall: Stall): void {
     if (this.#large === 'waiting') this.#releaseBudget()
     if (!this.login.isNeeded) this.#socket.setStall(stall)
@@ -168,7 +182,7 @@ export class RedisConnection implements Connection {
   #admits(bytes: number): boolean {
     const { largeBodies } = this.services.host
     if (bytes <= LARGE_BYTES || this.#large === 'arriving') return true
-    // The request before it may block for long, and this one must not hold the budget meanwhile.
+    // An earlier request may block for a long time, and the large request must not hold the budget during that time.
     if (this.#running !== undefined) return false
     if (!largeBodies.fits(REQUEST_BYTES_MAX) && this.#socket.isConnected) {
       largeBodies.onFreed(() => this.#readOn())
@@ -207,7 +221,7 @@ export class RedisConnection implements Connection {
 
   /** Requests that arrived before the client closed its socket still take effect, up to the first one that may block. */
   async #run(): Promise<void> {
-    // The reader first passes on all requests of its chunk.
+    // Yield once, so that the reader queues all requests of the current chunk and they can share a pipeline.
     await undefined
     this.#slice.begin()
     try {
@@ -230,13 +244,15 @@ export class RedisConnection implements Connection {
     else this.#readOn()
   }
 
-  /** Parses the input that has waited, and closes the connection if its last request has a reply. */
+  /**
+   * Parses buffered input. Closes the connection if the client has ended its input and all requests have their replies.
+   */
   #readOn(): void {
     this.#socket.readOn()
     if (this.#hasInputEnded && this.#running === undefined && !this.#socket.hasBacklog) this.#socket.end()
   }
 
-  /** Runs the leading requests, and returns their number. */
+  /** Runs one or more requests from the front of the queue, and returns their number. */
   async #runNext(): Promise<number> {
     const request = this.#requests.first!
     const { command, args } = request
@@ -272,7 +288,10 @@ export class RedisConnection implements Connection {
     return this.login.isNeeded && !flags?.includes('no_auth') ? noLogin : undefined
   }
 
-  /** The leading requests that can share a pipeline. Throws if the first one would pop for a client that has gone. */
+  /**
+   * Returns the requests at the front of the queue that can share a pipeline. Throws if the first one is a blocking
+   * command of a client that has disconnected, since a popped element would be lost.
+   */
   #nextPlanned(): Request[] {
     const isGone = this.#stop.signal.aborted
     const requests = this.#requests.leading(this.#executor.window, (request) => {

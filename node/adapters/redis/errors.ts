@@ -1,4 +1,4 @@
-/** The errors of commands, in the words that clients of Redis look for. */
+/** The error replies of commands, with the wording that Redis clients look for. */
 import type { ErrorCode } from '../../../wire/errors.ts'
 import type { Failure } from '../../../wire/redis/results.ts'
 import { ErrorReply } from './codec/replies.ts'
@@ -7,7 +7,10 @@ export function error(text: string): ErrorReply {
   return new ErrorReply(`ERR ${text}`)
 }
 
-/** An error that Redis would not answer. It discards a whole transaction, whose sender expects all commands to succeed. */
+/**
+ * An error that only meshmq has. It discards a whole transaction, because the client does not expect a single command
+ * to fail for this reason.
+ */
 export class Refusal extends ErrorReply {}
 
 export function refusal(text: string): Refusal {
@@ -23,7 +26,7 @@ export function wrongArity(command: string): ErrorReply {
   return error(`wrong number of arguments for '${command.toLowerCase()}' command`)
 }
 
-/** A client's bytes, as an error may quote them. */
+/** Quotes the first bytes of an argument for an error text. */
 export function quoted(bytes: Buffer | undefined): string {
   return `'${bytes?.toString('utf8', 0, 128) ?? ''}'`
 }
@@ -38,7 +41,7 @@ const codes: Partial<Record<ErrorCode, string>> = {
   Timeout: 'TRYAGAIN',
 }
 
-/** For an error of the cluster that has changed nothing. */
+/** Converts an error of the cluster to an error reply. Use it only if the command has not been applied. */
 export function errorOf({ code, message }: { readonly code: ErrorCode; readonly message: string }): ErrorReply {
   return new Refusal(`${codes[code] ?? 'ERR'} ${message}`)
 }
@@ -57,7 +60,10 @@ const failures: Record<Exclude<Failure['failure'], 'rejected'>, ErrorReply> = {
   noIdsLeft: error('The stream has exhausted the last possible ID, unable to add more items'),
 }
 
-/** Returns the result, or throws the error for its failure. `others` replace the usual errors. */
+/**
+ * Returns the result, or throws the error reply for its failure. `others` overrides the default replies for some
+ * failures.
+ */
 export function succeeded<Success extends object>(
   result: Success | Failure,
   others: Partial<Record<Failure['failure'], ErrorReply>> = {},

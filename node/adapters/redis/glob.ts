@@ -2,7 +2,7 @@
 
 const [STAR, ANY, OPEN, CLOSE, NOT, RANGE, ESCAPE] = Buffer.from('*?[]^-\\')
 
-/** Only the last star is tried again, so the time is at most the product of the lengths. */
+/** Backtracks only to the last star, so the time is at most the product of the two lengths. */
 export function matchesGlob(pattern: Uint8Array, bytes: Uint8Array): boolean {
   let at = 0
   let i = 0
@@ -25,7 +25,10 @@ export function matchesGlob(pattern: Uint8Array, bytes: Uint8Array): boolean {
   return at === pattern.length
 }
 
-/** The position after the item at `at`, or -1 if it does not match the byte. */
+/**
+ * Matches the pattern's item at `at` against the byte. Returns the position of the next item, or -1 if the byte does
+ * not match.
+ */
 function afterMatch(pattern: Uint8Array, at: number, byte: number): number {
   if (pattern[at] === ANY) return at + 1
   if (pattern[at] !== OPEN) {

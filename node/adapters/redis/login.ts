@@ -1,4 +1,7 @@
-/** The login of a connection: a password or a token, or none from loopback while the cluster has no users and tokens. */
+/**
+ * The login of a connection, by password or token. A client on loopback needs no login while the cluster has no users
+ * and no tokens.
+ */
 
 import type { Socket } from 'node:net'
 import type { Client } from '../../../client/index.ts'
@@ -28,8 +31,8 @@ export class ConnectionLogin {
   #cancelTimer = () => {}
 
   /**
-   * `onLost`: a login that is needed has not come in time, or the cluster has ended the session, because this node has
-   * no leader or the user was changed.
+   * `onLost` is called if a required login does not come in time, or if the cluster ends the session because this node
+   * has no leader or the user was changed.
    */
   constructor(host: AdapterHost, socket: Socket, onLost: () => void) {
     this.#host = host
@@ -48,7 +51,7 @@ export class ConnectionLogin {
     return this.#raw === undefined && !(this.#isLoopback && this.#host.access.isOpen)
   }
 
-  /** Rejects with an error reply, and then keeps the former login. */
+  /** Rejects with an error reply if the login fails. The previous login then stays in effect. */
   async authenticate(user: string, password: string, name: string): Promise<void> {
     const attempt = this.#connect({ user, password, isAnonymous: false }, name, wrongPassword)
     this.#attempt = attempt.catch(() => {})
@@ -59,7 +62,7 @@ export class ConnectionLogin {
     return this.#raw ?? (await this.#connect({ user: '', password: '', isAnonymous: true }, name, noLogin))
   }
 
-  /** Logs out. The time for the next login begins. */
+  /** Logs out, and starts the timeout for the next login. */
   async close(): Promise<void> {
     if (this.#client !== undefined) this.#startTimer()
     await this.#closeClient()
@@ -89,7 +92,8 @@ export class ConnectionLogin {
   async #connect(login: Login, name: string, rejection: ErrorReply): Promise<RawClient> {
     let client: Client | undefined
     try {
-      // One reply may exceed what the gateway lets a client leave unread. No further request runs until it is read.
+      // A single reply may exceed the gateway's limit for unread output. The adapter limits output itself: it runs no
+      // further request until the client has read.
       client = await this.#host.logIn(this.#socket, login, `redis ${name}`.trim().slice(0, 60), { limitsOutput: true })
       await RawClient.of(client).require(STREAMS_VERSION, 'Redis adapter')
     } catch (error) {

@@ -1,21 +1,25 @@
 /**
- * Converts between the values of Redis and messages. A string becomes a string if it is UTF-8, and bytes otherwise. Fields
- * become an object of such values, in their order and with repeated names. If a name is not UTF-8, they become an array of
- * bytes. These forms are written and read here without the MessagePack codec, which would not keep them exactly.
+ * Converts between Redis values and message bodies. A Redis string becomes a string if it is UTF-8, and bytes
+ * otherwise. The fields of an entry or a hash become an object of such values, which keeps their order and repeated
+ * names. If a field's name is not UTF-8, the fields become an array of bytes.
+ *
+ * This file writes and reads these forms itself, because the MessagePack codec would not preserve them exactly.
  */
 import { isUtf8 } from 'node:buffer'
 import { decodeBody, decodeMessage } from '../../../wire/message/message.ts'
 import { convertMessage } from '../shared/body.ts'
 import { jsonOf } from '../shared/json.ts'
 
-/** Names and values in turn. */
+/** Alternating names and values. */
 export type Fields = readonly Uint8Array[]
 
-/** The tags of MessagePack for a length of 8, 16 and 32 bits. */
+/**
+ * MessagePack's tags for a string and for bytes with an 8-bit length. The tags for 16 and 32 bits follow each of them.
+ */
 const [TEXT, BYTES] = [0xd9, 0xc4]
 const [SHORT_TEXT, SHORT_MAP, MAP, ARRAY] = [0xa0, 0x80, 0xdf, 0xdd]
 const HEAD_BYTES_MAX = 5
-/** The field of an entry whose body is no object. */
+/** The name of the only field of an entry whose body is not an object. */
 const BODY = Buffer.from('body')
 
 export function messageOfString(value: Uint8Array): Uint8Array {
@@ -24,7 +28,7 @@ export function messageOfString(value: Uint8Array): Uint8Array {
   return message.subarray(0, writeString(message, 1, value, isText(value)))
 }
 
-/** The fields are those from `first` on. */
+/** Encodes the items of `fields` from the index `first` on. */
 export function messageOfFields(fields: Fields, first = 0): Uint8Array {
   const count = fields.length - first
   let [size, isMap] = [1 + HEAD_BYTES_MAX, true]
@@ -59,12 +63,15 @@ function writeString(message: Buffer, start: number, value: Uint8Array, asText: 
   return at + length
 }
 
-/** The body of another client's message is its bytes, its text, or JSON. */
+/** Returns a message's body as a Redis string. A body from another protocol becomes its bytes, its text, or JSON. */
 export function stringOf(message: Uint8Array): Uint8Array {
   return (message[0] === 0 ? readStrings(message, 1, 1)?.[0] : undefined) ?? convertMessage(message).body
 }
 
-/** Undefined unless the body is an object with properties. Values that are neither text nor bytes become JSON. */
+/**
+ * Returns the properties of a message's body as fields, or undefined unless the body is an object with properties.
+ * Values that are neither text nor bytes become JSON.
+ */
 export function hashOf(message: Uint8Array): Fields | undefined {
   const tag = message[0] === 0 ? message[1]! : 0
   const length = tag === MAP || tag === ARRAY ? readLength(message, 2, 4) : tag - SHORT_MAP
@@ -90,7 +97,7 @@ export function fieldsOf(message: Uint8Array): Fields {
   return hashOf(message) ?? [BODY, stringOf(message)]
 }
 
-/** Undefined unless exactly so many strings follow. */
+/** Reads `count` MessagePack strings. Returns undefined unless the rest of the message consists of exactly these. */
 function readStrings(message: Uint8Array, start: number, count: number): Uint8Array[] | undefined {
   const strings: Uint8Array[] = []
   let at = start

@@ -9,7 +9,10 @@ import { quoted, refusal } from './errors.ts'
 
 export const DATABASES = 16
 const PREFIX = /^db([1-9]|1[0-5])\./
-/** No escape has lowercase letters, and `encodeName` escapes a percent sign before two digits. */
+/**
+ * The name of the empty key. No other key can get it: escapes are upper case, and `encodeName` escapes a percent sign
+ * before two hex digits.
+ */
 const EMPTY = '%ee'
 const SURROGATE = 0xdc00
 
@@ -23,12 +26,12 @@ export function nameOf(key: Buffer, database: number): string {
   )
 }
 
-/** For the name of a group or of a consumer. */
+/** Converts the name of a Redis group or a consumer, which belongs to no database. */
 export function labelOf(bytes: Buffer): string {
   return nameOf(bytes, 0)
 }
 
-/** A channel is the topic of the same name. Throws an error reply if that would be too long. */
+/** Converts a channel to the name of its topic. Throws an error reply if the name would be too long. */
 export function channelOf(bytes: Buffer): string {
   const name = bytes.length > limits.nameBytesMax ? undefined : escapeBytes(bytes, 0)
   return name !== undefined && Buffer.byteLength(name) <= limits.nameBytesMax ? name : labelOf(bytes)
@@ -43,7 +46,7 @@ function escapeBytes(bytes: Buffer, wordsBefore: number): string {
   )
 }
 
-/** Decodes the bytes. Each one that is not part of a UTF-8 character becomes a lone surrogate, which `encodeName` keeps. */
+/** Decodes the bytes as UTF-8. Each invalid byte becomes a lone surrogate, which `encodeName` leaves unchanged. */
 function withSurrogates(bytes: Buffer): string {
   let text = ''
   for (let at = 0; at < bytes.length; ) {
@@ -54,7 +57,7 @@ function withSurrogates(bytes: Buffer): string {
   return text
 }
 
-/** The bytes of a label, or of a key without its prefix. */
+/** Converts a name back to the client's bytes. The name must not have the prefix of a database. */
 export function bytesOfName(name: string): Buffer {
   if (name === EMPTY) return Buffer.alloc(0)
   const raw = Buffer.from(name).toString('latin1')
@@ -64,7 +67,7 @@ export function bytesOfName(name: string): Buffer {
   )
 }
 
-/** Undefined: no key of this database has the name. */
+/** Converts a name back to a key. Returns undefined if no key of this database maps to the name. */
 export function keyOf(name: string, database: number): Buffer | undefined {
   const [prefix = '', number = 0] = PREFIX.exec(name) ?? []
   if (Number(number) !== database) return undefined

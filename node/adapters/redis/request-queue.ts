@@ -3,7 +3,10 @@ import { Deque } from '../../../wire/collections/deque.ts'
 import type { Request } from './command.ts'
 
 const BYTES_MAX = 2 * 1024 * 1024
-/** What a request and each of its arguments count for beside their bytes. It limits the work of filling the queue. */
+/**
+ * The overhead that a request and each of its arguments add to the queue's size. This bounds the work of filling the
+ * queue with tiny requests.
+ */
 const OVERHEAD_BYTES = 96
 
 const sizeOf = ({ args, bytes }: Request): number => bytes + OVERHEAD_BYTES * (1 + args.length)
@@ -11,7 +14,7 @@ const sizeOf = ({ args, bytes }: Request): number => bytes + OVERHEAD_BYTES * (1
 export class RequestQueue {
   readonly #requests = new Deque<Request>()
   #bytes = 0
-  /** Blank lines need no reply and are not kept, but count until the next `remove`. */
+  /** Blank lines need no reply and are not kept. They count towards the queue's size until the next `remove`. */
   #blankBytes = 0
 
   get isEmpty(): boolean {
@@ -35,7 +38,9 @@ export class RequestQueue {
     }
   }
 
-  /** The requests before the first one that fails the test. They stay in the queue. */
+  /**
+   * Returns up to `most` requests from the front, stopping at the first that fails the test. They stay in the queue.
+   */
   leading(most: number, test: (request: Request) => boolean): Request[] {
     const requests: Request[] = []
     for (const request of this.#requests) {

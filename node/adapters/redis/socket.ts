@@ -1,7 +1,8 @@
 /**
- * The socket of a Redis client, and its flow control. Reading pauses while the reader is held, unless the connection is
- * stalled: a client may write a whole pipeline before it reads, and only reading shows that a blocked client has gone.
- * The input then stays unparsed, up to a limit.
+ * The socket of a Redis client, and its flow control. The socket normally stops reading while the parser is held. But
+ * it keeps reading while the connection is stalled, for two reasons: a client may write a whole pipeline before it
+ * reads any reply, and only reading reveals that a blocked client has disconnected. That input is buffered unparsed, up
+ * to a limit.
  */
 import type { Socket } from 'node:net'
 import { systemClock } from '../../base/clock.ts'
@@ -10,10 +11,10 @@ import type { MemoryBudget } from '../shared/memory-budget.ts'
 import { type RequestLimits, RequestReader } from './codec/reader.ts'
 import type { ReplyWriter } from './codec/writer.ts'
 
-/** The unparsed input of one connection, and of all connections of a node. */
+/** The limits on the unparsed input of one connection, and of all connections of a node. */
 const BACKLOG_BYTES_MAX = 64 * 1024 * 1024
 export const NODE_BACKLOG_BYTES_MAX = 4 * BACKLOG_BYTES_MAX
-/** A connection may have this much even if others have used up the node's budget. */
+/** A connection may buffer this much even if other connections have used up the node's budget. */
 const BACKLOG_BYTES_MIN = 1024 * 1024
 
 type Frame = [args: Buffer[], bytes: number]
@@ -48,7 +49,7 @@ export class RedisSocket extends FramedSocket<Frame, RequestReader, ReplyWriter>
     return this.writer
   }
 
-  /** Input waits for `readOn`. */
+  /** Whether unparsed input is waiting for a call of `readOn`. */
   get hasBacklog(): boolean {
     return this.reader.isHeld
   }
@@ -61,7 +62,7 @@ export class RedisSocket extends FramedSocket<Frame, RequestReader, ReplyWriter>
     if (stall !== undefined) this.readOn()
   }
 
-  /** Lets a held reader try again. */
+  /** Resumes parsing if the reader is held. */
   readOn(): void {
     if (!this.reader.isHeld) return
     super.pause('held')
@@ -77,7 +78,7 @@ export class RedisSocket extends FramedSocket<Frame, RequestReader, ReplyWriter>
     super.end()
   }
 
-  /** Returns the backlog's bytes to the node's budget, for good. */
+  /** Returns the backlog's bytes to the node's budget, and stops counting further input. */
   release(): void {
     this.#isEnded = true
     this.#cancelTimer?.()

@@ -1,4 +1,7 @@
-/** Serves the keyspace to the adapters of this node: the results of their pipelines, reads, and the bodies of messages. */
+/**
+ * Serves the Redis adapter of this node: it delivers the results of pipelines, runs reads, and loads the bodies of
+ * messages.
+ */
 import { MeshError } from '../../../wire/errors.ts'
 import type { RedisTransaction } from '../../../wire/redis/operations.ts'
 import type { Entry, EntryRange, LogRange, Need, PipelineResult } from '../../../wire/redis/results.ts'
@@ -55,7 +58,7 @@ export class Keyspace {
     }
   }
 
-  /** The session's pipeline has been applied. */
+  /** Is called when the machine has applied the session's pipeline. */
   deliver(session: number, result: PipelineResult): void {
     this.pins.add(session, result)
     if (this.#expected.has(session)) this.#expected.set(session, result)

@@ -1,6 +1,6 @@
 /**
- * Keeps the messages of results on disk until their replies are made. A result names them by their places, and the same
- * entry or the next one may remove them from the state.
+ * Keeps the messages of results on disk until their replies have been built. A result has only the positions of its
+ * messages, and the same log entry or the next one may remove these messages from the state.
  */
 import type { LogRange, PipelineResult, Result } from '../../../wire/redis/results.ts'
 import { LiveMessages, type StreamSegment } from '../../machine/index.ts'
@@ -13,7 +13,7 @@ export class Pins {
     this.#results.set(session, [])
   }
 
-  /** It has an effect only between `begin` and `end`. */
+  /** Pins the messages of the result. This has an effect only between `begin` and `end` for the session. */
   add(session: number, result: PipelineResult): void {
     this.#results.get(session)?.push(result)
   }
@@ -31,7 +31,7 @@ export class Pins {
     }
   }
 
-  /** What a compaction of the log, or the removal of segment files, must keep now. */
+  /** The messages and segments that log compaction and the removal of segment files must keep now. */
   references(): LiveMessages[] {
     const live = new LiveMessages()
     const segments = new Set([...this.#segments].flat())

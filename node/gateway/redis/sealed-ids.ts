@@ -1,4 +1,7 @@
-/** Reads sealed messages with their ids, and finds the ids that the machine needs for a transaction. */
+/**
+ * Reads entries and their ids from the segments of streams, and looks up the ids that the machine needs for a
+ * transaction.
+ */
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
 import { idText } from '../../../wire/redis/entry-id.ts'
@@ -9,22 +12,34 @@ import type { StoredRun } from '../../streams/record.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
 
 const READ_BYTES_MAX = 512 * 1024
-/** A step of a search reads so many bytes for each of its ids, since one read is cheaper than many small ones. */
+/**
+ * Each step of the binary search reads this many bytes for each id that it looks for, since one large read is cheaper
+ * than many small ones.
+ */
 const SEARCH_BYTES_PER_ID = 1024
-/** A reader goes on after the last id that it got, and deletes those that it got. Their offsets need no search. */
+/**
+ * The size of the cache of offsets. Clients usually continue after the last id that they have read, or delete the
+ * entries that they have read, so the cache saves most searches.
+ */
 const REMEMBERED_MAX = 65_536
-/** The ids of more messages are provided than are needed, since other consumers move the group meanwhile. */
+/**
+ * A transaction gets this many more ids than it needs, since other consumers may advance the group before it is
+ * applied.
+ */
 const EXTRA_IDS = 64
-/** When the runs of one stream have so many ids or bytes, a transaction gets only `EXTRA_IDS` for each further need. */
+/**
+ * Once a transaction carries this many ids of one stream, or ids for `BYTES_MAX` bytes of entries, it gets only
+ * `EXTRA_IDS` ids for each further need.
+ */
 const IDS_MAX = 30_000
 const BYTES_MAX = 2 * limits.returnedBytesMax
 
 export class SealedReads {
   readonly #reader: () => SegmentReader
   readonly #isRemoved: (segment: StreamSegment) => boolean
-  /** Offsets by segment and id. Oldest first. */
+  /** The cached offsets, by stream and entry id. The oldest come first. */
   readonly #offsets = new Map<string, number>()
-  /** The bytes of the messages of each run that a transaction has. */
+  /** The total size of the entries in each range of ids that was given to a transaction. */
   readonly #bytes = new WeakMap<IdRange, number>()
 
   constructor(reader: () => SegmentReader, isRemoved: (segment: StreamSegment) => boolean) {
@@ -45,7 +60,10 @@ export class SealedReads {
     return entries
   }
 
-  /** Returns `known` with what the need asks for. `attempt` counts the times that the machine has asked. */
+  /**
+   * Returns `known` extended by the offsets or ids that `need` asks for. Each further `attempt` doubles the number of
+   * ids.
+   */
   async meet(need: Need, segments: readonly StreamSegment[], known: SealedIds, attempt: number): Promise<SealedIds> {
     if ('ids' in need) {
       const found = [...(await this.#offsetsOf(segments, need.ids))]
@@ -90,8 +108,8 @@ export class SealedReads {
   }
 
   /**
-   * A binary search of the runs for all these ids together, which are in order. Lost messages count as lower, so that they
-   * do not keep readers from the later ones.
+   * Finds the offsets of all `ids`, which must be sorted, in one binary search of the segments. Damaged entries count
+   * as lower than every id, so that they do not keep readers from the later entries.
    */
   async #search(
     segments: readonly StreamSegment[],
@@ -129,7 +147,7 @@ export class SealedReads {
       const bytes = Math.min(READ_BYTES_MAX, Math.ceil((end - offset) * (size + 128)))
       const read = await this.#reader().read(segment, offset, bytes, end - offset)
       if (!('runs' in read)) {
-        // A disk that lacks space does not keep pinned files.
+        // A node that is short of disk space deletes the files of removed segments even if they are pinned.
         if (this.#isRemoved(segment)) throw new MeshError('Overloaded', 'the entries were trimmed while they were read')
         throw new MeshError('OffsetGone', `the offsets ${offset} to ${read.lostUntil - 1} are damaged on all nodes`)
       }

@@ -1,4 +1,7 @@
-/** Selects operations for the audit log. They get the names of the commands with the same effect (commands/audit.ts). */
+/**
+ * Selects Redis operations for the audit log. Each is logged under the name of the native command with the same effect
+ * (commands/audit.ts).
+ */
 import { namesOf, type Operation } from '../../../wire/redis/operations.ts'
 import type { Result } from '../../../wire/redis/results.ts'
 import { deny } from '../routing/authorize.ts'
@@ -21,12 +24,15 @@ export function audited(scope: WriteScope, operation: Operation, apply: () => Re
   if ('failure' in result) {
     if (result.failure !== 'skipped') report(scope, line, codeOfFailure(result))
   } else if (!('count' in result) || result.count > 0) report(scope, line)
-  // A cleanup job may find nothing to remove for days.
+  // The operation has removed nothing. That is logged as routine, since a cleanup job may repeat it for days.
   else if (line.limit === undefined) report(scope, { ...line, limit: 'routine' })
   return result
 }
 
-/** Reports a transaction that was rejected whole. As with other publishes, rejected messages are only counted. */
+/**
+ * Reports the operations of a transaction that was rejected as a whole. Operations that add messages are only counted,
+ * like other rejected publishes.
+ */
 export function auditRejection(scope: Scope, operations: readonly Operation[], code: string): void {
   const { state } = scope.context
   for (const operation of operations) {
@@ -39,7 +45,10 @@ export function auditRejection(scope: Scope, operations: readonly Operation[], c
   }
 }
 
-/** Workers remove each finished message, and producers trim or renew a TTL with each write, so these are routine. */
+/**
+ * Returns the audit line for an operation, if it has one. LREM, XDEL, the trim of XADD and EXPIRE are marked as
+ * routine, because workers and producers send them with every message.
+ */
 function lineOf(state: State, operation: Operation): Line | undefined {
   const { name: subject } = operation
   switch (operation.type) {
@@ -61,7 +70,7 @@ function lineOf(state: State, operation: Operation): Line | undefined {
   }
 }
 
-/** Values are not audited, like the keys of stores. */
+/** Returns the audit line for DEL, EXPIRE or PERSIST. Strings and hashes are not audited, like the keys of stores. */
 function keyLineOf(state: State, operation: Operation<'delete' | 'expire'>): Line | undefined {
   const { name: subject } = operation
   const kind = kindOf(state, subject)

@@ -1,4 +1,6 @@
-/** Updates the counters of the metrics for operations on lists and streams, as they count for the other protocols. */
+/**
+ * Updates the metrics for Redis operations on lists and streams, so that they count as they do for the other protocols.
+ */
 import type { ErrorCode } from '../../../wire/errors.ts'
 import type { Operation, RedisTransaction } from '../../../wire/redis/operations.ts'
 import type { Failure, PipelineResult } from '../../../wire/redis/results.ts'
@@ -14,7 +16,10 @@ export function codeOfFailure(result: Failure): ErrorCode {
   return result.failure === 'noKey' || result.failure === 'noGroup' ? 'NotFound' : 'Precondition'
 }
 
-/** Transactions that were neither applied nor rejected do not count, since their sender plans them again. */
+/**
+ * Counts the accepted and the refused messages of a pipeline. A transaction that was neither applied nor rejected does
+ * not count, since its sender will send it again.
+ */
 export function countMessages(
   transactions: readonly RedisTransaction[],
   { results, stop }: PipelineResult,
@@ -37,14 +42,20 @@ export function countMessages(
   return { accepted, refused }
 }
 
-/** `enqueueLogged` and `transfer` count their copies as joined, which no metric shows. */
+/**
+ * `enqueueLogged` and `transfer` count their copies in `joined`, which no metric shows. This counts the copies as
+ * routed instead.
+ */
 export function recountAsRouted({ rules, totals }: State, copies: number): void {
   if (!rules.reportsAllProtocols) return
   totals.joined -= copies
   totals.routedCopies += copies
 }
 
-/** Reliable workers take a message by moving it to their own list, and finish it by removing it. Each counts like a pop. */
+/**
+ * Reliable workers receive a job with LMOVE and finish it with LREM. Each of these counts as a delivery and an
+ * acknowledgement, like a pop.
+ */
 export function recountAsPopped({ rules, totals }: State, former: 'moved' | 'dropped', count: number): void {
   if (!rules.reportsAllProtocols) return
   totals[former] -= count
@@ -52,7 +63,7 @@ export function recountAsPopped({ rules, totals }: State, former: 'moved' | 'dro
   totals.acked += count
 }
 
-/** Call it before the group's offset changes. */
+/** Updates the group's counts of read and missed entries. Call it before the group's offset changes. */
 export function recordProgress({ rules }: State, partition: Partition, group: RedisGroup, read = 0): void {
   if (rules.reportsAllProtocols) group.progress = advanced(partition, group.progress, group.offset, read)
 }

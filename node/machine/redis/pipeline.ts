@@ -1,6 +1,6 @@
 /**
- * Applies pipelines (wire/frames/pipeline.ts). The results go to the sender's node as an effect, and are not retained. A
- * node that misses the effect cannot know what the pipeline did.
+ * Applies a pipeline frame (wire/frames/pipeline.ts). The results go to the sender's node as an effect, and are not
+ * stored in the state. So a node that misses the effect cannot know what the pipeline did.
  */
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import { inParts, rejectTransaction } from '../apply/transaction.ts'

@@ -1,4 +1,4 @@
-/** Runs the transactions of a pipeline one after the other, until one of them cannot be applied. */
+/** Applies the transactions of a pipeline in order, and stops at the first one that cannot be applied. */
 
 import type { PublishFrame } from '../../../wire/frames/publish.ts'
 import {
@@ -113,7 +113,10 @@ export function applyTransactions(
   return { results }
 }
 
-/** Nothing is sealed meanwhile, since the check has relied on the ids that the tails have. */
+/**
+ * Sealing is postponed until the end of the transaction, because the checks have assumed that the ids in the streams'
+ * tails stay in memory.
+ */
 function applyOperations(scope: groups.GroupScope, operations: readonly Operation[]): Result[] {
   const { state, context } = scope
   const { maySeal } = state
@@ -137,7 +140,10 @@ function applyOperations(scope: groups.GroupScope, operations: readonly Operatio
   return results
 }
 
-/** The transactions must only read. The budget is that of one entry, so that the node is not held up for long. */
+/**
+ * Runs read-only transactions on a replica. They get the work budget of one log entry, so that they cannot hold up the
+ * node for long.
+ */
 export function readTransactions(
   state: State,
   session: Session,

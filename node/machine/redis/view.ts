@@ -1,4 +1,7 @@
-/** Read-only access to the keyspace, for the node that serves its clients. Do not keep it beyond the next entry. */
+/**
+ * Read-only access to the Redis keys, for the node that serves Redis clients. Do not keep the view beyond the next log
+ * entry.
+ */
 import { type RedisTransaction, VALUE_STORE } from '../../../wire/redis/operations.ts'
 import type { KeyDescription, Need, PipelineResult } from '../../../wire/redis/results.ts'
 import type { StreamSegment } from '../base/segment.ts'
@@ -17,14 +20,17 @@ export class KeyspaceView {
     this.#state = state
   }
 
-  /** `wallMs`: the time now, since machine time stands still between entries. Undefined: the session has ended. */
+  /**
+   * Runs read-only transactions for the session `id`, or returns undefined if that session has ended. `wallMs` is the
+   * current time, which is needed because machine time stands still between log entries.
+   */
   read(id: number, transactions: readonly RedisTransaction[], wallMs: number): PipelineResult | undefined {
     const state = this.#state
     const session = state.sessions.get(id)
     if (session === undefined) return undefined
     const nowMs = state.timeMs + Math.max(0, wallMs - state.wallMs)
     const result = readTransactions(state, session, nowMs, transactions)
-    // Wall times are whole milliseconds, so up to one more may have passed.
+    // Wall times are whole milliseconds, so up to one more millisecond may have passed.
     const isDue = ({ name }: { readonly name: string }) =>
       Math.min(valueAt(state, name)?.expiresMs ?? Infinity, keyExpiresMs(objectAt(state, name))) <= nowMs + 1
     const mayBeExpired = transactions.some(
@@ -55,7 +61,7 @@ export class KeyspaceView {
     return needsOf(this.#state, transaction)
   }
 
-  /** Undefined: there is no such stream any more. */
+  /** Returns the stream's segments, or undefined if the stream with this id has been deleted. */
   segmentsOf(name: string, streamId: number): readonly StreamSegment[] | undefined {
     const stream = this.#state.streams.get(name)
     return stream?.id === streamId ? [...stream.partitions[0]!.segments] : undefined
@@ -65,7 +71,7 @@ export class KeyspaceView {
     return kindOf(this.#state, name) === 'list' ? poppable(this.#state, this.#state.queues.get(name)!) : 0
   }
 
-  /** The offsets that a reader group has yet to pass. Undefined: there is no such group. */
+  /** How many offsets of the stream a Redis group has yet to read. Undefined if there is no such group. */
   unread(name: string, groupName: string): number | undefined {
     const stream = kindOf(this.#state, name) === 'stream' ? this.#state.streams.get(name) : undefined
     const group = stream?.redisGroups.get(groupName)
@@ -82,7 +88,10 @@ export class KeyspaceView {
     return queues.size + streams.size + (storeOf(this.#state)?.latest?.values ?? 0)
   }
 
-  /** The names that pass the test, of values, streams and lists that are not empty. Yields after each time slice. */
+  /**
+   * Collects the names that pass the test, among all values, streams and non-empty lists. The generator yields after
+   * each time slice.
+   */
   *names(test: (name: string) => boolean): Generator<undefined, string[]> {
     const state = this.#state
     const names = new Set<string>()

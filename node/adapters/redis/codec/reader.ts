@@ -1,7 +1,7 @@
 /** Splits the bytes of a connection into requests: arrays of bulk strings, or inline commands. */
 import { Deque } from '../../../../wire/collections/deque.ts'
 
-/** The bytes are no request, or one above the limits. The connection cannot go on. */
+/** The input is not a valid request, or exceeds the limits. The connection must be closed. */
 export class ProtocolError extends Error {
   override readonly name = 'ProtocolError'
 }
@@ -15,13 +15,13 @@ export interface RequestLimits {
   mustWait(): boolean
 }
 
-/** What an argument counts for beside its bytes. */
+/** The overhead that each argument adds to the size of a request. */
 const ARGUMENT_BYTES = 16
-/** The same for a chunk. */
+/** The overhead that each buffered chunk adds to `unparsedBytes`. */
 const CHUNK_BYTES = 256
 const ARGUMENTS_MAX = 2 ** 17
 const LINE_BYTES_MAX = 64 * 1024
-/** That of a line with a length. */
+/** The maximum size of a line that announces a length, such as `*3` or `$5`. */
 const LENGTH_BYTES_MAX = 24
 const [STAR, DOLLAR, CR, LF, MINUS, ZERO] = [0x2a, 0x24, 0x0d, 0x0a, 0x2d, 0x30]
 
@@ -30,12 +30,15 @@ export class RequestReader {
   readonly #onRequest: (args: Buffer[], bytes: number) => boolean
   #buffer: Buffer = Buffer.alloc(0)
   #at = 0
-  /** Chunks behind `#buffer`. They are joined when the next argument is complete. */
+  /** Chunks that arrived after `#buffer`. They are joined to it only when the next argument is complete. */
   readonly #chunks = new Deque<Buffer>()
   #chunkBytes = 0
   #args: Buffer[] = []
   #bytes = 0
-  /** The arguments that the request still lacks, and the length of the next one if it is known. */
+  /**
+   * The number of arguments of the current request that have not been read yet. `#length` is the size of the next one,
+   * if known.
+   */
   #lacking = 0
   #length: number | undefined
   #hasStarted = false
@@ -51,7 +54,7 @@ export class RequestReader {
     return this.#isHeld
   }
 
-  /** The memory of the input that has not been parsed. */
+  /** The memory that the unparsed input occupies. */
   get unparsedBytes(): number {
     return this.#buffer.length - this.#at + this.#chunkBytes + CHUNK_BYTES * this.#chunks.size
   }
@@ -121,7 +124,7 @@ export class RequestReader {
     return true
   }
 
-  /** The number between the mark and the end of this line. */
+  /** Parses the number that follows the `*` or `$` on the line that ends at `end`. */
   #number(end: number, kind: string): number {
     const buffer = this.#buffer
     const isNegative = buffer[this.#at + 1] === MINUS
@@ -148,7 +151,7 @@ export class RequestReader {
     throw new ProtocolError('a line of the request is too long')
   }
 
-  /** Whether so many bytes have arrived. If so, they are in `#buffer`. */
+  /** Whether at least `bytes` unparsed bytes have arrived. If so, this moves them into `#buffer`. */
   #has(bytes: number): boolean {
     const left = this.#buffer.length - this.#at
     if (left >= bytes) return true

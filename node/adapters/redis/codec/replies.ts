@@ -1,4 +1,4 @@
-/** The values that commands reply with. writer.ts gives each its form in RESP2 and RESP3. */
+/** The values that commands reply with. writer.ts encodes each of them as RESP2 or RESP3. */
 
 /** A simple string. */
 export class Status {
@@ -19,8 +19,8 @@ export class ErrorReply {
 }
 
 /**
- * `map` has names and values in turn, and is a flat array in RESP2. `rows` is the same, but RESP2 has an array for each
- * pair. `sequence` is several replies.
+ * A reply with several items. The items of a `map` alternate between names and values, and RESP2 sends them as a flat
+ * array. `rows` is a map that RESP2 sends as an array of pairs. A `sequence` is several separate replies.
  */
 export class Aggregate {
   readonly kind: 'map' | 'rows' | 'set' | 'push' | 'sequence'
@@ -32,7 +32,7 @@ export class Aggregate {
   }
 }
 
-/** Text for people. */
+/** Text that is meant for people, which RESP3 sends as a verbatim string. */
 export class Verbatim {
   readonly text: string
 
@@ -41,7 +41,7 @@ export class Verbatim {
   }
 }
 
-/** The null that stands for an array in RESP2. `null` stands for a string. */
+/** The null array of RESP2. The reply `null` is the null bulk string. RESP3 has one null for both. */
 export const NO_ARRAY: unique symbol = Symbol('no array')
 export const OK = new Status('OK')
 

@@ -2,7 +2,7 @@
 import { Aggregate, ErrorReply, NO_ARRAY, type Reply, Status, Verbatim } from './replies.ts'
 
 const BUFFER_BYTES = 16 * 1024
-/** A longer string is not copied. */
+/** A string above this size is passed to the socket without being copied into the buffer. */
 const COPIED_BYTES_MAX = 4 * 1024
 const MARKS = { map: '%', rows: '%', set: '~', push: '>' } as const
 
@@ -60,7 +60,7 @@ export class ReplyWriter {
     }
   }
 
-  /** An error may quote a client's bytes, which must not end its line. */
+  /** An error may quote a client's bytes, so line breaks are replaced to keep the reply on one line. */
   #line(mark: string, text: string): void {
     this.#bytes(Buffer.from(`${mark}${text.replace(/[\r\n]/g, ' ')}\r\n`))
   }

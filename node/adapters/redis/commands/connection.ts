@@ -35,7 +35,7 @@ async function hello(connection: Connection, args: Args): Promise<Reply> {
   })
 }
 
-/** Returns a copy, or undefined for the empty name. */
+/** Validates a client's name. Returns a copy of it, or undefined for the empty name. */
 function checkedName(name: Buffer, what: string): Buffer | undefined {
   if (name.length > NAME_BYTES_MAX) throw error(`${what} may have ${NAME_BYTES_MAX} bytes`)
   if (name.some((byte) => byte <= 0x20 || byte > 0x7e)) {

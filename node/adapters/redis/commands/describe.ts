@@ -1,4 +1,4 @@
-/** Commands whose replies follow from the descriptions of their keys. */
+/** Helpers for commands such as GET, TTL and XLEN, which build their reply from the `describe` operation. */
 import type { KeyDescription } from '../../../../wire/redis/results.ts'
 import type { Args } from '../arguments.ts'
 import type { Reply } from '../codec/replies.ts'
@@ -21,7 +21,7 @@ export function describing(
   }
 }
 
-/** All arguments are keys. */
+/** Defines a command whose arguments are all keys. */
 export function describingAll(reply: (keys: KeyDescription[], reads: Reads) => Reply | Promise<Reply>): PlannedCommand {
   return {
     arity: -2,

@@ -1,4 +1,4 @@
-/** Commands on consumer groups, which are the reader groups of the keyspace. */
+/** The commands for Redis groups: XGROUP, XREADGROUP, XACK, XCLAIM and XAUTOCLAIM. */
 
 import { limits } from '../../../../wire/limits.ts'
 import { ID_MAX, idText } from '../../../../wire/redis/entry-id.ts'
@@ -16,13 +16,13 @@ import { subcommands } from './subcommands.ts'
 
 type Errors = Partial<Record<Failure['failure'], ErrorReply>>
 
-/** For the commands that do not tell a missing key from a missing group. */
+/** The errors of the commands that report a missing key and a missing group with the same text. */
 export function missing(key: Buffer | undefined, group: Buffer | undefined, suffix = ''): Errors {
   const reply = new ErrorReply(`NOGROUP No such key ${quoted(key)} or consumer group ${quoted(group)}${suffix}`)
   return { noKey: reply, noGroup: reply }
 }
 
-/** For XGROUP and XINFO. */
+/** The error of XGROUP and XINFO for a missing group. */
 export function noGroup([, , key, group]: Args): ErrorReply {
   return new ErrorReply(`NOGROUP No such consumer group ${quoted(group)} for key name ${quoted(key)}`)
 }
@@ -36,7 +36,10 @@ function groupOf(plan: Plan, args: Args) {
   return { name: plan.name(args[2]), group: labelOf(args[3]!), errors: { noKey: noStream, noGroup: noGroup(args) } }
 }
 
-/** The cluster counts the entries that a group has read by itself, so ENTRIESREAD is only checked. */
+/**
+ * Parses the id and the options of XGROUP CREATE or SETID. ENTRIESREAD is only validated, since the cluster counts read
+ * entries itself.
+ */
 function readPosition(args: Args, mayCreate: boolean): { after: string | undefined; creates: boolean } {
   let creates = false
   for (let i = 5; i < args.length; i++) {
@@ -130,7 +133,7 @@ function readGroup(plan: Plan, args: Args): Answer {
     }
     if (rows.length > 0) return new Aggregate('rows', rows)
     if (timeoutMs === undefined) return NO_ARRAY
-    // A waiter whose group has gone is woken for its error.
+    // If the group has been deleted, all its waiters are woken so that they get an error.
     const available = (name: string) => (plan.reads.view.unread(name, group) ?? Number.POSITIVE_INFINITY) / max
     return new Blocked({ names, timeoutMs, competition: `group ${group}`, available, args })
   }

@@ -9,7 +9,7 @@ import { hashOf, messageOfFields } from '../mapping.ts'
 import { describing } from './describe.ts'
 import { checkedSum } from './strings.ts'
 
-/** Each field with its value, by the field's bytes as Latin-1. */
+/** The name and value of each field. The map's key is the name, decoded as Latin-1. */
 type Hash = Map<string, readonly [Uint8Array, Uint8Array]>
 
 function textOf({ buffer, byteOffset, length }: Uint8Array): string {
@@ -46,7 +46,7 @@ function setFields(hash: Hash, args: Args): number {
   return hash.size - size
 }
 
-/** `reply` gets the number of new fields. */
+/** Defines HSET or HMSET. `reply` gets the number of new fields. */
 function setting(reply: (added: number) => Reply): PlannedCommand {
   return {
     arity: -4,
@@ -72,7 +72,7 @@ const notAnIntegerField = error('hash value is not an integer')
 export const hashCommands: Commands = {
   HGET: reading(3, (hash, args) => fieldValue(hash, args[2]!)),
   HMGET: reading(-3, (hash, args) => {
-    // A field may be named many times.
+    // HMGET may repeat a field many times, so the reply can be far larger than the hash.
     const [values, size] = [args.slice(2).map((field) => fieldValue(hash, field)), new ReplySize()]
     for (const value of values) size.add(value?.length ?? 0)
     return values

@@ -15,7 +15,7 @@ import { hashOf } from '../mapping.ts'
 import { keyOf } from '../names.ts'
 import { describing, describingAll } from './describe.ts'
 
-/** A page of SCAN has about so many keys or more, since each one looks at all keys. */
+/** SCAN returns about this many keys at least, whatever its COUNT, because each call has to look at all keys. */
 const PAGE_KEYS_MIN = 1_000
 const PAGE_KEYS_MAX = 10_000
 const HASH_END = 2 ** 32
@@ -71,7 +71,10 @@ function ttl(unitMs: number, isTime = false): PlannedCommand {
   })
 }
 
-/** The cursor is a hash, and a page has the names whose hashes follow it. So it is valid at every node, whatever changes. */
+/**
+ * The cursor is a hash value, and each call returns the names whose hashes lie in the next interval. So a cursor is
+ * valid at every node, and stays valid when keys are added or deleted.
+ */
 async function scan(connection: Connection, args: Args): Promise<Reply> {
   const cursor = /^\d{1,20}$/.test(word(args[1])) ? Number(word(args[1])) : undefined
   if (cursor === undefined) throw error('invalid cursor')
@@ -122,7 +125,8 @@ const deletion: PlannedCommand = {
   plan(plan, args) {
     const names = args.slice(1).map((key) => plan.name(key))
     const results = names.map((name) => plan.add({ type: 'delete', name }))
-    // A store, for example, is no key to EXISTS either. An error would hide that the other keys are gone.
+    // DEL ignores a name that Redis cannot use, such as a store, as EXISTS does. An error would hide that the other
+    // keys were deleted.
     const countOf = (result: Result<'delete'>) => (hasFailed(result, 'wrongKind') ? 0 : succeeded(result).count)
     return () => results.reduce((sum, result) => sum + countOf(result()), 0)
   },

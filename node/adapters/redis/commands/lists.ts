@@ -12,7 +12,7 @@ import { Blocked, POP } from '../execution/waiters.ts'
 import { messageOfString, stringOf } from '../mapping.ts'
 import { lengthOf } from './describe.ts'
 
-/** LREM reads so many messages at a time. It has no reply that would limit their size. */
+/** LREM reads this many elements at a time to compare them. No limit on a reply bounds their total size. */
 const COMPARED_MAX = 4
 const BLOCKING_KEYS_MAX = 1_024
 
@@ -39,12 +39,12 @@ function push(end: ListEnd): PlannedCommand {
   }
 }
 
-/** Returns the function that gives the list that had messages, and their values. */
+/** Plans a pop or a move. Returns a function that gives the name of the list that was popped, and the popped values. */
 function take(plan: Plan, operation: Omit<Operation<'pop'>, 'type'>) {
   const result = plan.add({ type: 'pop', ...operation })
   return async () => {
     const { name, places } = succeeded(result())
-    // The messages are gone from their list, so no limit may fail the reply now.
+    // The elements have already left their list, so the limit on the size of replies must not fail this one.
     return { name, values: (await plan.reads.messages(places, { bytes: 0, add() {} })).map(stringOf) }
   }
 }
@@ -72,7 +72,7 @@ function waitFor({ reads }: Plan, names: readonly string[], timeoutMs: number, a
   return new Blocked({ names, timeoutMs, args, competition: POP, available: (name) => reads.view.poppable(name) })
 }
 
-/** What is left of the command's timeout. Undefined: it does not block. */
+/** Returns the remainder of the command's timeout, or undefined if the command does not block. */
 function waitMsOf({ isTransaction, waitedMs }: Plan, timeoutMs: number | undefined): number | undefined {
   if (isTransaction || timeoutMs === undefined) return undefined
   return Math.min(limits.ttlMsMax, Math.max(1, Math.ceil((timeoutMs || Number.POSITIVE_INFINITY) - waitedMs)))
@@ -97,7 +97,10 @@ function blockingPop(end: ListEnd): PlannedCommand {
   }
 }
 
-/** `ends` reads the end of the source, and that of the destination. The last argument of a blocking one is its timeout. */
+/**
+ * Defines LMOVE or one of its variants. `ends` parses the end of the source and the end of the destination. The last
+ * argument of a blocking variant is its timeout.
+ */
 function move(arity: number, isBlocking: boolean, ends: (args: Args) => readonly [ListEnd, ListEnd]): PlannedCommand {
   return {
     arity,
@@ -120,7 +123,10 @@ function move(arity: number, isBlocking: boolean, ends: (args: Args) => readonly
   }
 }
 
-/** The machine reads no message, so the equal ones are found here. It removes them if all are still there. */
+/**
+ * LREM. The machine does not read message bodies, so the adapter finds the equal elements. The machine removes them if
+ * all are still in the list.
+ */
 async function remove(plan: Plan, args: Args): Promise<Answer> {
   const { reads } = plan
   const [count, name] = [integer(args[2]), plan.name(args[1])]
@@ -134,7 +140,8 @@ async function remove(plan: Plan, args: Args): Promise<Answer> {
   const most = Math.abs(count) || Number.POSITIVE_INFINITY
   const equalPushedAt = (end: ListEnd) =>
     earlier.pushed[end].filter(({ message }) => args[3]!.equals(stringOf(message))).map(({ number }) => number)
-  // The search passes the elements that were pushed at its own end, then the stored ones, then those at the other end.
+  // LREM first meets the elements that the transaction has pushed at the end where it starts, then the stored elements,
+  // and then those pushed at the other end.
   const [near, far] = count < 0 ? (['right', 'left'] as const) : (['left', 'right'] as const)
   const before = equalPushedAt(near).reverse().slice(0, most)
   const storedMax = most - before.length
@@ -151,7 +158,8 @@ async function remove(plan: Plan, args: Args): Promise<Answer> {
   }
   const pushed = [...before, ...equalPushedAt(far).slice(0, storedMax - equal.length)]
   checkCount(pushed.length)
-  // Alone, it can take effect as of the read. In a transaction no other equal message may have come since.
+  // Outside a transaction, LREM can take effect as of the time of the read. In a transaction, a search that has found
+  // fewer than `count` elements is valid only if the list has not changed since.
   const isComplete = equal.length === storedMax || !plan.isTransaction
   if (equal.length + pushed.length === 0 && isComplete) return () => 0
   plan.require({ name, messages: equal, version: isComplete ? undefined : version })

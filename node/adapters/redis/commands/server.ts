@@ -1,11 +1,11 @@
-/** Commands that describe the server. Libraries choose their behaviour by them. */
+/** INFO, TIME and COMMAND, which describe the server. Client libraries choose their behaviour by these replies. */
 import { packageVersion } from '../../../base/version.ts'
 import { type Args, word } from '../arguments.ts'
 import { Aggregate, type Reply, Status, Verbatim } from '../codec/replies.ts'
 import type { Command, Commands, Connection } from '../command.ts'
 import { subcommands } from './subcommands.ts'
 
-/** The release whose forms of the supported commands and replies the adapter has. */
+/** The release of Redis whose commands and replies the adapter follows. */
 export const REDIS_VERSION = '7.4.0'
 
 function info({ services }: Connection, args: Args): Reply {

@@ -10,12 +10,12 @@ import { missing, noGroup } from './groups.ts'
 import { planRange, replyOfEntry } from './stream-reads.ts'
 import { subcommands } from './subcommands.ts'
 
-/** In the order of the bytes of their names. */
+/** Decodes the names of the rows, and sorts the rows by the bytes of their names, as Redis does. */
 function sorted<Row extends { readonly name: string }>(rows: readonly Row[]): (Omit<Row, 'name'> & { name: Buffer })[] {
   return rows.map((row) => ({ ...row, name: bytesOfName(row.name) })).sort((a, b) => a.name.compare(b.name))
 }
 
-/** The wall-clock time that lies so far back. */
+/** Converts an idle time to the wall-clock time at which it began. */
 function timeOf(idleMs: number): number {
   return Math.round(Date.now() - idleMs)
 }
@@ -49,7 +49,7 @@ function pending(plan: Plan, args: Args): Answer {
     ])
 }
 
-/** Clients expect the fields about Redis's own storage, too. */
+/** Clients also expect the fields that describe Redis's radix tree, so these are reported as 0. */
 function streamFields(
   { length, lastId, maxDeletedId, added }: Results['inspect'],
   firstId = 0n,

@@ -1,4 +1,4 @@
-/** Commands that read streams without a group, and the parts that all reads of streams share. */
+/** XRANGE, XREVRANGE and XREAD, and the helpers that XREADGROUP and XINFO share with them. */
 
 import { limits } from '../../../../wire/limits.ts'
 import { ID_MAX, idText } from '../../../../wire/redis/entry-id.ts'
@@ -13,7 +13,7 @@ import { fieldsOf } from '../mapping.ts'
 
 const STREAMS_MAX = 1_024
 
-/** The entries that one operation may return, if its command reads so many streams. */
+/** The most entries that a command may get from each stream in one result, if it reads `streams` streams. */
 export function shareOf(streams: number): number {
   return Math.floor(limits.returnedMessagesMax / streams)
 }
@@ -28,13 +28,19 @@ interface Range {
   readonly to: bigint
   readonly count: number
   readonly isReversed?: boolean
-  /** The reply may have fewer entries, rather than be too large. */
+  /** The read may return fewer than `count` entries, rather than fail because its reply would be too large. */
   readonly mayEndEarly?: boolean
-  /** The range is reversed, and `lastId` must be the id after which the new entries begin. */
+  /**
+   * For XREAD with `$` or `+`: the range is reversed, and the returned `lastId` must be the id after which new entries
+   * will begin.
+   */
   readonly findsEnd?: boolean
 }
 
-/** Returns the function that reads the entries. It reads those beyond the first result from the replica. */
+/**
+ * Plans a range read, and returns a function that loads its entries. If the range does not fit into one result, that
+ * function reads the remainder from the replica.
+ */
 export function planRange(plan: Plan, name: string, range: Range, streams = 1) {
   const { from, to, count, isReversed = false, mayEndEarly } = range
   const { reads } = plan
@@ -54,7 +60,8 @@ export function planRange(plan: Plan, name: string, range: Range, streams = 1) {
   return async (size = new ReplySize()) => {
     if (hasFailed(first(), 'noKey')) return { entries: [], lastId: 0n, version: '' }
     const { lastId, version, hasOpenTransaction } = succeeded(first())
-    // The entries of an open transaction have their ids already, and are new at its commit.
+    // The records of an open Kafka transaction already have ids, but count as new when it commits. So the position is
+    // the last readable entry, not the highest id.
     const needsLastEntry = range.findsEnd && hasOpenTransaction
     const entries: Entry[] = []
     for (let page = first(); !('failure' in page); ) {

@@ -1,4 +1,4 @@
-/** Commands that add to streams and remove from them. */
+/** XADD, XTRIM, XDEL and XLEN. */
 
 import { idText } from '../../../../wire/redis/entry-id.ts'
 import type { Operation } from '../../../../wire/redis/operations.ts'
@@ -11,7 +11,10 @@ import { lengthOf } from './describe.ts'
 
 type Trim = Pick<Operation<'trim'>, 'length' | 'id' | 'max'>
 
-/** Reads the options after the key. Those of XADD end at the id, whose position is `end`. Trimming is exact, also with `~`. */
+/**
+ * Parses the options of XADD or XTRIM. For XADD, `end` is the position of the id, which follows the options. Trimming
+ * is exact, also with `~`.
+ */
 function readOptions(args: Args, isAdd: boolean): { trim: Trim | undefined; creates: boolean; end: number } {
   let [trim, limit]: [Trim?, number?] = []
   let [creates, isApproximate, i] = [true, false, 2]
@@ -48,7 +51,7 @@ function readId(arg: Buffer): Pick<Operation<'append'>, 'id' | 'isLowest'> {
   return { id: idText(id), isLowest }
 }
 
-/** Consecutive commands that differ only in their fields are one operation. */
+/** XADD. Consecutive commands that differ only in their fields are merged into one operation. */
 function add(plan: Plan, args: Args): Answer {
   const { trim, creates, end } = readOptions(args, true)
   const hasFields = ({ length }: Args) => length > end + 1 && (length - end) % 2 === 1

@@ -12,7 +12,7 @@ import { checkedTtl } from './keys.ts'
 
 type Ttl = Operation<'put'>['ttlMs']
 
-/** Undefined: the key has another type. */
+/** Returns null for a missing key, and undefined for a key that is not a string. */
 function asString(current: Current): Uint8Array | null | undefined {
   if (current.is !== 'value') return current.is === 'none' ? null : undefined
   return hashOf(current.message) === undefined ? stringOf(current.message) : undefined
@@ -24,7 +24,10 @@ function checkedString(current: Current): Uint8Array | null {
   return value
 }
 
-/** A TTL of 0 is over already. Returns the function that throws if the write has failed. */
+/**
+ * Plans a write of a string. A TTL of 0 deletes the key at once. Returns a function that throws if the write has
+ * failed.
+ */
 function put(plan: Plan, name: string, value: Uint8Array, ttlMs: Ttl): () => void {
   const result = plan.add({ type: 'put', name, ttlMs: ttlMs || undefined, count: 1 }, [messageOfString(value)])
   if (ttlMs === 0) plan.add({ type: 'expire', name, ttlMs, when: [], isChained: true })

@@ -3,7 +3,7 @@ import { type Args, hasArity, word } from '../arguments.ts'
 import { wrongArity } from '../errors.ts'
 import { unknownSubcommand } from '../unsupported.ts'
 
-/** The arity is as that of a command. */
+/** The arity of a subcommand counts the names of the command and the subcommand too. A negative arity is a minimum. */
 export function subcommands<Context, Result>(
   table: Readonly<Record<string, readonly [arity: number, handle: (context: Context, args: Args) => Result]>>,
 ): (context: Context, args: Args) => Result {

@@ -18,7 +18,7 @@ export function enqueue(queued: QueuedCommands, request: Request, rejection: Err
   queued.isAborted ||= problem !== undefined
   if (queued.isAborted) queued.requests.length = 0
   else {
-    // An argument would keep the whole chunk in memory that it has arrived in.
+    // The arguments are copied, because each would otherwise keep its whole socket chunk in memory.
     queued.requests.push({ ...request, args: request.args.map((arg) => Buffer.from(arg)) })
     queued.bytes += request.bytes
   }

@@ -1,6 +1,6 @@
 /**
- * Runs the commands of a connection that use the keyspace. One pipeline is under way at a time, and it has all commands
- * that have arrived, so they share a log entry. Commands that only read need none.
+ * Runs a connection's commands on keys. A connection has one pipeline in flight at a time. That pipeline holds all
+ * commands that have arrived, so they share a log entry. A pipeline that only reads needs no log entry.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { RawClient } from '../../../../client/raw/index.ts'
@@ -20,11 +20,14 @@ import { Blocked } from './waiters.ts'
 
 /** The most commands of one pipeline. */
 const WINDOW_MAX = 4_096
-/** How often a transaction is sent, while other consumers take the sealed entries whose ids it has. */
+/**
+ * The most attempts to send a transaction. An attempt fails if other consumers have moved the group past the sealed
+ * entries whose ids the transaction carries.
+ */
 const ATTEMPTS_MAX = 100
-/** How often the ids of sealed entries are added to a transaction before it is sent. */
+/** The most rounds of looking up ids of sealed entries for one attempt. */
 const ROUNDS_MAX = 32
-/** The characters of a client's name that an error shows. */
+/** The most characters of a client's name that an error shows. */
 const CLIENT_NAME_MAX = 60
 
 const contended = errorOf({ code: 'Overloaded', message: 'other clients keep changing what the command reads' })
@@ -34,15 +37,18 @@ export interface Output {
   /** Is aborted when the client has gone, or the node stops. */
   readonly signal: AbortSignal
   send(reply: Reply): void
-  /** A command has found nothing, and waits until its reply is sent. */
+  /** Is called when a blocking command has found nothing. The connection is blocked until the next `send`. */
   onBlocked(): void
-  /** Begins an array of so many replies. */
+  /** Begins an array reply, whose items are sent next. */
   beginArray(length: number): void
-  /** Resolves when the client has read enough of the replies so far. Undefined: it has. */
+  /** Resolves when the client has read enough of its replies. Returns undefined if there is no need to wait. */
   untilWritable(): Promise<void> | undefined
 }
 
-/** The cluster may have applied commands whose replies are not known. Only closing the connection says that. */
+/**
+ * The cluster may have applied commands whose results are not known. An error reply would mean that they were not
+ * applied, so the connection is closed instead.
+ */
 export class UnknownOutcome extends Error {
   override readonly name = 'UnknownOutcome'
 }
@@ -57,7 +63,10 @@ interface Outcome {
 export class Executor {
   readonly #connection: Connection
   readonly #output: Output
-  /** It shrinks when a pipeline stops early, since the rest is then planned and sent in vain. */
+  /**
+   * The most requests for the next pipeline. The window shrinks when a pipeline stops early, because the requests after
+   * the stop were planned and sent in vain.
+   */
   #window = WINDOW_MAX
   #registrations: StreamRegistrations | undefined
 
@@ -70,7 +79,7 @@ export class Executor {
     return this.#window
   }
 
-  /** Runs the leading requests, at least one, and replies to them. Returns their number. */
+  /** Runs one or more of the requests, beginning with the first, and replies to them. Returns their number. */
   pipeline(raw: RawClient, requests: readonly Request[]): Promise<number> {
     return this.#pipeline(raw, requests).finally(() => this.#unpin(raw))
   }
@@ -156,14 +165,16 @@ export class Executor {
     }
   }
 
-  /** Undefined unless it is a stream that Redis can use, in a cluster that has registrations. */
+  /**
+   * Returns the stream's id. Undefined if Redis cannot use the stream, or if the machine version has no registrations.
+   */
   #streamId(name: string): number | undefined {
     const { replica } = this.#connection.services.host
     const stream = replica.version < SHARING_VERSION ? undefined : replica.streamOutline(name)
     return stream?.partitions === 1 && !stream.isCompacted && !stream.isStore ? stream.id : undefined
   }
 
-  /** A new login has a new session. */
+  /** Registrations belong to a session, so they start anew after each login. */
   #registrationsOf(raw: RawClient): StreamRegistrations {
     if (this.#registrations?.raw === raw) return this.#registrations
     this.#registrations?.close()
@@ -203,13 +214,17 @@ export class Executor {
     throw contended
   }
 
-  /** The ids that were asked for may show that the transaction needs more. */
+  /**
+   * Looks up the ids of sealed entries in rounds, because the ids of one round may show that the transaction needs
+   * more.
+   */
   async #addIds(step: Step, first: readonly Need[], attempt: number): Promise<void> {
     const { keyspace } = this.#connection.services.host
     const before = step.transaction
     for (let [needs, round] = [first, 0]; needs.length > 0; round++) {
       if (round === ROUNDS_MAX) {
-        // If the first needs are not the same any more, others have changed the stream, and another attempt may succeed.
+        // If the original transaction now has other needs, other clients have changed the stream, and another attempt
+        // may succeed.
         if (isDeepStrictEqual(keyspace.view.needsOf(before), first)) throw tooManyIds
         return
       }
@@ -219,7 +234,10 @@ export class Executor {
     }
   }
 
-  /** Only an entry of the log can tell that a TTL is over. A node that went by its own clock might contradict another. */
+  /**
+   * Reads from the replica, unless a key may have expired. Only a log entry can decide that a TTL has ended, since
+   * nodes that went by their own clocks could contradict each other.
+   */
   async #read(raw: RawClient, plan: Planner, transactions: readonly RedisTransaction[]): Promise<PipelineResult> {
     const result = plan.reads.run(transactions)
     return result.mayBeExpired ? this.#send(raw, plan) : result
@@ -264,7 +282,7 @@ export class Executor {
     return wrongType
   }
 
-  /** Runs a blocked command again whenever it may succeed, until it does or its time is over. */
+  /** Runs a blocked command again whenever it may succeed, until it does or its timeout ends. */
   async #wait(raw: RawClient, request: Request, first: Blocked): Promise<Reply> {
     const { signal } = this.#output
     const { host, waiters } = this.#connection.services
@@ -302,7 +320,10 @@ export class Executor {
   }
 }
 
-/** The groups have moved since the runs were read. The offsets of ids stay true. */
+/**
+ * Drops the ranges of ids before another attempt, since the groups have moved past them. The offsets that were found
+ * for ids stay valid.
+ */
 function withoutRuns(transaction: RedisTransaction): RedisTransaction {
   return {
     ...transaction,

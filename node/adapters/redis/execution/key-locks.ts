@@ -1,6 +1,9 @@
-/** Lets the connections of a node whose writes to a value have collided take turns, so that they do not collide again. */
+/**
+ * Serializes the writes of this node's connections to a key after they have collided, so that the retries do not
+ * collide again.
+ */
 export class KeyLocks {
-  /** Resolves when the last holder of each name has released it. */
+  /** For each name, a promise that resolves when the last connection in line has released the lock. */
   readonly #last = new Map<string, Promise<void>>()
 
   /** Resolves with the function that releases the lock. */

@@ -1,8 +1,10 @@
 /**
- * Turns commands into a pipeline of the keyspace: a transaction for each command, or one for all commands of an EXEC.
+ * Turns commands into a pipeline (wire/redis/operations.ts): one transaction for each command, or one for all commands
+ * of an EXEC.
  *
- * The machine reads no message, so a command such as INCR reads the value from the replica and adds the condition that it
- * has not changed. Later commands of the plan see the values that earlier ones write (predictions.ts).
+ * The machine does not read message bodies. So a command such as INCR reads the value from the replica, and adds the
+ * condition that the value has not changed. Later commands of the plan see the values that earlier ones write
+ * (predictions.ts).
  */
 import { encodePipeline } from '../../../../wire/frames/pipeline.ts'
 import { PublishFrameBuilder } from '../../../../wire/frames/publish.ts'
@@ -27,7 +29,7 @@ import { nameOf } from '../names.ts'
 import { type Change, MISSING, OTHER_CHANGE, type Prediction, predict, takesValue, UNREAD } from './predictions.ts'
 import type { Current, Reads } from './reads.ts'
 
-/** A command depends on the result of an earlier one of the plan. */
+/** Is thrown when a command cannot be planned until an earlier command of the plan has been applied. */
 class Dependency {
   readonly name: string
 
@@ -72,16 +74,22 @@ export class Planner implements Plan {
   readonly isTransaction: boolean
   readonly connection: Connection
   readonly #requests: readonly Request[]
-  /** The number of the next request. */
+  /** The index of the next request to plan. */
   #next = 0
   #step = new Step()
   #bytes = 0
   #valueBytes = 0
   #messages = 0
-  /** What the keys had when a command last needed their values, and their changes since. */
+  /**
+   * The predicted content of each key when a command last needed it. `#changes` has the operations that were planned on
+   * the key since.
+   */
   readonly #known = new Map<string, Prediction>()
   readonly #changes = new Map<string, Change[]>()
-  /** The streams whose answers may read further pages after the pipeline has been applied. */
+  /**
+   * The streams whose range reads may continue after the pipeline has been applied. A later command of the same
+   * pipeline must not remove their entries.
+   */
   readonly #paged = new Set<string>()
 
   constructor(connection: Connection, reads: Reads, requests: readonly Request[], isTransaction: boolean) {
@@ -91,7 +99,7 @@ export class Planner implements Plan {
     this.isTransaction = isTransaction
   }
 
-  /** Plans the leading requests, as many as fit into one frame of the usual size. A blocking command is the last one. */
+  /** Plans as many of the requests as fit into one frame of the usual size. The plan ends after a blocking command. */
   async pipeline(): Promise<void> {
     while (this.#hasCapacityFor(this.#requests[this.#next])) {
       const isLast = this.#requests[this.#next]!.command!.flags?.includes('blocking')
@@ -108,7 +116,7 @@ export class Planner implements Plan {
     }
   }
 
-  /** Plans all requests as one step. Throws an error reply if they cannot be one. */
+  /** Plans all requests as one step. Throws an error reply if they cannot run in one transaction. */
   async transaction(watched: Iterable<Condition>): Promise<void> {
     this.#step.transaction = { ...this.#step.transaction, isStrict: true }
     for (const condition of watched) this.#step.conditions.push(condition)
@@ -141,7 +149,8 @@ export class Planner implements Plan {
       const added = operations.slice(before)
       answers.push({ answer, count: this.#next - first, operations: added, writes: !added.every(isRead) })
     }
-    // A command checks its arguments before it adds operations. Its conditions stay, since the error may depend on them.
+    // A command validates its arguments before it adds operations, so there are none to undo. Its conditions stay,
+    // since the error may depend on the key's content.
     const failed = (thrown: unknown) => {
       if (!(thrown instanceof ErrorReply) || (thrown instanceof Refusal && this.isTransaction)) throw thrown
       done(() => thrown)
@@ -222,7 +231,8 @@ export class Planner implements Plan {
     const changes = this.#changes.get(name) ?? []
     const before = this.#known.get(name) ?? (await this.#before(name, changes))
     const after = changes.reduce(predict, before) ?? dependOn(name)
-    // In a pipeline the changes belong to earlier steps, so a condition of this step sees their results.
+    // In a pipeline, the changes belong to earlier steps. The machine checks this step's conditions after those, so a
+    // condition can verify the assumed kind.
     const isChecked = after.isAssumed && !this.isTransaction
     if (isChecked) this.require({ name, kinds: [after.kind] })
     this.#known.set(name, isChecked ? { ...after, isAssumed: false } : after)
@@ -230,14 +240,17 @@ export class Planner implements Plan {
     return after.current
   }
 
-  /** What the key has before the plan, as far as that matters after these changes. */
+  /**
+   * Returns the key's content before the planned changes, or undefined if they make it unpredictable. The value is read
+   * only if the changes do not replace it.
+   */
   async #before(name: string, changes: readonly Change[]): Promise<Prediction | undefined> {
     const [first] = changes
     if (first !== undefined && !this.isTransaction) return UNREAD
     if (changes.includes(OTHER_CHANGE)) return undefined
     const key = this.reads.describe(name)
     if (key.kind === 'other' && this.isTransaction) {
-      // This throws first if the user may not know of the name.
+      // Check the permission first, so that the error below reveals nothing about a name that the user may not see.
       this.reads.one({ type: 'describe', name })
       throw refusal(`'${name}' is the name of a queue or a stream that Redis commands cannot use`)
     }

@@ -1,13 +1,13 @@
-/** Predicts what a key has after operations that are planned but not applied yet. */
+/** Predicts the content of a key after operations that are planned but not applied yet. */
 import type { KeyKind, Operation } from '../../../../wire/redis/operations.ts'
 import type { Current } from './reads.ts'
 
 export interface Prediction {
   readonly kind: KeyKind
   readonly current: Current
-  /** Undefined: it is not known. */
+  /** Undefined if it is not known whether the key has a TTL. */
   readonly hasTtl?: boolean | undefined
-  /** No condition ensures the kind. */
+  /** The kind is only an assumption, which no condition of the plan verifies yet. */
   readonly isAssumed?: boolean | undefined
   readonly isDeclared?: boolean | undefined
 }
@@ -23,11 +23,14 @@ export const MISSING: Prediction = { kind: 'none', current: { is: 'none' }, hasT
 /** For a key that has not been read. */
 export const UNREAD: Prediction = { ...MISSING, hasTtl: undefined, isAssumed: true }
 
-/** Undefined, also for `before`: it depends on the results of the operations. */
+/**
+ * Returns the prediction after the change. Undefined, here and for `before`, means that the content depends on the
+ * results of operations.
+ */
 export function predict(before: Prediction | undefined, change: Change): Prediction | undefined {
   if (change.type === 'delete') {
     if (before?.kind === 'other' || before?.isDeclared) return before
-    // A queue may have been declared meanwhile, and a stream may not be deletable.
+    // The key may survive DEL: a queue may have been declared meanwhile, and a stream may refuse its deletion.
     return { ...MISSING, isAssumed: before === undefined || !takesValue(before.kind) || before.isAssumed }
   }
   if (before === undefined) return undefined
@@ -53,7 +56,7 @@ function afterExpire(before: Prediction, { ttlMs, when }: Operation<'expire'>): 
     const needsTtl = when.includes('some') || when.includes('longer')
     return needsTtl ? before : { ...before, hasTtl: true }
   }
-  // A TTL of 0 is shorter than that of any value.
+  // A TTL of 0 deletes the key if the conditions hold. It is shorter than any TTL that the key can have.
   const holds = { none: hasTtl === undefined ? undefined : !hasTtl, some: hasTtl, longer: false, shorter: true }
   if (when.some((each) => holds[each] === false)) return before
   return when.every((each) => holds[each]) ? { ...MISSING, isAssumed } : undefined

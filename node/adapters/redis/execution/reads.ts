@@ -16,16 +16,16 @@ import { errorOf } from '../errors.ts'
 
 export const REPLY_BYTES_MAX = 64 * 1024 * 1024
 /**
- * The machine keeps the reply to a write within the usual limit, but knows only the average size of a segment's messages.
- * This leaves room for two whole segments.
+ * The size limit for the reply to a write, such as XREADGROUP. The machine aims at the usual limit, but knows only the
+ * average size of a segment's messages. This limit leaves room for two whole segments more.
  */
 export const WRITE_REPLY_BYTES_MAX = 4 * REPLY_BYTES_MAX
-/** What a message counts for beside its bytes. */
+/** The overhead that each message adds to the size of a reply. */
 const ITEM_BYTES = 64
 
 export class ReplyTooLarge extends ErrorReply {}
 
-/** Counts the messages of one reply, and throws ReplyTooLarge when they are too many. */
+/** Adds up the sizes of a reply's messages, and throws ReplyTooLarge when they exceed the limit. */
 export class ReplySize {
   bytes = 0
   readonly add: (bytes: number) => void
@@ -38,7 +38,7 @@ export class ReplySize {
   }
 }
 
-/** What a key has. `other` is a list or a stream. */
+/** The content of a key. `other` is a list or a stream. */
 export type Current = { readonly is: 'none' | 'other' } | { readonly is: 'value'; readonly message: Uint8Array }
 
 export class Reads {
@@ -55,13 +55,13 @@ export class Reads {
     return this.#host.keyspace.view
   }
 
-  /** Resolves when the replica has all that was confirmed before the first call. */
+  /** Resolves when the replica has applied every write that was confirmed before the first call of this method. */
   catchUp(): Promise<void> {
     this.#caughtUp ??= this.#host.cluster.catchUp()
     return this.#caughtUp
   }
 
-  /** It checks no permission. */
+  /** Describes the key without checking any permission. */
   describe(name: string): KeyDescription {
     return this.view.describe(name)
   }
@@ -74,21 +74,21 @@ export class Reads {
     return result
   }
 
-  /** A read has no log entry, so the cluster does not report its rejection. */
+  /** Writes a rejected read to the audit log. A read has no log entry, so the machine cannot report it. */
   #audit({ operations }: RedisTransaction): void {
     const subject = operations.find(({ name }) => !this.#host.may(this.#session, 'queues', name))?.name
     if (subject === undefined) return
     this.#host.auditOf(this.#session)?.rejected({ action: 'peek', subject, isRoutine: true }, 'Forbidden')
   }
 
-  /** Runs an operation that needs no ids of sealed messages. Throws an error reply if it is not allowed. */
+  /** Runs one read that needs no ids of sealed entries. Throws an error reply if the user lacks the permission. */
   one<Type extends ReadType>(operation: Operation<Type> & { readonly type: Type }): Result<Type> {
     const { results, stop } = this.run([{ operations: [operation as Operation] }])
     if (stop !== undefined && 'code' in stop) throw errorOf(stop)
     return results[0]![0] as Result<Type>
   }
 
-  /** Reads what a key had when it was described. */
+  /** Loads the content that the key had when it was described. */
   async current({ kind, length, place }: KeyDescription, size?: ReplySize): Promise<Current> {
     if (place !== undefined) return { is: 'value', message: (await this.messages([place], size))[0]! }
     return { is: kind === 'none' || (kind === 'list' && length === 0) ? 'none' : 'other' }

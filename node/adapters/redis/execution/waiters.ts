@@ -1,8 +1,10 @@
 /**
- * The blocked commands of a node. A waiter is woken when the replica shows something for it, and then runs its command
- * again. Those that compete for the same messages are woken in the order in which they have blocked, and only as many as
- * there are messages. The machine keeps the list of a blocked pop. Where it has no record of the pop, as in machine version
- * 5, one pop runs again at intervals, since that counts as use too.
+ * The blocked commands of a node. A waiter is woken when the replica has something for it, and then runs its command
+ * again. Waiters that compete for the same messages are woken in the order in which they blocked, and only as many as
+ * there are messages.
+ *
+ * The machine records a blocked pop, and keeps its lists from expiring. Where the machine has no such record, as in
+ * machine version 5, one of the pops runs again at intervals, since each pop counts as use of its lists.
  */
 import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import { backgroundClock, nextTick } from '../../../base/clock.ts'
@@ -14,23 +16,26 @@ import type { Args } from '../arguments.ts'
  * loses a permission, or a name becomes that of a queue or stream that Redis cannot use.
  */
 const CHECK_MS = 1_000
-/** A blocked pop uses its queue so many times within `expiresMs`, but not more often than the shortest interval. */
+/** A blocked pop runs again this many times within its queue's `expiresMs`, but at most once in `RENEWAL_MS_MIN`. */
 const RENEWALS_PER_EXPIRY = 3
 const RENEWAL_MS_MIN = 20
 
-/** The competition of the commands that wait for a list. */
+/** The `competition` of all commands that wait for a list. */
 export const POP = 'pop'
 
-/** A command's answer when it has found nothing, and may wait. */
+/** The answer of a blocking command that has found nothing and wants to wait. */
 export class Blocked {
   declare readonly names: readonly string[]
   /** 0: no limit. */
   declare readonly timeoutMs: number
-  /** Waiters with the same text compete for a key's messages. Undefined: all of them get each message. */
+  /**
+   * Waiters with the same `competition` compete for a key's messages. Undefined: every waiter gets every message, as
+   * with XREAD.
+   */
   declare readonly competition: string | undefined
-  /** For how many such waiters the key has messages now. */
+  /** Returns how many waiters of this competition the key could serve now. */
   declare readonly available: (name: string) => number
-  /** Those of the next attempt. */
+  /** The arguments for the command's next attempt. */
   declare readonly args: Args
 
   constructor(fields: Blocked) {
@@ -39,7 +44,7 @@ export class Blocked {
 }
 
 export interface Waiter {
-  /** Resolves when the command should run again. The waiter keeps its place meanwhile. */
+  /** Resolves when the command should run again. The waiter keeps its position in line while the command runs. */
   next(blocked: Blocked): Promise<void>
   /** Resolves `next` at once. */
   wake(): void
@@ -49,7 +54,7 @@ export interface Waiter {
 interface Waiting {
   blocked: Blocked
   readonly mayUse: (name: string) => boolean
-  /** Undefined while its command runs. */
+  /** Resolves the promise of `next`. Undefined while the waiter's command is running. */
   wake: (() => void) | undefined
 }
 
@@ -132,7 +137,7 @@ export class Waiters {
     const names = [...this.#changed]
     this.#changed.clear()
     for (const name of names) {
-      /** What is left for each competition, after the waiters so far. */
+      /** For each competition, how many more waiters the key can serve. */
       const left = new Map<string | undefined, number>()
       for (const waiting of this.#byName.get(name)?.all ?? []) {
         const { competition, available } = waiting.blocked
@@ -153,7 +158,7 @@ export class Waiters {
     const delayMs = Math.min(Math.max(RENEWAL_MS_MIN, expiresMs / RENEWALS_PER_EXPIRY), TIMER_MS_MAX)
     const cancel = backgroundClock.setTimer(delayMs, () => {
       watched.renewal = undefined
-      // The waiter's next call, or its end, sets the timer again.
+      // The timer is set again when the woken waiter blocks again or ends.
       const waiting = [...watched.all].find(({ blocked }) => blocked.competition === POP)
       if (waiting !== undefined) wake(waiting)
     })

@@ -1,4 +1,4 @@
-/** The commands of Pub/Sub, which are broadcasts. Channels belong to no database. */
+/** The Pub/Sub commands, which are built on broadcasts. Channels belong to no database. */
 import { limits } from '../../../../wire/limits.ts'
 import type { ListenerKind } from '../../shared/broadcasts.ts'
 import { type Args, word } from '../arguments.ts'
@@ -11,10 +11,13 @@ import { messageOfString } from '../mapping.ts'
 import { bytesOfName, channelOf } from '../names.ts'
 import { GLOB } from './subscriptions.ts'
 
-/** A broadcast of the greatest size, less the encoding of its body. */
+/** The size limit of a broadcast, less the bytes that encode its body. */
 const MESSAGE_BYTES_MAX = limits.smallMessageBytesMax - 8
 const SUBSCRIPTIONS_MAX = 10_000
-/** A node has few patterns, since it tries each on every new channel. */
+/**
+ * The most patterns of one connection. A node allows few patterns, since it matches each of them against every new
+ * channel.
+ */
 const PATTERNS_MAX = limits.broadcastPatternsMax / 8
 
 function forbidden(channel: Buffer): Refusal {
@@ -25,7 +28,7 @@ function checkPattern(pattern: Buffer): void {
   if (pattern.length > limits.nameBytesMax) throw error(`a pattern may have ${limits.nameBytesMax} bytes`)
 }
 
-/** Each reply is written as soon as its subscription exists, so that no message comes before it. */
+/** Each confirmation is written as soon as its subscription exists, so that no message can overtake it. */
 function subscribe(kind: ListenerKind): Command {
   return {
     arity: -2,
@@ -72,7 +75,10 @@ function unsubscribe(kind: ListenerKind): Command {
   }
 }
 
-/** The messages are sent with the reply, so after the writes before them. Consecutive ones share a round trip. */
+/**
+ * A message is sent when the command's reply is built, and so after the writes of earlier commands. Consecutive
+ * messages share a round trip.
+ */
 function publish(isShard: boolean): PlannedCommand {
   return {
     arity: 3,
@@ -96,7 +102,7 @@ function publish(isShard: boolean): PlannedCommand {
   }
 }
 
-/** The counts of the channels that the user may read. */
+/** Returns the numbers of subscribers of those channels that the user may subscribe to. */
 async function countsOf(connection: Connection, kind: ListenerKind, names: readonly string[] | null) {
   const { host } = connection.services
   const { session } = await connection.client()

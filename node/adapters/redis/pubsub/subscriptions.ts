@@ -10,7 +10,7 @@ const PUSHES = { channel: 'message', shard: 'smessage', pattern: 'pmessage' } as
 export const GLOB = 'glob '
 
 export interface Subscriber {
-  /** Whether its user may read the channel. */
+  /** Whether the subscriber's user may receive the channel's messages. */
   may(channel: string): boolean
   push(reply: Reply, bytes: number): void
   /** Redis has no way to tell a subscriber that it has missed messages, other than to close its connection. */
@@ -20,7 +20,7 @@ export interface Subscriber {
 export class Subscriptions {
   readonly #broadcasts: AdapterHost['broadcasts']
   readonly #subscriber: Subscriber
-  /** The function that ends each, by its bytes as Latin-1. */
+  /** For each subscription, the function that ends it. The key is the channel or pattern, decoded as Latin-1. */
   readonly #all: Record<ListenerKind, Map<string, () => void>> = {
     channel: new Map(),
     shard: new Map(),
@@ -36,13 +36,13 @@ export class Subscriptions {
     return this.countFor('channel') + this.countFor('shard')
   }
 
-  /** The number that replies have. Channels and patterns count together. */
+  /** The count that the replies to SUBSCRIBE and UNSUBSCRIBE report. Channels and patterns count together. */
   countFor(kind: ListenerKind): number {
     const { channel, shard, pattern } = this.#all
     return kind === 'shard' ? shard.size : channel.size + pattern.size
   }
 
-  /** How many of this kind there would be after subscribing to the names. */
+  /** The number of subscriptions of this kind that the connection would have after subscribing to the names. */
   countWith(kind: ListenerKind, names: readonly Buffer[]): number {
     return new Set([...this.#all[kind].keys(), ...names.map((name) => name.toString('latin1'))]).size
   }

@@ -43,9 +43,12 @@ export function capacityRejection(scope: WriteScope, operations: readonly Operat
 class ListCapacity {
   readonly #scope: WriteScope
   readonly #capacity: Capacity
-  /** The number of messages that each list has got so far, and the size of the largest. */
+  /** For each list, the number of messages that the transaction adds so far, and the size of the largest one. */
   #added: Map<string, { readonly count: number; readonly bytes: number }> | undefined
-  /** Queues that are not in the state, and have the overrides of the lists that will be created. */
+  /**
+   * Stand-ins for the lists that the transaction will create, so that overrides for their names apply. They are not
+   * part of the state.
+   */
   #placeholders: Map<string, Queue> | undefined
 
   constructor(scope: WriteScope, operations: readonly Operation[]) {
@@ -69,7 +72,10 @@ class ListCapacity {
     return this.#capacity.takeInNewQueue()
   }
 
-  /** Any of the sources may be the one that it takes from. The oldest message of a list stands for the size of all. */
+  /**
+   * Reserves capacity for a move. The move may pop from any of its sources, so the largest one counts. The size of a
+   * list's oldest message serves as the estimate for all its messages.
+   */
   move({ name: first, others = [], max }: Operation<'pop'>, to: string): Rejection | undefined {
     const { state } = this.#scope
     let [count, bytes] = [0, 0]

@@ -1,6 +1,6 @@
 /**
- * Checks a transaction before any of its operations is applied, so that nothing stops it halfway. Those that write are
- * also checked against limits (growth.ts, capacity.ts).
+ * Checks a transaction before any of its operations is applied, so that nothing stops it halfway. A transaction that
+ * writes is also checked against limits (growth.ts, capacity.ts).
  */
 import type { Condition, RedisTransaction } from '../../../../wire/redis/operations.ts'
 import type { Stop } from '../../../../wire/redis/results.ts'
@@ -9,7 +9,10 @@ import { isReady } from '../commands/lists.ts'
 import { needsOf } from './needs.ts'
 import { denyTransaction } from './permissions.ts'
 
-/** Checks the rights, the conditions and the ids of sealed messages. */
+/**
+ * Returns the reason why the transaction cannot be applied: a denied permission, an unmet condition, or missing ids of
+ * sealed entries.
+ */
 export function stopOf(scope: ReadScope, transaction: RedisTransaction): Stop | undefined {
   const { operations, conditions = [] } = transaction
   const forbidden = scope.session.user === '' ? undefined : denyTransaction(scope, operations, conditions)

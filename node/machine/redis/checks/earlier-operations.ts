@@ -1,11 +1,14 @@
-/** What the earlier operations of a transaction may have done, for the checks that precede all of them. */
+/**
+ * Bounds the effect of a transaction's earlier operations on a later one. The checks need such bounds because they run
+ * before any operation is applied.
+ */
 import type { Operation } from '../../../../wire/redis/operations.ts'
 import type { Stream } from '../../state/state.ts'
 import type { RedisGroup } from '../state/group.ts'
 import { messagesOf } from './validate.ts'
 
 export class EarlierOperations {
-  /** The most messages that they have given any one key. */
+  /** An upper bound of the messages that the earlier operations add to any one key. */
   added = 0
   #mayHaveMovedGroup = false
 
@@ -14,7 +17,7 @@ export class EarlierOperations {
     this.added += messagesOf(operation) + (operation.type === 'pop' && operation.to !== undefined ? operation.max : 0)
   }
 
-  /** The most offsets that the group has yet to pass after them. */
+  /** An upper bound of the offsets that the group has yet to read after the earlier operations. */
   unread(stream: Stream | undefined, group: RedisGroup | undefined): number {
     if (stream === undefined) return this.added
     const { first, next } = stream.partitions[0]!

@@ -10,11 +10,11 @@ import { subscribedNames, type WriteScope } from '../commands/keys.ts'
 import { storeOf } from '../rules/key-names.ts'
 import { EarlierOperations } from './earlier-operations.ts'
 
-/** The most that a transaction may add to the state. It counts operations that will fail, too. */
+/** Upper bounds of what a transaction adds to the state. Operations that will fail are counted too. */
 export class Growth {
   queues = 0
   streams = 0
-  /** It writes a value, and the store of the values is missing. */
+  /** The transaction writes a string or hash, and the store for these values does not exist yet. */
   needsStore = false
   readonly #scope: WriteScope
   #groups = 0
@@ -54,7 +54,7 @@ export class Growth {
     }
   }
 
-  /** The number of ids that it may use up. */
+  /** The number of ids that the transaction may need for new queues and streams. */
   get ids(): number {
     return this.queues + this.streams + Number(this.needsStore)
   }

@@ -1,4 +1,7 @@
-/** Finds the ids of sealed messages that a transaction needs, and that its sender has not provided. */
+/**
+ * Finds the ids of sealed entries that a transaction needs and its sender has not provided. Sealed entries are in
+ * segments on disk, which the machine never reads.
+ */
 
 import { limits } from '../../../../wire/limits.ts'
 import { readId } from '../../../../wire/redis/entry-id.ts'
@@ -23,25 +26,37 @@ export function needsOf(state: State, { operations, sealed = [] }: RedisTransact
   return [...streams.values()].flatMap((each) => each.all())
 }
 
-/** Follows the operations on one stream, to predict where each `take` begins. */
+/** Simulates a transaction's operations on one stream, to predict the offset at which each XREADGROUP begins. */
 class StreamNeeds {
   readonly #state: State
   readonly #stream: Stream
   readonly #entries: Entries
   readonly #ids = new Set<bigint>()
-  /** The numbers of ids by their first offset. The takes that stop at one offset need their ids together. */
+  /**
+   * The number of missing ids, by the first offset whose id is missing. Reads that stop at the same offset add up their
+   * numbers.
+   */
   readonly #counts = new Map<number, number>()
-  /** Whether the groups exist that earlier operations create or delete. */
+  /** For each group that an earlier operation creates or destroys, whether it exists afterwards. */
   readonly #exists = new Map<string, boolean>()
-  /** The next offsets of the groups that earlier operations move. Undefined: it is not sealed, or not known yet. */
+  /**
+   * The next offset of each group that an earlier operation moves. Undefined if that offset is not sealed, or not known
+   * yet.
+   */
   readonly #positions = new Map<string, number | undefined>()
-  /** Where their last takes end, if the chained trims are applied. */
+  /** For each group, the offset at which its last XREADGROUP ends if the chained trims are applied. */
   readonly #likelyEnds = new Map<string, number>()
-  /** The first offset after the trims so far: without those that a failure before them would skip, and with them. */
+  /**
+   * The stream's first offset after the trims so far. `certain` leaves out the chained trims, which are skipped if
+   * their XADD fails. `likely` includes them.
+   */
   #first: readonly [certain: number, likely: number]
   #erased = 0
   #appended = 0
-  /** The appended messages that may have made a trim remove more. */
+  /**
+   * The number of entries that were appended before the last trim by length. Each of them may make that trim remove one
+   * more.
+   */
   #displaced = 0
   #extraLeft = 4 * limits.batchMessagesMax
 
@@ -125,15 +140,19 @@ class StreamNeeds {
     if (likelyStart > certain) this.#likelyEnds.set(group, this.#walk(likelyStart, max))
   }
 
-  /** Returns the offset after `max` messages. It asks for more ids where earlier operations may have removed messages. */
+  /**
+   * Returns the offset after `max` entries, and records the ids that are missing on the way. It asks for extra ids
+   * where earlier operations may have removed entries.
+   */
   #walk(start: number, max: number): number {
     const entries = this.#entries
     const { stable, tail } = entries.partition
     if (start >= tail.first) return start
-    // An erased message counts twice: a trim was predicted to end earlier for it, and the take passes over it.
+    // An entry that XDEL deletes counts twice: it makes a trim's predicted end earlier, and XREADGROUP skips it.
     const extra = 2 * this.#erased + this.#displaced
     const walk = entries.walk(start, stable, max, { needsIds: true })
-    // All takes together look at no more than so many extra messages, since their work does not count them.
+    // The extra entries of all reads together are limited, because the estimate of the transaction's work does not
+    // include them.
     const more = Math.min(extra, this.#extraLeft)
     this.#extraLeft -= more
     const options = { needsIds: true, budget: new ByteBudget(Number.POSITIVE_INFINITY) }
@@ -143,7 +162,10 @@ class StreamNeeds {
   }
 }
 
-/** The ids whose offsets the operation looks up. A message has an id if the next id has a higher offset. */
+/**
+ * Returns the ids whose offsets the operation looks up. To tell whether an entry with some id exists, an operation also
+ * looks up the next id and compares the two offsets.
+ */
 function idsOf(operation: Operation): bigint[] {
   const withNext = (ids: readonly string[]) => ids.map(readId).flatMap((id) => [id, id + 1n])
   switch (operation.type) {

@@ -1,4 +1,4 @@
-/** The rights that a transaction needs. */
+/** Checks the permissions that a transaction needs. */
 import { type Condition, changesListOrStream, namesOf, type Operation } from '../../../../wire/redis/operations.ts'
 import { chosenBindings } from '../../commands/defaults.ts'
 import { deny, publishAuthorizer } from '../../routing/authorize.ts'
@@ -17,7 +17,10 @@ export function denyTransaction(
     if (forbidden !== undefined) return forbidden
   }
   const authorize = publishAuthorizer(state, session)!
-  /** The names that may have become those of streams again. */
+  /**
+   * The names that earlier operations use as lists or streams. After such a use, DEL reaches the stream even if a value
+   * has shared its name.
+   */
   const used = new Set<string>()
   for (const operation of operations) {
     const { type, name } = operation
@@ -30,7 +33,10 @@ export function denyTransaction(
   return undefined
 }
 
-/** Users delete their own streams, as long as no group and no binding depends on them. */
+/**
+ * A user may delete a stream without the permission `manage` if the user has created it, and no group or binding
+ * depends on it.
+ */
 function denyDeletion({ state, session }: ReadScope, name: string): Rejection | undefined {
   const stream = state.streams.get(name)
   if (stream === undefined) return undefined

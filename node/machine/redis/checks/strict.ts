@@ -1,4 +1,7 @@
-/** Checks a strict transaction for outcomes that its sender cannot foresee, and by which it would lose messages. */
+/**
+ * Checks a strict transaction, which is one from EXEC, for failures that Redis does not have. The client cannot foresee
+ * these, and would lose messages if the other operations were applied.
+ */
 import {
   deletesKey,
   isRead,
@@ -20,9 +23,12 @@ export function strictRejection(scope: ReadScope, { operations, isStrict }: Redi
   return refusedWrite(scope.state, operations) ?? truncatedRange(scope, operations)
 }
 
-/** The rest of a long range is read after the transaction, so the transaction must not remove it. */
+/**
+ * Rejects a transaction that reads a long range and then removes it. The adapter reads the remainder of such a range
+ * after the transaction, when the entries would be gone.
+ */
 function truncatedRange(scope: ReadScope, operations: readonly Operation[]): Rejection | undefined {
-  /** For each stream, the offset below which the later operations remove all messages. */
+  /** For each stream, the offset below which the later operations remove all entries. */
   const removedBelow = new Map<string, number>()
   for (const operation of operations.toReversed()) {
     const { name } = operation
@@ -46,7 +52,10 @@ function truncatedRange(scope: ReadScope, operations: readonly Operation[]): Rej
   return undefined
 }
 
-/** Finds a write that would fail, although its key looks as if it could take it. */
+/**
+ * Finds a write that would fail because of a queue or stream with the key's name, although the same write would succeed
+ * in Redis.
+ */
 function refusedWrite(state: State, operations: readonly Operation[]): Rejection | undefined {
   const mayBeGone = new Set<string>()
   for (const operation of operations) {

@@ -58,7 +58,10 @@ const id: Check = isIdText
 const ids = listOf(id, ITEMS_MAX)
 const max = upTo(limits.returnedMessagesMax)
 const messages = listOf(isHandle, limits.removedMessagesMax)
-/** For a field that machine version 5 ignores, whatever its value. */
+/**
+ * Accepts any value. Machine version 5 ignores these fields, so they must not make a pipeline invalid. Later versions
+ * check them where they use them.
+ */
 const checkedOnUse: Check = () => true
 const [group, consumer] = [label, label]
 
@@ -145,7 +148,10 @@ const pipeline = listOf(
 
 const pushed = listOf(upTo(limits.frameMessagesMax), limits.removedMessagesMax)
 
-/** The field `pushed` of the operation, if the machine version has that field and its value is valid. */
+/**
+ * Returns the operation's field `pushed`. The list is empty if the machine version does not have that field, or its
+ * value is invalid.
+ */
 export function pushedOf(rules: Rules, operation: Operation<'remove'>): readonly number[] {
   return rules.usesBothListEnds && pushed(operation.pushed as Value) ? operation.pushed! : []
 }
@@ -155,7 +161,10 @@ export function messagesOf(operation: Operation): number {
   return operation.type === 'put' || operation.type === 'push' || operation.type === 'append' ? operation.count : 0
 }
 
-/** Undefined unless the value is a pipeline, and the frame has its messages with their destinations and keys. */
+/**
+ * Returns the transactions, or undefined unless the value is a valid pipeline and the frame has the matching messages,
+ * with their destinations and keys.
+ */
 export function transactionsOf(value: Value, frame: PublishFrame): readonly RedisTransaction[] | undefined {
   if (!pipeline(value)) return undefined
   const transactions = value as unknown as readonly RedisTransaction[]

@@ -16,7 +16,7 @@ import { othersOf } from '../commands/streams.ts'
 import { EarlierOperations } from './earlier-operations.ts'
 import { pushedOf } from './validate.ts'
 
-/** The work for a name, and for a row that changes or is listed. A row that is only looked at counts 1. */
+/** The work for each key name, and for each row that is changed or returned. A row that is only inspected costs 1. */
 const ROW_WORK = 8
 
 export function workOf(state: State, { operations, conditions = [] }: RedisTransaction): number {
@@ -93,7 +93,10 @@ function workOfWalk(max: number, offsets: number): number {
   return ROW_WORK * Math.min(max, offsets) + Math.min(SKIPPED_RUNS_MAX, offsets)
 }
 
-/** The most offsets that the range may have. A sealed id counts as the farthest that it may be. */
+/**
+ * An upper bound of the number of offsets in the range. An id among the sealed entries counts as the offset that makes
+ * the range longest.
+ */
 function offsetsIn(stream: Stream, { from, to, rest }: Operation<'range'>): number {
   const entries = new Entries(stream, [])
   const { first, next } = entries.partition

@@ -1,4 +1,4 @@
-/** Deletes keys of any kind: at once, or at the end of their TTLs. */
+/** DEL, EXPIRE and PERSIST for keys of any kind, and the deletion of lists and streams whose TTL has ended. */
 import type { Operation } from '../../../../wire/redis/operations.ts'
 import type { Result } from '../../../../wire/redis/results.ts'
 import { precondition } from '../../commands/result.ts'
@@ -61,7 +61,10 @@ export function expire({ state, context, session }: WriteScope, operation: Opera
   return { count: 1 }
 }
 
-/** A program that sends `INCR` and `EXPIRE` together means a value, and must not delete the topic that has this name. */
+/**
+ * Refuses a TTL for a queue or stream that Redis has never used. A program that sends INCR and EXPIRE means a value,
+ * and must not delete a Kafka topic that happens to have the same name.
+ */
 function expiryRejection(state: State, object: Queue | Stream): Rejection | undefined {
   if (!isUsedAsKey(object)) return precondition(`only other protocols have used '${object.name}', so it cannot expire`)
   if (!(object instanceof Stream)) return undefined
@@ -70,8 +73,8 @@ function expiryRejection(state: State, object: Queue | Stream): Rejection | unde
 }
 
 /**
- * Deletes a list or a stream whose TTL is over. It only loses its TTL if the user who set that could not delete it now.
- * Returns the work that it did.
+ * Deletes a list or a stream whose TTL has ended. If the user who set the TTL could not delete the stream now, the
+ * stream only loses its TTL. Returns the work that was done.
  */
 export function expireKey(context: ApplyContext, object: Queue | Stream): number {
   const { state } = context
@@ -88,7 +91,10 @@ export function expireKey(context: ApplyContext, object: Queue | Stream): number
   return 1 + state.walked - walked
 }
 
-/** The timers may be behind if many keys expire together, and would then delete what an operation adds now. */
+/**
+ * Expires the key before an operation uses it. Timers can run late when many keys expire together, and a late timer
+ * would delete what the operation adds.
+ */
 export function expireIfDue(context: ApplyContext, name: string): void {
   const object = objectAt(context.state, name)
   if (keyExpiresMs(object) <= context.state.timeMs) expireKey(context, object!)

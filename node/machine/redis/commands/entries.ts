@@ -1,4 +1,7 @@
-/** Finds the messages of a stream by their ids and offsets. The ids of sealed messages come with the transaction. */
+/**
+ * Finds the entries of a stream by their ids and offsets. The ids of sealed entries come from the transaction, since
+ * the machine does not read segments.
+ */
 
 import { limits } from '../../../../wire/limits.ts'
 import { readId } from '../../../../wire/redis/entry-id.ts'
@@ -14,23 +17,24 @@ import type { RedisGroup } from '../state/group.ts'
 
 export interface Walk {
   readonly runs: EntryRange[]
-  /** The offset at which it has stopped. Going backwards, the one after the next message. */
+  /** The offset at which the walk has stopped. For a reversed walk, this is the offset after the next entry. */
   readonly next: number
-  /** It has stopped at a sealed message whose id is not known, and the sender is to add it. */
+  /** The walk has stopped at a sealed entry whose id is not known, and the sender must provide that id. */
   readonly needsIds: boolean
 }
 
 interface WalkOptions {
   readonly isReversed?: boolean | undefined
-  /** Each run must have its id. */
+  /** Each returned range must have the id of its first entry. */
   readonly needsIds?: boolean
-  /** It is charged with the messages. By default the walk has one of its own. */
+  /** The budget that the returned entries are charged to. By default each walk has its own. */
   readonly budget?: ByteBudget
 }
 
 /**
- * The bytes of messages that the operations of one transaction may return. After `returnedBytesMax` each operation still
- * gets one message, since an empty result says that there is none. After three times as much it gets nothing.
+ * Limits the bytes of entries that the operations of one transaction return. Beyond `returnedBytesMax` each operation
+ * still gets one entry, because an empty result would claim that there are none. Beyond three times that limit, an
+ * operation gets nothing.
  */
 export class ByteBudget {
   #left: number
@@ -39,7 +43,10 @@ export class ByteBudget {
     this.#left = bytes
   }
 
-  /** How many more messages of this size an operation may return. `isFirst`: it has none so far. */
+  /**
+   * Returns how many more entries of this size an operation may return. `isFirst` means that the operation has no entry
+   * so far.
+   */
   fitting(size: number, isFirst: boolean): number {
     if (this.#left > 0) return Math.ceil(this.#left / Math.max(1, size))
     return Number(isFirst && this.#left > -2 * limits.returnedBytesMax)
@@ -66,7 +73,10 @@ export class Entries {
     this.#sealed = sealed.find(({ streamId }) => streamId === stream.id)
   }
 
-  /** The first offset whose id is this one or higher. Undefined: it may be sealed, and the sender has not provided it. */
+  /**
+   * Returns the first offset whose id is `id` or higher. Returns undefined if that offset may be sealed and the sender
+   * has not provided it.
+   */
   find(id: bigint): number | undefined {
     const { first, next, tail, highestId } = this.partition
     if (id > highestId) return next
@@ -85,12 +95,15 @@ export class Entries {
     return provided === undefined ? undefined : Math.max(first, Math.min(provided, tail.first))
   }
 
-  /** The same after the transaction was checked. An id that was not provided then was above all sealed ones. */
+  /**
+   * Like `find`, for a transaction that has passed its checks. An id whose offset was not provided is then known to be
+   * above all sealed ids.
+   */
   offsetOf(id: bigint): number {
     return this.find(id) ?? this.partition.tail.first
   }
 
-  /** Undefined unless a message that readers see has this id. */
+  /** Returns the offset of the entry with exactly this id, or undefined if there is no readable one. */
   offsetOfEntry(id: bigint): number | undefined {
     const offset = this.offsetOf(id)
     return this.offsetOf(id + 1n) > offset && this.exists(offset) ? offset : undefined
@@ -103,12 +116,12 @@ export class Entries {
     return offset < tail.first || !isMarker(tail.run(tail.numberAt(offset)))
   }
 
-  /** The group's next offset. */
+  /** The offset at which the group's next read begins. */
   startOf({ offset, lastId }: RedisGroup): number {
     return Math.max(this.partition.first, offset ?? this.offsetOf(lastId + 1n))
   }
 
-  /** The message that was read at this offset with this id. */
+  /** Returns the range for one pending entry. If the entry has been deleted, the range has only its offset and id. */
   runAt(offset: number, id: bigint, budget?: ByteBudget): EntryRange {
     if (!this.exists(offset)) return { offset, count: 1, id }
     const { size, runAt } = this.#rangeAt(offset, false)!
@@ -116,7 +129,7 @@ export class Entries {
     return { ...runAt!(offset, 1), id }
   }
 
-  /** Lists up to `max` messages from `first` on and below `end`, as far as they fit into one result. */
+  /** Lists up to `max` entries at the offsets from `first` to below `end`, as far as they fit into the byte budget. */
   walk(first: number, end: number, max: number, options: WalkOptions = {}): Walk {
     const { isReversed = false, needsIds = false, budget = new ByteBudget() } = options
     const runs: EntryRange[] = []
@@ -140,7 +153,10 @@ export class Entries {
     return { runs, next: isReversed ? end : first, needsIds: false }
   }
 
-  /** The neighbours of this offset that are stored with it, or are all skipped. Undefined: their ids are not known. */
+  /**
+   * Returns the range around this offset whose entries are stored together, or are all skipped by readers. Returns
+   * undefined if `needsIds` is set and their ids are not known.
+   */
   #rangeAt(at: number, needsIds: boolean): OffsetRange | undefined {
     const { partition } = this
     const { tail } = partition
@@ -176,8 +192,8 @@ export class Entries {
 interface OffsetRange {
   readonly first: number
   readonly end: number
-  /** The average size of its messages. */
+  /** The average size of the range's entries. */
   readonly size: number
-  /** Undefined: readers skip these offsets. */
+  /** Returns a part of the range for a result. Undefined if readers skip these offsets. */
   readonly runAt?: ((offset: number, count: number) => EntryRange) | undefined
 }

@@ -1,4 +1,7 @@
-/** Operations that change reader groups and their pending entries (redis/state/group.ts). */
+/**
+ * XGROUP, XREADGROUP, XACK, XCLAIM and XAUTOCLAIM, which change Redis groups and their pending entries
+ * (redis/state/group.ts).
+ */
 import { readId } from '../../../../wire/redis/entry-id.ts'
 import type { Operation, OperationType } from '../../../../wire/redis/operations.ts'
 import type { EntryRange, Failure, Result } from '../../../../wire/redis/results.ts'
@@ -11,7 +14,7 @@ import { type ByteBudget, Entries } from './entries.ts'
 import { type ReadScope, streamAt, type WriteScope } from './keys.ts'
 import { streamFor } from './streams.ts'
 
-/** `claimIdle` looks at this many entries for each one that it may claim. */
+/** XAUTOCLAIM inspects this many pending entries for each one that it may claim, as Redis does. */
 export const LOOKS_PER_CLAIM = 10
 
 export interface GroupScope extends WriteScope {
@@ -59,7 +62,8 @@ function moveTo({ context }: WriteScope, { stream, group, entries }: Found, afte
   recordProgress(context.state, entries.partition, group)
   const { highestId, stable, next, tail } = entries.partition
   if (after === undefined && stable < next && context.state.rules.countsConfirmedMessages) {
-    // The messages of an open transaction are new at its commit. The offset decides, so a sealed id is not needed.
+    // The group starts before an open Kafka transaction, whose records count as new when it commits. Reads go by the
+    // offset, so `lastId` may be 0 where the real id is sealed.
     group.lastId = stable > tail.first ? idAt(tail.run(tail.numberAt(stable - 1)), stable - 1) : 0n
     group.offset = stable
   } else {
@@ -135,7 +139,7 @@ export const acknowledge = onGroup<'acknowledge'>(({ context, session }, { group
   return { count }
 })
 
-/** A claim that is no delivery is for the ids alone. */
+/** A claim with JUSTID returns no bodies, so it uses no byte budget. */
 function budgetOf({ budget }: GroupScope, delivers: boolean): ByteBudget | undefined {
   return delivers ? budget : undefined
 }

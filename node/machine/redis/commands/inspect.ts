@@ -1,4 +1,4 @@
-/** Operations that describe streams, their reader groups and their pending entries. */
+/** XINFO and XPENDING, which describe streams, their Redis groups and their pending entries. */
 import { readId } from '../../../../wire/redis/entry-id.ts'
 import type { Operation } from '../../../../wire/redis/operations.ts'
 import type { GroupRow, PendingRow, Result } from '../../../../wire/redis/results.ts'

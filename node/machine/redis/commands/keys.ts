@@ -1,4 +1,7 @@
-/** What a name stands for in the keyspace (wire/redis/operations.ts), and what operations have to work with. */
+/**
+ * Determines the kind, length and version of a Redis key (wire/redis/operations.ts), and defines the scopes in which
+ * operations run.
+ */
 import type { PublishFrame } from '../../../../wire/frames/publish.ts'
 import { type KeyKind, type Operation, type SealedIds, VALUE_STORE } from '../../../../wire/redis/operations.ts'
 import type { Failure, KeyDescription } from '../../../../wire/redis/results.ts'
@@ -14,7 +17,7 @@ import { clearKeyTtl, keyExpiresMs, objectAt, storeOf, valueAt } from '../rules/
 export interface ReadScope {
   readonly state: State
   readonly session: Session
-  /** In machine time. */
+  /** The current machine time. */
   readonly nowMs: number
   readonly sealed: readonly SealedIds[]
 }
@@ -35,12 +38,15 @@ export function rejected({ code, message }: Rejection): Failure {
   return { failure: 'rejected', code, message }
 }
 
-/** Whether the key is a value, present or not, although a queue or a stream has its name. */
+/** Whether Redis treats the name as a value, which may be missing, although a queue or stream has the same name. */
 export function isSharedName(state: State, name: string): boolean {
   return objectAt(state, name)?.asKey?.sharesName === true
 }
 
-/** An operation has used the queue or stream as such, so it is the key from now on. */
+/**
+ * Call it when an operation has written to the queue or stream. From then on the key means that queue or stream, not a
+ * value.
+ */
 export function endSharedName(state: State, name: string): void {
   const key = objectAt(state, name)?.asKey
   if (key !== undefined) key.sharesName = false
@@ -61,7 +67,10 @@ export function objectKindOf(state: State, name: string): KeyKind {
   return queue.group === undefined && queue.owner === undefined ? 'list' : 'other'
 }
 
-/** The kind for operations on values and on keys of any kind. They see neither an empty list nor the queue or stream that shares a value's name. */
+/**
+ * The kind that commands on values and generic commands such as DEL see. For them an empty list does not exist, and
+ * neither does a queue or stream that shares its name with a value.
+ */
 export function visibleKindOf(state: State, name: string): KeyKind {
   const kind = kindOf(state, name)
   if (kind === 'value' || !state.rules.sharesKeyNames) return kind
@@ -78,21 +87,30 @@ export function listLength({ backlog }: Queue): number {
   return backlog.ready + backlog.suspects
 }
 
-/** Call it after a removal. Other clients may fill a declared queue next, and then a pop may use either end. */
+/**
+ * Call it after a removal. An empty list loses its TTL. A declared queue also forgets which end is its back, because
+ * other protocols may fill it next, and a pop may then use either end.
+ */
 export function resetIfEmpty(state: State, queue: Queue): void {
   if (listLength(queue) > 0) return
   if (!queue.isTransient) queue.pushedAt = undefined
   clearKeyTtl(state, queue)
 }
 
-/** The names of a blocking pop that have suspended subscriptions. The pop creates these lists, or no message could come. */
+/**
+ * Returns those names of a blocking pop that have suspended subscriptions. The pop creates these lists, since no
+ * message could arrive otherwise.
+ */
 export function subscribedNames({ exchanges }: State, { name, others = [], waitMs }: Operation<'pop'>): string[] {
   return waitMs === undefined
     ? []
     : [name, ...others].filter((each) => exchanges.countTo(exchanges.absentQueue(each)) > 0)
 }
 
-/** The messages from this offset on that a trim counts, also those that wait behind an open transaction. */
+/**
+ * The number of entries at or after `offset`, as a trim counts them. That includes the entries behind an open Kafka
+ * transaction.
+ */
 export function lengthFrom({ rules }: State, partition: Partition, offset: number): number {
   return rules.countsConfirmedMessages ? partition.lengthFrom(offset) : undeletedFrom(partition, offset)
 }
@@ -101,7 +119,7 @@ function undeletedFrom({ first, next, deleted }: Partition, offset: number): num
   return next - Math.max(first, offset) - (deleted?.countFrom(offset) ?? 0)
 }
 
-/** The messages that a range over the whole stream returns. */
+/** The result of XLEN: the number of entries that an XRANGE over the whole stream would return. */
 export function streamLength(state: State, partition: Partition): number {
   const waiting = state.rules.countsConfirmedMessages ? partition.lengthFrom(partition.stable) : 0
   return Math.max(0, lengthFrom(state, partition, partition.first) - waiting)

@@ -1,4 +1,7 @@
-/** Operations on lists. A pop is a delivery that is acknowledged at once, so the settings of the queue apply to it. */
+/**
+ * The list commands: pushes, pops, moves, LRANGE and LREM. A pop is a delivery that is acknowledged at once, so the
+ * settings of the queue apply to it.
+ */
 
 import { limits } from '../../../../wire/limits.ts'
 import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
@@ -40,14 +43,15 @@ import {
 } from './keys.ts'
 
 const wrongEnd: Failure = { failure: 'wrongEnd' }
-/** Each message at the front is a row of its own in a heap. */
+/** The work for a push to the front, where each message becomes a separate row of a heap. */
 const FRONT_PUSH_WORK = 8
 
 export function push(scope: WriteScope, { name, end, count }: Operation<'push'>): Result<'push'> {
   const { state, context, frame, message } = scope
   const queue = pushFailure(state, name, end) ?? queueFor(scope, name, end)
   if ('failure' in queue) return queue
-  // A move may have reached the queue earlier in this frame, so the messages need order keys.
+  // An earlier move of this frame may have added to the queue, so the messages need order keys to stay behind the moved
+  // ones.
   const isToFront = end !== queue.pushedAt
   for (const run of runsOf(context, frame, message, count, isToFront || countsBytes(state, queue)))
     scope.pushed.push(enqueueLogged(context, queue, run, isToFront ? nextFrontKey(scope, queue) : undefined))
@@ -70,8 +74,8 @@ function pushFailure(state: State, name: string, end: ListEnd): Failure | undefi
 }
 
 /**
- * The first push into an empty list shows which end is the back of the queue. But a push at the end of the last pop
- * returns a message to the front.
+ * Decides which end of an empty list is the back of its queue. Normally that is the end of the first push. But a push
+ * at the end of the last pop is a worker that gives a job back, so that end stays the front.
  */
 function chooseDirection(queue: Queue, end: ListEnd): void {
   const { asKey, pushedAt } = queue
@@ -100,11 +104,12 @@ function queueFor({ state, context, session }: WriteScope, name: string, end: Li
   return queue
 }
 
-/** How many messages a pop could take now, if none had a key. */
+/** How many messages could be popped now. It is an upper bound if messages have keys. */
 export function poppable(state: State, queue: Queue): number {
   const { backlog, policy, consumers, receives } = queue
   const isTaken = queue.exclusiveConsumers > 0 || (policy?.singleActive === true && consumers.size > receives)
-  // Requeued messages come first, and expired ones must be removed first.
+  // A pop must wait while messages are being requeued, since these come first, and until expired messages have been
+  // removed.
   const mustWait = queue.returning > 0 || backlog.returnsMs <= state.timeMs || hasExpired(state, queue)
   if (isTaken || mustWait || queue.isPaused) return 0
   return Math.min(backlog.suspects + (backlog.hasNext ? backlog.ready : 0), rateCapacityOf(queue, state.timeMs))
@@ -189,7 +194,7 @@ function moveTo(scope: WriteScope, queue: Queue, target: Queue, end: ListEnd, ru
     recountAsPopped(state, 'moved', run.count)
     recountAsRouted(state, run.count)
   }
-  // A list whose only message was rotated has never been empty.
+  // Rotating the only element has emptied the list for a moment and cleared its TTL, so restore the TTL.
   if (target === queue && Number.isFinite(expiresMs)) state.timers.set(queue.asKey!.expiry, expiresMs)
 }
 
@@ -201,13 +206,16 @@ function afterPop({ state }: WriteScope, queue: Queue): void {
   resetIfEmpty(state, queue)
 }
 
-/** The number of messages of the average size that one result may have. */
+/** How many of the queue's messages fit into one result, judged by their average size. */
 export function countThatFits({ backlog, unsizedBytes, unsizedCount }: Queue): number {
   const bytes = Math.max(1, unsizedBytes / Math.max(1, unsizedCount), backlog.waitingBytes / Math.max(1, backlog.ready))
   return Math.ceil(limits.returnedBytesMax / bytes)
 }
 
-/** The numbers of the wanted messages, counted from the oldest, and whether that one is at the right. */
+/**
+ * Converts the indexes of LRANGE to positions that count from the front of the queue. `isReversed` means that the front
+ * is the right end.
+ */
 function peekedPart(queue: Queue, { start, stop }: Operation<'peek'>) {
   const length = listLength(queue)
   const first = start < 0 ? Math.max(0, length + start) : start
@@ -242,7 +250,10 @@ export function isReady(queue: Queue | undefined, handle: MessageHandle): boolea
   return is === 'ready' || is === 'suspect'
 }
 
-/** Empty unless the transaction has pushed the frame's message with this number. */
+/**
+ * Returns the handle of the frame's message with this number, or an empty array unless the transaction has pushed that
+ * message.
+ */
 function handlesOfPushed({ context, pushed }: WriteScope, message: number): MessageHandle[] {
   const position = messagePosition(context.frame, message)
   const run = pushed[partitionPoint(pushed.length, (each) => pushed[each]!.position <= position) - 1]

@@ -1,4 +1,4 @@
-/** Operations that append to streams, read them by id, and remove their messages. */
+/** XADD, XTRIM, XDEL and XRANGE. */
 
 import { Protocol, STREAM_DEFAULTS } from '../../../../wire/model/protocol-defaults.ts'
 import { ID_MAX, readId } from '../../../../wire/redis/entry-id.ts'
@@ -19,7 +19,10 @@ import { keyStateOf } from '../rules/key-names.ts'
 import { Entries } from './entries.ts'
 import { lengthFrom, noKey, type ReadScope, rejected, streamAt, streamVersion, type WriteScope } from './keys.ts'
 
-/** A new stream keeps its messages until they are trimmed. */
+/**
+ * Returns the stream, and creates it if `creates` is set. A stream that Redis creates keeps its entries until they are
+ * trimmed.
+ */
 export function streamFor(scope: WriteScope, name: string, creates: boolean): Stream | Failure {
   const { state, context, session } = scope
   const stream = streamAt(state, name)
@@ -34,7 +37,10 @@ export function streamFor(scope: WriteScope, name: string, creates: boolean): St
   return state.streams.get(name)!
 }
 
-/** The name of a stream is also a topic. Returns the queues and the other streams that are bound to it. */
+/**
+ * Returns the queues and the other streams that also get an XADD, because they are bound to the stream's name as a
+ * topic.
+ */
 export function othersOf(state: State, name: string): Route {
   const routed = route(state, name)
   if ('code' in routed) return { queues: [], cost: 0 }
@@ -89,7 +95,11 @@ export function trim(scope: WriteScope, operation: Operation<'trim'>): Result<'t
   return { count }
 }
 
-/** The messages that a trim removes, and the offset after them, if the stream begins at `first` and has lost `erased` more. */
+/**
+ * Returns the number of entries that a trim removes, and the offset at which the stream then begins. For predictions
+ * within a transaction, `first` is the assumed first offset, and `deleted` is the number of entries that XDEL deletes
+ * before the trim.
+ */
 export function trimmedPart(
   state: State,
   entries: Entries,
@@ -127,7 +137,7 @@ export function erase(scope: WriteScope, { name, ids }: Operation<'erase'>): Res
       if (offset === undefined) continue
       if (scope.state.rules.reportsAllProtocols) partition.recordErased(offset, offset + 1)
       partition.delete(offset, offset + 1)
-      // Otherwise the backlog of a group that has removed the message would subtract it twice.
+      // If a group of the SDK has removed this message too, its backlog must not subtract the message twice.
       for (const { removed } of cursors) removed.take(0, offset, offset + 1)
       if (id > partition.maxDeletedId) partition.maxDeletedId = id
       count++
@@ -138,7 +148,7 @@ export function erase(scope: WriteScope, { name, ids }: Operation<'erase'>): Res
 
 function change({ state, context }: WriteScope, stream: Stream, removeMessages: () => void): void {
   const partition = stream.partitions[0]!
-  // The last id outlives its message.
+  // Save the highest id, since new ids must stay above it even if its entry is removed.
   partition.lastId = partition.highestId
   state.streamTotals.count(partition, -1)
   removeMessages()

@@ -1,4 +1,4 @@
-/** Operations on values. */
+/** SET, which also stores the new values of commands such as INCR and HSET. */
 import { type Operation, VALUE_STORE } from '../../../../wire/redis/operations.ts'
 import type { Result } from '../../../../wire/redis/results.ts'
 import { declareStream } from '../../commands/streams/streams.ts'
@@ -10,7 +10,10 @@ import type { CompactedRow } from '../../stream/compacted.ts'
 import { markSharedName, objectAt, storeOf, valueAt } from '../rules/key-names.ts'
 import { visibleKindOf, type WriteScope, wrongKind } from './keys.ts'
 
-/** The store counts for no user's quota, since all users share it. */
+/**
+ * Creates the store for strings and hashes if it is missing. All users share the store, so it counts towards no user's
+ * quota.
+ */
 export function ensureStore(context: ApplyContext): Rejection | undefined {
   const { state } = context
   if (storeOf(state) !== undefined) return undefined
@@ -33,7 +36,7 @@ export function put(scope: WriteScope, { name, ttlMs = Number.POSITIVE_INFINITY 
   return {}
 }
 
-/** Without a row, the value is deleted. */
+/** Writes the value of a key. An undefined `row` deletes the value. */
 export function writeValue(
   context: ApplyContext,
   name: string,

@@ -1,6 +1,7 @@
 /**
- * A blocked pop keeps its lists in use until its timeout, or until its session ends or sends the next transaction. It is no
- * consumer and gets no delivery: its node sends the pop again when a list has a message.
+ * A blocked pop keeps its lists in use until its timeout ends, its session ends, or the session sends another pipeline.
+ * The pop is not a consumer and gets no delivery. Instead, its node sends the pop again when one of the lists has a
+ * message.
  */
 
 import { countUse } from '../../lifecycle/queue-expiry.ts'
@@ -17,7 +18,7 @@ export function blockPop(state: State, session: Session, names: readonly string[
   timers.set(pop.timeout, untilMs)
 }
 
-/** Ends the session's blocked pop, if it has one. Returns the work that it did. */
+/** Ends the session's blocked pop, if it has one. Returns the work that was done. */
 export function unblockPop(state: State, { id }: Session): number {
   const pop = state.blockedPops.bySession.get(id)
   if (pop === undefined) return 0

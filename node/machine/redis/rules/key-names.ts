@@ -1,4 +1,6 @@
-/** Resolves a name of the keyspace to its value, queue or stream, and keeps the state that these have as keys. */
+/**
+ * Resolves the name of a Redis key to its value, queue or stream, and maintains the Redis state of queues and streams.
+ */
 
 import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
 import { VALUE_STORE } from '../../../../wire/redis/operations.ts'
@@ -11,7 +13,10 @@ export function storeOf({ streams }: State): Stream | undefined {
   return store !== undefined && store.maxBytes > 0 ? store : undefined
 }
 
-/** The timer of the store may be behind, if many values expire together. */
+/**
+ * Returns the value unless it has expired. The store may still hold an expired value, since its timer runs late when
+ * many values expire together.
+ */
 export function valueAt(state: State, name: string): CompactedRow | undefined {
   const row = storeOf(state)?.latest?.get(name)
   return row !== undefined && row.expiresMs > state.timeMs ? row : undefined
@@ -21,7 +26,7 @@ export function objectAt({ queues, streams }: State, name: string): Queue | Stre
   return streams.get(name) ?? queues.get(name)
 }
 
-/** Creates it if necessary. */
+/** Returns the Redis state of the queue or stream, and creates that state if it is missing. */
 export function keyStateOf(object: Queue | Stream): KeyState<Due> {
   const type = object instanceof Queue ? 'listExpiry' : 'streamExpiry'
   object.asKey ??= new KeyState(timerFor({ type, object }, object.id))
@@ -37,15 +42,15 @@ export function clearKeyTtl({ timers }: State, { asKey }: Queue | Stream): void 
   if (asKey !== undefined) timers.stop(asKey.expiry)
 }
 
-/** Makes a queue that a push has created stay when it is empty, as a declaration does. */
+/** Keeps a queue that a push has created from being deleted when it is empty, as a declaration would. */
 export function makePermanent(state: State, queue: Queue): void {
   queue.isTransient = false
   if (settingOf(state, queue, 'expiresMs') === undefined) state.timers.stop(queue.idleExpiry)
 }
 
 /**
- * Call it for the queues that get messages from another protocol than Redis. Such a sender does not create a missing
- * queue as a push does, and has not chosen the TTL of a list. So the lists among the queues become permanent.
+ * Makes the lists permanent that another protocol publishes to. Unlike a push, a publish does not create its queue, so
+ * the next message would be lost if the list were deleted.
  */
 export function keepListsForSender(state: State, queues: readonly Queue[]): void {
   if (!state.rules.keepsSharedLists) return
@@ -55,21 +60,27 @@ export function keepListsForSender(state: State, queues: readonly Queue[]): void
   }
 }
 
-/** Call it when the queue or stream is new, or a value of its name is. */
+/**
+ * Records that the queue or stream shares its name with a value, if it does. Call it when either of the two has been
+ * created.
+ */
 export function markSharedName(state: State, object: Queue | Stream): void {
   if (!state.rules.sharesKeyNames || valueAt(state, object.name) === undefined) return
   keyStateOf(object).sharesName = true
   clearKeyTtl(state, object)
 }
 
-/** For the upgrade. The values that queues and streams have hidden reappear, unless operations have used these since. */
+/**
+ * Runs at the upgrade to machine version 6. A value that a queue or stream has hidden becomes visible again, unless
+ * Redis has used that queue or stream since.
+ */
 export function markSharedNames(state: State): void {
   for (const object of [...state.queues.values(), ...state.streams.values()]) {
     if (!isUsedAsKey(object)) markSharedName(state, object)
   }
 }
 
-/** Whether operations of the keyspace have created or changed the queue or stream. */
+/** Whether Redis commands have created or changed the queue or stream. */
 export function isUsedAsKey(object: Queue | Stream): boolean {
   if (object instanceof Queue) return (object.pushedAt ?? object.asKey?.poppedAt) !== undefined
   const { defaults, partitions, redisGroups } = object

@@ -1,4 +1,7 @@
-/** A list that a push has created is deleted when it is empty. A redrive of its dead letters creates it again, as a push would. */
+/**
+ * A list that a push has created is deleted when it is empty. A redrive of its dead letters creates the list again, as
+ * a push would.
+ */
 import { limits } from '../../../../wire/limits.ts'
 import type { MessageRun } from '../../backlog/order-key.ts'
 import { applySettings } from '../../lifecycle/apply-settings.ts'
@@ -7,7 +10,10 @@ import type { ApplyContext } from '../../state/apply-context.ts'
 import { quotaRejection } from '../../state/quotas.ts'
 import type { Queue } from '../../state/state.ts'
 
-/** Call it if the dead letter's queue is missing. Undefined: it was no such list, or cannot be created for this user. */
+/**
+ * Call it if the dead letter's source queue is missing. Returns undefined if that queue was not created by a push, or
+ * if a limit or the user's quota prevents its creation.
+ */
 export function recreateList(context: ApplyContext, letter: MessageRun | undefined, user: string): Queue | undefined {
   const { state } = context
   const record = letter?.metadata?.deaths[0]

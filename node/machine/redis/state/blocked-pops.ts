@@ -1,4 +1,6 @@
-/** The pops that wait for a message. A session has at most one, and its lists need not exist. */
+/**
+ * The blocked pops, such as BLPOP, that wait for a message. A session has at most one, and its lists need not exist.
+ */
 import type { Timer } from '../../base/timers.ts'
 
 export interface BlockedPop<Due> {
@@ -7,12 +9,12 @@ export interface BlockedPop<Due> {
 }
 
 export class BlockedPops<Due> {
-  /** By the ids of their sessions, in the order in which they began. */
+  /** The pops by the ids of their sessions, in the order in which they blocked. */
   readonly bySession = new Map<number, BlockedPop<Due>>()
   readonly #counts = new Map<string, number>()
   #names = 0
 
-  /** The number of names of all pops together. */
+  /** The total number of names that the pops wait for. */
   get names(): number {
     return this.#names
   }

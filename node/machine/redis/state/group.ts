@@ -1,11 +1,12 @@
 /**
- * A reader group: a position in a stream, and the messages that were read and not acknowledged. Such a pending entry
- * belongs to a consumer, which is only a name. It has no deadline, moves only by a claim, and keeps no body in the log.
+ * A Redis group (a consumer group of XGROUP): a position in a stream, and the entries that were read but not
+ * acknowledged. Such a pending entry belongs to a consumer, which is only a name. A pending entry has no deadline,
+ * changes its consumer only by a claim, and does not keep its body from being trimmed.
  */
 import { partitionPoint } from '../../base/binary-search.ts'
 import { NO_PROGRESS } from '../../stream/group-progress.ts'
 
-/** Entries are replaced and never changed, so a checkpoint shares them. */
+/** Pending entries are immutable, so a checkpoint can refer to them without a copy. */
 export interface PendingEntry {
   readonly id: bigint
   readonly offset: number
@@ -17,12 +18,14 @@ export interface PendingEntry {
 export interface RedisConsumer {
   readonly name: string
   readonly pending: PendingList
-  /** When it last tried to get a message, and when it last got one. Infinity: never. */
+  /**
+   * The machine times of the consumer's last attempt to get an entry, and of its last success. Infinity means never.
+   */
   seenMs: number
   activeMs: number
 }
 
-/** What all groups have together. */
+/** The totals of all Redis groups, for the cluster's limits. */
 export class RedisGroupTotals {
   groups = 0
   consumers = 0
@@ -38,9 +41,12 @@ export class RedisGroupTotals {
 
 export class RedisGroup {
   readonly name: string
-  /** The group goes on after this id. */
+  /** The id of the last entry that was delivered to the group. The next read begins after it. */
   lastId = 0n
-  /** The first offset with a higher id. Undefined: the stream had not reached the id when it was set. */
+  /**
+   * The first offset whose id is above `lastId`. Undefined if `lastId` was set to an id that the stream had not reached
+   * yet.
+   */
   offset: number | undefined
   progress = NO_PROGRESS
   readonly consumers = new Map<string, RedisConsumer>()
@@ -66,7 +72,7 @@ export class RedisGroup {
     this.#totals.consumers--
   }
 
-  /** Replaces the entry with the same id, if there is one. */
+  /** Adds a pending entry, or replaces the one with the same id. */
   hold(entry: PendingEntry): void {
     const former = this.pending.put(entry)
     if (former === undefined) this.#totals.pending++
@@ -86,9 +92,12 @@ export class RedisGroup {
 
 const CHUNK_ENTRIES_MAX = 256
 
-/** Entries in the order of their ids. They are kept in chunks, so that a change moves few of them. */
+/**
+ * Pending entries in the order of their ids. They are kept in chunks, so that an insertion or a removal moves few of
+ * them.
+ */
 export class PendingList {
-  /** None is empty. */
+  /** No chunk is empty. */
   readonly #chunks: PendingEntry[][] = []
   #size = 0
 
@@ -110,7 +119,7 @@ export class PendingList {
     return entry?.id === id ? entry : undefined
   }
 
-  /** Returns the entry that it replaces. */
+  /** Adds the entry. Returns the previous entry with the same id, if there was one. */
   put(entry: PendingEntry): PendingEntry | undefined {
     const chunks = this.#chunks
     const isLast = entry.id > (this.last?.id ?? -1n)
@@ -147,7 +156,7 @@ export class PendingList {
     return entry
   }
 
-  /** The entries from this id on. The list must not change meanwhile. */
+  /** Iterates over the entries whose id is `id` or higher. The list must not change during the iteration. */
   *from(id: bigint): IterableIterator<PendingEntry> {
     const chunks = this.#chunks
     for (let number = this.#chunkOf(id); number < chunks.length; number++) {
@@ -172,7 +181,7 @@ export class PendingList {
     return entries
   }
 
-  /** The first chunk that ends with this id or a higher one. */
+  /** Returns the index of the first chunk whose last id is `id` or higher. */
   #chunkOf(id: bigint): number {
     const chunks = this.#chunks
     return partitionPoint(chunks.length, (each) => chunks[each]!.at(-1)!.id < id)

@@ -1,4 +1,7 @@
-/** What a queue or a stream has as a key of the keyspace. Most are never used as one, and have none of this. */
+/**
+ * The state that a queue or stream has as a Redis key. Most queues and streams are never used by Redis, and have no
+ * such state.
+ */
 import type { ListEnd } from '../../../../wire/redis/operations.ts'
 import { IDLE_LIST_KEPT_MS, MOVED_LIST_KEPT_MS } from '../../base/constants.ts'
 import type { Timer } from '../../base/timers.ts'
@@ -6,15 +9,21 @@ import type { Timer } from '../../base/timers.ts'
 export const NO_FORGOTTEN_GAPS: { readonly count: number; readonly end: number } = { count: 0, end: 0 }
 
 export class KeyState<Due> {
-  /** A value has or had the same name, and no operation has changed the queue or stream since. The key is that value. */
+  /**
+   * A value has or had the same name, and no Redis command has written to the queue or stream since. So the key means
+   * the value.
+   */
   sharesName = false
-  /** Runs at the end of the key's TTL. */
+  /** Fires when the key's TTL ends. */
   readonly expiry: Timer<Due>
-  /** The user who set the TTL may also delete a stream that others depend on. */
+  /**
+   * The user who set the TTL had the permission `manage`, so the stream expires even if groups or bindings depend on
+   * it.
+   */
   expiresInUse = false
-  /** The end at which a pop has last taken the first message of the list. */
+  /** The end of the list at which the last pop from the queue's front took place. */
   poppedAt: ListEnd | undefined
-  /** That pop has moved the message to another list, from which a worker may give it back. */
+  /** Whether that pop moved its message to another list, from which a worker may give the message back. */
   wasPopAMove = false
   /** The number of messages that were pushed to the front of the list, for their order keys. */
   frontPushes = 0
