@@ -28,7 +28,7 @@ import { type CheckedHello, readHello } from './hello.ts'
 import { Listings } from './queries/listings.ts'
 import type { PartitionReads } from './queries/partition-reads.ts'
 import { Queries, type QueriesNode } from './queries/queries.ts'
-import type { Keyspace } from './redis/keyspace.ts'
+import type { RedisGateway } from './redis/gateway.ts'
 import type { Traffic } from './traffic.ts'
 
 export interface GatewayOptions {
@@ -110,7 +110,7 @@ export class Gateway implements ClientEffects {
     return this.#queries.partitions
   }
 
-  get keyspace(): Keyspace {
+  get keyspace(): RedisGateway {
     return this.#queries.keyspace
   }
 

@@ -1,6 +1,8 @@
 /**
  * The results of Redis operations (operations.ts). A result never leaves its node. It has the positions of messages,
  * but not their bodies.
+ *
+ * The tests of earlier releases compare hashes of the machine's effects, and these cover the field names of results.
  */
 import type { ErrorCode } from '../errors.ts'
 import type { MessageHandle } from '../model/queued-message.ts'

@@ -114,7 +114,7 @@ export interface Plan {
    * Merges the following requests for the same command into the current one, for as long as they pass the test, and
    * returns their arguments. The answer must have a reply for each of them.
    */
-  takeFollowing(test: (args: Args) => boolean): Args[]
+  mergeFollowing(test: (args: Args) => boolean): Args[]
 }
 
 interface CommandInfo {
@@ -147,7 +147,10 @@ interface LocalCommand extends CommandInfo {
 
 /** EXEC, which ends a transaction and returns the queued commands for the executor. */
 interface ExecCommand extends CommandInfo {
-  readonly take: (connection: Connection) => { readonly requests: readonly Request[]; readonly watched: Condition[] }
+  readonly endTransaction: (connection: Connection) => {
+    readonly requests: readonly Request[]
+    readonly watched: Condition[]
+  }
   readonly isImmediate: true
 }
 

@@ -264,7 +264,7 @@ export class RedisConnection implements Connection {
       else if ('plan' in command!) return await this.#executor.pipeline(await this.client(), this.#nextPlanned())
       else if ('run' in command!) this.send(await command.run(this, args))
       else {
-        const { requests, watched } = command!.take(this)
+        const { requests, watched } = command!.endTransaction(this)
         await this.#withoutPushes(async () => this.#executor.transaction(await this.client(), requests, watched))
       }
     } catch (thrown) {

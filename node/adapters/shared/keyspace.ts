@@ -3,7 +3,7 @@ import type { RedisTransaction } from '../../../wire/redis/operations.ts'
 import type { Entry, EntryRange, KeyDescription, LogRange, Need, PipelineResult } from '../../../wire/redis/results.ts'
 
 /** Reads from the node's replica, which may lag behind the leader. It checks no permissions. */
-interface KeyspaceReplica {
+interface RedisView {
   describe(name: string): KeyDescription
   /** Describes the queue or stream of this name if Redis cannot use it. Returns undefined for any other key. */
   whyUnusable(name: string): string | undefined
@@ -20,7 +20,7 @@ interface KeyspaceReplica {
 }
 
 export interface Keyspace {
-  readonly view: KeyspaceReplica
+  readonly view: RedisView
   /**
    * From `begin` until `end` or the next `begin`, the messages in the session's results stay on disk, even if they are
    * removed from their lists or streams.

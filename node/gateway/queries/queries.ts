@@ -31,7 +31,7 @@ import type { BodyReader } from '../../replica/body-reader.ts'
 import type { Replica } from '../../replica/replica.ts'
 import type { SegmentReader } from '../../streams/segment-reader.ts'
 import type { ClientSession, QueryHandler } from '../client-session.ts'
-import { Keyspace } from '../redis/keyspace.ts'
+import { RedisGateway } from '../redis/gateway.ts'
 import { QueryAudit } from './audit.ts'
 import { DryRuns } from './dry-runs.ts'
 import { findMessage } from './find.ts'
@@ -98,7 +98,7 @@ export interface QueriesNode {
 export class Queries implements QueryHandler {
   readonly streams: StreamReads
   readonly partitions: PartitionReads
-  readonly keyspace: Keyspace
+  readonly keyspace: RedisGateway
   readonly jobs: JobWaits
   readonly #jobReads: JobReads
   readonly #source: MessageSource
@@ -135,7 +135,7 @@ export class Queries implements QueryHandler {
     const sources = { replica, bodies, segments: () => node.segments.reader, clock }
     this.streams = new StreamReads(sources)
     this.partitions = new PartitionReads(sources, this.streams)
-    this.keyspace = new Keyspace(sources, this.streams)
+    this.keyspace = new RedisGateway(sources, this.streams)
     this.#source = { machine: replica.machine, bodies, partitions: this.partitions, clock }
     this.#jobReads = new JobReads(replica.machine, bodies)
     this.jobs = new JobWaits(this.#source, () => (node.report.status() as { missingBodies: number }).missingBodies > 0)

@@ -56,9 +56,9 @@ export function recountAsRouted({ rules, totals }: State, copies: number): void 
  * Reliable workers receive a job with LMOVE and finish it with LREM. Each of these counts as a delivery and an
  * acknowledgement, like a pop.
  */
-export function recountAsPopped({ rules, totals }: State, former: 'moved' | 'dropped', count: number): void {
+export function recountAsPopped({ rules, totals }: State, previous: 'moved' | 'dropped', count: number): void {
   if (!rules.reportsAllProtocols) return
-  totals[former] -= count
+  totals[previous] -= count
   totals.delivered += count
   totals.acked += count
 }

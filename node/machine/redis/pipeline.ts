@@ -12,7 +12,7 @@ import type { Session } from '../state/state.ts'
 import { auditRejection } from './audit.ts'
 import { transactionsOf } from './checks/validate.ts'
 import { countMessages } from './counters.ts'
-import { applyTransactions } from './run.ts'
+import { applyTransactions } from './transactions.ts'
 
 /** Returns the number of the first message that was not processed. Either all messages are processed, or none. */
 export function applyPipeline(

@@ -11,7 +11,7 @@ import { needsOf } from './checks/needs.ts'
 import { describe, kindOf, listLength, visibleKindOf } from './commands/keys.ts'
 import { poppable } from './commands/lists.ts'
 import { keyExpiresMs, objectAt, storeOf, valueAt } from './rules/key-names.ts'
-import { readTransactions } from './run.ts'
+import { readTransactions } from './transactions.ts'
 
 export class KeyspaceView {
   readonly #state: State

@@ -1,6 +1,6 @@
 /** A read of sealed entries, while another client moves its group between each attempt and the log. */
 import { expect, it, onTestFinished, vi } from 'vitest'
-import { Keyspace } from '../../../node/gateway/redis/keyspace.ts'
+import { RedisGateway } from '../../../node/gateway/redis/gateway.ts'
 import { limits } from '../../../wire/limits.ts'
 import { closeAfterTest } from '../../support/close-after-test.ts'
 import { newKey, redisAt, useCluster } from './cluster.ts'
@@ -16,10 +16,10 @@ async function readAgainst(conflicts: number) {
   await other.xgroup('CREATE', key, 'g', '120')
 
   let [attempts, readerSession] = [0, undefined as number | undefined]
-  const { resultOf } = Keyspace.prototype
-  const spy = vi.spyOn(Keyspace.prototype, 'resultOf')
+  const { resultOf } = RedisGateway.prototype
+  const spy = vi.spyOn(RedisGateway.prototype, 'resultOf')
   onTestFinished(() => spy.mockRestore())
-  spy.mockImplementation(async function (this: Keyspace, session, send) {
+  spy.mockImplementation(async function (this: RedisGateway, session, send) {
     readerSession ??= session
     if (session === readerSession && ++attempts <= conflicts) await other.xgroup('SETID', key, 'g', `${120 - attempts}`)
     return resultOf.call(this, session, send)

@@ -1,4 +1,4 @@
-/** Adds to the state of a random log what fills all sections of a checkpoint that the keyspace needs. */
+/** Adds to the state of a random log what fills all sections of a checkpoint for Redis. */
 import { Section } from '../../../node/machine/checkpoint/format.ts'
 import { generateId } from '../../../node/machine/entry/entry.ts'
 import type { Operation } from '../../../wire/redis/operations.ts'

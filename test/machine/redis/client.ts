@@ -1,4 +1,4 @@
-/** Draws random transactions of the keyspace, encodes them, and tells the machine the ids that it has sealed. */
+/** Draws random Redis transactions, encodes them, and tells the machine the ids that it has sealed. */
 import { type Effect, idAt, isMarker, type Machine, type StreamRun } from '../../../node/machine/index.ts'
 import { encodePipeline } from '../../../wire/frames/pipeline.ts'
 import { storeDestination } from '../../../wire/model/stream.ts'
@@ -44,7 +44,7 @@ export function pipelineResultOf(effects: readonly Effect[]): PipelineResult | u
   return effects.findLast((effect) => effect.type === 'pipelineResult')?.result
 }
 
-export class KeyspaceClient {
+export class RandomRedisClient {
   /** The runs in segments, by the id of their stream. */
   readonly sealed = new Map<number, StreamRun[]>()
   readonly #random: Chooser

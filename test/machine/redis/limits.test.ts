@@ -1,4 +1,4 @@
-/** What stops a transaction of the keyspace before it begins, and what it does to the ids of its entry. */
+/** What stops a Redis transaction before it begins, and what it does to the ids of its entry. */
 import { expect, it } from 'vitest'
 import { PendingList } from '../../../node/machine/redis/state/group.ts'
 import { limits } from '../../../wire/limits.ts'

@@ -17,7 +17,7 @@ import { opening } from '../kafka/producers/client.ts'
 import { type LogEntry, randomOf } from '../random/log.ts'
 import { type Applied, entriesOf } from '../support/beside-model.ts'
 import { encodeFrame } from '../support/frames.ts'
-import { KeyspaceClient, pipelineFrame, pipelineResultOf } from './client.ts'
+import { pipelineFrame, pipelineResultOf, RandomRedisClient } from './client.ts'
 
 /** Adds pipelines at the ends of the log's entries, so that its ids stay the same. They use its queues, streams and topics. */
 export function withRandomPipelines(log: readonly LogEntry[]): Applied {
@@ -29,7 +29,7 @@ export function withRandomPipelines(log: readonly LogEntry[]): Applied {
     lists: ['a', 'b.c', 'e', 'f', 'g', 'meshmq.dead-letters', 'l'],
     streams: ['s', 'b.s', 'x.y'],
   }
-  const client = new KeyspaceClient(random, machine, names)
+  const client = new RandomRedisClient(random, machine, names)
   const [entries, effects]: [Uint8Array[], Effect[][]] = [[], []]
   let session = 0
   for (const entry of entriesOf(log, 1)) {

@@ -1,4 +1,4 @@
-/** The keyspace as plain arrays. A message is the text of its place in the log. */
+/** The Redis keys as plain arrays. A message is represented by its position in the log. */
 import { ID_MAX, readId } from '../../../wire/redis/entry-id.ts'
 import type { ListEnd, Operation } from '../../../wire/redis/operations.ts'
 
@@ -31,7 +31,7 @@ type Key = Value | List | Stream
 /** A text is a failure. */
 export type Expected = string | Record<string, unknown>
 
-export class KeyspaceModel {
+export class RedisModel {
   readonly keys = new Map<string, Key>()
   #nowMs = 0
   #wallMs = 0

@@ -18,9 +18,9 @@ import { encodeFrame, entryOf, WALL_AHEAD_MS } from '../support/frames.ts'
 import { scene } from '../support/scene.ts'
 import { World } from '../support/world.ts'
 import { KEYSPACE_SECTIONS } from './all-sections.ts'
-import { countOf, KeyspaceClient, pipelineFrame, pipelineResultOf } from './client.ts'
+import { countOf, pipelineFrame, pipelineResultOf, RandomRedisClient } from './client.ts'
 import { withRandomPipelines } from './mixed-log.ts'
-import { type Expected, KeyspaceModel } from './model.ts'
+import { type Expected, RedisModel } from './model.ts'
 
 const NAMES = { values: ['v', 'w'], lists: ['l', 'm'], streams: ['s', 's', 's', 't'] }
 
@@ -29,7 +29,7 @@ function textsOf({ index, position, count = 1 }: Omit<LogRange, 'count'> & { cou
 }
 
 /** The result in the terms of the model. */
-function plain(result: Result, operation: Operation, client: KeyspaceClient, seen: Set<string>): Expected {
+function plain(result: Result, operation: Operation, client: RandomRedisClient, seen: Set<string>): Expected {
   if ('failure' in result) return result.failure
   const entriesOf = ({ offset, count, id, place, segment }: EntryRange) => {
     const entries = Array.from({ length: count }, (_, i) => {
@@ -53,9 +53,9 @@ function plain(result: Result, operation: Operation, client: KeyspaceClient, see
 it('Operations give the results of the model, through checkpoints, seals and compaction', () => {
   const seen = new Set<string>()
   const property = fc.property(fc.noBias(fc.nat()), (seed) => {
-    const [random, model, { world, client: sender }] = [new Chooser(seed), new KeyspaceModel(), scene()]
+    const [random, model, { world, client: sender }] = [new Chooser(seed), new RedisModel(), scene()]
     const { machine } = world
-    const client = new KeyspaceClient(random, machine, NAMES)
+    const client = new RandomRedisClient(random, machine, NAMES)
     for (let step = 0; step < 120; step++) {
       if (model.keys.get('s')?.kind === 'stream' && random.chance(0.3)) {
         sender.control({ type: 'declareStream', stream: 's', retention: {}, segmentBytes: limits.segmentBytesMin })
@@ -114,7 +114,7 @@ function withPushedHandles(operation: Operation, index: number): Operation {
 }
 
 /** A handle no longer names a message that has moved since, even within its list. So the machine says whether it has removed all. */
-function remove(model: KeyspaceModel, { name }: Operation, expected: Record<string, unknown>, got: Expected): Expected {
+function remove(model: RedisModel, { name }: Operation, expected: Record<string, unknown>, got: Expected): Expected {
   const [list, removable] = [model.keys.get(name), expected.removable as string[]]
   if (list?.kind !== 'list' || typeof got === 'string' || got.count === 0) return { count: 0 }
   list.messages = list.messages.filter((each) => !removable.includes(each))
@@ -123,7 +123,7 @@ function remove(model: KeyspaceModel, { name }: Operation, expected: Record<stri
 }
 
 /** Compaction by the references of a checkpoint keeps each message that the model has, unless it is sealed. */
-function expectMessagesInLog({ machine, entries }: World, { keys }: KeyspaceModel, { sealed }: KeyspaceClient): void {
+function expectMessagesInLog({ machine, entries }: World, { keys }: RedisModel, { sealed }: RandomRedisClient): void {
   const checkpoint = machine.checkpoint()
   for (const _ of checkpoint.chunks());
   const references = checkpoint.references()
@@ -153,7 +153,7 @@ it('No damaged byte of a pipeline makes the machine throw, or breaks an invarian
     const [random, { world, client: sender }] = [new Chooser(seed), scene(new World())]
     const { machine } = world
     sender.control({ type: 'declareStream', stream: 's', retention: {}, segmentBytes: limits.segmentBytesMin })
-    const client = new KeyspaceClient(random, machine, NAMES)
+    const client = new RandomRedisClient(random, machine, NAMES)
     for (let step = 0; step < 200; step++) {
       const transaction = client.withIds(client.transaction())
       sender.sequence = machine.session(sender.session)!.lastSequence + 1

@@ -15,7 +15,7 @@ const pop: Operation<'pop'> = { type: 'pop', name, end: 'right', max: 1 }
 const append: Operation = { type: 'append', name, count: 1, creates: true }
 const expire = (ttlMs: number): Operation => ({ type: 'expire', name, ttlMs, when: [] })
 
-function keyspace(version = MACHINE_VERSION) {
+function redisScene(version = MACHINE_VERSION) {
   const world = new MirroredWorld()
   const base = scene(world, version)
   const runAs = (client: Client, ...operations: Operation[]) => {
@@ -39,7 +39,7 @@ function keyspace(version = MACHINE_VERSION) {
 
 describe('A value and a queue or stream of one name', () => {
   it('the queue is spared also after the value has expired, until it is used as a list', () => {
-    const { world, run, configure, send, ready } = keyspace()
+    const { world, run, configure, send, ready } = redisScene()
     run(put)
     configure(name)
     send(name, {}, {})
@@ -50,7 +50,7 @@ describe('A value and a queue or stream of one name', () => {
   })
 
   it('deleting the value needs no permission for the stream, and gives none', () => {
-    const { client, runAs, openUser, exists } = keyspace()
+    const { client, runAs, openUser, exists } = redisScene()
     const ann = openUser()
     runAs(ann, put)
     client.control({ type: 'declareStream', stream: name, retention: {} })
@@ -62,7 +62,7 @@ describe('A value and a queue or stream of one name', () => {
     ['value', []],
     ['list', [push]],
   ] as const)('after the upgrade the key is the %s that its clients have last used', ([kind, operations]) => {
-    const { world, run, configure } = keyspace(5)
+    const { world, run, configure } = redisScene(5)
     run(put)
     configure(name)
     run(...operations)
@@ -73,7 +73,7 @@ describe('A value and a queue or stream of one name', () => {
 
 describe('The TTL of a list or a stream', () => {
   it.for([push, append])('deletes the key of $type without a read', (write) => {
-    const { world, run, exists } = keyspace()
+    const { world, run, exists } = redisScene()
     run(write, expire(100), write)
     world.advance(99)
     expect(exists()).toBe(true)
@@ -82,7 +82,7 @@ describe('The TTL of a list or a stream', () => {
   })
 
   it('ends when another client has emptied the list', () => {
-    const { world, client, run, send, ready } = keyspace()
+    const { world, client, run, send, ready } = redisScene()
     run(push, expire(100))
     client.receive(name)
     send(name, {})
@@ -91,7 +91,7 @@ describe('The TTL of a list or a stream', () => {
   })
 
   it('ends when another protocol adds a message to the list', () => {
-    const { world, run, send, ready } = keyspace()
+    const { world, run, send, ready } = redisScene()
     run(push, expire(100))
     send(name, {})
     world.advance(100)
@@ -99,7 +99,7 @@ describe('The TTL of a list or a stream', () => {
   })
 
   it('does not delete a stream that its user could not delete any more', () => {
-    const { world, client, runAs, openUser, exists } = keyspace()
+    const { world, client, runAs, openUser, exists } = redisScene()
     expect(runAs(openUser(), append, expire(100))).toMatchObject([{}, { count: 1 }])
     client.control({ type: 'bindStream', stream: name, pattern: 'orders.#' })
     world.advance(100)
@@ -107,7 +107,7 @@ describe('The TTL of a list or a stream', () => {
   })
 
   it.for(['declareStream', 'setRetention', 'batch'] as const)('ends with the %s of another protocol', (type) => {
-    const { world, client, run, exists } = keyspace()
+    const { world, client, run, exists } = redisScene()
     run(append, expire(100))
     const batch = { partition: 0, timestampMs: undefined, producer: undefined }
     if (type === 'batch') world.apply({ ...client.publishFrame(name), batch })
@@ -117,7 +117,7 @@ describe('The TTL of a list or a stream', () => {
   })
 
   it.for(['queue', 'stream'])('is refused for a %s that only other protocols have used', (kind) => {
-    const { client, run, configure, send } = keyspace()
+    const { client, run, configure, send } = redisScene()
     if (kind === 'queue') configure(name)
     else client.control({ type: 'declareStream', stream: name, retention: {} })
     send(name, {})
@@ -125,7 +125,7 @@ describe('The TTL of a list or a stream', () => {
   })
 
   it('is refused for a stream that gets dead letters', () => {
-    const { run, configure } = keyspace()
+    const { run, configure } = redisScene()
     run(append)
     configure('q', { deadLetter: name })
     expect(run(expire(100))).toMatchObject([{ code: 'Precondition' }])
@@ -133,7 +133,7 @@ describe('The TTL of a list or a stream', () => {
 })
 
 it.for([del, expire(100)])('The operation $type leaves the delayed messages of a queue', (operation) => {
-  const { world, run, send, ready } = keyspace()
+  const { world, run, send, ready } = redisScene()
   run(push)
   send(name, { delayMs: 1000 }, { key: 'a' })
   run(operation)
@@ -144,14 +144,14 @@ it.for([del, expire(100)])('The operation $type leaves the delayed messages of a
 })
 
 it('A pop at the back fails rather than take the first message', () => {
-  const { run, send } = keyspace()
+  const { run, send } = redisScene()
   run(push)
   send(name, { ttlMs: 60_000 })
   expect(run({ ...pop, end: 'left' })).toEqual([{ failure: 'wrongEnd' }])
 })
 
 it('A list keeps its direction while a worker has its last job, but not for ever', () => {
-  const { world, client, run, exists } = keyspace()
+  const { world, client, run, exists } = redisScene()
   const move: Operation = { ...pop, to: { name: 'working', end: 'left' } }
   run(push, move)
   world.advance(60_000)
@@ -168,7 +168,7 @@ it('A list keeps its direction while a worker has its last job, but not for ever
 describe('A push to the front', () => {
   const pushToFront: Operation = { ...push, end: 'right' }
   /** Pushes at each of these ends, 100 ms apart. Returns a function that lists a queue by the numbers of the pushes. */
-  function pushed({ world, run }: ReturnType<typeof keyspace>, ...operations: Operation[]) {
+  function pushed({ world, run }: ReturnType<typeof redisScene>, ...operations: Operation[]) {
     const indexes = operations.map((operation) => {
       world.advance(100)
       run(operation)
@@ -183,7 +183,7 @@ describe('A push to the front', () => {
   }
 
   it('leaves each message its own time to live', () => {
-    const made = keyspace()
+    const made = redisScene()
     made.configure(name, { ttlMs: 1000 })
     const list = pushed(made, push, pushToFront, push, pushToFront, pushToFront)
     made.world.advance(550)
@@ -195,7 +195,7 @@ describe('A push to the front', () => {
   })
 
   it('of a full list makes a dead letter of the message that has waited longest', () => {
-    const made = keyspace()
+    const made = redisScene()
     made.configure(name, { maxLength: 2, overflow: 'drop-oldest' })
     const list = pushed(made, push, push, pushToFront, pushToFront, push, pushToFront)
     expect([list(name), list(DEAD_LETTERS)]).toEqual([
@@ -205,7 +205,7 @@ describe('A push to the front', () => {
   })
 
   it('does not delay the expiry of messages with keys or priorities', () => {
-    const { world, run, configure, send, ready } = keyspace()
+    const { world, run, configure, send, ready } = redisScene()
     configure(name, { ttlMs: 1000 })
     run(push)
     send(name, { key: 'a' }, { priority: 9 })
@@ -218,7 +218,7 @@ describe('A push to the front', () => {
 
 describe('A blocked pop', () => {
   it.for(['timeout', 'session', 'next command'])('keeps its list, also through a deletion, until its %s', (end) => {
-    const { world, run, runAs, exists } = keyspace()
+    const { world, run, runAs, exists } = redisScene()
     const worker = world.open({ node: 'n2', leaseMs: 2000 })
     runAs(worker, { ...pop, name: 'other', others: [name], waitMs: end === 'timeout' ? 7000 : 60_000 })
     run(push, del)
@@ -232,7 +232,7 @@ describe('A blocked pop', () => {
   })
 
   it.for([0, 5])('has time to take one message with a TTL of %i ms', (ttlMs) => {
-    const { world, run, configure, send, ready } = keyspace()
+    const { world, run, configure, send, ready } = redisScene()
     configure(name)
     run({ ...pop, waitMs: 60_000 })
     send(name, { ttlMs }, { ttlMs })
@@ -244,7 +244,7 @@ describe('A blocked pop', () => {
 })
 
 it('A list that has got a publish stays while its worker is busy', () => {
-  const { world, run, send, exists } = keyspace()
+  const { world, run, send, exists } = redisScene()
   run(push)
   send(name, {})
   run(pop, pop)
@@ -253,7 +253,7 @@ it('A list that has got a publish stays while its worker is busy', () => {
 })
 
 it.for(['redrive', 'redriveMessages'] as const)('The command %s creates the list of a dead letter again', (type) => {
-  const { world, client, run, exists, ready } = keyspace()
+  const { world, client, run, exists, ready } = redisScene()
   run(push)
   client.settle(client.receive(name).consumer, 1, 1, 'rejected')
   world.advance(1000)
@@ -268,7 +268,7 @@ it.for(['redrive', 'redriveMessages'] as const)('The command %s creates the list
 })
 
 it('A long list can be emptied from its back, also of the messages that were pushed to its front', () => {
-  const { run } = keyspace()
+  const { run } = redisScene()
   run(...Array.from({ length: 200 }, (_, i) => ({ ...push, name: i % 2 === 0 ? name : 'other' })))
   const [, { messages }] = run({ ...push, end: 'right', count: 1100 }, { type: 'peek', name, start: 0, stop: -1 }) as [
     unknown,

@@ -39,7 +39,7 @@ export class RequestReader {
    * The number of arguments of the current request that have not been read yet. `#length` is the size of the next one,
    * if known.
    */
-  #lacking = 0
+  #missingArguments = 0
   #length: number | undefined
   #hasStarted = false
   #isHeld = false
@@ -68,7 +68,8 @@ export class RequestReader {
   resume(): void {
     this.#isHeld = false
     for (let goesOn = true; goesOn && !this.#isHeld; ) {
-      if (this.#lacking > 0) goesOn = this.#length === undefined ? this.#readLength() : this.#readArgument(this.#length)
+      if (this.#missingArguments > 0)
+        goesOn = this.#length === undefined ? this.#readLength() : this.#readArgument(this.#length)
       else if (!this.#hasStarted) goesOn = this.#readStart()
       else if (this.#onRequest(this.#args, this.#bytes)) {
         this.#args = []
@@ -85,8 +86,8 @@ export class RequestReader {
     const end = this.#lineEnd(isInline ? Math.min(LINE_BYTES_MAX, this.#limits.bytesMax()) : LENGTH_BYTES_MAX)
     if (end < 0) return false
     if (isInline) this.#args = splitInline(this.#buffer.toString('latin1', this.#at, end))
-    else this.#lacking = Math.max(0, this.#number(end, 'multibulk'))
-    if (this.#lacking > ARGUMENTS_MAX) throw new ProtocolError(`a request may have ${ARGUMENTS_MAX} arguments`)
+    else this.#missingArguments = Math.max(0, this.#number(end, 'multibulk'))
+    if (this.#missingArguments > ARGUMENTS_MAX) throw new ProtocolError(`a request may have ${ARGUMENTS_MAX} arguments`)
     this.#hasStarted = true
     this.#bytes = end - this.#at
     this.#at = end + 1
@@ -120,7 +121,7 @@ export class RequestReader {
     this.#args.push(this.#buffer.subarray(this.#at, end))
     this.#at = end + 2
     this.#length = undefined
-    this.#lacking--
+    this.#missingArguments--
     return true
   }
 

@@ -96,7 +96,7 @@ async function entriesOf(
   return onlyIds ? runs.map(({ id }) => idText(id!)) : (await reads.entries(runs, size)).flat().map(replyOfEntry)
 }
 
-function readGroup(plan: Plan, args: Args): Answer {
+function xreadgroup(plan: Plan, args: Args): Answer {
   const { count, timeoutMs, holds, keys, ids, ...options } = readOptions(plan, args, true)
   const [group, consumer] = options.group!.map(labelOf) as [string, string]
   const max = Math.min(count, shareOf(keys.length))
@@ -144,7 +144,7 @@ function consumerOf(plan: Plan, args: Args) {
   return { name: plan.name(args[1]), group: labelOf(args[2]!), consumer: labelOf(args[3]!), minIdleMs }
 }
 
-function claim(plan: Plan, args: Args): Answer {
+function xclaim(plan: Plan, args: Args): Answer {
   const consumer = consumerOf(plan, args)
   const ids: string[] = []
   let i = 5
@@ -171,7 +171,7 @@ function claim(plan: Plan, args: Args): Answer {
   return () => entriesOf(plan, succeeded(result(), missing(args[1], args[2])).runs, !options.delivers)
 }
 
-function claimIdle(plan: Plan, args: Args): Answer {
+function xautoclaim(plan: Plan, args: Args): Answer {
   const consumer = consumerOf(plan, args)
   const from = idText(rangeEnd(args[5]!, 'start'))
   const badCount = error('COUNT must be > 0')
@@ -197,7 +197,7 @@ function claimIdle(plan: Plan, args: Args): Answer {
 
 export const groupCommands: Commands = {
   XGROUP: { arity: -2, keys: [2, 2], flags: ['write'], plan: group },
-  XREADGROUP: { arity: -7, flags: ['write', 'blocking', 'movablekeys'], plan: readGroup },
+  XREADGROUP: { arity: -7, flags: ['write', 'blocking', 'movablekeys'], plan: xreadgroup },
   XACK: {
     arity: -4,
     ...writing,
@@ -207,6 +207,6 @@ export const groupCommands: Commands = {
       return () => (hasFailed(result(), 'noKey', 'noGroup') ? 0 : succeeded(result()).count)
     },
   },
-  XCLAIM: { arity: -6, ...writing, plan: claim },
-  XAUTOCLAIM: { arity: -6, ...writing, plan: claimIdle },
+  XCLAIM: { arity: -6, ...writing, plan: xclaim },
+  XAUTOCLAIM: { arity: -6, ...writing, plan: xautoclaim },
 }

@@ -56,7 +56,7 @@ function setting(reply: (added: number) => Reply): PlannedCommand {
       const name = plan.name(args[1])
       const hash = checkedHash(await plan.current(name))
       // Consecutive commands for one hash write it once.
-      const all = [args, ...plan.takeFollowing((other) => other.length % 2 === 0 && other[1]!.equals(args[1]!))]
+      const all = [args, ...plan.mergeFollowing((other) => other.length % 2 === 0 && other[1]!.equals(args[1]!))]
       const replies = all.map((each) => reply(setFields(hash, each)))
       return store(plan, name, hash, new Aggregate('sequence', replies))
     },

@@ -40,7 +40,7 @@ function push(end: ListEnd): PlannedCommand {
 }
 
 /** Plans a pop or a move. Returns a function that gives the name of the list that was popped, and the popped values. */
-function take(plan: Plan, operation: Omit<Operation<'pop'>, 'type'>) {
+function planPop(plan: Plan, operation: Omit<Operation<'pop'>, 'type'>) {
   const result = plan.add({ type: 'pop', ...operation })
   return async () => {
     const { name, places } = succeeded(result())
@@ -59,9 +59,13 @@ function pop(end: ListEnd): PlannedCommand {
       const outOfRange = error('value is out of range, must be positive')
       const count = args.length === 3 ? integer(args[2], outOfRange) : undefined
       if ((count ?? 0) < 0) throw outOfRange
-      const taken = take(plan, { name: plan.name(args[1]), end, max: Math.min(count ?? 1, limits.returnedMessagesMax) })
+      const popped = planPop(plan, {
+        name: plan.name(args[1]),
+        end,
+        max: Math.min(count ?? 1, limits.returnedMessagesMax),
+      })
       return async () => {
-        const { name, values } = await taken()
+        const { name, values } = await popped()
         return count === undefined ? (values[0] ?? null) : name === undefined ? NO_ARRAY : values
       }
     },
@@ -87,9 +91,9 @@ function blockingPop(end: ListEnd): PlannedCommand {
       const [keys, ms] = [args.slice(1, -1), timeoutMs(args.at(-1)!)]
       if (keys.length > BLOCKING_KEYS_MAX) throw refusal(`a command may wait for ${BLOCKING_KEYS_MAX} keys`)
       const names = keys.map((key) => plan.name(key))
-      const taken = take(plan, { name: names[0]!, others: names.slice(1), end, max: 1, waitMs: waitMsOf(plan, ms) })
+      const popped = planPop(plan, { name: names[0]!, others: names.slice(1), end, max: 1, waitMs: waitMsOf(plan, ms) })
       return async () => {
-        const { name, values } = await taken()
+        const { name, values } = await popped()
         if (name !== undefined) return [keys[names.indexOf(name)]!, values[0]!]
         return plan.isTransaction ? NO_ARRAY : waitFor(plan, names, ms, args)
       }
@@ -110,7 +114,7 @@ function move(arity: number, isBlocking: boolean, ends: (args: Args) => readonly
       const [end, toEnd] = ends(args)
       const ms = isBlocking ? timeoutMs(args.at(-1)!) : undefined
       const name = plan.name(args[1])
-      const taken = take(plan, {
+      const popped = planPop(plan, {
         name,
         end,
         max: 1,
@@ -118,7 +122,7 @@ function move(arity: number, isBlocking: boolean, ends: (args: Args) => readonly
         waitMs: waitMsOf(plan, ms),
       })
       return async () =>
-        (await taken()).values[0] ?? (ms === undefined || plan.isTransaction ? null : waitFor(plan, [name], ms, args))
+        (await popped()).values[0] ?? (ms === undefined || plan.isTransaction ? null : waitFor(plan, [name], ms, args))
     },
   }
 }
@@ -127,15 +131,15 @@ function move(arity: number, isBlocking: boolean, ends: (args: Args) => readonly
  * LREM. The machine does not read message bodies, so the adapter finds the equal elements. The machine removes them if
  * all are still in the list.
  */
-async function remove(plan: Plan, args: Args): Promise<Answer> {
+async function lrem(plan: Plan, args: Args): Promise<Answer> {
   const { reads } = plan
   const [count, name] = [integer(args[2]), plan.name(args[1])]
   const earlier = plan.earlierChanges(name)
-  const removed = new Set(earlier.removed.map(textOf))
+  const removed = new Set(earlier.removed.map(keyOfHandle))
   await reads.catchUp()
   const { messages } = succeeded(reads.one({ type: 'peek', name, start: 0, stop: -1 }))
   const { version } = reads.describe(name)
-  const left = removed.size === 0 ? messages : messages.filter((each) => !removed.has(textOf(each)))
+  const left = removed.size === 0 ? messages : messages.filter((each) => !removed.has(keyOfHandle(each)))
   const ordered = count < 0 ? left.toReversed() : left
   const most = Math.abs(count) || Number.POSITIVE_INFINITY
   const equalPushedAt = (end: ListEnd) =>
@@ -167,7 +171,7 @@ async function remove(plan: Plan, args: Args): Promise<Answer> {
   return () => succeeded(result()).count
 }
 
-function textOf({ index, position, orderIndex, orderNumber }: MessageHandle): string {
+function keyOfHandle({ index, position, orderIndex, orderNumber }: MessageHandle): string {
   return `${index} ${position} ${orderIndex} ${orderNumber}`
 }
 
@@ -186,7 +190,7 @@ export const listCommands: Commands = {
   BLMOVE: move(6, true, given),
   RPOPLPUSH: move(3, false, rightToLeft),
   BRPOPLPUSH: move(4, true, rightToLeft),
-  LREM: { arity: 4, keys: [1, 1], flags: ['write'], plan: remove },
+  LREM: { arity: 4, keys: [1, 1], flags: ['write'], plan: lrem },
   LLEN: lengthOf('list'),
   LRANGE: {
     arity: 4,

@@ -61,7 +61,7 @@ function add(plan: Plan, args: Args): Answer {
   const isAlike = (other: Args) =>
     hasFields(other) && args.every((arg, i) => i === 0 || i > end || isSame(arg, other[i]!))
   const isJoined = given.id === undefined && trim?.max === undefined
-  const messages = [args, ...(isJoined ? plan.takeFollowing(isAlike) : [])].map((each) =>
+  const messages = [args, ...(isJoined ? plan.mergeFollowing(isAlike) : [])].map((each) =>
     messageOfFields(each, end + 1),
   )
   const result = plan.add({ type: 'append', name, count: messages.length, creates, ...given }, messages)

@@ -36,7 +36,7 @@ function problemOf({ requests, bytes }: QueuedCommands, request: Request): Error
 }
 
 /** Ends the transaction of the connection. Throws an error reply if it must not run. */
-function takeTransaction(connection: Connection): { requests: readonly Request[]; watched: Condition[] } {
+function endTransaction(connection: Connection): { requests: readonly Request[]; watched: Condition[] } {
   const { queued } = connection
   if (queued === undefined) throw error('EXEC without MULTI')
   const watched = [...connection.watched.values()]
@@ -61,7 +61,7 @@ export const transactionCommands: Commands = {
       return OK
     },
   },
-  EXEC: { arity: 1, isImmediate: true, take: takeTransaction },
+  EXEC: { arity: 1, isImmediate: true, endTransaction: endTransaction },
   DISCARD: {
     arity: 1,
     isImmediate: true,

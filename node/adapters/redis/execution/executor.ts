@@ -191,7 +191,7 @@ export class Executor {
     if (!writes && !isEmpty) await reads.catchUp()
     for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
       for (const step of steps) {
-        if (attempt > 0) step.transaction = withoutRuns(step.transaction)
+        if (attempt > 0) step.transaction = withoutIdRanges(step.transaction)
         const needs = reads.view.needsOf(step.transaction)
         if (needs.length > 0) await this.#addIds(step, needs, attempt)
       }
@@ -324,7 +324,7 @@ export class Executor {
  * Drops the ranges of ids before another attempt, since the groups have moved past them. The offsets that were found
  * for ids stay valid.
  */
-function withoutRuns(transaction: RedisTransaction): RedisTransaction {
+function withoutIdRanges(transaction: RedisTransaction): RedisTransaction {
   return {
     ...transaction,
     sealed: transaction.sealed?.map(({ streamId, offsets }) => ({ streamId, offsets, runs: [] })),

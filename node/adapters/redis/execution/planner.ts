@@ -26,7 +26,7 @@ import { ErrorReply } from '../codec/replies.ts'
 import type { Answer, Connection, ListChanges, Plan, Request } from '../command.ts'
 import { error, errorOf, quoted, Refusal, refusal } from '../errors.ts'
 import { nameOf } from '../names.ts'
-import { type Change, MISSING, OTHER_CHANGE, type Prediction, predict, takesValue, UNREAD } from './predictions.ts'
+import { acceptsValue, type Change, MISSING, OTHER_CHANGE, type Prediction, predict, UNREAD } from './predictions.ts'
 import type { Current, Reads } from './reads.ts'
 
 /** Is thrown when a command cannot be planned until an earlier command of the plan has been applied. */
@@ -166,14 +166,14 @@ export class Planner implements Plan {
     return undefined
   }
 
-  takeFollowing(test: (args: Args) => boolean): Args[] {
+  mergeFollowing(test: (args: Args) => boolean): Args[] {
     const { command } = this.#requests[this.#next - 1]!
-    const taken: Args[] = []
+    const merged: Args[] = []
     for (;;) {
       const request = this.#requests[this.#next]
       const fits = this.isTransaction || this.#hasCapacityFor(request)
-      if (request === undefined || request.command !== command || !fits || !test(request.args)) return taken
-      taken.push(request.args)
+      if (request === undefined || request.command !== command || !fits || !test(request.args)) return merged
+      merged.push(request.args)
       this.#bytes += request.bytes
       this.#next++
     }
@@ -255,7 +255,7 @@ export class Planner implements Plan {
       throw refusal(`'${name}' is the name of a queue or a stream that Redis commands cannot use`)
     }
     const isReplaced = first?.type === 'delete' || (first?.type === 'put' && first.ttlMs !== 'kept')
-    if (isReplaced && takesValue(key.kind)) {
+    if (isReplaced && acceptsValue(key.kind)) {
       this.require({ name, kinds: ['none', 'value'] })
       return MISSING
     }

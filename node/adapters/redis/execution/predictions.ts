@@ -31,7 +31,7 @@ export function predict(before: Prediction | undefined, change: Change): Predict
   if (change.type === 'delete') {
     if (before?.kind === 'other' || before?.isDeclared) return before
     // The key may survive DEL: a queue may have been declared meanwhile, and a stream may refuse its deletion.
-    return { ...MISSING, isAssumed: before === undefined || !takesValue(before.kind) || before.isAssumed }
+    return { ...MISSING, isAssumed: before === undefined || !acceptsValue(before.kind) || before.isAssumed }
   }
   if (before === undefined) return undefined
   if (change.type === 'other') return before.kind === 'value' && !before.isAssumed ? before : undefined
@@ -39,12 +39,12 @@ export function predict(before: Prediction | undefined, change: Change): Predict
     if (before.kind === 'value') return afterExpire(before, change)
     return change.ttlMs === 0 && (before.kind === 'list' || before.kind === 'stream') ? undefined : before
   }
-  if (!takesValue(before.kind)) return before
+  if (!acceptsValue(before.kind)) return before
   const hasTtl = change.ttlMs === 'kept' ? before.hasTtl : change.ttlMs !== undefined
   return { kind: 'value', current: { is: 'value', message: change.message }, hasTtl, isAssumed: before.isAssumed }
 }
 
-export function takesValue(kind: KeyKind): boolean {
+export function acceptsValue(kind: KeyKind): boolean {
   return kind === 'none' || kind === 'value'
 }
 

@@ -93,7 +93,7 @@ function publish(isShard: boolean): PlannedCommand {
       const send = async (request: Args): Promise<Reply> =>
         rejectionOf(request) ??
         services.host.broadcasts.send(channelOf(request[1]!), isShard, messageOfString(request[2]!))
-      const all = [args, ...plan.takeFollowing(() => true)]
+      const all = [args, ...plan.mergeFollowing(() => true)]
       // After the commit it would be too late to discard the other commands of the transaction.
       const rejection = plan.isTransaction ? all.map(rejectionOf).find((each) => each !== undefined) : undefined
       if (rejection !== undefined) throw rejection

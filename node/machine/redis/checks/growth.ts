@@ -74,12 +74,12 @@ export class Growth {
       ) ??
       (queues + streams > 0 ? quotaRejection(state, session.user, 'queues', queues + streams) : undefined) ??
       (streams > 0 ? quotaRejection(state, session.user, 'partitions', streams) : undefined) ??
-      excess(groups, this.#groups, limits.readerGroupsMax, 'reader groups') ??
+      excess(groups, this.#groups, limits.readerGroupsMax, 'Redis groups') ??
       excess(
         consumers,
         this.#consumers,
         limits.readerConsumersMax,
-        'consumers in reader groups; delete those that have ended',
+        'consumers in Redis groups; delete those that have ended',
       ) ??
       excess(pending, this.#pending, limits.pendingEntriesMax, 'pending entries; acknowledge them') ??
       excess(

@@ -51,7 +51,7 @@ class StreamNeeds {
    * their XADD fails. `likely` includes them.
    */
   #first: readonly [certain: number, likely: number]
-  #erased = 0
+  #deletedEntries = 0
   #appended = 0
   /**
    * The number of entries that were appended before the last trim by length. Each of them may make that trim remove one
@@ -81,10 +81,10 @@ class StreamNeeds {
         this.#appended += operation.count
         break
       case 'erase':
-        this.#erased += operation.ids.length
+        this.#deletedEntries += operation.ids.length
         break
       case 'trim':
-        if (isKnown.every(Boolean)) this.#trim(operation)
+        if (isKnown.every(Boolean)) this.#xtrim(operation)
         break
       case 'createGroup':
       case 'moveGroup': {
@@ -108,7 +108,7 @@ class StreamNeeds {
         break
       }
       case 'take':
-        this.#take(operation)
+        this.#xreadgroup(operation)
     }
   }
 
@@ -124,14 +124,14 @@ class StreamNeeds {
     return group && (group.offset ?? this.#find(group.lastId + 1n))
   }
 
-  #trim(operation: Operation<'trim'>): void {
+  #xtrim(operation: Operation<'trim'>): void {
     const [certain, likely] = this.#first
-    const after = (first: number) => trimmedPart(this.#state, this.#entries, operation, first, this.#erased).end
+    const after = (first: number) => trimmedPart(this.#state, this.#entries, operation, first, this.#deletedEntries).end
     this.#first = [operation.isChained ? certain : after(certain), after(likely)]
     if (operation.length !== undefined) this.#displaced = this.#appended
   }
 
-  #take({ group, max }: Operation<'take'>): void {
+  #xreadgroup({ group, max }: Operation<'take'>): void {
     const position = this.#positionOf(group)
     if (position === undefined) return
     const [certain = 0, likely = 0] = this.#first.map((first) => Math.max(first, position))
@@ -149,7 +149,7 @@ class StreamNeeds {
     const { stable, tail } = entries.partition
     if (start >= tail.first) return start
     // An entry that XDEL deletes counts twice: it makes a trim's predicted end earlier, and XREADGROUP skips it.
-    const extra = 2 * this.#erased + this.#displaced
+    const extra = 2 * this.#deletedEntries + this.#displaced
     const walk = entries.walk(start, stable, max, { needsIds: true })
     // The extra entries of all reads together are limited, because the estimate of the transaction's work does not
     // include them.

@@ -14,7 +14,7 @@ import type { Rejection } from '../../state/outcomes.ts'
 import type { State } from '../../state/state.ts'
 import { Entries } from '../commands/entries.ts'
 import { isSharedName, objectKindOf, type ReadScope, visibleKindOf } from '../commands/keys.ts'
-import { range, trimmedPart } from '../commands/streams.ts'
+import { trimmedPart, xrange } from '../commands/streams.ts'
 
 const writtenKinds = { put: 'value', push: 'list', append: 'stream' } as const
 
@@ -39,7 +39,7 @@ function truncatedRange(scope: ReadScope, operations: readonly Operation[]): Rej
       const entries = new Entries(scope.state.streams.get(name)!, scope.sealed)
       removedBelow.set(name, Math.max(below, trimmedPart(scope.state, entries, operation, entries.partition.first).end))
     } else if (operation.type === 'range' && below > 0) {
-      const result = range(scope, operation)
+      const result = xrange(scope, operation)
       if ('failure' in result || result.rest === undefined || result.rest[1] >= below) continue
       const returned = result.runs.reduce((sum, { count }) => sum + count, 0)
       if (returned < operation.max || operation.isContinued === true) {

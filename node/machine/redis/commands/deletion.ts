@@ -13,7 +13,7 @@ import { clearKeyTtl, isUsedAsKey, keyExpiresMs, keyStateOf, objectAt, valueAt }
 import { isSharedName, listLength, rejected, resetIfEmpty, visibleKindOf, type WriteScope, wrongKind } from './keys.ts'
 import { writeValue } from './values.ts'
 
-export function deleteKey({ context, session }: WriteScope, { name }: Operation<'delete'>): Result<'delete'> {
+export function del({ context, session }: WriteScope, { name }: Operation<'delete'>): Result<'delete'> {
   return removeKey(context, session, name)
 }
 
@@ -44,9 +44,9 @@ export function expire({ state, context, session }: WriteScope, operation: Opera
   if (kind === 'none' || (kind === 'list' && listLength(state.queues.get(name)!) === 0)) return { count: 0 }
   if (kind === 'other' || (kind !== 'value' && !state.rules.expiresAllKeys)) return wrongKind
   const [row, object] = [kind === 'value' ? valueAt(state, name) : undefined, objectAt(state, name)]
-  const [formerMs, expiresMs] = [row?.expiresMs ?? keyExpiresMs(object), state.timeMs + ttlMs]
-  const hasTtl = Number.isFinite(formerMs)
-  const holds = { none: !hasTtl, some: hasTtl, longer: expiresMs > formerMs, shorter: expiresMs < formerMs }
+  const [previousMs, expiresMs] = [row?.expiresMs ?? keyExpiresMs(object), state.timeMs + ttlMs]
+  const hasTtl = Number.isFinite(previousMs)
+  const holds = { none: !hasTtl, some: hasTtl, longer: expiresMs > previousMs, shorter: expiresMs < previousMs }
   if (!when.every((each) => holds[each])) return { count: 0 }
   const rejection = row === undefined && Number.isFinite(ttlMs) ? expiryRejection(state, object!) : undefined
   if (rejection !== undefined) return rejected(rejection)

@@ -122,11 +122,11 @@ export class Entries {
   }
 
   /** Returns the range for one pending entry. If the entry has been deleted, the range has only its offset and id. */
-  runAt(offset: number, id: bigint, budget?: ByteBudget): EntryRange {
+  entryRange(offset: number, id: bigint, budget?: ByteBudget): EntryRange {
     if (!this.exists(offset)) return { offset, count: 1, id }
-    const { size, runAt } = this.#rangeAt(offset, false)!
+    const { size, entryRange } = this.#rangeAt(offset, false)!
     budget?.charge(size)
-    return { ...runAt!(offset, 1), id }
+    return { ...entryRange!(offset, 1), id }
   }
 
   /** Lists up to `max` entries at the offsets from `first` to below `end`, as far as they fit into the byte budget. */
@@ -138,12 +138,12 @@ export class Entries {
       const range = this.#rangeAt(isReversed ? end - 1 : first, needsIds)
       if (range === undefined)
         return { runs, next: first, needsIds: runs.length === 0 || this.#sealed?.isFull !== true }
-      const { size, runAt } = range
+      const { size, entryRange } = range
       const whole = Math.min(end, range.end) - Math.max(first, range.first)
-      const count = runAt === undefined ? whole : Math.min(whole, left, budget.fitting(size, runs.length === 0))
-      if (runAt === undefined) skipsLeft--
+      const count = entryRange === undefined ? whole : Math.min(whole, left, budget.fitting(size, runs.length === 0))
+      if (entryRange === undefined) skipsLeft--
       else {
-        runs.push(runAt(isReversed ? end - count : first, count))
+        runs.push(entryRange(isReversed ? end - count : first, count))
         left -= count
         budget.charge(count * size)
       }
@@ -165,27 +165,31 @@ export class Entries {
     const within = (from: number, count: number) => ({ first: Math.max(first, from), end: Math.min(end, from + count) })
     if (at >= tail.first) {
       const run = tail.run(tail.numberAt(at))
-      const runAt = (offset: number, count: number) => {
+      const entryRange = (offset: number, count: number) => {
         const place = { index: run.index, position: run.position + offset - run.offset, count }
         return { offset, count, id: idAt(run, offset), place }
       }
-      return { ...within(run.offset, run.count), size: run.bytes / run.count, runAt: isMarker(run) ? undefined : runAt }
+      return {
+        ...within(run.offset, run.count),
+        size: run.bytes / run.count,
+        entryRange: isMarker(run) ? undefined : entryRange,
+      }
     }
     const segment = partition.segmentAt(at)!
     const whole = within(segment.first, segment.next - segment.first)
     const size = segment.bytes / (segment.next - segment.first)
-    if (!needsIds) return { ...whole, size, runAt: (offset, count) => ({ offset, count, id: undefined, segment }) }
+    if (!needsIds) return { ...whole, size, entryRange: (offset, count) => ({ offset, count, id: undefined, segment }) }
     const provided = this.#sealed?.runs ?? []
     const [from = 0, length = 0, id = ''] =
       provided[partitionPoint(provided.length, (each) => provided[each]![0] <= at) - 1] ?? []
     if (at < from || at >= from + length) return undefined
-    const runAt = (offset: number, count: number) => ({
+    const entryRange = (offset: number, count: number) => ({
       offset,
       count,
       id: readId(id) + BigInt(offset - from),
       segment,
     })
-    return { first: at, end: Math.min(whole.end, from + length), size, runAt: id === '' ? undefined : runAt }
+    return { first: at, end: Math.min(whole.end, from + length), size, entryRange: id === '' ? undefined : entryRange }
   }
 }
 
@@ -195,5 +199,5 @@ interface OffsetRange {
   /** The average size of the range's entries. */
   readonly size: number
   /** Returns a part of the range for a result. Undefined if readers skip these offsets. */
-  readonly runAt?: ((offset: number, count: number) => EntryRange) | undefined
+  readonly entryRange?: ((offset: number, count: number) => EntryRange) | undefined
 }

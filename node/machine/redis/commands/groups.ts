@@ -21,13 +21,13 @@ export interface GroupScope extends WriteScope {
   readonly budget: ByteBudget
 }
 
-interface Found {
+interface FoundGroup {
   readonly stream: Stream
   readonly group: RedisGroup
   readonly entries: Entries
 }
 
-export function groupAt({ state, sealed }: ReadScope, name: string, groupName: string): Found | Failure {
+export function groupAt({ state, sealed }: ReadScope, name: string, groupName: string): FoundGroup | Failure {
   const stream = streamAt(state, name)
   if ('failure' in stream) return stream
   const group = stream.redisGroups.get(groupName)
@@ -35,7 +35,7 @@ export function groupAt({ state, sealed }: ReadScope, name: string, groupName: s
 }
 
 function onGroup<Type extends OperationType>(
-  apply: (scope: GroupScope, found: Found, operation: Operation<Type>) => Result<Type>,
+  apply: (scope: GroupScope, found: FoundGroup, operation: Operation<Type>) => Result<Type>,
 ): (scope: GroupScope, operation: Operation<Type> & { readonly name: string; readonly group: string }) => Result<Type> {
   return (scope, operation) => {
     const found = groupAt(scope, operation.name, operation.group)
@@ -43,7 +43,7 @@ function onGroup<Type extends OperationType>(
   }
 }
 
-export function createGroup(scope: WriteScope, operation: Operation<'createGroup'>): Result<'createGroup'> {
+export function xgroupCreate(scope: WriteScope, operation: Operation<'createGroup'>): Result<'createGroup'> {
   const stream = streamFor(scope, operation.name, operation.creates)
   if ('failure' in stream) return stream
   if (stream.redisGroups.has(operation.group)) return { failure: 'groupExists' }
@@ -53,12 +53,12 @@ export function createGroup(scope: WriteScope, operation: Operation<'createGroup
   return {}
 }
 
-export const moveGroup = onGroup<'moveGroup'>((scope, found, { after }) => {
+export const xgroupSetId = onGroup<'moveGroup'>((scope, found, { after }) => {
   moveTo(scope, found, after)
   return {}
 })
 
-function moveTo({ context }: WriteScope, { stream, group, entries }: Found, after: string | undefined): void {
+function moveTo({ context }: WriteScope, { stream, group, entries }: FoundGroup, after: string | undefined): void {
   recordProgress(context.state, entries.partition, group)
   const { highestId, stable, next, tail } = entries.partition
   if (after === undefined && stable < next && context.state.rules.countsConfirmedMessages) {
@@ -73,65 +73,67 @@ function moveTo({ context }: WriteScope, { stream, group, entries }: Found, afte
   context.markChanged(stream)
 }
 
-export const deleteGroup = onGroup<'deleteGroup'>(({ state, context }, { stream, group }) => {
+export const xgroupDestroy = onGroup<'deleteGroup'>(({ state, context }, { stream, group }) => {
   stream.redisGroups.delete(group.name)
   state.redisGroupTotals.count(group, -1)
   context.markChanged(stream)
   return { count: 1 }
 })
 
-export const addConsumer = onGroup<'addConsumer'>(({ nowMs }, { group }, { consumer }) => {
+export const xgroupCreateConsumer = onGroup<'addConsumer'>(({ nowMs }, { group }, { consumer }) => {
   if (group.consumers.has(consumer)) return { count: 0 }
   group.addConsumer(consumer, nowMs)
   return { count: 1 }
 })
 
-export const deleteConsumer = onGroup<'deleteConsumer'>((_scope, { group }, operation) => {
+export const xgroupDelConsumer = onGroup<'deleteConsumer'>((_scope, { group }, operation) => {
   const consumer = group.consumers.get(operation.consumer)
   const count = consumer?.pending.size ?? 0
   if (consumer !== undefined) group.deleteConsumer(consumer)
   return { count }
 })
 
-function see(group: RedisGroup, name: string, nowMs: number): RedisConsumer {
+function touchConsumer(group: RedisGroup, name: string, nowMs: number): RedisConsumer {
   const consumer = group.consumers.get(name) ?? group.addConsumer(name, nowMs)
   consumer.seenMs = nowMs
   return consumer
 }
 
-export const take = onGroup<'take'>(({ state, nowMs, budget }, { group, entries }, { consumer: name, max, holds }) => {
-  const consumer = see(group, name, nowMs)
-  const { stable, highestId } = entries.partition
-  if (group.lastId > highestId) return { runs: [] }
-  const { runs, next } = entries.walk(entries.startOf(group), stable, max, { needsIds: true, budget })
-  const read = runs.reduce((sum, { count }) => sum + count, 0)
-  recordProgress(state, entries.partition, group, read)
-  group.offset = next
-  for (const { offset, count, id } of runs) {
-    group.lastId = id! + BigInt(count - 1)
-    for (let i = 0; holds && i < count; i++) {
-      group.hold({ id: id! + BigInt(i), offset: offset + i, consumer, deliveredMs: nowMs, deliveries: 1 })
+export const xreadgroupNew = onGroup<'take'>(
+  ({ state, nowMs, budget }, { group, entries }, { consumer: name, max, holds }) => {
+    const consumer = touchConsumer(group, name, nowMs)
+    const { stable, highestId } = entries.partition
+    if (group.lastId > highestId) return { runs: [] }
+    const { runs, next } = entries.walk(entries.startOf(group), stable, max, { needsIds: true, budget })
+    const read = runs.reduce((sum, { count }) => sum + count, 0)
+    recordProgress(state, entries.partition, group, read)
+    group.offset = next
+    for (const { offset, count, id } of runs) {
+      group.lastId = id! + BigInt(count - 1)
+      for (let i = 0; holds && i < count; i++) {
+        group.hold({ id: id! + BigInt(i), offset: offset + i, consumer, deliveredMs: nowMs, deliveries: 1 })
+      }
     }
-  }
-  if (holds && runs.length > 0) consumer.activeMs = nowMs
-  return { runs }
-})
+    if (holds && runs.length > 0) consumer.activeMs = nowMs
+    return { runs }
+  },
+)
 
-export const retake = onGroup<'retake'>(({ nowMs, budget }, { group, entries }, { consumer, from, max }) => {
+export const xreadgroupPending = onGroup<'retake'>(({ nowMs, budget }, { group, entries }, { consumer, from, max }) => {
   const runs: EntryRange[] = []
-  for (const entry of see(group, consumer, nowMs).pending.slice(readId(from), max)) {
+  for (const entry of touchConsumer(group, consumer, nowMs).pending.slice(readId(from), max)) {
     if (!budget.hasCapacity(runs.length === 0)) break
-    runs.push(entries.runAt(entry.offset, entry.id, budget))
-    if (entries.exists(entry.offset)) group.hold({ ...entry, deliveredMs: nowMs, deliveries: oneMore(entry) })
+    runs.push(entries.entryRange(entry.offset, entry.id, budget))
+    if (entries.exists(entry.offset)) group.hold({ ...entry, deliveredMs: nowMs, deliveries: nextDeliveryCount(entry) })
   }
   return { runs }
 })
 
-function oneMore({ deliveries }: PendingEntry): number {
+function nextDeliveryCount({ deliveries }: PendingEntry): number {
   return Math.min(deliveries + 1, Number.MAX_SAFE_INTEGER)
 }
 
-export const acknowledge = onGroup<'acknowledge'>(({ context, session }, { group }, { ids }) => {
+export const xack = onGroup<'acknowledge'>(({ context, session }, { group }, { ids }) => {
   const first = ids.length > 0 ? group.pending.get(readId(ids[0]!)) : undefined
   if (first !== undefined) reportAcknowledgement(context, session, first.deliveredMs)
   let count = 0
@@ -144,12 +146,12 @@ function budgetOf({ budget }: GroupScope, delivers: boolean): ByteBudget | undef
   return delivers ? budget : undefined
 }
 
-export const claim = onGroup<'claim'>((scope, found, operation) => {
+export const xclaim = onGroup<'claim'>((scope, found, operation) => {
   const { nowMs } = scope
   const { group, entries } = found
   const { ids, minIdleMs, delivers, idleMs = 0, deliveries, isForced, after } = operation
   if (after !== undefined && readId(after) > group.lastId) moveTo(scope, found, after)
-  const consumer = see(group, operation.consumer, nowMs)
+  const consumer = touchConsumer(group, operation.consumer, nowMs)
   const runs: EntryRange[] = []
   const budget = budgetOf(scope, delivers)
   for (const id of ids.map(readId)) {
@@ -160,19 +162,19 @@ export const claim = onGroup<'claim'>((scope, found, operation) => {
     if (!entries.exists(offset)) group.release(id)
     else if (pending === undefined || nowMs - pending.deliveredMs >= minIdleMs) {
       const entry = { id, offset, consumer, deliveredMs: nowMs - idleMs, deliveries: pending?.deliveries ?? 1 }
-      group.hold({ ...entry, deliveries: deliveries ?? (delivers ? oneMore(entry) : entry.deliveries) })
+      group.hold({ ...entry, deliveries: deliveries ?? (delivers ? nextDeliveryCount(entry) : entry.deliveries) })
       consumer.activeMs = nowMs
-      runs.push(entries.runAt(offset, id, budget))
+      runs.push(entries.entryRange(offset, id, budget))
     }
   }
   return { runs }
 })
 
-export const claimIdle = onGroup<'claimIdle'>((scope, { group, entries }, operation) => {
+export const xautoclaim = onGroup<'claimIdle'>((scope, { group, entries }, operation) => {
   const { nowMs } = scope
   const { from, max, minIdleMs, delivers } = operation
   const budget = budgetOf(scope, delivers)
-  const consumer = see(group, operation.consumer, nowMs)
+  const consumer = touchConsumer(group, operation.consumer, nowMs)
   const runs: EntryRange[] = []
   const dropped: bigint[] = []
   for (const [number, entry] of group.pending.slice(readId(from), LOOKS_PER_CLAIM * max + 1).entries()) {
@@ -188,10 +190,10 @@ export const claimIdle = onGroup<'claimIdle'>((scope, { group, entries }, operat
         offset,
         consumer,
         deliveredMs: nowMs,
-        deliveries: delivers ? oneMore(entry) : entry.deliveries,
+        deliveries: delivers ? nextDeliveryCount(entry) : entry.deliveries,
       })
       consumer.activeMs = nowMs
-      runs.push(entries.runAt(offset, id, budget))
+      runs.push(entries.entryRange(offset, id, budget))
     }
   }
   return { runs, dropped, next: 0n }

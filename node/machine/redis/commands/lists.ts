@@ -107,11 +107,11 @@ function queueFor({ state, context, session }: WriteScope, name: string, end: Li
 /** How many messages could be popped now. It is an upper bound if messages have keys. */
 export function poppable(state: State, queue: Queue): number {
   const { backlog, policy, consumers, receives } = queue
-  const isTaken = queue.exclusiveConsumers > 0 || (policy?.singleActive === true && consumers.size > receives)
+  const isReserved = queue.exclusiveConsumers > 0 || (policy?.singleActive === true && consumers.size > receives)
   // A pop must wait while messages are being requeued, since these come first, and until expired messages have been
   // removed.
   const mustWait = queue.returning > 0 || backlog.returnsMs <= state.timeMs || hasExpired(state, queue)
-  if (isTaken || mustWait || queue.isPaused) return 0
+  if (isReserved || mustWait || queue.isPaused) return 0
   return Math.min(backlog.suspects + (backlog.hasNext ? backlog.ready : 0), rateCapacityOf(queue, state.timeMs))
 }
 
@@ -140,7 +140,7 @@ export function pop(scope: WriteScope, operation: Operation<'pop'>): Result<'pop
     const target = to && (pushFailure(state, to.name, to.end) ?? queueFor(scope, to.name, to.end))
     if (target !== undefined && 'failure' in target) return target
     endSharedName(state, name)
-    const runs = takeFrom(state, queue, max, isFromBack)
+    const runs = popFrom(state, queue, max, isFromBack)
     if (target === undefined) countAcknowledged(state, runs)
     else moveTo(scope, queue, target, to!.end, runs)
     afterPop(scope, queue)
@@ -159,9 +159,9 @@ export function pop(scope: WriteScope, operation: Operation<'pop'>): Result<'pop
   return { name: undefined, places: [] }
 }
 
-function takeFrom(state: State, queue: Queue, max: number, isFromBack: boolean): MessageRun[] {
+function popFrom(state: State, queue: Queue, max: number, isFromBack: boolean): MessageRun[] {
   const { backlog } = queue
-  const places: MessageRun[] = []
+  const popped: MessageRun[] = []
   for (let left = Math.min(max, countThatFits(queue)); left > 0 && poppable(state, queue) > 0; ) {
     const most = Math.min(left, rateCapacityOf(queue, state.timeMs))
     const last = isFromBack && backlog.isPlainList ? backlog.takeLast() : undefined
@@ -171,9 +171,9 @@ function takeFrom(state: State, queue: Queue, max: number, isFromBack: boolean):
     left -= run.count
     queue.delivered += run.count
     queue.settled += run.count
-    places.push(run)
+    popped.push(run)
   }
-  return places
+  return popped
 }
 
 function countAcknowledged({ totals }: State, runs: readonly MessageRun[]): void {
@@ -216,7 +216,7 @@ export function countThatFits({ backlog, unsizedBytes, unsizedCount }: Queue): n
  * Converts the indexes of LRANGE to positions that count from the front of the queue. `isReversed` means that the front
  * is the right end.
  */
-function peekedPart(queue: Queue, { start, stop }: Operation<'peek'>) {
+function lrangePart(queue: Queue, { start, stop }: Operation<'peek'>) {
   const length = listLength(queue)
   const first = start < 0 ? Math.max(0, length + start) : start
   const end = Math.min(length, (stop < 0 ? length + stop : stop) + 1)
@@ -225,11 +225,11 @@ function peekedPart(queue: Queue, { start, stop }: Operation<'peek'>) {
   return isReversed ? { first: length - end, end: length - first, isReversed } : { first, end, isReversed }
 }
 
-export function peek({ state }: ReadScope, operation: Operation<'peek'>): Result<'peek'> {
+export function lrange({ state }: ReadScope, operation: Operation<'peek'>): Result<'peek'> {
   const kind = kindOf(state, operation.name)
   if (kind !== 'list') return kind === 'none' ? { messages: [] } : wrongKind
   const queue = state.queues.get(operation.name)!
-  const { first, end, isReversed } = peekedPart(queue, operation)
+  const { first, end, isReversed } = lrangePart(queue, operation)
   if (end > limits.peekedMessagesMax) {
     return rejected(
       limitExceeded(`only the oldest ${limits.peekedMessagesMax} messages of a list can be read in place`),
@@ -261,7 +261,7 @@ function handlesOfPushed({ context, pushed }: WriteScope, message: number): Mess
   return [handleOf(partOf(run, position - run.position, 1))]
 }
 
-export function remove(scope: WriteScope, operation: Operation<'remove'>): Result<'remove'> {
+export function lrem(scope: WriteScope, operation: Operation<'remove'>): Result<'remove'> {
   const { state } = scope
   const { name, messages } = operation
   const kind = kindOf(state, name)

@@ -47,7 +47,7 @@ export function othersOf(state: State, name: string): Route {
   return { ...routed, streams: routed.streams?.filter((each) => each.name !== name) }
 }
 
-export function append(scope: WriteScope, operation: Operation<'append'>): Result<'append'> {
+export function xadd(scope: WriteScope, operation: Operation<'append'>): Result<'append'> {
   const { state, context, frame, message } = scope
   const { name, count } = operation
   const stream = streamFor(scope, name, operation.creates)
@@ -84,7 +84,7 @@ function firstIdOf(
   return first > highestId ? first : { failure: 'idTooLow' }
 }
 
-export function trim(scope: WriteScope, operation: Operation<'trim'>): Result<'trim'> {
+export function xtrim(scope: WriteScope, operation: Operation<'trim'>): Result<'trim'> {
   const stream = streamAt(scope.state, operation.name)
   if ('failure' in stream) return stream
   const entries = new Entries(stream, scope.sealed)
@@ -97,7 +97,7 @@ export function trim(scope: WriteScope, operation: Operation<'trim'>): Result<'t
 
 /**
  * Returns the number of entries that a trim removes, and the offset at which the stream then begins. For predictions
- * within a transaction, `first` is the assumed first offset, and `deleted` is the number of entries that XDEL deletes
+ * within a transaction, `first` is the assumed first offset, and `deletedEntries` is the number of entries that XDEL deletes
  * before the trim.
  */
 export function trimmedPart(
@@ -105,25 +105,25 @@ export function trimmedPart(
   entries: Entries,
   { length, id, max = Number.POSITIVE_INFINITY }: Operation<'trim'>,
   first: number,
-  erased = 0,
+  deletedEntries = 0,
 ): { readonly count: number; readonly end: number } {
   const { partition } = entries
   const countFrom = (offset: number) => lengthFrom(state, partition, offset)
   const present = countFrom(first)
   if (state.rules.countsConfirmedMessages && hasForgottenGapsFrom(partition, first)) {
     const byId = id === undefined ? first : entries.offsetOf(readId(id))
-    const byLength = length === undefined ? first : offsetKeepingAtLeast(entries.stream, length + erased)
+    const byLength = length === undefined ? first : offsetKeepingAtLeast(entries.stream, length + deletedEntries)
     const byMax = partition.offsetLeaving(Math.max(0, partition.countFrom(first) - max))
     const end = Math.max(first, Math.min(Math.max(byId, byLength), byMax))
     return { count: Math.max(0, present - countFrom(end)), end }
   }
   const byId = id === undefined ? 0 : present - countFrom(entries.offsetOf(readId(id)))
-  const byLength = length === undefined ? 0 : present - erased - length
+  const byLength = length === undefined ? 0 : present - deletedEntries - length
   const count = Math.min(Math.max(0, byId, byLength), max)
   return { count, end: count === 0 ? first : partition.offsetLeaving(present - count, countFrom) }
 }
 
-export function erase(scope: WriteScope, { name, ids }: Operation<'erase'>): Result<'erase'> {
+export function xdel(scope: WriteScope, { name, ids }: Operation<'erase'>): Result<'erase'> {
   const stream = streamAt(scope.state, name)
   if ('failure' in stream) return stream
   const entries = new Entries(stream, scope.sealed)
@@ -157,7 +157,7 @@ function change({ state, context }: WriteScope, stream: Stream, removeMessages: 
   context.markChanged(stream)
 }
 
-export function range({ state, sealed }: ReadScope, operation: Operation<'range'>): Result<'range'> {
+export function xrange({ state, sealed }: ReadScope, operation: Operation<'range'>): Result<'range'> {
   const { name, from, to, max, isReversed, rest } = operation
   const stream = streamAt(state, name)
   if ('failure' in stream) return stream

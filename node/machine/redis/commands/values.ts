@@ -22,7 +22,7 @@ export function ensureStore(context: ApplyContext): Rejection | undefined {
   return result !== undefined && 'code' in result ? result : undefined
 }
 
-export function put(scope: WriteScope, { name, ttlMs = Number.POSITIVE_INFINITY }: Operation<'put'>): Result<'put'> {
+export function set(scope: WriteScope, { name, ttlMs = Number.POSITIVE_INFINITY }: Operation<'put'>): Result<'put'> {
   const { state, context, frame, message } = scope
   const kind = visibleKindOf(state, name)
   if (kind !== 'none' && kind !== 'value') return wrongKind

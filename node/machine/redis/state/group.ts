@@ -74,9 +74,9 @@ export class RedisGroup {
 
   /** Adds a pending entry, or replaces the one with the same id. */
   hold(entry: PendingEntry): void {
-    const former = this.pending.put(entry)
-    if (former === undefined) this.#totals.pending++
-    else if (former.consumer !== entry.consumer) former.consumer.pending.remove(entry.id)
+    const previous = this.pending.put(entry)
+    if (previous === undefined) this.#totals.pending++
+    else if (previous.consumer !== entry.consumer) previous.consumer.pending.remove(entry.id)
     entry.consumer.pending.put(entry)
   }
 
@@ -127,10 +127,10 @@ export class PendingList {
     const number = isLast ? chunks.length - 1 : this.#chunkOf(entry.id)
     const chunk = chunks[number]!
     const row = isLast ? chunk.length : rowOf(chunk, entry.id)
-    const former = chunk[row]
-    if (former?.id === entry.id) {
+    const previous = chunk[row]
+    if (previous?.id === entry.id) {
       chunk[row] = entry
-      return former
+      return previous
     }
     if (isLast) chunk.push(entry)
     else chunk.splice(row, 0, entry)

@@ -23,14 +23,14 @@ import { Growth } from './checks/growth.ts'
 import { strictRejection } from './checks/strict.ts'
 import { messagesOf } from './checks/validate.ts'
 import { workOf } from './checks/work.ts'
-import { deleteKey, expire, expireIfDue } from './commands/deletion.ts'
+import { del, expire, expireIfDue } from './commands/deletion.ts'
 import { ByteBudget } from './commands/entries.ts'
 import * as groups from './commands/groups.ts'
-import { inspect, listPending } from './commands/inspect.ts'
 import { describe, endSharedName, type ReadScope } from './commands/keys.ts'
-import { peek, pop, push, remove } from './commands/lists.ts'
-import { append, erase, range, trim } from './commands/streams.ts'
-import { put } from './commands/values.ts'
+import { lrange, lrem, pop, push } from './commands/lists.ts'
+import { xinfo, xpending } from './commands/stream-info.ts'
+import { xadd, xdel, xrange, xtrim } from './commands/streams.ts'
+import { set } from './commands/values.ts'
 import { unblockPop } from './rules/blocked-pops.ts'
 
 type Handlers<Scope, Types extends OperationType> = {
@@ -39,33 +39,33 @@ type Handlers<Scope, Types extends OperationType> = {
 
 const reads: Handlers<ReadScope, ReadType> = {
   describe: (scope, { name }) => describe(scope, name),
-  peek,
-  range,
-  inspect,
-  listPending,
+  peek: lrange,
+  range: xrange,
+  inspect: xinfo,
+  listPending: xpending,
 }
 
 const handlers: Handlers<groups.GroupScope, OperationType> = {
   ...reads,
-  put,
+  put: set,
   expire,
-  delete: deleteKey,
+  delete: del,
   push,
   pop,
-  remove,
-  append,
-  trim,
-  erase,
-  createGroup: groups.createGroup,
-  moveGroup: groups.moveGroup,
-  deleteGroup: groups.deleteGroup,
-  addConsumer: groups.addConsumer,
-  deleteConsumer: groups.deleteConsumer,
-  take: groups.take,
-  retake: groups.retake,
-  acknowledge: groups.acknowledge,
-  claim: groups.claim,
-  claimIdle: groups.claimIdle,
+  remove: lrem,
+  append: xadd,
+  trim: xtrim,
+  erase: xdel,
+  createGroup: groups.xgroupCreate,
+  moveGroup: groups.xgroupSetId,
+  deleteGroup: groups.xgroupDestroy,
+  addConsumer: groups.xgroupCreateConsumer,
+  deleteConsumer: groups.xgroupDelConsumer,
+  take: groups.xreadgroupNew,
+  retake: groups.xreadgroupPending,
+  acknowledge: groups.xack,
+  claim: groups.xclaim,
+  claimIdle: groups.xautoclaim,
 }
 
 const tooLarge = limitExceeded('the transaction would read or change too many messages at once')

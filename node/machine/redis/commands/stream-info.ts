@@ -8,7 +8,7 @@ import type { PendingEntry, PendingList, RedisGroup } from '../state/group.ts'
 import { groupAt } from './groups.ts'
 import { lengthFrom, type ReadScope, streamAt, streamLength } from './keys.ts'
 
-export function inspect({ state, nowMs }: ReadScope, operation: Operation<'inspect'>): Result<'inspect'> {
+export function xinfo({ state, nowMs }: ReadScope, operation: Operation<'inspect'>): Result<'inspect'> {
   const { name, depth, max = 0 } = operation
   const stream = streamAt(state, name)
   if ('failure' in stream) return stream
@@ -60,7 +60,7 @@ function storedBelow({ rules }: State, partition: Partition, offset: number): nu
   return rules.countsConfirmedMessages ? partition.storedBelow(offset) : offset
 }
 
-export function listPending(scope: ReadScope, operation: Operation<'listPending'>): Result<'listPending'> {
+export function xpending(scope: ReadScope, operation: Operation<'listPending'>): Result<'listPending'> {
   const { name, from, max, minIdleMs, consumer } = operation
   const found = groupAt(scope, name, operation.group)
   if ('failure' in found) return found

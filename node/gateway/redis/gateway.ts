@@ -11,7 +11,7 @@ import type { StreamReads } from '../queries/stream-reads.ts'
 import { Pins } from './pins.ts'
 import { SealedReads } from './sealed-ids.ts'
 
-export interface KeyspaceOptions extends StreamBodiesOptions {
+export interface RedisGatewayOptions extends StreamBodiesOptions {
   readonly replica: {
     readonly machine: Pick<Machine, 'keyspace' | 'watchQueues' | 'segments'>
     readonly isAlone: boolean
@@ -19,16 +19,16 @@ export interface KeyspaceOptions extends StreamBodiesOptions {
   }
 }
 
-export class Keyspace {
+export class RedisGateway {
   readonly pins = new Pins()
-  readonly #replica: KeyspaceOptions['replica']
+  readonly #replica: RedisGatewayOptions['replica']
   readonly #streams: StreamReads
   readonly #bodies: StreamBodies
   readonly #sealed: SealedReads
   readonly #expected = new Map<number, PipelineResult | undefined>()
   readonly #watchers = new Map<string, () => void>()
 
-  constructor(options: KeyspaceOptions, streams: StreamReads) {
+  constructor(options: RedisGatewayOptions, streams: StreamReads) {
     this.#replica = options.replica
     this.#streams = streams
     this.#bodies = new StreamBodies(options)
