@@ -1,5 +1,7 @@
 /** The order in which takes get messages again: moving back, retries within a batch, and dead letters with keys. */
+
 import { describe, expect, it } from 'vitest'
+import { MirroredWorld } from '../support/checkpoints.ts'
 import { DEAD_LETTERS } from '../support/scene.ts'
 import { streamScene } from '../support/stream-scene.ts'
 import { deliveriesOf, World } from '../support/world.ts'
@@ -134,7 +136,8 @@ describe('a busy key', () => {
   })
 
   it('still holds back the receives of a queue from before the upgrade', () => {
-    const { world, send, take } = takeScene({}, undefined, 5)
+    const world = new MirroredWorld()
+    const { send, take } = takeScene({}, world, 5)
     world.raise(6)
     send('q', ...keyed('aaa'))
     expect(numbersOf(take())).toEqual([0])
