@@ -23,7 +23,10 @@ import {
 import type { ApplyContext } from '../state/apply-context.ts'
 import { currentAttachment } from '../state/state.ts'
 
-/** What each command does. One of entry/node-command.ts that is missing here does not compile. */
+/**
+ * The handler of each command. The type makes the compiler reject a command of entry/node-command.ts that is missing
+ * here.
+ */
 const commands: Readonly<Record<NodeCommand['type'], (context: ApplyContext, fields: Fields) => void>> = {
   openSession: (context, fields) => requestAttachment(context, fields, open),
   attach: (context, fields) => requestAttachment(context, fields, attach),
@@ -32,7 +35,7 @@ const commands: Readonly<Record<NodeCommand['type'], (context: ApplyContext, fie
   advertise,
   nodeLost,
   membersHeard: applyHeartbeats,
-  // Only the stamp of its entry matters, and that is applied already.
+  // Only the timestamp of the command's entry matters, and that has been applied already.
   advance: () => {},
 }
 

@@ -77,7 +77,10 @@ export function applyPublish(
   if (context.refused !== undefined) deadLetterRefused(context)
 }
 
-/** A frame with parts of a later machine version counts as one that does not decode. */
+/**
+ * Whether the current machine version knows all features of the frame. Any other frame counts as one that does not
+ * decode.
+ */
 function isKnown(rules: Rules, frame: PublishFrame): boolean {
   return (
     (rules.rejectsInTransactions || !frame.hasRejects) &&
@@ -183,7 +186,7 @@ function publishFrom(
 
 /**
  * Applies consecutive messages with the same route. They have all attributes in common, except key, priority and
- * `dedupId`. Returns the number of the first one that was not applied.
+ * `dedupId`. Returns the number of the first message that was not applied.
  */
 function publishRun(
   context: ApplyContext,

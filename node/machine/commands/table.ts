@@ -11,7 +11,7 @@ import { addPartitionsOrOffsetsToTxn, endTxn, initProducerId, txnOffsetCommit } 
 import { deleteGroup } from '../kafka/rules/group-lifecycle.ts'
 import { offsetCommit, offsetDelete } from '../kafka/rules/offsets.ts'
 import { closeSession } from '../lifecycle/sessions.ts'
-import { settleDetached, take } from '../sqs/commands.ts'
+import { deleteOrChangeVisibility, receiveMessage } from '../sqs/commands.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Session } from '../state/state.ts'
 import { cancel, consume, limitChannel, receive } from './consumers.ts'
@@ -50,7 +50,7 @@ import { addVirtualHost, removeVirtualHost } from './virtual-hosts.ts'
 
 interface CommandRow {
   readonly apply: Command
-  /** Runs after the outcome is sent, because it ends the attachment. */
+  /** A step that runs after the outcome is sent, for a command that ends the attachment. */
   readonly afterwards?: (context: ApplyContext, session: Session) => void
   /** Undefined: the first machine version. */
   readonly machineVersion?: number
@@ -108,8 +108,8 @@ const commands: Readonly<Record<ControlCommand['type'], CommandRow>> = {
   consume: { apply: consume },
   limitChannel: { apply: limitChannel, machineVersion: 4 },
   receive: { apply: receive },
-  take: { apply: take, machineVersion: 5 },
-  settleDetached: { apply: settleDetached, machineVersion: 5 },
+  take: { apply: receiveMessage, machineVersion: 5 },
+  settleDetached: { apply: deleteOrChangeVisibility, machineVersion: 5 },
   reportPositions: {
     apply(_context, session) {
       session.reportsPositions = true

@@ -22,7 +22,7 @@ import { settleLate, settleOpen } from './rules/late-settlement.ts'
 import { receivedRows, repeatedReceive } from './rules/receive.ts'
 
 /** ReceiveMessage, which is the command `take` in the log. The receive waits like a consumer until messages arrive. */
-export const take = onQueue((context, queue, session, fields) => {
+export const receiveMessage = onQueue((context, queue, session, fields) => {
   const { state } = context
   const { max, waitMs, visibilityTimeoutMs, batchesKeys = false, requestId = '' } = fields
   const rejection = receiveRejection(max, waitMs)
@@ -78,7 +78,7 @@ function repeatReceive(context: ApplyContext, session: Session, previous: Consum
  * DeleteMessage, ChangeMessageVisibility and their batch forms, which are the command `settleDetached` in the log. The
  * result has the reason for each settlement that had no effect, by its index.
  */
-export const settleDetached = onQueue((context, queue, session, { settlements }) => {
+export const deleteOrChangeVisibility = onQueue((context, queue, session, { settlements }) => {
   if (!areSettlements(settlements)) return invalid(`settlements is not a list of 1 to ${limits.namedMessagesMax}`)
   reportDuration(context, session, settlements[0]!)
   const problems = settlements.flatMap((each, i) => {
