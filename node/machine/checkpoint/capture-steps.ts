@@ -6,12 +6,18 @@ export const STEP_ITEMS = 2_048
 /** A capture in progress, which yields after each step. No entry may be applied until the generator has returned. */
 export type Capturing<T> = Generator<undefined, T>
 
-/** Turns a generator that yields after each item into one that yields after each step. */
-export function* inSteps<T>(items: Generator<undefined, T>): Capturing<T> {
-  for (let count = 1; ; count++) {
-    const item = items.next()
-    if (item.done) return item.value
-    if (count % STEP_ITEMS === 0) yield
+export class CaptureSteps {
+  #items = 0
+
+  /** Counts a visited object or row. Returns true if the step is full, and keeps doing so until `pause` is called. */
+  count(): boolean {
+    return ++this.#items >= STEP_ITEMS
+  }
+
+  /** Ends the step. */
+  *pause(): Capturing<void> {
+    this.#items = 0
+    yield
   }
 }
 

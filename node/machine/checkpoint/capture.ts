@@ -10,6 +10,7 @@
 import type { CapturedUnkeyed } from '../backlog/backlog.ts'
 import { LiveMessages } from '../entry/live-messages.ts'
 import { type BootState, type Consumer, type Queue, type Session, type State, workSubjects } from '../state/state.ts'
+import { CaptureSteps, type Capturing } from './capture-steps.ts'
 
 /** The lists include the objects that have left the state's maps but are still the subject of deferred work. */
 export class Capture {
@@ -18,6 +19,7 @@ export class Capture {
   readonly group: number
   /** The messages that the checkpoint refers to. They are added while the rows are written. */
   readonly references = new LiveMessages()
+  readonly steps = new CaptureSteps()
   readonly boots: readonly BootState[]
   readonly sessions: readonly Session[]
   readonly queues: readonly Queue[]
@@ -46,11 +48,10 @@ export class Capture {
     this.sessions = [...state.sessions.values(), ...byId(sessions, ({ id }) => !state.sessions.has(id))]
   }
 
-  /** Yields after each queue. */
-  *captureBacklogs(): Generator<undefined> {
+  *captureBacklogs(): Capturing<void> {
     for (const { id, backlog } of this.queues) {
       if (backlog.length > 0) this.backlogs.set(id, backlog.captureUnkeyed())
-      yield
+      if (this.steps.count()) yield* this.steps.pause()
     }
   }
 }

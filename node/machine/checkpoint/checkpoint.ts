@@ -7,7 +7,7 @@ import { InvariantError } from '../base/invariant-error.ts'
 import type { LiveMessages } from '../entry/live-messages.ts'
 import type { State } from '../state/state.ts'
 import { Capture } from './capture.ts'
-import { type Capturing, inSteps } from './capture-steps.ts'
+import type { Capturing } from './capture-steps.ts'
 import { ChunkWriter, Section } from './format.ts'
 import type { Rows } from './rows.ts'
 import { sections } from './sections.ts'
@@ -32,7 +32,7 @@ export class MachineCheckpoint {
 
   static *capture(state: State, group: number): Capturing<MachineCheckpoint> {
     const [index, capture] = [state.appliedIndex, new Capture(state, group)]
-    const rows = yield* inSteps(captureSections(capture))
+    const rows = yield* captureSections(capture)
     if (state.appliedIndex !== index) throw new InvariantError('an entry was applied during the capture of the state')
     return new MachineCheckpoint(index, rows, capture.references)
   }
@@ -88,14 +88,14 @@ export class MachineCheckpoint {
   }
 }
 
-/** Captures all sections in their stored order. Yields after each object or row that was visited. */
-function* captureSections(capture: Capture): Generator<undefined, CapturedRows[]> {
+/** Captures all sections in their stored order. */
+function* captureSections(capture: Capture): Capturing<CapturedRows[]> {
   yield* capture.captureBacklogs()
   const captured: CapturedRows[] = []
   for (const [section, codec] of sections) {
     for (const rows of codec.capture(capture)) {
       if (rows !== undefined) captured.push([section, rows])
-      yield
+      if (capture.steps.count()) yield* capture.steps.pause()
     }
   }
   return captured

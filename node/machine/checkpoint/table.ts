@@ -22,6 +22,7 @@ import { type Rows, TABLE_WORK } from './rows.ts'
 export interface SectionCodec {
   /** The columns, if the section is a table. */
   readonly columns?: Columns
+  /** The caller counts each item toward the current step, and pauses after an item if the step is full. */
   capture(capture: Capture): Found<Rows>
   /** Reads the head and the rows of one piece. */
   restore(from: ChunkReader, rows: number, into: Restoration): void
@@ -58,7 +59,8 @@ export function table<C extends Columns>({ columns, rows, restore }: Table<C>): 
           captured ??= new TableRows(named, capture.state)
           captured.add(row)
         }
-        yield undefined
+        // The rows are counted here, since a yield for each row would take longer than copying the row.
+        if (capture.steps.count()) yield undefined
       }
       yield captured
     },

@@ -114,6 +114,11 @@ export class QueueResults<Queue, Due> {
     return results
   }
 
+  /** The results must not change during the iteration. */
+  *newestFirst(): Iterable<JobResult> {
+    for (let link = this.#newest; link !== undefined; link = link.older) yield link.result
+  }
+
   /** Adds the result as the newest. No stored result may have the same job id or the same message. */
   add(result: JobResult): void {
     const link: Link = { result, older: this.#newest, newer: undefined }

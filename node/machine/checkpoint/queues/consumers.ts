@@ -146,9 +146,10 @@ function deliverySet(field: 'kept' | 'started'): SectionCodec {
   return table({
     columns: { consumer: consumerById, delivery: integer },
     rows: ({ consumers }) =>
-      flatMap(consumers, (consumer) =>
-        [...consumer[field]].sort((a, b) => a - b).map((delivery) => ({ consumer, delivery })),
-      ),
+      flatMap(consumers, (consumer) => {
+        if (consumer[field].size === 0) return undefined
+        return [...consumer[field]].sort((a, b) => a - b).map((delivery) => ({ consumer, delivery }))
+      }),
     restore: ({ consumer, delivery }) => consumer[field].add(delivery),
   })
 }

@@ -44,17 +44,17 @@ export const resultSections = {
     },
   },
   results: {
-    capture: ({ queues, references }) =>
-      map(queues, ({ id, results }) => {
-        if (results === undefined) return undefined
-        const [head, newestFirst] = [[id, results.timer.atMs], results.latest()]
-        return new ListRows(
-          head,
-          newestFirst.length,
-          () => newestFirst.pop()!,
-          (out, result) => writeResult(out, result, references),
-        )
-      }),
+    *capture({ queues, references }) {
+      const write = (out: ChunkWriter, result: JobResult) => writeResult(out, result, references)
+      for (const { id, results } of queues) {
+        const list: JobResult[] = []
+        for (const result of results?.newestFirst() ?? []) {
+          list.push(result)
+          yield undefined
+        }
+        yield results && new ListRows([id, results.timer.atMs], list.length, () => list.pop()!, write)
+      }
+    },
     restore(from, rows, into) {
       const [queue, timerMs] = [queueById.read(from, into), from.number()]
       for (let row = 0; row < rows; row++) {
