@@ -43,8 +43,9 @@ export async function testMutation(
       workers: 1,
       file,
       onResult: ({ seed, failure }) => {
-        if (failure !== undefined) found = { seed, failure }
-        return failure === undefined
+        // A TypeError may come from a broken simulator, which would then seem to detect every mutation.
+        if (failure !== undefined && failure.invariant !== 'TypeError') found = { seed, failure }
+        return found === undefined
       },
     })
   } finally {

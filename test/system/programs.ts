@@ -14,7 +14,7 @@ import type { Message } from '../../raft/index.ts'
 import { FIRST_MACHINE_VERSION, MACHINE_VERSION } from '../../wire/machine-version.ts'
 import { observed } from './observed.ts'
 import type { Installation, Program } from './program.ts'
-import { releasedProgram } from './released-program.ts'
+import { releasedProgram, withReplica } from './released-program.ts'
 import type { Release } from './swarm.ts'
 
 export const presentProgram: Program = {
@@ -41,7 +41,7 @@ export function assemblerOf({ Mesh, NodeCore, selfOf }: CoreParts): Program['ass
     const versions = () => core.machineUpgrade.versions
     const mesh = new Mesh({ ...links, self: selfOf(options.storage.identity, undefined, versions) })
     const send = (message: Message) => onSend(message, () => mesh.send(message))
-    const core: NodeCore = new NodeCore({ ...options, mesh: observed(mesh, { send }) })
+    const core: NodeCore = withReplica(new NodeCore({ ...options, mesh: observed(mesh, { send }) }))
     return {
       core,
       takeClient: (socket) => core.gateway.adopt(socket),

@@ -66,10 +66,15 @@ async function load(): Promise<Program> {
         return observed(made, { sendRaft: (message: Message) => onSend(message, () => made.sendRaft(message)) })
       }
       const releasedNames = { mintClusterId: options.generateClusterId, mintNonce: options.generateNonce }
-      const core = new NodeCore({ ...options, ...releasedNames, makeMesh })
+      const core = withReplica(new NodeCore({ ...options, ...releasedNames, makeMesh }))
       return { core, takeClient: (socket) => core.adopt(socket), takePeer: (socket) => mesh?.accept(socket) }
     },
   }
+}
+
+/** Releases up to 0.3.0 call the core's replica `group`. */
+export function withReplica<Core extends NodeCore>(core: Core): Core {
+  return Object.assign(core, { replica: core.replica ?? (core as { group?: unknown }).group })
 }
 
 /** Imports a module with this source text, whose paths are relative to the release's package. */
