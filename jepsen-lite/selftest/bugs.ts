@@ -256,8 +256,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     edits: [
       {
         file: 'node/machine/backlog/keyed-messages.js',
-        find: 'group.busy < concurrency &&',
-        replace: 'group.busy <= concurrency &&',
+        find: 'keyQueue.busy < concurrency &&',
+        replace: 'keyQueue.busy <= concurrency &&',
       },
     ],
     finder: { workload: 'journey', nemesis: 'none', seconds: 8, seed: 1 },
@@ -388,7 +388,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     rule: 'a batch that an idempotent producer sends again is stored once',
     edits: [
       {
-        file: 'node/machine/delivery/producers.js',
+        file: 'node/machine/kafka/rules/idempotence.js',
         find: 'return stored;',
         replace: 'return undefined;',
       },
@@ -416,7 +416,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     rule: "a transaction's offsets take effect only with its commit",
     edits: [
       {
-        file: 'node/machine/delivery/transactions.js',
+        file: 'node/machine/kafka/rules/transactions.js',
         find: 'if (!isCommitted)',
         replace: 'if (false)',
       },
@@ -459,8 +459,8 @@ export const plantedBugs: readonly PlantedBug[] = [
     edits: [
       {
         file: 'node/machine/backlog/keyed-messages.js',
-        find: 'group.busy < concurrency &&',
-        replace: 'group.busy !== concurrency &&',
+        find: 'keyQueue.busy < concurrency &&',
+        replace: 'keyQueue.busy !== concurrency &&',
       },
     ],
     finder: { workload: 'sqs', nemesis: 'none', seconds: 8, seed: 1 },

@@ -8,6 +8,9 @@
  *
  * All methods work on runs of consecutive messages, so a frame costs about as much as a single message.
  *
+ * A *suspect* is a possible poison message: consumers have crashed while they held it. A message that was *moved back*
+ * has failed repeatedly in SQS receives, which now get other messages first (sqs/rules/receive.ts).
+ *
  * delivery/dispatch.ts chooses the consumer for a message, and delivery/end-delivery.ts handles settlements.
  */
 
@@ -37,9 +40,9 @@ export interface CapturedBacklog extends CapturedUnkeyed {
 
 /** A copy of a backlog without the lists of its keys. */
 export interface CapturedUnkeyed extends CapturedDelayed {
-  /** The list of ordinary messages, then the other lists. */
+  /** The ready messages without a key. The list of ordinary messages with the default priority comes first. */
   readonly lists: readonly CapturedList[]
-  /** Suspected poison messages (`isSuspect`), which are delivered in isolation. */
+  /** Possible poison messages (`isSuspect`), which are delivered in isolation. */
   readonly suspects: readonly SortedMessages[]
 }
 
@@ -65,7 +68,7 @@ export class Backlog {
   readonly #defaultLevel = new PriorityLevel(defaults.priority)
   /** Messages without a key, by priority. The highest comes first. */
   readonly #levels: PriorityLevel[] = [this.#defaultLevel]
-  /** The same levels, indexed by priority. Empty while only the default level exists. */
+  /** The entries of `#levels`, indexed by priority. Empty while only the default level exists. */
   readonly #byPriority: PriorityLevel[] = []
   /** Number of messages in all levels but the default one. */
   #inOtherLevels = 0
@@ -80,7 +83,7 @@ export class Backlog {
   #waitingBytes = 0
   /** The last round-robin turn that was assigned. 0 while all messages are in one level, and so need no turns. */
   #turns = 0
-  /** Suspected poison messages: consumers have crashed while holding them, so each is delivered in isolation. */
+  /** Possible poison messages: consumers have crashed while holding them, so each is delivered in isolation. */
   readonly #suspects = new PriorityLevel(defaults.priority)
   /**
    * Messages that were requeued with a delay. The delay is not over, or the timer has not yet processed the message.
@@ -96,7 +99,7 @@ export class Backlog {
     return this.ready + this.#suspects.length + this.delayed
   }
 
-  /** Number of messages that wait for a consumer, or for others with the same key. */
+  /** Number of messages that wait for a consumer, or for earlier messages with their key. */
   get ready(): number {
     if (this.#turns === 0) return this.#defaultLevel.length
     return this.#defaultLevel.length + this.#inOtherLevels + (this.#keyed?.length ?? 0)
@@ -108,17 +111,17 @@ export class Backlog {
     return this.#turns > 0 && (this.#inOtherLevels > 0 || this.#keyed?.next !== undefined)
   }
 
-  /** Whether a take that ignores the order of keys could get a message with a key now. */
+  /** Whether an SQS receive that ignores the order of keys could get a message with a key now. */
   get hasUnordered(): boolean {
     return (this.#keyed?.nextUnordered ?? this.#keyed?.firstMovedBack) !== undefined
   }
 
-  /** Whether a take with `retriesKeys` could get a message of a busy key now. */
+  /** Whether an SQS receive with `retriesKeys` could get a requeued message of a busy key now. */
   get hasRetry(): boolean {
     return this.#keyed?.nextRetry !== undefined
   }
 
-  /** Whether it is the turn of that key. */
+  /** Whether the busy key that `hasRetry` refers to has the next turn in the round robin. */
   get isRetryNext(): boolean {
     const [retry, free] = [this.#keyed?.nextRetry, this.#keyed?.next]
     return retry !== undefined && (free === undefined || isBefore(retry, free)) && precedes(retry, this.#firstLevel)
@@ -136,7 +139,7 @@ export class Backlog {
     return this.ready
   }
 
-  /** The bytes of these messages, as far as their sizes are known. */
+  /** The total size of the messages that count for `maxLength`. A message of unknown size counts as 0 bytes. */
   get waitingBytes(): number {
     return this.#waitingBytes
   }
@@ -172,14 +175,17 @@ export class Backlog {
     return this.#ttl === undefined ? this.#ownExpiresMs : Math.min(this.#ownExpiresMs, this.#oldestExpiresMs)
   }
 
-  /** The next expiry by the per-message TTLs alone. */
+  /** Machine time of the next expiry if only the messages' own TTLs count. */
   get #ownExpiresMs(): number {
     return this.#turns === 0 && this.#suspects.length === 0
       ? this.#defaultLevel.expiresMs
       : this.#expiresFirst().expiresMs
   }
 
-  /** The next expiry by the queue's TTL alone. That TTL is equal for all messages, so the oldest one expires first. */
+  /**
+   * Machine time of the next expiry if only the queue's TTL counts. That TTL is equal for all messages, so the oldest
+   * one expires first.
+   */
   get #oldestExpiresMs(): number {
     const first = this.#isSuspectOldest ? this.firstSuspect : this.#longestWaiting
     return first === undefined ? Number.POSITIVE_INFINITY : this.#queueExpiresMs(first.metadata)
@@ -192,7 +198,10 @@ export class Backlog {
     return oldest === undefined || this.#hasWaitedLonger(firstSuspect, oldest)
   }
 
-  /** The same as `oldest`, unless that message was pushed to the front, ahead of earlier ones. */
+  /**
+   * The ready message that arrived first. It differs from `oldest` only if that message was pushed to the front of the
+   * queue, ahead of earlier ones.
+   */
   get #longestWaiting(): MessageRun | undefined {
     let longest = this.oldest
     if (longest === undefined || !isAtFront(longest)) return longest
@@ -223,7 +232,7 @@ export class Backlog {
     this.#ttl = ttl
   }
 
-  /** Machine time at which `check` must be called for the rate limit of a key, or infinity. */
+  /** Machine time at which `check` must be called to update the rate limiter of a key, or infinity. */
   get checkMs(): number {
     return this.#keyed?.checkMs ?? Number.POSITIVE_INFINITY
   }
@@ -240,7 +249,7 @@ export class Backlog {
     return source instanceof PriorityLevel ? source.first : source?.head
   }
 
-  /** Number of dead letters among the pending messages. They wait to be routed (delivery/dead-letters.ts). */
+  /** Number of dead letters in `#pending`, where they wait to be routed to other queues (delivery/dead-letters.ts). */
   get unrouted(): number {
     return this.#unrouted
   }
@@ -256,7 +265,7 @@ export class Backlog {
     return (unkeyed ?? keyed) && new DeadLetterLists([unkeyed, keyed].filter((lists) => lists !== undefined))
   }
 
-  /** Undefined if the queue never had a dead letter whose last failure was in a take. */
+  /** Undefined if the queue never had a dead letter whose last failure was in an SQS receive. */
   get sqsDeadLetters(): SqsDeadLetters | undefined {
     return this.#sqsDeadLetters
   }
@@ -277,7 +286,10 @@ export class Backlog {
     if (this.#turns > 0) this.#count(level, run, 1)
   }
 
-  /** Adds one message whose order key is from `frontKey`. It precedes the others of its priority or key. */
+  /**
+   * Pushes one message to the front, ahead of the others with its priority or key. Its order key must come from
+   * `frontKey`.
+   */
   prepend(run: MessageRun): void {
     if (!hasKey(run.metadata)) return this.requeue(run)
     this.#countBytes(run, 1)
@@ -313,11 +325,11 @@ export class Backlog {
   }
 
   /**
-   * Returns delivered messages to their original positions: now, or at `dueMs` if that is not 0. `isUndone`: the
-   * delivery does not count, so the keys of the messages are served next.
+   * Returns delivered messages to their original positions: now, or at `dueMs` if that is not 0. If `isUndone` is true,
+   * the delivery does not count as a turn, so the key of the messages is served next.
    */
   requeue(run: MessageRun, dueMs = 0, isUndone = false): void {
-    // Their key stays busy until the delay is over.
+    // The key of delayed messages stays busy until the delay is over.
     if (dueMs !== 0) this.#delayed.push(dueMs, run)
     else if (isSuspect(run.metadata)) this.#suspects.requeue(run)
     else {
@@ -333,22 +345,22 @@ export class Backlog {
     }
   }
 
-  /** Frees the key, if any, of messages that were taken and have now left the queue. */
+  /** Call it when messages that were taken have left the queue for good. They no longer keep their key busy. */
   release(metadata: MessageMetadata | undefined, count: number): void {
     if (hasKey(metadata)) this.#keyed!.release(metadata!, count)
   }
 
-  /** Whether an earlier message with the key of this one, which is in flight, is ready. */
+  /** Whether a ready message with the same key is earlier in the queue than `run`, which must be in flight. */
   hasReadyBefore(run: MessageRun): boolean {
     return this.#keyed!.hasReadyBefore(run)
   }
 
-  /** Records that a take with `batchesKeys` holds the message, or no longer does. */
+  /** Records that an SQS receive with `batchesKeys` holds the message, or no longer does. */
   setBatched(run: MessageRun, isBatched: boolean): void {
     if (hasKey(run.metadata)) this.#keyed!.setBatched(run, isBatched)
   }
 
-  /** Whether `release` must be called for each message. */
+  /** Whether the queue has had messages with keys. If not, callers may skip `release`. */
   get hasKeys(): boolean {
     return this.#keyed !== undefined
   }
@@ -372,37 +384,35 @@ export class Backlog {
   }
 
   /**
-   * The same for a take, which passes messages that were moved back. With `ignoresKeyOrder` it also gets the messages of
-   * busy keys, and it is enough that `hasUnordered` is true.
+   * Like `take`, for an SQS receive, which gets messages that were moved back only after the others. With
+   * `ignoresKeyOrder` it also gets the messages of busy keys, and then `hasUnordered` may be true in place of
+   * `hasNext`.
    */
-  takeDetached(most: number, nowMs: number, ignoresKeyOrder: boolean): MessageRun {
-    return this.#countBytes(this.#takeDetached(most, nowMs, ignoresKeyOrder), -1)
+  takeForSqsReceive(most: number, nowMs: number, ignoresKeyOrder: boolean): MessageRun {
+    return this.#countBytes(this.#takeForSqsReceive(most, nowMs, ignoresKeyOrder), -1)
   }
 
-  /** Takes the message for which `hasRetry` is true. */
+  /** Takes the requeued message of a busy key. `hasRetry` must be true. */
   takeRetry(nowMs: number): MessageRun {
     return this.#countBytes(this.#keyed!.take(this.#keyed!.nextRetry!, ++this.#turns, nowMs), -1)
   }
 
   /**
-   * Takes the next message with the key of one that was just taken. Undefined: there is none, its rate limit is reached,
-   * or `isRetry` is set and it would overtake a message in flight.
+   * Takes the next ready message with the same key as `first`, which was just taken. Returns undefined if there is
+   * none, if the key's rate limit is reached, or if `isRetry` is set and the message would overtake one in flight.
    */
   takeFollowing(first: MessageRun, nowMs: number, isRetry: boolean): MessageRun | undefined {
-    const group = hasKey(first.metadata) ? this.#keyed!.readyGroup(first.metadata!.key!) : undefined
-    if (group === undefined || (isRetry && this.#keyed!.hasBatchedAfter(group, first))) return undefined
-    return this.#countBytes(this.#keyed!.take(group, ++this.#turns, nowMs), -1)
+    const keyQueue = hasKey(first.metadata) ? this.#keyed!.readyKeyQueue(first.metadata!.key!) : undefined
+    if (keyQueue === undefined || (isRetry && this.#keyed!.hasBatchedAfter(keyQueue, first))) return undefined
+    return this.#countBytes(this.#keyed!.take(keyQueue, ++this.#turns, nowMs), -1)
   }
 
-  /**
-   * Takes the message that has waited for longest, and those that follow it directly, at most `most`. There must be
-   * one.
-   */
+  /** Takes `oldest`, and the messages that follow it directly, at most `most` in all. There must be a ready message. */
   takeOldest(most: number): MessageRun {
     return this.#takeFrom(this.#oldestIn(this.#keyed?.oldest)!, most)
   }
 
-  /** Like `takeOldest`, but a message that was pushed to the front counts from its arrival. */
+  /** Like `takeOldest`, but the age of a message that was pushed to the front counts from its arrival. */
   takeLongestWaiting(most: number): MessageRun {
     if (!isAtFront(this.oldest!)) return this.takeOldest(most)
     const message = partOf(this.#longestWaiting!, 0, 1)
@@ -422,7 +432,8 @@ export class Backlog {
   }
 
   /**
-   * Takes the oldest dead letter from this queue, and those that follow it directly, at most `most`. There must be one.
+   * Takes the oldest dead letter that came from the queue `origin`, and those that follow it directly, at most `most`
+   * in all. There must be one.
    */
   takeDeadLetters(origin: string, reason: DeathReason | undefined, most: number): MessageRun {
     const first = this.deadLetters!.firstOf(origin, reason)!
@@ -434,34 +445,39 @@ export class Backlog {
     return this.#countBytes(this.#count(level, level.lists!.takeOf(listKey(first)!, most), -1), -1)
   }
 
-  /** Returns the priority level with the oldest message without a key, or `group` if its first message is older. */
-  #oldestIn(group: KeyQueue | undefined): PriorityLevel | KeyQueue | undefined {
+  /**
+   * Returns whichever has the older first message: `keyQueue`, or the priority level with the oldest message without a
+   * key.
+   */
+  #oldestIn(keyQueue: KeyQueue | undefined): PriorityLevel | KeyQueue | undefined {
     const level = this.#levels.length === 1 ? this.#firstLevel : this.#sortedLevels.oldest
-    return group !== undefined && (level === undefined || byOrder(group.head, level.first!) < 0) ? group : level
+    return keyQueue !== undefined && (level === undefined || byOrder(keyQueue.head, level.first!) < 0)
+      ? keyQueue
+      : level
   }
 
   #takeNext(most: number, nowMs: number): MessageRun {
     if (this.#turns === 0) return this.#defaultLevel.take(most)
-    const group = this.#keyed?.next
+    const keyQueue = this.#keyed?.next
     const level = this.#firstLevel
     this.#turns++
-    if (group !== undefined && precedes(group, level)) return this.#keyed!.take(group, this.#turns, nowMs)
+    if (keyQueue !== undefined && precedes(keyQueue, level)) return this.#keyed!.take(keyQueue, this.#turns, nowMs)
     level!.turn = this.#turns
-    return this.#count(level!, level!.take(group?.priority === level!.priority ? 1 : most), -1)
+    return this.#count(level!, level!.take(keyQueue?.priority === level!.priority ? 1 : most), -1)
   }
 
-  #takeDetached(most: number, nowMs: number, ignoresKeyOrder: boolean): MessageRun {
+  #takeForSqsReceive(most: number, nowMs: number, ignoresKeyOrder: boolean): MessageRun {
     const [keyed, level] = [this.#keyed, this.#firstLevel]
-    const group = ignoresKeyOrder ? keyed?.nextUnordered : keyed?.next
+    const keyQueue = ignoresKeyOrder ? keyed?.nextUnordered : keyed?.next
     const unmoved = level?.firstUnmoved
-    const isKeyNext = group !== undefined && (unmoved === undefined || precedes(group, level, unmoved))
+    const isKeyNext = keyQueue !== undefined && (unmoved === undefined || precedes(keyQueue, level, unmoved))
     const moved = earlierMovedBack(level?.firstMovedBack, ignoresKeyOrder ? keyed?.firstMovedBack : undefined)
-    const isMovedNext = moved !== undefined && goesBefore(moved, isKeyNext ? group.head : unmoved)
+    const isMovedNext = moved !== undefined && goesBefore(moved, isKeyNext ? keyQueue.head : unmoved)
     if (this.#turns > 0) this.#turns++
     if (isMovedNext && hasKey(moved.metadata)) return keyed!.takeMovedBack(this.#turns, nowMs)
-    if (!isMovedNext && isKeyNext) return keyed!.take(group, this.#turns, nowMs)
+    if (!isMovedNext && isKeyNext) return keyed!.take(keyQueue, this.#turns, nowMs)
     level!.turn = this.#turns
-    const count = group?.priority === level!.priority ? 1 : most
+    const count = keyQueue?.priority === level!.priority ? 1 : most
     return this.#count(level!, isMovedNext ? level!.takeMovedBack() : level!.takeUnmoved(count), -1)
   }
 
@@ -486,7 +502,7 @@ export class Backlog {
     return this.#suspects.take(1)
   }
 
-  /** Updates the rate limiters of the keys that are due, at most `most`. Returns their number. */
+  /** Updates at most `most` rate limiters of keys that are due for a check. Returns how many it has updated. */
   check(nowMs: number, most: number): number {
     return this.#keyed?.check(nowMs, most) ?? 0
   }
@@ -497,7 +513,7 @@ export class Backlog {
     this.#keyed?.setRule(rule, nowMs)
   }
 
-  /** The work of `clear` and `setRule`: the number of keys, and of messages that keep their keys busy. */
+  /** The cost of `clear` and `setRule`: the number of keys, plus the number of messages that may keep a key busy. */
   get keyRows(): number {
     const keys = this.#keyed?.size ?? 0
     return keys === 0 ? 0 : keys + this.#suspects.length + this.#delayed.length
@@ -549,7 +565,7 @@ export class Backlog {
       lists: [this.#defaultLevel, ...this.#levels.filter((level) => level !== this.#defaultLevel)].flatMap((level) =>
         level.capture(),
       ),
-      // All of them were delivered before.
+      // Suspects were all delivered before, so they are all in the `returned` part of their lists.
       suspects: this.#suspects.capture().flatMap(({ returned }) => returned ?? []),
       ...this.captureDelayed(),
     }
@@ -560,8 +576,8 @@ export class Backlog {
   }
 
   /**
-   * Finds a message in the lists that its handle names. A suspect or a message that waits for a retry keeps its key busy
-   * after its removal, until `release` or `requeue`.
+   * Finds a message in the lists that its handle names. If the caller removes a suspect or a message that waits for a
+   * retry, the message keeps its key busy until the caller calls `release` or `requeue`.
    */
   find(
     wanted: MessageRun,
@@ -575,7 +591,7 @@ export class Backlog {
     const retrying = this.#delayed.find(wanted, this.#delayed.length <= SINGLE_MESSAGE_SCAN_MAX ? undefined : dueMs)
     if (retrying !== undefined) return { is: 'retrying', ...retrying }
     const pending = this.#pending.find(wanted, dueMs) ?? this.#scheduled?.find(wanted, dueMs)
-    // Dead letters that wait to be routed only pass through.
+    // A pending dead letter only waits here to be routed to other queues, so it does not count as found.
     return pending === undefined || pending.run.metadata?.isDead ? undefined : { is: 'pending', ...pending }
   }
 
@@ -585,7 +601,7 @@ export class Backlog {
     return afterRemoval(level?.find(list, wanted), (run) => this.#count(level!, run, -1))
   }
 
-  /** Returns ready messages with a key. The result includes the `most` oldest ones. */
+  /** Returns some of the ready messages with a key, among them the `most` oldest ones. */
   longestKeyed(most: number): readonly MessageRun[] {
     return this.#keyed?.longestWaiting(most) ?? []
   }
@@ -595,7 +611,7 @@ export class Backlog {
     return { last: this.#turns, levels: this.#turns === 0 ? [] : this.#levels }
   }
 
-  /** The keys in use, in the order in which they were first used. */
+  /** The key queues, in the order in which their keys were first used. */
   get keys(): Iterable<KeyQueue> {
     return this.#keyed?.keys ?? []
   }
@@ -617,12 +633,18 @@ export class Backlog {
     this.#turns = last
   }
 
-  /** Marks the key of messages as busy that are in flight, delayed or suspects without having been taken. */
+  /**
+   * Makes the messages keep their key busy, as taking them would. It is for messages that became in flight, delayed or
+   * suspects in another way, such as by the restore of a checkpoint.
+   */
   hold(run: MessageRun): void {
     if (hasKey(run.metadata)) this.#keys().hold(run)
   }
 
-  /** Updates the size in bytes of the ready messages, and their indexes. */
+  /**
+   * Updates `waitingBytes` and the indexes after messages have become ready (1) or stopped being ready (-1). Returns
+   * `run`.
+   */
   #countBytes(run: MessageRun, change: 1 | -1): MessageRun {
     const { metadata } = run
     if (metadata === undefined) return run
@@ -656,7 +678,7 @@ export class Backlog {
   }
 
   #levelOf({ metadata }: MessageRun): PriorityLevel {
-    // Dead letters are delivered by age alone.
+    // Dead letters are delivered by age alone, whatever their priority.
     if (metadata === undefined || metadata.isDead || metadata.priority === defaults.priority) return this.#defaultLevel
     return this.#levelOfPriority(metadata.priority)
   }
@@ -679,27 +701,33 @@ export class Backlog {
   }
 }
 
-/** Of two messages that were moved back, the one that a take gets first. */
+/** Returns the one of two moved-back messages that an SQS receive gets first. */
 function earlierMovedBack(a: MessageRun | undefined, b: MessageRun | undefined): MessageRun | undefined {
   if (a === undefined || b === undefined) return a ?? b
   const lead = levelOf(a.metadata) - levelOf(b.metadata)
   return (-lead || a.metadata!.movedBackAt - b.metadata!.movedBackAt || byOrder(a, b)) < 0 ? a : b
 }
 
-/** Whether a message that was moved back goes before `next`: it has a higher priority, or `next` came after the move. */
+/**
+ * Whether an SQS receive gets the moved-back message before `next`. It does if it has a higher priority, or has the
+ * same priority and `next` was enqueued after the move.
+ */
 function goesBefore(moved: MessageRun, next: MessageRun | undefined): boolean {
   if (next === undefined) return true
   const lead = levelOf(moved.metadata) - levelOf(next.metadata)
   return lead === 0 ? enqueuedAt(next) > moved.metadata!.movedBackAt : lead > 0
 }
 
-/** Whether the key is served before the messages without a key. `first` replaces the first of these. */
-function precedes(group: KeyQueue, level: PriorityLevel | undefined, first?: MessageRun): boolean {
+/**
+ * Whether the key queue is served before the level, which has the messages without a key. If `first` is given, it
+ * counts as the first message of the level.
+ */
+function precedes(keyQueue: KeyQueue, level: PriorityLevel | undefined, first?: MessageRun): boolean {
   if (level === undefined) return true
-  if (group.priority !== level.priority) return group.priority > level.priority
-  // Dead letters that do not keep their keys may have this key too, so the older one comes first.
-  const other = group.head.metadata!.isDead ? (first ?? level.first) : undefined
-  return other?.metadata?.isDead ? byOrder(group.head, other) < 0 : group.turn <= level.turn
+  if (keyQueue.priority !== level.priority) return keyQueue.priority > level.priority
+  // The level may have dead letters that had this key but do not keep it. So among dead letters, age decides.
+  const other = keyQueue.head.metadata!.isDead ? (first ?? level.first) : undefined
+  return other?.metadata?.isDead ? byOrder(keyQueue.head, other) < 0 : keyQueue.turn <= level.turn
 }
 
 /** The priority level by which a ready message is delivered. */
@@ -707,7 +735,7 @@ export function levelOf(metadata: MessageMetadata | undefined): number {
   return metadata === undefined || metadata.isDead ? defaults.priority : metadata.priority
 }
 
-/** Returns what `Backlog.find` needs to find the first message of the run while it is ready. */
+/** Returns the handle with which `Backlog.find` finds the first message of the run while that message is ready. */
 export function handleOf(run: MessageRun): MessageHandle {
   const { index, position, orderIndex, orderNumber, metadata } = run
   const [level, list] = [levelOf(metadata), listKey(run)]
@@ -721,9 +749,9 @@ export function handleOf(run: MessageRun): MessageHandle {
 }
 
 /**
- * Takes keyed messages and dead letters one at a time. Each run with a key uses a turn when it is enqueued, each run of
- * dead letters is routed once, and a checkpoint splits runs. Taking single messages makes all replicas count the same
- * turns and the same work.
+ * Takes delayed messages that are to be enqueued now. Messages with a key and dead letters are taken one at a time,
+ * because each run with a key uses a turn when it is enqueued, each run of dead letters is routed once, and a
+ * checkpoint splits runs. With single messages, all replicas count the same turns and the same work.
  */
 function takeForEnqueue(messages: SortedMessages, most: number): MessageRun {
   const { metadata } = messages.first!

@@ -1,12 +1,12 @@
 /**
- * The messages of a queue that have a key. Each key has its own list. A busy key delivers nothing, so its messages stay
- * in order, and dispatch never has to scan past them.
+ * The messages of a queue that have a key. Each key has its own list, a key queue. A busy key delivers nothing, so its
+ * messages stay in order, and dispatch never has to scan past them.
  *
  * Most keys have one run of messages at a time, so the first run is stored in the `KeyQueue`. The other runs share a
  * pool. Heaps order the rate-limited keys by their next check, and the messages with a TTL by their expiry.
  *
- * The round robin and the heaps by age hold the `front` list of each key. Takes that ignore the order of keys have their
- * own round robin, and an index of the messages that were moved back.
+ * The round robin and the heaps by age hold the `front` list of each key. SQS receives that ignore the order of keys
+ * have their own round robin, and an index of the messages that were moved back.
  */
 
 import { firstSorted } from '../../../wire/collections/first-sorted.ts'
@@ -24,17 +24,17 @@ import { afterFirst, byOrder, isBehind, type MessageRun, partOf, withMetadata } 
 import { type Found, messageIn, runsAround } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
-/** `find` samples one of this many rows of the pool. */
+/** `#rowAt` samples one row in each range of this many rows of the pool. */
 const SAMPLED_ROWS = 1024
 
 /** A copy of the messages with keys, key by key. It can be read once. */
 export class CapturedKeyed {
   readonly #pool: PoolView
-  /** The first run of each key, and the row of the next one. */
+  /** The first run of each key. `#firstRows` has the pool row of each key's second run, or 0. */
   readonly #heads: readonly MessageRun[]
   readonly #firstRows: readonly number[]
   #key = 0
-  /** 0: the next run is the first one of a key. */
+  /** The pool row of the next run. 0: the next run is the first one of a key. */
   #row = 0
   left: number
 
@@ -71,53 +71,62 @@ export class CapturedKeyed {
   }
 }
 
-/** Whether one run expires before another one. */
+/** Whether the run `a` expires before the run `b`. On a tie, the queue order decides. */
 function expiresBefore(a: MessageRun, b: MessageRun): boolean {
   return (expiresMs(a.metadata) - expiresMs(b.metadata) || byOrder(a, b)) < 0
 }
 
-/** Whether the key has messages, and all of them are ready. */
+/** Whether the list has messages and its key is not busy. */
 function isIdle({ length, owner }: KeyQueue): boolean {
   return length > 0 && owner.busy === 0
 }
 
-/** Whether a take that ignores the order of keys may get the first message of the key that was not moved back. */
+/**
+ * Whether an SQS receive that ignores the order of keys may get the first message of this key queue. Messages that were
+ * moved back do not count.
+ */
 function hasUnordered({ length, busy }: KeyQueue): boolean {
   return length > 0 && busy < UNORDERED_CONCURRENCY
 }
 
-/** Sorts messages that were moved back by priority, and then by the time of the move. Log indexes are below 2^44. */
+/**
+ * Returns a number that sorts moved-back messages by descending priority, and then by the log index of the move. Log
+ * indexes are below 2^44.
+ */
 function movedBackRank({ priority, movedBackAt }: MessageMetadata): number {
   return movedBackAt - priority * 2 ** 44
 }
 
-/** Whether the first ready message of a busy key was requeued from a batch, of which only later ones are in flight. */
+/**
+ * Whether a busy key may deliver its first ready message again: SQS receives with `batchesKeys` hold all its busy
+ * messages, and all of them are later than the ready one.
+ */
 function hasRetry({ owner: { batched, busy }, head }: KeyQueue): boolean {
   return batched?.length === busy && byOrder(head, batched[0]!) < 0
 }
 
-/** The number of messages in the sorted list that come before this one. */
+/** Returns how many of the sorted `runs` come before `run`. */
 function countBefore(runs: readonly MessageRun[], run: MessageRun): number {
   return partitionPoint(runs.length, (i) => byOrder(runs[i]!, run) < 0)
 }
 
 export class KeyedMessages {
-  /** In the order in which the keys were first used. */
+  /** The key queues, in the order in which their keys were first used. */
   readonly #keys = new Map<string, KeyQueue>()
   readonly #pool = new MessagePool()
   #rule: PerKeyRule = {}
   #length = 0
   readonly #turns = new KeyRoundRobin()
-  /** The keys for which `hasUnordered` holds, in round-robin order. Created when a take first needs it. */
+  /** The keys for which `hasUnordered` holds, in round-robin order. Created when an SQS receive first needs it. */
   #unordered: Heap<KeyQueue> | undefined
-  /** An index of the messages that were moved back, with `movedBackRank` as their due time. */
+  /** An index of the messages that were moved back. It uses `movedBackRank` in place of a due time to sort them. */
   readonly #movedBack = new SortedMessages()
   /** The busy keys for which `hasRetry` holds, in round-robin order. */
   readonly #retries = new Heap<KeyQueue>(
     {
       of: ({ retrySlot }) => retrySlot,
-      set(group, slot) {
-        group.retrySlot = slot
+      set(keyQueue, slot) {
+        keyQueue.retrySlot = slot
       },
     },
     isBefore,
@@ -125,28 +134,28 @@ export class KeyedMessages {
   readonly #checks = new Heap<KeyQueue>(
     {
       of: ({ checkSlot }) => checkSlot,
-      set(group, slot) {
-        group.checkSlot = slot
+      set(keyQueue, slot) {
+        keyQueue.checkSlot = slot
       },
     },
     (a, b) => a.limiter!.checkMs < b.limiter!.checkMs || (a.limiter!.checkMs === b.limiter!.checkMs && a.key < b.key),
   )
   /** The keys by the age of their first messages. Created on the first lookup of the oldest message. */
   #byAge: Heap<KeyQueue> | undefined
-  /** The same for keys that are not busy. Created when a move first needs it. */
+  /** The keys that are not busy, by the age of their first messages. Created when a move first needs it. */
   #idleByAge: Heap<KeyQueue> | undefined
-  /** Keys whose first messages expire. */
+  /** The keys whose first run has a TTL, by its expiry. */
   readonly #expiringHeads = new Heap<KeyQueue>(
     {
       of: ({ expirySlot }) => expirySlot,
-      set(group, slot) {
-        group.expirySlot = slot
+      set(keyQueue, slot) {
+        keyQueue.expirySlot = slot
       },
     },
     (a, b) => expiresBefore(a.head, b.head),
   )
   readonly #expirySlots: number[] = []
-  /** Rows of messages that expire. */
+  /** The pool rows whose messages have a TTL, by their expiry. */
   readonly #expiringRows = new Heap<number>(
     {
       of: (row) => this.#expirySlots[row] ?? -1,
@@ -157,7 +166,7 @@ export class KeyedMessages {
     (a, b) => expiresBefore(this.#pool.runAt(a), this.#pool.runAt(b)),
   )
 
-  /** Messages of all keys, busy ones too. */
+  /** Number of ready messages of all keys, including busy keys. */
   get length(): number {
     return this.#length
   }
@@ -167,13 +176,16 @@ export class KeyedMessages {
     return this.#turns.first
   }
 
-  /** The same for a take that ignores the order of keys, among the messages that were not moved back. */
+  /**
+   * The key that is served next to an SQS receive that ignores the order of keys. Messages that were moved back do not
+   * count.
+   */
   get nextUnordered(): KeyQueue | undefined {
     this.#unordered ??= this.#sorted('unorderedSlot', this.#keys.values(), hasUnordered, isBefore)
     return this.#unordered.first
   }
 
-  /** Of the messages that were moved back, the one that such a take gets first. */
+  /** The first moved-back message for an SQS receive that ignores the order of keys. */
   get firstMovedBack(): MessageRun | undefined {
     return this.#movedBack.first
   }
@@ -185,7 +197,7 @@ export class KeyedMessages {
     else for (let i = 0; i < run.count; i++) this.#movedBack.find(partOf(run, i, 1), rank)!.remove()
   }
 
-  /** The busy key that a take with `retriesKeys` may be served from next. */
+  /** The next busy key whose requeued message an SQS receive with `retriesKeys` may get. */
   get nextRetry(): KeyQueue | undefined {
     return this.#retries.first
   }
@@ -201,31 +213,31 @@ export class KeyedMessages {
     return this.#byAge.first
   }
 
-  /** The same among the keys that are not busy. */
+  /** Among the keys that are not busy, the one whose first message has waited for longest. */
   get oldestIdle(): KeyQueue | undefined {
     this.#idleByAge ??= this.#sortedByAge('idleSlot', isIdle)
     return this.#idleByAge.first
   }
 
-  #sortedByAge(field: 'ageSlot' | 'idleSlot', isIn: (group: KeyQueue) => boolean): Heap<KeyQueue> {
+  #sortedByAge(field: 'ageSlot' | 'idleSlot', isIn: (keyQueue: KeyQueue) => boolean): Heap<KeyQueue> {
     const fronts = Array.from(this.#keys.values(), ({ front }) => front)
     return this.#sorted(field, fronts, isIn, (a, b) => byOrder(a.head, b.head) < 0)
   }
 
   #sorted(
     field: 'ageSlot' | 'idleSlot' | 'unorderedSlot',
-    groups: Iterable<KeyQueue>,
-    isIn: (group: KeyQueue) => boolean,
+    keyQueues: Iterable<KeyQueue>,
+    isIn: (keyQueue: KeyQueue) => boolean,
     isFirst: (a: KeyQueue, b: KeyQueue) => boolean,
   ): Heap<KeyQueue> {
     const positions = {
-      of: (group: KeyQueue) => group[field],
-      set(group: KeyQueue, slot: number) {
-        group[field] = slot
+      of: (keyQueue: KeyQueue) => keyQueue[field],
+      set(keyQueue: KeyQueue, slot: number) {
+        keyQueue[field] = slot
       },
     }
     const heap = new Heap(positions, isFirst)
-    for (const group of groups) if (isIn(group)) heap.put(group)
+    for (const keyQueue of keyQueues) if (isIn(keyQueue)) heap.put(keyQueue)
     return heap
   }
 
@@ -241,12 +253,12 @@ export class KeyedMessages {
     return this.#checks.first?.limiter?.checkMs ?? Number.POSITIVE_INFINITY
   }
 
-  /** In the order in which the keys were first used. */
+  /** The key queues, in the order in which their keys were first used. */
   get keys(): Iterable<KeyQueue> {
     return this.#keys.values()
   }
 
-  /** Adds messages behind those of the same key. A key that was not in use gets this turn. */
+  /** Adds messages behind those of the same key. If the key had neither ready nor busy messages, it gets `turn`. */
   append(run: MessageRun, turn: number): void {
     const { key } = run.metadata!
     const known = this.#keys.get(key!)
@@ -267,96 +279,105 @@ export class KeyedMessages {
 
   /** Returns a delivered message to its original position. */
   requeue(run: MessageRun): void {
-    const group = this.#listOf(run)
-    if (group.length === 0) return this.#append(group, run)
-    const { head } = group
+    const keyQueue = this.#listOf(run)
+    if (keyQueue.length === 0) return this.#append(keyQueue, run)
+    const { head } = keyQueue
     if (!isBehind(run, head)) {
-      this.#insert(group, head, 0)
-      this.#begin(group, run)
-    } else if (group !== group.owner) {
-      // Any number of messages may have been moved back.
-      const after = this.#rowAt(group, run)
-      this.#insert(group, run, after === 0 ? group.lastRow : this.#pool.previous(after))
+      this.#insert(keyQueue, head, 0)
+      this.#begin(keyQueue, run)
+    } else if (keyQueue !== keyQueue.owner) {
+      // The moved-back list may be very long, so search it by sampling and not from its start.
+      const after = this.#rowAt(keyQueue, run)
+      this.#insert(keyQueue, run, after === 0 ? keyQueue.lastRow : this.#pool.previous(after))
     } else {
       let before = 0
-      for (let row = group.firstRow; row !== 0 && isBehind(run, this.#pool.runAt(row)); row = this.#pool.next(row)) {
+      for (let row = keyQueue.firstRow; row !== 0 && isBehind(run, this.#pool.runAt(row)); row = this.#pool.next(row)) {
         before = row
       }
-      this.#insert(group, run, before)
+      this.#insert(keyQueue, run, before)
     }
-    this.#count(group, run.count)
+    this.#count(keyQueue, run.count)
   }
 
-  /** The key, if it has a ready message that its rate limit allows. It may be busy. */
-  readyGroup(key: string): KeyQueue | undefined {
-    const group = this.#keys.get(key)?.front
-    return group !== undefined && group.length > 0 && group.owner.limiter?.isThrottled !== true ? group : undefined
+  /**
+   * Returns the key's list with the oldest ready message, even if the key is busy. Returns undefined if the key has no
+   * ready message or its rate limit is reached.
+   */
+  readyKeyQueue(key: string): KeyQueue | undefined {
+    const keyQueue = this.#keys.get(key)?.front
+    return keyQueue !== undefined && keyQueue.length > 0 && keyQueue.owner.limiter?.isThrottled !== true
+      ? keyQueue
+      : undefined
   }
 
-  /** Whether a batch holds a message between this one and the first ready one of the key. */
+  /**
+   * Whether an SQS receive with `batchesKeys` holds a message of the key that lies between `run` and the key's first
+   * ready message.
+   */
   hasBatchedAfter({ owner: { batched }, head }: KeyQueue, run: MessageRun): boolean {
     return batched !== undefined && countBefore(batched, head) > countBefore(batched, run)
   }
 
-  /** Records that a take with `batchesKeys` holds the message, or no longer does. */
+  /** Records that an SQS receive with `batchesKeys` holds the message, or no longer does. */
   setBatched(run: MessageRun, isBatched: boolean): void {
-    const group = this.#keys.get(run.metadata!.key!)
-    if (group === undefined) return
-    group.batched ??= []
-    const slot = countBefore(group.batched, run)
-    if (isBatched) group.batched.splice(slot, 0, run)
-    else group.batched.splice(slot, 1)
-    this.#changed(group)
+    const keyQueue = this.#keys.get(run.metadata!.key!)
+    if (keyQueue === undefined) return
+    keyQueue.batched ??= []
+    const slot = countBefore(keyQueue.batched, run)
+    if (isBatched) keyQueue.batched.splice(slot, 0, run)
+    else keyQueue.batched.splice(slot, 1)
+    this.#changed(keyQueue)
   }
 
   hasReadyBefore(run: MessageRun): boolean {
-    const group = this.#known(run.metadata).front
-    return group.length > 0 && byOrder(group.head, run) < 0
+    const keyQueue = this.#known(run.metadata).front
+    return keyQueue.length > 0 && byOrder(keyQueue.head, run) < 0
   }
 
-  /** Takes the first message of the key, which is busy from then on and has its next turn at `turn`. */
-  take(group: KeyQueue, turn: number, nowMs: number): MessageRun {
-    const { head } = group
-    this.#countTaken(group.owner, turn, nowMs)
-    this.#removeHead(group, 1)
+  /** Takes the first message of the key queue for delivery. The key becomes busy, and its next turn is `turn`. */
+  take(keyQueue: KeyQueue, turn: number, nowMs: number): MessageRun {
+    const { head } = keyQueue
+    this.#countTaken(keyQueue.owner, turn, nowMs)
+    this.#removeHead(keyQueue, 1)
     return head.count === 1 ? head : partOf(head, 0, 1)
   }
 
-  /** The same for `firstMovedBack`. */
+  /** Takes `firstMovedBack` for delivery. Its key becomes busy, and the key's next turn is `turn`. */
   takeMovedBack(turn: number, nowMs: number): MessageRun {
     const run = this.firstMovedBack!
-    const group = this.#known(run.metadata)
-    this.#countTaken(group, turn, nowMs)
-    this.#findIn(group.movedBack, run)!.remove()
+    const keyQueue = this.#known(run.metadata)
+    this.#countTaken(keyQueue, turn, nowMs)
+    this.#findIn(keyQueue.movedBack, run)!.remove()
     return run
   }
 
-  #countTaken(group: KeyQueue, turn: number, nowMs: number): void {
+  #countTaken(keyQueue: KeyQueue, turn: number, nowMs: number): void {
     const { rate } = this.#rule
-    this.#turns.remove(group)
-    group.turn = turn
-    group.busy++
+    this.#turns.remove(keyQueue)
+    keyQueue.turn = turn
+    keyQueue.busy++
     if (rate !== undefined) {
-      group.limiter ??= new RateLimiter()
-      group.limiter.use(1, rate, nowMs)
-      this.#checks.put(group)
+      keyQueue.limiter ??= new RateLimiter()
+      keyQueue.limiter.use(1, rate, nowMs)
+      this.#checks.put(keyQueue)
     }
   }
 
   /** Removes the first message of the key, and those that follow it directly, at most `most`. */
-  drop(group: KeyQueue, most: number): MessageRun {
-    const { head } = group
+  drop(keyQueue: KeyQueue, most: number): MessageRun {
+    const { head } = keyQueue
     const count = Math.min(head.count, most)
-    this.#removeHead(group, count)
+    this.#removeHead(keyQueue, count)
     return partOf(head, 0, count)
   }
 
   /** Takes messages that expire next, at most `most`. There must be some. */
   takeExpiring(most: number): MessageRun {
-    const group = this.#expiringHeads.first
+    const keyQueue = this.#expiringHeads.first
     const row = this.#expiringRows.first
     const run = row === undefined ? undefined : this.#pool.runAt(row)
-    if (group !== undefined && (run === undefined || expiresBefore(group.head, run))) return this.drop(group, most)
+    if (keyQueue !== undefined && (run === undefined || expiresBefore(keyQueue.head, run)))
+      return this.drop(keyQueue, most)
     const count = Math.min(run!.count, most)
     this.#removeRow(this.#listOf(run!), row!, run!, count)
     return partOf(run!, 0, count)
@@ -364,66 +385,69 @@ export class KeyedMessages {
 
   /** Finds a ready message of the key. */
   find(key: string, wanted: MessageRun): Found | undefined {
-    const group = this.#keys.get(key)
-    return this.#findIn(group, wanted) ?? this.#findIn(group?.movedBack, wanted)
+    const keyQueue = this.#keys.get(key)
+    return this.#findIn(keyQueue, wanted) ?? this.#findIn(keyQueue?.movedBack, wanted)
   }
 
-  #findIn(group: KeyQueue | undefined, wanted: MessageRun): Found | undefined {
-    if (group === undefined || group.length === 0) return undefined
-    const row = isBehind(wanted, group.head) ? this.#rowAt(group, wanted) : 0
-    const whole = row === 0 ? group.head : this.#pool.runAt(row)
+  #findIn(keyQueue: KeyQueue | undefined, wanted: MessageRun): Found | undefined {
+    if (keyQueue === undefined || keyQueue.length === 0) return undefined
+    const row = isBehind(wanted, keyQueue.head) ? this.#rowAt(keyQueue, wanted) : 0
+    const whole = row === 0 ? keyQueue.head : this.#pool.runAt(row)
     const run = messageIn(whole, wanted)
-    return run && { run, remove: () => this.#removeInside(group, row, whole, run) }
+    return run && { run, remove: () => this.#removeInside(keyQueue, row, whole, run) }
   }
 
   /**
-   * Returns the first row of the key that the message is not behind, or 0. A key may have millions of rows and has no
-   * index. So the walk begins at the nearest of its rows in a sample of the pool, and passes about `SAMPLED_ROWS` rows.
-   * Replicas sample different rows, and get the same result.
+   * Returns the first pool row of the key queue that `wanted` does not sort after, or 0 if there is none. A key may
+   * have millions of rows and has no index. So the search samples the pool, begins at the nearest sampled row of this
+   * key queue, and then passes about `SAMPLED_ROWS` rows. Replicas may sample different rows, but get the same result.
    */
-  #rowAt(group: KeyQueue, wanted: MessageRun): number {
+  #rowAt(keyQueue: KeyQueue, wanted: MessageRun): number {
     const pool = this.#pool
-    let row = group.firstRow
-    for (let first = 1; group.length > SAMPLED_ROWS && first + SAMPLED_ROWS <= pool.end; first += SAMPLED_ROWS) {
-      // The offset varies, so that keys which take turns are all sampled.
+    let row = keyQueue.firstRow
+    for (let first = 1; keyQueue.length > SAMPLED_ROWS && first + SAMPLED_ROWS <= pool.end; first += SAMPLED_ROWS) {
+      // The offset in the range varies. With a fixed offset, keys whose rows alternate regularly could be missed.
       const sample = first + ((Math.imul(first, 0x9e3779b1) >>> 16) % SAMPLED_ROWS)
       const run = pool.runAt(sample)
-      const isInList = run.metadata?.key === group.key && run.metadata.movedBackAt > 0 === (group !== group.owner)
+      const isInList =
+        run.metadata?.key === keyQueue.key && run.metadata.movedBackAt > 0 === (keyQueue !== keyQueue.owner)
       if (isInList && isBehind(wanted, run) && isBehind(run, pool.runAt(row))) row = sample
     }
     while (row !== 0 && isBehind(wanted, pool.runAt(row))) row = pool.next(row)
     return row
   }
 
-  /** Removes a message of the run `whole`, which is in the row, or is the first run if `row` is 0. */
-  #removeInside(group: KeyQueue, row: number, whole: MessageRun, message: MessageRun): void {
+  /**
+   * Removes `message` from the run `whole`, which is in the pool row `row`, or is the key's first run if `row` is 0.
+   */
+  #removeInside(keyQueue: KeyQueue, row: number, whole: MessageRun, message: MessageRun): void {
     const rest = runsAround(whole, message)
-    // The parts go behind the run, which is then removed as a whole.
-    for (const part of rest.toReversed()) this.#insert(group, part, row)
-    this.#count(group, whole.count - 1)
-    if (row === 0) this.#removeHead(group, whole.count)
-    else this.#removeRow(group, row, whole, whole.count)
+    // Insert the remaining parts behind the run, and then remove the run as a whole.
+    for (const part of rest.toReversed()) this.#insert(keyQueue, part, row)
+    this.#count(keyQueue, whole.count - 1)
+    if (row === 0) this.#removeHead(keyQueue, whole.count)
+    else this.#removeRow(keyQueue, row, whole, whole.count)
   }
 
   /** Counts messages that are outside the key's list, such as those in flight, as keeping the key busy. */
   hold({ metadata, count }: MessageRun): void {
-    const group = this.#known(metadata)
-    group.busy += count
-    this.#changed(group)
+    const keyQueue = this.#known(metadata)
+    keyQueue.busy += count
+    this.#changed(keyQueue)
   }
 
   /** Stops counting messages as keeping their key busy. If `isFirst`, the key is served next. */
   release(metadata: MessageMetadata, count: number, isFirst = false): void {
-    const group = this.#known(metadata)
-    group.busy -= count
+    const keyQueue = this.#known(metadata)
+    keyQueue.busy -= count
     if (isFirst) {
-      this.#turns.remove(group)
-      group.turn = 0
+      this.#turns.remove(keyQueue)
+      keyQueue.turn = 0
     }
-    this.#changed(group)
+    this.#changed(keyQueue)
   }
 
-  /** Updates the rate limiters of the keys that are due, at most `most`. Returns their number. */
+  /** Updates at most `most` rate limiters of keys that are due for a check. Returns how many it has updated. */
   check(nowMs: number, most: number): number {
     let checked = 0
     for (; checked < most && this.checkMs <= nowMs; checked++) this.#check(this.#checks.first!, nowMs)
@@ -433,9 +457,9 @@ export class KeyedMessages {
   /** Sets the rule for all keys. Without `nowMs`, the rate limiters are not updated. */
   setRule(rule: PerKeyRule, nowMs?: number): void {
     this.#rule = rule
-    for (const group of this.#keys.values()) {
-      if (group.limiter !== undefined && nowMs !== undefined) this.#check(group, nowMs)
-      else if (group.busy > 0 || group.length === 0 || nowMs === undefined) this.#changed(group)
+    for (const keyQueue of this.#keys.values()) {
+      if (keyQueue.limiter !== undefined && nowMs !== undefined) this.#check(keyQueue, nowMs)
+      else if (keyQueue.busy > 0 || keyQueue.length === 0 || nowMs === undefined) this.#changed(keyQueue)
     }
   }
 
@@ -449,17 +473,17 @@ export class KeyedMessages {
     return cleared
   }
 
-  /** Returns messages without taking them. The result includes the `most` oldest ones. */
+  /** Returns some of the ready messages without removing them, among them the `most` oldest ones. */
   longestWaiting(most: number): MessageRun[] {
-    // Each of these messages belongs to one of the keys whose first messages have waited for longest.
-    const groups = firstSorted(
+    // The `most` oldest messages all belong to the `most` keys with the oldest first messages.
+    const keyQueues = firstSorted(
       this.#lists(),
       most,
       (a, b) => byOrder(a.head, b.head),
       ({ length }) => length > 0,
     )
     const runs: MessageRun[] = []
-    for (const { head, firstRow } of groups) {
+    for (const { head, firstRow } of keyQueues) {
       runs.push(head)
       let left = most - head.count
       for (let row = firstRow; row !== 0 && left > 0; row = this.#pool.next(row)) {
@@ -494,143 +518,152 @@ export class KeyedMessages {
 
   /** Adds a key without messages. */
   addKey(key: string, turn: number, limiter?: RateLimiter): KeyQueue {
-    const group = new KeyQueue(key, turn)
-    group.limiter = limiter
-    this.#keys.set(key, group)
-    if (limiter !== undefined) this.#checks.put(group)
-    return group
+    const keyQueue = new KeyQueue(key, turn)
+    keyQueue.limiter = limiter
+    this.#keys.set(key, keyQueue)
+    if (limiter !== undefined) this.#checks.put(keyQueue)
+    return keyQueue
   }
 
-  /** Both lists of all keys. */
+  /** Iterates over the main list and the moved-back list of each key. */
   *#lists(): Iterable<KeyQueue> {
-    for (const group of this.#keys.values()) {
-      yield group
-      if (group.movedBack !== undefined) yield group.movedBack
+    for (const keyQueue of this.#keys.values()) {
+      yield keyQueue
+      if (keyQueue.movedBack !== undefined) yield keyQueue.movedBack
     }
   }
 
-  /** The list that the messages belong to. If it is new, the caller must add them. */
+  /**
+   * Returns the main list or the moved-back list of the run's key. A moved-back list is created if it is missing, and
+   * the caller must then add the run to it.
+   */
   #listOf({ metadata }: MessageRun): KeyQueue {
-    const group = this.#known(metadata)
-    if (metadata!.movedBackAt === 0) return group
-    group.movedBack ??= new KeyQueue(group.key, group.turn, group)
-    return group.movedBack
+    const keyQueue = this.#known(metadata)
+    if (metadata!.movedBackAt === 0) return keyQueue
+    keyQueue.movedBack ??= new KeyQueue(keyQueue.key, keyQueue.turn, keyQueue)
+    return keyQueue.movedBack
   }
 
   #known(metadata: MessageMetadata | undefined): KeyQueue {
-    const group = this.#keys.get(metadata!.key!)
-    if (group === undefined) throw new InvariantError(`the key '${metadata!.key}' is not in use`)
-    return group
+    const keyQueue = this.#keys.get(metadata!.key!)
+    if (keyQueue === undefined) throw new InvariantError(`the key '${metadata!.key}' is not in use`)
+    return keyQueue
   }
 
-  #check(group: KeyQueue, nowMs: number): void {
+  #check(keyQueue: KeyQueue, nowMs: number): void {
     const { rate } = this.#rule
-    if (rate !== undefined) group.limiter!.check(rate, nowMs)
-    if (rate === undefined || group.limiter!.bursts.length === 0) {
-      this.#checks.remove(group)
-      group.limiter = undefined
-    } else this.#checks.put(group)
-    this.#changed(group)
+    if (rate !== undefined) keyQueue.limiter!.check(rate, nowMs)
+    if (rate === undefined || keyQueue.limiter!.bursts.length === 0) {
+      this.#checks.remove(keyQueue)
+      keyQueue.limiter = undefined
+    } else this.#checks.put(keyQueue)
+    this.#changed(keyQueue)
   }
 
-  #append(group: KeyQueue, run: MessageRun): void {
-    if (group.length === 0) this.#begin(group, run)
-    else this.#insert(group, run, group.lastRow)
-    this.#count(group, run.count)
+  #append(keyQueue: KeyQueue, run: MessageRun): void {
+    if (keyQueue.length === 0) this.#begin(keyQueue, run)
+    else this.#insert(keyQueue, run, keyQueue.lastRow)
+    this.#count(keyQueue, run.count)
   }
 
   /** Makes the run the first one of the key. */
-  #begin(group: KeyQueue, head: MessageRun): void {
-    // The order among the keys depends on the first message.
-    this.#turns.remove(group)
-    group.head = head
-    group.priority = head.metadata!.priority
-    if (expiresMs(head.metadata) !== Number.POSITIVE_INFINITY) this.#expiringHeads.put(group)
-    else if (group.expirySlot >= 0) this.#expiringHeads.remove(group)
+  #begin(keyQueue: KeyQueue, head: MessageRun): void {
+    // The order of the round robin depends on the first message, so the key must leave it before that changes.
+    this.#turns.remove(keyQueue)
+    keyQueue.head = head
+    keyQueue.priority = head.metadata!.priority
+    if (expiresMs(head.metadata) !== Number.POSITIVE_INFINITY) this.#expiringHeads.put(keyQueue)
+    else if (keyQueue.expirySlot >= 0) this.#expiringHeads.remove(keyQueue)
   }
 
   /** Puts the messages into the pool, behind the row `before`, or behind the first run if `before` is 0. */
-  #insert(group: KeyQueue, run: MessageRun, before: number): void {
-    const after = before === 0 ? group.firstRow : this.#pool.next(before)
+  #insert(keyQueue: KeyQueue, run: MessageRun, before: number): void {
+    const after = before === 0 ? keyQueue.firstRow : this.#pool.next(before)
     // Messages of one key mostly share one metadata object.
-    const { metadata } = group.head
+    const { metadata } = keyQueue.head
     const isCopy = metadata !== run.metadata && isSameMetadata(metadata, run.metadata)
     const row = this.#pool.add(isCopy ? withMetadata(run, metadata) : run)
     this.#pool.link(before, row)
     this.#pool.link(row, after)
-    if (before === 0) group.firstRow = row
-    if (after === 0) group.lastRow = row
+    if (before === 0) keyQueue.firstRow = row
+    if (after === 0) keyQueue.lastRow = row
     if (expiresMs(run.metadata) !== Number.POSITIVE_INFINITY) this.#expiringRows.put(row)
   }
 
-  /** Removes the first messages of the key, at most its first run. */
-  #removeHead(group: KeyQueue, count: number): void {
-    const { head, firstRow } = group
-    if (count < head.count) this.#begin(group, afterFirst(head, count))
+  /** Removes the first `count` messages of the key queue. They must all be in its first run. */
+  #removeHead(keyQueue: KeyQueue, count: number): void {
+    const { head, firstRow } = keyQueue
+    if (count < head.count) this.#begin(keyQueue, afterFirst(head, count))
     else if (firstRow !== 0) {
-      this.#begin(group, this.#pool.runAt(firstRow))
-      this.#freeRow(group, firstRow)
-    } else if (group.expirySlot >= 0) this.#expiringHeads.remove(group)
-    this.#count(group, -count)
+      this.#begin(keyQueue, this.#pool.runAt(firstRow))
+      this.#freeRow(keyQueue, firstRow)
+    } else if (keyQueue.expirySlot >= 0) this.#expiringHeads.remove(keyQueue)
+    this.#count(keyQueue, -count)
   }
 
   /** Removes the first messages of the row. */
-  #removeRow(group: KeyQueue, row: number, run: MessageRun, count: number): void {
+  #removeRow(keyQueue: KeyQueue, row: number, run: MessageRun, count: number): void {
     if (count < run.count) this.#pool.write(row, afterFirst(run, count))
-    else this.#freeRow(group, row)
-    this.#count(group, -count)
+    else this.#freeRow(keyQueue, row)
+    this.#count(keyQueue, -count)
   }
 
-  #freeRow(group: KeyQueue, row: number): void {
+  #freeRow(keyQueue: KeyQueue, row: number): void {
     const before = this.#pool.previous(row)
     const after = this.#pool.next(row)
     this.#expiringRows.remove(row)
     this.#pool.link(before, after)
-    if (before === 0) group.firstRow = after
-    if (after === 0) group.lastRow = before
+    if (before === 0) keyQueue.firstRow = after
+    if (after === 0) keyQueue.lastRow = before
     this.#pool.free(row)
   }
 
   /** Changes the key's message count by `more`, which may be negative. */
-  #count(group: KeyQueue, more: number): void {
-    group.length += more
+  #count(keyQueue: KeyQueue, more: number): void {
+    keyQueue.length += more
     this.#length += more
-    this.#changed(group.owner)
+    this.#changed(keyQueue.owner)
   }
 
   /** Updates the key's membership in the round robin and the heaps. Deletes the key if it is unused. */
-  #changed(group: KeyQueue): void {
+  #changed(keyQueue: KeyQueue): void {
     const { concurrency = 1 } = this.#rule
-    if (group.movedBack !== undefined) this.#leaveHeaps(group, group.movedBack)
-    const { front } = group
+    if (keyQueue.movedBack !== undefined) this.#leaveHeaps(keyQueue, keyQueue.movedBack)
+    const { front } = keyQueue
     if (front.length > 0) this.#byAge?.put(front)
     else this.#byAge?.remove(front)
     if (isIdle(front)) this.#idleByAge?.put(front)
     else this.#idleByAge?.remove(front)
-    const isReady = front.length > 0 && group.limiter?.isThrottled !== true
-    const isFree = group.busy < concurrency && isReady
+    const isReady = front.length > 0 && keyQueue.limiter?.isThrottled !== true
+    const isFree = keyQueue.busy < concurrency && isReady
     if (isReady && !isFree && hasRetry(front)) this.#retries.put(front)
     else if (front.retrySlot >= 0) this.#retries.remove(front)
     if (isFree) this.#turns.put(front)
     else this.#turns.remove(front)
     if (this.#unordered !== undefined) {
-      if (hasUnordered(group)) this.#unordered.put(group)
-      else this.#unordered.remove(group)
+      if (hasUnordered(keyQueue)) this.#unordered.put(keyQueue)
+      else this.#unordered.remove(keyQueue)
     }
-    if (front.length === 0 && group.busy === 0 && group.limiter === undefined) this.#keys.delete(group.key)
+    if (front.length === 0 && keyQueue.busy === 0 && keyQueue.limiter === undefined) this.#keys.delete(keyQueue.key)
   }
 
-  /** Removes both lists of a key from the heaps, since the other one may be in front now. Drops an empty second list. */
-  #leaveHeaps(group: KeyQueue, movedBack: KeyQueue): void {
-    for (const list of [group, movedBack]) {
+  /**
+   * Removes both lists of a key from the heaps, since `front` may have changed from one list to the other. Drops the
+   * moved-back list if it is empty.
+   */
+  #leaveHeaps(keyQueue: KeyQueue, movedBack: KeyQueue): void {
+    for (const list of [keyQueue, movedBack]) {
       for (const heap of [this.#turns, this.#retries, this.#byAge, this.#idleByAge]) heap?.remove(list)
     }
-    movedBack.turn = group.turn
-    if (movedBack.length === 0) group.movedBack = undefined
+    movedBack.turn = keyQueue.turn
+    if (movedBack.length === 0) keyQueue.movedBack = undefined
   }
 }
 
-/** Whether messages with this metadata belong to a key. Most dead letters are delivered by age alone. */
+/**
+ * Whether messages with this metadata belong in a key queue. Most dead letters do not, even if they have a key, since
+ * they are delivered by age alone.
+ */
 export function hasKey(metadata: MessageMetadata | undefined): boolean {
   if (metadata === undefined || metadata.key === undefined) return false
   return !metadata.isDead || metadata.source?.keepsKey === true

@@ -191,20 +191,22 @@ export function isDispatchable(state: State, queue: Queue): boolean {
  * Returns the waiting SQS receive that may get a requeued message of a key while later messages of that key are in
  * flight. Undefined if there is no such receive or message.
  */
-function retryingReceive({ takes, backlog, policy }: Queue): Consumer | undefined {
-  return takes !== undefined && backlog.hasRetry && policy?.singleActive !== true ? takes.retrying.first : undefined
+function retryingReceive({ sqsReceives, backlog, policy }: Queue): Consumer | undefined {
+  return sqsReceives !== undefined && backlog.hasRetry && policy?.singleActive !== true
+    ? sqsReceives.retrying.first
+    : undefined
 }
 
 /** Returns the waiting SQS receive that may get a message of a busy key when no other message can be delivered. */
 function unorderedReceive(state: State, queue: Queue): Consumer | undefined {
-  const receive = queue.takes?.unordered.first
+  const receive = queue.sqsReceives?.unordered.first
   return receive !== undefined && hasUnorderedReceives(state, queue) && queue.backlog.hasUnordered ? receive : undefined
 }
 
 /** Takes the next messages for the consumer, at most `most`. */
 function takeFor(state: State, { isSqsReceive, batchesKeys, queue }: Consumer, most: number): MessageRun {
   if (!isSqsReceive) return queue.backlog.take(most, state.timeMs)
-  return queue.backlog.takeDetached(most, state.timeMs, !batchesKeys && hasUnorderedReceives(state, queue))
+  return queue.backlog.takeForSqsReceive(most, state.timeMs, !batchesKeys && hasUnorderedReceives(state, queue))
 }
 
 /** Whether the consumer has no deliveries and its channel has room, so that it can get a possible poison message. */

@@ -369,7 +369,7 @@ export class Queue {
   /** How many of the queue's consumers are receives. */
   receives = 0
   /** The indexes of the queue's SQS receives. Undefined if it never had one. */
-  takes: SqsReceives<Consumer> | undefined
+  sqsReceives: SqsReceives<Consumer> | undefined
   /** The queue's messages that are not in flight. */
   readonly backlog = new Backlog()
   /** The next consumer in the ring of priority 0. Only consumer-ring.ts writes it. */

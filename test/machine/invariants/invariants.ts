@@ -767,7 +767,7 @@ export const invariants: readonly Invariant[] = [
       'each detached take with a request id is found by that id, a small one by its messages, and nothing else is',
     *violations({ detached, receivesByRequest, queues }) {
       for (const queue of queues.values()) {
-        const left = new Map(queue.takes?.holders)
+        const left = new Map(queue.sqsReceives?.holders)
         for (const take of queue.consumers.values()) {
           if (!take.isSqsReceive || take.session !== detached) continue
           const ids = [...openRows(take)].flatMap((row) => indexedIds(take, take.open.runAt(row, row + 1)))
@@ -775,10 +775,11 @@ export const invariants: readonly Invariant[] = [
         }
         if (left.size > 0) yield nameOf(queue)
       }
-      const takes = [...detached.consumers.values()].filter(({ requestId }) => requestId !== '')
-      for (const take of takes)
+      const sqsReceives = [...detached.consumers.values()].filter(({ requestId }) => requestId !== '')
+      for (const take of sqsReceives)
         if (receivesByRequest.get(requestKey(take.queue, take.requestId)) !== take) yield nameOf(take)
-      if (takes.length !== receivesByRequest.size) yield `${receivesByRequest.size} request ids, not ${takes.length}`
+      if (sqsReceives.length !== receivesByRequest.size)
+        yield `${receivesByRequest.size} request ids, not ${sqsReceives.length}`
     },
   },
   {

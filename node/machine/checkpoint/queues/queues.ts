@@ -63,7 +63,7 @@ const queueColumns = fieldsOf<Queue>()(
     'bindings',
     'consumers',
     'receives',
-    'takes',
+    'sqsReceives',
     'backlog',
     'ring',
     'otherRings',

@@ -185,8 +185,8 @@ function receiveOfCommand(context: ApplyContext, queue: Queue, most: number): Co
 }
 
 /** Looks up the SQS receive that holds the message with this id, and returns its delivery that passes `isWanted`. */
-function inSqsReceive({ takes }: Queue, id: string, isWanted: (run: MessageRun) => boolean): Located | undefined {
-  const consumer = takes?.holders.get(id)
+function inSqsReceive({ sqsReceives }: Queue, id: string, isWanted: (run: MessageRun) => boolean): Located | undefined {
+  const consumer = sqsReceives?.holders.get(id)
   if (consumer === undefined) return undefined
   const { open } = consumer
   for (let row = open.startRow; row < open.endRow; row++) {

@@ -28,8 +28,8 @@ function oldestFirst<Receive extends { readonly id: number }>(): Heap<Receive> {
 }
 
 export function sqsReceivesOf<Receive extends { readonly id: number }>(queue: {
-  takes: SqsReceives<Receive> | undefined
+  sqsReceives: SqsReceives<Receive> | undefined
 }): SqsReceives<Receive> {
-  queue.takes ??= new SqsReceives()
-  return queue.takes
+  queue.sqsReceives ??= new SqsReceives()
+  return queue.sqsReceives
 }
