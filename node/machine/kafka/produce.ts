@@ -58,10 +58,10 @@ function storeBatch(context: ApplyContext, session: Session, frame: PublishFrame
   const stream = streamOf(state, session, topic, batch)
   if ('code' in stream) return stream
   const target = { key: partitionKey(topic, batch.partition), stream: stream.id, count }
-  const former = producer && checkSequence(state, session, producer, target)
-  if (former !== undefined) {
-    if (!('code' in former)) state.totals.duplicates += count
-    return former
+  const duplicateOrRejection = producer && checkSequence(state, session, producer, target)
+  if (duplicateOrRejection !== undefined) {
+    if (!('code' in duplicateOrRejection)) state.totals.duplicates += count
+    return duplicateOrRejection
   }
   if (producer?.isTransactional === false && stream.partitions[batch.partition]!.transactions.open.has(producer.id)) {
     return { code: 'Precondition', message: `the producer ${producer.id} has an open transaction in the partition` }

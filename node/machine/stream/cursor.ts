@@ -1,4 +1,4 @@
-/** How far a group has taken the messages of its stream into its queue. */
+/** How far a stream group has read the messages of its stream into its queue. Each such read is called a refill. */
 import { topicMatches } from '../../../wire/model/topic-match.ts'
 import { NumberSets } from '../base/number-sets.ts'
 import type { DelayedRun } from './delayed-runs.ts'
@@ -7,24 +7,27 @@ import { UnmatchedOffsets } from './unmatched.ts'
 export class Cursor {
   /** The next offset of each partition. A partition that was added later begins at 0. */
   offsets: number[] = []
-  /** The patterns of the topics that the group takes. Empty: all. */
+  /** The patterns of the topics that the group receives. Empty if it receives all topics. */
   match: readonly string[] = []
-  /** Rises with each seek and each change of `match`. */
+  /** Incremented by each seek and each change of `match`, so that a backfill that was planned before is ignored. */
   revision = 0
-  /** The messages that were gone when the cursor passed them. */
+  /** The number of messages that were already removed or lost when the cursor passed them. */
   missed = 0
   /** The partition that the next refill begins with. */
   turn = 0
   /** When the first message of the last refill was stored, by the wall clock. */
   takenMs = 0
-  /** When a feed last moved the cursor, by machine time. */
+  /** The machine time at which a backfill (a feed frame) last moved the cursor. */
   fedMs = 0
-  /** The length of the backlog after the last refill, and an estimate of its size then. */
+  /** The number of messages in the queue's backlog after the last refill, and an estimate of their size. */
   heldCount = 0
   heldBytes = 0
   /** For each partition, the offsets ahead of the cursor whose messages were removed from this group. */
   readonly removed = new NumberSets()
-  /** The same for delayed messages, which have no offsets yet: for each log index, their positions. */
+  /**
+   * The delayed messages that were removed from this group. They have no offsets yet, so these are log positions by
+   * index.
+   */
   readonly removedDelayed = new NumberSets()
   readonly unmatched = new UnmatchedOffsets()
 
@@ -39,19 +42,22 @@ export class Cursor {
     this.unmatched.forgetBelow(partition, offset)
   }
 
-  /** Moves the marks of a delayed run to its offsets, which begin at `offset`. */
+  /**
+   * Call it when a delayed run gets its offsets, from `offset` on. Converts its entries in `removedDelayed` to
+   * `removed`.
+   */
   markDue({ index, position, count, partition }: DelayedRun, offset: number): void {
     for (const removed of this.removedDelayed.take(index, position, position + count)) {
       this.removed.add(partition, offset + removed - position)
     }
   }
 
-  /** The estimated size of the backlog, which has this length now. */
+  /** Estimates the size in bytes of the queue's backlog, which now has `length` messages. */
   bytesOf(length: number): number {
     return length >= this.heldCount ? this.heldBytes : Math.ceil((this.heldBytes * length) / this.heldCount)
   }
 
-  /** Call it before messages join a backlog of this length. */
+  /** Updates the size estimate. Call it before `count` messages with `bytes` join a backlog of `length` messages. */
   countTaken(length: number, count: number, bytes: number): void {
     this.heldBytes = this.bytesOf(length) + bytes
     this.heldCount = length + count

@@ -1,9 +1,10 @@
 /**
- * One partition of a stream: the offsets from `first` to `next`. The older ones are in its segments, the newer ones in
- * its tail. A segment or a run stays whole until `first` has passed its end.
+ * One partition of a stream: the offsets from `first` (inclusive) to `next` (exclusive). The older messages are in
+ * segment files, and the newer ones in the tail (tail.ts). A segment or a run is kept whole until `first` has passed
+ * its end.
  *
- * Transactions give a partition several ends. All protocols take them from here: `stable`, `readableEnd`, `confirmedEnd`,
- * and `countFrom` for lag.
+ * Because of Kafka transactions, a partition has several end offsets. All protocols get them from this class: `stable`,
+ * `readableEnd` and `confirmedEnd`, and `countFrom` for the lag.
  */
 import { ID_MAX, idAtTime } from '../../../wire/redis/entry-id.ts'
 import { partitionPoint } from '../base/binary-search.ts'
@@ -16,7 +17,10 @@ import { PartitionTransactions } from './transactions.ts'
 /** How many spans of `erased` are kept below the first offset. */
 const ERASED_SPANS_KEPT = 128
 
-/** When the oldest segment or run may be removed by its age, and when its first message was stored. */
+/**
+ * The oldest segment or run: the machine time of its last message, from which its age counts, and the wall-clock time
+ * of its first message.
+ */
 interface OldestPart {
   readonly lastMs: number
   readonly firstWallMs: number
@@ -24,19 +28,26 @@ interface OldestPart {
 
 export class Partition {
   readonly tail: Tail
-  /** With the retention 'latest': the messages. Tail and segments are empty then, and only count the offsets. */
+  /**
+   * The messages of a compacted stream or a store (retention 'latest'). If this is set, there are no segments, and the
+   * tail is empty and only counts the offsets.
+   */
   latest: CompactedMessages | undefined
-  /** The id of the last message in the keyspace. Undefined until the keyspace changes the partition. */
+  /** The Redis stream id of the last message. Undefined until a Redis command changes the partition. */
   lastId: bigint | undefined
   maxDeletedId = 0n
   /**
-   * Set when a declaration has replaced a default retention that the partition had outgrown. Ages count from `sinceMs`
-   * at the earliest, and the limits of count and bytes apply once the messages from the offset `end` on reach them.
+   * A grace period, set when a declaration has replaced a default retention and the partition exceeded the new limits.
+   * Ages count from `sinceMs` at the earliest. The limits on count and bytes apply only once the messages from the
+   * offset `end` on reach those limits by themselves.
    */
   grace: { readonly sinceMs: number; readonly end: number } | undefined
-  /** Undefined until a single message is deleted. No span begins at `first`. */
+  /** The offsets of individually deleted messages, or undefined until one is deleted. No span begins at `first`. */
   deleted: OffsetSet | undefined
-  /** The deleted messages again, with the newest that `first` has passed, since no group has missed these. */
+  /**
+   * The deleted offsets, for counting missed messages. Unlike `deleted`, this set also keeps the newest spans below
+   * `first`, because a group that skips deleted messages has not missed them.
+   */
   erased: OffsetSet | undefined
   /** Undefined until a transaction writes to the partition. */
   #transactions: PartitionTransactions | undefined
@@ -45,7 +56,7 @@ export class Partition {
   #sealedBytes = 0
   #pages = 0
 
-  /** `tailFirst` is the offset of the next run. */
+  /** `tailFirst` is the offset that the next appended run gets. */
   constructor(tailFirst = 0, first = tailFirst) {
     this.tail = new Tail(tailFirst)
     this.#first = first
@@ -59,25 +70,30 @@ export class Partition {
     return this.tail.next
   }
 
-  /** The first offset that may belong to an open transaction, or `next`. Readers wait here, and those of new messages start here. */
+  /**
+   * The last stable offset: the first offset of the oldest open transaction, or `next`. Readers wait at this offset,
+   * and a reader of only new messages starts here.
+   */
   get stable(): number {
     const firstOpen = this.#transactions?.firstOpen ?? this.next
     return Math.min(this.next, Math.max(this.latest?.first ?? this.#first, firstOpen))
   }
 
-  /** The offset after the newest message that can be read now. Without one, the oldest offset. */
+  /** The offset after the newest message that can be read now, or the oldest offset if there is no such message. */
   get readableEnd(): number {
     return this.offsetLeaving(this.countFrom(this.stable))
   }
 
-  /** The offset after the newest confirmed message. It is above `stable` if that waits behind an open transaction. */
+  /**
+   * The offset after the newest confirmed message. Exceeds `stable` if that message waits behind an open transaction.
+   */
   get confirmedEnd(): number {
     return this.offsetLeaving(0)
   }
 
   /**
-   * The confirmed messages from this offset on, also those behind an open transaction. It is an upper bound if the
-   * partition is compacted, or has forgotten gaps after the offset.
+   * Counts the confirmed messages at or after `offset`, including those behind an open transaction. The result is an
+   * upper bound if the partition is compacted, or has forgotten gaps after `offset` (see transactions.ts).
    */
   countFrom(offset: number): number {
     const from = Math.max(offset, this.#oldestOffset)
@@ -85,13 +101,16 @@ export class Partition {
     return this.next - from - (this.deleted?.countFrom(from) ?? 0) - (this.#transactions?.unconfirmedFrom(from) ?? 0)
   }
 
-  /** The same without the forgotten gaps. It is exact from offset 0 and behind these gaps, and an estimate among them. */
+  /**
+   * Like `countFrom`, but subtracts the forgotten gaps. The result is exact from offset 0 and for offsets after the
+   * forgotten gaps, and an estimate for offsets among them.
+   */
   lengthFrom(offset: number): number {
     const forgotten = this.#transactions?.forgottenFrom(Math.max(offset, this.#first)) ?? 0
     return Math.max(0, this.countFrom(offset) - forgotten)
   }
 
-  /** The confirmed messages that were ever stored below this offset. */
+  /** Counts the confirmed messages that were ever stored below `offset`, including those that retention has removed. */
   storedBelow(offset: number): number {
     const transactions = this.#transactions
     if (transactions === undefined) return offset
@@ -99,18 +118,21 @@ export class Partition {
     return Math.max(0, offset - othersFrom(0) + othersFrom(offset))
   }
 
-  /** About when the first confirmed message from this offset on was stored. Infinity if there is none, or with the retention 'latest'. */
+  /**
+   * Estimates when the first confirmed message at or after `offset` was stored. Infinity if there is no such message,
+   * or if the partition is compacted.
+   */
   oldestMsFrom(offset: number): number {
     const count = this.latest === undefined ? this.countFrom(offset) : 0
     return count === 0 ? Number.POSITIVE_INFINITY : this.wallMsAt(this.offsetLeaving(count - 1) - 1)
   }
 
-  /** The messages from this offset on that the retention or a trim has removed. */
+  /** Counts the messages at or after `offset` that retention or a trim has removed. */
   missedFrom(offset: number): number {
     return offset < this.#first ? this.#first - offset - this.gapsBetween(offset, this.#first) : 0
   }
 
-  /** The known markers, aborted messages and deleted messages from `first` on and below `end`. */
+  /** Counts the known markers, aborted messages and deleted messages from `first` (inclusive) to `end` (exclusive). */
   gapsBetween(first: number, end: number): number {
     const countIn = (set: OffsetSet | undefined) => (set === undefined ? 0 : set.countFrom(first) - set.countFrom(end))
     return countIn(this.#transactions?.gaps) + countIn(this.erased)
@@ -125,10 +147,11 @@ export class Partition {
     return this.latest === undefined ? this.#first : (this.latest.rows.first?.offset ?? this.next)
   }
 
-  /** The lowest offset from which at most this many confirmed messages are left. */
+  /** Returns the lowest offset at or after which at most `count` confirmed messages remain. */
   offsetLeaving(count: number, countFrom = (offset: number) => this.countFrom(offset)): number {
     let [low, high] = [this.#oldestOffset, this.next - count]
-    // Without transactions the first probe is the last. Offsets may exceed the 32 bits of `partitionPoint`.
+    // A binary search whose first probe is the answer if the offsets have no gaps. `partitionPoint` cannot be used,
+    // because offsets may exceed 32 bits.
     for (let probe = high - 1; low < high; probe = Math.floor((low + high) / 2)) {
       if (countFrom(probe) > count) low = probe + 1
       else high = probe
@@ -158,14 +181,14 @@ export class Partition {
     return this.#transactions?.isAborted(offset) === true
   }
 
-  /** Whether readers pass over the message, since it is deleted or aborted. */
+  /** Whether readers skip the message, because it is deleted or aborted. */
   isSkipped(offset: number, withAborted = false): boolean {
     return (
       (this.deleted !== undefined && isInSpans(this.deleted.spans, offset)) || (!withAborted && this.isAborted(offset))
     )
   }
 
-  /** Neighbouring offsets that are all deleted or none, and all aborted or none. */
+  /** Returns a range around `offset` in which all offsets have the same state: deleted or live, and aborted or not. */
   alikeAround(offset: number): Span {
     const [deleted, aborted] = [
       spanAround(this.deleted?.spans ?? [], offset),
@@ -174,12 +197,15 @@ export class Partition {
     return [Math.max(deleted[0], aborted[0]), Math.min(deleted[1], aborted[1])]
   }
 
-  /** The end of the offsets from this one on that are deleted if it is, and else not. */
+  /** Returns the end of the range that begins at `offset`, in which all offsets are deleted or all are live. */
   deletionEnd(offset: number): number {
     return this.deleted === undefined ? Number.POSITIVE_INFINITY : spanAround(this.deleted.spans, offset)[1]
   }
 
-  /** The spans that readers pass over from this offset on. They are complete up to `end`, and about `most` of each kind. */
+  /**
+   * Returns the spans that readers skip at or after `offset`: up to `most` deleted spans and `most` aborted spans. The
+   * list is complete up to the returned `end`.
+   */
   skippedFrom(offset: number, most: number, withAborted: boolean): { spans: Span[]; end: number } {
     const lists = [this.deleted?.spans ?? [], (withAborted ? undefined : this.#transactions?.aborted) ?? []]
     const parts = lists.map((spans) => spans.slice(spanAfter(spans, offset), spanAfter(spans, offset) + most))
@@ -187,14 +213,17 @@ export class Partition {
     return { spans: parts.flat().sort((a, b) => a[0] - b[0]), end }
   }
 
-  /** Deletes messages that are neither deleted nor aborted yet. Their bytes stay until `first` passes them. */
+  /**
+   * Deletes a range of messages, none of which may be deleted or aborted yet. Their bytes stay until `first` passes
+   * them.
+   */
   delete(first: number, end: number): void {
     this.deleted ??= new OffsetSet()
     this.deleted.add(first, end)
     if (first === this.#first) this.trim(end)
   }
 
-  /** The id of the last message in the keyspace, or 0. */
+  /** The Redis stream id of the last message, or 0 if there is none. */
   get highestId(): bigint {
     const { tail, next, lastId } = this
     const wallMs = lastId === undefined && (tail.runs > 0 ? tail.lastWallMs : this.#segments.at(-1)?.lastWallMs)
@@ -206,7 +235,9 @@ export class Partition {
     return atTime > following ? atTime : following
   }
 
-  /** Gives ids to the run that is appended next. When there are none left, the last ones repeat. */
+  /**
+   * Assigns Redis stream ids, from `first` on, to the run that is appended next. At `ID_MAX`, the highest ids repeat.
+   */
   withIds({ index, position, count, bytes, envelope }: LoggedRun, first: bigint): LoggedRun {
     const last = first + BigInt(count - 1)
     this.lastId = last > ID_MAX ? ID_MAX : last
@@ -228,7 +259,7 @@ export class Partition {
     return this.#sealedBytes + this.tail.bytes
   }
 
-  /** In the order of their offsets, without gaps. The tail continues the last one. */
+  /** The segments in offset order, without gaps between them. The tail begins where the last segment ends. */
   get segments(): readonly StreamSegment[] {
     return this.#segments
   }
@@ -237,19 +268,21 @@ export class Partition {
     return this.#pages
   }
 
-  /** Undefined if the partition is empty. */
+  /** The times of the oldest segment or run. Undefined if the partition is empty. */
   get oldest(): OldestPart | undefined {
     if (this.#segments.length > 0 || this.tail.runs === 0) return this.#segments[0]
     const { timeMs, wallMs } = this.tail.run(0)
     return { lastMs: timeMs, firstWallMs: wallMs }
   }
 
-  /** The segment that has this offset, which must be from `first` on. Undefined: the offset is not sealed. */
+  /** Returns the segment that contains `offset` (at least `first`), or undefined if the offset is not sealed yet. */
   segmentAt(offset: number): StreamSegment | undefined {
     return this.#segmentAfter(({ next }) => next <= offset)
   }
 
-  /** When the message at this offset was stored, by the wall clock. In a segment, it is an estimate. */
+  /**
+   * Returns the wall-clock time at which the message at `offset` was stored. For a sealed message it is interpolated.
+   */
   wallMsAt(offset: number): number {
     const segment = this.segmentAt(offset)
     if (segment === undefined) return this.tail.run(this.tail.numberAt(offset)).wallMs
@@ -257,30 +290,38 @@ export class Partition {
     return firstWallMs + ((lastWallMs - firstWallMs) * (offset - first)) / (next - first)
   }
 
-  /** The first offset that was stored at this time of the wall clock or later, or the segment that has it. */
+  /**
+   * Returns the first offset that was stored at or after `wallMs`, or the segment that must be searched for that
+   * offset.
+   */
   findTime(wallMs: number): number | StreamSegment {
     const segment = this.#segmentAfter(({ lastWallMs }) => lastWallMs < wallMs)
     if (segment === undefined) return Math.max(this.#first, this.tail.offsetAtTime(wallMs))
     return segment.firstWallMs < wallMs ? segment : Math.max(this.#first, segment.first)
   }
 
-  /** The first run that may have a message with this timestamp or a later one, or the segment that has it. */
+  /**
+   * Returns the offset of the first run that may have a message with this timestamp or a later one, or the segment that
+   * must be searched for that run.
+   */
   findTimestamp(timestampMs: number): number | StreamSegment {
     const segment = this.#segmentAfter((each) => each.timestampMs < timestampMs)
     return segment ?? Math.max(this.#first, this.tail.offsetAtTime(timestampMs, 'timestampMs'))
   }
 
-  /** No message in the segments and the tail has a later timestamp. Undefined if they are empty. */
+  /** An upper bound of the timestamps of all messages in the segments and the tail. Undefined if there are none. */
   get timestampMs(): number | undefined {
     return this.tail.runs > 0 ? this.tail.lastTimestampMs : this.#segments.at(-1)?.timestampMs
   }
 
-  /** The first offset that is left if every segment and run up to this machine time is removed. */
+  /**
+   * Returns the first offset that remains if all segments and runs that ended by the machine time `timeMs` are removed.
+   */
   offsetAfter(timeMs: number): number {
     return this.#segmentAfter(({ lastMs }) => lastMs <= timeMs)?.first ?? this.tail.offsetAfter(timeMs)
   }
 
-  /** The start of the fewest newest segments and runs that have this many bytes, or of all of them. */
+  /** Returns the highest start of a segment or run from which at least `bytes` remain, or else the oldest start. */
   offsetKeeping(bytes: number): number {
     let left = this.bytes
     for (const segment of this.#segments) {
@@ -296,13 +337,16 @@ export class Partition {
     tail.append(run, timeMs, Math.max(wallMs, latestMs), previous, Math.max(timestampMs, this.timestampMs ?? 0))
   }
 
-  /** Returns the next offset, for a stream that keeps its messages elsewhere. The partition stays empty. */
+  /** Allocates the next offset for a compacted partition, whose messages are in `latest`. The tail stays empty. */
   takeOffset(): number {
     this.tail.skip()
     return this.#first++
   }
 
-  /** Adds the segment, or replaces the last one if that begins at the same offset. Its runs leave the tail. */
+  /**
+   * Adds the segment, or replaces the last segment if both begin at the same offset. Drops the sealed runs from the
+   * tail.
+   */
   putSegment(segment: StreamSegment): void {
     if (this.#segments.at(-1)?.first === segment.first) this.#count(this.#segments.pop()!, -1)
     this.#segments.push(segment)
@@ -333,7 +377,7 @@ export class Partition {
     this.#pages += change * pages
   }
 
-  /** Returns the first segment for which the condition does not hold. */
+  /** Returns the first segment for which `holds` is false. `holds` must be true for a prefix of the segments. */
   #segmentAfter(holds: (segment: StreamSegment) => boolean): StreamSegment | undefined {
     return this.#segments[partitionPoint(this.#segments.length, (each) => holds(this.#segments[each]!))]
   }

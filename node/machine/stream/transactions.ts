@@ -1,22 +1,27 @@
-/** The offsets of one partition that belong to open and to aborted transactions. */
+/**
+ * Tracks the offsets of one partition that belong to open and to aborted Kafka transactions. A *gap* is a span of
+ * offsets without confirmed messages: transaction markers and aborted messages.
+ */
 import { isInSpans, OffsetSet, type Span, spanAfter } from './spans.ts'
 
-/** A partition keeps this many gaps, or only the minimum once all partitions together have `CLUSTER_GAPS_MAX`. */
+/**
+ * A partition remembers up to `GAPS_MAX` gaps, or only `GAPS_MIN` once all partitions together have `CLUSTER_GAPS_MAX`.
+ */
 const GAPS_MAX = 4_096
 const GAPS_MIN = 64
 const CLUSTER_GAPS_MAX = 100_000
 
 export class PartitionTransactions {
-  /** The offsets of each open transaction, by its producer. In the order of their first offsets. */
+  /** The offsets of each open transaction, by producer id. The map is ordered by the transactions' first offsets. */
   readonly open = new Map<number, Span[]>()
-  /** Ascending. */
+  /** The offsets of aborted messages, in ascending order. */
   readonly aborted: Span[] = []
   /**
-   * The newest markers and aborted messages, which lag does not count. They outlast the retention, so that a reader
-   * which has missed nothing else has missed no message.
+   * The newest gaps, which do not count toward a group's lag. They are kept after retention has removed their offsets,
+   * so that a reader that skipped only gaps is not reported as having missed messages.
    */
   readonly gaps = new OffsetSet()
-  /** Of the older gaps only their number is kept, and the offset after the last one. */
+  /** The older gaps, of which only the number of offsets and the end of the last gap are kept. */
   forgotten = { count: 0, end: 0 }
   #openSpans = 0
   #openCount = 0
@@ -25,13 +30,13 @@ export class PartitionTransactions {
     return this.#openSpans
   }
 
-  /** Infinity: no transaction is open. */
+  /** The first offset of the oldest open transaction, or Infinity if no transaction is open. */
   get firstOpen(): number {
     for (const spans of this.open.values()) return spans[0]![0]
     return Number.POSITIVE_INFINITY
   }
 
-  /** The offsets from this one on that are gaps or belong to open transactions. */
+  /** Counts the offsets at or after `offset` that are in gaps or belong to open transactions. */
   unconfirmedFrom(offset: number): number {
     let count = this.gaps.countFrom(offset) + this.#openCount
     for (const spans of this.open.values()) {
@@ -41,7 +46,7 @@ export class PartitionTransactions {
     return count
   }
 
-  /** Call it before `end`. `otherGaps` is the number of gaps in all other partitions. */
+  /** Records the gaps that a transaction leaves. Call it before `end`. `otherGaps` is the cluster's total of gaps. */
   recordGaps(producer: number, isCommitted: boolean, marker: number, otherGaps: number): void {
     const { gaps } = this
     if (!isCommitted) for (const [first, end] of this.open.get(producer) ?? []) gaps.add(first, end)
@@ -53,7 +58,7 @@ export class PartitionTransactions {
     this.forgotten = { count: this.forgotten.count + count - gaps.count, end }
   }
 
-  /** The forgotten gaps from this offset on. For an offset among them it is an estimate, as if they were spread evenly. */
+  /** Counts the offsets of forgotten gaps at or after `offset`. The estimate assumes that they are spread evenly. */
   forgottenFrom(offset: number): number {
     const { count, end } = this.forgotten
     return offset >= end ? 0 : count - Math.floor((count * offset) / end)
@@ -70,7 +75,7 @@ export class PartitionTransactions {
     }
   }
 
-  /** Returns the work that it did. */
+  /** Commits or aborts the producer's transaction in this partition. Returns the amount of work done. */
   end(producer: number, isCommitted: boolean): number {
     const spans = this.open.get(producer) ?? []
     this.open.delete(producer)

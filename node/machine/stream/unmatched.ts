@@ -1,6 +1,6 @@
 /**
- * The offsets ahead of a group's cursor whose messages its `match` excludes. They are no part of its backlog. Offsets
- * that are not recorded here count as unread until the cursor passes them.
+ * The offsets ahead of a stream group's cursor whose messages the group's `match` excludes. They do not count toward
+ * the group's backlog. Offsets that are not recorded here count as unread until the cursor passes them.
  */
 import { OffsetSet, spanAfter, spanAround } from './spans.ts'
 

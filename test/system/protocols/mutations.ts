@@ -12,8 +12,8 @@ const without = (rule: keyof Rules) => ruleFrom(Number.POSITIVE_INFINITY, rule)
 export const mutations: readonly Mutation[] = [
   mutate('store a resent batch again', 'an idempotent producer may resend a batch at any node', [
     'node/machine/kafka/produce.ts',
-    '  if (former !== undefined) {',
-    "  if (former !== undefined && 'code' in former) {",
+    '  if (duplicateOrRejection !== undefined) {',
+    "  if (duplicateOrRejection !== undefined && 'code' in duplicateOrRejection) {",
   ]),
   mutate('fetch the records of aborted transactions', 'read_committed shows only committed records', [
     'node/adapters/kafka/partitions/fetch.ts',

@@ -7,7 +7,7 @@ import type { Rejection } from '../../state/outcomes.ts'
 import type { Session, State, Stream } from '../../state/state.ts'
 import { invalid, limitExceeded } from '../result.ts'
 
-/** Returns the patterns that the stream does not have yet, or why it cannot get them. */
+/** Returns the patterns that the stream is not bound to yet, or a rejection if it may not be bound to them. */
 export function newBindings(
   state: State,
   session: Session,

@@ -1,31 +1,32 @@
-/** The settings of `declareStream` that make a stream keep its keys. Each such stream reserves its limits for itself. */
+/**
+ * Validates the settings of `declareStream` that make a stream track its keys. Each such stream reserves its `maxKeys`
+ * and `maxBytes` from the limits of the cluster.
+ */
 import { defaults, limits } from '../../../../wire/limits.ts'
 import type { Fields } from '../../entry/msgpack-reader.ts'
 import type { Rejection } from '../../state/outcomes.ts'
 import type { State, Stream } from '../../state/state.ts'
 import { invalid, isIn, limitExceeded, precondition } from '../result.ts'
 
-/** 0: the stream keeps no keys, or has not the retention 'latest'. */
+/** `maxKeys` is 0 if the stream tracks no keys. `maxBytes` is 0 unless the stream is a store (retention 'latest'). */
 export interface KeyLimits {
   readonly maxKeys: number
   readonly maxBytes: number
 }
 
-/** Returns the limits that the stream has after the command. Like all its limits, they only grow. */
+/** Returns the key limits that the stream has after the command. A declaration can only raise them. */
 export function keyLimitsOf(state: State, known: Stream | undefined, fields: Fields): KeyLimits | Rejection {
   const { maxKeys, maxBytes, partitions = 1 } = fields
-  const isLatest = fields.latest === true
-  const wantsKeys = isLatest || fields.keys === true
-  const problem = problemOf(fields, isLatest, wantsKeys)
+  const isStore = fields.latest === true
+  const wantsKeys = isStore || fields.keys === true
+  const problem = problemOf(fields, isStore, wantsKeys)
   if (problem !== undefined) return invalid(problem)
   const had = { maxKeys: known?.maxKeys ?? 0, maxBytes: known?.maxBytes ?? 0 }
   if (wantsKeys && (known?.isCompacted ?? fields.compacted === true)) {
     return precondition(`'${fields.stream}' is compacted, and keeps its keys in its own way`)
   }
-  if (known !== undefined && isLatest !== known.maxBytes > 0) {
-    return precondition(
-      `'${known.name}' ${isLatest ? 'is not' : 'is'} a store, or a stream with the retention 'latest'`,
-    )
+  if (known !== undefined && isStore !== known.maxBytes > 0) {
+    return precondition(`'${known.name}' ${isStore ? 'is not' : 'is'} a store, or a stream with the retention 'latest'`)
   }
   if (!wantsKeys && had.maxKeys === 0) return had
   if (partitions !== 1 || (known?.partitions.length ?? 1) > 1) return invalid('a stream with keys has one partition')
@@ -36,7 +37,7 @@ export function keyLimitsOf(state: State, known: Stream | undefined, fields: Fie
     given === undefined ? before || initial : Math.max(before, given as number)
   const wanted = {
     maxKeys: grown(maxKeys, had.maxKeys, defaults.maxKeys),
-    maxBytes: isLatest ? grown(maxBytes, had.maxBytes, defaults.maxBytes) : 0,
+    maxBytes: isStore ? grown(maxBytes, had.maxBytes, defaults.maxBytes) : 0,
   }
   state.walked += state.streams.size
   for (const [name, most] of [['maxKeys', limits.keysMax] as const, ['maxBytes', limits.latestBytesMax] as const]) {
@@ -47,16 +48,12 @@ export function keyLimitsOf(state: State, known: Stream | undefined, fields: Fie
   return wanted
 }
 
-function problemOf(
-  { maxKeys, maxBytes, retention }: Fields,
-  isLatest: boolean,
-  wantsKeys: boolean,
-): string | undefined {
-  if (isLatest && Object.keys(retention as object).length > 0) return "the retention 'latest' has no other limits"
+function problemOf({ maxKeys, maxBytes, retention }: Fields, isStore: boolean, wantsKeys: boolean): string | undefined {
+  if (isStore && Object.keys(retention as object).length > 0) return "the retention 'latest' has no other limits"
   if (maxKeys !== undefined && !(wantsKeys && isIn(maxKeys, limits.keysMax))) {
     return `maxKeys needs keys, and must be a whole number from 1 to ${limits.keysMax}`
   }
-  if (maxBytes !== undefined && !(isLatest && isIn(maxBytes, limits.latestBytesMax))) {
+  if (maxBytes !== undefined && !(isStore && isIn(maxBytes, limits.latestBytesMax))) {
     return `maxBytes needs the retention 'latest', and must be a whole number from 1 to ${limits.latestBytesMax}`
   }
   return undefined

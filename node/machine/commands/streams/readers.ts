@@ -1,4 +1,7 @@
-/** The consumers of a stream that depend on its shape, and the changes that would lock them out. */
+/**
+ * Tracks the clients that need a stream to have one partition or to be uncompacted, and rejects the changes that would
+ * lock those clients out.
+ */
 import { limits } from '../../../../wire/limits.ts'
 import { Protocol } from '../../../../wire/model/protocol-defaults.ts'
 import { READERS_PER_SESSION_MAX, REDIS_CLIENT_ACTIVE_MS } from '../../../../wire/redis/operations.ts'
@@ -34,14 +37,19 @@ export function removeStreamReader(_context: ApplyContext, session: Session, { r
   return undefined
 }
 
-/** Redis reads only streams with one partition, and an AMQP consumer cannot resume at its offset in any other. */
+/**
+ * Rejects a second partition while Redis clients or AMQP consumers use the stream. Redis supports only streams with one
+ * partition, and an AMQP consumer cannot resume at its offset in a stream with several.
+ */
 export function lockOutByPartitions(state: State, stream: Stream): Rejection | undefined {
   if (!state.rules.refusesLockOuts || stream.partitions.length > 1) return undefined
   const consumers = [...redisGroupsOf(state, stream), ...readersOf(state, stream), ...redisWritersOf(state, stream)]
   return lockOut(`more partitions in '${stream.name}'`, consumers)
 }
 
-/** Neither Redis nor a group reads a compacted stream. */
+/**
+ * Rejects compaction while Redis clients or stream groups use the stream, because neither supports compacted streams.
+ */
 export function lockOutByCompaction(state: State, stream: Stream): Rejection | undefined {
   if (!state.rules.refusesLockOuts) return undefined
   state.walked += stream.groups.size
@@ -50,7 +58,7 @@ export function lockOutByCompaction(state: State, stream: Stream): Rejection | u
   return lockOut(`the compaction of '${stream.name}'`, [...redisGroupsOf(state, stream), ...groups, ...clients])
 }
 
-/** The registered readers of all sessions, or of those with this protocol. */
+/** Describes the stream's registered readers for an error message. With `only`, just the readers of that protocol. */
 function readersOf(state: State, { id }: Stream, only?: string): string[] {
   const readers: string[] = []
   for (const { streamReaders, name: connection, protocol } of state.sessions.values()) {

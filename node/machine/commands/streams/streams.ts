@@ -26,9 +26,10 @@ import { keyLimitsOf } from './keys.ts'
 import { lockOutByCompaction, lockOutByPartitions } from './readers.ts'
 
 /**
- * Creates the stream, or adds to it: a longer retention, more partitions and more bindings. So no instance of a service
- * can remove messages by starting with older settings. With `ifAbsent`, an existing stream stays as it is. Either way, the
- * defaults of another protocol yield (defaults.ts).
+ * Creates the stream, or extends it with a longer retention, more partitions and more bindings. A declaration never
+ * shrinks a stream, so an instance of a service that starts with older settings cannot remove messages. With
+ * `ifAbsent`, an existing stream keeps its settings. In both cases, settings that are only the defaults of another
+ * protocol are replaced (defaults.ts).
  */
 export function declareStream(context: ApplyContext, session: Session, fields: Fields): CommandResult {
   const { state } = context
@@ -89,7 +90,9 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   return undefined
 }
 
-/** A declaration that would have created the stream, if another protocol had not come first. */
+/**
+ * Applies a declaration with `ifAbsent` that would have created the stream, had another protocol not created it first.
+ */
 function joinStream(
   state: State,
   session: Session,
@@ -101,7 +104,8 @@ function joinStream(
   const { bind, config = '' } = fields
   if (!isConfig(config)) return invalidConfig
   clearKeyTtl(state, stream)
-  // The stream does not become compacted, and a retention that relies on compaction would let it grow without a limit.
+  // The existing stream does not become compacted. So ignore the retention of a compacted declaration, which would let
+  // the stream grow without a limit.
   if (fields.compacted !== true) {
     const isFirstConfig = stream.config === '' && config !== ''
     if (isFirstConfig) stream.config = config
@@ -116,7 +120,7 @@ export const setRetention = onStream(({ state }, stream, _session, { retention }
   changeRetention(state, stream, retention, []),
 )
 
-/** The limits in `defaults` do not count as chosen, unless they change. */
+/** Replaces the retention. The limits count as explicitly chosen, except for unchanged ones that `defaults` lists. */
 function changeRetention(state: State, stream: Stream, retention: Value, defaults: readonly string[]): CommandResult {
   const problem = retentionProblem(retention)
   if (problem !== undefined) return invalid(problem)
@@ -191,7 +195,7 @@ export const trimStream = onStream((context, stream, _session, fields) => {
   }
   const { latest } = partition
   state.streamTotals.count(partition, -1)
-  // The pending rows of a compacted partition stay, since their transactions are not known to have ended.
+  // In a compacted partition, the pending rows are not trimmed, because their transactions may still be open.
   if (latest === undefined) partition.trim(offset as number)
   else latest.first = Math.max(latest.first, Math.min(offset as number, latest.oldestPending?.offset ?? partition.next))
   state.streamTotals.count(partition, 1)
@@ -216,7 +220,7 @@ export const removeStreamBinding = onStream(({ state }, stream, _session, { patt
   return undefined
 })
 
-/** Deletes its groups too. Deleting a stream that does not exist succeeds. */
+/** Deletes the stream together with its groups. Deleting a stream that does not exist succeeds. */
 export function deleteStream(context: ApplyContext, _session: Session, fields: Fields): CommandResult {
   const { state } = context
   const { stream: name, ifEmpty } = fields
@@ -260,7 +264,7 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   return undefined
 }
 
-/** A stream cannot be deleted while other queues need it, or one of its groups, for their dead letters. */
+/** Rejects the deletion while other queues send their dead letters to the stream or to one of its groups. */
 export function streamDeletionRejection(state: State, stream: Stream): Rejection | undefined {
   const ofGroup = [...stream.groups]
     .map(({ queue }) => deletionRejection(state, queue))
@@ -269,7 +273,9 @@ export function streamDeletionRejection(state: State, stream: Stream): Rejection
   return precondition(`the stream '${stream.name}' gets the dead letters of queues whose deadLetter names it`)
 }
 
-/** Its own groups do not count, since they are deleted with it. */
+/**
+ * Whether a queue sends its dead letters to the stream. The stream's own groups do not count: they are deleted with it.
+ */
 function isDeadLetterTarget(state: State, stream: Stream): boolean {
   const own = [...stream.groups].filter(({ queue }) => queue.settings.deadLetter === stream.name)
   const named = { name: stream.name, deadLetterOf: stream.deadLetterOf - own.length }
