@@ -23,9 +23,9 @@ import type { MessageRef, MessageState } from '../../wire/model/queued-message.t
 import { OLDEST_OFFSET, type StreamCursor } from '../../wire/model/stream.ts'
 import { truncate } from '../../wire/values/truncate.ts'
 
-/** Longest name of a query, characters. All names that exist are shorter. */
+/** The maximum length of a query's name, in characters. The names of all existing queries are shorter. */
 const WHAT_CHARS_MAX = 64
-/** Longest token of a request, characters. All tokens that nodes write are shorter. */
+/** The maximum length of a request's token, in characters. All tokens that nodes generate are shorter. */
 const TOKEN_CHARS_MAX = 256
 /** The error message of a responder is truncated to this length, characters. */
 const ERROR_CHARS_MAX = 4_096

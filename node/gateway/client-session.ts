@@ -71,7 +71,7 @@ export interface SessionOptions {
   readonly bodies: BodyReader
   readonly bindings: Bindings
   readonly requests: RequestHandler
-  /** Is called at the client's first broadcast or listener. */
+  /** Returns the handler of the session's broadcast calls. Called when the client first broadcasts or listens. */
   readonly broadcastsOf?: (session: ClientSession) => ((call: BroadcastCall) => void) | undefined
   readonly queries: QueryHandler
   readonly traffic: Traffic
@@ -86,17 +86,17 @@ export interface SessionOptions {
 
 export class ClientSession {
   readonly attachment: Attachment
-  /** The user of this connection, for checks of rights. */
+  /** The user of this connection, for checks of permissions. */
   readonly user: User
   readonly socket: FrameSocket
   /** Spreads the answers to the client's queries over event-loop turns. */
   readonly queryScheduler: QueryScheduler
-  /** The same for the queries that wait for a message or a result. */
+  /** A separate scheduler for long polls, which are the queries that wait for a message or a job's result. */
   readonly longPollScheduler: QueryScheduler
   readonly #options: SessionOptions
   readonly #pump: DeliveryPump
   readonly #unconfirmed: UnconfirmedFrames
-  /** The last sequence that came in order, over all connections of the session. */
+  /** The highest sequence number that has arrived without a gap, over all connections of the session. */
   #lastSequence: number
   #confirmUpTo = 0
   #requested: RequestedItem[] = []
@@ -129,12 +129,12 @@ export class ClientSession {
     return this.#audit
   }
 
-  /** Whether the user has the right now (node/auth/access.ts). */
+  /** Whether the user has the permission now (node/auth/access.ts). */
   may(right: Permission, subject?: string): boolean {
     return this.#options.access.may(this.user, right, subject)
   }
 
-  /** Throws MeshError Forbidden unless the user has the right. */
+  /** Throws MeshError Forbidden unless the user has the permission. */
   require(right: Permission, subject?: string): void {
     this.#options.access.require(this.user, right, subject)
   }
@@ -207,7 +207,7 @@ export class ClientSession {
     return takesLarge ? limits.frameBytesMax : limits.smallFrameBytesMax
   }
 
-  /** Performs an effect of this attachment. */
+  /** Performs an effect that the state machine has addressed to this attachment of the session. */
   perform(effect: Effect): void {
     switch (effect.type) {
       case 'confirm':
@@ -246,8 +246,8 @@ export class ClientSession {
   }
 
   /**
-   * Called when a later state has replaced the machine's. The notice describes this session in the new state, and all
-   * in-flight deliveries follow.
+   * Called when the node has installed a checkpoint in place of its state. The notice describes this session in the new
+   * state. All in-flight deliveries are sent again after the notice.
    */
   resumed(notice: Resumed): void {
     this.#confirmUpTo = 0
@@ -283,14 +283,14 @@ export class ClientSession {
    * and accumulate in the socket, so a client that never reads is disconnected.
    */
   send(frame: Uint8Array): void {
-    // A delivery may be larger than the whole buffer. The client may still be reading it.
+    // The limit allows for one delivery that is larger than the whole buffer, since the client may still be reading it.
     const bytesMax = UNSENT_FACTOR_MAX * this.#options.bufferBytesMax + this.#pump.largestFrameBytes
     if (this.socket.open && this.socket.bufferedBytes > bytesMax) {
       this.socket.fail(new MeshError('Overloaded', `the client left more than ${bytesMax} bytes unread`))
     } else this.socket.send(frame)
   }
 
-  /** A request can be sent to this client now. */
+  /** Whether a request can be sent to this client now. */
   get takesRequests(): boolean {
     return this.socket.open && !this.#isLeaving && !this.congested
   }

@@ -1,4 +1,7 @@
-/** Reads dead letters from the log, and makes the feed frames that copy them into a stream with their records. */
+/**
+ * Reads dead letters from the log, and builds the feed frames that copy them into a stream together with their
+ * dead-letter records.
+ */
 import type { Clock, Entry } from '../../raft/index.ts'
 import type { DeadLetterNotice, OutgoingDelivery } from '../../wire/frames/deliver.ts'
 import { allDeaths, historyOf, withHistory } from '../../wire/message/dead-letter-history.ts'
@@ -12,7 +15,7 @@ import {
 import { type BodyReader, MessageReader } from '../replica/body-reader.ts'
 import { deadLetterInfo, withDeaths } from './dead-letter-info.ts'
 
-/** How long the feeds of other streams and groups wait for an entry that is fetched from a peer. */
+/** How long to wait for a log entry that is fetched from a peer. Other streams and groups are blocked meanwhile. */
 const ENTRY_WAIT_MS = 1_000
 
 type Letter = CopyPlan['letters'][number]
@@ -28,7 +31,10 @@ export class DeadLetterCopies {
     this.#bodies = bodies
   }
 
-  /** Returns a frame for each of the first letters. They end after `bytesMax`, or before an entry that is late. */
+  /**
+   * Returns one frame for each dead letter of the plan, in order. Stops once the frames reach `bytesMax`, or at the
+   * first dead letter whose log entry cannot be read in time.
+   */
   async framesOf(group: number, plan: CopyPlan, bytesMax: number): Promise<Uint8Array[]> {
     const frames: Uint8Array[] = []
     let bytes = 0
@@ -50,7 +56,10 @@ export class DeadLetterCopies {
     return frames
   }
 
-  /** The message as a consumer of a queue would get it. Undefined: it is lost. */
+  /**
+   * Reads a dead letter as a consumer of a queue would receive it. Returns `late` if a log entry cannot be read in
+   * time, and undefined if the message is lost.
+   */
   async #read({ index, position, metadata }: Letter): Promise<OutgoingDelivery | 'late' | undefined> {
     const reader = new MessageReader()
     const entry = await this.#entryAt(index)
@@ -80,8 +89,9 @@ export class DeadLetterCopies {
 }
 
 /**
- * Undefined if the stream must not get the message. The machine forgets the records of a message in a stream, so cycles
- * and repeated fan-outs through several streams are stopped here.
+ * Returns the copy of a dead letter to append to the stream, or undefined if the stream must not get one. The state
+ * machine does not keep the dead-letter records of messages in streams. So this function is what stops dead-letter
+ * cycles and repeated fan-outs through several streams.
  */
 function copyOf(
   { groups }: CopyPlan,

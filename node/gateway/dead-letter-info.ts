@@ -4,7 +4,10 @@ import { errorBytesMax, type HandlerError } from '../../wire/frames/error-table.
 import { deliveredDestination } from '../../wire/model/destination.ts'
 import type { DeadLetterRecord } from '../machine/index.ts'
 
-/** `error` is the error of the record. `published`: the message as its publisher sent it, if known. */
+/**
+ * Converts a dead-letter record to the form that clients receive. `error` is the handler's error that the record refers
+ * to. `published` is the message as its publisher sent it, if known.
+ */
 export function deadLetterInfo(
   { error: _error, from, to: _to, origin: _origin, owner: _owner, pushedAt: _pushedAt, ...death }: DeadLetterRecord,
   error: HandlerError | undefined,

@@ -46,11 +46,14 @@ export interface PumpOptions {
 /** The unsent deliveries of one consumer. An outbox exists only while it has some. */
 interface Outbox {
   readonly effects: Deliver[]
-  /** Number of rows of the first effect that are sent already. */
+  /** The number of deliveries of the first effect that have been sent already. */
   sent: number
   /** The errors of dead letters that are about to be sent, by their positions in the log. */
   readonly errors: Map<string, HandlerError | undefined>
-  /** Deliveries whose messages were removed. Each is reported once all earlier deliveries and itself are sent. */
+  /**
+   * The deliveries whose messages were removed from the queue. The client is told of a removal only after that delivery
+   * and all earlier ones have been sent.
+   */
   readonly removed: number[]
 }
 
@@ -79,7 +82,7 @@ export class DeliveryPump {
   readonly #outboxes = new Map<number, Outbox>()
   /** Outboxes that are not waiting for a body, in round-robin order. */
   #ready: Outbox[] = []
-  /** Entries with errors of dead letters that no node has any more. */
+  /** The indexes of log entries that held errors of dead letters, and that no node has any more. */
   readonly #lostErrors = new Set<number>()
 
   #largestFrameBytes = 0
@@ -186,7 +189,7 @@ export class DeliveryPump {
       logger.warn('a client of an older release cannot receive a large message', { consumer: effect.consumer })
       row++
     } else if (isCut) {
-      // As in `#await`: the delivery was settled or expired long ago.
+      // Compaction has removed the message from its entry, so the delivery was settled or expired long ago.
       row++
     } else if (row < effect.indexes.length) {
       this.#await(outbox, effect, row)
@@ -212,7 +215,10 @@ export class DeliveryPump {
     })
   }
 
-  /** Reads the errors of these dead-letter records. Returns the first entry that has to be fetched for that. */
+  /**
+   * Loads the handler errors of these dead-letter records into the outbox. Returns the index of the first log entry
+   * that must be fetched to do so, or undefined if none must.
+   */
   #missingError({ errors }: Outbox, deaths: readonly DeadLetterRecord[]): number | undefined {
     for (const { error } of deaths) {
       if (error === undefined || this.#lostErrors.has(error.index) || errors.has(keyOf(error))) continue

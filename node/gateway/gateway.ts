@@ -46,7 +46,8 @@ export interface GatewayOptions {
 }
 
 /**
- * The higher parts of a node that the gateway calls. They are created after it, and accessed only once the node runs.
+ * The components in higher layers that the gateway calls. They are created after the gateway, so the gateway accesses
+ * them only once the node runs.
  */
 export interface GatewayNode extends QueriesNode {
   readonly requests: RequestHandler
@@ -61,7 +62,7 @@ interface Handshake {
   readonly socket: FrameSocket
   readonly user: User
   readonly hello: CheckedHello
-  /** Length of the hello. */
+  /** The length of the hello frame. */
   readonly bytes: number
 }
 
@@ -77,8 +78,8 @@ export class Gateway implements ClientEffects {
   /** Pending detach commands, by key. There is at most one for each attachment that the log records for this node. */
   readonly #detaching = new Map<string, Attachment>()
   /**
-   * Sessions without a socket that are attached here according to a newly installed state. A pending handshake may
-   * still claim one.
+   * The sessions that a newly installed checkpoint lists as attached to this node, but that have no socket here. A
+   * pending handshake with a nonce up to `upToNonce` may still claim one of them.
    */
   #unclaimed: { readonly upToNonce: number; readonly attachments: readonly Attachment[] } | undefined
   /** Set while the node drains its clients. */
@@ -97,7 +98,7 @@ export class Gateway implements ClientEffects {
     this.#endHeartbeats = every(options.clock, options.config.clientHeartbeatMs, () => this.#heartbeat())
   }
 
-  /** Sockets of clients, attached or not. */
+  /** The number of client sockets, with or without an attached session. */
   get connections(): number {
     return this.#sockets.size
   }
@@ -119,19 +120,19 @@ export class Gateway implements ClientEffects {
     return this.#options.traffic
   }
 
-  /** Attached sessions whose clients read too slowly to get more deliveries. */
+  /** The number of attached sessions whose clients read too slowly to get more deliveries. */
   get congested(): number {
     let count = 0
     for (const session of this.#sessions.values()) if (session.congested) count++
     return count
   }
 
-  /** Logins that were refused, those over HTTP included. */
+  /** The number of rejected logins, including those over HTTP. */
   get failedLogins(): number {
     return this.#options.access.failedLogins
   }
 
-  /** Sessions attached here. */
+  /** The number of sessions that are attached to this node. */
   get sessions(): number {
     return this.#sessions.size
   }
@@ -267,7 +268,8 @@ export class Gateway implements ClientEffects {
         if (this.#options.replica.registered) this.#options.traffic.countResult(effect.omitted, effect.evicted)
         return this.#queries.jobs.wake(effect.queue, effect)
       case 'userChanged':
-        // Deferred: the client that made the change may be disconnected, and its result is the next effect.
+        // The check is deferred, because it may disconnect the client that made the change. That client must first get
+        // the result of its command, which is the next effect.
         return nextTick(() => this.#checkLogins())
       case 'audited':
         if (this.#isOwn(effect.to)) this.#audit(effect)
@@ -297,8 +299,8 @@ export class Gateway implements ClientEffects {
   }
 
   /**
-   * Called when a later state has replaced the machine's. The effects describe the sessions that are attached to this
-   * boot in the new state (`Machine.resume`). All other sessions are no longer attached here.
+   * Called when the node has installed a checkpoint in place of its state. The effects describe the sessions that are
+   * attached to this boot in the new state (`Machine.resume`). All other sessions are no longer attached here.
    */
   resync(effects: Iterable<Effect>): void {
     const all = [...effects]
@@ -367,7 +369,8 @@ export class Gateway implements ClientEffects {
       this.#checkPending()
     })
     const { sessionLeaseMs, detachGraceMs } = config
-    // A lease would only keep the exclusive queues of such a session from the client's next connection.
+    // A session that cannot reconnect gets no lease. A lease would only prevent the client's next connection from
+    // declaring the same exclusive queues.
     const leaseMs = handshake.socket.isFinal === true ? 0 : sessionLeaseMs
     const of = handshake.user.name === '' ? {} : { user: handshake.user.name }
     const { protocol = Protocol.sdk } = handshake.socket
@@ -426,7 +429,8 @@ export class Gateway implements ClientEffects {
     )
     // The user may have changed since the hello.
     if (!this.#options.access.isCurrent(user)) return this.#checkLogins()
-    // The first `attached` effect was lost when the machine's state was replaced. Deliveries since then had no socket.
+    // The first `attached` effect was skipped when a checkpoint was installed. The deliveries since then had no socket
+    // to go to, so they are sent now.
     if (this.#isUnclaimed(effect.to)) for (const owed of machine.unackedEffects(session)) client.perform(owed)
     if (this.#draining !== undefined) client.goodbye(Math.max(0, this.#draining.untilMs - this.#options.clock.now()))
   }
@@ -512,8 +516,9 @@ export class Gateway implements ClientEffects {
   }
 
   /**
-   * While no socket is read, no client can report which outcomes it has seen. Frames that wait for such a report would
-   * keep the router full forever. So their clients are disconnected, and resend the frames together with the report.
+   * While the router is full, the gateway reads no socket, so no client can report which outcomes it has seen. Frames
+   * that wait for such a report would keep the router full forever. So the clients of those frames are disconnected.
+   * After reconnecting they resend the frames together with the report.
    */
   #breakDeadlock(): void {
     const { router } = this.#options.replica

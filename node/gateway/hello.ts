@@ -23,13 +23,13 @@ export type CheckedHello = Omit<Hello, keyof Credentials>
 /** A hello of which only the version was checked. */
 export interface UncheckedHello {
   readonly credentials: Credentials
-  /** Checks the rest. Throws MeshError Protocol. */
+  /** Checks and returns the other fields of the hello. Throws MeshError Protocol. */
   readonly read: () => CheckedHello
 }
 
 /**
- * Throws MeshError: Protocol or UnsupportedVersion. The caller checks the credentials before it reads anything long. So
- * an unauthenticated client cannot cause more work than it spent.
+ * Reads the version and the credentials of a hello. Throws MeshError Protocol or UnsupportedVersion. The caller checks
+ * the credentials before it calls `read`, so an unauthenticated client cannot make the node validate long lists.
  */
 export function readHello(frame: Uint8Array): UncheckedHello {
   if (frame[0] !== FrameKind.hello) throw new MeshError('Protocol', 'the first frame must be hello')
@@ -69,7 +69,7 @@ function decodeMap(frame: Uint8Array): Record<string, unknown> {
   return fields as Record<string, unknown>
 }
 
-/** Checked by hand, because the list may be long. */
+/** Validates the list of held deliveries without a schema, because the list may be long. */
 function readHeld(value: unknown): HeldDeliveries[] {
   if (value === undefined) return []
   if (!Array.isArray(value) || value.length > limits.consumersPerSessionMax) throw heldProblem()

@@ -7,7 +7,10 @@ import { limits } from '../../wire/limits.ts'
 
 /** The maximum number of queries of one session that may wait for answers. Further ones are rejected as Overloaded. */
 export const QUERIES_OPEN_MAX = 1_024
-/** The same for its long polls. They have a limit of their own, so they do not crowd out its other queries. */
+/**
+ * The maximum number of pending long polls of one session. They have their own limit, so that they do not crowd out the
+ * session's other queries.
+ */
 export const LONG_POLLS_OPEN_MAX = 16_384
 /** The maximum number of queries of one session that are answered in one event-loop turn. */
 export const QUERIES_PER_TURN_MAX = 16

@@ -6,11 +6,14 @@ import { limits } from '../../wire/limits.ts'
 import { type AdapterCall, type AuditEntry, LineLimit } from '../logging/audit.ts'
 import type { Effect } from '../machine/index.ts'
 
-/** Lines per minute. One request of an adapter may name thousands of objects that do not exist. */
+/**
+ * The maximum number of lines per minute for rejections. One request to an adapter may name thousands of objects that
+ * do not exist.
+ */
 const REJECTION_LINES_MAX = 120
-/** Lines per minute for the calls that clients repeat for each message or poll. */
+/** The maximum number of lines per minute for the calls that clients repeat for each message or poll. */
 const ROUTINE_LINES_MAX = 10
-/** The routine calls that a session remembers, to log each only once. */
+/** The maximum number of routine calls that a session remembers in order to log each only once. */
 const ROUTINE_CALLS_MAX = 256
 
 type Line = Omit<AuditEntry, 'by'>

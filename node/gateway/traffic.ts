@@ -22,9 +22,9 @@ export class Traffic {
   readonly durations: DurationObserver
   /** Messages that clients of this node have published. They count when they are accepted or rejected. */
   received = 0
-  /** Those of them that the cluster has accepted. */
+  /** The received messages that the cluster has accepted. */
   confirmed = 0
-  /** Those of them that the cluster or an adapter has rejected, by the code of the error. */
+  /** The received messages that the cluster or an adapter has rejected, by error code. */
   readonly refused = new Map<ErrorCode, number>()
   /** Messages that became dead letters while this node ran, in the whole cluster. */
   readonly deadLettered = new Map<DeathReason, number>()
@@ -41,7 +41,8 @@ export class Traffic {
   }
 
   countRefused(code: ErrorCode, count: number): void {
-    // The AMQP adapter sends such a message again with its headers, and its client sees no error.
+    // `HeadersNeeded` is not counted: the AMQP adapter resends such a message with its headers, and its client sees no
+    // error.
     if (count === 0 || code === 'HeadersNeeded') return
     this.received += count
     this.refused.set(code, (this.refused.get(code) ?? 0) + count)
@@ -68,7 +69,10 @@ interface Frame {
   readonly hasMessages: boolean
   /** The messages that will count as accepted when the frame is confirmed. */
   accepted: number
-  /** The router may send a frame again, and the machine then repeats its rejections. */
+  /**
+   * The sequence number of the last counted rejection. If the router resends a frame, the machine repeats its
+   * rejections, which must not count twice.
+   */
   lastRefused: number
 }
 
@@ -83,7 +87,10 @@ export class UnconfirmedFrames {
     this.#now = now
   }
 
-  /** Records a frame from the client. An `empty` frame has only the placeholder for a message. */
+  /**
+   * Records a frame from the client. An `empty` frame is a transaction that only settles deliveries and publishes
+   * nothing.
+   */
   add(first: number, count: number, kind: 'plain' | 'atomic' | 'empty' = 'plain'): void {
     const hasMessages = kind !== 'empty'
     const [last, accepted, isAtomic] = [first + count - 1, hasMessages ? count : 0, kind !== 'plain']

@@ -5,7 +5,7 @@ import { limits } from '../../../wire/limits.ts'
 import type { Access } from '../../auth/access.ts'
 import type { ClientSession } from '../client-session.ts'
 
-/** The names of these queries in the log. */
+/** The action under which each of these queries appears in the audit log. */
 const actions: Partial<Record<Query['what'], string>> = {
   backup: 'backup',
   definitions: 'exportDefinitions',
@@ -21,14 +21,20 @@ export class QueryAudit {
     this.#access = access
   }
 
-  /** Logs an allowed export. It takes many queries and gets one line, even if it began on another connection. */
+  /**
+   * Logs a permitted export. An export consists of many queries, but gets only one line on each connection that it
+   * uses.
+   */
   allowed(session: ClientSession, { what, name, place }: Query): void {
     if (what !== 'backup' && what !== 'definitions') return
     const isFirstPart = what === 'backup' ? place === undefined : !name
     if (this.#isNew(session, what) || isFirstPart) this.#write(session, what, 'cluster', 'done')
   }
 
-  /** Dashboards repeat their queries every few seconds, so a connection gets one line for each kind. */
+  /**
+   * Logs a forbidden query. Dashboards repeat their queries every few seconds, so a connection gets only one line for
+   * each kind of query. Exports and imports are always logged.
+   */
   forbidden(session: ClientSession, { what, name }: Query): void {
     const isCopy = Object.hasOwn(actions, what)
     const readsMessages = ['peek', 'list', 'locate', 'job', 'jobs', 'readStream', 'storeValue', 'storeKeys'].includes(

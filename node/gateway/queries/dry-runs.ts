@@ -14,11 +14,11 @@ import type { ClientSession } from '../client-session.ts'
  * copies are evicted, those of admins last. One copy alone is bounded by the limits of the cluster.
  */
 const ROWS_MAX = 200_000
-/** The rows that are charged for an empty copy. */
+/** The number of rows that an empty copy counts toward `ROWS_MAX`. */
 const BASE_ROWS = 100
 
 interface OpenRun {
-  /** Undefined while it is being made. */
+  /** The copy of the state to which the commands are applied. Undefined while the state is still being copied. */
   copy: DryRun | undefined
   /** Number of commands so far. */
   count: number
@@ -28,7 +28,7 @@ interface OpenRun {
 export class DryRuns {
   readonly #clock: Clock
   readonly #open = new Map<ClientSession, OpenRun>()
-  /** Sessions whose runs end with their sockets. */
+  /** The sessions that already have a listener which ends their dry run when the socket closes. */
   readonly #watched = new WeakSet<ClientSession>()
   readonly #rowsMax: number
   #rows = 0
@@ -38,7 +38,7 @@ export class DryRuns {
     this.#rowsMax = rowsMax
   }
 
-  /** Rejects with Overloaded if other dry runs have displaced this one. A rejected command ends it. */
+  /** Rejects with Overloaded if this dry run was evicted in favor of others. A rejected command ends the dry run. */
   async answer(session: ClientSession, machine: Machine, { commands, offset }: Query): Promise<DryRunResult> {
     const user = session.user.name
     if (commands === undefined) {
@@ -77,7 +77,10 @@ export class DryRuns {
     }
   }
 
-  /** Charges further rows to the run, and evicts runs above the limit. Throws if this run is evicted. */
+  /**
+   * Adds rows to the size of a dry run, and evicts dry runs while the total is above the limit. Throws if this dry run
+   * is evicted.
+   */
   #grow(session: ClientSession, run: OpenRun, rows: number): void {
     run.rows += rows
     this.#rows += rows

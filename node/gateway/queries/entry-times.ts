@@ -26,7 +26,7 @@ export class EntryTimes {
     this.#clock = clock
   }
 
-  /** The timestamps of the entries. Those that cannot be read soon are missing. */
+  /** Returns the timestamps of the entries by log index. Entries that cannot be read within `WAIT_MS` are left out. */
   async of(indexes: readonly number[]): Promise<ReadonlyMap<number, EntryTime>> {
     const missing = indexes.filter((index) => !this.#known.has(index))
     if (missing.length > 0) await this.#soon(Promise.all(missing.map((index) => this.#read(index))))

@@ -16,30 +16,34 @@ import { readDeaths } from './peek.ts'
 /** The maximum number of reads of one binary search. */
 export const PROBES_MAX = 48
 
-/** A search ends when it has found the message in this many entries. Each group may have it from an entry of its own. */
+/**
+ * A search ends when it has found the message in this many entries. Each group of a stream may get its copy of the
+ * message from a separate entry.
+ */
 const ENTRIES_MAX = 2 * limits.groupsPerStreamMax
 
 /** A copy of the publisher's frame in the log. */
 export interface SentFrame {
   readonly session: number
-  /** The publisher knew the outcomes up to this sequence. */
+  /** When it sent the frame, the publisher had seen the outcomes up to this sequence number. */
   readonly seen: number
   readonly entry: Entry
-  /** Its number in the entry. */
+  /** The number of the frame within the entry. */
   readonly frame: number
-  /** Sequence of its first message. */
+  /** The sequence number of the frame's first message. */
   readonly first: number
   readonly count: number
-  /** It is no frame of the publisher, but repeats its messages for a group. */
+  /** True for a feed frame, which does not come from the publisher but copies messages from a stream to a group. */
   readonly isFeed: boolean
 }
 
 /**
  * The publisher's frame may be in the log more than once, since it is sent again after a lost link. Only one copy takes
  * effect, and the queues refer to that one. So the search ends where a queue has the message, unless there are streams:
- * each feed puts the message into the log again.
+ * each feed frame, which backfills a group from its stream, puts the message into the log again.
  *
- * `isVisible` filters the copies for a user with limited rights. Such a user gets the topic only together with a copy.
+ * `isVisible` filters the copies for a user with limited permissions. Such a user gets the topic only together with a
+ * copy.
  */
 export async function findMessage(
   machine: Machine,
@@ -75,7 +79,10 @@ export async function findMessage(
     const isShown = isVisible === undefined || rest.copies.length > 0
     return { ...(published && isShown && { published }), ...rest }
   }
-  /** Adds the feeds from the index `start` on to the entries that have the message, and lists the copies of them all. */
+  /**
+   * Searches the feed frames at or after the log index `start` for further entries with the message. Returns the copies
+   * from those entries and from the `known` ones.
+   */
   const withFeeds = async (known: readonly number[], start: number) => {
     const entries = new Set(known.slice(0, ENTRIES_MAX))
     const candidates = await runInSlices(clock, machine.fedEntries())
@@ -115,7 +122,10 @@ export async function findMessage(
   return answer({ copies: [], ...(isKnown !== undefined && { isKnown }) })
 }
 
-/** Whether the cluster has applied a message with this sequence. Undefined if unknown. */
+/**
+ * Returns whether the cluster has applied the message with this sequence number, or undefined if that is no longer
+ * known because the session has ended.
+ */
 export function wasApplied(machine: Machine, session: number, sequence: number): boolean | undefined {
   const summary = machine.session(session)
   if (summary !== undefined) return sequence <= summary.lastSequence
@@ -123,17 +133,17 @@ export function wasApplied(machine: Machine, session: number, sequence: number):
 }
 
 /**
- * Finds a frame with the message by binary search, since a session's sequences increase along the log. Returns it with
- * the session's frames near it. Where a probe finds no frame of the session, the earlier half is searched first. The
- * search may fail if the session seldom publishes, or if frames were resent. A full scan is needed then. It
- * ignores feeds, which repeat old sequences.
+ * Finds a frame with the message by binary search, since a session's sequences increase along the log. Returns that
+ * frame and the session's other frames from the same read. Where a probe finds no frame of the session, the earlier
+ * half is searched first. The search may fail if the session seldom publishes, or if frames were resent. A full scan is
+ * needed then. The search ignores feed frames, which repeat old sequence numbers.
  */
 export async function bisect(
   bodies: BodyReader,
   { session, sequence, from, to }: Required<Omit<MessageSearch, 'entries'>>,
 ): Promise<SentFrame[]> {
   const sessions = new Set([session])
-  /** The ranges of the log that are left, the earliest last. */
+  /** A stack of the log ranges that are left to search, with the earliest range on top. */
   let ranges: [low: number, high: number][] = [[from, to]]
   for (let probes = 0; probes < PROBES_MAX && ranges.length > 0; probes++) {
     const [low, high] = ranges.pop()!
@@ -181,7 +191,10 @@ export function framesOf(entry: Entry, sessions: ReadonlySet<number>, kinds = KI
   return frames
 }
 
-/** Completes the dead-letter records of the copies with their errors, and with the records from a stream. */
+/**
+ * Completes the dead-letter records of the copies: adds the handlers' errors, and the earlier records that a message
+ * from a stream carries within itself.
+ */
 async function withErrors(bodies: BodyReader, copies: readonly MessageCopy[]): Promise<FoundCopy[]> {
   const all: FoundCopy[] = []
   const reader = new MessageReader()

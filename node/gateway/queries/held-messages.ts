@@ -6,7 +6,9 @@ import { type BodyReader, MessageReader } from '../../replica/body-reader.ts'
 /** The maximum number of messages of one answer. */
 export const HELD_MESSAGES_MAX = 1_000
 
-/** A message that was settled meanwhile may be missing. */
+/**
+ * Reads the id and topic of each in-flight message from the log. A message that was settled meanwhile may be missing.
+ */
 export async function readHeld(bodies: BodyReader, holdings: readonly InFlightMessage[]): Promise<HeldMessage[]> {
   const reader = new MessageReader()
   const messages: HeldMessage[] = []

@@ -1,4 +1,4 @@
-/** What the history of the cluster and those of single queues have in common. */
+/** Code that the rate history of the cluster shares with the rate histories of single queues. */
 import type { HistoryRow } from '../../../wire/frames/session.ts'
 
 /** Sampling interval, milliseconds. */
@@ -13,7 +13,7 @@ export function keepRow(rows: HistoryRow[], row: HistoryRow): void {
   if (rows.length > HISTORY_MS / SAMPLE_MS) rows.shift()
 }
 
-/** Messages per second. */
+/** Returns the rates between two samples that are `ms` apart, in messages per second. */
 export function ratesBetween(before: Counters, after: Counters, ms: number): Counters {
   const seconds = ms / 1000
   return {
@@ -24,7 +24,10 @@ export function ratesBetween(before: Counters, after: Counters, ms: number): Cou
   }
 }
 
-/** The counters of a queue are reset if it is deleted and declared again. */
+/**
+ * Returns a rate with one decimal. It is never negative, although the counters of a queue are reset if the queue is
+ * deleted and declared again.
+ */
 export function perSecond(count: number, seconds: number): number {
   return seconds > 0 ? Math.max(0, Math.round((10 * count) / seconds) / 10) : 0
 }

@@ -13,7 +13,7 @@ import { isUnreadCursor, listUnread } from './unread/scan.ts'
 
 const NO_BODY = new Uint8Array(0)
 
-/** Undefined: there is no such queue. Throws MeshError Validation. */
+/** Returns the page, or undefined if there is no such queue. Throws MeshError Validation. */
 export async function listMessages(
   source: MessageSource,
   { name = '', state = 'ready', after, max = limits.namedMessagesMax }: Query,
@@ -37,7 +37,10 @@ export async function listMessages(
   return { ...rest, messages: [...messages, ...(rest?.messages ?? [])] }
 }
 
-/** The unread messages of the queue, if it is a group. None of them is a dead letter, so any filter excludes them. */
+/**
+ * Returns the view of a group's unread messages, or undefined if the queue is not a group. An unread message is never a
+ * dead letter, so the result is also undefined if any dead-letter filter is set.
+ */
 export function unreadOf(
   machine: Machine,
   name: string,

@@ -21,7 +21,10 @@ export interface ListingsOptions extends RateHistoryOptions {
 
 type QueueRow = QueueFigures & QueueActivity
 
-/** What the rows are sorted by. Rows with equal keys are sorted by name, or by number if they may share names. */
+/**
+ * The sort key of a row, by the name of the sort order. Rows with equal keys are sorted by name, and connections with
+ * equal names by session number.
+ */
 type Keys<T> = Readonly<Record<string, (row: T) => number>>
 
 interface Sortable<T> {
@@ -75,7 +78,10 @@ export class Listings {
     return this.#rateHistory
   }
 
-  /** Stats of the last minutes, oldest first: of the queue, or else of the cluster. Throws MeshError NotFound. */
+  /**
+   * Returns the stats of the last minutes, oldest first, for the named queue or else for the whole cluster. Throws
+   * MeshError NotFound.
+   */
   history(name = ''): unknown {
     if (name === '') return this.#rateHistory.rows
     const queue = this.#options.replica.machine.queueSummary(name)
@@ -104,7 +110,8 @@ export class Listings {
       if (oldestMs === undefined) selection.offer({ row: queue, key: keyOf(queue) })
       else groups.offer({ row: queue, key: -oldestMs })
     })
-    // At most all groups come before the page, so the queues before these cannot be on it.
+    // At most `groups.total` groups can sort before the page. So the first `offset - groups.total` queues are certainly
+    // before the page, and need not be merged.
     const skipped = Math.min(selection.total, Math.max(0, offset - groups.total))
     const [queueRows, groupRows] = [selection.take(skipped), groups.take(0)].map((rows) => rows.map(({ row }) => row))
     const merged = await this.#mergeByAge(queueRows!, groupRows!, query.descending)
@@ -112,7 +119,7 @@ export class Listings {
     return { total: selection.total + groups.total, queues: await this.#queueRows(machine, chosen) }
   }
 
-  /** Both lists are sorted by age, and keep their order. */
+  /** Merges two lists that are each sorted by age. The order within each list is kept. */
   async #mergeByAge(queues: QueueSummary[], groups: QueueSummary[], isDescending = false): Promise<QueueSummary[]> {
     if (groups.length === 0) return queues
     const keys = (await this.agesOf([...queues, ...groups])).map((age = -1) => (isDescending ? -age : age))

@@ -6,8 +6,8 @@
  * search usually finds that one. Otherwise the entries that the queue refers to are scanned, a part in each query. The
  * search for a message ends at a frame in which its publisher says that it has seen the outcome.
  *
- * Each feed of a group puts a message into the log again, and a queue may have a copy from each. So if there are streams,
- * the scan goes on through all entries that may be feeds.
+ * Each feed frame, which backfills a group from its stream, puts a message into the log again, and a queue may have a
+ * copy from each. So if there are streams, the scan goes on through all entries that may have feed frames.
  */
 import { MeshError } from '../../../wire/errors.ts'
 import type { Query } from '../../../wire/frames/session.ts'
@@ -25,7 +25,7 @@ interface MessageId {
   readonly sequence: number
 }
 
-/** A position in the log at which a sought message is. */
+/** A position in the log that holds one of the sought messages. */
 interface Candidate {
   readonly id: MessageId
   readonly index: number
@@ -35,20 +35,26 @@ interface Candidate {
 
 /** The state of a search between two queries. */
 interface Progress {
-  /** The range of the log that is left to scan. 0: the binary search comes first. */
+  /** The range of the log that is left to scan. `from` is 0 until the binary search has run. */
   readonly from: number
   readonly to: number
-  /** How many of the copies that this step finds are in earlier answers, which had no room for more. */
+  /**
+   * The number of this step's copies that earlier answers have returned. A step is repeated if its copies do not fit
+   * into one answer.
+   */
   readonly skipped: number
-  /** The messages whose publisher's frame is still sought. */
+  /** The messages for which the publisher's own frame has not been found yet. */
   readonly ids: readonly MessageId[]
-  /** The other messages, which only feeds can still have. */
+  /** The other sought messages. Further copies of them can only be in feed frames. */
   readonly fedIds: readonly MessageId[]
 }
 
 type LocateQuery = Pick<Query, 'name' | 'messages' | 'withBodies' | 'after' | 'unread'>
 
-/** Undefined: there is no such queue. Throws MeshError Validation or LimitExceeded. */
+/**
+ * Returns the messages that were found, or undefined if there is no such queue. Throws MeshError Validation or
+ * LimitExceeded.
+ */
 export async function locateMessages(
   source: MessageSource,
   query: LocateQuery,
@@ -119,7 +125,7 @@ async function begin(
       throw new MeshError('LimitExceeded', message)
     }
   }
-  // A short queue refers to fewer entries than a binary search may read.
+  // A short queue is scanned at once, since it refers to fewer entries than a binary search may read.
   const { ready = 0, delayed = 0, unsettled = 0 } = machine.queueSummary(name) ?? {}
   return {
     from: ready + delayed + unsettled <= PROBES_MAX ? 1 : 0,
@@ -130,7 +136,10 @@ async function begin(
   }
 }
 
-/** The candidates of one step, where the scan goes on, and the messages whose publisher's frame may be further on. */
+/**
+ * The result of one step: the candidates that it found, the log index at which the scan continues, and the messages
+ * whose publisher's frame may still come later in the log.
+ */
 type Step = Pick<Progress, 'from' | 'ids'> & { readonly candidates: readonly Candidate[] }
 
 async function search({ bodies }: MessageSource, { ids, to }: Progress): Promise<Step> {
@@ -152,7 +161,7 @@ async function scan({ machine, bodies, clock }: MessageSource, name: string, pro
   const finding = all.length === 0 ? undefined : machine.entriesOf(name, onlyFed)
   const indexes = finding === undefined ? [] : await runInSlices(clock, finding)
   let passed = 0
-  /** The first entry from this one on that the queue refers to. */
+  /** Returns the index of the first entry at or after `index` that the queue refers to. */
   const nextFrom = (index: number) => {
     while (passed < indexes.length && indexes[passed]! < index) passed++
     return indexes[passed] ?? progress.to + 1
@@ -178,7 +187,7 @@ async function scan({ machine, bodies, clock }: MessageSource, name: string, pro
   return { candidates, from, ids }
 }
 
-/** No message is older than its session. */
+/** Returns the first log index that can hold one of the messages. No message is older than its session. */
 function firstIndexOf(ids: readonly MessageId[]): number {
   return Math.max(1, Math.min(...ids.map(({ session }) => entryIndexOf(session))))
 }

@@ -9,7 +9,7 @@ import type { PartitionReads } from './partition-reads.ts'
 /** The time budget of one query, milliseconds. */
 export const SEARCH_MS = 1_000
 
-/** What the queries about single messages read. */
+/** The components from which the queries about single messages read. */
 export interface MessageSource {
   readonly machine: Machine
   readonly bodies: BodyReader

@@ -12,7 +12,7 @@ export const PEEK_MESSAGES_MAX = 100
 /** The maximum number of bytes of messages in one answer. A larger message is alone in its answer. */
 export const PEEK_BYTES_MAX = 1024 * 1024
 
-/** A message that left the queue meanwhile may be missing. */
+/** Reads the peeked messages from the log. A message that left the queue meanwhile may be missing. */
 export async function readPeeked(bodies: BodyReader, peeked: PeekedMessages): Promise<OutgoingDelivery[]> {
   const reader = new MessageReader()
   const messages: OutgoingDelivery[] = []

@@ -1,11 +1,11 @@
-/** The right that each query of a client needs, and which part of the answer its user may see. */
+/** The permission that each query of a client needs, and which part of the answer its user may see. */
 import { MeshError } from '../../../wire/errors.ts'
 import type { Query } from '../../../wire/frames/session.ts'
 import { exclusiveMessagesText } from '../../../wire/model/permissions.ts'
 import { DEAD_LETTERS, type Machine, type MessageCopy, type QueueStats } from '../../machine/index.ts'
 import type { ClientSession } from '../client-session.ts'
 
-/** Evaluates the current rights and state on each call. */
+/** Checks the queries of one session. Each call uses the current permissions and the current state. */
 export class QueryPermissions {
   readonly #session: ClientSession
   readonly #machine: Machine
@@ -15,14 +15,14 @@ export class QueryPermissions {
     this.#machine = machine
   }
 
-  /** Throws MeshError Forbidden. A query that is not named here needs the right to see everything. */
+  /** Throws MeshError Forbidden. A query that is not named here needs the permission `observe`. */
   check({ what, name = '', origin }: Query): void {
     const session = this.#session
     switch (what) {
-      // Every client queries the machine version. `status` filters out the rest.
+      // Every client needs the machine version. The method `status` removes what the user may not see.
       case 'cluster':
         return
-      // A publisher learns the same from a publish that requires a queue.
+      // This reveals nothing new: a publish that requires a matching queue tells the publisher the same.
       case 'isRouted':
         return
       // The answer is filtered by the schedules' owners.
@@ -32,12 +32,12 @@ export class QueryPermissions {
       case 'nextRuns':
         if (!session.may('queues') && !session.may('admin')) session.require('publish')
         return
-      // Each command of a dry run needs its own right. A user who can declare nothing must not make the node copy its
-      // state.
+      // Each command of a dry run needs its own permission. A user who can declare nothing must not make the node copy
+      // its state.
       case 'dryRun':
         if (!session.may('queues')) session.require('manage')
         return
-      // The answer is filtered by the user's rights.
+      // The answer is filtered by the user's permissions.
       case 'queues':
       case 'streams':
       case 'consumerGroups':
@@ -121,7 +121,7 @@ export class QueryPermissions {
     return this.#machine.ownerOf(queue) !== undefined && !this.seesQueue(queue)
   }
 
-  /** Whether the user may have the dead letters that came from this queue, in whichever queue they are. */
+  /** Whether the user may access the dead letters that came from the queue `origin`, whichever queue holds them now. */
   seesOrigin(origin: string, formerOwner?: string): boolean {
     return this.#machine.mayHaveDeadLettersOf(this.#session.user.name, origin, formerOwner)
   }
@@ -134,8 +134,8 @@ export class QueryPermissions {
   }
 
   /**
-   * The stats that the user may see. For a queue that only stores the user's dead letters: their count and the user's
-   * redrives.
+   * Returns the stats that the user may see. If the user's only access to the queue is that it holds the user's dead
+   * letters, the stats show only the number of those dead letters and the user's own redrives.
    */
   stats(stats: QueueStats): QueueStats {
     const { queue, durable, exclusive, paused } = stats

@@ -51,7 +51,7 @@ import { findUnread, withStreams } from './unread/find.ts'
 import { listUnread } from './unread/scan.ts'
 import { userQuery } from './users.ts'
 
-/** The maximum number of bytes of any other answer than LARGE_ANSWERS. */
+/** The maximum number of bytes of an answer, except for pages and for the queries in `LARGE_ANSWERS`. */
 const ANSWER_BYTES_MAX = 3 * 1024 * 1024
 /** Queries whose answers contain messages, or all bindings of a queue. Such an answer may be as large as one message of any size. */
 const LARGE_ANSWERS: readonly Query['what'][] = [
@@ -71,9 +71,9 @@ const LARGE_ANSWERS: readonly Query['what'][] = [
 const PAGE_BYTES_MAX = 1024 * 1024
 /** The maximum number of consumers of one answer. */
 const CONSUMERS_MAX = 1_000
-/** Fewest bytes that the names of the fields take in the row of each queue. */
+/** The minimum number of bytes that the field names take in the row of one queue. */
 const STATS_BYTES_MIN = 100
-/** The same for each row of `route`. */
+/** The minimum number of bytes that the field names take in one row of the answer to `route`. */
 const ROUTE_BYTES_MIN = 20
 
 /** The source of /status. */
@@ -85,7 +85,7 @@ export interface StatusReport {
 export interface BackupProvider {
   /** Rejects with Forbidden if the user may not have a backup. */
   part(user: User, place: BackupCursor | undefined): Promise<BackupPart>
-  /** Throws Forbidden likewise. `after`: the last queue of the previous answer. */
+  /** Throws Forbidden if the user may not export definitions. `after` is the last queue of the previous answer. */
   definitions(user: User, after: string): Definitions
 }
 
@@ -111,8 +111,8 @@ export class Queries implements QueryHandler {
   readonly #audit: QueryAudit
   readonly #dryRuns: DryRuns
   /**
-   * The last asynchronous read of each session. The next one waits for it, since each may hold a message of maximum
-   * size.
+   * The last asynchronous read of each session. A session's reads run one at a time, since each may hold a message of
+   * maximum size in memory.
    */
   readonly #readings = new WeakMap<ClientSession, Promise<unknown>>()
 
@@ -181,14 +181,17 @@ export class Queries implements QueryHandler {
     else done(query)
   }
 
-  /** Throws if the user lacks the right. A query is checked again when it runs, since queues and rights may change. */
+  /**
+   * Throws if the user lacks the permission. A query is checked again when it runs, since queues and permissions may
+   * change.
+   */
   #permissionsFor(session: ClientSession, query: Query): QueryPermissions {
     const rights = new QueryPermissions(session, this.#replica.machine)
     rights.check(query)
     return rights
   }
 
-  /** Selects the messages that the query asks for and that its user may read. Throws as `#rightsFor` does. */
+  /** Selects the messages that the query asks for and that its user may read. Throws as `#permissionsFor` does. */
   #filterFor(session: ClientSession, query: Query): DeadLetterFilter {
     const { name = '', origin, reason } = query
     const rights = this.#permissionsFor(session, query)
@@ -402,7 +405,10 @@ function isPaged({ what, after }: Query): boolean {
   return (what === 'queues' || what === 'exchanges' || what === 'consumerGroups') && after !== undefined
 }
 
-/** Returns a page if the query asks for one, and otherwise all rows. Throws as soon as those would be too long. */
+/**
+ * Returns one page if the query asks for pages, and otherwise all rows. Without pages, throws as soon as the rows
+ * exceed the size limit of an answer.
+ */
 function listOf(listed: Iterable<Listed>, query: Query): unknown {
   const rows: Listed['row'][] = []
   let total = 0

@@ -1,12 +1,12 @@
 /**
- * The rates and depths of single queues over the last minutes. Only a bounded number of queues has a history. If there
- * are more queues, those are kept that have traffic or that a client has asked about.
+ * The rates and depths of single queues over the last minutes. Only a bounded number of queues has a history. Beyond
+ * that number, queues that have traffic or that a client has asked about take precedence.
  */
 import type { HistoryRow } from '../../../wire/frames/session.ts'
 import type { Machine, QueueSummary } from '../../machine/index.ts'
 import { type Counters, HISTORY_MS, keepRow, ratesBetween } from './history-rows.ts'
 
-/** A full history takes some 20 KB. */
+/** The maximum number of queues with a history. A full history takes about 20 KB. */
 export const QUEUE_HISTORIES_MAX = 250
 
 interface Sample {
@@ -44,7 +44,9 @@ export class QueueHistories {
     if (!this.#isFull) this.#start(queue, nowMs, hasTraffic ? nowMs : Number.NEGATIVE_INFINITY)
   }
 
-  /** Adds a row to each history. Without the machine the interval was idle, and the row repeats the last depths. */
+  /**
+   * Adds a row to each history. `machine` is undefined for an idle interval, whose row repeats the last queue depths.
+   */
   record(machine: Machine | undefined, nowMs: number, wallMs: number): void {
     this.#unused = []
     for (const [id, history] of this.#histories) {
@@ -61,8 +63,8 @@ export class QueueHistories {
   }
 
   /**
-   * Oldest first. A queue without a history gets one from now on, if need be in place of the least recently used one.
-   * While the node is idle, the last row extends the history to the present.
+   * Returns the history of a queue, oldest row first. If the queue has none, its history starts now, and evicts the
+   * least recently used one if necessary. While the node is idle, an extra row extends the history to the present.
    */
   rowsOf(queue: QueueSummary, isIdle: boolean, nowMs: number, wallMs: number): readonly HistoryRow[] {
     if (!this.#histories.has(queue.id) && this.#isFull) {

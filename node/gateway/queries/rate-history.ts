@@ -16,7 +16,7 @@ export interface RateHistoryOptions {
   readonly wallNow: () => number
   readonly replica: Pick<Replica, 'machine' | 'registered'>
   readonly traffic: Pick<Traffic, 'deadLettered'>
-  /** Sockets of clients on this node. */
+  /** Returns the number of client sockets on this node. */
   readonly connections: () => number
 }
 
@@ -28,7 +28,7 @@ interface Sample {
   readonly waiting: Pick<HistoryRow, 'ready' | 'unsettled' | 'delayed'>
   /** The ids of all queues, in the order in which the machine lists them. */
   readonly ids: readonly number[]
-  /** Three counters for each queue. */
+  /** Three counters for each queue in `ids`: published, delivered and settled. */
   readonly counters: readonly number[]
 }
 
@@ -38,7 +38,7 @@ export class RateHistory {
   readonly #queues = new QueueHistories()
   #cancel = () => {}
   #last: Sample | undefined
-  /** Omits queues without traffic. Undefined until there are two samples. */
+  /** The rates by queue id, without the queues that had no traffic. Undefined until there are two samples. */
   #rates: ReadonlyMap<number, QueueRates> | undefined
   #isSampling = false
   #isIdle = false
@@ -49,7 +49,7 @@ export class RateHistory {
     this.#sampleIn(SAMPLE_MS)
   }
 
-  /** Oldest first. */
+  /** The history of the whole cluster, oldest row first. */
   get rows(): readonly HistoryRow[] {
     const last = this.#last
     if (last === undefined || !this.#isIdle) return this.#rows
@@ -61,14 +61,14 @@ export class RateHistory {
     return [...this.#rows, this.#rowOf(last, { ...last, atMs: this.#options.clock.now() })]
   }
 
-  /** The same for one queue. */
+  /** Returns the history of one queue, oldest row first. */
   rowsOf(queue: QueueSummary): readonly HistoryRow[] {
     const { clock, replica, wallNow } = this.#options
     if (this.#last?.appliedIndex !== replica.machine.appliedIndex) this.wake()
     return this.#queues.rowsOf(queue, this.#isIdle, clock.now(), wallNow())
   }
 
-  /** Messages per second. Undefined if this is not known yet. */
+  /** Returns the rates of a queue in messages per second, or undefined until there are two samples. */
   ratesOf(queue: number): QueueRates | undefined {
     return this.#rates === undefined ? undefined : (this.#rates.get(queue) ?? zeroRates)
   }
@@ -126,7 +126,9 @@ export class RateHistory {
     this.#queues.offer(queue, this.#rates?.has(queue.id) ?? false, this.#options.clock.now())
   }
 
-  /** Without the machine the interval was idle. */
+  /**
+   * Adds the row for the interval between two samples to all histories. `machine` is undefined for an idle interval.
+   */
   #keep(before: Sample, after: Sample, machine?: Machine): void {
     const row = this.#rowOf(before, after)
     keepRow(this.#rows, row)
@@ -181,7 +183,10 @@ async function takeSample(machine: Machine, { clock, traffic }: RateHistoryOptio
   return { sample: { atMs, appliedIndex, totals, waiting, ids, counters }, rates }
 }
 
-/** The machine's totals do not tell dead letters from other messages that join a queue. */
+/**
+ * Dead letters are counted by `traffic`, because the machine's totals do not distinguish them from other messages that
+ * enter a queue.
+ */
 function countersOf({ totals }: Machine, traffic: RateHistoryOptions['traffic']): Counters {
   const { published, delivered, acked, rejected } = totals
   const deadLettered = [...traffic.deadLettered.values()].reduce((sum, count) => sum + count, 0)

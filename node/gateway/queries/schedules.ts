@@ -11,7 +11,7 @@ const SCHEDULES_MAX = 500
 /** The maximum number of due times in one answer. */
 const NEXT_RUNS_MAX = 20
 
-/** A user sees its own schedules, and all with the right `observe`. */
+/** Lists the user's own schedules, or all schedules if the user has the permission `observe`. */
 export function listSchedules(machine: Machine, session: ClientSession, query: Query, nowMs: number): SchedulePage {
   const { name = '', after = '', max = SCHEDULES_MAX } = query
   const isOwn = ({ owner }: Schedule) => session.user.kind === 'user' && owner === session.user.name
@@ -44,14 +44,20 @@ function infoOf(machine: Machine, schedule: Schedule, nowMs: number): ScheduleIn
   }
 }
 
-/** The machine knows no calendar, so a rule that cannot be read is only late to it. */
+/**
+ * The state machine does not evaluate rules, so it reports a schedule with an unreadable rule only as late. This
+ * function finds the real cause.
+ */
 function problemOf(machine: Machine, schedule: Schedule, nowMs: number): ScheduleProblem | undefined {
   const problem = machine.scheduleProblem(schedule, nowMs)
   const message = problem?.kind === 'late' || !schedule.isPlanned ? Calendar.problemOf(schedule.definition) : undefined
   return message === undefined ? problem : { kind: 'unreadable', message }
 }
 
-/** The leader plans a new rule a moment after it was set. Its client may ask sooner. */
+/**
+ * Returns the next due time. The leader computes it shortly after a rule is set. For a client that asks before then,
+ * this node computes it.
+ */
 function nextOf({ isPlanned, dueMs, definition }: Schedule): number {
   return isPlanned ? dueMs : (Calendar.of(definition)?.next(dueMs) ?? Number.POSITIVE_INFINITY)
 }

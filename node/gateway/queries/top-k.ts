@@ -6,7 +6,7 @@ export class TopK<T> {
   readonly #heap: T[] = []
   readonly #offset: number
   readonly #size: number
-  /** No two rows may be equal in this order. */
+  /** The sort order. It must be strict: no two rows may compare as equal. */
   readonly #isBefore: (a: T, b: T) => boolean
   #total = 0
 
@@ -32,7 +32,7 @@ export class TopK<T> {
     }
   }
 
-  /** Returns the rows up to the end of the page in their order, by default from its start. Can be called only once. */
+  /** Returns the sorted rows from the position `from` to the end of the page. Can be called only once. */
   take(from = this.#offset): T[] {
     const page: T[] = []
     while (this.#heap.length > from) {

@@ -27,7 +27,10 @@ type Jobs = Pick<Machine, 'jobs' | 'queueSummary'>
 export class JobReads {
   readonly #machine: Jobs
   readonly #bodies: BodyReader
-  /** The reports of the frame that was read last in each entry. Jobs that ended together are mostly read together. */
+  /**
+   * Caches the job reports of the last frame that was read from each entry, since jobs that ended together are usually
+   * read together.
+   */
   readonly #frames = new WeakMap<Entry, { readonly number: number; readonly reports: JobReports | undefined }>()
 
   constructor(machine: Jobs, bodies: BodyReader) {
@@ -64,7 +67,7 @@ export class JobReads {
     const entry = await this.#bodies.entryAt(place.index)
     const reports = entry && this.#reportsOf(entry, positionFrame(place.position))
     const value = reports?.get(positionMessage(place.position) - REPORTS_AT)?.value
-    // A view would keep its whole entry in memory.
+    // The value is copied, because a view would keep the whole log entry in memory.
     return value === undefined ? { ...job, omitted: 'unreadable' } : { ...job, value: new Uint8Array(value) }
   }
 

@@ -1,7 +1,7 @@
 /**
- * Finds out which awaited jobs can no longer run in their queue. The state machine knows a queued message by its position
- * in the log and not by its id, so it cannot announce that a job has left. A job is therefore located once, which reads the
- * log, and later checks only look for its place in memory.
+ * Finds out which awaited jobs can no longer run in their queue. The state machine knows a queued message by its
+ * position in the log and not by its id, so it cannot announce that a job has left. A job is therefore located once,
+ * which reads the log, and later checks only look for that position in the in-memory state.
  */
 import { limits } from '../../../../wire/limits.ts'
 import type { MessageHandle } from '../../../../wire/model/queued-message.ts'
@@ -10,18 +10,18 @@ import { type JobId, jobKey } from '../../../machine/index.ts'
 import { locateMessages } from '../locate.ts'
 import type { MessageSource } from '../message-source.ts'
 
-/** The places that one scan of a queue looks for. */
+/** The number of jobs that one scan of a queue looks for. */
 const PLACES_PER_SCAN = 1_000
 
 export interface SoughtJob {
   readonly id: JobId
   /** Where the job was seen last. */
   place: { readonly queue: string; readonly topic: string; readonly handle: MessageHandle } | undefined
-  /** True when nobody needs its place any more. */
+  /** True once nobody needs to know where the job is. */
   readonly isOver: boolean
 }
 
-/** Updates the place of each job. Yields after each step, so that the caller can pace the work. */
+/** Updates where each job is. Yields after each step, so that the caller can pace the work. */
 export async function* searchJobs(
   source: MessageSource,
   queue: string,
@@ -72,7 +72,7 @@ async function* searchQueue(
   name: string,
   jobs: readonly SoughtJob[],
 ): AsyncGenerator<undefined> {
-  // A group may take a message between the first two searches.
+  // A group may read a message from its stream between the first two searches, so its queue is searched again.
   for (const unread of source.machine.unread('group', name) === undefined ? [false] : [false, true, false]) {
     const sought = jobs.filter(isSought)
     for (let at = 0; at < sought.length; at += limits.namedMessagesMax) {

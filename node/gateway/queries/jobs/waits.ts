@@ -1,6 +1,7 @@
 /**
- * The waits for the results of jobs. A wait is no replicated state, but a series of long polls at the client's own node. It
- * ends with the result, or when a periodic sweep (search.ts) shows that none can come.
+ * The waits for the results of jobs. A wait is not replicated state, but a series of long polls at the client's own
+ * node. A wait ends with the result, or when a periodic sweep (search.ts) shows that the job has left its queue without
+ * one.
  */
 import { isInvariantError } from '../../../../raft/index.ts'
 import type { Query } from '../../../../wire/frames/session.ts'
@@ -9,33 +10,36 @@ import { type Effect, type JobId, jobKey, type StoredJob } from '../../../machin
 import type { MessageSource } from '../message-source.ts'
 import { type SoughtJob, searchJobs } from './search.ts'
 
-/** The longest wait of a long poll. So the query of a client that has gone does not stay. */
+/** The longest wait of a long poll. The limit ensures that the query of a disconnected client does not stay pending. */
 const WAIT_MS_MAX = 5_000
 /** How long a job stays watched after its last poll, so that the next poll misses nothing. */
 const LINGER_MS = 5_000
-/** The most jobs that are watched without a poll. */
+/** The maximum number of jobs that stay watched while no poll waits for them. */
 const LINGERING_MAX = 65_536
 /** The interval of the sweeps, and how long a job is awaited before its first one. Quick jobs are never searched. */
 const SWEEP_MS = 500
 /** Sweeps pause this many times as long as they have worked, so they take about a tenth of the time at most. */
 const PAUSE_FACTOR = 9
 const PAUSE_MS_MAX = 10_000
-/** A message that changes its place during one sweep may be missed by it. */
+/**
+ * The number of consecutive sweeps that must miss a job before it counts as gone. A single sweep may miss a message
+ * that moves while the sweep runs.
+ */
 const MISSES_MIN = 2
 
-/** `gone`: no result can come. */
+/** The result of a job, or `gone` if the job has left its queue without a result. */
 export type JobOutcome = StoredJob | 'gone'
 
 interface Watch extends SoughtJob {
   readonly queue: string
   readonly sinceMs: number
-  /** The functions that end its polls. */
+  /** One function for each pending poll of the job, which ends that poll. */
   readonly polls: Set<() => void>
   outcome: JobOutcome | undefined
   isOver: boolean
   /** The sweeps in a row that have not found the job. */
   misses: number
-  /** The applied index at the start of its last sweep. */
+  /** The applied log index at the start of the last sweep that searched for the job. */
   sweptIndex: number
 }
 
@@ -43,11 +47,14 @@ export class JobWaits {
   readonly #source: MessageSource
   readonly #lacksMessages: () => boolean
   readonly #watches = new Map<string, Watch>()
-  /** For each poll that waits for the replica to catch up, the watch that began with its arrival or earlier. */
+  /**
+   * Maps each poll that waits for the replica to catch up to its job's watch. That watch began no later than the poll
+   * arrived.
+   */
   readonly #expected = new WeakMap<Query, Watch>()
   /** The watches without a poll, with the times at which they end. Oldest first. */
   readonly #lingering = new Map<Watch, number>()
-  /** The running sweep of each queue. They take turns, so a long one does not hold up the others. */
+  /** The running sweep of each queue. The sweeps take turns, so a long one does not block the others. */
   readonly #sweeps = new Map<string, AsyncGenerator<undefined>>()
   #cancelTick: (() => void) | undefined
   #cancelPause: (() => void) | undefined
@@ -59,8 +66,8 @@ export class JobWaits {
   }
 
   /**
-   * Call it when a poll arrives that must first wait for the replica to catch up. The entries of that wait may store the
-   * job's result and evict it again.
+   * Starts to watch the job of a poll that must first wait for the replica to catch up. Otherwise the poll could miss
+   * the result: the entries that are applied meanwhile may store it and evict it again.
    */
   expect(query: Query): void {
     const { name = '', message: id, isRepeated } = query
@@ -95,7 +102,7 @@ export class JobWaits {
     this.#lingering.delete(watch)
   }
 
-  /** The job has ended. */
+  /** Ends the polls that wait for a job whose result was just stored. */
   wake(queue: string, { session, sequence, result }: Extract<Effect, { type: 'resultStored' }>): void {
     const watch = this.#watches.size === 0 ? undefined : this.#watches.get(watchKey(queue, { session, sequence }))
     if (watch === undefined) return
@@ -130,7 +137,7 @@ export class JobWaits {
 
   #linger(watch: Watch): void {
     const nowMs = this.#source.clock.now()
-    // A quick job has answered all its callers within their first polls.
+    // A job that ended quickly has answered all its callers in their first polls, so no further poll will come.
     const isAnswered = watch.isOver && nowMs - watch.sinceMs < SWEEP_MS
     if (isAnswered || this.#lingering.size >= LINGERING_MAX) this.#forget(watch)
     else this.#lingering.set(watch, nowMs + LINGER_MS)
