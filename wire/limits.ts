@@ -2,15 +2,15 @@
  * All bounds of the client protocol and of the replicated machine, each with its name and unit.
  *
  * The machine reads bounds when it applies entries, so they belong to the machine version: changing one that the
- * machine reads makes a new machine version (traps 31, 32). Bounds that only one node reads are options of that node
+ * machine reads makes a new machine version. Bounds that only one node reads are options of that node
  * (node/config/config.ts).
  */
 export const limits = {
   /** Body and properties of one message, bytes: a body of 16 MiB, and 64 KiB for its properties. */
   messageBytesMax: 16 * 1024 * 1024 + 64 * 1024,
   /**
-   * The same before machine version 4. Requests and replies have this limit in every version, since they stay in
-   * memory.
+   * The size limit of a message before machine version 4, bytes. Requests and replies have this limit in every version,
+   * since they stay in memory.
    */
   smallMessageBytesMax: 1024 * 1024,
   /**
@@ -20,11 +20,11 @@ export const limits = {
   frameBytesTarget: 256 * 1024,
   /** A larger publish frame is rejected. One message of full size fits, with its header and topic. */
   frameBytesMax: 16 * 1024 * 1024 + 256 * 1024,
-  /** The same for all other log frames, and for publish frames before machine version 4. */
+  /** The size limit of all other log frames, and of publish frames before machine version 4, bytes. */
   smallFrameBytesMax: 1024 * 1024 + 64 * 1024,
   /** Messages in one publish frame. The number of a message must fit into 20 bits of its position. */
   frameMessagesMax: 8192,
-  /** The same for a batch. Compacted entries have the number of a message in 16 bits. */
+  /** Messages in one Kafka batch or Redis pipeline. Compacted log entries store the number of a message in 16 bits. */
   batchMessagesMax: 65_535,
   /** Frames in one log entry. The number of a frame must fit into 12 bits of a position. */
   entryFramesMax: 4096,
@@ -36,7 +36,9 @@ export const limits = {
   nameBytesMax: 255,
   /** Words of a topic or pattern. */
   topicWordsMax: 32,
-  /** Unsettled deliveries of one consumer of the SDK. Before machine version 5 also `consumerPrefetchMax`. */
+  /**
+   * Unsettled deliveries of one consumer of the SDK. Before machine version 5, this limit applies to every consumer.
+   */
   prefetchMax: 10_000,
   /** Unsettled deliveries of any consumer. */
   consumerPrefetchMax: 100_000,
@@ -47,20 +49,20 @@ export const limits = {
   /** Messages that one receive may return. */
   receiveMessagesMax: 1_000,
   /**
-   * Consumers of one session, and its receives that wait or hold messages. Before machine version 5 there are fewer.
+   * Consumers of one session, and its receives that wait or hold messages. Before machine version 5 the limit is lower.
    */
   consumersPerSessionMax: 50_000,
   /** Consumers of all sessions. */
   consumersMax: 200_000,
-  /** SQS receives that hold detached deliveries. They count for no session. */
+  /** SQS receives that hold detached deliveries. They do not count toward the limit of any session. */
   takesMax: 200_000,
   /** An SQS receive is rejected while this many receives of any kind on its queue wait or hold messages. */
   takesPerQueueMax: 120_000,
-  /** How long a take can be repeated by its `requestId`, milliseconds. */
+  /** How long an SQS receive can be repeated by its `requestId`, milliseconds. */
   takeRepeatMs: 5 * 60 * 1000,
   /**
-   * The opaque settings of an adapter for one queue or exchange, bytes of JSON. Each may have `protocolBytesFree`. What they
-   * have beyond that counts toward `protocolBytesMax`.
+   * The opaque settings that an adapter stores with one queue or exchange, bytes of JSON. The first `protocolBytesFree`
+   * bytes of each are free. The bytes beyond that count toward `protocolBytesMax`, the limit for the whole cluster.
    */
   protocolSettingsBytesMax: 32_000,
   protocolBytesFree: 1_000,
@@ -75,18 +77,18 @@ export const limits = {
   outcomesMax: 500_000,
   sessionsMax: 100_000,
   queuesMax: 100_000,
-  /** Queues that are exclusive to one session. Before machine version 5 there are fewer. */
+  /** Queues that are exclusive to one session. Before machine version 5 the limit is lower. */
   exclusiveQueuesPerSessionMax: 20_000,
   /** Names and patterns of queues for which an operator has overridden settings. */
   overridesMax: 1_000,
   usersMax: 10_000,
   tokensPerUserMax: 100,
   accessKeysPerUserMax: 10,
-  /** Patterns in one right of a user. */
+  /** Patterns in one permission of a user. */
   rightPatternsMax: 1_000,
-  /** Patterns in the rights of all users. */
+  /** Patterns in the permissions of all users. */
   userPatternsMax: 100_000,
-  /** Bindings that lead to one queue. Before machine version 5 there are fewer. */
+  /** Bindings that lead to one queue. Before machine version 5 the limit is lower. */
   bindingsPerQueueMax: 50_000,
   /** Bindings of all queues and exchanges. */
   bindingsMax: 200_000,
@@ -94,7 +96,7 @@ export const limits = {
   exchangesMax: 10_000,
   /** Virtual hosts other than `/`. */
   virtualHostsMax: 5_000,
-  /** Characters of the arguments of a binding, as text. */
+  /** Characters of the arguments of a binding, encoded as a string. */
   bindingArgumentCharsMax: 4096,
   /** Routing keys of one message. */
   routingKeysMax: 1024,
@@ -108,7 +110,8 @@ export const limits = {
   /** Longest delay of a nack, longest visibility timeout and longest wait of a receive, milliseconds. */
   delayMsMax: 24 * 60 * 60 * 1000,
   /**
-   * Longest delay of a publish and longest pause of a queue, milliseconds. Before machine version 5 also `ttlMsMax`.
+   * Longest delay of a publish and longest pause of a queue, milliseconds. Before machine version 5 this limit also
+   * applies in place of `ttlMsMax`.
    */
   ageMsMax: 366 * 24 * 60 * 60 * 1000,
   /** Longest time to live of a message, and longest `expiresMs` of a queue, milliseconds: ten years. */
@@ -123,7 +126,10 @@ export const limits = {
   /** The sums of `maxKeys` and of `maxBytes` of all streams and stores. */
   keysMax: 2_000_000,
   latestBytesMax: 4 * 1024 * 1024 * 1024,
-  /** The keys of each may have so many characters for each of its `maxKeys`, and so many besides. */
+  /**
+   * The keys of one stream or store may together have `charactersPerKey` times its `maxKeys` characters, plus
+   * `keyCharactersExtra`.
+   */
   charactersPerKey: 64,
   keyCharactersExtra: 16_384,
   /** The keys with a value in all compacted streams, and the size of these values. */
@@ -131,33 +137,43 @@ export const limits = {
   compactedBytesMax: 4 * 1024 * 1024 * 1024,
   /** Characters of the settings that an adapter stores with a stream. */
   streamConfigCharsMax: 4096,
-  /** Idempotent producers, and for each the partitions that it has written to. */
+  /**
+   * Rows for idempotent producers: one for each producer, and one for each partition that a producer has written to.
+   */
   producerRowsMax: 200_000,
   /** Longest timeout of a producer's transaction, milliseconds. */
   transactionMsMax: 15 * 60_000,
   /**
-   * Partitions, offsets, and batches for queues and other streams, in all open transactions of producers. An offset
-   * counts once more for each 256 characters of its metadata.
+   * Rows in all open Kafka transactions: one for each partition, each offset, and each batch that is destined for
+   * queues or other streams. An offset counts once more for each 256 characters of its metadata.
    */
   transactionRowsMax: 200_000,
-  /** Batches of these transactions, and of aborted ones that streams still hold. Adjacent ones count once. */
+  /**
+   * Batches of open Kafka transactions, and batches of aborted ones that streams still hold. Adjacent batches count as
+   * one.
+   */
   openBatchesMax: 100_000,
   abortedBatchesMax: 1_000_000,
   /** The listeners for broadcasts at one node, and their different patterns. */
   broadcastListenersMax: 100_000,
   broadcastPatternsMax: 1_024,
-  /** In the keyspace (redis/operations.ts): the reader groups of all streams, their consumers and pending entries. */
+  /**
+   * The Redis groups of all streams, the consumers in those groups, and their pending entries (redis/operations.ts).
+   */
   readerGroupsMax: 10_000,
   readerConsumersMax: 100_000,
   pendingEntriesMax: 1_000_000,
   /** Gaps that deleted messages have left within streams. Adjacent ones count once. */
   deletedSpansMax: 100_000,
-  /** The lists and streams that one transaction creates. */
+  /** The lists and streams that one Redis transaction creates. */
   createdKeysMax: 2_048,
-  /** An operation returns up to so many messages, and about so many bytes of them. */
+  /** The maximum number of messages that one Redis operation returns, and the approximate maximum of their bytes. */
   returnedMessagesMax: 10_000,
   returnedBytesMax: 16 * 1024 * 1024,
-  /** The oldest messages of a list that can be read in place, and the messages that one operation removes from it. */
+  /**
+   * How many of the oldest messages of a Redis list can be read without removing them, and how many messages one
+   * operation may remove from the list.
+   */
   peekedMessagesMax: 100_000,
   removedMessagesMax: 500,
   /** Groups of one stream, and of all streams. */
@@ -165,23 +181,35 @@ export const limits = {
   groupsMax: 10_000,
   /** Patterns in the `match` of a group. */
   patternsPerGroupMax: 32,
-  /** Messages that were removed from a group before it read them, until it has passed them. In one group, and in all. */
+  /**
+   * Messages that were removed from a group before the group read them: in one group, and in all groups. Each counts
+   * until the group has read past its offset.
+   */
   removedUnreadPerGroupMax: 50_000,
   removedUnreadMax: 200_000,
-  /** Consumer groups, the members of one and of all, and the protocols that one member offers. */
+  /**
+   * Kafka consumer groups, the members of one group, the members of all groups, and the protocols that one member
+   * offers.
+   */
   consumerGroupsMax: 10_000,
   membersPerConsumerGroupMax: 1_000,
   consumerGroupMembersMax: 50_000,
   protocolsPerMemberMax: 16,
   /** The metadata of a member for one protocol, and its assignment, bytes. */
   memberDataBytesMax: 64 * 1024,
-  /** The offsets of all consumer groups, and the metadata of one. */
+  /** The committed offsets of all Kafka consumer groups, and the characters of one offset's metadata. */
   committedOffsetsMax: 200_000,
   offsetMetadataCharactersMax: 4_096,
-  /** The protocols and assignments of all members, in base64, and the metadata of all offsets. Then the same in one group. */
+  /**
+   * Characters that Kafka consumer groups store: their members' protocols and assignments in base64, and the metadata
+   * of their offsets. The first limit is for all groups together, and the second for one group.
+   */
   consumerGroupCharactersMax: 128 * 1024 * 1024,
   charactersPerConsumerGroupMax: 16 * 1024 * 1024,
-  /** Delayed batches in all streams. A batch is up to 64 KiB of messages that were published together and are alike. */
+  /**
+   * Delayed batches in all streams. A batch is up to 64 KiB of messages that were published together and have the same
+   * attributes.
+   */
   delayedBatchesMax: 500_000,
   /** The range of `segmentBytes` of a stream. The upper end is the default. */
   segmentBytesMin: 16 * 1024,
@@ -196,7 +224,9 @@ export const limits = {
   scheduleBacklogMax: 1_000,
   /** The encoded return value, error or progress of one job, bytes. */
   resultBytesMax: 64 * 1024,
-  /** The results of all queues, bytes. Beyond it, the queue whose results are largest in total loses its oldest. */
+  /**
+   * The results of all queues, bytes. Beyond it, the queue whose results are largest in total loses its oldest results.
+   */
   resultsBytesMax: 1024 * 1024 * 1024,
   /** A smaller result counts as this many bytes, so `resultsBytesMax` also bounds the number of results. */
   resultBytesCountedMin: 2 * 1024,

@@ -1,6 +1,7 @@
 /**
  * Broadcasts: messages for whoever listens now, which are never stored. The frames `broadcast` and `heard` are lists of
- * these rows (rows.ts). A client numbers its calls, and a listener has the number of its `listen`. Since machine version 5.
+ * these rows (rows.ts). A client numbers its calls, and a listener is identified by the number of its `listen` call.
+ * Since machine version 5.
  */
 import type { ErrorCode } from '../errors.ts'
 
@@ -16,7 +17,7 @@ export type BroadcastNotice =
   | readonly [type: 'done', call: number, count: number]
   | readonly [type: 'failed', call: number, code: ErrorCode, message: string]
   | readonly [type: 'message', listener: number, topic: string, message: Uint8Array]
-  /** The listener has missed up to so many messages at this point. */
+  /** The listener has missed up to `count` messages at this point. */
   | readonly [type: 'missed', listener: number, count: number]
 
 /** The maximum number of bytes that the row takes in a frame. */

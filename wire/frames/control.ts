@@ -33,11 +33,14 @@ export interface ExchangeBinding {
   readonly toExchange?: string
   /** Any string without the character NUL. Topic exchanges treat it as a pattern. */
   readonly key: string
-  /** A string from `headersText`. Default: no arguments. Headers exchanges match them, and others only store them. */
+  /**
+   * The binding's arguments, encoded by `headersText`. Default: no arguments. Headers exchanges match them, and others
+   * only store them.
+   */
   readonly arguments?: string
 }
 
-/** A producer with transactions. */
+/** A Kafka producer with a transactional id, which is `name`. */
 export interface NamedProducer {
   readonly name: string
   readonly producer: number
@@ -90,9 +93,10 @@ export type ControlCommand =
       readonly settings: SettingChanges | null
     }
   /**
-   * With `ifUnused` the command fails while the queue has consumers, and with `ifEmpty` while messages wait in it. Both
-   * exist since machine version 4. Since 5, those of the queues `sources` that have declared it as their `deadLetter`
-   * do not prevent the deletion: they lose that setting, `maxAttempts` and `retry` if it succeeds.
+   * Deletes the queue. With `ifUnused` the command fails while the queue has consumers, and with `ifEmpty` while
+   * messages wait in it. Both exist since machine version 4. Since version 5, a queue that is listed in `sources` does
+   * not prevent the deletion by having this queue as its `deadLetter`. If the deletion succeeds, such a queue loses its
+   * settings `deadLetter`, `maxAttempts` and `retry`.
    */
   | {
       readonly type: 'deleteQueue'
@@ -108,8 +112,8 @@ export type ControlCommand =
   | { readonly type: 'countQueue'; readonly queue: string }
   /**
    * Creates the user, or changes the given fields. `password` is a hash, and `tokens` maps names to digests; null
-   * removes the password or a token. `rights` replaces the rights that it lists. Since machine version 4. `denied` and
-   * `quotas` work the same way, since machine version 5. So does `accessKeys`, which maps ids to true or null.
+   * removes the password or a token. `rights` replaces the permissions that it lists. Since machine version 4. `denied`
+   * and `quotas` work the same way, since machine version 5. So does `accessKeys`, which maps ids to true or null.
    */
   | {
       readonly type: 'setUser'
@@ -160,7 +164,10 @@ export type ControlCommand =
       readonly to: string
       readonly perSecond?: number
       readonly max?: number
-      /** True: a move from a group includes the messages that it has not taken yet. Since machine version 6. */
+      /**
+       * True: a move from a group includes the messages that it has not read from its stream yet. Since machine version
+       * 6.
+       */
       readonly unread?: boolean
       /**
        * True: the move stops at a full target, and skips the messages of busy keys. Since machine version 5. Older
@@ -168,30 +175,33 @@ export type ControlCommand =
        */
       readonly mayStop?: boolean
       /**
-       * True: nothing moves while messages of the queue are in flight or wait for a retry, so none is overtaken. Since
-       * machine version 5.
+       * True: nothing moves while messages of the queue are in flight or wait for a retry, so that no message overtakes
+       * an earlier one. Since machine version 5.
        */
       readonly inOrder?: boolean
     }
   /** Cancels a redrive or a move. Since machine version 4. */
   | { readonly type: 'endRedrive'; readonly queue: string; readonly redrive: number }
   /**
-   * Deletes up to 100 messages in any state. The holder of one in flight gets a `removed` frame. Result: { count }, the
-   * number of handles that named a message. Since machine version 5, like the next five commands.
+   * Deletes up to 100 messages in any state. The consumer of a message in flight gets a `removed` frame. Result: {
+   * count }, the number of handles that named a message. Since machine version 5, like the next five commands.
    */
   | {
       readonly type: 'removeMessages'
       readonly queue: string
       readonly messages: readonly MessageHandle[]
-      /** If a message is removed, this id is released, provided that its message was sent to the queue by name. */
+      /**
+       * A `dedupId` to release if a message is removed. It is released only if its message was sent directly to the
+       * queue.
+       */
       readonly release?: RememberedId
     }
   /** Makes delayed messages due now. Result: { count }, the number of handles that named a delayed message. */
   | { readonly type: 'promoteMessages'; readonly queue: string; readonly messages: readonly MessageHandle[] }
   /**
    * Moves ready dead letters to the queue `to`, or back to their queues of origin. Result: { count, full, orphaned },
-   * the numbers of those that were moved, that stay since their target is full, and that stay since their queue of
-   * origin no longer exists.
+   * where `count` dead letters were moved, `full` stay because their target is full, and `orphaned` stay because their
+   * queue of origin no longer exists.
    */
   | {
       readonly type: 'redriveMessages'
@@ -206,7 +216,10 @@ export type ControlCommand =
       /** The command is checked as usual, and changes nothing. */
       readonly validateOnly?: boolean | undefined
       readonly segmentBytes?: number | undefined
-      /** The stream keeps the last offset of each key. With `latest`, it keeps only the last message of each. */
+      /**
+       * With `keys`, the stream keeps the last offset of each key. With `latest`, it keeps only the last message of
+       * each key.
+       */
       readonly keys?: boolean | undefined
       readonly latest?: boolean | undefined
       readonly maxKeys?: number | undefined
@@ -216,19 +229,20 @@ export type ControlCommand =
       readonly bind?: readonly string[]
       /** The arguments of an AMQP client. Only a new stream stores them. */
       readonly amqp?: AmqpDeclaration
-      /** As in `configureQueue`. */
+      /** The caller's protocol, and the settings that its user did not choose, as in `configureQueue`. */
       readonly defaults?: ProtocolDefaults
       /** An existing stream stays as it is, except for the defaults of another protocol. */
       readonly ifAbsent?: boolean
       /** The command fails with Conflict if the stream exists. */
       readonly mustBeNew?: boolean
-      /** Only a new stream stores these. See `configureStream`. */
+      /** Only a new stream stores `compacted` and `config`. See `configureStream`. */
       readonly compacted?: boolean
       readonly config?: string
     }
   /**
-   * Replaces the retention and the opaque settings of an adapter, unless `formerConfig` is no longer the stream's.
-   * A compacted stream keeps the last message of each key in each partition. Only an empty stream can change that.
+   * Replaces the stream's retention and its `config`, the opaque settings of an adapter. The command takes effect only
+   * if the stream's current `config` equals `formerConfig`. A compacted stream keeps the last message of each key in
+   * each partition. Only an empty stream can change `compacted`.
    */
   | {
       readonly type: 'configureStream'
@@ -241,10 +255,13 @@ export type ControlCommand =
       readonly defaults?: ProtocolDefaults
       readonly validateOnly?: boolean | undefined
     }
-  /** A stream with one partition gets no more while it has such a reader. The session numbers them. Since machine version 6. */
+  /**
+   * Registers a reader of the stream. While a stream with one partition has such a reader, no partitions can be added
+   * to it. The session chooses the number `reader`. Since machine version 6.
+   */
   | { readonly type: 'addStreamReader'; readonly stream: string; readonly reader: number; readonly name: string }
   | { readonly type: 'removeStreamReader'; readonly reader: number }
-  /** Adds partitions. Fails with Conflict if the stream has as many already. */
+  /** Adds partitions. Fails with Conflict if the stream already has that many. */
   | {
       readonly type: 'growStream'
       readonly stream: string
@@ -254,8 +271,9 @@ export type ControlCommand =
   /** Removes the messages of a partition below an offset, or all of them. Result: { first }, its first offset. */
   | { readonly type: 'trimStream'; readonly stream: string; readonly partition: number; readonly offset?: number }
   /**
-   * Creates an idempotent producer. With a `name` it has transactions, and replaces the former producer of that name.
-   * That one names its `producer` and `epoch` to get its own next epoch. Result: { producer, epoch }.
+   * Creates an idempotent producer. A producer with a `name` can use transactions, and fences the previous producer of
+   * that name. An existing producer passes its `producer` and `epoch` to get its own next epoch. Result: { producer,
+   * epoch }.
    */
   | ({ readonly type: 'initProducer'; readonly timeoutMs?: number } & Partial<NamedProducer>)
   | ({
@@ -282,7 +300,7 @@ export type ControlCommand =
       readonly settings?: FixedSettings & SettingChanges
       readonly match?: readonly string[] | undefined
     } & GroupStart)
-  /** Result: { before, after }, the lag of the group. */
+  /** Moves a group to another position in its stream. Result: { before, after }, the group's lag before and after. */
   | ({ readonly type: 'seekGroup'; readonly queue: string; readonly dryRun?: boolean } & GroupStart)
   | KafkaGroupCommand
   /** Creates or replaces a schedule. Only a changed rule moves its next due time. */
@@ -315,9 +333,10 @@ export type ControlCommand =
   /** With `ifUnused` the command fails while the exchange is the source of any binding. */
   | { readonly type: 'deleteExchange'; readonly exchange: string; readonly ifUnused?: boolean }
   /**
-   * With `ifArguments` the binding replaces those with the same source, key and destination. It fails with Conflict unless
-   * one of them has these arguments, or for null, unless there is none. A binding from an exchange that has `protocol`
-   * always replaces them. Since machine version 5.
+   * Adds a binding. With `ifArguments` it replaces the bindings with the same source, key and destination. The command
+   * then fails with Conflict unless one of those bindings has these arguments. If `ifArguments` is null, the command
+   * fails if any such binding exists. A binding from an exchange that has `protocol` always replaces them. Since
+   * machine version 5.
    */
   | ({ readonly type: 'bindExchange'; readonly ifArguments?: string | null } & ExchangeBinding)
   /** Has no effect if there is no such binding. */
@@ -327,11 +346,14 @@ export type ControlCommand =
    * is in use. Since machine version 5.
    */
   | { readonly type: 'addVirtualHost'; readonly virtualHost: string; readonly adopt?: boolean }
-  /** Without `keep` the command fails while the virtual host has shared queues or declared exchanges. Since machine version 5. */
+  /**
+   * Removes the virtual host. Without `keep` the command fails while the virtual host has shared queues or declared
+   * exchanges. Since machine version 5.
+   */
   | { readonly type: 'removeVirtualHost'; readonly virtualHost: string; readonly keep?: boolean }
   /**
-   * Result: { consumer }, the consumer's incarnation. `isDefaultTimeout` means that the application set no timeout.
-   * Since machine version 4 the queue's own timeout then applies, if it has one, and is in the result.
+   * Creates a consumer. Result: { consumer }, the consumer's incarnation. `isDefaultTimeout` means that the application
+   * set no timeout. Since machine version 4 the queue's own timeout then applies, if it has one, and is in the result.
    */
   | {
       readonly type: 'consume'
@@ -389,8 +411,9 @@ export type ControlCommand =
     }
   | DetachedCommand
   /**
-   * From now on, the result of each message with a `dedupId` that the session publishes has its { index, position } in the
-   * log, except for an append and for the later messages of a transaction. Since machine version 5.
+   * From now on, when the session publishes a message with a `dedupId`, the result has the message's { index, position
+   * } in the log. That does not apply to an append, or to the messages of a transaction after the first. Since machine
+   * version 5.
    */
   | { readonly type: 'reportPositions' }
   /** Routes requests on matching topics to this session. Result: { listener }. */

@@ -30,7 +30,10 @@ const nothing = new Uint8Array(0)
 
 export interface IncomingDelivery extends OutgoingDelivery {
   readonly delivery: number
-  /** The fencing token: it increases with each new active consumer of a `singleActive` queue. Else undefined. */
+  /**
+   * The fencing token: it increases with each new active consumer of a `singleActive` queue. Undefined for other
+   * queues.
+   */
   readonly fence?: number | undefined
   /** True if the queue has the setting `results`, so the client reports on the delivery (job-reports.ts). */
   readonly keepsResults?: boolean | undefined
@@ -99,7 +102,10 @@ export function encodeDeliverFrame(
   return parts
 }
 
-/** The optional fields of a frame. Each but the first two has a value for each row. */
+/**
+ * The optional fields of a frame. `fence` and `keepsResults` apply to the whole frame, and the others have a value for
+ * each row.
+ */
 type Extras = { fence?: number; keepsResults?: boolean } & { [name in RowExtra]?: unknown[] }
 
 function encodeExtras(
@@ -158,7 +164,8 @@ export function decodeDeliverFrame(frame: Uint8Array): { consumer: number; deliv
     const wallMs = view.getFloat64(at + 16, true)
     const attempt = view.getUint16(at + 30, true)
     const message = frame.subarray(start, end)
-    // One object with all fields takes a tenth of the time and memory that a copy with further fields takes.
+    // The object is built with all fields at once. Copying it to add the extras would take ten times the time and
+    // memory.
     deliveries.push(
       extras === undefined
         ? { delivery, session, sequence, wallMs, topic, attempt, message }
@@ -186,7 +193,7 @@ export function decodeDeliverFrame(frame: Uint8Array): { consumer: number; deliv
   return { consumer, deliveries }
 }
 
-/** The value for the row in a column that was checked. */
+/** Returns the value of a row from a column that was validated. */
 function valueAt<T>(column: readonly unknown[] | undefined, row: number): T | undefined {
   return (column?.[row] ?? undefined) as T | undefined
 }

@@ -11,7 +11,7 @@ import { truncate } from '../values/truncate.ts'
 
 export type { HandlerError }
 
-/** Longer names and stacks are truncated, characters. */
+/** The maximum lengths of an error's name and stack, in characters. Longer ones are truncated. */
 const ERROR_NAME_CHARS_MAX = 128
 export const ERROR_STACK_CHARS_MAX = 4_096
 

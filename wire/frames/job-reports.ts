@@ -10,7 +10,7 @@ import { type Omission, omissions } from '../model/job.ts'
 
 const HEAD_BYTES = 24
 
-/** Never renumber. */
+/** The kinds of report. Never renumber them: log frames are on disk. */
 export const ReportKind = {
   /** A handler has got the message. The report has no value. */
   started: 1,
@@ -32,7 +32,7 @@ export interface JobReport {
   readonly omitted?: Omission | undefined
 }
 
-/** By the numbers of their items, ascending. */
+/** The reports of a frame by the numbers of their items, in ascending order. */
 export type JobReports = ReadonlyMap<number, JobReport>
 
 export function reportBytes({ value }: JobReport): number {

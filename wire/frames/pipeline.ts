@@ -1,16 +1,19 @@
 /**
- * The section of a pipeline: a publish frame whose messages are used by operations on the keyspace (wire/redis/). It
- * takes the place of the deliveries of a transaction (transaction-acks.ts). Pipelines exist since machine version 5.
+ * The section of a pipeline: a publish frame whose messages are used by Redis operations (wire/redis/). It takes the
+ * place of the deliveries of a transaction (transaction-acks.ts). Pipelines exist since machine version 5.
  *
  *     u32 PIPELINE_MARK | u32 bytes of the rest | MessagePack: the list of transactions
  *
- * The message of a value goes to its store, and has its name as the key. That of a list goes to the queue, and that of a
- * stream has its name as the topic. A pipeline without messages has one empty message with an empty topic.
+ * The message for a Redis value goes to the value's store, with the value's name as its key. The message for a list
+ * goes to the list's queue. The message for a stream has the stream's name as its topic. A pipeline without messages
+ * has one empty message with an empty topic.
  */
 import type { RedisTransaction } from '../redis/operations.ts'
 import { encode } from '../values/msgpack.ts'
 
-/** No transaction has this many deliveries, and batches have another mark. */
+/**
+ * Stands where a transaction has its number of deliveries. No transaction has this many, and batches have another mark.
+ */
 const PIPELINE_MARK = 2 ** 30 + 1
 export const PIPELINE_HEADER_BYTES = 8
 
@@ -24,7 +27,7 @@ export function encodePipeline(transactions: readonly RedisTransaction[]): Uint8
   return bytes
 }
 
-/** Returns the offset after the pipeline at `start`, or undefined if the section is none. Never throws. */
+/** Returns the offset after the pipeline at `start`, or undefined if the section is not a pipeline. Never throws. */
 export function pipelineEnd(view: DataView, start: number): number | undefined {
   const isPipeline = start + PIPELINE_HEADER_BYTES <= view.byteLength && view.getUint32(start, true) === PIPELINE_MARK
   return isPipeline ? start + PIPELINE_HEADER_BYTES + view.getUint32(start + 4, true) : undefined

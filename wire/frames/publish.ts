@@ -52,7 +52,7 @@ const ROW_BYTES = columns.topic + columns.end
 const TABLE_BYTES_END = 2 ** 21
 /** `tableBytes` is below this in frames that have only attributes which this release knows. */
 const TABLE_BYTES_KNOWN = TABLE_BYTES_END * (ATTRIBUTE_BITS + 1)
-/** The table of a frame whose only topic is the empty one. */
+/** The size of the topic table of a frame whose only topic is the empty one. */
 const EMPTY_TOPIC_BYTES = 2
 
 /** Offsets of the columns, and of what follows them: the attributes, or else the messages. */
@@ -77,10 +77,13 @@ export class PublishFrameBuilder {
   #lastNumber = 0
   /** Undefined while no message has attributes. */
   #attributes: AttributeWriter | undefined
-  /** The section of settled deliveries. Undefined: the frame is not a transaction. */
+  /** The encoded section of a transaction, a batch or a pipeline. Undefined for a plain publish frame. */
   readonly #acks: Uint8Array | undefined
 
-  /** Deliveries make the frame a transaction, a header makes it a batch, and bytes from `encodePipeline` a pipeline. */
+  /**
+   * `section` sets the kind of frame: a list of deliveries makes a transaction, a batch header makes a batch, and bytes
+   * from `encodePipeline` make a pipeline.
+   */
   constructor(section?: readonly DeliveryAck[] | BatchHeader | Uint8Array) {
     if (section === undefined || section instanceof Uint8Array) this.#acks = section
     else this.#acks = 'partition' in section ? encodeBatchHeader(section) : encodeAcks(section)
@@ -147,7 +150,9 @@ export class PublishFrameBuilder {
     return number
   }
 
-  /** `frame`: a buffer of `length` bytes with any content. */
+  /**
+   * Writes the frame and returns it. The caller may pass a buffer of `length` bytes as `frame`; it need not be zeroed.
+   */
   finish(
     stamp: { group: number; session: number; epoch: number; sequence: number; seen: number },
     frame: Uint8Array = new Uint8Array(this.length),
@@ -206,7 +211,7 @@ export class PublishFrame {
   readonly #endColumn: number
   readonly #columnsEnd: number
   readonly #attributes: AttributeReader | undefined
-  /** Offset of the acknowledged deliveries. Undefined: the frame is not a transaction. */
+  /** The offset of the section of a transaction, a batch or a pipeline. Undefined for a plain publish frame. */
   readonly #acks: number | undefined
   readonly #messages: number
   /** The topics that were decoded so far, from the start of the table. */
@@ -232,12 +237,12 @@ export class PublishFrame {
     this.#topicAt = at + LOG_HEADER_BYTES
   }
 
-  /** The session that sent the messages, or their schedule. */
+  /** The session that sent the messages, or the schedule that published them. */
   get session(): number {
     return logHeader.session(this.#view, this.#at)
   }
 
-  /** The deliveries that the frame acknowledges. Undefined: it is not a transaction. */
+  /** The deliveries that the frame acknowledges. Undefined if the frame is not a transaction. */
   get acks(): ReadDeliveryAck[] | undefined {
     return this.#acks === undefined || this.isBatch || this.isPipeline ? undefined : readAcks(this.#view, this.#acks)
   }
@@ -246,7 +251,7 @@ export class PublishFrame {
     return this.#acks !== undefined && pipelineEnd(this.#view, this.#acks) !== undefined
   }
 
-  /** The encoded transactions. Only for a pipeline that was validated. */
+  /** The encoded Redis transactions of a pipeline. Use it only on a pipeline that was validated. */
   get pipeline(): Uint8Array {
     return this.#bytes.subarray(this.#acks! + PIPELINE_HEADER_BYTES, this.#messages)
   }
@@ -260,7 +265,7 @@ export class PublishFrame {
     return this.isBatch ? readBatchHeader(this.#view, this.#acks!) : undefined
   }
 
-  /** Only for a frame that was validated. */
+  /** Whether all messages have the same topic. Use it only on a frame that was validated. */
   get hasOneTopic(): boolean {
     return this.#topics.length === 1
   }
@@ -302,7 +307,7 @@ export class PublishFrame {
 
   /**
    * Number of the first message after message `i` that has another key or another priority, or `end`. A message with a
-   * `dedupId` is always a run of its own.
+   * `dedupId` is always a range of its own.
    */
   orderedEnd(i: number, end: number): number {
     const attributes = this.#attributes
@@ -413,7 +418,7 @@ export class PublishFrame {
     return this.#view.getUint32(this.#endColumn + columns.end * i, true)
   }
 
-  /** Reads the whole table. */
+  /** Decodes the whole topic table, and returns whether it is valid. */
   #hasTopics(bytesMax: number): boolean {
     const end = this.#topicColumn
     while (this.#topicAt < end) {

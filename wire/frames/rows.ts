@@ -20,7 +20,7 @@ const TRUE = 0xc3
 
 const writer = new TokenWriter()
 
-/** The same bytes as those of `encodeSessionFrame`, up to the width of numbers. */
+/** Encodes the same frame as `encodeSessionFrame`, but faster. Only the widths of the encoded numbers may differ. */
 export function encodeRowFrame<K extends RowFrameKind>(kind: K, rows: SessionFrames[K]): Uint8Array {
   writer.begin(0, Number.POSITIVE_INFINITY)
   writer.byte(kind)
@@ -44,7 +44,10 @@ export function isRows(value: unknown): value is unknown[][] {
   return true
 }
 
-/** Returns false, and has written nothing, if a row has an object in it. Only a few rows of errors do. */
+/**
+ * Returns false, and has written nothing, if a row has an object in it. Only some rows that report errors contain
+ * objects.
+ */
 function writeRows(rows: Rows): boolean {
   writer.arrayHeader(rows.length)
   for (const row of rows) {

@@ -24,7 +24,7 @@ const DETAIL_CHARS_MAX = 128
 
 /** The largest frame that clients accept: a message of full size or a part of a backup, with its envelope. */
 export const CLIENT_FRAME_BYTES_MAX = 20 * 1024 * 1024
-/** The same for clients of release 0.1.0, which do not send their limit. */
+/** The largest frame that clients of release 0.1.0 accept. They do not send their limit in the hello. */
 export const FIRST_CLIENT_FRAME_BYTES_MAX = 4 * 1024 * 1024
 
 /** Deliveries of one consumer, as ranges [first, count]. */
@@ -42,13 +42,16 @@ export interface Hello {
   /** User and password are the alternative to a token. */
   readonly user?: string
   readonly password?: string
-  /** From the last welcome. While it is valid, the node skips the slow check of the password. */
+  /** The ticket from the last welcome. While the ticket is valid, the node skips the slow check of the password. */
   readonly ticket?: string
-  /** The session to continue. Absent: a new one. */
+  /** The session to continue. If absent, the node opens a new session. */
   readonly session?: number
   /** Increases with each connection that the client opens for the session, to any node. */
   readonly connection: number
-  /** Deliveries without a confirmed settle. They stay in flight, and all others are requeued. */
+  /**
+   * The deliveries that the client holds, and whose settlement is not confirmed yet. They stay in flight, and all other
+   * deliveries are requeued.
+   */
   readonly held?: readonly HeldDeliveries[]
   /** The largest frame that the client accepts, bytes. Absent if the client is of release 0.1.0. */
   readonly frameBytesMax?: number
@@ -81,14 +84,14 @@ export interface Welcome {
   readonly cluster?: string
   /** The machine version in effect, as far as the node knows. Absent if the node is of release 0.1.0. */
   readonly machineVersion?: number
-  /** For the next hello, if the client has logged in with a password. */
+  /** A ticket for the next hello. Present if the client has logged in with a password. */
   readonly ticket?: string
 }
 
 /** The outcome of a sequenced message or command that was not plain success, or that has a result. */
 export interface OutcomeNotice {
   readonly sequence: number
-  /** Absent: success with a result. */
+  /** The error code. Absent if the outcome is a success with a result. */
   readonly code?: ErrorCode
   readonly message?: string
   readonly result?: Readonly<Record<string, unknown>>
@@ -103,7 +106,7 @@ export interface SettledNotice {
 
 /** A request from a client to its node. The requests of one event-loop turn share a frame. */
 export type RequestItem = readonly [request: number, topic: string, timeoutMs: number, message: Uint8Array]
-/** The same request as it is sent to a responder. `token` is opaque, and the reply echoes it. */
+/** A request as the node sends it to a responder. `token` is opaque, and the reply echoes it. */
 export type RequestedItem = readonly [token: string, topic: string, message: Uint8Array]
 /** The details of a responder's error that the requester gets, in addition to the message. */
 export interface ErrorDetails {
@@ -136,7 +139,7 @@ export type RepliedItem = readonly [
   message: Uint8Array | null,
   code?: ErrorCode,
   error?: string,
-  /** Only with the code `Remote`. */
+  /** The details of the error that the responder threw. Present only with the code `Remote`. */
   thrown?: ErrorDetails,
 ]
 
@@ -188,7 +191,10 @@ export interface Query {
   /** Only for `route`: the target exchange. `name` is then the routing key, and `headers` comes from `headersText`. */
   readonly exchange?: string
   readonly headers?: string
-  /** The maximum number of messages for `peek` and `inFlight`, and the most rows for `consumers`, `queuePage` and `connections`. */
+  /**
+   * The maximum number of messages for `peek` and `inFlight`, and the maximum number of rows for `consumers`,
+   * `queuePage` and `connections`.
+   */
   readonly max?: number
   /** A substring of the wanted names. This and the next three fields are for `queuePage` and `connections`. */
   readonly search?: string
@@ -199,15 +205,19 @@ export interface Query {
   /** Only for `list`. Default `ready`. */
   readonly state?: MessageState
   /**
-   * For `list`, `locate` and `schedules`: the `next` of the previous answer. The other fields must stay the same. With
-   * it, at first empty, `queues`, `exchanges` and `consumerGroups` answer in pages too.
+   * For `list`, `locate` and `schedules`: the `next` of the previous answer. The other fields must stay the same. The
+   * queries `queues`, `exchanges` and `consumerGroups` answer in pages if this field is present; it is empty for their
+   * first page.
    */
   readonly after?: string
   /** Only for `locate`: up to 100 messages. The answer has every copy of them that is in the queue `name`. */
   readonly messages?: readonly MessageRef[]
   /** Only for `locate`. True: the rows have their bodies and errors. Otherwise `message` is empty in each. */
   readonly withBodies?: boolean
-  /** For `locate`: searches the messages that the group `name` has not taken yet. For `find`: those of all groups of the stream `name`. */
+  /**
+   * For `locate`: searches the messages that the group `name` has not read from its stream yet. For `find`: searches
+   * the unread messages of all groups of the stream `name`.
+   */
   readonly unread?: boolean
   /** Only for `nextRuns`, which answers with the next `max` due times of the rule, or with Validation. */
   readonly rule?: ScheduleRule
@@ -222,7 +232,10 @@ export interface Query {
   readonly cursor?: StreamCursor
   /** Only for `job`: the node waits this many milliseconds for the result, and does not report a running job. */
   readonly waitMs?: number
-  /** Only with `waitMs`: the query continues the wait of an earlier one, and gets a result that came between the two. */
+  /**
+   * Only with `waitMs`. True if the query continues the wait of an earlier query. It then also gets a result that was
+   * stored between the two queries.
+   */
   readonly isRepeated?: boolean
   /** Only for `find` and `job`. */
   readonly message?: MessageSearch
@@ -247,13 +260,13 @@ export interface UserInfo {
   readonly hasPassword: boolean
   /** Names of the tokens. */
   readonly tokens: readonly string[]
-  /** The ids of the access keys. Absent: none. */
+  /** The ids of the access keys. Absent if the user has none. */
   readonly accessKeys?: readonly string[]
   /** What the user may do. */
   readonly rights: UserRights
-  /** Exceptions from the rights. Absent: none. */
+  /** Exceptions from the permissions. Absent if the user has none. */
   readonly denied?: DeniedPatterns
-  /** Absent: none. */
+  /** The user's quotas. Absent if the user has none. */
   readonly quotas?: UserQuotas
   /** The user's current usage. Only users with quotas have this field. */
   readonly usage?: QuotaUsage
@@ -279,7 +292,7 @@ export interface QueueRates {
 
 /** The fields that `queuePage` adds to the stats of a queue. */
 export interface QueueActivity {
-  /** Over the last seconds. Absent shortly after the start of the node, and for new queues. */
+  /** The message rates over the last seconds. Absent shortly after the start of the node, and for new queues. */
   readonly rates?: QueueRates
   /** The age of the oldest waiting message, milliseconds. Messages in flight do not count. Absent if none waits. */
   readonly oldestAgeMs?: number
@@ -294,7 +307,10 @@ export interface ConnectionRow {
    * `AMQP`.
    */
   readonly client: string
-  /** Empty if the client logged in with a token of the configuration, or without one. Nodes of 0.1.0 omit it. */
+  /**
+   * The client's user. Empty if the client logged in with a token of the configuration, or without one. Nodes of 0.1.0
+   * omit it.
+   */
   readonly user?: string
   /** The node that the client is connected to. */
   readonly node: string
@@ -334,7 +350,10 @@ export interface ExchangeInfo
 
 /** The result of `exchange`. */
 export interface ExchangeState extends ExchangeInfo {
-  /** Whether its messages may reach a headers exchange. Their destinations must then include their headers. */
+  /**
+   * Whether the exchange's messages may reach a headers exchange. If so, the destination of each message must include
+   * its headers.
+   */
   readonly reachesHeaders: boolean
 }
 
@@ -367,13 +386,13 @@ export interface VirtualHostRow {
 export interface VirtualHostContents {
   /** Some of its shared queues, by their full names. */
   readonly queues: readonly string[]
-  /** Some of its streams. Absent: none. */
+  /** Some of its streams. Absent if it has none. */
   readonly streams?: readonly string[]
   /** Some of its declared exchanges. */
   readonly exchanges: readonly string[]
-  /** The number of all of them. */
+  /** The total number of its shared queues, streams and declared exchanges, including those that are not listed. */
   readonly total: number
-  /** Why deleting them would not be enough, or would fail midway. */
+  /** Why deleting these objects would not suffice to remove the virtual host, or would fail midway. */
   readonly obstacle?: string
 }
 
@@ -382,11 +401,11 @@ export interface DefinedQueue {
   readonly queue: string
   readonly durable: boolean
   readonly settings: ChangeableSettings
-  /** Patterns, sorted. */
+  /** The topic patterns that the queue is bound to, sorted. */
   readonly bindings: readonly string[]
-  /** Its bindings from exchanges. Absent: none. */
+  /** The queue's bindings from exchanges. Absent if it has none. */
   readonly boundTo?: readonly ExchangeSource[]
-  /** Only if it is a group of a stream. */
+  /** Present only if the queue is a group of a stream. */
   readonly group?: { readonly stream: string; readonly match: readonly string[] }
 }
 
@@ -395,11 +414,11 @@ export interface DefinedStream extends Pick<DefinedQueue, 'bindings' | 'boundTo'
   readonly stream: string
   readonly retention: RetentionLimits
   readonly partitions: number
-  /** Absent for the default. */
+  /** Absent if the stream has the default segment size. */
   readonly segmentBytes?: number
-  /** Absent if it keeps no keys. */
+  /** Absent if the stream keeps no keys. */
   readonly maxKeys?: number
-  /** Only with the retention 'latest'. */
+  /** Present only if the stream has the retention 'latest'. */
   readonly maxBytes?: number
   readonly amqp?: AmqpDeclaration
   readonly compacted?: boolean
@@ -409,7 +428,7 @@ export interface DefinedStream extends Pick<DefinedQueue, 'bindings' | 'boundTo'
 /** The result of `definitions`: one page of queues. */
 export interface Definitions {
   readonly queues: readonly DefinedQueue[]
-  /** Only on the first page, and absent if there is none. */
+  /** The streams. Present only on the first page, and only if there are any. */
   readonly streams?: readonly DefinedStream[]
   /** Only on the first page. Built-in exchanges are included only if other exchanges are bound to them. */
   readonly exchanges?: readonly DefinedExchange[]
@@ -419,11 +438,11 @@ export interface Definitions {
   readonly settings?: readonly { readonly queues: string; readonly settings: ChangeableSettings }[]
   readonly users?: readonly {
     readonly user: string
-    /** A hash; empty if the user has no password. */
+    /** The hash of the password. Empty if the user has no password. */
     readonly password: string
     /** Digests by the names of the tokens. */
     readonly tokens: Readonly<Record<string, string>>
-    /** By id. Absent: none. */
+    /** The user's access keys by id. Absent if the user has none. */
     readonly accessKeys?: Readonly<Record<string, true>>
     readonly rights: UserRights
     readonly denied?: DeniedPatterns
@@ -453,7 +472,7 @@ export interface BackupCursor {
 /** The result of `backup`: the next bytes of the file. */
 export interface BackupPart {
   readonly bytes: Uint8Array
-  /** Absent: the file is complete. */
+  /** The cursor for the next query. Absent if the file is complete. */
   readonly next?: BackupCursor
 }
 
@@ -465,20 +484,25 @@ export interface MessageSearch {
   readonly from?: number
   /** The last log index to search. */
   readonly to?: number
-  /** The indexes of the entries in which the message was found so far. The rest of the search is for its feeds. */
+  /**
+   * The indexes of the entries in which the message was found so far. The rest of the search looks only for feed
+   * frames, which copy the message to groups.
+   */
   readonly entries?: readonly number[]
 }
 
 /** The result of `find`. */
 export interface FoundMessage {
-  /** The remaining range of the log, for the next query. Absent: the search is over. */
+  /** The remaining range of the log, for the next query. Absent if the search is over. */
   readonly rest?: { readonly from: number; readonly to: number; readonly entries?: readonly number[] }
   /** The message as it was published. Absent if this part of the log does not have it. */
   readonly published?: { readonly topic: string; readonly wallMs: number }
   readonly copies: readonly FoundCopy[]
-  /** The streams whose groups may have yet to take the message. A query with `unread` searches one of them. */
+  /**
+   * The streams whose groups may not have read the message yet. A query with `unread` searches one of these streams.
+   */
   readonly streams?: readonly string[]
-  /** Only with `unread`: the `after` of the next query. Absent: the search is over. */
+  /** Only with `unread`: the `after` of the next query. Absent if the search is over. */
   readonly next?: string
   /**
    * Whether the cluster has ever received a message with this sequence. Absent if that is no longer known, since the
@@ -501,7 +525,10 @@ export interface FoundCopy {
   readonly consumer?: number
   readonly client?: string
   readonly node?: string
-  /** Absent if the message was delivered under machine version 3. */
+  /**
+   * When a message in flight was delivered, by the wall clock. Absent if the message was delivered under machine
+   * version 3.
+   */
   readonly sinceMs?: number
 }
 
@@ -530,9 +557,12 @@ export interface HeldMessage {
   readonly consumer: number
   /** The name of the client; empty if it has none. */
   readonly client: string
-  /** Absent while the client has no connection. */
+  /** The node that serves the client. Absent while the client has no connection. */
   readonly node?: string
-  /** Wall clock, milliseconds. Absent if the message was delivered before machine version 4. */
+  /**
+   * When the message was delivered, by the wall clock, in milliseconds. Absent if the message was delivered before
+   * machine version 4.
+   */
   readonly sinceMs?: number
   readonly untilMs: number
 }
@@ -557,7 +587,7 @@ export interface CancelledNotice {
 export interface ReceivedNotice {
   readonly consumer: number
   readonly count: number
-  /** For a take that got messages: the receipt of each delivery. */
+  /** For an SQS receive that got messages: the receipt of each delivery. */
   readonly taken?: readonly ReceivedRow[]
 }
 

@@ -1,9 +1,10 @@
 /**
  * Settle frames: the outcomes of deliveries, in ranges of delivery numbers. They are not sequenced. An item names the
- * consumer's incarnation and the deliveries, so applying it is idempotent (trap 40). `sequence` in the header is a tag
- * that the response echoes.
+ * consumer's incarnation and the deliveries, so applying it is idempotent. `sequence` in the header is a tag that the
+ * response echoes.
  *
- *     header | count × (f64 consumer, f64 first delivery, u32 deliveries, u8 outcome, 3 × u8 0, u32 milliseconds, u32 error)
+ *     header | count × (f64 consumer, f64 first delivery, u32 deliveries, u8 outcome, 3 × u8 0, u32 milliseconds, u32
+ *   error)
  *            | errors (error-table.ts) | reports (job-reports.ts)
  *
  * An item refers to its error by the number in the table, from 1 on; 0 is no error. `tableBytes` in the header is the
@@ -17,7 +18,7 @@ import { type JobReport, type JobReports, readReports, reportsBytes, writeReport
 
 const SETTLE_ITEM_BYTES = 32
 
-/** Never renumber. */
+/** What an item does with its deliveries. Never renumber the outcomes: log frames are on disk. */
 export const SettleOutcome = {
   /** The message is done (ack). */
   accepted: 1,
@@ -67,7 +68,7 @@ export interface SettleItem extends HandlerError {
   readonly report?: JobReport | undefined
 }
 
-/** An item as it is read. Instead of the error's text it has the number in the table of the frame. */
+/** An item as it is read from a frame. In place of the error itself, it has the error's number in the frame's table. */
 export type ReadSettleItem = Omit<SettleItem, keyof HandlerError | 'report'> & { readonly error: number }
 
 export function encodeSettleFrame(
@@ -105,7 +106,8 @@ export function encodeSettleFrame(
 
 /**
  * Returns the number of items in the frame at `at`. Undefined if the frame is malformed. Never throws. Before machine
- * version 4 a frame with errors is malformed, and before version 5 one with reports. `settleReports` checks those.
+ * version 4 a frame with errors is malformed, and before version 5 one with reports. `settleReports` validates the
+ * reports.
  */
 export function settleItemCount(
   view: DataView,
@@ -168,7 +170,10 @@ export function withReports(frame: Uint8Array, reports: JobReports, isBare = fal
   return copy
 }
 
-/** Returns the frame to propose on a full disk: it settles the same, without the values of its reports. Never throws. */
+/**
+ * Returns the frame to propose on a full disk: it settles the same deliveries, but its reports have no values. Never
+ * throws.
+ */
 export function withoutValues(frame: Uint8Array): Uint8Array {
   const view = viewOf(frame)
   const reports = settleItemCount(view, 0, frame.length, true, true) && settleReports(view, 0)

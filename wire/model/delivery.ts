@@ -4,9 +4,11 @@
 export interface HandlerError {
   /** The error's message. */
   readonly error?: string | undefined
-  /** The name of the error's class, such as `TypeError`. Only together with `error`, and since machine version 5. */
+  /**
+   * The name of the error's class, such as `TypeError`. Present only together with `error`. Since machine version 5.
+   */
   readonly errorName?: string | undefined
-  /** The error's stack trace. Only together with `error`, and since machine version 5. */
+  /** The error's stack trace. Present only together with `error`. Since machine version 5. */
   readonly errorStack?: string | undefined
 }
 
@@ -25,9 +27,14 @@ export interface DeadLetterNotice {
   /** How often the message was delivered from that queue. */
   readonly attempts: number
   readonly wallMs: number
-  /** How often this has happened. The other fields describe the last time, except `firstWallMs` and `isFirst`. */
+  /**
+   * How often the message was dead-lettered from that queue for that reason. The other fields describe the last time,
+   * except `firstWallMs` and `isFirst`.
+   */
   readonly count: number
-  /** When it happened for the first time, if that was not the last time. */
+  /**
+   * When the message was first dead-lettered from that queue for that reason. Absent if that was also the last time.
+   */
   readonly firstWallMs?: number
   /** True: this record includes the first time that the message was dead-lettered at all. */
   readonly isFirst?: boolean
@@ -46,7 +53,7 @@ export interface OutgoingDelivery {
   readonly session: number
   readonly sequence: number
   readonly wallMs: number
-  /** The routing key if the message was published to an exchange. */
+  /** The topic, or the routing key if the message was published to an exchange. */
   readonly topic: string
   readonly attempt: number
   readonly message: Uint8Array
@@ -54,7 +61,7 @@ export interface OutgoingDelivery {
   readonly exchange?: string | undefined
   /** The dead-letter records, newest first. Undefined for most messages. */
   readonly deaths?: readonly DeadLetterNotice[] | undefined
-  /** As published. */
+  /** The key and the priority with which the message was published. */
   readonly key?: string | undefined
   readonly priority?: number | undefined
   /**

@@ -6,7 +6,8 @@
  *     orders.created                  a topic
  *     #jobs                           the queue `jobs`
  *     *EXCHANGE␀KEY                   an exchange, with the routing key of the message
- *     *EXCHANGE␀KEY␀HEADERS␀KEY…      the same with the message's headers (wire/message/header-text.ts) and further keys
+ *     *EXCHANGE␀KEY␀HEADERS␀KEY…      an exchange, also with the message's headers (wire/message/header-text.ts) and
+ *   further keys
  *
  * ␀ is the character NUL, which neither names nor keys may have. HEADERS is empty if the publisher omits them.
  */
@@ -21,7 +22,10 @@ export interface ExchangeDestination {
   readonly exchange: string
   /** The routing keys: one, unless the publisher adds others. A queue gets one copy, however many of them match. */
   readonly keys: readonly string[]
-  /** A string from `headersText`. Undefined: the publisher omits the headers. Only headers exchanges need them. */
+  /**
+   * The message's headers, encoded by `headersText`. Undefined if the publisher omits them, since only headers
+   * exchanges need them.
+   */
   readonly headers?: string | undefined
 }
 

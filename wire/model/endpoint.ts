@@ -1,10 +1,10 @@
-/** Where the protocol adapter of one node takes clients. */
+/** The address at which the protocol adapter of one node accepts clients. */
 export interface Endpoint {
   readonly node: string
-  /** Unique among the nodes, and never changes. */
+  /** A number for the node, which is unique in the cluster and never changes. */
   readonly number: number
-  /** `host:port`, in the adapter's own notation. Empty: the adapter has withdrawn it. */
+  /** `host:port`, in the adapter's own notation. Empty if the adapter has withdrawn its address. */
   readonly address: string
-  /** The process that has advertised the address still runs, and has not withdrawn it. */
+  /** True if the process that advertised the address still runs, and has not withdrawn the address. */
   readonly isRunning: boolean
 }

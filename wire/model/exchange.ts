@@ -58,7 +58,7 @@ export interface ExchangeTarget {
   readonly toExchange?: string
   /** The binding key. */
   readonly key: string
-  /** A string from `headersText`. Absent: none. */
+  /** The binding's arguments, encoded by `headersText`. Absent if it has none. */
   readonly arguments?: string
   /** The binding is an SNS subscription that routes nothing: its queue is absent, or its creator may not use the topic. */
   readonly suspended?: true
@@ -78,7 +78,10 @@ export interface ExchangeSource {
 export interface ExchangeSettings {
   /** How the exchange matches messages to bindings. */
   readonly kind: ExchangeKind
-  /** Only stored, for clients that compare it. Every exchange is as durable as queues are. Default true. */
+  /**
+   * The value is only stored, for clients that compare it when they declare the exchange. Every exchange is as durable
+   * as queues are. Default true.
+   */
   readonly durable?: boolean
   /** The exchange is deleted with the last binding of which it is the source. Default false. */
   readonly autoDelete?: boolean

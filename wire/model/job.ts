@@ -6,7 +6,7 @@ export const RESULTS_VERSION = 5
 /** The default of `results.max`. */
 export const DEFAULT_RESULTS_MAX = 100_000
 
-/** The most jobs that one query lists. */
+/** The maximum number of jobs that one query lists. */
 export const LISTED_JOBS_MAX = 100
 
 /** How a job can end. `failed`: it has reached `maxAttempts`. Checkpoints store the index, so never reorder. */
@@ -27,6 +27,6 @@ export interface JobRow {
   readonly wallMs: number
   /** The progress, the return value or the `HandlerError`, encoded as a message. Absent if there is none. */
   readonly value?: Uint8Array
-  /** `unreadable`: the node could not read the value from its log. */
+  /** Why the value is missing. `unreadable` means that the node could not read the value from its log. */
   readonly omitted?: Omission | 'unreadable'
 }

@@ -7,7 +7,7 @@
  */
 const PART_BITS = 53n
 const PART_MASK = (1n << PART_BITS) - 1n
-/** The bits that follow the mark of the variant. */
+/** The number of bits that follow the UUID's variant field. */
 const LOW_BITS = 62n
 const COPY_FLAG = 1n << 15n
 /** The bits that are left for the sequence in the id of a copy. */
@@ -15,7 +15,10 @@ const COPY_SEQUENCE_BITS = 33
 export const COPY_HASHES = 2 ** 20
 const UUID = /^([\da-f]{8})-([\da-f]{4})-4([\da-f]{3})-([89ab][\da-f]{3})-([\da-f]{12})$/i
 
-/** `copy` is the hash of a queue, below `COPY_HASHES`. It is left out if the sequence needs its bits. */
+/**
+ * Returns the UUID of a message. `copy` is the hash of a queue, below `COPY_HASHES`. The hash is left out if the
+ * sequence number is so large that it needs those bits.
+ */
 export function messageUuid(prefix: string, session: number, sequence: number, copy?: number): string {
   const isCopy = copy !== undefined && sequence < 2 ** COPY_SEQUENCE_BITS
   const tag = isCopy ? tagOf(prefix) ^ COPY_FLAG : tagOf(prefix)
@@ -26,7 +29,7 @@ export function messageUuid(prefix: string, session: number, sequence: number, c
   return `${high.slice(0, 8)}-${high.slice(8, 12)}-4${high.slice(12)}-${low.slice(0, 4)}-${low.slice(4)}`
 }
 
-/** Undefined unless `messageUuid` has made the text with this prefix. */
+/** Returns the message id in a UUID, or undefined if `messageUuid` did not create the string with this prefix. */
 export function idOfUuid(text: string, prefix: string): { session: number; sequence: number } | undefined {
   const parts = UUID.exec(text)?.slice(1)
   if (parts === undefined) return undefined

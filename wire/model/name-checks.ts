@@ -101,7 +101,7 @@ export function checkText(noun: string, text: unknown): string {
   if (typeof text !== 'string') fail(`${noun} must be a string, not ${text === null ? 'null' : typeof text}`)
   if (text === '') fail(`${noun} is empty`)
   if (hasLoneSurrogate(text)) fail(`${noun} has half of a character, such as an emoji that was cut in two by slice()`)
-  // A character takes three bytes at most, or four if its length is two.
+  // A UTF-16 code unit takes at most three bytes in UTF-8, so a short string need not be encoded to check its size.
   if (3 * text.length <= limits.nameBytesMax) return text
   const bytes = encoder.encode(text).length
   if (bytes > limits.nameBytesMax) {
@@ -122,7 +122,10 @@ export function rejectProblem(problem: string | undefined): void {
   if (problem !== undefined) fail(explainProblem(problem))
 }
 
-/** Replaces the "forbidden word" of names.ts by its cause. That text is replicated state, so it cannot change there. */
+/**
+ * Replaces the "forbidden word" error of names.ts by a message that names the cause. The error of names.ts is
+ * replicated state, so it cannot be improved there.
+ */
 export function explainProblem(problem: string): string {
   return problem.replace(
     /the (topic|pattern|\w+ name|schedule id) '(.{1,255})' has the forbidden word '.*'/s,

@@ -11,7 +11,10 @@ const escapedByte = /^%[0-9A-Fa-f]{2}/
 const escapes = /(?:%[0-9A-Fa-f]{2})+/g
 const plain = /^[\w-]+(?:\.[\w-]+)?$/
 
-/** Returns the cluster's name for a protocol's name. Distinct names stay distinct. `wordsBefore`: those of a prefix. */
+/**
+ * Returns the cluster's name for a protocol's name. Distinct names stay distinct. `wordsBefore` is the number of words
+ * in a prefix that the caller will add.
+ */
 export function encodeName(name: string, wordsBefore = 0): string {
   if (plain.test(name)) return name
   let encoded = ''

@@ -7,7 +7,7 @@ import { limits } from '../limits.ts'
 /** One word: no dot, wildcard, white space or control character. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters are what it refuses
 const word = /^[^.*#\s\u0000-\u001f\u007f]+$/u
-/** The same words, with single dots between them. */
+/** One or more valid words, with single dots between them. */
 const words = new RegExp(`^${word.source.slice(1, -1)}(?:\\.${word.source.slice(1, -1)})*$`, 'u')
 /** A name with up to this many characters has neither too many bytes nor too many words. */
 const SHORT_CHARS_MAX = Math.min(Math.floor(limits.nameBytesMax / 3), 2 * limits.topicWordsMax)
@@ -49,7 +49,7 @@ export function routingKeyProblem(key: string): string | undefined {
   return key.includes('\0') ? 'the routing key has the character NUL in it' : undefined
 }
 
-/** Only a name that may be too long is encoded. A character takes three bytes at most, or four if its length is two. */
+/** Only a name that may be too long is encoded. A UTF-16 code unit takes at most three bytes in UTF-8. */
 function isTooLong(name: string): boolean {
   if (3 * name.length <= limits.nameBytesMax) return false
   return name.length > limits.nameBytesMax || encoder.encode(name).length > limits.nameBytesMax

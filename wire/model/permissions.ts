@@ -1,12 +1,12 @@
 /**
- * The rights (permissions) of a user. The replicated machine authorizes log frames by these rules, and the nodes
- * authorize everything else by the same ones. So they never throw and do not depend on a locale, and their error texts
- * are part of the replicated state.
+ * The permissions of a user. The replicated machine authorizes log frames by these rules, and the nodes authorize
+ * everything else by the same ones. So the rules never throw and do not depend on a locale, and their error texts are
+ * part of the replicated state.
  */
 import { limits } from '../limits.ts'
 import { patternProblem } from './names.ts'
 
-/** Rights with patterns, and what the patterns match. */
+/** The permissions that take patterns, each with the kind of name that its patterns match. */
 export const patternPermissions = {
   /** Publish and send requests on matching topics. */
   publish: 'topic',
@@ -18,7 +18,7 @@ export const patternPermissions = {
   queues: 'queue',
 } as const
 
-/** Boolean rights, each with the phrase that describes it in errors. */
+/** Boolean permissions, each with the phrase that describes it in errors. */
 export const plainPermissions = {
   /** Read the status, the metrics and the stats of all queues and connections. */
   observe: 'to see the status and the figures of the cluster',
@@ -34,7 +34,10 @@ export type PatternRight = keyof typeof patternPermissions
 export type PlainRight = keyof typeof plainPermissions
 export type Permission = PatternRight | PlainRight
 
-/** Lists of patterns, as in bindings: `*` stands for one word, `#` for any number. An absent right is not granted. */
+/**
+ * The permissions that are granted to a user. Patterns are as in bindings: `*` stands for one word, `#` for any number.
+ * An absent permission is not granted.
+ */
 export type UserRights = {
   readonly [R in PatternRight]?: readonly string[] | undefined
 } & {
@@ -42,11 +45,12 @@ export type UserRights = {
 }
 
 /**
- * Exceptions from the rights with patterns: a name that matches one of these is denied, even if the right allows it.
+ * Exceptions from the permissions with patterns. A name that matches a denied pattern is denied, even if the permission
+ * allows it.
  */
 export type DeniedPatterns = { readonly [R in PatternRight]?: readonly string[] | undefined }
 
-/** The rights of a user with their exceptions. */
+/** The permissions of a user with their exceptions. */
 export interface Permissions {
   /** What the user may do. */
   readonly rights: UserRights
@@ -77,14 +81,14 @@ export type AccessKeyChanges = Readonly<Record<string, true | null>>
 
 /** Returns why this is not an entry of `AccessKeyChanges`, or undefined if it is one. */
 export function accessKeyProblem(id: string, change: unknown): string | undefined {
-  // The text is not repeated, since it may be a secret that was given by mistake.
+  // The error does not quote the id, since it may be a secret that was given by mistake.
   if (!/^[A-Z0-9]{20}$/.test(id)) return 'the id of an access key must be 20 upper-case letters and digits'
   return change === true || change === null ? undefined : `the access key ${id} must be true or null`
 }
 
 /** The maximum number of characters of the name of a user or a token. */
 const NAME_CHARS_MAX = 63
-/** HTTP puts a colon between a user and the password. */
+/** A name must not contain a colon, because HTTP Basic authentication puts one between the user and the password. */
 const loginName = /^[^\s\p{Control}\p{Surrogate}:]+$/u
 
 /** Returns why this is not a valid name of a user or token, or undefined if it is one. */
@@ -104,8 +108,9 @@ export function isPlainPermission(right: string): right is PlainRight {
 }
 
 /**
- * Whether the rights include this one for the subject: a topic, the name of a queue, or a pattern of which every match
- * must be allowed. Without a subject: whether they include it for at least one.
+ * Whether the granted permissions include `right` for the subject. The subject is a topic, a queue name, or a pattern,
+ * in which case every name that it matches must be allowed. Without a subject, the permission must be granted for at
+ * least one name.
  */
 export function includesPermission(rights: UserRights, right: Permission, subject?: string): boolean {
   if (right === 'observe') return rights.observe === true || rights.manage === true || rights.admin === true
@@ -114,26 +119,29 @@ export function includesPermission(rights: UserRights, right: Permission, subjec
   return subject === undefined ? patterns.length > 0 : patterns.some((pattern) => covers(pattern, subject))
 }
 
-/** The same as `includesPermission`, unless a denied pattern matches anything that the subject stands for. */
+/**
+ * Whether the user has the permission for the subject (see `includesPermission`), and no denied pattern matches any
+ * name that the subject stands for.
+ */
 export function isAllowed(user: Permissions | undefined, right: Permission, subject?: string): boolean {
   if (user === undefined || !includesPermission(user.rights, right, subject)) return false
   if (subject === undefined || !isPatternPermission(right)) return true
   return !user.denied?.[right]?.some((pattern) => overlaps(pattern, subject))
 }
 
-/** The error text for a missing right. */
+/** The error text for a missing permission. */
 export function missingPermission(user: string, right: Permission, subject?: string): string {
   if (isPlainPermission(right)) return `the user '${user}' lacks the right '${right}', ${plainPermissions[right]}`
   const what = subject === undefined ? `any ${patternPermissions[right]}` : `'${subject}'`
   return `the user '${user}' lacks the right '${right}' for ${what}`
 }
 
-/** The error text for a user whose rights match the name of another session's exclusive queue. */
+/** The error text for a user whose permissions match the name of another session's exclusive queue. */
 export function exclusiveMessagesText(queue: string): string {
   return `only the owner of the exclusive queue '${queue}' and admins may read its messages`
 }
 
-/** Returns why this value is invalid for the right, or undefined if it is valid. */
+/** Returns why this value is invalid for the permission, or undefined if it is valid. */
 export function permissionProblem(right: string, value: unknown): string | undefined {
   if (isPlainPermission(right))
     return typeof value === 'boolean' ? undefined : `the right '${right}' is not true or false`
@@ -162,7 +170,8 @@ export function deniedProblem(right: string, value: unknown): string | undefined
 export function overlaps(first: string, second: string): boolean {
   const [a, b] = [first.split('.'), second.split('.')]
   const width = b.length + 1
-  // The pairs of positions that the same words can reach. The loop also visits the pairs that it adds.
+  // The pairs of positions in the two patterns that some common sequence of words can reach. The loop also visits the
+  // pairs that it adds.
   const reached = new Set([0])
   for (const at of reached) {
     const [x, y] = [a[Math.floor(at / width)], b[at % width]]

@@ -13,15 +13,15 @@ export const Protocol = { sdk: 'sdk', amqp: 'amqp', kafka: 'kafka', sqs: 'sqs', 
 /** Any of these settings can be unset without invalidating the others. */
 export const QUEUE_DEFAULTS = ['deadLetter', 'deleteExpired', 'maxPriority', 'perKey', 'ttlMs'] as const
 export const RETENTION_LIMITS = ['ageMs', 'bytes', 'count'] as const
-/** `binding` stands for the presence or absence of a binding to the stream's own name. */
+/** The stream settings that can be defaults. `binding` stands for whether the stream is bound to its own name. */
 export const STREAM_DEFAULTS = [...RETENTION_LIMITS, 'binding'] as const
 
 export type DefaultName = (typeof QUEUE_DEFAULTS)[number] | (typeof STREAM_DEFAULTS)[number]
 
 export interface ProtocolDefaults {
-  /** In a command, the caller's protocol. In the state, that of the creator. */
+  /** In a command, the caller's protocol. In the state, the protocol that created the queue or stream. */
   readonly protocol: string
-  /** The settings that nobody chose. */
+  /** The settings that have the protocol's default value, because no user has chosen one. */
   readonly names: readonly DefaultName[]
 }
 

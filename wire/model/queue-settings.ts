@@ -53,8 +53,8 @@ export interface QueueSettings {
    */
   readonly deleteExpired?: boolean | undefined
   /**
-   * The most ready messages in the queue. Messages in flight and delayed ones do not count. From 0 to 20,000,000;
-   * default: no limit.
+   * The maximum number of ready messages in the queue. Messages in flight and delayed ones do not count. From 0 to
+   * 20,000,000; default: no limit.
    */
   readonly maxLength?: number | undefined
   /**
@@ -238,7 +238,9 @@ export type SettingChanges = { readonly [K in keyof ChangeableSettings]?: Change
 const COUNT_MAX = 10_000
 const FACTOR_MAX = 100
 const BYTES_MAX = limits.queueMessagesMax * limits.smallMessageBytesMax
-/** Requeued messages are inserted at their positions one by one, so this limit is low. */
+/**
+ * The highest `perKey.concurrency`. It is low, because requeued messages are inserted at their positions one by one.
+ */
 const CONCURRENCY_MAX = 1000
 const RATE_COUNT_MAX = 1_000_000
 const OPAQUE_CHARACTERS_MAX = 1000

@@ -1,7 +1,7 @@
 /** The statistics of a queue that the state machine produces and the SDK returns. */
 import type { GroupStats } from './stream.ts'
 
-/** The part of `ready` that a group has not taken from its stream yet. Peeks, lists and moves do not see it. */
+/** Returns the part of `ready` that a group has not read from its stream yet. */
 export function unreadOf({ group }: Pick<BaseQueueStats, 'group'>): number {
   return group?.unread?.reduce((sum, count) => sum + count, 0) ?? 0
 }
@@ -25,7 +25,7 @@ export interface BaseQueueStats {
   readonly paused?: boolean
   /** When a pause ends by itself, in milliseconds since 1970. */
   readonly resumesAtMs?: number
-  /** Only if the queue is a group of a stream. */
+  /** The state of the group. Present only if the queue is a group of a stream. */
   readonly group?: GroupStats
   /** The number of results that the queue keeps. Undefined unless it has the setting `results`. */
   readonly storedResults?: number

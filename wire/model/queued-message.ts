@@ -8,7 +8,10 @@ export const messageStates = ['ready', 'delayed', 'in-flight'] as const
  */
 export type MessageState = (typeof messageStates)[number]
 
-/** A message by its id, or by the `dedupId` that it was published with, while the cluster remembers that. */
+/**
+ * Names a message by its id, or by the `dedupId` that it was published with, as long as the cluster remembers that
+ * `dedupId`.
+ */
 export type MessageRef = { readonly session: number; readonly sequence: number } | { readonly dedupId: string }
 
 /** A `dedupId` with the message that it names. */
@@ -19,25 +22,30 @@ export interface RememberedId {
 }
 
 /**
- * Where one copy of a message is in its queue. Clients pass it from an answer to a command unchanged. It may become
- * stale when the message changes its state, and then names no message.
+ * Where one copy of a message is in its queue. Clients pass it from an answer to a command unchanged. A handle may
+ * become stale when the message changes its state. A stale handle names no message.
  */
 export interface MessageHandle {
   /** The position of the message in the log. */
   readonly index: number
   readonly position: number
-  /** Its order key. Absent if that follows from its position in the log. */
+  /**
+   * The key by which the queue orders the message. Absent if the order follows from the message's position in the log.
+   */
   readonly orderIndex?: number
   readonly orderNumber?: number
-  /** The list that it is in while it is ready: that of its key, or else one of its priority level. */
+  /** The list that holds a ready message: the list of its key, or else one of the lists of its priority level. */
   readonly key?: string
   readonly level?: number
   readonly list?: string
-  /** The time at which it is due, if it is delayed. */
+  /** The time at which a delayed message is due. */
   readonly dueMs?: number
-  /** Its consumer, if it is in flight. */
+  /** The consumer of a message in flight. */
   readonly consumer?: number
-  /** Its place in the stream, if its queue is a group that has not taken it yet. `index` and `position` are 0 then. */
+  /**
+   * The message's position in the stream, if the queue is a group that has not read the message yet. `index` and
+   * `position` are 0 then.
+   */
   readonly unread?: UnreadHandle
 }
 
@@ -58,9 +66,9 @@ export interface QueuedMessage extends OutgoingDelivery {
   readonly handle: MessageHandle
   /** True if the message is a dead letter in this queue. `deaths[0]` then has its origin, reason and error. */
   readonly isDead: boolean
-  /** How often it has failed in this queue. */
+  /** How often the message has failed in this queue. */
   readonly failures: number
-  /** The error of its last failure in this queue. Absent if that had none, as after a timeout. */
+  /** The error of the message's last failure in this queue. Absent if that failure had no error, as after a timeout. */
   readonly lastError?: HandlerError
   /** Wall clock, milliseconds: when a delayed message is due, or when the lease of one in flight expires. */
   readonly untilMs?: number
@@ -75,8 +83,8 @@ export interface QueuedMessage extends OutgoingDelivery {
 /** The result of `list` and `locate`. */
 export interface MessagePage {
   readonly messages: readonly QueuedMessage[]
-  /** The `after` of the next query. Absent: there are no more messages. A page with `next` may be short, or empty. */
+  /** The `after` of the next query. Absent if there are no more messages. A page with `next` may be short, or empty. */
   readonly next?: string
-  /** Only for `locate`: the queue is a group, so a query with `unread` may find further messages. */
+  /** Only for `locate`. True if the queue is a group, so a query with `unread` may find further messages. */
   readonly isGroup?: true
 }

@@ -22,9 +22,9 @@ export const quotaNouns = {
 export type Quota = keyof typeof quotaNouns
 export const QUOTAS = Object.keys(quotaNouns) as readonly Quota[]
 
-/** A quota that is absent does not apply. */
+/** The limits of a user. A quota that is absent does not apply. */
 export type UserQuotas = { readonly [Q in Quota]?: number }
-/** Null removes a quota. */
+/** Changes of a user's quotas. Null removes a quota. */
 export type QuotaChanges = { readonly [Q in Quota]?: number | null | undefined }
 /** The current usage of a user. */
 export type QuotaUsage = { readonly [Q in Quota]: number }

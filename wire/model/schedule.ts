@@ -19,7 +19,7 @@ export interface ScheduleRule {
   readonly everyMs?: number
 }
 
-/** A schedule as it is set, and as definitions have it. Exactly one of `topic` and `queue` is set. */
+/** A schedule as a client sets it, and as exported definitions list it. Exactly one of `topic` and `queue` is set. */
 export interface ScheduleDefinition extends ScheduleRule {
   /** Its id, which has the form of a queue name. It is also the key of its messages. */
   readonly schedule: string
@@ -36,8 +36,8 @@ export interface ScheduleDefinition extends ScheduleRule {
   /** The time to live of its messages, milliseconds. */
   readonly ttlMs?: number
   /**
-   * The user with whose rights the messages are published. Empty: none, so they may go anywhere. Default: the user who
-   * sets the schedule. Only an admin may name another one.
+   * The user with whose permissions the messages are published. If empty, the schedule has no owner and may publish
+   * anywhere. Default: the user who sets the schedule. Only an admin may name another one.
    */
   readonly owner?: string
 }
@@ -65,14 +65,14 @@ export interface ScheduleInfo extends Omit<ScheduleDefinition, 'message'> {
   readonly message?: string
   readonly missed: MissedPolicy
   readonly owner: string
-  /** The next due time. Absent: there is none. */
+  /** The next due time. Absent if there is none. */
   readonly nextMs?: number
   /** The due time of the last run, and when it happened. Absent before the first run. */
   readonly last?: { readonly scheduledForMs: number; readonly atMs: number }
   /** The number of runs so far. The message of run n has the session `session` and the sequence n. */
   readonly runs: number
   readonly session: number
-  /** The number of these runs whose message reached no queue or stream. */
+  /** The number of runs whose message reached no queue or stream. */
   readonly skipped: number
   readonly problem?: ScheduleProblem
 }

@@ -16,7 +16,7 @@ export const ROOT_HOST = '/'
 /** The local name under which a virtual host's default exchange is addressed. Its routing keys are local queue names. */
 export const DEFAULT_EXCHANGE_NAME = 'amq.default'
 
-/** Bytes of a prefix. They count toward the length of every name in the virtual host. */
+/** The maximum number of bytes of a prefix. The prefix counts toward the length of every name in the virtual host. */
 const PREFIX_BYTES_MAX = 100
 /** The first words of names that the cluster and the SDK create. */
 const reservedPrefixes: readonly string[] = ['amq', 'meshmq', 'sub']
@@ -29,14 +29,18 @@ export interface Prefixes {
 
 /** Returns the first word of the full names in this virtual host. `decodeName` reverses it. */
 export function prefixOf(virtualHost: string): string {
-  // The lower case keeps a prefix distinct from the names that `encodeName` and `Namespace` escape.
+  // Dots are escaped in lower case (`%2e`), so that a prefix differs from the names that `encodeName` and `Namespace`
+  // escape in upper case.
   return virtualHost
     .split('.')
     .map((part) => encodeName(part))
     .join('%2e')
 }
 
-/** The pattern of all names in a virtual host. `PREFIX.#` would also match the name `PREFIX` of `/`. */
+/**
+ * Returns the pattern that matches all names in a virtual host. `PREFIX.#` would not do, since it also matches the
+ * plain name `PREFIX`, which belongs to the virtual host `/`.
+ */
 export function allOf(prefix: string): string {
   return `${prefix}.*.#`
 }
@@ -52,7 +56,7 @@ export function virtualHostProblem(name: string): string | undefined {
   return reservedPrefixes.includes(name) ? `the prefix '${name}.' is reserved for the cluster` : undefined
 }
 
-/** Returns the prefix of the virtual host that has this full name. Undefined: the name belongs to `/`. */
+/** Returns the prefix of the virtual host that has this full name. Returns undefined if the name belongs to `/`. */
 export function prefixIn(fullName: string, prefixes: Prefixes): string | undefined {
   const dot = fullName.indexOf('.')
   const word = dot < 0 ? undefined : fullName.slice(0, dot)
@@ -63,7 +67,7 @@ export function prefixIn(fullName: string, prefixes: Prefixes): string | undefin
 export class Namespace {
   /** The name of the virtual host. */
   readonly name: string
-  /** Undefined for `/`. */
+  /** The first word of the full names in the virtual host. Undefined for `/`. */
   readonly prefix: string | undefined
   /** The full name of the default exchange. */
   readonly defaultExchange: string
@@ -88,15 +92,19 @@ export class Namespace {
     return this.prefix === undefined || this.#prefixes.has(this.prefix)
   }
 
-  /** Distinct names stay distinct, also those of different virtual hosts. The empty name stays empty. */
+  /**
+   * Returns the full name for a local name. Distinct names stay distinct, also across virtual hosts. The empty name
+   * stays empty.
+   */
   fullName(name: string): string {
     if (this.prefix !== undefined) return name === '' ? '' : `${this.prefix}.${encodeName(name, 1)}`
     const encoded = encodeName(name)
-    // Without its first dot, a name that looks like one of another virtual host stays in `/`.
+    // If a name in `/` begins with the prefix of another virtual host, its first dot is escaped, so that it stays in
+    // `/`.
     return prefixIn(encoded, this.#prefixes) === undefined ? encoded : encoded.replace('.', '%2E')
   }
 
-  /** A name of another virtual host keeps its prefix. */
+  /** Returns the local name for a full name. A name of another virtual host keeps its prefix. */
   localName(fullName: string): string {
     const isPrefixed = this.prefix !== undefined && fullName.startsWith(`${this.prefix}.`)
     return decodeName(isPrefixed ? fullName.slice(this.prefix.length + 1) : fullName)
@@ -128,7 +136,10 @@ export function mayUseHost({ rights, denied }: Permissions, prefix: string): boo
   })
 }
 
-/** Whether the user has `queues` for some names, and all of its patterns lie in virtual hosts other than `/`. */
+/**
+ * Whether the user has the permission `queues` for some names, and all of the user's patterns for `queues`, `publish`
+ * and `subscribe` lie in virtual hosts other than `/`.
+ */
 export function isConfinedToHosts({ rights }: Permissions, prefixes: Prefixes): boolean {
   const { queues = [], publish = [], subscribe = [] } = rights
   const isInHost = (pattern: string) => prefixIn(pattern, prefixes) !== undefined
