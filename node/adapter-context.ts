@@ -15,7 +15,7 @@ export function adapterContextOf(core: NodeCore, url: () => string): CoreContext
     access,
     replica: replica.machine,
     partitions: gateway.partitions,
-    keyspace: gateway.keyspace,
+    redis: gateway.redis,
     broadcasts: core.broadcasts,
     coordinator: replica.coordinator,
     cluster: {

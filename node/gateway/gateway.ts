@@ -111,8 +111,8 @@ export class Gateway implements ClientEffects {
     return this.#queries.partitions
   }
 
-  get keyspace(): RedisGateway {
-    return this.#queries.keyspace
+  get redis(): RedisGateway {
+    return this.#queries.redis
   }
 
   /** The traffic counters of this node. */
@@ -263,7 +263,7 @@ export class Gateway implements ClientEffects {
       case 'streamChanged':
         return this.#queries.streams.wake(effect.stream)
       case 'pipelineResult':
-        return this.#queries.keyspace.deliver(effect.to.session, effect.result)
+        return this.#queries.redis.deliver(effect.to.session, effect.result)
       case 'resultStored':
         if (this.#options.replica.registered) this.#options.traffic.countResult(effect.omitted, effect.evicted)
         return this.#queries.jobs.wake(effect.queue, effect)

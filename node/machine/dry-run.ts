@@ -110,9 +110,7 @@ function* copySettings(queues: readonly Queue[], copy: State): Generator<undefin
 
 /** `anybody` has no user, so neither rights nor quotas apply. */
 function* copyStreams(state: State, copy: State, anybody: Session): Generator<undefined> {
-  for (const { name, creator, partitions, bindings, delayed, maxKeys, maxBytes, isCompacted: compacted } of [
-    ...state.streams.values(),
-  ]) {
+  for (const { name, creator, partitions, bindings, delayed, maxKeys, maxBytes, kind } of [...state.streams.values()]) {
     const context = new ApplyContext(copy, ++copy.appliedIndex)
     context.frame = 0
     declareStream(context, anybody, {
@@ -120,7 +118,7 @@ function* copyStreams(state: State, copy: State, anybody: Session): Generator<un
       retention: {},
       partitions: partitions.length,
       bind: [...bindings],
-      compacted,
+      compacted: kind === 'compacted',
     })
     const stream = Object.assign(copy.streams.get(name)!, { creator })
     // A stream that has had messages cannot get keys.

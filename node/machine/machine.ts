@@ -102,7 +102,7 @@ import {
 import { identityOf, outlineOf, planRead, type ReadPlan, streamInfoOf } from './queries/streams/streams.ts'
 import { contentsOf, virtualHostRows } from './queries/virtual-hosts.ts'
 import { markSharedNames } from './redis/rules/key-names.ts'
-import { KeyspaceView } from './redis/view.ts'
+import { RedisView } from './redis/view.ts'
 import { mayHaveDeadLettersOf } from './routing/authorize.ts'
 import { detachedListenersOf, listenersOf } from './routing/responders.ts'
 import { route } from './routing/route.ts'
@@ -586,7 +586,7 @@ export class Machine {
   /** Undefined unless the stream exists and is a store. */
   storeOf(name: string): StoreView | undefined {
     const stream = this.#state.streams.get(name)
-    return stream !== undefined && stream.maxBytes > 0 ? storeViewOf(stream.latest!) : undefined
+    return stream?.kind === 'store' ? storeViewOf(stream.latest!) : undefined
   }
 
   streamOutline(name: string): StreamOutline | undefined {
@@ -605,9 +605,9 @@ export class Machine {
     return stream?.partitions[number] && new PartitionView(stream, number)
   }
 
-  /** A live view of Redis's keyspace. Do not keep it beyond the next entry. */
-  get keyspace(): KeyspaceView {
-    return new KeyspaceView(this.#state)
+  /** A live view of Redis's keys. Do not keep it beyond the next entry. */
+  get redis(): RedisView {
+    return new RedisView(this.#state)
   }
 
   /**

@@ -8,7 +8,7 @@ import { randomOf } from './random/log.ts'
 import { overload } from './random/overload.ts'
 import { applyWithRestarts, logAndUpgrades, type Restart } from './random/restarts.ts'
 import { attributeValues } from './random/settings.ts'
-import { KEYSPACE_SECTIONS, withKeyspace } from './redis/all-sections.ts'
+import { REDIS_SECTIONS, withRedis } from './redis/all-sections.ts'
 import { SHARING_SECTIONS, withSharing } from './streams/all-sections.ts'
 import { applyToBoth } from './support/beside-model.ts'
 import { expectStreamReferences } from './support/streams.ts'
@@ -20,8 +20,8 @@ const OVERLOADS_PER_BATCH_MAX = 3
 /** The model knows which messages are left only after the entries at which it is compared, such as every eighth. */
 const REFERENCES_EVERY = 16
 
-const ADAPTER_SECTIONS = [...PRODUCER_SECTIONS, ...KEYSPACE_SECTIONS, ...SHARING_SECTIONS]
-const withAdapters = (restart: Restart) => withKeyspace(withProducers(withSharing(restart)))
+const ADAPTER_SECTIONS = [...PRODUCER_SECTIONS, ...REDIS_SECTIONS, ...SHARING_SECTIONS]
+const withAdapters = (restart: Restart) => withRedis(withProducers(withSharing(restart)))
 
 describe('random logs of all features together', () => {
   it('do on the machine what the model says, through upgrades and restarts, and reach every row of every table', () => {

@@ -20,7 +20,7 @@ export function createHandler(host: AdapterHost): ProtocolHandler {
     commands,
     connections,
     startedMs: Date.now(),
-    waiters: new Waiters(host.keyspace),
+    waiters: new Waiters(host.redis),
     locks: new KeyLocks(),
     logClosing: atMostEvery(systemClock, LOG_INTERVAL_MS, (from: string | undefined, reason: string) =>
       host.config.logger.warn('closed a connection for Redis', { from, reason }),

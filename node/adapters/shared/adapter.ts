@@ -20,9 +20,9 @@ import type { HostPort } from '../../config/address.ts'
 import type { AdapterOptions, NodeConfig, OptionChecks } from '../../config/config.ts'
 import type { AdapterAudit } from '../../logging/audit.ts'
 import type { Broadcasts } from './broadcasts.ts'
-import type { Keyspace } from './keyspace.ts'
 import type { Login } from './login.ts'
 import type { MemoryBudget } from './memory-budget.ts'
+import type { RedisServices } from './redis.ts'
 
 export type { Clock } from '../../../raft/index.ts'
 
@@ -185,7 +185,7 @@ export interface AdapterHost<Options extends AdapterOptions = AdapterOptions> {
   readonly coordinator: Coordinator
   readonly replica: ReplicaView
   readonly partitions: PartitionReader
-  readonly keyspace: Keyspace
+  readonly redis: RedisServices
   readonly broadcasts: Broadcasts
   /** An HTTP-based adapter must reject a request whose `Origin` header is not accepted: any web page can reach loopback. */
   readonly origins: { accepts(origin: string, host?: string): boolean }

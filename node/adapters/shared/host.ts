@@ -35,7 +35,7 @@ export interface NodeContext
     | 'cluster'
     | 'coordinator'
     | 'partitions'
-    | 'keyspace'
+    | 'redis'
     | 'broadcasts'
     | 'may'
     | 'userOf'

@@ -98,7 +98,7 @@ export interface QueriesNode {
 export class Queries implements QueryHandler {
   readonly streams: StreamReads
   readonly partitions: PartitionReads
-  readonly keyspace: RedisGateway
+  readonly redis: RedisGateway
   readonly jobs: JobWaits
   readonly #jobReads: JobReads
   readonly #source: MessageSource
@@ -135,7 +135,7 @@ export class Queries implements QueryHandler {
     const sources = { replica, bodies, segments: () => node.segments.reader, clock }
     this.streams = new StreamReads(sources)
     this.partitions = new PartitionReads(sources, this.streams)
-    this.keyspace = new RedisGateway(sources, this.streams)
+    this.redis = new RedisGateway(sources, this.streams)
     this.#source = { machine: replica.machine, bodies, partitions: this.partitions, clock }
     this.#jobReads = new JobReads(replica.machine, bodies)
     this.jobs = new JobWaits(this.#source, () => (node.report.status() as { missingBodies: number }).missingBodies > 0)

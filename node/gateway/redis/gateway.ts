@@ -5,7 +5,7 @@
 import { MeshError } from '../../../wire/errors.ts'
 import type { RedisTransaction } from '../../../wire/redis/operations.ts'
 import type { Entry, EntryRange, LogRange, Need, PipelineResult } from '../../../wire/redis/results.ts'
-import type { KeyspaceView, Machine, StreamSegment } from '../../machine/index.ts'
+import type { Machine, RedisView, StreamSegment } from '../../machine/index.ts'
 import { StreamBodies, type StreamBodiesOptions } from '../queries/stream-bodies.ts'
 import type { StreamReads } from '../queries/stream-reads.ts'
 import { Pins } from './pins.ts'
@@ -13,7 +13,7 @@ import { SealedReads } from './sealed-ids.ts'
 
 export interface RedisGatewayOptions extends StreamBodiesOptions {
   readonly replica: {
-    readonly machine: Pick<Machine, 'keyspace' | 'watchQueues' | 'segments'>
+    readonly machine: Pick<Machine, 'redis' | 'watchQueues' | 'segments'>
     readonly isAlone: boolean
     readonly wallNow: () => number
   }
@@ -38,8 +38,8 @@ export class RedisGateway {
     )
   }
 
-  get view(): KeyspaceView {
-    return this.#replica.machine.keyspace
+  get view(): RedisView {
+    return this.#replica.machine.redis
   }
 
   read(session: number, transactions: readonly RedisTransaction[]): PipelineResult | undefined {

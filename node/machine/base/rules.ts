@@ -116,14 +116,14 @@ const firstVersions = {
   hasStreams: 5,
   /**
    * A partition records the offsets of markers and aborted messages, and lag and lengths count only confirmed messages. The purge
-   * of a group, and a reader group that starts at the end, stop at an open transaction.
+   * of a group, and a Redis group that starts at the end, stop at an open transaction.
    */
   countsConfirmedMessages: 6,
   /** A value keeps its name when a queue or a stream gets it too, and deleting the key spares that queue or stream. */
   sharesKeyNames: 6,
   /** A list may be pushed and popped at both ends. Its TTL and its length limit go by arrival, not by position. */
   usesBothListEnds: 6,
-  /** Lists and streams of the keyspace may have a TTL. */
+  /** Redis's lists and streams may have a TTL. */
   expiresAllKeys: 6,
   /** A strict transaction is not applied if a queue or a stream would make one of its writes fail. */
   hasStrictTransactions: 6,

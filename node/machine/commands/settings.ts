@@ -61,7 +61,7 @@ export function settingsRejection(
   if (typeof deadLetter !== 'string') return undefined
   const stream = state.rules.deadLettersReachStreams ? state.streams.get(deadLetter) : undefined
   if (stream !== undefined) {
-    return stream.maxBytes > 0
+    return stream.kind === 'store'
       ? precondition(`'${deadLetter}' is a store, whose values dead letters would overwrite`)
       : undefined
   }

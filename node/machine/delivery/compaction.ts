@@ -143,18 +143,21 @@ function needlessRow(
 ): CompactedRow | undefined {
   const { oldestReplaced: replaced, oldestTombstone: tombstone } = latest
   const { compactedRows, compactedBytes, compactedReplaced } = streamTotals
-  const hasTooManyKeys = stream.isCompacted
-    ? compactedRows - compactedReplaced > limits.compactedKeysMax
-    : exceedsKeys(stream, latest, 0)
-  const isTooLarge = stream.isCompacted ? compactedBytes > limits.compactedBytesMax : latest.bytes > stream.maxBytes
+  const hasTooManyKeys =
+    stream.kind === 'compacted'
+      ? compactedRows - compactedReplaced > limits.compactedKeysMax
+      : exceedsKeys(stream, latest, 0)
+  const isTooLarge =
+    stream.kind === 'compacted' ? compactedBytes > limits.compactedBytesMax : latest.bytes > stream.maxBytes
   if (replaced !== undefined) {
-    const hasTooMany = stream.isCompacted && compactedReplaced > ALL_REPLACED_MAX && latest.replaced > REPLACED_KEPT_MIN
+    const hasTooMany =
+      stream.kind === 'compacted' && compactedReplaced > ALL_REPLACED_MAX && latest.replaced > REPLACED_KEPT_MIN
     if (hasTooManyKeys || isTooLarge || hasTooMany || replaced.replacedMs + REPLACED_KEPT_MS <= nowMs) return replaced
   }
   // A tombstone is dropped only after the rows that it replaced, which are gone at this point.
   if (tombstone === undefined) return undefined
   const isOld = tombstone.timeMs + TOMBSTONE_KEPT_MS <= nowMs
-  const hasNoRoom = stream.isCompacted ? hasTooManyKeys : exceedsKeys(stream, latest, TOMBSTONES_EXTRA)
+  const hasNoRoom = stream.kind === 'compacted' ? hasTooManyKeys : exceedsKeys(stream, latest, TOMBSTONES_EXTRA)
   return hasNoRoom || isOld || (isTooLarge && tombstone.bytes > 0) ? tombstone : undefined
 }
 

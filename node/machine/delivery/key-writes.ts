@@ -39,7 +39,7 @@ interface Planned {
 }
 
 export function keepsKeys({ streams }: Route): boolean {
-  return streams?.some(({ maxKeys, isCompacted }) => maxKeys > 0 || isCompacted) === true
+  return streams?.some(({ kind }) => kind !== 'plain') === true
 }
 
 /** Returns the offset of the key's last message, or undefined if there is none or retention has removed it. */
@@ -74,7 +74,7 @@ export class KeyWrites {
     let rejection = target && this.#take(target, frame, i, attributes?.keyWrite, isLater)
     for (const stream of streams) {
       const isTarget = stream === target
-      if (!stream.isCompacted) rejection ??= isTarget ? undefined : this.#take(stream, frame, i, 0, isLater)
+      if (stream.kind !== 'compacted') rejection ??= isTarget ? undefined : this.#take(stream, frame, i, 0, isLater)
       else if (isTarget) rejection ??= this.#takeCompacted(stream, frame, i, this.#partition, attributes?.keyWrite)
       else rejection ??= this.#takeCompacted(stream, frame, i, undefined, 0)
     }

@@ -182,7 +182,7 @@ function appendCompacted(
   const key = compactionKeyOf(envelope)
   const { kind } = readKeyWrite(keyWrite)
   const keptMs = kind === 'update' ? partition.latest!.get(key)?.expiresMs : undefined
-  const expiresMs = keptMs ?? context.state.timeMs + (stream.isCompacted ? Number.POSITIVE_INFINITY : ttlMs)
+  const expiresMs = keptMs ?? context.state.timeMs + (stream.kind === 'compacted' ? Number.POSITIVE_INFINITY : ttlMs)
   const location = { index, position: position + count - 1, bytes: Math.ceil(bytes / count) + key.length }
   const value = kind === 'delete' ? undefined : { ...location, isTombstone, timestampMs, expiresMs }
   putCompacted(context, stream, partition, key, value)
@@ -229,7 +229,7 @@ export function timersOf(state: State, clock: DueTime['clock']): State['timers']
 
 /** Removes the messages that exceed the retention, and schedules the next check. Returns the amount of work done. */
 export function applyRetention(state: State, stream: Stream): number {
-  if (stream.isCompacted) state.timers.setNoLater(stream.ageCheck, state.timeMs)
+  if (stream.kind === 'compacted') state.timers.setNoLater(stream.ageCheck, state.timeMs)
   if (stream.latest !== undefined) return 1
   const { ageMs } = stream.retention
   let oldestMs = Number.POSITIVE_INFINITY

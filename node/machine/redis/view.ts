@@ -13,7 +13,7 @@ import { poppable } from './commands/lists.ts'
 import { keyExpiresMs, objectAt, storeOf, valueAt } from './rules/key-names.ts'
 import { readTransactions } from './transactions.ts'
 
-export class KeyspaceView {
+export class RedisView {
   readonly #state: State
 
   constructor(state: State) {
@@ -51,7 +51,7 @@ export class KeyspaceView {
       if (name === VALUE_STORE) return 'a store'
       return this.#state.queues.get(name)!.group === undefined ? 'an exclusive queue' : "the queue of a stream's group"
     }
-    if (stream.isCompacted) return 'a compacted stream'
+    if (stream.kind === 'compacted') return 'a compacted stream'
     return stream.latest === undefined
       ? `a stream with ${stream.partitions.length} partitions`
       : "a store or a stream with the retention 'latest'"

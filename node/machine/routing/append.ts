@@ -33,7 +33,7 @@ export function appendRoute(
   const isTopic = (destinedQueue(destination) ?? destinedExchange(destination)) === undefined
   if (!isTopic && destination !== storeDestination(name))
     return { code: 'Validation', message: 'an append needs a topic' }
-  if (target.maxBytes === 0 && (!isTopic || readKeyWrite(keyWrite ?? 0).kind !== 'set')) {
+  if (target.kind !== 'store' && (!isTopic || readKeyWrite(keyWrite ?? 0).kind !== 'set')) {
     return { code: 'Precondition', message: notAStoreText(name) }
   }
   if (keyWrite !== undefined && target.maxKeys === 0) {

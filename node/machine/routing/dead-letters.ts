@@ -151,7 +151,7 @@ export function streamsForDeadLetter(
 ): readonly Stream[] {
   if (!state.rules.deadLettersReachStreams || streams.length === 0) return []
   const passed = new Set(deaths.map(({ queue }) => state.queues.get(queue)?.group?.stream))
-  return streams.filter((stream) => stream.maxBytes === 0 && !passed.has(stream))
+  return streams.filter((stream) => stream.kind !== 'store' && !passed.has(stream))
 }
 
 /**

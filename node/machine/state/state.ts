@@ -536,6 +536,15 @@ export interface StreamDelay {
   readonly timer: Timer<Due>
 }
 
+/**
+ * - `plain` keeps all messages until its retention removes them.
+ * - `keyed` does so too. It has one partition, and indexes the last offset of each key.
+ * - `store` has one partition, keeps only the last message of each key, and reserves its keys and bytes.
+ * - `compacted` keeps only the last message of each key, as a compacted Kafka topic does. It may have any number of
+ *   partitions, and shares its limits with all other compacted streams.
+ */
+export type StreamKind = 'plain' | 'keyed' | 'store' | 'compacted'
+
 /** Keeps messages in order until its retention removes them. */
 export class Stream {
   readonly id: number
@@ -564,18 +573,12 @@ export class Stream {
   /** The Redis groups by name, in the order of their creation. They read the stream's first partition. */
   readonly redisGroups = new Map<string, RedisGroup>()
   asKey: KeyState<Due> | undefined
-  /**
-   * The most keys that the stream may have. 0: it does not track keys. Otherwise it has one partition, and either
-   * `keys` or `latest`.
-   */
+  kind: StreamKind = 'plain'
+  /** The most keys that a keyed stream or a store may have. It is 0 for the other kinds. */
   maxKeys = 0
   keys: KeyOffsets | undefined
-  /** The most bytes that the stream may have if it is a store. 0: it is not a store. */
+  /** The most bytes that a store may have. It is 0 for the other kinds. */
   maxBytes = 0
-  /**
-   * True for a compacted stream that may have any number of partitions and reserves no keys or bytes, unlike a store.
-   */
-  isCompacted = false
   /** The opaque settings of an adapter. */
   config = ''
   /** The arguments with which an AMQP client has created the stream. */
@@ -612,6 +615,7 @@ export class Stream {
 export function keepKeys(stream: Stream, maxKeys: number, maxBytes: number): void {
   stream.maxKeys = maxKeys
   stream.maxBytes = maxBytes
+  stream.kind = maxBytes > 0 ? 'store' : 'keyed'
   if (maxBytes > 0) stream.partitions[0]!.latest ??= new CompactedMessages()
   else stream.keys ??= new KeyOffsets()
 }
@@ -621,8 +625,8 @@ export function keepKeys(stream: Stream, maxKeys: number, maxBytes: number): voi
  * messages and keys may change its kind.
  */
 export function setCompacted(stream: Stream, isCompacted: boolean): void {
-  if (stream.maxBytes > 0) return
-  stream.isCompacted = isCompacted
+  if (stream.kind === 'store' || stream.kind === 'keyed') return
+  stream.kind = isCompacted ? 'compacted' : 'plain'
   for (const partition of stream.partitions) {
     if (isCompacted) partition.latest ??= Object.assign(new CompactedMessages(), { first: partition.first })
     else partition.latest = undefined

@@ -38,12 +38,8 @@ export class StreamTotals {
   /**
    * Updates the totals of compacted streams. Call it with -1 before a partition's rows change, and with 1 afterwards.
    */
-  countCompacted(
-    { isCompacted }: { readonly isCompacted: boolean },
-    latest: CompactedMessages | undefined,
-    change: 1 | -1,
-  ): void {
-    if (!isCompacted || latest === undefined) return
+  countCompacted({ kind }: { readonly kind: string }, latest: CompactedMessages | undefined, change: 1 | -1): void {
+    if (kind !== 'compacted' || latest === undefined) return
     this.compactedRows += change * latest.rows.size
     this.compactedBytes += change * latest.bytes
     this.compactedReplaced += change * latest.replaced

@@ -288,7 +288,7 @@ const violations: Readonly<Record<number, readonly ((scene: Scene) => void)[]>> 
       stream.latest!.add({ offset: 0, key: 'k', index: 1, position: 0, bytes: 9, isTombstone: false, ...times })
       stream.latest!.settle()
     },
-    ({ state }) => Object.assign(addStream(state), { isCompacted: true }),
+    ({ state }) => Object.assign(addStream(state), { kind: 'compacted' }),
   ],
   35: [
     ({ state }) => state.producers.rows++,

@@ -642,7 +642,7 @@ export const invariants: readonly Invariant[] = [
         if (!isFound || keyRows.length !== (keys?.rows.size ?? 0)) yield `the keys of '${name}'`
         const isDue = ageCheck.atMs <= state.timeMs + 1
         for (const { latest, stable, next } of stream.partitions) {
-          if ((latest !== undefined) !== (stream.isCompacted || maxBytes > 0)) yield `the kind of '${name}'`
+          if ((latest !== undefined) !== (stream.kind === 'compacted' || maxBytes > 0)) yield `the kind of '${name}'`
           if (latest === undefined) continue
           const rows = [...latest.rows.from(0)]
           const values = rows.filter((row) => latest.get(row.key) === row)

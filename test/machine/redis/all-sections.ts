@@ -8,14 +8,14 @@ import { bytesOf } from '../support/checkpoints.ts'
 import { encodeFrame, entryOf } from '../support/frames.ts'
 import { pipelineFrame } from './client.ts'
 
-export const KEYSPACE_SECTIONS = [
+export const REDIS_SECTIONS = [
   ...[Section.lists, Section.streamIds, Section.deletedSpans],
   ...[Section.redisGroups, Section.readerConsumers, Section.pendingEntries],
   ...[Section.keyStates, Section.blockedPops],
 ]
 
 /** The checkpoint must be of version 5 or later. */
-export function withKeyspace({ chunks }: Restart): Restart {
+export function withRedis({ chunks }: Restart): Restart {
   const { machine } = restart(chunks)
   const index = machine.appliedIndex + 1
   const session = generateId(index, 0)

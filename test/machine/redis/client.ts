@@ -71,7 +71,7 @@ export class RandomRedisClient {
     const provided = new Map<number, { streamId: number; offsets: [string, number][]; runs: IdRange[] }>()
     for (;;) {
       const complete = { ...transaction, sealed: [...provided.values()] }
-      const [need] = this.#machine.keyspace.needsOf(complete)
+      const [need] = this.#machine.redis.needsOf(complete)
       if (need === undefined) return complete
       const { streamId } = need
       const [runs, known] = [this.sealed.get(streamId)!, provided.get(streamId) ?? { streamId, offsets: [], runs: [] }]

@@ -39,7 +39,7 @@ it('The length leaves out the markers of more transactions than a partition reme
     producer.end(true)
   }
   expect(run({ type: 'inspect', name, depth: 0 })).toMatchObject([{ length: 4200, added: 4200 }])
-  expect(restart(bytesOf(world.machine.checkpoint())).machine.keyspace.describe(name).length).toBe(4200)
+  expect(restart(bytesOf(world.machine.checkpoint())).machine.redis.describe(name).length).toBe(4200)
   const trimmed = run({ type: 'trim', name, length: 10 }, { type: 'describe', name })
   expect(trimmed).toMatchObject([{ count: 4190 }, { length: 10 }])
 })

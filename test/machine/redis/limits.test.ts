@@ -60,7 +60,7 @@ it('A quota stops the whole transaction, and the later ones', () => {
     world.apply(frameOf(ann, [push('a')], [push('a'), push('b'), append('s')], [push('a')])),
   )!
   expect([results.length, stop]).toEqual([1, expect.objectContaining({ code: 'LimitExceeded' })])
-  expect([world.machine.keyspace.describe('a').length, world.machine.kindOf('b')]).toEqual([1, undefined])
+  expect([world.machine.redis.describe('a').length, world.machine.kindOf('b')]).toEqual([1, undefined])
 })
 
 it.for<[string, Operation[]]>([
@@ -78,7 +78,7 @@ it.for<[string, Operation[]]>([
     world.apply(frameOf(client, [push('two'), push('two')]))
     expect(pipelineResultOf(world.apply(frameOf(client, operations)))).toMatchObject({ stop: { code: 'QueueFull' } })
     world.apply(frameOf(client, [push('a'), move('a', 'small')]))
-    expect(world.machine.keyspace.describe('small').length).toBe(1)
+    expect(world.machine.redis.describe('small').length).toBe(1)
   }
 })
 
@@ -102,7 +102,7 @@ it.for<[string, Operation[], boolean]>([
     world.apply(frameOf(client, [push('full'), push('full'), append('stream')]))
     const { stop } = pipelineResultOf(world.apply(frameOf(client, operations)))!
     expect(stop).toEqual(isApplied ? undefined : expect.objectContaining({ code: 'QueueFull' }))
-    expect(world.machine.keyspace.describe('full').length).toBe(2)
+    expect(world.machine.redis.describe('full').length).toBe(2)
   }
 })
 

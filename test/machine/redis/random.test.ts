@@ -17,7 +17,7 @@ import { applyWithRestarts } from '../random/restarts.ts'
 import { encodeFrame, entryOf, WALL_AHEAD_MS } from '../support/frames.ts'
 import { scene } from '../support/scene.ts'
 import { World } from '../support/world.ts'
-import { KEYSPACE_SECTIONS } from './all-sections.ts'
+import { REDIS_SECTIONS } from './all-sections.ts'
 import { countOf, pipelineFrame, pipelineResultOf, RandomRedisClient } from './client.ts'
 import { withRandomPipelines } from './mixed-log.ts'
 import { type Expected, RedisModel } from './model.ts'
@@ -145,7 +145,7 @@ it('Pipelines among all other features break no invariant, and restarts change n
     for (const { sections } of restarts) for (const section of sections) seen.add(section)
   })
   fc.assert(property, { numRuns: Math.max(6, runs(50)), endOnFailure: true })
-  expect([...seen]).toEqual(expect.arrayContaining(KEYSPACE_SECTIONS))
+  expect([...seen]).toEqual(expect.arrayContaining(REDIS_SECTIONS))
 })
 
 it('No damaged byte of a pipeline makes the machine throw, or breaks an invariant', () => {

@@ -18,7 +18,7 @@ it('pauses in the scans for names and timestamps, and still reaches the last key
   publish(small(1), { key: 'last' })
   const partition = machine.partition('meshmq.keys', 0)!
   const scans = [
-    machine.keyspace.names((name) => name === 'last'),
+    machine.redis.names((name) => name === 'last'),
     partition.latestTimestamp(),
     partition.findTimestamp(machine.wallMs),
   ]

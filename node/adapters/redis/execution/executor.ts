@@ -95,7 +95,7 @@ export class Executor {
   }
 
   #unpin({ session }: RawClient): void {
-    this.#connection.services.host.keyspace.pins.end(session)
+    this.#connection.services.host.redis.pins.end(session)
   }
 
   async #pipeline(raw: RawClient, requests: readonly Request[]): Promise<number> {
@@ -136,7 +136,7 @@ export class Executor {
     let [requests, release] = [all, () => {}]
     try {
       for (let isLocked = false; ; ) {
-        host.keyspace.pins.begin(raw.session)
+        host.redis.pins.begin(raw.session)
         const plan = new Planner(this.#connection, reads, requests, watched !== undefined)
         const outcome = await this.#attempt(raw, plan, watched).catch((thrown: unknown): Outcome => {
           const isRejected = thrown instanceof MeshError && thrown.code !== 'SessionLost'
@@ -219,18 +219,18 @@ export class Executor {
    * more.
    */
   async #addIds(step: Step, first: readonly Need[], attempt: number): Promise<void> {
-    const { keyspace } = this.#connection.services.host
+    const { redis } = this.#connection.services.host
     const before = step.transaction
     for (let [needs, round] = [first, 0]; needs.length > 0; round++) {
       if (round === ROUNDS_MAX) {
         // If the original transaction now has other needs, other clients have changed the stream, and another attempt
         // may succeed.
-        if (isDeepStrictEqual(keyspace.view.needsOf(before), first)) throw tooManyIds
+        if (isDeepStrictEqual(redis.view.needsOf(before), first)) throw tooManyIds
         return
       }
       if (round > 0) this.#output.signal.throwIfAborted()
-      step.transaction = await keyspace.withIds(step.transaction, needs, attempt + round)
-      needs = keyspace.view.needsOf(step.transaction)
+      step.transaction = await redis.withIds(step.transaction, needs, attempt + round)
+      needs = redis.view.needsOf(step.transaction)
     }
   }
 
@@ -244,9 +244,9 @@ export class Executor {
   }
 
   async #send(raw: RawClient, plan: Planner): Promise<PipelineResult> {
-    const { keyspace } = this.#connection.services.host
+    const { redis } = this.#connection.services.host
     const frame = plan.frame()
-    const result = await keyspace
+    const result = await redis
       .resultOf(raw.session, () => raw.sendPipeline(frame))
       .catch((thrown: unknown) => {
         if (thrown instanceof MeshError && thrown.outcome !== 'not-applied') throw new UnknownOutcome(thrown.message)
@@ -274,7 +274,7 @@ export class Executor {
 
   /** Adds the cause to the error if one of the keys is a queue or stream that Redis cannot use at all. */
   #wrongTypeOf(operations: readonly Operation[]): ErrorReply {
-    const { view } = this.#connection.services.host.keyspace
+    const { view } = this.#connection.services.host.redis
     for (const name of operations.flatMap(namesOf)) {
       const cause = view.whyUnusable(name)
       if (cause !== undefined) return new ErrorReply(`${wrongType.text}: '${name}' is ${cause}, which Redis cannot use`)

@@ -10,7 +10,7 @@ import type {
   Result,
 } from '../../../../wire/redis/results.ts'
 import type { AdapterHost } from '../../shared/adapter.ts'
-import type { Keyspace } from '../../shared/keyspace.ts'
+import type { RedisServices } from '../../shared/redis.ts'
 import { ErrorReply } from '../codec/replies.ts'
 import { errorOf } from '../errors.ts'
 
@@ -51,8 +51,8 @@ export class Reads {
     this.#session = session
   }
 
-  get view(): Keyspace['view'] {
-    return this.#host.keyspace.view
+  get view(): RedisServices['view'] {
+    return this.#host.redis.view
   }
 
   /** Resolves when the replica has applied every write that was confirmed before the first call of this method. */
@@ -67,7 +67,7 @@ export class Reads {
   }
 
   run(transactions: readonly RedisTransaction[]): PipelineResult {
-    const result = this.#host.keyspace.read(this.#session, transactions)
+    const result = this.#host.redis.read(this.#session, transactions)
     if (result === undefined) throw new MeshError('SessionLost', 'the session of the connection has ended')
     const { results, stop } = result
     if (stop !== undefined && 'code' in stop && stop.code === 'Forbidden') this.#audit(transactions[results.length]!)
@@ -95,10 +95,10 @@ export class Reads {
   }
 
   messages(places: readonly LogRange[], size = new ReplySize()): Promise<Uint8Array[]> {
-    return this.#host.keyspace.messagesAt(places, size.add)
+    return this.#host.redis.messagesAt(places, size.add)
   }
 
   entries(runs: readonly EntryRange[], size = new ReplySize()): Promise<Entry[][]> {
-    return this.#host.keyspace.entriesOf(runs, size.add)
+    return this.#host.redis.entriesOf(runs, size.add)
   }
 }

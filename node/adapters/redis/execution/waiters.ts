@@ -8,7 +8,7 @@
  */
 import { TIMER_MS_MAX } from '../../../../wire/limits.ts'
 import { backgroundClock, nextTick } from '../../../base/clock.ts'
-import type { Keyspace } from '../../shared/keyspace.ts'
+import type { RedisServices } from '../../shared/redis.ts'
 import type { Args } from '../arguments.ts'
 
 /**
@@ -66,14 +66,14 @@ interface Watched {
 }
 
 export class Waiters {
-  readonly #keyspace: Pick<Keyspace, 'watch' | 'view'>
+  readonly #redis: Pick<RedisServices, 'watch' | 'view'>
   readonly #byName = new Map<string, Watched>()
   readonly #changed = new Set<string>()
   #cancelCheck = () => {}
   #size = 0
 
-  constructor(keyspace: Pick<Keyspace, 'watch' | 'view'>) {
-    this.#keyspace = keyspace
+  constructor(redis: Pick<RedisServices, 'watch' | 'view'>) {
+    this.#redis = redis
   }
 
   get size(): number {
@@ -88,7 +88,7 @@ export class Waiters {
     for (const name of names) {
       const known = this.#byName.get(name) ?? {
         all: new Set(),
-        unwatch: this.#keyspace.watch(name, () => this.#note(name)),
+        unwatch: this.#redis.watch(name, () => this.#note(name)),
       }
       this.#byName.set(name, known)
       known.all.add(waiting)
@@ -120,7 +120,7 @@ export class Waiters {
   #checkLater(): void {
     this.#cancelCheck = backgroundClock.setTimer(CHECK_MS, () => {
       for (const [name, { all }] of this.#byName) {
-        const isUnusable = this.#keyspace.view.whyUnusable(name) !== undefined
+        const isUnusable = this.#redis.view.whyUnusable(name) !== undefined
         for (const waiting of all) if (isUnusable || !waiting.mayUse(name)) wake(waiting)
         this.#note(name)
       }
@@ -150,7 +150,7 @@ export class Waiters {
   }
 
   #renewLater(name: string, watched: Watched): void {
-    const { expiresMs } = this.#keyspace.view.describe(name)
+    const { expiresMs } = this.#redis.view.describe(name)
     if (expiresMs === watched.renewal?.expiresMs) return
     watched.renewal?.cancel()
     watched.renewal = undefined

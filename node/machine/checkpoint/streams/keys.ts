@@ -41,7 +41,8 @@ export const streamKeySections = {
     columns: { stream: streamByName, config: text, isCompacted: flag },
     rows: ({ state }) =>
       map(state.streams.values(), (stream) => {
-        const { config, isCompacted } = stream
+        const { config } = stream
+        const isCompacted = stream.kind === 'compacted'
         return isCompacted || config !== '' ? { stream, config, isCompacted } : undefined
       }),
     restore({ stream, config, isCompacted }) {
@@ -53,7 +54,7 @@ export const streamKeySections = {
     columns: { stream: streamByName, partition: integer, first: integer, completeFrom: integer },
     rows: ({ state }) =>
       inPartitions(state, ({ latest }, at) =>
-        latest && at.stream.isCompacted
+        latest && at.stream.kind === 'compacted'
           ? [{ ...at, first: latest.first, completeFrom: latest.completeFrom }]
           : undefined,
       ),

@@ -22,7 +22,7 @@ export function keyLimitsOf(state: State, known: Stream | undefined, fields: Fie
   const problem = problemOf(fields, isStore, wantsKeys)
   if (problem !== undefined) return invalid(problem)
   const had = { maxKeys: known?.maxKeys ?? 0, maxBytes: known?.maxBytes ?? 0 }
-  if (wantsKeys && (known?.isCompacted ?? fields.compacted === true)) {
+  if (wantsKeys && (known === undefined ? fields.compacted === true : known.kind === 'compacted')) {
     return precondition(`'${fields.stream}' is compacted, and keeps its keys in its own way`)
   }
   if (known !== undefined && isStore !== known.maxBytes > 0) {

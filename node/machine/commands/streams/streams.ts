@@ -83,7 +83,7 @@ export function declareStream(context: ApplyContext, session: Session, fields: F
   if ((patterns as string[]).includes(name) && !caller.names.includes('binding')) markChosen(stream, ['binding'])
   stream.segmentBytes = segmentBytes ?? stream.segmentBytes
   for (let i = 0; i < morePartitions; i++) stream.partitions.push(new Partition())
-  setCompacted(stream, known?.isCompacted ?? fields.compacted === true)
+  setCompacted(stream, known === undefined ? fields.compacted === true : known.kind === 'compacted')
   if (keyLimits.maxKeys > 0) keepKeys(stream, keyLimits.maxKeys, keyLimits.maxBytes)
   for (const pattern of added) bindStream(state, stream, pattern)
   state.walked += applyRetention(state, stream)
@@ -124,8 +124,8 @@ export const setRetention = onStream(({ state }, stream, _session, { retention }
 function changeRetention(state: State, stream: Stream, retention: Value, defaults: readonly string[]): CommandResult {
   const problem = retentionProblem(retention)
   if (problem !== undefined) return invalid(problem)
-  if (stream.maxBytes > 0) return fixedRetention(stream.name)
-  if (stream.isCompacted && (retention as RetentionLimits).count !== undefined) return noCount(stream.name)
+  if (stream.kind === 'store') return fixedRetention(stream.name)
+  if (stream.kind === 'compacted' && (retention as RetentionLimits).count !== undefined) return noCount(stream.name)
   clearKeyTtl(state, stream)
   const previous = stream.retention
   for (const partition of stream.partitions) partition.grace = undefined
@@ -149,7 +149,7 @@ export const configureStream = onStream((context, stream, _session, fields) => {
   if (!isConfig(config)) return invalidConfig
   if (formerConfig !== stream.config) return conflict(`the settings of '${name}' have changed meanwhile`)
   if (isCompacted && (fields.retention as RetentionLimits).count !== undefined) return noCount(name)
-  if (isCompacted !== stream.isCompacted) {
+  if (isCompacted !== (stream.kind === 'compacted')) {
     const lockOut = isCompacted ? lockOutByCompaction(context.state, stream) : undefined
     if (lockOut !== undefined) return lockOut
     const hasRows = partitions.some(
@@ -159,9 +159,9 @@ export const configureStream = onStream((context, stream, _session, fields) => {
       return precondition(`'${name}' has messages, groups or keys, so its compaction cannot be turned on or off`)
     }
   }
-  if (stream.maxBytes > 0) return fixedRetention(name)
+  if (stream.kind === 'store') return fixedRetention(name)
   if (fields.validateOnly === true) return undefined
-  if (isCompacted !== stream.isCompacted) {
+  if (isCompacted !== (stream.kind === 'compacted')) {
     setCompacted(stream, isCompacted)
     context.state.timers.stop(stream.ageCheck)
   }
@@ -188,7 +188,7 @@ export const trimStream = onStream((context, stream, _session, fields) => {
   const { name, partitions } = stream
   const partition = typeof fields.partition === 'number' ? partitions[fields.partition] : undefined
   if (partition === undefined) return { code: 'NotFound', message: `the stream '${name}' has no such partition` }
-  if (stream.maxBytes > 0) return precondition(`'${name}' has the retention 'latest', so only keys can be deleted`)
+  if (stream.kind === 'store') return precondition(`'${name}' has the retention 'latest', so only keys can be deleted`)
   const { offset = partition.next } = fields
   if (!Number.isSafeInteger(offset) || (offset as number) < 0 || (offset as number) > partition.next) {
     return { code: 'OffsetGone', message: `the offset must be a whole number from 0 to ${partition.next}` }
@@ -228,7 +228,7 @@ export function deleteStream(context: ApplyContext, _session: Session, fields: F
   if (problem !== undefined) return invalid(problem)
   const stream = state.streams.get(name as string)
   if (stream === undefined) return undefined
-  if (fields.ifLatest === true && stream.maxBytes === 0) return precondition(notAStoreText(stream.name))
+  if (fields.ifLatest === true && stream.kind !== 'store') return precondition(notAStoreText(stream.name))
   const hasPending =
     state.streamDeadLetters.of(stream.id) !== undefined ||
     stream.partitions.some(({ latest }) => latest?.oldestPending !== undefined)

@@ -31,8 +31,8 @@ export function definedStreams(state: State): DefinedStream[] {
       bindings: [...stream.bindings].sort(),
       ...(stream.segmentBytes < limits.segmentBytesMax && { segmentBytes: stream.segmentBytes }),
       ...(stream.maxKeys > 0 && { maxKeys: stream.maxKeys }),
-      ...(stream.maxBytes > 0 && { maxBytes: stream.maxBytes }),
-      ...(stream.isCompacted && { compacted: true }),
+      ...(stream.kind === 'store' && { maxBytes: stream.maxBytes }),
+      ...(stream.kind === 'compacted' && { compacted: true }),
       ...(stream.config !== '' && { config: stream.config }),
       ...(sources.length > 0 && { boundTo: sources }),
       // Sort the arguments, because a node that was restored from a checkpoint has them in a different order.

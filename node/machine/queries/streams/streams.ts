@@ -34,15 +34,15 @@ export function partitionStatsOf({ partitions }: Stream): PartitionStats[] {
 }
 
 export function outlineOf(stream: Stream): StreamOutline {
-  const { name, id, partitions, retention, isCompacted, maxBytes, config, defaults, bindings } = stream
+  const { name, id, partitions, retention, kind, config, defaults, bindings } = stream
   const lacksBinding = defaults?.names.includes('binding') === true && !bindings.has(name)
-  const isStore = maxBytes > 0
+  const isStore = kind === 'store'
   return {
     name,
     id,
     partitions: partitions.length,
     retention: limitsOf(retention),
-    isCompacted,
+    isCompacted: kind === 'compacted',
     isStore,
     config,
     protocol: defaults?.protocol,
@@ -78,7 +78,7 @@ export function streamInfoOf(stream: Stream): StreamInfo {
     partitions: partitionStatsOf(stream),
     ...(maxKeys > 0 && { keys: latest?.values ?? keys!.rows.size, maxKeys }),
     ...(maxBytes > 0 && { maxBytes }),
-    ...(stream.isCompacted && { isCompacted: true }),
+    ...(stream.kind === 'compacted' && { isCompacted: true }),
     delayed,
     ...(Number.isFinite(oldestMs) && { oldestMs }),
   }

@@ -10,7 +10,7 @@ import { KeyState } from '../state/key-state.ts'
 
 export function storeOf({ streams }: State): Stream | undefined {
   const store = streams.get(VALUE_STORE)
-  return store !== undefined && store.maxBytes > 0 ? store : undefined
+  return store?.kind === 'store' ? store : undefined
 }
 
 /**

@@ -19,7 +19,7 @@ interface RedisView {
   names(test: (name: string) => boolean): Generator<undefined, string[]>
 }
 
-export interface Keyspace {
+export interface RedisServices {
   readonly view: RedisView
   /**
    * From `begin` until `end` or the next `begin`, the messages in the session's results stay on disk, even if they are
