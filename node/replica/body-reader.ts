@@ -1,7 +1,7 @@
 /**
  * Looks up the message bodies of deliveries. Most are in the recent entries that Raft caches. The others are read back
- * from the log, a few reads at a time. Each read goes beyond the wanted entry, since a backlog is read in order (idea 2
- * of docs/ARCHITECTURE.md). Messages are views of entries, so no body is copied.
+ * from the log, a few reads at a time. Each read also loads the entries after the wanted one, since a backlog is read
+ * in order (idea 2 of docs/ARCHITECTURE.md). Messages are views of entries, so no body is copied.
  */
 import type { Entry } from '../../raft/index.ts'
 import { FrameKind, logHeader, viewOf } from '../../wire/frame.ts'
@@ -27,7 +27,7 @@ const READS_MAX = 2
 export interface EntrySource {
   /** Returns the entry if it is in memory. */
   entry(index: number): Entry | undefined
-  /** Entries up to this one are committed, so they will not change. */
+  /** Returns the last applied index. Entries up to this index are committed, so they will not change. */
   appliedIndex(): number
   /** Reads entries from `from` on, in order, applied or not. Entries that this node does not hold are left out. */
   readEntries(from: number, bytesMax: number): Promise<Entry[]>
@@ -36,7 +36,9 @@ export interface EntrySource {
    * false when no message needs it any more.
    */
   recover(index: number, done: (isHeld: boolean) => void): void
-  /** Whether the entry has messages of streams, and no member has it. `recover` keeps waiting for it. */
+  /**
+   * Whether the entry holds messages of streams and is lost on all members. `recover` keeps waiting for such an entry.
+   */
   isLost?(index: number): boolean
 }
 
@@ -72,7 +74,7 @@ export class BodyReader {
     return this.#source.isLost?.(index) === true
   }
 
-  /** Drops the entries that were read from the log, if nobody has asked for one since the last call. */
+  /** Clears the cache of entries that were read from the log, unless the cache was used since the last call. */
   dropUnused(): void {
     if (!this.#wasCacheUsed) {
       this.#cache.clear()

@@ -7,23 +7,23 @@ import { limits } from '../../wire/limits.ts'
 import { type MissedPolicy, type ScheduleRule, scheduleRuleProblem } from '../../wire/model/schedule.ts'
 import { CronTimes } from './cron-times.ts'
 
-/** A run that is later than this counts as missed. Failovers and most restarts take less. */
+/** A run that is more than this many milliseconds late counts as missed. Failovers and most restarts take less time. */
 export const MISSED_AFTER_MS = 10_000
 
-/** Cron expressions have whole seconds. */
+/** The resolution of cron expressions is one second. */
 const SECOND_MS = 1_000
 
 export class Calendar {
   readonly #everyMs: number
   readonly #cron: CronTimes | undefined
 
-  /** Undefined if the rule is invalid, or this node does not know its time zone. */
+  /** Returns the calendar of a rule, or undefined if the rule is invalid or this node does not know its time zone. */
   static of(rule: ScheduleRule): Calendar | undefined {
     const read = Calendar.#read(rule)
     return read instanceof Calendar ? read : undefined
   }
 
-  /** Says why this node cannot read the rule. */
+  /** Returns why this node cannot read the rule, or undefined if it can. */
   static problemOf(rule: ScheduleRule): string | undefined {
     const read = Calendar.#read(rule)
     return read instanceof Calendar ? undefined : read.message
@@ -46,19 +46,25 @@ export class Calendar {
     this.#cron = rule.cron === undefined ? undefined : new CronTimes(rule.cron, rule.timeZone ?? 'UTC')
   }
 
-  /** The due time that follows `afterMs`, which is a due time or the time at which the rule was set. Infinity: none. */
+  /**
+   * Returns the due time that follows `afterMs`, or Infinity if there is none. `afterMs` is a due time, or the time at
+   * which the rule was set.
+   */
   next(afterMs: number): number {
     return this.#cron?.next(afterMs) ?? afterMs + this.#everyMs
   }
 
-  /** The first due time after `afterMs`, of a schedule with the later due time `dueMs`. An interval keeps its phase. */
+  /**
+   * Returns the first due time after `afterMs`, for a schedule whose next run was planned for the later time `dueMs`. A
+   * rule with an interval keeps its phase.
+   */
   rewind(dueMs: number, afterMs: number): number {
     return this.#cron?.next(afterMs) ?? afterMs + ((dueMs - afterMs) % this.#everyMs || this.#everyMs)
   }
 
   /**
-   * Returns the due time to run now, for a schedule that has been due since `dueMs`. It is after `nowMs` if all earlier
-   * ones are left out. Yields after each step, since a search may take milliseconds.
+   * Returns the due time to run now, for a schedule that has been due since `dueMs`. The result is after `nowMs` if the
+   * policy `missed` skips all missed runs. Yields after each step, since a search may take milliseconds.
    */
   *runFor(dueMs: number, nowMs: number, missed: MissedPolicy): Generator<undefined, number> {
     if (nowMs - dueMs <= MISSED_AFTER_MS) return dueMs
@@ -81,7 +87,10 @@ export class Calendar {
     return foundMs
   }
 
-  /** The first of the latest `scheduleBacklogMax` due times from `dueMs` to `nowMs`. */
+  /**
+   * Returns the due time at which catching up begins: the earliest of the last `scheduleBacklogMax` due times from
+   * `dueMs` to `nowMs`.
+   */
   *#backlogStart(dueMs: number, nowMs: number): Generator<undefined, number> {
     const most = limits.scheduleBacklogMax
     let startMs = yield* this.#latest(dueMs, nowMs)
@@ -93,10 +102,11 @@ export class Calendar {
     return startMs
   }
 
-  /** The due time before `atMs`, which is not before `firstMs`. */
+  /** Returns the last due time before `atMs`. The result is not earlier than `firstMs`. */
   *#before(atMs: number, firstMs: number): Generator<undefined, number> {
     const guessMs = this.#cron!.guessPrevious(atMs) ?? firstMs
-    // Only `next` defines the due times, also around a change of daylight saving time.
+    // The guess is verified with `next`, which alone defines the due times, also around a change of daylight saving
+    // time.
     const isRight = guessMs >= firstMs && this.next(guessMs - SECOND_MS) === guessMs && this.next(guessMs) === atMs
     return isRight ? guessMs : yield* this.#latest(firstMs, atMs - 1)
   }

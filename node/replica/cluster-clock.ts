@@ -1,9 +1,10 @@
 /**
  * The wall clock of the cluster: the median of the voters' clocks. So a clock that is wrong or jumps has no effect
- * while most others are right. With an even number the earlier of the middle two is used, because a late message does
- * less harm than an early one.
+ * while most others are right. With an even number of voters, the earlier of the two middle clocks is used, because a
+ * late message does less harm than an early one.
  *
- * Other clocks are measured against this node's monotonic clock, so a jump of its own wall clock does not affect them.
+ * Other clocks are measured against this node's monotonic clock, so a jump of this node's wall clock does not affect
+ * those measurements.
  */
 import type { Clock } from '../../raft/index.ts'
 
@@ -19,7 +20,7 @@ export interface ClusterClockOptions {
 
 export class ClusterClock {
   readonly #options: ClusterClockOptions
-  /** Kept while a member cannot be reached. */
+  /** The last known clock offset of each other voter. An offset is kept while its member is unreachable. */
   #offsets: ReadonlyMap<string, number> = new Map()
 
   constructor(options: ClusterClockOptions) {
@@ -36,7 +37,7 @@ export class ClusterClock {
     this.#offsets = offsets
   }
 
-  /** Whole milliseconds. May go back. */
+  /** Returns the cluster's time in whole milliseconds. The time may go backwards. */
   now(): number {
     const { clock, wallNow } = this.#options
     const shown = [wallNow()]

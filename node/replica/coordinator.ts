@@ -1,7 +1,7 @@
 /**
- * This node's part in the coordination of consumer groups, whose state is in the machine. Heartbeats are not written to
- * the log one by one: the node reports the members that it has heard, once a second. It also wakes the requests that
- * wait for a change of their group.
+ * This node's part in the coordination of Kafka consumer groups, whose state is in the machine. Heartbeats are not
+ * written to the log one by one: the node reports once a second which members have sent it heartbeats. It also wakes
+ * the requests that wait for a change of their group.
  */
 import type { Clock } from '../../raft/index.ts'
 import { HEARTBEAT_REPORT_MS } from '../../wire/model/consumer-group.ts'
@@ -17,7 +17,10 @@ export interface CoordinatorOptions {
 
 export class Coordinator {
   readonly #options: CoordinatorOptions
-  /** The members to report, each with the time that the machine had for it at the first report. */
+  /**
+   * The members whose heartbeats are still to be reported. The value is the member's last heartbeat time in the machine
+   * when the first report was sent, and undefined before that report.
+   */
   readonly #heard = new Map<number, number | undefined>()
   readonly #watchers = new Map<string, Set<() => void>>()
   #cancelReport: (() => void) | undefined
@@ -44,7 +47,10 @@ export class Coordinator {
     for (const onChange of this.#watchers.get(group) ?? []) onChange()
   }
 
-  /** A later state has replaced the machine's, without the effects in between. */
+  /**
+   * Wakes all waiting requests. Called when a checkpoint was installed, since that skips the effects that would have
+   * woken them.
+   */
   wakeAll(): void {
     for (const group of this.#watchers.keys()) this.wake(group)
   }

@@ -1,31 +1,32 @@
 /**
- * The due times of a cron expression in a time zone. The library matches local times, which are written here like times
- * of UTC. Changes of the offset follow classic cron: with fixed hours, a repeated local time is due once, and a skipped
- * one at the end of the gap. An hour field that begins with `*` follows real time.
+ * The due times of a cron expression in a time zone. The cron library is given local times as if they were UTC. Changes
+ * of the UTC offset are handled as in classic cron. If the expression has fixed hours, a local time that occurs twice
+ * is due once, and a local time that is skipped is due at the end of the gap. If the hour field begins with `*`, the
+ * schedule follows real time.
  */
 import { Cron } from 'croner'
 import { MeshError } from '../../wire/errors.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
 const SECOND_MS = 1_000
-/** No offset is larger, and no zone changes its offset twice within two days. */
+/** One day. No UTC offset is larger than this, and no zone changes its offset twice within two days. */
 const DAY_MS = 86_400_000
-/** A date falls on the same day of the week again within 40 years. */
+/** How far ahead to search. Any date falls on the same day of the week again within 40 years. */
 const HORIZON_MS = 41 * 365 * DAY_MS
-/** These years begin on every day of the week, as leap years and as common years. */
+/** These years include every possible calendar: a leap year and a common year that begin on each day of the week. */
 const SAMPLE_YEARS = '2001-2028'
 /** `sloppyRanges` accepts steps such as `5/15`. */
 const OPTIONS = { utcOffset: 0, sloppyRanges: true }
 
-/** By the name of the zone in lower case. Creating one is slow. */
+/** A cache of date formatters by the lower-case name of their zone, since creating a formatter is slow. */
 const formats = new Map<string, Intl.DateTimeFormat>()
 
 export class CronTimes {
   readonly #cron: Cron
-  /** Undefined for UTC. */
+  /** The formatter that yields the zone's UTC offset. Undefined for UTC. */
   readonly #format: Intl.DateTimeFormat | undefined
   readonly #followsRealTime: boolean
-  /** Without this check the library would search 400 years. */
+  /** False if the expression matches no date at all. Without this check the library would search 400 years. */
   readonly #matchesAnyDate: boolean
 
   /** Throws MeshError Validation. */
@@ -35,7 +36,7 @@ export class CronTimes {
     if (fields.length === 5) fields.unshift('0')
     const isNickname = fields.length === 1 && fields[0]!.startsWith('@')
     try {
-      // The library takes a string with a colon for a single date.
+      // The library would interpret a string with a colon as a single date.
       if (expression.includes(':')) throw new Error('for a single run, publish with deliverAt')
       if (!isNickname && fields.length !== 6) throw new Error('it needs five fields, or six with seconds first')
       this.#cron = new Cron(expression, OPTIONS)
@@ -48,19 +49,22 @@ export class CronTimes {
     this.#followsRealTime = isNickname ? /^@hourly$/i.test(fields[0]!) : /^[*?]/.test(fields[2]!)
   }
 
-  /** The first due time after `afterMs`. Infinity: none. */
+  /** Returns the first due time after `afterMs`, or Infinity if there is none. */
   next(afterMs: number): number {
     if (!this.#matchesAnyDate) return NEVER
     try {
       const nextMs = this.#followsRealTime ? this.#nextByRealTime(afterMs) : this.#nextByLocalTime(afterMs)
       return nextMs > afterMs ? nextMs : NEVER
     } catch {
-      // Expressions come from clients, and none may stop the leader.
+      // Expressions come from clients, so an error of the library must not stop the leader.
       return NEVER
     }
   }
 
-  /** The due time before the due time `atMs`, if the offset does not change between them. */
+  /**
+   * Guesses the due time before the due time `atMs`. The guess is correct if the UTC offset does not change between the
+   * two.
+   */
   guessPrevious(atMs: number): number | undefined {
     try {
       const offsetMs = this.#offsetAt(atMs)
@@ -72,7 +76,7 @@ export class CronTimes {
   }
 
   #nextByLocalTime(afterMs: number): number {
-    // While local times are repeated, the latest one so far is that before the change.
+    // After the clock was set back, the latest local time that has been reached is the one just before the change.
     const changeMs = this.#changeIn(afterMs - DAY_MS, afterMs)
     const reachedMs = changeMs === undefined ? -NEVER : changeMs - 1 + this.#offsetAt(changeMs - 1)
     const localMs = this.#nextLocal(Math.max(reachedMs, afterMs + this.#offsetAt(afterMs)))
@@ -89,7 +93,7 @@ export class CronTimes {
       const endMs = Math.min(nextMs, fromMs + DAY_MS)
       const changeMs = this.#changeIn(fromMs + 1, endMs)
       if (changeMs === undefined && nextMs === endMs) return nextMs
-      // Go on at the change with the new offset, or a day before the match.
+      // Continue at the change of the offset, or if there was none, skip ahead to a day before the match.
       fromMs = changeMs === undefined ? Math.max(endMs, nextMs - DAY_MS) : changeMs - 1
     }
     return NEVER
@@ -99,7 +103,10 @@ export class CronTimes {
     return this.#cron.nextRun(new Date(localMs))?.getTime() ?? NEVER
   }
 
-  /** The first time up to `endMs` whose offset is not that of `startMs`, by binary search. */
+  /**
+   * Returns the first time up to `endMs` whose UTC offset differs from the offset at `startMs`, by binary search.
+   * Undefined if the offset at `endMs` is the same.
+   */
   #changeIn(startMs: number, endMs: number): number | undefined {
     const offsetMs = this.#offsetAt(startMs)
     if (this.#offsetAt(endMs) === offsetMs) return undefined

@@ -1,7 +1,7 @@
 /**
  * The leader's failure detector. It detaches the sessions of a node that is unreachable for longer than the grace
  * period, so that their in-flight messages go to other consumers. The grace period exists because an unreachable node
- * may still be alive (trap 38). A new leader restarts it.
+ * may still be alive. A new leader restarts the grace period.
  *
  * If the node's address refuses connections, its process is down, and so are its in-process clients, such as those of
  * AMQP connections. Their sessions are detached at once. Other clients have the grace period to move to another node.

@@ -1,16 +1,18 @@
 /**
- * The disk space that streams will need for copies of the publishes that the leader has admitted. Once an entry is applied,
- * the machine counts it.
+ * Counts the disk space that streams will need for their copies of the publishes that the leader has admitted, but not
+ * yet applied. Once an entry is applied, the machine counts that space.
  */
 import type { LogIndex } from '../../raft/index.ts'
 
 export class PendingCopies {
-  /** The frames that wait for the log. Most have no copies, and are not listed. */
+  /**
+   * The size of the copies for each frame that waits to be proposed. Most frames cause no copies, and are not listed.
+   */
   readonly #frames = new Map<Uint8Array, number>()
   readonly #entries: { readonly index: LogIndex; readonly bytes: number }[] = []
   #bytes = 0
 
-  /** The size of the copies for frames that wait, and for entries above this index. */
+  /** Returns the size of the copies for all waiting frames, and for the proposed entries above `appliedIndex`. */
   bytesAbove(appliedIndex: LogIndex): number {
     while (this.#entries.length > 0 && this.#entries[0]!.index <= appliedIndex)
       this.#bytes -= this.#entries.shift()!.bytes

@@ -1,6 +1,6 @@
 /**
- * The interfaces through which the replica calls the higher parts of a node. The replica is created before them, so it
- * receives the whole node (`NodeCore`) and accesses them only after it has started.
+ * The interfaces through which the replica calls the components in higher layers. The replica is created before them,
+ * so it receives the whole node (`NodeCore`) and accesses them only after it has started.
  */
 import type { InstallOffer, LogIndex, NodeId, RoleChange } from '../../raft/index.ts'
 import type { Effect, Seal } from '../machine/index.ts'
@@ -20,7 +20,7 @@ export interface ReplicaNode {
 export interface ClientEffects {
   /** Called with every effect of every entry. Those for other nodes are ignored. */
   perform(effect: Effect): void
-  /** A later state has replaced the machine's state. The effects describe this node's sessions in the new state. */
+  /** Called when a checkpoint was installed. The effects describe this node's sessions in the new state. */
   resync(effects: Iterable<Effect>): void
   /** Backpressure: the router's buffer is full (true), or has capacity again (false). */
   throttle(isFull: boolean): void
@@ -30,11 +30,11 @@ export interface ClientEffects {
 export interface SessionWatcher {
   /** Called with every effect, after the gateway. */
   perform(effect: Effect): void
-  /** A later state has replaced the machine's state. */
+  /** Called when a checkpoint was installed in place of the machine's state. */
   resync(): void
 }
 
-/** `Checkpointing`. */
+/** `Checkpointing`: creates and installs checkpoints. */
 export interface CheckpointKeeper {
   /** Called with every applied entry, in order, after its effects. */
   applied(index: LogIndex, bytes: number): void
@@ -43,30 +43,33 @@ export interface CheckpointKeeper {
   onInstall(offer: InstallOffer): void
 }
 
-/** `Segments`. */
+/** `Segments`: writes the sealed messages of streams to segment files. */
 export interface SealWriter {
   seal(seal: Seal): void
-  /** So many seals wait for the disk that no entry may be applied. The callee calls `RaftDriver.resume` afterwards. */
+  /**
+   * True while so many seals wait for the disk that no further entry may be applied. The implementation calls
+   * `RaftDriver.resume` when it has caught up.
+   */
   readonly isBehind: boolean
 }
 
-/** `Feeder`: proposes messages from segments for the groups of streams. */
+/** `Feeder`: backfills the groups of streams, by proposing feed frames with messages from segments. */
 export interface GroupFeeder {
-  /** This node leads, and its machine has caught up. */
+  /** Called when this node is the leader and its machine has caught up. */
   start(): void
   stop(): void
-  /** Looks at all groups, for feeds that have had no effect. Call about once a second. */
+  /** Checks all groups for feed frames that were proposed but have had no effect. Call about once a second. */
   check(): void
-  /** The group with this id has changed. */
+  /** Called when the group with this id has changed. */
   wake(id: number): void
 }
 
-/** `none`: not added yet, or removed. */
+/** A node's role in the membership. `none` means that the node was not added yet, or was removed. */
 export type MemberRole = 'voter' | 'learner' | 'none'
 
 /** `Readiness`: decides whether this node serves clients. */
 export interface ReplicaObserver {
-  /** The leader has changed, or is established now. */
+  /** Called when the leader has changed, or has become established. */
   onRole(change: RoleChange): void
   /** The entry that registers this boot of the node is applied. */
   onRegistered(): void
@@ -76,14 +79,17 @@ export interface ReplicaObserver {
 
 /** `DataLossGuard`: tracks whether this node is in doubt, that is, may have lost synced votes or entries. */
 export interface DoubtKeeper {
-  /** The doubt of this number is over. */
+  /** Called when the node is no longer in doubt. `doubt` is the number of the doubt that has ended. */
   onTrusted(doubt: number): void
   /** This node has lost synced data. The callee must call `RaftDriver.beginDoubt`. */
   onForgotten(why: string): void
 }
 
-/** `MachineUpgrade`. */
+/** `MachineUpgrade`: knows which machine versions the nodes support. */
 export interface VersionRegister {
-  /** The machine version that a new cluster of these nodes names in its log, or undefined for the first one. */
+  /**
+   * Returns the machine version that a new cluster of these nodes records in its log, or undefined for the first
+   * machine version.
+   */
   foundingVersion(ids: Iterable<NodeId>): number | undefined
 }

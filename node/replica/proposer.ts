@@ -26,7 +26,7 @@ export interface ProposerOptions {
   readonly wallNow: () => number
   readonly group: number
   readonly driver: Pick<RaftDriver, 'propose' | 'canPropose'>
-  /** While space is short, publishes go into the log as rejected, without their bodies. */
+  /** The free disk space. While it is short, publishes are logged as rejected, without their bodies. */
   readonly space: Pick<FreeSpace, 'isShortFor'>
   readonly machine: Pick<Machine, 'appliedIndex' | 'extraCopyBytes'>
   /** Called when timestamps go back by this many milliseconds. */
@@ -35,7 +35,8 @@ export interface ProposerOptions {
 
 /**
  * The clocks of nodes differ a little, so the cluster's clock may go back a little with each new leader or measurement.
- * Timestamps are held constant for up to this many milliseconds then, and so keep the order of the log.
+ * If it goes back by up to this many milliseconds, timestamps are held constant, so that they keep the order of the
+ * log.
  */
 const CLOCK_TOLERANCE_MS = 2_000
 
@@ -43,8 +44,8 @@ const CLOCK_TOLERANCE_MS = 2_000
 const WAITING_BYTES_MAX = 256 * 1024 * 1024
 
 /**
- * Frames that the log rejected are proposed again after this delay at the latest, milliseconds. A failed leadership
- * transfer applies no entry that would trigger a retry.
+ * Frames that the log rejected are proposed again after this delay at the latest, milliseconds. The timer is needed
+ * because a failed leadership transfer applies no entry that would trigger a retry.
  */
 const RETRY_MS = 100
 
@@ -81,7 +82,7 @@ export class Proposer implements FrameInbox {
     this.#isLeading = true
   }
 
-  /** The machine has caught up. Frames become entries from now on. */
+  /** Called when the leader's machine has caught up. From now on, frames are proposed as entries. */
   begin(machine: Pick<Machine, 'timeMs' | 'wallMs' | 'version'>): void {
     this.#machine = machine
     this.#timeBase = { timeMs: machine.timeMs, sinceMs: this.#options.clock.now() }
@@ -123,7 +124,7 @@ export class Proposer implements FrameInbox {
 
   /**
    * Schedules the machine's timers: `dueMs` is the machine time of the earliest one, and `dueClockMs` the wall-clock
-   * time of the earliest scheduled message. Called after every apply, so it is cheap.
+   * time of the earliest scheduled message. Called after every apply, so it must be cheap.
    */
   watchTimers(dueMs: number | undefined, dueClockMs?: number): void {
     if (this.#machine === undefined) return
@@ -192,8 +193,9 @@ export class Proposer implements FrameInbox {
 }
 
 /**
- * Rejects only publishes, which consume space. Settles, detaches and deletes free space. Other control commands are
- * small, and the machine's limits bound what they create. A settle only loses the values of its jobs.
+ * Returns the frame to propose while disk space is short. Only publishes are rejected, since they consume space.
+ * Settles, detaches and deletes free space. Other control commands are small, and the machine's limits bound what they
+ * create. A settle only loses the values of its jobs.
  */
 function withoutBodies(frame: Uint8Array): Uint8Array {
   if (frame[0] === FrameKind.settle) return withoutValues(frame)

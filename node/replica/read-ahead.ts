@@ -4,20 +4,26 @@
  * would be evicted unused.
  */
 
-/** Bytes. A smaller read takes about as long. */
+/** The size of a non-sequential read, bytes. A smaller read would take about as long. */
 const READ_BYTES_MIN = 64 * 1024
-/** Bytes. A few entries of usual size fit in. */
+/** The maximum size of a read, bytes. It holds a few entries of usual size. */
 export const READ_BYTES_MAX = 1024 * 1024
-/** A queue's next entry may be a few entries after the end of the read, since some entries hold no messages. */
+/**
+ * A read counts as sequential if it begins at most this many entries after the end of an earlier read. Gaps are allowed
+ * because some entries hold no messages.
+ */
 const GAP_ENTRIES_MAX = 16
-/** Far more than the number of queues that can benefit from read-ahead at the same time. */
+/**
+ * The maximum number of earlier reads whose ends are remembered. It is far more than the number of queues that can
+ * benefit from read-ahead at the same time.
+ */
 const ENDS_MAX = 256
 
 export class ReadAhead {
-  /** The length of the next read, by the index of the first entry that an earlier read has not reached. Oldest first. */
+  /** Maps the index at which an earlier read ended to the size of a read that continues from there. Oldest first. */
   readonly #next = new Map<number, number>()
 
-  /** Returns how much to read from the entry on. */
+  /** Returns the number of bytes to read, beginning at the entry `index`. */
   bytesFrom(index: number): number {
     for (let end = index; end >= index - GAP_ENTRIES_MAX; end--) {
       const bytes = this.#next.get(end)

@@ -54,7 +54,7 @@ export interface ReplicaOptions {
   readonly doubt: number
   readonly clock: Clock
   readonly wallNow: () => number
-  /** In [0, 1). */
+  /** Returns a random number in [0, 1). */
   readonly random: () => number
   readonly generateClusterId: () => string
   readonly mesh: Mesh
@@ -102,7 +102,10 @@ export class Replica implements StateMachine {
   /** The number of captures of the state that are under way. */
   #captures = 0
 
-  /** `node` has all its parts only when the constructors are done: nothing here may call them before `start`. */
+  /**
+   * The components of `node` exist only once all constructors have run, so the replica must not call them before
+   * `start`.
+   */
   constructor(options: ReplicaOptions, node: ReplicaNode) {
     const { boot, clock, config, group, mesh, recovered, space, wallNow } = options
     this.#options = options
@@ -202,19 +205,19 @@ export class Replica implements StateMachine {
   }
 
   /**
-   * The entry that registers this boot of the node is applied here, and so is everything that the cluster had committed
-   * before this boot.
+   * Whether this node has applied the entry that registers its current boot, and with it everything that the cluster
+   * had committed before this boot.
    */
   get registered(): boolean {
     return this.#registered
   }
 
-  /** This node can serve clients: it is registered, knows a leader and is a member. */
+  /** Whether this node can serve clients: it is registered, knows a leader and is a member. */
   get ready(): boolean {
     return this.#registered && this.#role.leader !== undefined && this.#member !== 'none'
   }
 
-  /** This node is the only member, as far as its log is applied. */
+  /** Whether this node is the only member, according to the entries that it has applied. */
   get isAlone(): boolean {
     const { voters = [], votersOutgoing = [], learners = [] } = this.#membership ?? {}
     return [...voters, ...votersOutgoing, ...learners].every(({ id }) => id === this.#options.boot.node)
@@ -236,8 +239,8 @@ export class Replica implements StateMachine {
   }
 
   /**
-   * Resolves when this node's machine holds everything that was committed anywhere at the call. Rejects without a
-   * quorum.
+   * Resolves when this node's machine has applied everything that the cluster had committed at the time of the call.
+   * Rejects without a quorum.
    */
   barrier(): Promise<LogIndex> {
     return this.driver.readIndex(BARRIER_MS)
@@ -283,14 +286,14 @@ export class Replica implements StateMachine {
     }
   }
 
-  /** The peer's process is down. */
+  /** Called when a peer's process is known to be down. */
   onPeerDown(peer: string): void {
     this.#failureDetector.onPeerDown(peer)
   }
 
   /**
-   * Runs the steps of a capture of the state, the first one at once. Committed entries wait until the last step, while
-   * replication, heartbeats and queries go on.
+   * Captures the state in time slices. The first step runs at once. No committed entry is applied until the last step
+   * has run, but replication, heartbeats and queries continue.
    */
   async capture<T>(steps: Generator<undefined, T>): Promise<T> {
     const { clock } = this.#options
@@ -388,7 +391,7 @@ export class Replica implements StateMachine {
 
   // ---- effects of applied entries
 
-  /** Every part sees every effect. The gateway performs those of its own clients. */
+  /** Passes an effect to the components of the node. The gateway performs only the effects for its own clients. */
   #perform(effect: Effect): void {
     const { gateway, requests } = this.#node
     this.router.settleEffect(effect)
@@ -402,7 +405,8 @@ export class Replica implements StateMachine {
     // Only the leader logs these, to avoid duplicates.
     if (this.#role.role !== 'leader') return
     if (effect.type === 'failsOften') this.#logFailures(effect.queue, effect.failures)
-    // Before it is established, a leader applies the entries of former terms, also those that it replays after a start.
+    // Expiries are logged only by an established leader. Before that it applies the entries of previous terms,
+    // including those that it replays after a start.
     if (effect.type === 'keyExpired' && this.#role.established) this.#expiries.add(effect.kind, effect.name)
   }
 
@@ -433,8 +437,8 @@ export class Replica implements StateMachine {
   }
 
   /**
-   * Takes this state in place of the entries up to `mark`, which this node will never see. Not to be called while an
-   * entry is applied.
+   * Replaces the machine's state with a checkpoint, which stands for the entries up to `mark`. This node will never
+   * apply those entries. Must not be called while an entry is being applied.
    */
   restore(mark: SnapshotMark, restored: RestoredState): void {
     const { boot } = this.#options

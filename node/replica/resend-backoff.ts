@@ -11,7 +11,7 @@ const BYTES_PER_CHECK = 4 * 1024 * 1024
 export class ResendBackoff {
   #head: Uint8Array | undefined
   #backoff = 1
-  /** Checks until the head is resent. */
+  /** The number of checks that are left until the oldest frame is resent. */
   #left = 1
 
   /**

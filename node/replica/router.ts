@@ -6,8 +6,8 @@
  *
  * A frame without an effect need not be lost: the cluster may be slow, and resending everything would slow it further.
  * So without progress the router resends only the first and the last frame, with backoff. Frames reach the log in the
- * order in which they were sent, so the last one reveals a loss in between: the machine reports a gap, or applies that
- * settle before older settles.
+ * order in which they were sent, so the last frame reveals whether an earlier one was lost. The machine then reports a
+ * gap in the sequence numbers, or applies a settle frame ahead of older ones.
  *
  * After a gap the frames follow only as fast as the machine can apply them (send-window.ts).
  *
@@ -40,7 +40,7 @@ interface PendingFrame {
   readonly last: number
 }
 
-/** Frames of one attached session that have no effect yet. */
+/** The frames of one attached session that have not been applied yet. */
 interface SessionFrames {
   readonly epoch: number
   readonly sequenced: PendingFrame[]
@@ -49,7 +49,10 @@ interface SessionFrames {
   readonly window: SendWindow
   /** Settle frames by tag, in the order in which they were sent. */
   readonly settles: Map<number, Uint8Array>
-  /** Gaps up to this sequence were already handled by a resend. Every frame after a lost one reports the same gap. */
+  /**
+   * Gaps up to this sequence were already handled by a resend. The machine reports the same gap again for every frame
+   * that follows a lost one.
+   */
   resentFrom: number
   readonly sequencedBackoff: ResendBackoff
   readonly settlesBackoff: ResendBackoff
@@ -92,7 +95,7 @@ export class Router implements FrameSender {
     }
   }
 
-  /** There is a new route to that node. Frames that were sent on the previous route may be lost. */
+  /** Called when there is a new route to a peer. Frames that were sent on the previous route may be lost. */
   onRoute(peer: string): void {
     if (peer === this.#leader) this.lead(peer)
   }
@@ -138,7 +141,7 @@ export class Router implements FrameSender {
     this.#account(-bytes)
   }
 
-  /** Takes a publish or control frame whose last sequence is `last`. */
+  /** Submits a publish or control frame whose last sequence is `last`. */
   submitSequenced(session: number, last: number, frame: Uint8Array): void {
     const frames = this.#sessions.get(session)
     if (frames === undefined) return
@@ -169,13 +172,16 @@ export class Router implements FrameSender {
     this.#send(frame)
   }
 
-  /** Takes a node command, and holds it under `key` until `done(key)`. */
+  /** Submits a node command, and holds it under `key` until `done(key)`. */
   submitCommand(key: string, frame: Uint8Array): void {
     this.#commands.set(key, { frame, backoff: new ResendBackoff() })
     this.#send(frame)
   }
 
-  /** Sends a node command once. Its sender sees from the state whether it must be sent again. */
+  /**
+   * Sends a node command once, without retries. The caller checks the state to see whether the command must be sent
+   * again.
+   */
   offerCommand(frame: Uint8Array): void {
     this.#send(frame)
   }
@@ -243,7 +249,8 @@ export class Router implements FrameSender {
     }
     settles.delete(tag)
     this.#account(-frame.length)
-    // Settles that were sent before this one but not applied before it are lost. Resending makes them the newest.
+    // Settle frames that were sent before this one, but were not applied before it, must have been lost. They are
+    // resent, and so move to the end of the order.
     for (const [lost, bytes] of overtaken) {
       settles.delete(lost)
       settles.set(lost, bytes)
@@ -269,7 +276,10 @@ export class Router implements FrameSender {
     }
   }
 
-  /** A frame that has waited carries the client's latest `seen`, which frees capacity for the frame's own outcomes. */
+  /**
+   * Sends a pending frame. While the window is limited, the frame is stamped with the client's latest `seen`, so that
+   * the machine can drop old outcomes and has capacity for the frame's own.
+   */
   #sendSequenced({ epoch, sequenced, window }: SessionFrames, position: number): void {
     const { frame } = sequenced[position]!
     this.#send(window.isLimited && window.seen > 0 ? restampLogFrame(frame, epoch, window.seen) : frame)
@@ -284,7 +294,7 @@ export class Router implements FrameSender {
   #account(bytes: number): void {
     this.#bytes += bytes
     const { node, pendingBytesMax } = this.#options
-    // Full above the bound, and no longer full at half of it.
+    // The router becomes full above the limit, and stays full until it is down to half of the limit.
     const isFull = this.#bytes > (this.#isFull ? pendingBytesMax / 2 : pendingBytesMax)
     if (isFull === this.#isFull) return
     this.#isFull = isFull

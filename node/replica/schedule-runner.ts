@@ -22,10 +22,12 @@ export interface ScheduleRunnerOptions {
   readonly propose: (frame: Uint8Array) => void
 }
 
-/** A backlog that was not worked off in this time may have grown, and is counted again. Milliseconds. */
+/**
+ * A backlog of missed runs that is not cleared within this time may have grown, so it is counted again. Milliseconds.
+ */
 const RECOUNT_MS = 60_000
 
-/** The steps of the calendar that one schedule gets in one pass. */
+/** The maximum number of steps of a calendar search that one schedule gets in one pass. */
 const STEPS_PER_PASS = 4
 
 export class ScheduleRunner {
@@ -34,13 +36,19 @@ export class ScheduleRunner {
   #isLeading = false
   /** The pass over all schedules that is under way. */
   #pass: Generator<undefined> | undefined
-  /** Something has changed since that pass began. */
+  /** True if a schedule has changed since the current pass began, so that another pass must follow. */
   #isStale = false
-  /** The rows that were handled since the last `check`. A frame that takes effect replaces its row. */
+  /**
+   * The schedules that were handled since the last `check`. When a fire frame takes effect, the machine replaces the
+   * schedule's object, so the schedule is handled again.
+   */
   #handled = new WeakSet<Schedule>()
-  /** The rows whose frames take more steps than one pass gives them. */
+  /** The unfinished work of the schedules whose fire frames take more steps to compute than one pass allows. */
   #unfinished = new WeakMap<Schedule, Generator<undefined, Uint8Array | undefined>>()
-  /** For the definitions that catch up on all missed runs: when these were counted, and the first one to run. */
+  /**
+   * For each schedule that catches up on all missed runs: when its backlog was counted, and the due time of the first
+   * run in the backlog.
+   */
   readonly #backlogs = new WeakMap<Schedule['definition'], { readonly atMs: number; readonly startMs: number }>()
   readonly #unreadable = new WeakSet<Schedule['definition']>()
 
@@ -49,7 +57,7 @@ export class ScheduleRunner {
     this.#timer = new TimerWatch(options.clock, options.wallNow, () => this.wake())
   }
 
-  /** This node leads, and its machine has caught up. */
+  /** Called when this node is the leader and its machine has caught up. */
   start(): void {
     this.#isLeading = true
     this.check()
@@ -62,14 +70,14 @@ export class ScheduleRunner {
     this.#timer.stop()
   }
 
-  /** Tries again what has had no effect, and notices a jump of the clock. Call about once a second. */
+  /** Proposes the runs again that have had no effect, and adapts to a jump of the clock. Call about once a second. */
   check(): void {
     if (!this.#isLeading || this.#options.machine.scheduleCount === 0) return
     this.#handled = new WeakSet()
     this.wake()
   }
 
-  /** A schedule has changed or is due. */
+  /** Starts a pass over the schedules. Called when a schedule has changed or is due. */
   wake(): void {
     this.#isStale = true
     if (!this.#isLeading || this.#pass !== undefined) return
@@ -103,7 +111,10 @@ export class ScheduleRunner {
     if (Number.isFinite(firstMs)) this.#timer.watch(firstMs)
   }
 
-  /** Works on the schedule's frame for a few steps. A later pass goes on, so that long backlogs delay no other schedule. */
+  /**
+   * Computes the schedule's fire frame for a few steps. A later pass continues the work, so that a long backlog does
+   * not delay other schedules.
+   */
   *#advance(schedule: Schedule, nowMs: number): Generator<undefined> {
     const work = this.#unfinished.get(schedule) ?? this.#frameFor(schedule, nowMs)
     this.#unfinished.set(schedule, work)
@@ -120,7 +131,10 @@ export class ScheduleRunner {
     this.#isStale = true
   }
 
-  /** Undefined: the run must wait for room in a queue or on the disks. */
+  /**
+   * Computes the next fire frame of a schedule. Returns undefined if the run must wait for space in a queue or on the
+   * disks, or if this node cannot read the rule.
+   */
   *#frameFor(schedule: Schedule, nowMs: number): Generator<undefined, Uint8Array | undefined> {
     const { group, machine, space } = this.#options
     const { id, revision, runs, dueMs, definition, isPlanned, requested } = schedule
@@ -148,7 +162,10 @@ export class ScheduleRunner {
     return runMs > nowMs ? moveTo(runMs, nowMs) : fire(runMs, calendar.next(runMs))
   }
 
-  /** Counts the runs of a backlog once, and not again for each of them. */
+  /**
+   * Returns the due time to run now. The start of a backlog is cached, so that it is not searched again for each missed
+   * run.
+   */
   *#runFor({ definition, dueMs }: Schedule, calendar: Calendar, nowMs: number): Generator<undefined, number> {
     const counted = this.#backlogs.get(definition)
     if (counted !== undefined && counted.atMs <= nowMs && nowMs - counted.atMs <= RECOUNT_MS)
@@ -160,7 +177,10 @@ export class ScheduleRunner {
   }
 }
 
-/** Whether a clock that was ahead has passed over due times after the last one that had its run. */
+/**
+ * Whether the next run was planned while the clock was ahead, so that due times after the schedule's last run may have
+ * been skipped.
+ */
 function isPlannedAhead({ fromMs, firedMs }: Schedule, nowMs: number): boolean {
   return fromMs > Math.max(nowMs + MISSED_AFTER_MS, firedMs)
 }
@@ -171,7 +191,10 @@ function messageOf(definition: Schedule['definition'], scheduledForMs: number) {
   return { destination: destinationOf(definition), bytes, attributes }
 }
 
-/** Adds the due time to the properties. Bytes that are no message stay as they are, like those of any publisher. */
+/**
+ * Adds the due time to the message's properties. Bytes that cannot be decoded as a message are published unchanged, as
+ * they would be for any publisher.
+ */
 function stamped(message: Uint8Array, scheduledFor: number): Uint8Array {
   try {
     const { body, properties } = decodeMessage(message)

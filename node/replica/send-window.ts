@@ -1,8 +1,8 @@
 /**
- * How many messages of a session may be sent but not yet applied after a gap. The machine keeps a limited number of
- * outcomes for a session (node/machine/state/outcomes.ts), and applies no further message until the client has seen
+ * Limits how many messages of a session may be sent but not yet applied after a gap. The machine keeps a limited number
+ * of outcomes for a session (node/machine/state/outcomes.ts), and applies no further message until the client has seen
  * them. Frames beyond that limit would be written to the log without effect, again and again. So after a gap the router
- * sends only as many messages as there is capacity for their outcomes.
+ * sends only as many messages as the machine can keep outcomes for.
  */
 
 import type { OutcomeNotice } from '../../wire/frames/session.ts'
@@ -29,15 +29,18 @@ export class SendWindow {
     return this.#kept.length >= outcomeFlow.reportedFrom
   }
 
-  /** Whether the frame that ends with the sequence `last` may be sent. `isFirst`: no other frame is outstanding. */
+  /**
+   * Whether the frame that ends with the sequence `last` may be sent. `isFirst` is true if no other frame is
+   * outstanding.
+   */
   admits(last: number, isFirst: boolean): boolean {
     if (!this.isLimited) return true
     if (last - this.#applied + this.#kept.length <= limits.outcomesPerSessionMax) return true
-    // A frame may be larger than the window.
+    // A frame that is larger than the window must still be sent eventually, so it is sent alone.
     return isFirst && !this.awaitsClient
   }
 
-  /** Returns false if the client has reported this before. */
+  /** Records that the client has seen all outcomes up to `seen`. Returns false if it has reported that before. */
   onSeen(seen: number): boolean {
     if (!(seen > this.#seen)) return false
     this.#seen = seen

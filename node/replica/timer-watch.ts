@@ -25,7 +25,7 @@ export class TimerWatch {
     this.#onDue = onDue
   }
 
-  /** `dueMs` is the time of the machine's earliest timer. Called after every apply, so it is cheap. */
+  /** `dueMs` is the time of the machine's earliest timer. Called after every apply, so it must be cheap. */
   watch(dueMs: number | undefined): void {
     if (dueMs === this.#dueMs) return
     if (dueMs === undefined) return this.stop()

@@ -10,7 +10,7 @@ const LARGE_WAIT_MS_MAX = 1_000
 
 export class WaitingFrames {
   #small: Uint8Array[] = []
-  /** Begins with a large frame. Other frames are in it only after a large one of their session. */
+  /** The large frames. A small frame is added to this list only if a large frame of its session is waiting here. */
   #large: Uint8Array[] = []
   /** How many frames of each session are in the list of large frames. */
   readonly #behind = new Map<number, number>()
@@ -58,7 +58,7 @@ export class WaitingFrames {
     if (!isLate) this.#drainLarge(propose, nowMs)
   }
 
-  /** Returns whether the log took the first large frame. */
+  /** Proposes the frames in the list of large frames. Returns whether the log accepted at least the first one. */
   #drainLarge(propose: (frames: readonly Uint8Array[], bytes: number) => boolean, nowMs: number): boolean {
     const taken = drainList(this.#large, propose)
     if (taken === 0) return false
@@ -74,7 +74,7 @@ export class WaitingFrames {
   }
 }
 
-/** Returns the number of frames that the log took. */
+/** Proposes the frames of a list, an entry at a time. Returns the number of frames that the log accepted. */
 function drainList(
   list: readonly Uint8Array[],
   propose: (frames: readonly Uint8Array[], bytes: number) => boolean,
@@ -91,7 +91,10 @@ function drainList(
   return from
 }
 
-/** Commands of nodes belong to no session. Feeds keep their order as if they had one of their own. */
+/**
+ * Returns the session within which a frame keeps its order. Node commands belong to no session. All feed frames are
+ * treated as one session of their own.
+ */
 function sessionOf(frame: Uint8Array): number {
   return frame[0] === FrameKind.feed ? -1 : logHeader.session(viewOf(frame), 0)
 }

@@ -34,7 +34,8 @@ export class AbsentSessions {
   }
 
   /**
-   * `isOver`: the session has ended. Its last replies may still be in transit, so it counts as gone at the next poll.
+   * Records that a session was detached. `isOver` is true if the session has ended. Such a session counts as gone only
+   * at the next poll, since its last replies may still be in transit.
    */
   detached(session: number, isOver: boolean): void {
     const { clock, graceMs } = this.#options

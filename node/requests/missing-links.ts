@@ -1,6 +1,7 @@
 /**
- * Nodes that this node holds replies or waiting requests for, because there is no link to them yet. A node that has
- * just started accepts clients as soon as it reaches the leader, which may be before its other links are up.
+ * Tracks the nodes to which there is no link yet, and for which this node therefore holds back replies or requests. A
+ * node that has just started accepts clients as soon as it reaches the leader, which may be before its other links are
+ * up.
  */
 import type { Clock } from '../../raft/index.ts'
 import { every } from '../base/clock.ts'
@@ -42,7 +43,7 @@ export class MissingLinks {
     return [...this.#untilMs.keys()]
   }
 
-  /** For a node that stops. Resolves when no link is missing, or after `LEAVE_MS`. */
+  /** Called when this node stops. Resolves when no link is missing, or after `LEAVE_MS`. */
   linked(): Promise<void> {
     return new Promise((resolve) => {
       const cancel = this.#options.clock.setTimer(LEAVE_MS, resolve)

@@ -10,7 +10,7 @@ export class Nonces {
   readonly #words = new Uint32Array(2 * DRAWN_AT_A_TIME)
   #used = this.#words.length
 
-  /** A safe integer, at least 0. */
+  /** Returns a random non-negative safe integer. */
   next(): number {
     if (this.#used === this.#words.length) {
       randomFillSync(this.#words)

@@ -9,7 +9,7 @@ import type { Clock } from '../../raft/index.ts'
 import { every } from '../base/clock.ts'
 import type { Attachment } from '../machine/index.ts'
 
-/** Most memory that all parked items of a node may take, bytes. */
+/** The maximum memory that all parked items of a node may take, bytes. */
 export const PARKED_BYTES_MAX = 32 * 1024 * 1024
 /** Memory overhead of a parked item, bytes. */
 const ITEM_BYTES = 256
@@ -17,7 +17,7 @@ const ITEM_BYTES = 256
 const POLL_MS = 50
 
 export interface ParkedItem {
-  /** Length of its message. */
+  /** The length of the item's message. */
   readonly bytes: number
   readonly expiresMs: number
   arrive(to: Attachment): void

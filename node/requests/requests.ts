@@ -55,14 +55,16 @@ const RESPONDER_WAIT_SHARE = 0.8
 /** The longest time that a node parks a reply whose requester is moving or unreachable, milliseconds. */
 const BETWEEN_NODES_MS = 10_000
 
-/** A reply that this node has held before keeps its deadline. Other nodes do not get this field. */
+/**
+ * A parked reply. It keeps its deadline `untilMs` if this node parks it again. That field is not sent to other nodes.
+ */
 type HeldReply = PeerReply & { readonly untilMs?: number }
 
 export interface RequestsOptions {
   /** This node's id. */
   readonly node: string
   readonly clock: Clock
-  /** The time in which a session without a socket may come back and go on, milliseconds. */
+  /** How long a session without a socket may take to reconnect and continue, milliseconds. */
   readonly graceMs: number
   /** Generates an unguessable safe integer. */
   readonly generateNonce: () => number
@@ -80,12 +82,12 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   readonly #absent: AbsentSessions
   readonly #retries: RetryQueue
   readonly #missingLinks: MissingLinks
-  /** When sessions were attached here, if that was less than `BETWEEN_NODES_MS` ago. */
+  /** The time at which each session was attached to this node. Sessions are forgotten after `BETWEEN_NODES_MS`. */
   readonly #arrivedMs = new Map<number, number>()
   readonly #responders: Responders
   readonly #out: Outgoing
   readonly #endSweeps: () => void
-  /** The last topic that passed the check. Most requests in a row have the same one. */
+  /** The last topic that passed validation. Consecutive requests usually have the same topic. */
   #goodTopic = ''
 
   constructor(options: RequestsOptions) {
@@ -234,12 +236,12 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     this.#forward(to)
   }
 
-  /** There is a link to the node now. Sends what was held for its sessions. */
+  /** Called when the link to a node is up. Sends the requests and replies that were held for that node's sessions. */
   #catchUp(node: string): void {
     for (const to of this.#attachmentsOfHeld()) if (to.node === node) this.#forward(to)
   }
 
-  /** Where the sessions are attached for which this node holds anything. */
+  /** Returns the attachments of the sessions for which this node holds requests or replies. */
   #attachmentsOfHeld(): Attachment[] {
     const { machine } = this.#options.replica
     const sessions = new Set([...this.#waiting.requesters(), ...this.#parked.sessions()])
@@ -252,7 +254,7 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
     this.#parked.attached(to)
   }
 
-  /** A later state has replaced the machine's. Sessions may have been attached elsewhere meanwhile. */
+  /** Called when a checkpoint was installed. Sessions may have been attached elsewhere in the skipped entries. */
   resync(): void {
     for (const to of this.#attachmentsOfHeld()) this.#attached(to)
     for (const [, , { responder }] of this.#waiting.filter(() => true)) this.#watch(responder)
@@ -380,8 +382,8 @@ export class Requests implements RequestHandler, RequestInbox, SessionWatcher, R
   }
 
   /**
-   * Whether the request of a reply may still wait at another node, which will hand it over. Otherwise the reply is
-   * late, and must not use up the capacity for parked replies.
+   * Whether a reply may have arrived ahead of its request, which another node has yet to hand over. Otherwise the reply
+   * is late, and must not use up the capacity for parked replies.
    */
   #mayBeEarly({ requester, epoch }: PeerReply): boolean {
     const { machine, ready } = this.#options.replica

@@ -27,7 +27,7 @@ export class ResponderPicker {
 
   /**
    * Returns the responder's attachment, or undefined when no responder is available. Skips responders that have just
-   * rejected the request, and nodes that are about to stop, since their responders are elsewhere already. `drawn`: a
+   * rejected the request, and nodes that are about to stop, since their responders are elsewhere already. `drawn` is a
    * random non-negative integer.
    */
   pick(waiting: Waiting, drawn: number, nowMs: number): Attachment | undefined {

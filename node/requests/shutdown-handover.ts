@@ -4,7 +4,8 @@
  *
  * 1. The node gets no more requests, since its sessions are elsewhere. Once all peers have acknowledged, they have also
  *    received the requests that were handed over.
- * 2. The node gets no more replies. A peer that has a reply for one of its former clients sends the reply to that
+ * 2. The node gets no more replies. A peer that has a reply for one of the stopping node's previous clients sends the
+ * reply to that
  *    client's new node.
  *
  * The node does not wait for a peer that is late. A request or reply that such a peer sends then may be lost.
@@ -67,12 +68,15 @@ export class ShutdownHandover {
     }
     this.#others.set(from, stage)
     settle()
-    // An acknowledgement promises that earlier messages have arrived. Without it, the node waits `CONFIRM_MS` for them.
+    // An acknowledgement promises that earlier messages have arrived. If it could overtake them on another link, it is
+    // not sent, and the stopping node waits `CONFIRM_MS` instead.
     if (stage === 2 && this.#options.mesh.mayOvertake(from, CONFIRM_MS)) return
     this.#send(from, { type: 'partingSeen', stage })
   }
 
-  /** No link to the node is left. When the node comes back, its process is a new one. */
+  /**
+   * Called when no link to the node is left. If the node comes back, it is a new process, so its stage is forgotten.
+   */
   lost(node: string): void {
     this.#others.delete(node)
     this.#confirmed(node)

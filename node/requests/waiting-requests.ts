@@ -7,7 +7,10 @@ import type { Attachment } from '../machine/index.ts'
 
 /** The maximum number of requests of one session that may wait. */
 export const REQUESTS_PER_SESSION_MAX = 65_536
-/** Most memory that the waiting requests of one session may take, and those of all sessions of the node, bytes. */
+/**
+ * The maximum memory that the waiting requests of one session may take, bytes. `NODE_BYTES_MAX` is the limit for all
+ * sessions of the node.
+ */
 export const SESSION_BYTES_MAX = 32 * 1024 * 1024
 export const NODE_BYTES_MAX = 256 * 1024 * 1024
 /** A responder that rejected a request is skipped for this long. Milliseconds. */
@@ -20,13 +23,15 @@ export class Waiting {
   readonly expiresMs: number
   /** The node that the request went to; '' while none was picked. */
   node = ''
-  /** The session that it went to; 0 while none was picked. */
+  /** The session that the request went to; 0 while none was picked. */
   responder = 0
   /** Epoch of the responder's attachment. */
   epoch = 0
-  /** The search for another responder ends at this time. Unset while there was always a responder. */
+  /** The time at which the search for another responder ends. Undefined as long as a responder was always available. */
   retryUntilMs: number | undefined
-  /** Only the responder of the current attempt knows it. A reply with another nonce is ignored. */
+  /**
+   * The nonce of the current attempt, which only that attempt's responder knows. A reply with another nonce is ignored.
+   */
   nonce = 0
   /** When each rejection expires, by the epoch of the responder's attachment. */
   #refusals: Map<number, number> | undefined
@@ -38,7 +43,10 @@ export class Waiting {
     this.#message = message
   }
 
-  /** Undefined when the requester has moved here and its former node handed the request over without the message. */
+  /**
+   * The request's message. Undefined if the requester has moved here, and its previous node handed the request over
+   * without the message.
+   */
   get message(): Uint8Array | undefined {
     return this.#message
   }
@@ -122,7 +130,10 @@ export class WaitingRequests {
     if (waiting !== undefined) this.#charge(requester, -waiting.bytes)
   }
 
-  /** Forgets requests that have expired or whose requester's session has ended, and frees the frames of the others. */
+  /**
+   * Forgets requests that have expired or whose requester's session has ended, and copies the messages of the others
+   * out of their frames, so that the frames can be freed.
+   */
   sweep(nowMs: number, isGone: (requester: number) => boolean): void {
     for (const [requester, { requests }] of this.#requesters) {
       const isOver = isGone(requester)

@@ -1,7 +1,7 @@
 /**
- * Sends messages to whoever listens now, beside the log. A listener is known only to its own node. Each batch goes to all
- * other nodes, which reply with the numbers of their listeners. Delivery is at-most-once: batches are numbered and never
- * repeated, and a node that finds a gap tells its listeners.
+ * Sends messages to whoever listens now, without writing them to the log. A listener is known only to its own node.
+ * Each batch goes to all other nodes, which reply with the numbers of their listeners. Delivery is at-most-once:
+ * batches are numbered and never repeated, and a node that finds a gap tells its listeners.
  */
 
 import { queueFlush } from '../../../client/ws/flush-queue.ts'
@@ -11,16 +11,19 @@ import { decode, encode } from '../../../wire/values/msgpack.ts'
 import type { Mesh } from '../../peers/mesh.ts'
 import { type BroadcastListener, type ListenerKind, Listeners } from './listeners.ts'
 
-/** A node that has not replied in this time is not waited for, until it replies again. */
+/** If a node does not reply within this time, later calls do not wait for it until it has replied again. */
 const REPLY_MS = 1_000
-/** The most names that one node lists. */
+/** The maximum number of channels or patterns that one node lists in a reply. */
 const NAMES_MAX = 10_000
 
 type Broadcast = readonly [channel: string, isShard: boolean, message: Uint8Array]
 type Counts = readonly (readonly [name: string, count: number])[]
 
 type Question =
-  /** `first`: the messages that this boot has sent before. `ageMs`: the time since the last of them. */
+  /**
+   * A batch of broadcasts. `first` is the number of messages that the sender's boot has sent before this batch, and
+   * `ageMs` is the time since it sent the last of those.
+   */
   | { readonly boot: number; readonly first: number; readonly ageMs: number; readonly messages: readonly Broadcast[] }
   | { readonly kind: ListenerKind; readonly names: readonly string[] | null }
 
@@ -44,11 +47,17 @@ export class Broadcasts {
   #batch: { readonly broadcast: Broadcast; readonly resolve: (count: number) => void }[] = []
   #sent = 0
   #sentMs = 0
-  /** How many messages each node's boot has sent, as far as they have arrived. */
+  /**
+   * For each other node: its boot id, and how many messages that boot had sent by the end of the last batch that
+   * arrived.
+   */
   readonly #received = new Map<string, { readonly boot: number; readonly count: number }>()
   readonly #calls = new Map<number, Call>()
   #lastCall = 0
-  /** The nodes that have not replied to a call in time. They get empty batches until they do, so that they find their gaps. */
+  /**
+   * The nodes that have not replied to a call in time. Until they reply, they are sent empty batches, from which they
+   * detect the messages that they have missed.
+   */
   readonly #silent = new Set<string>()
   #cancelProbe: (() => void) | undefined
   #isStopped = false
@@ -61,7 +70,10 @@ export class Broadcasts {
     return { sent: this.#sent, ...this.#listeners.metrics }
   }
 
-  /** The listener gets each later broadcast of any node. Returns the function that ends it. Throws MeshError. */
+  /**
+   * Adds a listener, which gets each later broadcast of any node. Returns the function that removes the listener.
+   * Throws MeshError.
+   */
   listen(listener: BroadcastListener): () => void {
     return this.#listeners.add(listener, this.#options.clock.now())
   }
@@ -72,7 +84,10 @@ export class Broadcasts {
     return new Promise((resolve) => this.#batch.push({ broadcast: [channel, isShard, message], resolve }))
   }
 
-  /** The number of listeners in the cluster for each of these names, or for all names, if it is above 0. */
+  /**
+   * Returns the number of listeners in the cluster for each of these names, or for all names if `names` is null. Names
+   * without listeners are left out.
+   */
   async counts(kind: ListenerKind, names: readonly string[] | null): Promise<Map<string, number>> {
     const sums = new Map<string, number>()
     for (const counts of await this.#ask({ kind, names })) {
@@ -121,7 +136,10 @@ export class Broadcasts {
     return this.#ask(question, isProbe)
   }
 
-  /** Resolves with this node's own answer, and with those of the others. A probe waits for the silent ones too. */
+  /**
+   * Sends a question to all nodes, and resolves with this node's answer and the answers of the others. Only a probe
+   * also waits for the nodes in `#silent`.
+   */
   #ask(question: Question, isProbe = false): Promise<unknown[]> {
     const { clock, mesh } = this.#options
     const number = ++this.#lastCall
@@ -162,7 +180,8 @@ export class Broadcasts {
     if (from !== undefined) {
       const known = this.#received.get(from)
       const expected = known?.boot === boot ? known.count : 0
-      // A batch that another one has overtaken on a second link was reported as missed.
+      // A later batch has overtaken this one on a second link. This batch was reported as missed then, so it is
+      // dropped.
       if (first < expected) return []
       if (first > expected) this.#listeners.missed(first - expected, this.#options.clock.now() - ageMs)
       this.#received.set(from, { boot, count: first + messages.length })

@@ -1,4 +1,4 @@
-/** Serves the broadcasts and the listeners of one SDK client. They end with its socket. */
+/** Serves the broadcasts and the listeners of one SDK client. The listeners end when the client's socket closes. */
 import { queueFlush } from '../../../client/ws/flush-queue.ts'
 import { MeshError } from '../../../wire/errors.ts'
 import { FrameKind } from '../../../wire/frame.ts'
@@ -15,7 +15,7 @@ export class ClientBroadcasts {
   readonly #session: ClientSession
   readonly #broadcasts: Broadcasts
   readonly #unlisten = new Map<number, () => void>()
-  /** What each listener has missed since it was last told. */
+  /** The number of messages that each listener has missed since the client was last notified. */
   readonly #missed = new Map<number, number>()
   #notices: BroadcastNotice[] = []
   #noticeBytes = 0
@@ -94,7 +94,7 @@ export class ClientBroadcasts {
   #tell(notice: BroadcastNotice): void {
     if (this.#notices.push(notice) === 1) queueFlush(() => this.#flush())
     this.#noticeBytes += broadcastRowBytes(notice)
-    // The socket must know of its bytes before the next message is judged.
+    // Large batches are flushed at once, so that the congestion check for the next message counts their bytes.
     if (this.#noticeBytes > limits.frameBytesTarget) this.#flush()
   }
 

@@ -2,27 +2,30 @@
 import { MeshError } from '../../../wire/errors.ts'
 import { limits } from '../../../wire/limits.ts'
 
-/** `shard` is a second space of channels, which no pattern matches. */
+/** `shard` is a separate namespace of channels, as in Redis's sharded pub/sub. No pattern matches its channels. */
 export type ListenerKind = 'channel' | 'shard' | 'pattern'
 
 export interface BroadcastListener {
   readonly kind: ListenerKind
-  /** The channel, or a text that tells this pattern from all others. */
+  /** The name of the channel, or for a pattern, a string that identifies the pattern. */
   readonly name: string
   /** Empty for a client that has not logged in as a user. */
   readonly user: string
-  /** Only a pattern has it. */
+  /** Tests whether a channel matches. Present only if the listener is for a pattern. */
   readonly matches?: ((channel: string) => boolean) | undefined
-  /** False if the listener may not read the channel, and `missed` if it is too slow for the message. */
+  /**
+   * Delivers a message. Returns false if the listener may not read the channel, and `missed` if its client reads too
+   * slowly to get the message.
+   */
   deliver(channel: string, message: Uint8Array): boolean | 'missed'
-  /** Up to so many messages of another node have not arrived here. */
+  /** Reports that up to `count` messages from another node have not arrived at this node. */
   missed(count: number): void
 }
 
-/** What one user has. */
+/** The listeners and patterns of one user, for the limits. */
 interface Usage {
   listeners: number
-  /** The number of its listeners for each pattern. */
+  /** The number of the user's listeners for each pattern. */
   readonly patterns: Map<string, number>
 }
 
@@ -36,7 +39,7 @@ export class Listeners {
     shard: new Map(),
     pattern: new Map(),
   }
-  /** The listeners of the patterns that match each channel. It is cleared when a pattern comes or goes. */
+  /** A cache of the pattern listeners that match each channel. It is cleared when a pattern is added or removed. */
   readonly #matching = new Map<string, readonly Set<BroadcastListener>[]>()
   readonly #usages = new Map<string, Usage>()
   #delivered = 0
@@ -47,7 +50,7 @@ export class Listeners {
     return { delivered: this.#delivered, missed: this.#missed, listeners, patterns }
   }
 
-  /** Returns the function that removes it. Throws MeshError `LimitExceeded`. */
+  /** Adds a listener, and returns the function that removes it. Throws MeshError `LimitExceeded`. */
   add(listener: BroadcastListener, nowMs: number): () => void {
     const { kind, name, user } = listener
     const named = this.#byName[kind]
@@ -55,7 +58,8 @@ export class Listeners {
     const usage = this.#usages.get(user) ?? { listeners: 0, patterns: new Map<string, number>() }
     checkCapacity('listeners', this.#since.size, limits.broadcastListenersMax, user, usage.listeners)
     if (kind === 'pattern' && !usage.patterns.has(name)) {
-      // A pattern that others have counts too, since this listener keeps it when they have gone.
+      // A pattern that other users already have counts for this user too, since this listener keeps the pattern alive
+      // after theirs have ended.
       const others = named.size - Number(!isNewPattern)
       checkCapacity('patterns', others, limits.broadcastPatternsMax, user, usage.patterns.size)
     }
@@ -107,7 +111,7 @@ export class Listeners {
     return found
   }
 
-  /** Tells the listeners that existed at this time. */
+  /** Reports missed messages to the listeners that already existed at `atMs`. */
   missed(count: number, atMs: number): void {
     for (const [listener, sinceMs] of [...this.#since]) {
       if (sinceMs > atMs) continue
@@ -116,7 +120,10 @@ export class Listeners {
     }
   }
 
-  /** The number of listeners of each name that has some. Without `names`, the first `most` of all names. */
+  /**
+   * Returns the number of listeners for each of `names` that has any. If `names` is null, all names are listed. The
+   * result has at most `most` names.
+   */
   counts(kind: ListenerKind, names: readonly string[] | null, most: number): [name: string, count: number][] {
     const named = this.#byName[kind]
     const known = (names ?? [...named.keys()]).filter((name) => named.has(name))
@@ -124,7 +131,10 @@ export class Listeners {
   }
 }
 
-/** A user may have only as many as are free, so that it leaves capacity for the others. */
+/**
+ * Throws if the node's limit is reached, or if the user already holds as many as are still free. So one user always
+ * leaves capacity for the others.
+ */
 function checkCapacity(what: string, used: number, most: number, user: string, own: number): void {
   if (used >= most) throw new MeshError('LimitExceeded', `this node has ${most} ${what} for broadcasts already`)
   if (user === '' || own < most - used) return
