@@ -73,7 +73,7 @@ export async function findMessage(
       after = next
     } while (after !== undefined)
   }
-  // A group may have taken the message between the two searches.
+  // The queues are searched again, since a group may have read the message from its stream between the two searches.
   return resultOf(streams.length > 0 && found.copies.length === 0 ? await findInQueues(query, message) : found)
 }
 

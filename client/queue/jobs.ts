@@ -14,7 +14,7 @@ import type { Body } from '../message/message.ts'
 import type { Session } from '../session.ts'
 import { readId } from './find.ts'
 
-/** The pause before a failed query is repeated, milliseconds. */
+/** The pause before a failed query is retried, milliseconds. */
 const RETRY_MS = 250
 const LISTED_BY_DEFAULT = 20
 
@@ -34,7 +34,7 @@ export interface JobsOptions {
   readonly signal?: AbortSignal | undefined
 }
 
-/** A message of a queue with the setting `results`, from the start of its handler on. */
+/** A message of a queue with the setting `results`, once its handler has started. */
 export interface Job<R = Body> {
   /** The id of the message. */
   readonly id: string
@@ -48,7 +48,9 @@ export interface Job<R = Body> {
   readonly progress?: Body
   /** For a completed job: what its handler returned. */
   readonly result?: R
-  /** For a failed or rejected job: the text of its error. Undefined if it had none, as after a visibility timeout. */
+  /**
+   * For a failed or rejected job: the message of its error. Undefined if it had none, as after a visibility timeout.
+   */
   readonly error?: string
   /** The name of that error, such as `TypeError`. */
   readonly errorName?: string
@@ -91,7 +93,10 @@ export class JobQueries {
     return (await this.#query('job', { message: this.#read(id) }, options?.signal))[0]
   }
 
-  /** A long poll lasts a few seconds only. So it is repeated, and the wait outlasts an outage. */
+  /**
+   * Waits for a job's result. A long poll lasts only a few seconds, so it is repeated until the deadline, also through
+   * an outage.
+   */
   async result(id: string, options: ResultOptions | undefined): Promise<unknown> {
     rejectUnknown('result', options, ['timeoutMs', 'signal'], 'second')
     const { requestTimeoutMs, publishTimeoutMs } = this.#settings
@@ -159,7 +164,7 @@ function jobOf({ session, sequence, state, attempt, wallMs, value, omitted }: Jo
   }
 }
 
-/** A client in another language may have stored anything. */
+/** Keeps only the fields that are strings, since a client in another language may have stored any value. */
 function errorIn({ error, errorName, errorStack }: HandlerError): Pick<Job, keyof HandlerError> {
   return Object.fromEntries(
     Object.entries({ error, errorName, errorStack }).filter(([, text]) => typeof text === 'string'),

@@ -60,7 +60,7 @@ export interface ListedMessage<T = unknown> extends StoredMessage<T> {
 
 /** The error with which an attempt has failed. */
 export interface LastError {
-  /** Its text, up to 1,000 characters. */
+  /** The error's message, up to 1,000 characters. */
   readonly message: string
   /** Its name, such as `TypeError`. Undefined if it was not an `Error`. */
   readonly name?: string

@@ -163,8 +163,8 @@ export class Queue<T = Body, Given = T> {
    */
   consume(handler: JobHandler<T>, options?: ConsumeOptions): Promise<Subscription>
   /**
-   * The same for a `for await` loop, which must settle each message. The loop throws `NotFound` if there is no such
-   * queue.
+   * Returns the messages of this queue for a `for await` loop, which must settle each message. The loop throws
+   * `NotFound` if there is no such queue.
    */
   consume(options?: ConsumeOptions): MessageIterator<T>
   consume(
@@ -185,7 +185,7 @@ export class Queue<T = Body, Given = T> {
    * is no such queue, and with `LimitExceeded` beyond 1,024 bindings.
    */
   bind(pattern: string): Promise<void>
-  /** The same with a `signal`. */
+  /** Binds the queue to a pattern, with a `signal` that can abort the call. */
   bind(pattern: string, options: CallOptions): Promise<void>
   bind(pattern: string, options?: CallOptions): Promise<void> {
     return this.#session.allowUnawaited('bind', this.#bind(pattern, signalOf(options)))
@@ -195,7 +195,7 @@ export class Queue<T = Body, Given = T> {
    * Removes a binding. Messages that are already in the queue stay. Also resolves if there is no such binding or queue.
    */
   unbind(pattern: string): Promise<void>
-  /** The same with a `signal`. */
+  /** Removes a binding, with a `signal` that can abort the call. */
   unbind(pattern: string, options: CallOptions): Promise<void>
   unbind(pattern: string, options?: CallOptions): Promise<void> {
     return this.#session.allowUnawaited('unbind', this.#unbind(pattern, signalOf(options)))
@@ -203,7 +203,7 @@ export class Queue<T = Body, Given = T> {
 
   /** Deletes the queue with its messages, and cancels its consumers. Also resolves if there is no such queue. */
   delete(): Promise<void>
-  /** The same with a `signal`. */
+  /** Deletes the queue, with a `signal` that can abort the call. */
   delete(options: CallOptions): Promise<void>
   delete(options?: CallOptions): Promise<void> {
     const signal = signalOf(options)
@@ -239,11 +239,11 @@ export class Queue<T = Body, Given = T> {
   }
 
   /**
-   * Takes up to `max` messages, and waits up to `waitMs` for the first one. The application must settle each message.
-   * An empty result is linearizable: the queue had no message to deliver at some moment during the call.
+   * Receives up to `max` messages, and waits up to `waitMs` for the first one. The application must settle each
+   * message. An empty result is linearizable: the queue had no message to deliver at some moment during the call.
    *
    * A message that does not match the schema is returned too, and reading its `body` throws the error. Rejects with
-   * `NotFound` if there is no such queue. After any other rejection, messages that the call may have taken are
+   * `NotFound` if there is no such queue. After any other rejection, messages that the call may have received are
    * redelivered.
    */
   receive<Received = T>(options: ReceiveOptions = {}): Promise<Message<Received>[]> {
@@ -295,8 +295,8 @@ export class Queue<T = Body, Given = T> {
 
   /**
    * Cancels a message: deletes it from this queue in whatever state, without a dead letter. If a handler has the
-   * message, its `signal` is aborted. Resolves with whether the message was there, and rejects with `NotFound` if there
-   * is no such queue.
+   * message, the message's `signal` is aborted. Resolves with whether the message was there, and rejects with
+   * `NotFound` if there is no such queue.
    */
   remove(id: MessageSelector, options?: SingleMessageOptions): Promise<boolean> {
     return this.#singleMessages().remove(id, options)
@@ -413,7 +413,7 @@ export class Queue<T = Body, Given = T> {
     if (version > FIRST_MACHINE_VERSION || machineVersion.isInForce(CONFIGURE_VERSION)) {
       return this.#configure(settings, Math.max(version, CONFIGURE_VERSION), signal)
     }
-    // Release 0.1.0 also compares the settings that are not named, with their defaults.
+    // Release 0.1.0 also compares the settings that the call omits, and uses their defaults for that.
     try {
       await this.#command({ type: 'declareQueue', queue: this.name, ...settings }, signal)
     } catch (error) {
@@ -460,7 +460,7 @@ export class Queue<T = Body, Given = T> {
   async #bind(pattern: string, signal: AbortSignal | undefined): Promise<void> {
     checkPattern(pattern)
     if (signal?.aborted) throw aborted(signal, 'not-applied')
-    // Messages may arrive through the binding before its outcome does.
+    // The binding is recorded first, since messages may arrive through it before the command's outcome does.
     this.#session.ownBindings.add(this.name, pattern)
     await this.#command({ type: 'bind', queue: this.name, pattern }, signal)
   }

@@ -28,7 +28,8 @@ interface TransferOptions {
 export interface RedriveOptions extends DeadLetterFilter, TransferOptions {
   /**
    * Only the dead letters with these ids, or `{ dedupId }`. Ids that the queue does not have are skipped, and an empty
-   * list moves nothing. `undefined` is refused. Excludes `perSecond`. Default: all dead letters.
+   * list moves nothing. An explicit `undefined` is rejected. Cannot be combined with `perSecond`. Default: all dead
+   * letters.
    */
   readonly ids?: readonly MessageSelector[] | undefined
   /** The target queue. Default: the queue that each dead letter came from. */
@@ -42,7 +43,7 @@ export interface MoveOptions extends TransferOptions {
   /** The maximum number of messages to move, the oldest first, from 1 to 1,000,000,000. Default: all. */
   readonly max?: number | undefined
   /**
-   * For a group: also move the messages that it has not taken from its stream yet, up to the size of its backlog at the
+   * For a group: also move the messages that it has not read from its stream yet, up to the size of its backlog at the
    * start. Other queues ignore the option. Default false.
    */
   readonly unread?: boolean | undefined
@@ -50,7 +51,7 @@ export interface MoveOptions extends TransferOptions {
 
 /** The machine version that introduced redrives. */
 const REDRIVE_VERSION = 4
-/** The first and the longest poll interval, milliseconds. The first is short, since most redrives are. */
+/** The first and the longest poll interval, milliseconds. The first is short, since most redrives end quickly. */
 const POLL_MS = 50
 const POLL_MS_MAX = 1_000
 
@@ -150,14 +151,17 @@ async function follow(
     }
     if (redrives !== undefined && (progress === undefined || progress.isDone)) return resultOf(progress, moved)
     const { clock } = session
-    // A test awaits this call without advancing its virtual clock. The cluster needs a millisecond after each full log
-    // entry.
+    // In `meshmq/testing`, a test awaits this call without advancing its virtual clock. So the clock is advanced here:
+    // the cluster needs a millisecond to pass after each log entry whose work budget is used up.
     if (clock.advance && !hasRate && (hasProgressed || pollMs === POLL_MS)) await clock.advance(hasProgressed ? 1 : 0)
     else await sleep(clock, pollMs, signal, 'unknown')
   }
 }
 
-/** Throws unless all messages were moved. Without `progress` the cluster has forgotten the redrive. */
+/**
+ * Returns the number of moved messages, and throws unless all were moved. `progress` is undefined if the cluster has
+ * forgotten the redrive.
+ */
 function resultOf(progress: RedriveStats | undefined, moved: number): number {
   if (progress === undefined) {
     const message = `the move has ended after at least ${moved} messages, and the cluster no longer knows its result`

@@ -1,7 +1,7 @@
 /**
  * Reads and changes single messages of a queue. A change takes two steps: a node locates the message, which may need
- * its disk, and a command then names the place that it found. If the message has left that place meanwhile, the command
- * skips it.
+ * its disk, and a command then names the position that the node found. If the message has left that position meanwhile,
+ * the command skips it.
  */
 import { MeshError } from '../../wire/errors.ts'
 import type { ControlCommand } from '../../wire/frames/control.ts'
@@ -35,7 +35,7 @@ export interface SingleMessageOptions extends DeadLetterFilter {
 
 /** The machine version that introduced these calls. */
 const SINGLE_MESSAGES_VERSION = 5
-/** How often `remove` follows a message that changes its state between the two steps. */
+/** The maximum number of tries of `remove`. It tries again if the message changes its state between the two steps. */
 const REMOVE_TRIES_MAX = 100
 
 /** The options of `redrive` that apply to single messages. */
@@ -49,7 +49,7 @@ type Change = Extract<ControlCommand, { type: 'removeMessages' | 'promoteMessage
 type Fields = Omit<Query, 'id' | 'what'>
 type MessageId = Pick<QueuedMessage, 'session' | 'sequence'>
 
-/** One call of the queue's handle. */
+/** The state of one call on single messages, such as `queue.get` or `queue.remove`. */
 export class SingleMessageCall {
   readonly #queue: string
   readonly #session: Session
@@ -71,7 +71,8 @@ export class SingleMessageCall {
 
   async get(selector: MessageSelector, options: SingleMessageOptions | undefined): Promise<Listed[]> {
     const fields = { ...(await this.#beginWith('get', selector, options)), withBodies: true }
-    // A dedupId must be shown to name only one message.
+    // A search by id can stop at the first match. A search by dedupId must be completed, to check that only one message
+    // has it.
     const rows = await this.#locate(fields, typeof selector === 'string')
     return rows.slice(0, 1).map((row) => new Listed(row, this.#session.settles.idPrefix))
   }
@@ -88,7 +89,7 @@ export class SingleMessageCall {
         await this.#session.machineVersion.until(UNREAD_MESSAGES_VERSION, feature, this.#timeoutMs, this.#signal)
       }
       const id = idOf(rows[0]!)
-      // A further try follows this message, even if its dedupId names another one by then.
+      // Further tries name this message by its id, since its dedupId may name another message by then.
       fields = { ...fields, messages: [id] }
       const release = 'dedupId' in ref ? { ...ref, ...id } : undefined
       const { count } = await this.#change({ type: 'removeMessages', ...defined({ release }) }, rows)
@@ -99,7 +100,10 @@ export class SingleMessageCall {
     throw new MeshError('Timeout', problem, { outcome: removed > 0 ? 'unknown' : 'not-applied' })
   }
 
-  /** A message that has left its place was not delayed at some moment of the call, so one try is enough. */
+  /**
+   * One try is enough: if the message has moved between the two steps, it was not delayed at some moment during the
+   * call.
+   */
   async promote(selector: MessageSelector, options: SingleMessageOptions | undefined): Promise<boolean> {
     const rows = await this.#locate(await this.#beginWith('promote', selector, options))
     const delayed = rows.filter(({ state }) => state === 'delayed')
@@ -164,11 +168,14 @@ export class SingleMessageCall {
     throw new MeshError('Validation', `${call} takes the id of a message, or { dedupId }, ${insteadOfId(selector)}`)
   }
 
-  /** Throws Precondition if a dedupId, which must be the only reference, names several messages in the queue. */
+  /**
+   * Locates messages in the queue. Throws Precondition if a dedupId names several of them. A dedupId must be the only
+   * reference in `fields`.
+   */
   async #locate(fields: Fields, isOneEnough = false): Promise<readonly QueuedMessage[]> {
     let { messages: rows, isGroup } = await this.#search(fields, isOneEnough)
     if (isGroup && rows.length === 0) rows = (await this.#search({ ...fields, unread: true }, isOneEnough)).messages
-    // The group may have taken the message between the two searches.
+    // The queue is searched again, since the group may have read the message from its stream between the two searches.
     if (isGroup && rows.length === 0) rows = (await this.#search(fields, isOneEnough)).messages
     const [ref] = fields.messages as [MessageRef]
     const ids = new Set(rows.map((row) => this.#textOf(row)))

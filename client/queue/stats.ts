@@ -4,7 +4,10 @@ import type { ExchangeSource } from '../../wire/model/exchange.ts'
 import type { StoredQueueSettings } from '../../wire/model/queue-settings.ts'
 import type { BaseQueueStats } from '../../wire/model/queue-stats.ts'
 
-/** The stats of a queue at one moment, with those of its settings that are set. Counters start when it is declared. */
+/**
+ * The stats of a queue at one moment, together with the settings that it has. Counters start when the queue is
+ * declared.
+ */
 export interface QueueFigures extends BaseQueueStats, StoredQueueSettings {
   /** Counts the messages that entered the queue. */
   readonly published: number
@@ -20,7 +23,7 @@ export interface QueueFigures extends BaseQueueStats, StoredQueueSettings {
   readonly overridden?: string[]
   /** The redrives and moves from this queue: those that run, and the latest that have ended. */
   readonly redrives?: RedriveStats[]
-  /** Nodes of a later release may report more. */
+  /** Nodes of a later release may report further fields. */
   readonly [figure: string]: unknown
 }
 
@@ -34,13 +37,13 @@ export interface QueueStats extends QueueFigures {
 
 /** The progress of a redrive or a move. */
 export interface RedriveStats {
-  /** The number that the cluster gave it. */
+  /** The number that the cluster gave the redrive or move. */
   readonly redrive: number
   /** The target queue. Undefined if each dead letter returns to the queue that it came from. */
   readonly to?: string
   /** The option `origin`. */
   readonly origin?: string
-  /** Set if it moves only the dead letters that came from the queues of this user. */
+  /** Set if the redrive moves only the dead letters that came from the queues of this user. */
   readonly user?: string
   /** The option `reason`. */
   readonly reason?: DeathReason
@@ -52,7 +55,7 @@ export interface RedriveStats {
   readonly max?: number
   /** The number of messages that were moved so far. */
   readonly moved: number
-  /** True once it has ended. */
+  /** True once the redrive or move has ended. */
   readonly isDone: boolean
   /** Set if messages stayed behind, because this target queue was full or was deleted. */
   readonly stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }

@@ -46,9 +46,9 @@ export interface Transaction {
    * `LeaseLost` if its lease has ended.
    */
   ack(message: Message): void
-  /** The same with the `result` of the job, which is stored if the transaction commits. */
+  /** Acknowledges a message with the `result` of its job. The result is stored if the transaction commits. */
   ack(message: Message, options: Pick<AckOptions, 'result'>): void
-  /** Makes such a message a dead letter, as `message.reject` does. Throws like `ack`. */
+  /** Dead-letters a message that this client got from a queue, as `message.reject` does. Throws like `ack`. */
   reject(message: Message, options?: Pick<RejectOptions, 'error'>): void
   /** Publishes a message to all queues that are bound to the topic, as `client.publish` does. */
   publish<Given = unknown>(topic: string | Topic<Body, Given>, body: Exactly<Given>, options?: MessageOptions): void
@@ -102,7 +102,7 @@ class Collector implements Transaction {
   readonly #messages: Packed[] = []
   readonly #deliveries: Delivery[] = []
   readonly #acks: DeliveryAck[] = []
-  /** For each of the deliveries. */
+  /** The settlement of each delivery in `#deliveries`, in the same order. */
   readonly #settlements: Settlement[] = []
   readonly #validations: Promise<ValidationResult>[] = []
   #isClosed = false
@@ -173,15 +173,18 @@ class Collector implements Transaction {
   }
 
   /**
-   * Results travel only in settle frames, so they go ahead of the transaction. If a report fails, its delivery or the
-   * connection is lost, which the transaction finds out by itself.
+   * Sends the results of jobs ahead of the transaction, since only settle frames can carry results. A failed report is
+   * ignored: it means that the delivery or the connection was lost, which the transaction detects by itself.
    */
   #reportResults(): Promise<unknown> | undefined {
     const reports = this.#deliveries.flatMap((each, i) => each.holder.reportAhead(each, this.#settlements[i]!) ?? [])
     return reports.length === 0 ? undefined : Promise.allSettled(reports)
   }
 
-  /** Passes the outcome on to the acknowledged messages. After a rejection they are open again. */
+  /**
+   * Passes the outcome on to the acknowledged messages. If the transaction was rejected, those messages can be settled
+   * again.
+   */
   decided(rejection: MeshError | undefined): void {
     for (const delivery of this.#deliveries) delivery.decided(rejection)
   }

@@ -27,13 +27,20 @@ export interface StreamOptions {
    */
   readonly segmentBytes?: number | undefined
   /**
-   * With `true` the stream keeps the last offset of each key, for `expectedOffset` and for reads by key. It must have one
-   * partition, and must not have had messages without this setting. `'latest'` implies it. Default: as before, or `false`.
+   * With `true` the stream keeps the last offset of each key, for `expectedOffset` and for reads by key. The stream
+   * must have one partition, and must not have stored messages while this setting was off. The retention `'latest'`
+   * implies `true`. Default: the stream's present value, or `false`.
    */
   readonly keys?: boolean | undefined
-  /** The most keys of such a stream, out of 2,000,000 for all streams and stores. Default: as before, or 100,000. */
+  /**
+   * The maximum number of keys in a stream with `keys`. All streams and stores together may have 2,000,000. Default:
+   * the stream's present value, or 100,000.
+   */
   readonly maxKeys?: number | undefined
-  /** The most bytes with the retention `'latest'`, out of 4 GiB for all such streams. Default: as before, or 64 MiB. */
+  /**
+   * The maximum number of bytes in a stream with the retention `'latest'`. All such streams together may have 4 GiB.
+   * Default: the stream's present value, or 64 MiB.
+   */
   readonly maxBytes?: number | undefined
 }
 

@@ -1,4 +1,4 @@
-/** The handle of a group: a queue that takes its messages from a stream. The handle itself has no state. */
+/** The handle of a group: a queue that reads its messages from a stream. The handle itself has no state. */
 import { MeshError } from '../../wire/errors.ts'
 import { checkPattern, checkQueueName } from '../../wire/model/name-checks.ts'
 import { queueSettings } from '../../wire/model/queue-settings.ts'
@@ -13,17 +13,20 @@ import { startOffsets } from './page-source.ts'
 import { type ReadFrom, startOf } from './read-options.ts'
 import { StreamCalls } from './stream-calls.ts'
 
-/** The settings for `group.declare`: those of a queue, and these. */
+/** The settings for `group.declare`: all settings of a queue, plus `start` and `match`. */
 export type GroupOptions = QueueChanges & {
   /** Where a new group begins. A group that exists ignores it. Default `'first'`. */
   readonly start?: ReadFrom | undefined
-  /** The patterns of the topics that the group takes from now on, up to 32. `[]`: all. Default: as before, or all. */
+  /**
+   * Up to 32 topic patterns. From now on the group reads only the messages whose topics match one of them. With `[]` it
+   * reads all messages. Default: the group's present patterns, or all messages.
+   */
   readonly match?: string | readonly string[] | undefined
 }
 
 /** Options of `group.seek`. */
 export interface SeekOptions {
-  /** With `true` nothing changes, and the result says what would. Default `false`. */
+  /** With `true` the group does not move, and the result shows what the seek would do. Default `false`. */
   readonly dryRun?: boolean | undefined
   /** Aborts the call with `Aborted`. */
   readonly signal?: AbortSignal | undefined
@@ -31,24 +34,24 @@ export interface SeekOptions {
 
 /** The result of `group.seek`. With `match`, both numbers are upper bounds. */
 export interface SeekResult {
-  /** The messages that the group had still to deliver. */
+  /** The number of messages that the group still had to deliver before the seek. */
   readonly before: number
-  /** The messages that it has to deliver from the new place. */
+  /** The number of messages that the group has to deliver from the new position. */
   readonly after: number
 }
 
 /** The result of `group.lag`. With `match`, all three are upper bounds. */
 export interface GroupLag {
-  /** The messages that the group has still to deliver, without those in flight. */
+  /** The number of messages that the group still has to deliver, without those in flight. */
   readonly messages: number
-  /** About how long ago the oldest of them was stored, milliseconds. */
+  /** About how long ago the oldest undelivered message was stored, milliseconds. */
   readonly ms: number
-  /** The messages that were removed or lost before the group took them. */
+  /** The number of messages that were removed or lost before the group read them. */
   readonly missed: number
 }
 
 /**
- * The handle of a group, returned by `stream.group(name)`. A group is a queue named `<stream>.<name>` that takes its
+ * The handle of a group, returned by `stream.group(name)`. A group is a queue named `<stream>.<name>` that reads its
  * messages from the stream. Its consumers share them, and all settings and calls of a queue apply.
  */
 export class Group<T = Body> extends Queue<T> {
@@ -71,9 +74,10 @@ export class Group<T = Body> extends Queue<T> {
   }
 
   /**
-   * Makes the group continue at another place. It drops the messages that it has taken, also those that wait for a retry.
-   * Those in flight get their `signal` aborted, as with `remove`. Needs the permission `queues` for the stream too. Rejects with
-   * `OffsetGone` for an offset or a position that the retention has removed.
+   * Makes the group continue at another position. The group drops the messages that it has already read from the
+   * stream, including those that wait for a retry. Messages in flight get their `signal` aborted, as with `remove`.
+   * Needs the permission `queues` for the stream too. Rejects with `OffsetGone` for an offset or a position that the
+   * retention has removed.
    */
   async seek(to: ReadFrom, options: SeekOptions = {}): Promise<SeekResult> {
     rejectUnknown('seek', options, ['dryRun', 'signal'])
@@ -122,13 +126,17 @@ export class Group<T = Body> extends Queue<T> {
     for (const [name, value] of Object.entries(settings)) checkSetting(name, value)
     const match = patterns === undefined ? undefined : [patterns].flat()
     for (const pattern of match ?? []) checkPattern(pattern)
-    // Without a wait, the command keeps its place among the client's publishes.
+    // `'first'` and `'new'` need no query. Not awaiting anything keeps the command in order with the client's
+    // publishes.
     const resolved = start === 'first' || start === 'new' ? { start } : await this.#resolveForNew(start, signal)
     const command = { type: 'declareGroup', stream: this.#calls.name, queue: this.name, settings, match } as const
     await this.#calls.command({ ...command, ...resolved }, signal)
   }
 
-  /** A service keeps starting with the same `start`, also when it has become invalid. */
+  /**
+   * Resolves `start` for a group that may be new. If the group exists, an invalid `start` is ignored, since a service
+   * passes the same `start` at every launch, even after that position has become invalid.
+   */
   async #resolveForNew(from: ReadFrom, signal: AbortSignal | undefined): Promise<GroupStart> {
     startOf(from)
     try {

@@ -18,13 +18,13 @@ import type { ReadSettings, Start } from './read-options.ts'
 /** The pause before a query is repeated, milliseconds. */
 const RETRY_MS = 250
 
-/** Where a reader begins and ends. It is fixed once, by a linearizable read. */
+/** Where a reader begins and ends. Both are determined once, by a linearizable read. */
 export interface Opening extends Pick<StreamCursor, 'identity' | 'offsets' | 'ends' | 'snapshotAt'> {
-  /** The start of the ids of the cluster's messages. */
+  /** The prefix of the cluster's message ids. */
   readonly idPrefix: string
   /** The `source` of the reader's positions. */
   readonly source: string
-  /** The `offsets` as of the opening, without `OLDEST_OFFSET`. */
+  /** The start offsets at the time of opening, with each `OLDEST_OFFSET` replaced by a real offset. */
   readonly resolved: readonly number[]
 }
 
@@ -34,7 +34,10 @@ export class PageSource {
   readonly #settings: Settings
   readonly #read: ReadSettings
   readonly #signal: AbortSignal
-  /** For a reader of one key: the offsets at which the parts of its chain end, the earliest last. */
+  /**
+   * For a reader of one key. The messages of a key are linked backwards, and the node walks that chain in parts. This
+   * is a stack of the offsets at which the parts end, with the earliest on top.
+   */
   readonly #keyEnds: number[] = []
 
   constructor(name: string, session: Session, settings: Settings, read: ReadSettings, signal: AbortSignal) {
@@ -60,7 +63,8 @@ export class PageSource {
     const isSnapshot = start.kind === 'first' && (info.maxBytes !== undefined || info.isCompacted === true)
     const ends = partitions.map(endsOf)
     const resolved = isSnapshot ? ends.map(() => 0) : startOffsets(info, start, source)
-    // Retention may remove the oldest messages before the first read. That is no gap, unless they came after this call.
+    // Retention may remove the oldest messages before the first read. That does not count as a gap, unless those
+    // messages were stored after this call.
     const isOldest = (number: number) =>
       start.kind === 'first' && (isSnapshot || resolved[number]! < partitions[number]!.next)
     const offsets = resolved.map((offset, number) => (isOldest(number) ? OLDEST_OFFSET : offset))
@@ -102,7 +106,10 @@ export class PageSource {
     throw new MeshError('Precondition', `the stream '${this.#name}' is now that of another cluster`)
   }
 
-  /** A reader that follows outlasts any outage. Another one fails when a query has timed out. */
+  /**
+   * Sends a query, and retries it after retryable errors. A reader with `follow` retries through any outage. Other
+   * readers fail after `requestTimeoutMs`.
+   */
   async #query(what: Query['what'], query: Omit<Query, 'id' | 'what'>): Promise<unknown> {
     const { requests, clock } = this.#session
     const signal = this.#signal
@@ -118,7 +125,7 @@ export class PageSource {
   }
 }
 
-/** Throws if the start does not belong to this stream. */
+/** Returns the first offset to read in each partition. Throws if `start` does not belong to this stream. */
 export function startOffsets(
   { stream, partitions, offsetsAtTime }: StreamInfo,
   start: Start,
@@ -126,7 +133,8 @@ export function startOffsets(
 ): number[] {
   if (start.kind === 'time') return [...offsetsAtTime!]
   if (start.kind !== 'after' && start.kind !== 'offset') {
-    // The messages of an open transaction are new at its commit.
+    // `'new'` begins at the stable offset, since the messages of an open Kafka transaction count as new when it
+    // commits.
     return partitions.map((each) => (start.kind === 'first' ? each.first : endsOf(each).stable))
   }
   if (start.kind === 'after' && start.position.source !== source) {

@@ -1,4 +1,4 @@
-/** The position of a reader, as the opaque text that programs save: `<cluster and stream>@<offset>.<offset>…`. */
+/** The position of a reader, as the opaque string that programs save: `<cluster and stream>@<offset>.<offset>…`. */
 import { MeshError } from '../../wire/errors.ts'
 
 export interface Position {

@@ -35,11 +35,11 @@ export interface ReadOptions {
   /** With `false` the reader ends after the messages that were confirmed when it began. Default `true`: it waits for more. */
   readonly follow?: boolean | undefined
   /**
-   * Is called when the next messages have been removed. The reader then continues with the oldest that are left. Without
-   * it, the reader fails with `OffsetGone`.
+   * Called when the next messages have been removed. The reader then continues with the oldest that are left. Without
+   * this callback, the reader fails with `OffsetGone`.
    */
   readonly onGap?: ((gap: StreamGap) => unknown) | undefined
-  /** Ends a reader that follows. Any other reader fails with `Aborted`. */
+  /** Ends the reader. A reader with `follow` ends without an error, and any other reader fails with `Aborted`. */
   readonly signal?: AbortSignal | undefined
 }
 
@@ -50,7 +50,7 @@ export type Start =
   | { readonly kind: 'time'; readonly timeMs: number }
 
 export interface ReadSettings extends Pick<ReadOptions, 'key' | 'onGap' | 'signal'> {
-  /** Only for stores. */
+  /** Selects the keys with this prefix. Only for stores. */
   readonly prefix?: string
   readonly start: Start
   readonly follow: boolean

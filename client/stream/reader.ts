@@ -20,8 +20,9 @@ import { messagesOf, offsetsAfter, type StreamMessage } from './stream-message.t
  */
 export interface StreamReader<T = Body> extends AsyncIterableIterator<StreamMessage<T>>, AsyncDisposable {
   /**
-   * Resolves with the position after the last message that the reader has returned, or with that of its start. So with
-   * `from: 'new'`, it gets every message that is published after this has resolved.
+   * Resolves with the position after the last message that the reader has returned, or with its start position if it
+   * has returned none. With `from: 'new'`, the reader gets every message that is published after this call has
+   * resolved.
    */
   position(): Promise<string>
 }
@@ -37,14 +38,16 @@ export class Reader<T> implements StreamReader<T> {
   readonly #opening: Promise<Opening>
   /** The fetch of the next page. Undefined before the first one. Resolves with undefined at the end. */
   #ahead: Promise<StreamPage | undefined> | undefined
-  /** Calls of `next` wait for the earlier ones. */
+  /** The pending load of a page, which concurrent calls of `next` share. */
   #filling: Promise<void> | undefined
   #messages: readonly StreamMessage<unknown>[] = []
   #taken = 0
   /** The last message that was returned, or the end of the last page or gap. */
   #last: { readonly position: string } | undefined
   #pageEnd: { readonly position: string } | undefined
-  /** The program has asked for the position, so it relies on the messages from there on. */
+  /**
+   * True once the program has asked for the position. It then relies on getting every message from that position on.
+   */
   #isStartKnown = false
   #isDone = false
 
@@ -133,7 +136,9 @@ export class Reader<T> implements StreamReader<T> {
   }
 }
 
-/** The failure reaches the program through `next`, or not at all if it has left its loop. */
+/**
+ * Prevents an unhandled rejection. The error reaches the program through `next`, unless the program has left its loop.
+ */
 function handled<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => {})
   return promise

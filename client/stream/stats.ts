@@ -1,7 +1,10 @@
 /** The statistics of a stream. */
 import { messageCount, type PartitionStats, type RetentionLimits, type StreamInfo } from '../../wire/model/stream.ts'
 
-/** How long a stream keeps its messages: without a limit, with at least one, or until their keys get new ones. */
+/**
+ * How long a stream keeps its messages: forever, until their key gets a newer message (`'latest'`), or within limits of
+ * age, size and count.
+ */
 export type Retention = 'forever' | 'latest' | RetentionLimits
 
 /** The result of `stream.stats`, and a row of `admin.streams`. */
@@ -18,7 +21,10 @@ export interface StreamStats {
   readonly messages: number
   /** The sum of the partitions' `bytes`. */
   readonly bytes: number
-  /** Only if the stream keeps keys: their number. Keys whose messages are gone count until later appends free them. */
+  /**
+   * The number of keys, if the stream keeps keys. A key whose messages are gone still counts until later appends free
+   * it.
+   */
   readonly keys?: number
   /** The limit of `keys`. */
   readonly maxKeys?: number
@@ -28,7 +34,7 @@ export interface StreamStats {
   readonly isCompacted?: true
   /** Messages that were published with a delay, and have no offset yet. */
   readonly delayed: number
-  /** When the oldest message was stored, or the first one of its segment. Undefined if the stream is empty. */
+  /** When the oldest message was stored, or the first message of its segment. Undefined if the stream is empty. */
   readonly oldest: Date | undefined
   /** The offsets and the size of each partition. */
   readonly partitions: readonly PartitionStats[]

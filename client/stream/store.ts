@@ -23,9 +23,15 @@ const BACKOFF_MS_MAX = 250
 
 /** The settings for `store.declare`. Each store reserves its limits out of those of the cluster. */
 export interface StoreOptions {
-  /** The most keys. All stores and streams together may have 2,000,000. Default: as before, or 100,000. */
+  /**
+   * The maximum number of keys. All stores and streams together may have 2,000,000. Default: the store's present value,
+   * or 100,000.
+   */
   readonly maxKeys?: number | undefined
-  /** The most bytes of keys and values. All stores together may have 4 GiB. Default: as before, or 64 MiB. */
+  /**
+   * The maximum number of bytes of keys and values. All stores together may have 4 GiB. Default: the store's present
+   * value, or 64 MiB.
+   */
   readonly maxBytes?: number | undefined
 }
 
@@ -33,7 +39,10 @@ export interface StoreOptions {
 export interface StoreEntry<T = Body> {
   /** The value of the key. */
   readonly value: T
-  /** Grows with each write to the store. It is the `ifRevision` of a write that must replace this very value. */
+  /**
+   * A number that grows with each write to the store. Pass it as `ifRevision` to make a write succeed only if the key
+   * still has this value.
+   */
   readonly revision: number
   /** When the value was set. */
   readonly timestamp: Date
@@ -92,7 +101,10 @@ export class Store<T = Body> {
     await this.#calls.command(declarationOf(this.name, { ...settings, retention: 'latest' }), signalOf(options))
   }
 
-  /** Resolves with undefined if the key has no value. It sees every write that was confirmed before the call. */
+  /**
+   * Returns the value of a key, or undefined if it has none. The read sees every write that was confirmed before the
+   * call.
+   */
   async get(key: string, options?: CallOptions): Promise<StoreEntry<T> | undefined> {
     const query = { key: storedKeyOf(key), consistent: true }
     const stored = (await this.#calls.query('storeValue', query, signalOf(options))) as StoredValue | null
@@ -123,15 +135,15 @@ export class Store<T = Body> {
   }
 
   /**
-   * Adds to the number that the key has, or to 0, and resolves with the sum. `ttlMs` applies only if the key had no
-   * value. After a conflict with another writer it tries again, and rejects with `Conflict` after `publishTimeoutMs`.
-   * It never tries again after an unknown outcome, so it never counts twice.
+   * Adds `by` to the key's number, or to 0 if the key has no value, and resolves with the sum. `ttlMs` applies only if
+   * the key had no value. After a conflict with another writer it tries again, and rejects with `Conflict` after
+   * `publishTimeoutMs`. It never tries again after an unknown outcome, so it never counts twice.
    */
   async increment(key: string, by = 1, options?: Pick<SetOptions, 'ttlMs'> & CallOptions): Promise<number> {
     rejectUnknown('increment', options, ['ttlMs', 'signal'], 'third')
     if (!Number.isFinite(by)) throw new MeshError('Validation', 'increment takes a finite number')
     const deadlineMs = this.#session.clock.now() + this.#settings.publishTimeoutMs
-    // The calls of one client for a key take turns, or they would conflict with each other.
+    // One client's increments of a key run one at a time, since they would otherwise conflict with each other.
     const [turns, name] = [increments.get(this.#session) ?? new Map(), `${this.name} ${key}`]
     const add = () => this.#increment(key, by, options ?? {}, deadlineMs)
     const adding: Promise<number> = turns.get(name)?.then(add, add) ?? add()
@@ -164,7 +176,9 @@ export class Store<T = Body> {
     }
   }
 
-  /** Lists the keys that begin with the prefix, sorted. It has every key that had a value during the whole call. */
+  /**
+   * Lists the keys that begin with the prefix, sorted. The list has every key that had a value during the whole call.
+   */
   async keys(prefix = '', options?: CallOptions): Promise<string[]> {
     const keys = new Set<string>()
     for (let offset: number | undefined = 0; offset !== undefined; ) {
@@ -188,7 +202,8 @@ export class Store<T = Body> {
     const filter = isOptions(keys) ? { prefix: prefixOf(keys.prefix) } : {}
     const read = readSettingsOf({ key: isOptions(keys) ? undefined : keys, signal: signalOf(options) })
     await this.stats({ consistent: true, signal: read.signal }).catch((error: MeshError) => {
-      // The reader outlasts an outage, but would also read a stream that is no store.
+      // Only these errors end the call. The reader survives an outage by itself, but would not notice that the stream
+      // is not a store.
       if (error.code === 'Precondition' || error.code === 'Validation') throw error
     })
     for await (const message of new Reader<T>(this.name, this.#session, this.#settings, { ...read, ...filter })) {

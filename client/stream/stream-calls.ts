@@ -20,7 +20,10 @@ export class StreamCalls {
     this.#settings = settings
   }
 
-  /** Without a wait, the command keeps its place among the client's publishes. */
+  /**
+   * Sends a command. If the cluster already supports streams, nothing is awaited first, so the command stays in order
+   * with the client's publishes.
+   */
   async command(command: ControlCommand, signal: AbortSignal | undefined): Promise<Result> {
     const { machineVersion, publisher } = this.#session
     this.#checkName(this.name)

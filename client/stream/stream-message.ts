@@ -21,7 +21,7 @@ export interface StreamMessage<T = Body>
   readonly offset: number
   /** With the retention `'latest'`: the message says that its `key` was deleted or has expired. Its body is null. */
   readonly deleted: boolean
-  /** An opaque text. A reader with `from: { after: position }` continues after this message, in all partitions. */
+  /** An opaque string. A reader with `from: { after: position }` continues after this message, in all partitions. */
   readonly position: string
   /** If the message has reached the stream as a dead letter: its dead-letter records, newest first. */
   readonly deadLetters?: readonly DeadLetter[] | undefined

@@ -41,9 +41,10 @@ export class Stream<T = Body> {
   }
 
   /**
-   * Creates the stream, or adds to it. Each limit of the retention and the number of partitions keep the higher value,
-   * and existing bindings stay. Only the default retention of another protocol is replaced. Rejects with `Precondition` if
-   * a queue has this name, or if more partitions would lock out Redis groups or AMQP consumers.
+   * Creates the stream, or extends an existing one. Each retention limit and the number of partitions become the higher
+   * of the present and the given value, and existing bindings stay. Only the default retention of another protocol is
+   * replaced. Rejects with `Precondition` if a queue has this name, or if more partitions would lock out Redis groups
+   * or AMQP consumers.
    */
   async declare(settings: StreamOptions, options?: CallOptions): Promise<void> {
     await this.#command(declarationOf(this.name, settings), options)
@@ -72,9 +73,9 @@ export class Stream<T = Body> {
   }
 
   /**
-   * Publishes a message on the topic, and resolves with its offset in this stream. The stream gets the message even if it
-   * is not bound to the topic. So do the queues and other streams that are bound to it, atomically. Needs the permission
-   * `publish` for the topic.
+   * Publishes a message on the topic, and resolves with its offset in this stream. The stream gets the message even if
+   * it is not bound to the topic. The queues and other streams that are bound to the topic get the message too,
+   * atomically. Needs the permission `publish` for the topic.
    */
   append(topic: string, body: T, options?: AppendOptions): Promise<AppendAck> {
     return this.#session.publisher.append(this.name, topic, body, options)
