@@ -21,7 +21,8 @@ export function rejectionFor(error: unknown, { ok, reason }: ProbeResult): unkno
 }
 
 /**
- * Sets the authentication challenge. `Basic` makes browsers prompt for a password, so it is offered only with users.
+ * Sets the authentication challenge. `Basic` makes browsers prompt for a password, so it is offered only if the cluster
+ * has users.
  */
 export function setChallenge(response: ServerResponse, access: Access): void {
   response.setHeader(

@@ -57,7 +57,7 @@ export interface ChangeCaller {
   report(action: string, subject: string, result: string): void
 }
 
-/** `request` is a POST. A redirect to the leader is not audited, since it changes nothing. */
+/** Runs the cluster operation of a POST request. A redirect to the leader is not audited, since it changes nothing. */
 export async function changeCluster(
   control: ClusterControl,
   path: Path,

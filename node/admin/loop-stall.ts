@@ -1,7 +1,7 @@
 /**
  * Measures event-loop delay. During a stall the node sends no heartbeats and serves no clients, and a stall near the
- * election timeout causes an election (trap 46). Each node has its own monitor, because two nodes in one process may be
- * scraped at different times.
+ * election timeout causes an election. Each node has its own monitor, because two nodes in one process may be scraped
+ * at different times.
  *
  * The monitor wakes the process every RESOLUTION_MS, so it starts at the first scrape. An unmonitored node pays
  * nothing.

@@ -13,27 +13,33 @@ import { checkPages } from '../streams/page.ts'
 import { type BackupInfo, decodeEntryBody, decodePagesBody, RecordType } from './format.ts'
 import { BackupFileError, type BackupStream, readBackup } from './read-backup.ts'
 
-/** The log of the new cluster begins at a multiple of this, and at least as far above the backup's index. */
+/**
+ * The log of the new cluster begins at a multiple of this number, and at least this many entries above the backup's
+ * index.
+ */
 const INDEXES_APART = 2 ** 30
 
 export interface BackupContents {
   readonly info: BackupInfo
-  /** The membership of the former cluster. */
+  /** The membership of the cluster that was backed up. */
   readonly membership: Membership
-  /** Covers the checksums of all records. */
+  /** A hash of the checksums of all records. */
   readonly hash: Hash
   /** Undefined if the cluster used a machine version that this release does not support. */
   readonly state: BackupState | undefined
 }
 
 export interface BackupState {
-  /** The sessions of the former cluster have ended. Its applied index is where the new log begins. */
+  /**
+   * The restored state, in which all sessions of the previous cluster have ended. The new log begins at its applied
+   * index.
+   */
   readonly machine: Machine
   /** Number of log entries that messages refer to, and that the backup lacks. */
   readonly missingEntries: number
-  /** The same for the pages of segments. */
+  /** Number of segment pages that the state refers to, and that the backup lacks. */
   readonly missingPages: number
-  /** Number of messages that its segments mark as lost. */
+  /** Number of messages that the backup's segments mark as lost. */
   readonly lostMessages: number
 }
 
@@ -77,7 +83,7 @@ export async function readContents(stream: BackupStream, group: number): Promise
   const machine = new Machine(group)
   readOrRefuse(name, () => machine.restore(reader.finish()))
   machine.leaveCluster(firstIndexAfter(described.info.index))
-  // This reads the checkpoint that the members of the new cluster start from.
+  // Verifies that the checkpoint from which the members of the new cluster will start can be read.
   const checkpoint = machine.checkpoint()
   readOrRefuse(name, () => {
     const again = new CheckpointReader()

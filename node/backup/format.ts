@@ -10,7 +10,10 @@
 import { crc32 } from 'node:zlib'
 import type { Entry, EntryType, SnapshotMark } from '../../raft/index.ts'
 
-/** The newest format. It adds the pages of segments, so a backup without any has format 1, which older releases read. */
+/**
+ * The newest format. It adds the pages of segments. A backup without segments is written in format 1, so that older
+ * releases can read it.
+ */
 export const BACKUP_FORMAT = 2
 export const HEAD_BYTES = 12
 export const RECORD_HEAD_BYTES = 12
@@ -34,13 +37,13 @@ export type RecordType = (typeof RecordType)[keyof typeof RecordType]
 
 /** The content of the first record. */
 export interface BackupInfo {
-  /** Of the checkpoint: the state of the cluster right after this log entry. */
+  /** The index and term of the checkpoint, which holds the state of the cluster right after that log entry. */
   readonly index: number
   readonly term: number
   /** The active membership, in base64. */
   readonly membership: string
   readonly chunks: number
-  /** Wall clock, milliseconds. */
+  /** When the backup was made, by the wall clock, milliseconds. */
   readonly madeAtMs: number
   /** The release that made the backup. */
   readonly release: string
@@ -89,7 +92,7 @@ export function isIntact(number: number, head: Buffer, body: Uint8Array): boolea
   return head.readUInt32LE(0) === crc32(body, crc32(head.subarray(4), number))
 }
 
-/** Returns the parts of the body, of which the entry's data is one. */
+/** Returns the body of an entry's record as a list of buffers, so that the entry's data is not copied. */
 export function encodeEntryBody({ type, index, term, data }: Entry): Uint8Array[] {
   const head = Buffer.allocUnsafe(ENTRY_HEAD_BYTES)
   head.writeUInt8(type, 0)

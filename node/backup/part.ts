@@ -5,7 +5,7 @@ import { encodePagesBody, encodeRecordHead, RecordType } from './format.ts'
 /** A part ends after the record that exceeds this size. Even with the largest record it fits into a frame. */
 const PART_BYTES = 1536 * 1024
 
-/** The pages of a segment in one record. */
+/** The maximum number of segment pages in one record. */
 export const RECORD_PAGES_MAX = 128
 
 export class Part {
@@ -30,7 +30,7 @@ export class Part {
     return Buffer.concat(this.#parts)
   }
 
-  /** Leaves out pages without bytes. */
+  /** Adds a record with these pages. A range of lost pages has no bytes, and is left out. */
   addPages({ name, page, bytes }: PageRange): void {
     if (bytes !== undefined) this.add(RecordType.pages, encodePagesBody({ name, page, bytes }))
   }

@@ -9,7 +9,7 @@ import {
   readHead,
 } from './format.ts'
 
-/** No node writes a longer record, bytes. */
+/** The maximum length of a record's body, bytes. No node writes a longer one. */
 const BODY_BYTES_MAX = 2 ** 30
 
 /** The file is not a complete, intact backup. Nothing of it was restored. */
@@ -30,7 +30,7 @@ export interface BackupStream {
   readonly parts: AsyncIterable<Uint8Array>
 }
 
-/** `checksum` differs between files with different contents. */
+/** A record whose checksum was verified. The checksums of all records together identify the file's contents. */
 export type CheckedRecord = BackupRecord & { readonly body: Buffer; readonly checksum: Buffer }
 
 /** Throws BackupFileError, or the errors of the stream. */
@@ -69,7 +69,7 @@ export async function* readBackup({ name, parts }: BackupStream): AsyncGenerator
 }
 
 class ByteReader {
-  /** Number of bytes that were taken. */
+  /** The number of bytes that were consumed so far. */
   position = 0
   readonly #parts: AsyncIterator<Uint8Array>
   #ahead: Buffer = Buffer.alloc(0)
@@ -78,7 +78,7 @@ class ByteReader {
     this.#parts = parts[Symbol.asyncIterator]()
   }
 
-  /** Returns fewer bytes only at the end of the stream. */
+  /** Reads the next `length` bytes. Returns fewer only at the end of the stream. */
   async take(length: number): Promise<Buffer> {
     if (this.#ahead.length < length) {
       const gathered: Uint8Array[] = [this.#ahead]

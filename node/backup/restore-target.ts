@@ -3,8 +3,8 @@
  * So it is filled in place and never replaced.
  *
  * While the restore is in progress, the directory has the folder `restoring`. No node starts on it then
- * (open-storage.ts). That folder is a store: its lock keeps a second restore out, and its one key marks the other files
- * as the remains of a restore, which the next attempt may delete.
+ * (open-storage.ts). That folder holds a key-value store. The store's lock keeps a second restore out, and its one key
+ * marks the other files as the remains of a restore, which the next attempt may delete.
  */
 import { lchown, readdir, rm, rmdir, stat } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -18,8 +18,8 @@ const NAMES_SHOWN_MAX = 5
 const PARTS = ['boot', 'boot.new', 'store', 'wal', 'streams']
 
 /**
- * Calls `fill` with a folder for scratch files. The directory becomes usable if `fill` resolves, and is as before if it
- * rejects.
+ * Calls `fill` with a folder for scratch files. The directory becomes usable if `fill` resolves, and is put back into
+ * its previous state if `fill` rejects.
  */
 export async function fillDirectory<T>(
   { dataDir, files, openStore }: Pick<StorageOptions, 'dataDir' | 'files' | 'openStore'>,
@@ -57,7 +57,7 @@ export async function fillDirectory<T>(
   }
 }
 
-/** Undefined: there is no such directory. */
+/** Lists a directory. Returns undefined if it does not exist. */
 function namesIn(directory: string): Promise<string[] | undefined> {
   return readdir(directory).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined
@@ -65,7 +65,10 @@ function namesIn(directory: string): Promise<string[] | undefined> {
   })
 }
 
-/** File systems and tools leave folders and hidden files in an empty volume. `lost-…` holds quarantined data. */
+/**
+ * Throws unless the directory is empty. Hidden files and `lost+found` are ignored, since file systems and tools leave
+ * them in an empty volume. So are `lost-…` folders, which hold quarantined data.
+ */
 function checkEmpty(dataDir: string, names: readonly string[]): void {
   const others = names.filter((name) => name !== RESTORING && !/^(\.|lost\+found$|lost-)/.test(name)).sort()
   if (others.length === 0) return
@@ -74,7 +77,10 @@ function checkEmpty(dataDir: string, names: readonly string[]): void {
   throw new MeshError('Precondition', `the directory ${dataDir} is not empty: it has ${shown}; ${advice}`)
 }
 
-/** The node runs as the owner of its directory, and could not write to files of root. */
+/**
+ * If the restore runs as root, gives the new files to the owner of the directory. The node runs as that owner, and
+ * could not write to root's files.
+ */
 async function giveToOwner(dataDir: string): Promise<void> {
   const { uid, gid } = await stat(dataDir)
   if (process.geteuid?.() !== 0 || uid === 0) return

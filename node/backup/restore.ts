@@ -36,7 +36,7 @@ export interface RestoreOptions extends Pick<StorageOptions, 'files' | 'openStor
   readonly id: string
   /** All members of the new cluster with their addresses. */
   readonly cluster: Readonly<Record<string, string>>
-  /** Must be missing or empty. */
+  /** The data directory to fill. It must be missing or empty. */
   readonly dataDir: string
 }
 
@@ -115,7 +115,7 @@ export async function restore(options: RestoreOptions): Promise<RestoreReport> {
 }
 
 /**
- * A restore reads the backup twice, since the files of a member name its incarnation, which is derived from the whole
+ * A restore reads the backup twice, since a member's files contain its incarnation id, which is derived from the whole
  * backup. So a stream is first copied into the folder `scratch`. The file stays open, because the next backup may
  * overwrite its path.
  */
@@ -216,7 +216,7 @@ async function keepBodies(
     // The next entries are read while these are written.
     await writing
     writing = log.retain(batch)
-    // If it fails, the next write or the end throws the error.
+    // A failure is not lost: the next write, or the final wait, throws the error.
     writing.catch(() => {})
     batch = []
     bytes = 0

@@ -23,9 +23,9 @@ import { Part, RECORD_PAGES_MAX } from './part.ts'
 
 /** How long the checkpoint outlives the last query, milliseconds. */
 const PIN_MS = 60_000
-/** Queues of one answer with definitions. */
+/** The maximum number of queues in one page of definitions. */
 const QUEUES_MAX = 1_000
-/** An answer is due after this time, even if there is no data yet, milliseconds. */
+/** The time after which a query is answered even if there is no data yet, milliseconds. */
 const ANSWER_MS = 2_000
 
 export interface BackupSourceOptions {
@@ -56,7 +56,7 @@ interface Pin {
 
 export class BackupSource {
   readonly #options: BackupSourceOptions
-  /** By the index of the checkpoint. Backups that begin together share one. */
+  /** The pinned checkpoints by log index. Backups that begin at the same time share a checkpoint. */
   readonly #pins = new Map<LogIndex, Pin>()
   readonly #stop = new AbortController()
   #cancelTimer: (() => void) | undefined
@@ -65,7 +65,7 @@ export class BackupSource {
     this.#options = options
   }
 
-  /** The entries and segments that must stay. */
+  /** Returns the entries and segments that running backups need, which must not be deleted. */
   pinned(): References[] {
     return [...this.#pins.values()].map(({ references }) => references)
   }
@@ -83,7 +83,7 @@ export class BackupSource {
     return this.#options.machine.definitions(after, QUEUES_MAX)
   }
 
-  /** Returns the next part of the file. Without `place`: the first one. Rejects with MeshError. */
+  /** Returns the next part of the file, or the first part if there is no cursor. Rejects with MeshError. */
   async part(user: User, place: BackupCursor = { index: this.#options.appliedIndex() }): Promise<BackupPart> {
     this.#options.access.require(user, 'admin')
     if (place.record === undefined) return this.#begin(place.index)
@@ -98,7 +98,10 @@ export class BackupSource {
     return this.#entries(pin, { ...place, record: place.record, entry: entry ?? 0 })
   }
 
-  /** Makes a checkpoint that covers `index`. That may take longer than one query is allowed to. */
+  /**
+   * Makes a checkpoint that covers `index`. If that takes longer than one query may, the answer is empty and the client
+   * asks again.
+   */
   async #begin(index: LogIndex): Promise<BackupPart> {
     const { checkpointer, clock, release, wallNow } = this.#options
     const isMade = await Promise.race([
@@ -128,7 +131,7 @@ export class BackupSource {
     const { checkpoints, checkpointer, clock } = this.#options
     const { mark, references } = checkpointer.durable
     const info = checkpoints.current
-    // The next checkpoint is becoming current right now.
+    // A new checkpoint is just replacing the current one, so the client must ask again.
     if (info === undefined || info.mark.index !== mark?.index) return undefined
     const known = this.#pins.get(info.mark.index)
     if (known !== undefined) return known
@@ -168,7 +171,7 @@ export class BackupSource {
     return { bytes: part.bytes, next: { index, record: part.record, ...(chunk < info.chunks ? { chunk } : after) } }
   }
 
-  /** Pages that no member has are left out. */
+  /** Returns the next part with segment pages. Pages that no member has are left out. */
   async #pages(
     { references: { segments = [] } }: Pin,
     place: BackupCursor & { record: number; segment: number; page: number },

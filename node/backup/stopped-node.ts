@@ -2,7 +2,8 @@
  * Makes a backup from the storage of a stopped node: its checkpoint, with its log applied to it.
  *
  * The whole log is applied, also the entries that this node does not know to be committed. The other nodes may have
- * committed them, and a client may have its confirmation. If they have not, applying them is like a late commit.
+ * committed them, and a client may have its confirmation. If they were not committed, applying them is like a late
+ * commit.
  */
 import { type Clock, decodeMembership, type Entry, EntryType, type SnapshotMark } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
@@ -64,7 +65,10 @@ export async function* backupOfStorage(options: StoppedNodeOptions): AsyncGenera
   yield part.bytes
 }
 
-/** The pages that the node's checkpoint names come from its files. The later ones come from its log, or else from the files. */
+/**
+ * Yields the pages of all segments. The pages that the node's checkpoint covers are read from the segment files. Later
+ * pages are rebuilt from the log, or read from the files if the log lacks their messages.
+ */
 async function* pagesOf(
   options: StoppedNodeOptions,
   machine: Machine,
@@ -88,14 +92,14 @@ async function* pagesOf(
     appliedIndex: () => machine.appliedIndex,
     readEntries: (from: number, bytesMax: number) => log.readHeld(from, bytesMax),
   }
-  // Another node may have the messages, so no record may say that they are lost.
+  // Another node may have the messages that this one lacks, so the backup must not mark them as lost.
   for await (const range of sealPages(seals, { clock, entries, files: storage.streams, isAlone: () => false })) {
     if (range.bytes === undefined) yield* fromFile(range.name, range.page, range.page + range.count)
     else yield range
   }
 }
 
-/** The files of streams that neither the node's checkpoint nor its log needs. */
+/** Returns the names of the segment files that neither the node's checkpoint nor its log needs. */
 export async function unusedSegments(source: ReplaySource): Promise<string[]> {
   const names = (await source.storage.streams.names()).filter(isSegmentName)
   if (names.length === 0) return []

@@ -12,7 +12,10 @@ import { Routes } from './routes.ts'
 import { ScanLimiter } from './scan-limiter.ts'
 import type { ManagedNode } from './source.ts'
 
-/** A request waits for the node to become ready for about as long as an election takes: this many polls. */
+/**
+ * The maximum number of polls for which a request waits until the node is ready. Together they last about as long as an
+ * election.
+ */
 const READY_POLLS = 30
 const POLL_MS = 50
 
@@ -29,7 +32,7 @@ export class ManagementApi {
     this.#node = node
   }
 
-  /** A rejection would be a bug. */
+  /** Serves one request. Errors become HTTP responses, so the promise rejects only on a bug. */
   async serve(url: URL, request: IncomingMessage, response: ServerResponse): Promise<void> {
     try {
       await this.#serve(url, request, response)
@@ -66,7 +69,10 @@ export class ManagementApi {
     await (reads === 'all queues' ? this.#scans.run(user.name, answer) : answer())
   }
 
-  /** An autoscaler would act on the outdated counts of a node that is cut off or catching up. */
+  /**
+   * Throws unless the node is ready. Otherwise an autoscaler would act on the outdated counts of a node that is cut off
+   * or catching up.
+   */
   #checkReady(): void {
     const { reason } = this.#node.report.ready()
     if (reason !== undefined) throw unavailable(reason)

@@ -7,7 +7,10 @@ import type { Call } from './source.ts'
 import { depthFields, messageStats, QueueTotals } from './stats.ts'
 import { View } from './view.ts'
 
-/** The version that the AMQP port reports too. Tools parse it to choose the routes and fields that they use. */
+/**
+ * The RabbitMQ version that the API reports, as the AMQP port does. Tools parse it to choose the routes and fields that
+ * they use.
+ */
 export const RABBITMQ_VERSION = '3.13.0'
 
 interface Listener {
@@ -86,14 +89,18 @@ export async function virtualHosts(call: Call, only?: string): Promise<object[]>
   })
 }
 
-/** The members, or only the named one. A node knows the memory and the disk of no other node. */
+/**
+ * The members, or only the named one. Only this node's row has memory and disk usage, since a node does not know those
+ * of the others.
+ */
 export function nodes(call: Call, only?: string): object[] {
   if (!call.access.may(call.user, 'observe')) throw notPermitted('Not monitor user')
   const { diskFreeBytes, diskFull, memoryBytes, node } = call.report.status()
   const own = { mem_used: memoryBytes, disk_free: diskFreeBytes, disk_free_alarm: diskFull }
   const members = membersOf(call).filter(({ id }) => only === undefined || id === only)
   if (only !== undefined && members.length === 0) throw notFound()
-  // Raft lets no part of a split cluster diverge, and memory use never blocks publishers.
+  // `partitions` is always empty, since Raft lets no part of a split cluster diverge. `mem_alarm` is always false,
+  // since memory use never blocks publishers.
   const common = { type: 'disc', partitions: [], mem_alarm: false }
   return members.map(({ id, connected }) => ({ name: id, running: connected, ...common, ...(id === node && own) }))
 }

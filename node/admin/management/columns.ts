@@ -1,7 +1,7 @@
 /** The parameters `columns` and `sort` name fields by paths such as `message_stats.publish_details.rate`. */
 import { badRequest } from './errors.ts'
 
-/** The work for each row grows with the parameter. */
+/** The maximum length of the parameter `columns`. It is limited because the work for each row grows with it. */
 const COLUMNS_CHARS_MAX = 4_000
 
 type Fields = Readonly<Record<string, unknown>>
@@ -18,7 +18,7 @@ export function columnsOf(query: URLSearchParams): (row: object) => object {
   return (row) => select(row, selection) as object
 }
 
-/** Undefined if the row has no such field. */
+/** Returns the field at this path, or undefined if the row has no such field. */
 export function fieldOf(row: unknown, path: readonly string[]): unknown {
   let value = row
   for (const name of path) {

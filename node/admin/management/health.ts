@@ -18,7 +18,7 @@ const protocolAliases: Readonly<Record<string, string>> = {
   management: 'http',
 }
 
-/** The node is a member, knows a leader and has caught up with it. */
+/** Passes if the node is a member, knows a leader and has caught up with it. */
 export function inService({ report }: Call): object {
   const { reason } = report.ready()
   if (reason !== undefined) throw checkFailed(reason)
@@ -41,14 +41,17 @@ export function localAlarms({ report }: Call): object {
   return ok
 }
 
-/** A node that is not in service cannot vouch for the cluster. */
+/**
+ * Checks the disk alarms of the whole cluster. It also fails if this node is not in service, since the node's knowledge
+ * may then be outdated.
+ */
 export function alarms(call: Call): object {
   const { diskFull, node } = call.report.status()
   if (!diskFull && !call.source.isDiskShort()) return inService(call)
   throw checkFailed('There are alarms in effect in the cluster', { alarms: [diskAlarm(diskFull ? node : undefined)] })
 }
 
-/** For another member, it also checks that this node is connected to it. */
+/** Checks that this node is connected to the member `id`, and then checks the alarms. */
 export function nodeHealth(call: Call, id: string): object {
   const member = call.report.status().members.find((each) => each.id === id)
   if (member === undefined) throw notFound()
@@ -60,7 +63,7 @@ function diskAlarm(node: string | undefined): object {
   return { node, resource: 'disk space' }
 }
 
-/** RabbitMQ once sent a message through a queue for this. This check changes nothing. */
+/** RabbitMQ's aliveness test used to send a message through a queue. This check only reads the state. */
 export function aliveness(call: Call, vhost: string): object {
   inService(call)
   new View(call).checkHost(vhost)
@@ -88,7 +91,7 @@ export function portListener(call: Call, text: string): object {
   return { ...ok, port }
 }
 
-/** `names` is separated by commas. */
+/** `names` is a comma-separated list of protocols. */
 export function protocolListener(call: Call, names: string): object {
   const protocols = listenersOf(call).map(({ protocol }) => protocol)
   const wanted = names.toLowerCase().split(',')

@@ -29,8 +29,9 @@ export async function logIn(node: ManagedNode, request: IncomingMessage): Promis
 }
 
 /**
- * Every web page knows `guest`, and a page whose domain resolves to this node (DNS rebinding) sends no `Origin`. So
- * while there is no authentication, a domain in `Host` must be acceptable as an origin too. No public domain lacks a dot.
+ * Protects against web pages. Any page knows the login `guest`, and a page whose domain resolves to this node (DNS
+ * rebinding) sends no `Origin`. So while there is no authentication, a domain in `Host` must also be acceptable as an
+ * origin. Host names without a dot are exempt, since they cannot be public domains.
  */
 function checkOrigin({ access, source: { origins } }: ManagedNode, { headers }: IncomingMessage): void {
   const { origin, host = '' } = headers

@@ -5,7 +5,10 @@ import type { Call } from './source.ts'
 import { depthFields, messageStats, summaryOfStream } from './stats.ts'
 import type { HostedQueue } from './view.ts'
 
-/** The settings that monitoring tools compare a queue with, and their keys in a policy. An argument has `x-` in front. */
+/**
+ * The queue settings that monitoring tools read, each with its key in a RabbitMQ policy. The queue argument has the
+ * same name with the prefix `x-`.
+ */
 const policyKeys = {
   ttlMs: 'message-ttl',
   expiresMs: 'expires',

@@ -20,7 +20,9 @@ export function showQueue(call: Call, vhost: string, name: string): object {
   return row
 }
 
-/** As in RabbitMQ, `page` alone turns pagination on, and `name` filters only then. */
+/**
+ * As in RabbitMQ, only the parameter `page` turns pagination on, and the filter `name` applies only with pagination.
+ */
 export async function listQueues(call: Call, regexes: RegexFilter, vhost?: string): Promise<RowList> {
   const { query } = call
   const view = new View(call)

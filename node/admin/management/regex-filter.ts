@@ -9,7 +9,7 @@ import { backgroundClock } from '../../base/clock.ts'
 import { badRequest, unavailable } from './errors.ts'
 
 const PATTERN_CHARS_MAX = 2_000
-/** The time for all names of one request, milliseconds. */
+/** The time limit for matching all names of one request, milliseconds. */
 const MATCH_MS = 3_000
 /** Names per message to the thread. Copying this many takes about a millisecond. */
 const BATCH = 5_000
@@ -64,7 +64,8 @@ export class RegexFilter {
     try {
       // The thread needs none of the modules that the process preloads.
       const worker = new Worker(program, { eval: true, execArgv: [], env: {} })
-      // A request gets its thread's errors through `once`. A terminated thread may still report one.
+      // A request gets its thread's errors through `once`. This listener ignores an error that a terminated thread
+      // still reports.
       worker.on('error', () => {})
       await once(worker, 'online')
       return worker

@@ -4,7 +4,7 @@ import { systemClock } from '../../base/clock.ts'
 import { nextTurn, TimeSlice } from '../../base/time-slice.ts'
 import { commonHeaders, send } from '../answers.ts'
 
-/** Some clients compare the whole header, so it has no charset, as in RabbitMQ. */
+/** Some clients compare the whole `Content-Type` header, so it has no charset, as in RabbitMQ. */
 const JSON_TYPE = 'application/json'
 /** The connection of a client that reads nothing of a list for this long is closed, milliseconds. */
 const STALL_MS = 10_000
@@ -48,7 +48,10 @@ export async function sendList(
   response.end(chunk + (page === undefined ? ']' : ']}'))
 }
 
-/** False if the client stalls or disconnects. A response that is queued behind another one has no `close` event. */
+/**
+ * Resolves with true when the response has drained, or with false if the client stalls or disconnects. The socket is
+ * watched, because a response that is queued behind another one emits no `close` event.
+ */
 function drains(response: ServerResponse): Promise<boolean> {
   const { socket } = response.req
   return new Promise((resolve) => {

@@ -1,6 +1,7 @@
 /**
  * Limits the requests that read all queues. Each takes a time slice of every event-loop turn, holds a list of the
- * queues, and may occupy a thread. The limit is per user, so that a user's requests delay only its own.
+ * queues, and may occupy a thread. The limit is per user, so that a user's requests delay only that user's other
+ * requests.
  */
 import { unavailable } from './errors.ts'
 

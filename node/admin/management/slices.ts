@@ -2,12 +2,15 @@
 import { systemClock } from '../../base/clock.ts'
 import { nextTurn, TimeSlice } from '../../base/time-slice.ts'
 
-/** The length of the runs that are sorted without yielding. */
+/** The maximum number of items that are sorted without yielding to the event loop. */
 const RUN = 500
 /** The clock is read after this many items. */
 const CHECK_EVERY = 16
 
-/** Slices by time, since the cost of an item depends on the user's permission patterns. */
+/**
+ * Visits all items in time slices. A slice is limited by time and not by count, since the cost of an item depends on
+ * the user's permission patterns.
+ */
 export async function visitAll<T>(items: Iterable<T>, visit: (item: T) => void): Promise<void> {
   const slice = new TimeSlice(systemClock)
   let count = 0

@@ -7,10 +7,13 @@ import type { ManagementSource } from './source.ts'
 type Depth = Pick<QueueSummary, 'ready' | 'unsettled' | 'delayed'>
 type Counters = Pick<QueueSummary, 'published' | 'delivered' | 'redelivered' | 'settled'>
 
-/** The figures of a queue, or of a stream. A stream has no `id`, and no rates. */
+/** The stats of a queue, or of a stream. A stream has no `id`, and no rates. */
 export type Summary = Depth & Counters & Pick<QueueSummary, 'name' | 'consumers'> & { readonly id?: number }
 
-/** All stored messages count as ready. The cluster does not know the readers of a stream. */
+/**
+ * Returns the stats of a stream in the form of a queue's. All stored messages count as ready, and the numbers about
+ * consumers are 0.
+ */
 export function summaryOfStream({ name, messages, appended, delayed }: StreamBrief): Summary {
   const unknown = { unsettled: 0, delivered: 0, redelivered: 0, settled: 0, consumers: 0 }
   return { name, ready: messages, delayed, published: appended, ...unknown }
@@ -57,7 +60,7 @@ const summed = [
 export class QueueTotals {
   queues = 0
   readonly sums = Object.fromEntries(summed.map((field) => [field, 0])) as Record<(typeof summed)[number], number>
-  /** Undefined if the rates of a queue are unknown. */
+  /** The summed rates. Undefined if the rates of any of the queues are unknown. */
   rates: Record<keyof QueueRates, number> | undefined = { published: 0, delivered: 0, settled: 0 }
 
   add(queue: Summary, source: ManagementSource): void {

@@ -55,7 +55,10 @@ export class View {
     if (!this.#seesHost(vhost)) throw notPermitted('User not authorised to access virtual host')
   }
 
-  /** Throws ApiError. The error does not reveal whether a queue exists that the user may not see. */
+  /**
+   * Returns a queue or stream, or throws ApiError. The error does not reveal whether a queue exists that the user may
+   * not see.
+   */
   queue(vhost: string, name: string): HostedQueue {
     this.checkHost(vhost)
     const { access, user } = this.#call
@@ -83,13 +86,16 @@ export class View {
     for (const stream of this.#machine.streamBriefs()) yield summaryOfStream(stream)
   }
 
-  /** An exclusive queue belongs to another connection, so its name matching a pattern is not enough. */
+  /**
+   * An exclusive queue belongs to another connection, so only a user with `observe` sees it, even if its name matches
+   * the user's patterns.
+   */
   #seesQueue(fullName: string): boolean {
     const { access, user } = this.#call
     return this.observes || (this.#machine.ownerOf(fullName) === undefined && access.may(user, 'queues', fullName))
   }
 
-  /** The rule is that of AMQP connections. */
+  /** A user sees a virtual host by the same rule that admits an AMQP connection to it. */
   #seesHost(vhost: string): boolean {
     if (this.observes) return true
     const permissions = this.#machine.user(this.#call.user.name)
