@@ -52,7 +52,8 @@ export function applySettle(
       if (item.count > 0) stale.push([item.consumer, item.firstDelivery, item.count])
     } else if (item.outcome === SettleOutcome.resumed) unsuspend(context.state, consumer)
     else {
-      if (item.outcome === SettleOutcome.accepted) heldSinceMs = earlier(heldSinceMs, startOf(consumer, item))
+      if (item.outcome === SettleOutcome.accepted)
+        heldSinceMs = earlier(heldSinceMs, startOf(context.state, consumer, item))
       const report = reports.size === 0 ? undefined : reports.get(i)
       if (report !== undefined && item.count > 0 && isHeld(consumer, item.firstDelivery)) {
         noteReport(context, consumer, item.firstDelivery, report, i)
@@ -72,9 +73,11 @@ export function applySettle(
 /**
  * Returns the machine time at which the consumer got the first delivery of the run, or 0 if that delivery is not open.
  */
-function startOf({ open }: Consumer, { firstDelivery }: ReadSettleItem): number {
+function startOf({ rules }: State, { open }: Consumer, { firstDelivery }: ReadSettleItem): number {
   const row = open.lowerBound(firstDelivery)
-  return row < open.endRow && open.isOpen(row) ? open.startAt(row) : 0
+  if (row >= open.endRow || !open.isOpen(row)) return 0
+  // A checkpoint does not keep the rows of settled deliveries, so the row may belong to a later delivery.
+  return rules.timesNamedDelivery && open.deliveryAt(row) !== firstDelivery ? 0 : open.startAt(row)
 }
 
 /** Returns the earlier of two machine times, where 0 stands for none. */

@@ -151,6 +151,8 @@ const firstVersions = {
   movesUnreadMessages: 6,
   /** The backlog and the missed messages of a group leave out those that its `match` is known to exclude. */
   countsMatchingMessages: 6,
+  /** The processing time in the effect of a settlement is never that of a later delivery than the settlement names. */
+  timesNamedDelivery: 6,
   /** A purge may include detached deliveries, and a change of settings may depend on the previous `protocol`. */
   hasDetachedDeliveries: 5,
   /**

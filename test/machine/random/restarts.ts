@@ -58,6 +58,11 @@ export function restart(chunks: readonly Uint8Array[]): Restart & { readonly mac
   return { chunks, sections: reader.sections, version: machine.version, machine }
 }
 
+/** Before machine version 6 a restart may change this time, which only a metric uses. */
+function withoutHeldTimes(effects: Effect[]): object[] {
+  return effects.map((effect) => (effect.type === 'settled' ? { ...effect, heldMs: 0 } : effect))
+}
+
 /**
  * Applies the log to a machine that runs all the time, and to one that restarts from its own checkpoint again and
  * again. Expects no difference between them. The first one encodes each checkpoint only at the next restart, as a node
@@ -70,7 +75,8 @@ export function applyWithRestarts(applied: Applied, random: Chooser, hasTransact
   let encodeLate = () => {}
   for (const [i, effects] of applied.effects.entries()) {
     expectEqual(applyOne(applied, steady, i), effects)
-    expectEqual(applyOne(applied, restarted, i), effects)
+    const comparable = applied.versions[i]! >= 6 ? (all: Effect[]) => all : withoutHeldTimes
+    expectEqual(comparable(applyOne(applied, restarted, i)), comparable(effects))
     expectEqual(restarted.nextTimerMs(), steady.nextTimerMs())
     // The count decides what a full entry leaves undone, so it must not depend on a restart.
     if (steady.version >= 5) expectEqual(restarted.lastWork, steady.lastWork)
