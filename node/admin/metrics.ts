@@ -25,11 +25,17 @@ import type {
 } from './source.ts'
 import { addStreamPages, addStreams } from './stream-metrics.ts'
 
-/** From a fast NVMe drive to a failing one, seconds. */
+/** Histogram buckets for log syncs, in seconds. They range from a fast NVMe drive to a failing one. */
 const syncBuckets = [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5]
-/** From a single-machine cluster to a publish that waits for an election, seconds. */
+/**
+ * Histogram buckets for publish latency, in seconds. They range from a cluster on one machine to a publish that waits
+ * for an election.
+ */
 const publishBuckets = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10]
-/** From trivial handlers to jobs that take hours, seconds. */
+/**
+ * Histogram buckets for the time until an acknowledgement, in seconds. They range from trivial handlers to jobs that
+ * take hours.
+ */
 const deliveryBuckets = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 900, 3_600]
 
 /** These error codes have a series from the start, so that the first rejection shows as an increase. */
@@ -138,7 +144,10 @@ export class NodeMetrics {
   }
 }
 
-/** Yields between metrics, because one with a thousand series takes about a millisecond to render. */
+/**
+ * Renders a registry. Yields between metrics, because a metric with a thousand series takes about a millisecond to
+ * render.
+ */
 async function textOf(registry: Registry): Promise<string> {
   let text = ''
   for (const { name } of registry.getMetricsAsArray()) {

@@ -83,7 +83,8 @@ export async function publishMessage(
     sendJson(response, 200, { id })
   } catch (error) {
     if (!(error instanceof MeshError)) throw error
-    // The SDK checks names and sizes before it sends a message.
+    // Count the rejections that the cluster never saw. Those include invalid names and sizes, which the SDK rejects
+    // before it sends the message.
     if (!isSent || error.code === 'Validation' || error.code === 'PayloadTooLarge') publisher.countRefused(error.code)
     sendMeshError(response, error)
   }

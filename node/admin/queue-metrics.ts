@@ -19,7 +19,7 @@ const helps = {
 } as const
 type Sum = Record<keyof typeof helps, number>
 
-/** Metric name → field of the statistics. */
+/** Maps the name of each gauge to its field in the queue's stats. */
 const gaugesOf = {
   messages_ready: 'ready',
   messages_unsettled: 'unsettled',
@@ -29,8 +29,8 @@ const gaugesOf = {
 } as const
 
 /**
- * Counters have no series for the other queues. That sum would decrease when a queue gets its own series, and
- * Prometheus would treat the decrease as a counter reset.
+ * Unlike gauges, counters have no series that sums up the remaining queues. That sum would decrease when a queue gets
+ * its own series, and Prometheus would treat the decrease as a counter reset.
  */
 const countersOf = {
   messages_published: ['published', 'Messages enqueued'],
@@ -64,7 +64,7 @@ export async function addQueues(registry: Registry, state: StateMetrics, seriesM
     const shown = samples(({ stats }) => stats[field])
     const left = shown.reduce((left, [, value]) => left - value, sum[field])
     addGauges(registry, `meshmq_queue_${name}`, helps[field], rest > 0 ? [...shown, [OTHERS, left]] : shown)
-    // A thousand series take about a millisecond.
+    // Yield, since adding a thousand series takes about a millisecond.
     await nextTurn(systemClock)
   }
   const receives = samples(({ queue }) => state.receivesOf?.(queue.name) ?? 0)

@@ -1,10 +1,13 @@
-/** Reads the bodies of HTTP requests, up to a limit for each and one for all of them. */
+/** Reads the bodies of HTTP requests, with one size limit for each body and one for all bodies together. */
 import type { IncomingMessage } from 'node:http'
 import { MeshError } from '../../wire/errors.ts'
 
-/** The most bytes of bodies that a node holds at a time. Each is copied several times on its way into the log. */
+/**
+ * The maximum number of bytes of bodies that a node holds at a time. Each body is copied several times on its way into
+ * the log.
+ */
 const HELD_BYTES_MAX = 48 * 1024 * 1024
-/** A body up to this size is always read, so that large ones do not keep small ones out. */
+/** A body up to this size is always read, even above the total limit, so that large bodies cannot starve small ones. */
 const SMALL_BYTES_MAX = 64 * 1024
 
 /** Counts the bytes of the bodies that are being read or handled. */
@@ -30,7 +33,7 @@ export class BodyBudget {
 /**
  * Rejects with MeshError PayloadTooLarge as soon as the body is known to be too large, and with Connection if the
  * client disconnects. In the first case the connection stays open, so that the client gets the response. `admits` is
- * asked for each chunk.
+ * called for each chunk, and the call rejects with Overloaded if it returns false.
  */
 export async function readBody(
   request: IncomingMessage,

@@ -180,13 +180,16 @@ export interface StreamMetrics {
   readonly delayed: number
   /** Counts the messages that got an offset since the stream was declared. */
   readonly appended: number
-  /** Only if the stream keeps keys: their number, and the larger of the shares that it uses of `maxKeys` and `maxBytes`. */
+  /**
+   * Present only if the stream keeps keys. `keys` is their number, and `usage` is the used fraction of `maxKeys` or of
+   * `maxBytes`, whichever is higher.
+   */
   readonly keys?: number
   readonly usage?: number
 }
 
 export interface GroupMetrics {
-  /** The name of its queue. */
+  /** The name of the group's queue. */
   readonly name: string
   readonly stream: string
   readonly lag: number
@@ -203,11 +206,11 @@ export interface ConsumerGroupMetrics extends Omit<GroupMetrics, 'blocked'> {
 
 export interface StreamsMetrics {
   readonly groups: readonly GroupMetrics[]
-  /** Short steps that return one row for each consumer group and stream. */
+  /** A generator that computes one row for each pair of consumer group and stream, in short steps. */
   readonly consumerGroups: Generator<undefined, readonly ConsumerGroupMetrics[]>
-  /** `limits.partitionsMax` bounds their number. */
+  /** All streams. `limits.partitionsMax` bounds their number. */
   readonly all: readonly StreamMetrics[]
-  /** `limits.delayedBatchesMax` bounds them. */
+  /** The number of delayed batches in all streams, up to `limits.delayedBatchesMax`. */
   readonly delayedBatches: number
   /** The dead letters that the leader has not copied into their streams yet. */
   readonly waitingDeadLetters: number
@@ -277,7 +280,10 @@ export interface StorageMetrics {
   readonly installsTotal: number
   readonly missingBodies: number
   readonly repairedBodiesTotal: number
-  /** Segments of streams with missing pages and with lost ones, and the pages that were restored from a peer. */
+  /**
+   * The number of segments with pages that this node lacks (`missing`), the number with pages that no member has
+   * (`lost`), and the number of pages that were restored from a peer (`repaired`).
+   */
   readonly streamPages: Readonly<Record<'missing' | 'lost' | 'repaired', number>>
   /** Undefined until the free space is known. */
   readonly diskFreeBytes: number | undefined
@@ -292,7 +298,7 @@ export interface StateMetrics<Queue extends QueueMetrics = QueueMetrics> {
   readonly queues: Iterable<Queue>
   /** Returns the age of each queue's oldest message, milliseconds; undefined if unknown. */
   agesOf(queues: readonly Queue[]): Promise<readonly (number | undefined)[]>
-  /** The receives and blocked pops that wait for messages of the queue, or hold some. */
+  /** Returns the number of receives and blocked Redis pops that wait for messages of the queue, or hold some. */
   receivesOf?(queue: string): number
   readonly totals: MessageTotals
   /** The number of schedules, and the kind of problem of each one that has any. */
@@ -328,10 +334,10 @@ export interface MetricsSnapshot {
 /** The broadcasts of this node's clients, those of Redis's Pub/Sub included. */
 export interface BroadcastMetrics {
   readonly sent: number
-  /** This and `missed` count a message once for each listener. */
+  /** `delivered` and `missed` count a message once for each listener. */
   readonly delivered: number
   readonly missed: number
   readonly listeners: number
-  /** The different patterns of the listeners. */
+  /** The number of distinct patterns that the listeners have. */
   readonly patterns: number
 }

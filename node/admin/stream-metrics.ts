@@ -1,4 +1,7 @@
-/** The stream metrics. As with queues, those with the most messages have their own series, and the others share one. */
+/**
+ * The stream metrics. As with queues, the streams with the most messages have their own series, and the others are
+ * summed in one.
+ */
 import type { Registry } from 'prom-client'
 import { limits } from '../../wire/limits.ts'
 import { systemClock } from '../base/clock.ts'
@@ -9,7 +12,7 @@ import type { ConsumerGroupMetrics, GroupMetrics, StorageMetrics, StreamMetrics,
 type AnyGroup = GroupMetrics | ConsumerGroupMetrics
 type Field = Exclude<keyof StreamMetrics, 'name' | 'keys' | 'usage'>
 
-/** Metric name → field of the statistics, and help. */
+/** Maps the name of each gauge to its field in the stream's stats and to its help text. */
 const gaugesOf: Readonly<Record<string, readonly [Field, string]>> = {
   messages: ['messages', 'Messages that the stream keeps'],
   bytes: ['bytes', 'Size of the messages that the stream keeps'],
@@ -28,10 +31,11 @@ export async function addStreams(
   for (const [name, [field, help]] of Object.entries(gaugesOf)) {
     const others: Sample[] = rest.length === 0 ? [] : [[OTHERS, rest.reduce((sum, each) => sum + each[field], 0)]]
     addGauges(registry, `meshmq_stream_${name}`, help, [...samples(field), ...others])
-    // A thousand series take about a millisecond.
+    // Yield, since adding a thousand series takes about a millisecond.
     await nextTurn(systemClock)
   }
-  // A sum for the others would decrease when a stream gets its own series, which Prometheus treats as a reset.
+  // This counter has no series for the remaining streams. Their sum would decrease when a stream gets its own series,
+  // which Prometheus treats as a reset.
   addCounters(registry, 'meshmq_stream_messages_appended_total', 'Messages that got an offset', samples('appended'))
   addGauge(registry, 'meshmq_streams', 'Streams of the cluster', all.length)
   addGauge(registry, 'meshmq_streams_without_series', 'Streams without series of their own', rest.length)
@@ -56,7 +60,7 @@ function addKeys(registry: Registry, all: readonly StreamMetrics[], seriesMax: n
   addGauges(registry, 'meshmq_stream_limit_usage_ratio', 'Share of maxKeys or maxBytes that is used', samples('usage'))
 }
 
-/** Only these groups have series. */
+/** Returns the groups that get their own series: those that are furthest behind. */
 function furthestBehind<T extends AnyGroup>(all: readonly T[], seriesMax: number, by = (group: T) => group.lag): T[] {
   return all.toSorted((a, b) => by(b) - by(a) || (a.name < b.name ? -1 : 1)).slice(0, seriesMax)
 }
@@ -68,7 +72,10 @@ function samplesOf<T extends AnyGroup>(groups: readonly T[], value: (group: T) =
   ])
 }
 
-/** A loss lowers the lag, and must not cost a group the series that shows the loss. */
+/**
+ * Adds the counter of missed messages. Groups are ranked by lag plus missed messages here, because a loss lowers the
+ * lag, and the group would otherwise lose the very series that shows the loss.
+ */
 function addMissed(
   registry: Registry,
   groups: readonly AnyGroup[],
@@ -92,7 +99,7 @@ function addGroups(
   addGauges(registry, 'meshmq_group_lag_messages', 'Messages that the group has still to deliver', lags('lag'))
   addGauges(registry, 'meshmq_group_lag_seconds', 'Age of the oldest of them', lags('lagSeconds'))
   addGauges(registry, 'meshmq_group_blocked', '1 while all that a full group holds waits', blocked)
-  // The other groups are queues, and have the metrics of queues for these.
+  // Only Kafka and Redis groups get these metrics. The SDK's groups are queues, so the queue metrics cover them.
   const samples = (field: 'read' | 'unsettled' | 'members') => samplesOf(consumerGroups, (each) => each[field])
   addCounters(registry, 'meshmq_group_read_total', 'Messages that the consumer group has read', samples('read'))
   addGauges(

@@ -3,7 +3,8 @@
  * the same options, and derive the same state, cluster id and membership. So they need no coordination.
  *
  * - The whole file is checked before the node's files are written. No node starts on them before they are complete.
- * - The former clients are gone, so their sessions end gracefully: messages that they held are back in their queues.
+ * - The clients of the previous cluster are gone, so their sessions end gracefully: messages that they held are back in
+ *   their queues.
  * - Message ids stay as they were, and new ones never repeat them: the log continues far above the backup's index.
  * - Each directory begins in doubt (docs/internals/RAFT.md). So the first election needs all members, and a member that
  *   is restored again later cannot make the others lose data.

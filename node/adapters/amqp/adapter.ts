@@ -20,7 +20,10 @@ import { awaitHeader } from './protocol-header.ts'
 import { serverProperties } from './server-properties.ts'
 import { openVirtualHost } from './virtual-host.ts'
 
-/** The interval of the check whether blocked connections may publish again, and for removed virtual hosts, milliseconds. */
+/**
+ * The poll interval, milliseconds. Each poll checks whether blocked connections may publish again, and whether a
+ * connection's virtual host was removed.
+ */
 const POLL_MS = 500
 
 export function createHandler(host: AdapterHost): ProtocolHandler {
@@ -56,7 +59,8 @@ class AmqpHandler implements ProtocolHandler {
   encodeRejection({ reason, message }: ConnectionRejection): Uint8Array {
     const { code: replyCode, replyText } = new AmqpError(reason === 'tls-required' ? 530 : 320, message)
     const writer = new FrameWriter(limits.frameBytesMax)
-    // Some clients show the reason only after `connection.start`. Without TLS it would make them send their password.
+    // Some clients show the reason only if they get `connection.start` first. It is left out when TLS is required,
+    // since the client would answer it with its password in plain text.
     if (reason !== 'tls-required') writer.method(0, startMethod(this.#serverProperties))
     writer.method(0, { name: 'connection.close', replyCode, replyText, classId: 0, methodId: 0 })
     return Buffer.concat(writer.take())

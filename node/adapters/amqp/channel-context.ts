@@ -29,13 +29,17 @@ export interface ChannelContext {
   /** Calls back once, when the connection is no longer congested. */
   onDrain(callback: () => void): void
   send(method: Method, content?: Content): void
-  /** Closes the channel, or the connection if the error is a hard one. For errors that no method has caused. */
+  /**
+   * Closes the channel, or the connection if the error is a hard one. Use it for errors that no method of the client
+   * has caused.
+   */
   fail(error: AmqpError): void
 }
 
 /**
- * The connection itself handles `channel.open`, `channel.close` and `channel.close-ok`. It creates a channel for the
- * first, and calls `close` for the others. All other methods go to `receive`, in the order of their arrival.
+ * The connection itself handles `channel.open`, `channel.close` and `channel.close-ok`. It creates a channel for
+ * `channel.open`, and calls `close` for the other two. All other methods go to `receive`, in the order of their
+ * arrival.
  */
 export interface ReceivingChannel {
   /**

@@ -32,13 +32,13 @@ export interface ChannelFramesContext {
   readonly bodyBytesMax: number
   /** Closes the channel, or the connection for a hard error. `cause` is the method that failed. */
   fail(error: unknown, cause?: MethodName): void
-  /** The channel's number is free again. */
+  /** Called when the channel has closed, so that its number is free again. */
   closed(): void
   /** Adds to the bytes of methods and messages that await their result. A negative number subtracts. */
   addPendingBytes(bytes: number): void
 }
 
-/** The bytes counted for a pending method in addition to its message's body and properties. */
+/** The overhead in bytes that a pending method counts, in addition to its message's body and properties. */
 const METHOD_BYTES = 256
 
 export class ChannelFrames {
@@ -46,7 +46,7 @@ export class ChannelFrames {
   readonly #context: ChannelFramesContext
   readonly #reader: CommandReader
   #channel: ReceivingChannel | undefined
-  /** Methods that the channel has received and not finished. */
+  /** The number of methods that the channel has received and not finished. */
   #pending = 0
   #onDrained = () => {}
   /** Set as soon as either side has begun to close the channel. */
@@ -74,7 +74,7 @@ export class ChannelFrames {
     try {
       this.#reader.read(type, payload)
     } catch (error) {
-      // All other errors of the reader are violations of the protocol.
+      // The reader uses the code 406 only for an oversized message. Its other errors are protocol violations.
       if (error instanceof AmqpError && error.code === 406) this.#channel?.countOversized?.()
       this.#context.fail(
         error,

@@ -141,7 +141,8 @@ export class Channel implements ReceivingChannel {
   #publish(method: Publish, content: Content): void | Promise<void> {
     if (this.#publisher.isKnown(method.exchange)) return this.#send(method, content)
     // The first publish to an exchange is synchronous: if the exchange does not exist, later methods must have no
-    // effect. The replica must have the exchange first, since its type decides how the message is encoded.
+    // effect. The message also waits until the replica has the exchange, since the exchange's type decides how the
+    // message is encoded.
     const sent = this.#exchanges.isPublishable(method.exchange)
       ? this.#send(method, content)
       : this.#exchanges.checkPublishable(method.exchange).then(
@@ -163,7 +164,7 @@ export class Channel implements ReceivingChannel {
     }
   }
 
-  /** For a message that is rejected before it reaches the cluster. */
+  /** Counts a message that is rejected before it reaches the cluster, and rethrows the error. */
   #refuse(error: unknown): never {
     this.#countRefused(errorCodeOf(error), 1)
     throw error
@@ -176,7 +177,7 @@ export class Channel implements ReceivingChannel {
   }
 
   async #reply(method: Method): Promise<void> {
-    // A name with the prefix of a removed virtual host would belong to `/`.
+    // Once the virtual host is removed, names with its prefix belong to `/`, so this connection must not use them.
     if (!this.#context.host.exists) throw hostRemoved(this.#context.host)
     const reply = await this.#execute(method)
     if (changingRoutes.has(method.name)) this.#publisher.forgetExchanges()

@@ -38,7 +38,10 @@ const UNCOMMITTED_BYTES_MAX = 128 * 1024 * 1024
 const CLOSE_MS = 2_000
 /** How long the unread frames of a disconnected client are kept while the disks are full, milliseconds. */
 const BLOCKED_MS_MAX = 30_000
-/** The interval of heartbeats on a blocked connection, milliseconds. Only a failed write shows that its client is gone. */
+/**
+ * The interval of heartbeats on a blocked connection, milliseconds. The node does not read from such a connection, so
+ * only a failed write shows that the client is gone.
+ */
 const PROBE_MS = 5_000
 
 export interface ConnectionOptions {
@@ -52,7 +55,7 @@ export interface ConnectionOptions {
   readonly handshakeTimeoutMs: number
   /** Whether the cluster rejects publishes because its disks are full. */
   readonly isDiskFull: () => boolean
-  /** Throws AmqpError 530. */
+  /** Opens the virtual host for the user. Throws AmqpError 530. */
   readonly openVirtualHost: (name: string, user: string) => Namespace
   /** Connects the connection's SDK client. `name` appears in the list of connections. Rejects with MeshError. */
   readonly connect: (login: Login, name: string) => Promise<Client>
@@ -234,7 +237,10 @@ export class AmqpConnection {
     return false
   }
 
-  /** Without this limit, disconnected clients would hold their connection slots and unacknowledged messages forever. */
+  /**
+   * Limits how long a blocked connection is kept after its client has disconnected. Otherwise such clients would hold
+   * their connection slots and unacknowledged messages forever.
+   */
   #limitBlockedWait(): void {
     if (!this.#isBlocked) return
     this.#cancelBlockedTimer()
@@ -330,7 +336,7 @@ export class AmqpConnection {
       if (!this.#stream.isConnected) return this.#stream.end()
       this.#heartbeats?.stop()
       this.#stream.send(0, { name: 'connection.close-ok' })
-      // The client closes the socket. Go's client reports an error if it reads the end of the socket first.
+      // The node waits for the client to close the socket. Go's client reports an error if the node closes it first.
       this.#awaitClient()
     })
   }
@@ -380,7 +386,8 @@ export class AmqpConnection {
 
   async #closeChannels(): Promise<void> {
     const channels = [...this.#channels.values()]
-    // All channels drain first: closing one may auto-delete a queue or exchange that another's pending methods need.
+    // All channels drain first: closing one may auto-delete a queue or exchange that another channel's pending methods
+    // need.
     await Promise.all(channels.map((frames) => frames.drain()))
     await Promise.all(channels.map((frames) => frames.close()))
   }

@@ -49,7 +49,7 @@ const codes: { readonly [code in MeshError['code']]?: ReplyCode } = {
   QueueFull: 406,
   DiskFull: 506,
   Overloaded: 506,
-  // The client reconnects, to another node or after the cluster has recovered.
+  // The code 320 makes the client reconnect, to another node or after the cluster has recovered.
   Closed: 320,
   Connection: 320,
   Draining: 320,

@@ -23,7 +23,7 @@ export class LargeBodies {
 
   /**
    * Whether the frame may be read now. The header of a large body waits for the budget, unless the connection is in the
-   * middle of another large body: a pause would keep that one from completing.
+   * middle of another large body: a pause would keep that other body from completing.
    */
   admits(type: number, channel: number, payload: Uint8Array): boolean {
     if (type !== FrameType.header || payload.length < BODY_SIZE_AT + 8) return true
@@ -37,7 +37,7 @@ export class LargeBodies {
     return true
   }
 
-  /** The body on this channel is complete or abandoned. */
+  /** Releases the budget of the body on this channel, which is complete or abandoned. */
   ended(channel: number): void {
     const bytes = this.#arriving.get(channel)
     if (bytes === undefined) return

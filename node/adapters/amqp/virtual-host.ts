@@ -5,7 +5,7 @@ import { AmqpError } from './codec/errors.ts'
 
 /** Throws AmqpError 530 if there is no such virtual host, or the user has no permission in it. */
 export function openVirtualHost(replica: ReplicaView, name: string, user: string, onForbidden?: () => void): Namespace {
-  // The replica replaces its set when it installs a checkpoint.
+  // The set of prefixes is looked up at each call, since the replica replaces it when it installs a checkpoint.
   const prefixes = { has: (prefix: string) => replica.prefixes.has(prefix) }
   // Some clients parse a URL that ends in `/` as the empty virtual host.
   const host = new Namespace(name === '' ? ROOT_HOST : name, prefixes)

@@ -16,7 +16,7 @@ export class CommandReader {
   readonly #onCommand: (method: Method, content?: Content) => void
   /** The method whose message is not complete. */
   #method: Method | undefined
-  /** Undefined: the header frame has not come yet. */
+  /** The encoded properties. Undefined until the header frame has arrived. */
   #properties: Uint8Array | undefined
   #body: Uint8Array[] = []
   #bodyBytes = 0
@@ -33,7 +33,7 @@ export class CommandReader {
     return this.#method
   }
 
-  /** The body bytes of that message received so far. */
+  /** The number of body bytes of the incomplete message that were received so far. */
   get bodyBytes(): number {
     return this.#bodyBytes
   }

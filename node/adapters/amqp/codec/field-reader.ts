@@ -23,7 +23,9 @@ export class FieldReader {
   #end: number
   readonly #onTypeL: ((position: number) => void) | undefined
 
-  /** `onTypeL` gets the offset of the type tag of each value of type `L`. */
+  /**
+   * `onTypeL` is called with the offset of each type tag `L`, so that the caller can rewrite it (`withPortableLongs`).
+   */
   constructor(bytes: Uint8Array, onTypeL?: (position: number) => void) {
     this.#onTypeL = onTypeL
     this.#bytes = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
@@ -174,7 +176,7 @@ export class FieldReader {
     if (this.#at !== end) throw new AmqpError(502, 'the last value of a table is longer than the table')
   }
 
-  /** Returns the bytes themselves if they are not UTF-8. */
+  /** Reads a long string. Returns its bytes instead of a string if they are not valid UTF-8. */
   #text(): string | Uint8Array {
     const bytes = this.longstr()
     const text = (bytes as Buffer).toString()

@@ -60,7 +60,10 @@ export class FieldWriter {
     this.long(value % 0x1_0000_0000)
   }
 
-  /** Writes the number of bytes after the offset `from` into the four bytes before it. */
+  /**
+   * Fills in a length prefix: writes the number of bytes that follow the offset `from` into the four bytes before
+   * `from`.
+   */
   patchLong(from: number): void {
     this.#bytes.writeUInt32BE(this.size - from, this.#start + from - 4)
   }
@@ -76,7 +79,10 @@ export class FieldWriter {
     this.bytes(value)
   }
 
-  /** Escapes become their bytes again (byte-text.ts). Throws if the text takes more than 255 bytes. */
+  /**
+   * Writes a short string, and converts escapes back to their bytes (byte-text.ts). Throws if the string takes more
+   * than 255 bytes.
+   */
   shortstr(text: string): void {
     this.#reserve(1 + 3 * text.length)
     let length = this.#text(text, this.#at + 1)

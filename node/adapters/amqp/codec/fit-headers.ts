@@ -10,7 +10,7 @@ import { editHeaders, headerSizes } from './properties.ts'
  * frame.
  */
 const NAMES_BYTES_MAX = 900
-/** The type and the length of a name in the list. */
+/** The bytes that each name in the list takes for its type tag and its length. */
 const NAME_OVERHEAD_BYTES = 5
 /** The size of the two added headers without the names in the list, rounded up. */
 const NOTICE_BYTES = 64

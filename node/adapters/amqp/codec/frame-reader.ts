@@ -1,7 +1,7 @@
 /** Splits the bytes of a connection into frames. */
 import { AmqpError } from './errors.ts'
 
-/** Type, channel and size. */
+/** The size of a frame header: type, channel and payload size. */
 const HEADER_BYTES = 7
 const FRAME_END = 0xce
 
@@ -30,7 +30,7 @@ export class FrameReader {
     this.#onFrame = onFrame
   }
 
-  /** A frame is postponed. */
+  /** Whether a frame is postponed until `resume`. */
   get isHeld(): boolean {
     return this.#isHeld
   }

@@ -9,7 +9,7 @@ const FRAME_END = 0xce
 /** Larger bodies are sent without a copy. For smaller ones, a copy is cheaper than another buffer in the write. */
 const COPIED_BYTES_MAX = 4 * 1024
 
-/** Class, weight and size of the body, which precede the properties. */
+/** The size of the fields that precede the properties in a content header: class, weight and body size. */
 const CONTENT_HEADER_BYTES = 12
 
 export class FrameWriter {

@@ -12,7 +12,7 @@ import type { FieldType, Properties, Value } from './types.ts'
 const list = Object.entries(propertyTable).map(([name, type], index) => {
   return { name: name as keyof Properties, type: type as FieldType, flag: 1 << (15 - index) }
 })
-/** The lowest flag says that more flags follow. No property needs them. */
+/** The lowest flag says that more flags follow. No known property needs further flags. */
 const MORE_FLAGS = 1
 
 /** The bytes of a message without properties. */

@@ -1,4 +1,7 @@
-/** The types of AMQP values, methods and properties. The last two are derived from specification.ts. */
+/**
+ * The types of AMQP values, methods and properties. The types of methods and properties are derived from
+ * specification.ts.
+ */
 import type { methodTable, propertyTable } from './specification.ts'
 
 /** A number with a fixed number of decimal places: `new Decimal(1999, 2)` is 19.99. */
@@ -28,7 +31,7 @@ export interface Table {
   readonly [name: string]: Value
 }
 
-/** AMQP's type of a field → its type here. A `longlong` above 2^53 loses its last digits. */
+/** Maps each AMQP field type to its TypeScript type. A `longlong` above 2^53 loses its last digits. */
 interface FieldTypes {
   bit: boolean
   octet: number
@@ -50,7 +53,7 @@ type Fields<F> = {
     : never
 }
 
-/** Name → fields. */
+/** Maps the name of each method to its fields. */
 export type Methods = { readonly [N in keyof typeof methodTable]: Fields<(typeof methodTable)[N]['fields']> }
 export type MethodName = keyof Methods
 export type Method = { [N in MethodName]: { readonly name: N } & Methods[N] }[MethodName]

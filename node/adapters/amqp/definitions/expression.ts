@@ -6,18 +6,18 @@ import { createContext, Script } from 'node:vm'
 import { encodeName } from '../../../../wire/model/name-escape.ts'
 import { patternProblem } from '../../../../wire/model/names.ts'
 
-// An expression is expanded into alternatives: strings of literal characters and of these markers.
+// An expression is expanded into alternatives. Each is a string of literal characters and of the following markers.
 const START = '\u0001'
 const END = '\u0002'
 const ANY_CHAR = '\u0003'
 const ANY_TEXT = '\u0004'
 const SOME_TEXT = '\u0005'
-/** Anything that patterns cannot express. */
+/** The marker for anything that word patterns cannot express. */
 const OTHER = '\u0006'
 
 const ALTERNATIVES_MAX = 200
 const SOURCE_CHARS_MAX = 4096
-/** Ends an expression that backtracks exponentially. */
+/** The time limit for evaluating an expression, which stops one that backtracks exponentially. */
 const TIMEOUT_MS = 5000
 
 const tokens = /\\.|\[(?:\\.|[^\]])*\]|\(\?(?:[:=!]|<[=!]?)|(?:[*+?]|\{\d+,?\d*\})\??|./gsu
@@ -35,7 +35,7 @@ export class Expression {
   readonly patterns: readonly string[]
   /** Whether the patterns match all that the expression matches. */
   readonly isExact: boolean
-  /** Each match begins with one of these. */
+  /** Every name that the expression matches begins with one of these prefixes. */
   readonly #prefixes: readonly string[]
   #regExp: RegExp | undefined
 
@@ -50,7 +50,7 @@ export class Expression {
     this.#prefixes = alternatives.map((each) => (each[0] === START ? /^\P{Control}*/u.exec(each.slice(1))![0] : ''))
   }
 
-  /** False: it is invalid, has syntax that only PCRE knows, or has taken too long. */
+  /** False if the expression is invalid, uses syntax that only PCRE knows, or has taken too long to evaluate. */
   get isUsable(): boolean {
     return this.#regExp !== undefined
   }
@@ -125,7 +125,11 @@ function repeated(atoms: string[], [quantifier]: string): string[] {
   return [quantifier === '*' ? ANY_TEXT : SOME_TEXT]
 }
 
-/** A wildcard within a word becomes whole words, and `.` becomes a dot. Both match less, and so are not exact. */
+/**
+ * Converts one alternative to a word pattern, or returns undefined if it has no equivalent. A wildcard within a word
+ * becomes whole words, and `.` becomes a literal dot. Both conversions match fewer names, so the pattern is then not
+ * exact.
+ */
 function patternOf(alternative: string): { readonly pattern: string; readonly isExact: boolean } | undefined {
   const head = alternative[0] === START ? alternative.slice(1) : ANY_TEXT + alternative
   const text = head.at(-1) === END ? head.slice(0, -1) : head + ANY_TEXT

@@ -69,7 +69,7 @@ const schema = z.object({
   policies: list(policy),
   parameters: list(parameter),
   global_parameters: list(z.object({ name, value: z.unknown() })),
-  // The export of a single virtual host has these.
+  // Only the export of a single virtual host has these fields.
   original_vhost_name: z.string().optional(),
   default_queue_type: queueType,
   metadata,
@@ -85,7 +85,7 @@ const HOST_SECTIONS = [
   'permissions',
   'topic_permissions',
 ] as const
-/** The sections that definitions of meshmq have too. Their items have no `name` there. */
+/** The sections that meshmq's own definitions have too. There, their items have no field `name`. */
 const SHARED_SECTIONS = ['queues', 'exchanges', 'users']
 const VERSION_FIELDS = ['rabbit_version', 'rabbitmq_version']
 
@@ -96,7 +96,7 @@ export type FileUser = Parsed['users'][number]
 /** The items of one virtual host. */
 export type FileHost = Pick<Parsed, (typeof HOST_SECTIONS)[number]> & {
   readonly name: string
-  /** False: only its items name it. */
+  /** False if the file's `vhosts` do not list the virtual host, and only its items name it. */
   readonly isListed: boolean
   readonly defaultQueueType: string | undefined
   readonly operatorPolicies: FilePolicy[]
@@ -119,7 +119,10 @@ export function isRabbitFile(json: Readonly<Record<string, unknown>>): boolean {
   )
 }
 
-/** `target` is the virtual host for the export of a single one. Throws MeshError Validation, which names the field. */
+/**
+ * Parses the file. If the file is the export of a single virtual host, `target` is the virtual host to import it into.
+ * Throws MeshError Validation, which names the field.
+ */
 export function readRabbitFile(json: Readonly<Record<string, unknown>>, target?: string): RabbitFile {
   const file = parse(schema, json, [])
   const hosts = new Map<string, FileHost>()

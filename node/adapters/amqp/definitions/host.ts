@@ -10,7 +10,7 @@ export const DEAD_LETTERS = 'meshmq.dead-letters'
 
 /** An item of the file that is not imported, or only in part. */
 export interface Omission {
-  /** Such as `queue` or `policy`. */
+  /** The kind of item, such as `queue` or `policy`. */
   readonly kind: string
   readonly name: string
   /** Absent for items of the whole broker. */
@@ -21,7 +21,7 @@ export interface Omission {
 export class Host {
   readonly file: FileHost
   readonly namespace: Namespace
-  /** Undefined for `/`. */
+  /** The first word of the full names in the virtual host. Undefined for `/`. */
   readonly prefix: string | undefined
   /** The prefixes of all virtual hosts, in the file and in the cluster. */
   readonly #prefixes: ReadonlySet<string>
@@ -46,8 +46,8 @@ export class Host {
   }
 
   /**
-   * Returns the pattern for the full names, or undefined if it would name another virtual host. In `/`, a pattern that
-   * begins with a wildcard still matches the names of all others.
+   * Converts a pattern of local names to one of full names. Returns undefined if the pattern would name another virtual
+   * host. In `/`, a pattern that begins with a wildcard also matches the names in all other virtual hosts.
    */
   fullPattern(pattern: string): string | undefined {
     if (this.prefix !== undefined) return pattern === '#' ? allOf(this.prefix) : `${this.prefix}.${pattern}`

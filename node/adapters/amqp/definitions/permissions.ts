@@ -1,7 +1,7 @@
 /**
- * Translates a user's permissions, and narrows what has no equivalent: `queues` stands for configure, write and read
- * together, so a name gets it only if all three expressions match. One excess remains: `publish` for an exchange also
- * allows the topic of the same name.
+ * Translates a user's RabbitMQ permissions. Where there is no equivalent, the result allows less: `queues` stands for
+ * configure, write and read together, so a name gets `queues` only if all three expressions match it. In one case the
+ * result allows more: `publish` for an exchange also allows the topic of the same name.
  */
 
 import { limits } from '../../../../wire/limits.ts'
@@ -14,7 +14,7 @@ import { beginsWithWildcard, DEAD_LETTERS, type Host } from './host.ts'
 
 const BUILT_IN = Object.keys(builtInExchanges)
 
-/** What one right allows in one virtual host. */
+/** What one permission allows in one virtual host. */
 interface Grant {
   readonly host: Host
   /** Patterns of full names. */
@@ -34,7 +34,10 @@ export interface PatternPermissions {
   readonly isUnrestricted: boolean
 }
 
-/** `prefixes` are those of all virtual hosts, in the file and in the cluster. */
+/**
+ * Translates the permissions of one user. `prefixes` are the prefixes of all virtual hosts, in the file and in the
+ * cluster.
+ */
 export function translatePermissions(
   user: string,
   hosts: readonly Host[],
@@ -127,7 +130,8 @@ function grantsIn(host: Host, user: string) {
     }
   }
   if (host.prefix !== undefined) return { queues, publish, subscribe: [] }
-  // A subscription needs no right for a queue, whereas RabbitMQ's user needs a queue to bind.
+  // A subscription needs no permission for a queue, whereas a RabbitMQ user needs a queue to bind. So only a user who
+  // may use some queue gets `subscribe`.
   const subscribe = queues.patterns.length + queues.names.length > 0 ? keys.read : []
   return { queues, publish: withinKeys(publish, keys.write, omit), subscribe }
 }
@@ -136,7 +140,7 @@ function grantOf(host: Host, expressions: readonly Expression[], names: readonly
   const lists = expressions.map(({ patterns }) => patterns)
   const local = lists.reduce(intersect)
   const patterns = local.flatMap((pattern) => host.fullPattern(pattern) ?? [])
-  // The intersection is complete if it is all of one exact expression.
+  // The intersection is exact if it contains all patterns of one exact expression.
   const isWhole = (each: Expression) => each.isExact && each.patterns.every((pattern) => local.includes(pattern))
   const isExact = patterns.length === local.length && expressions.some(isWhole)
   return { host, patterns, names: names.map((name) => host.namespace.fullName(name)), denied: [], isExact }
@@ -166,7 +170,10 @@ interface Combined {
   readonly denied: string[]
 }
 
-/** Joins the grants of all virtual hosts, and keeps the wildcards of `/` out of the others. */
+/**
+ * Joins the grants of all virtual hosts, and denies the other virtual hosts that the wildcards granted in `/` would
+ * match.
+ */
 function combine(user: string, right: string, grants: readonly Grant[], prefixes: ReadonlySet<string>): Combined {
   const closed = [...prefixes].map(allOf).filter((all) => !grants.some(({ patterns }) => patterns.includes(all)))
   // A denial always wins, so a virtual host of which the user may use a part cannot be denied.

@@ -1,8 +1,8 @@
 /**
  * Translates policies and operator policies to overrides. RabbitMQ applies to a queue only the policy and the operator
- * policy of the highest priority, and merges them with the queue's arguments. Overrides add up, and beat arguments. So a
- * policy gets a pattern only where no other one competes, and each queue that needs something else gets an override for
- * its name.
+ * policy of the highest priority, and merges them with the queue's arguments. In meshmq all matching overrides apply
+ * together, and take precedence over arguments. So a policy becomes an override by pattern only where no other policy
+ * competes. Each queue that needs different settings gets an override for its own name.
  */
 import { isDeepStrictEqual } from 'node:util'
 import { limits } from '../../../../wire/limits.ts'
@@ -16,15 +16,16 @@ import { beginsWithWildcard, DEAD_LETTERS, type Host } from './host.ts'
 import { setsRetention } from './stream-policies.ts'
 import { settingsOf } from './topology.ts'
 
-/** The keys of which the lower value wins. Each key here is the queue argument without its `x-`. */
+/** The policy keys for which the lowest value wins. Each key is the name of a queue argument without its `x-`. */
 const LIMITS = ['message-ttl', 'expires', 'max-length', 'max-length-bytes', 'delivery-limit']
 const KEYS = [...LIMITS, 'overflow', 'dead-letter-exchange', 'dead-letter-routing-key']
 /** Keys that tune replication and storage, which no client can observe. */
 const IRRELEVANT =
   /^(ha-.*|queue-(mode|version|master-locator|leader-locator)|max-in-memory-.*|(target-group|initial-cluster)-size|dead-letter-strategy|stream-(max-segment|filter)-size-bytes)$/
 /**
- * All that a pattern may set. It would replace a later queue's own `x-overflow` or dead-letter exchange, and so drop
- * messages that RabbitMQ keeps. A length limit cannot be set without `overflow`.
+ * The only arguments that an override by pattern may set. For any other, the override would replace the `x-overflow` or
+ * dead-letter exchange of a queue that is declared later, and so drop messages that RabbitMQ keeps. Length limits are
+ * excluded too, since they cannot be set without `overflow`.
  */
 const PATTERN_ARGUMENTS = ['x-message-ttl', 'x-expires']
 const TARGETS = ['all', 'queues', 'classic_queues', 'quorum_queues']
@@ -47,8 +48,8 @@ export interface Overrides {
 }
 
 /**
- * `queues` has the settings of all queues of the virtual host by their full names, in the cluster and in the file.
- * Without `hasRoom`, no policy gets a pattern.
+ * `queues` has the settings of all queues of the virtual host by their full names, in the cluster and in the file. If
+ * `hasRoom` is false, no policy becomes an override by pattern.
  */
 export function translatePolicies(host: Host, queues: ReadonlyMap<string, QueueSettings>, hasRoom: boolean): Overrides {
   const names = [...queues.keys()].map((name) => host.namespace.localName(name))
@@ -161,7 +162,10 @@ function settingsOfPattern(host: Host, policy: Policy): ChangeableSettings {
   return changesOf(settingsWith(host, {}), settingsWith(host, Object.fromEntries(table)))
 }
 
-/** Returns the patterns within which the policy always wins, and reports if later queues may miss it. */
+/**
+ * Returns the patterns within which the policy always wins. Reports an omission if queues that are declared later may
+ * not get the policy.
+ */
 function patternsOf(
   host: Host,
   policy: Policy,
@@ -222,7 +226,10 @@ function settingsWith(host: Host, table: Table): QueueSettings {
   return settingsOf(host, { name: '', durable: true, auto_delete: false, arguments: table })
 }
 
-/** The settings of `wanted` that a policy can set and that differ. A limit comes with its `overflow`. */
+/**
+ * Returns the settings of `wanted` that a policy can set and that differ from `present`. A changed length limit brings
+ * its `overflow` with it.
+ */
 function changesOf(present: QueueSettings, wanted: QueueSettings): ChangeableSettings {
   const names = ['ttlMs', 'expiresMs', 'maxLength', 'maxBytes', 'overflow', 'maxAttempts', 'deadLetter'] as const
   const changed = names.filter((name) => wanted[name] !== undefined && !isDeepStrictEqual(wanted[name], present[name]))

@@ -7,7 +7,10 @@ import type { Host } from './host.ts'
 import { definedRetention, type Topology } from './topology.ts'
 
 const TARGETS = ['all', 'queues', 'streams']
-/** The keys that set a retention, and the size of a valid value. */
+/**
+ * The policy keys that set a retention. Each has a function that converts a value to a number, or returns undefined if
+ * the value is invalid.
+ */
 const LIMITS: Readonly<Record<string, (value: Value | undefined) => number | undefined>> = {
   'max-age': intervalOf,
   'max-length-bytes': (value) => (Number.isInteger(value) && Number(value) >= 0 ? Number(value) : undefined),
@@ -19,7 +22,10 @@ export function setsRetention(policy: FilePolicy, key: string): boolean {
   return isLimit && TARGETS.includes(policy['apply-to'])
 }
 
-/** As in RabbitMQ, a policy beats a stream's argument, and of a policy and an operator policy the lower limit wins. */
+/**
+ * As in RabbitMQ, a policy takes precedence over a stream's argument. If both a policy and an operator policy apply,
+ * the lower limit wins.
+ */
 export function applyStreamPolicies(host: Host, { streams, newStreams }: Topology): void {
   const { namespace, file } = host
   const names = [...newStreams].filter((name) => namespace.contains(name)).map((name) => namespace.localName(name))
@@ -43,7 +49,10 @@ interface Matcher {
   readonly matches: ReadonlySet<string>
 }
 
-/** Sorted by priority. A policy whose expression is not usable may beat the others, so it matches all and sets nothing. */
+/**
+ * Returns the policies with the names that they match, sorted by priority. A policy whose expression cannot be
+ * evaluated might take precedence over the others, so it matches all names and sets nothing.
+ */
 function matchersOf(host: Host, policies: readonly FilePolicy[], names: readonly string[]): Matcher[] {
   return policies
     .filter((policy) => TARGETS.includes(policy['apply-to']))

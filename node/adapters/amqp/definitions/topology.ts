@@ -79,7 +79,7 @@ export class Topology {
     const full = host.namespace.fullName(name)
     const problem = reservedProblem(name) ?? exchangeNameProblem(full)
     if (problem !== undefined) return problem
-    // The first is LavinMQ's name of the type.
+    // `x-delayed-exchange` is LavinMQ's name for the type `x-delayed-message`.
     const type = exchange.type === 'x-delayed-exchange' ? 'x-delayed-message' : exchange.type
     const { alternate, ...others } = readExchange(host.namespace, name, { ...exchange, type, autoDelete })
     if (others.hashHeader === '') return "'hash-header' is empty"

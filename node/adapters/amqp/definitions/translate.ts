@@ -90,8 +90,9 @@ function isAccepted({ name, isListed }: FileHost, existing: readonly string[], o
 }
 
 /**
- * Translates the policies without patterns if the cluster has no room for the patterns and for the exceptions from them.
- * Otherwise adds these overrides to `taken`.
+ * Translates the policies of a virtual host, and adds the resulting overrides by pattern, with the overrides for their
+ * exceptions, to `taken`. If those would exceed the cluster's limit of overrides, the policies are translated without
+ * patterns instead.
  */
 function translateWithin(
   taken: Set<string>,
@@ -113,8 +114,9 @@ function translateWithin(
 }
 
 /**
- * If the cluster has no room for an override for each queue that needs one, these queues get the settings as their own.
- * That has the same effect, except under a pattern.
+ * If an override for each queue that needs one would exceed the cluster's limit, these queues get the settings as their
+ * own instead. That has the same effect, unless an override by pattern matches the queue, so those queues keep their
+ * overrides.
  */
 function fitOverrides(all: readonly Overrides[], { settings: present = [] }: Definitions) {
   const byPattern = all.flatMap((each) => [...each.byPattern])
@@ -129,7 +131,8 @@ function fitOverrides(all: readonly Overrides[], { settings: present = [] }: Def
   }
   for (const name of all.flatMap(({ unlimited }) => unlimited))
     ownChanges.set(name, { ...ownChanges.get(name), maxAttempts: null })
-  // Setting an override again would move it ahead of those that were set since.
+  // An override that exists unchanged is left out, since setting it again would give it precedence over those that were
+  // set after it.
   for (const { queues, settings } of present) {
     if (isDeepStrictEqual({ ...settings, ...overrides.get(queues) }, settings)) overrides.delete(queues)
   }

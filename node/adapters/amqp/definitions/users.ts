@@ -1,4 +1,7 @@
-/** Translates users with their passwords, tags and limits. A user that the cluster has already keeps what it has. */
+/**
+ * Translates users with their passwords, tags and limits. A user that already exists in the cluster keeps its password
+ * and its permissions.
+ */
 
 import { createHash, randomBytes } from 'node:crypto'
 import { setImmediate } from 'node:timers/promises'
@@ -122,8 +125,9 @@ function digestOf({ password, password_hash: hash, hashing_algorithm: hashing }:
 }
 
 /**
- * The wildcards of an existing user also match the names of new virtual hosts. A user from an earlier import gets in
- * them what the file grants, and no more. Any other user is the operator's, and is only reported.
+ * The wildcards of an existing user also match the names of new virtual hosts. A user from an earlier import gets
+ * exactly what the file grants in the new virtual hosts. Any other user was created by the operator, so it is not
+ * changed, and only reported.
  */
 function changesForNewHosts(
   known: User,

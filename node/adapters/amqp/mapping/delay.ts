@@ -7,8 +7,8 @@ import type { Value } from '../codec/types.ts'
 export const DELAY_HEADER = 'x-delay'
 
 /**
- * Returns the delay in milliseconds. Undefined unless the value is a positive number, or the text of one. Throws
- * AmqpError 406 if the delay is too long.
+ * Returns the delay in milliseconds. Undefined unless the value is a positive number, or a string that holds one.
+ * Throws AmqpError 406 if the delay is too long.
  */
 export function delayOf(value: Value): number | undefined {
   const isNumeric = typeof value === 'number' || typeof value === 'bigint' || typeof value === 'string'

@@ -17,7 +17,7 @@ export function deliveredContent(host: Namespace, delivery: RawDelivery, withCou
   const { attempt } = delivery
   const content = contentOf(host, delivery)
   if (!withCount || attempt === 1) return content
-  // Clients expect 64 bits.
+  // The count is a bigint, since clients expect a 64-bit integer.
   const headers = { 'x-delivery-count': BigInt(attempt - 1) }
   return { ...content, properties: editHeaders(content.properties, headers) }
 }

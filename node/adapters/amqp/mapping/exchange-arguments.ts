@@ -46,7 +46,7 @@ export function readExchange(host: Namespace, exchange: string, declaration: Exc
     if (!delayed) throw new AmqpError(406, `unknown exchange type '${type}'`)
     throw new AmqpError(406, "Invalid argument, 'x-delayed-type' must be an existing exchange type")
   }
-  // As in RabbitMQ, the empty name means none, and not the default exchange.
+  // As in RabbitMQ, the empty name means no alternate exchange, and not the default exchange.
   const alternate = text('alternate-exchange') || undefined
   const settings = {
     ...{ kind, durable, autoDelete, internal },

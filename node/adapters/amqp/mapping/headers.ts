@@ -5,7 +5,7 @@ import { Decimal, type Table, type Value } from '../codec/types.ts'
 
 /** The maximum length of a name in a table, bytes. */
 const NAME_BYTES_MAX = 255
-/** Deeper values become JSON. Clients refuse tables with many levels. */
+/** Values that are nested deeper than this become JSON, since clients reject deeply nested tables. */
 const DEPTH_MAX = 50
 
 /** Converts a table for SDK consumers. A decimal becomes the nearest number. */

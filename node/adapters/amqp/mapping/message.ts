@@ -51,7 +51,7 @@ function keptOf(host: Namespace, properties: Uint8Array): Uint8Array {
   const kept: Mutable<MessageProperties> & { [PROTOCOL]: Uint8Array } = { [PROTOCOL]: properties }
   if (contentType !== undefined && isPlain) kept.contentType = contentType
   if (correlationId !== undefined) kept.correlationId = correlationId
-  // A handler passes this name to `client.queue`.
+  // The full name is stored, because an SDK handler passes `replyTo` to `client.queue`.
   if (replyTo !== undefined) kept.replyTo = host.fullName(replyTo)
   if (values !== undefined && Object.keys(values).length > 0) kept.headers = values
   return encodeProperties(kept)

@@ -19,11 +19,14 @@ type QueueType = 'classic' | 'quorum' | 'stream'
 interface Argument {
   /** Returns RabbitMQ's reason for rejecting the value, or undefined if the value is valid. */
   readonly problem: (value: Value) => string | undefined
-  /** The corresponding setting. Undefined: the behavior is the default here, or clients cannot observe a difference. */
+  /**
+   * The corresponding queue setting. Undefined if meshmq behaves that way by default, or if clients cannot observe a
+   * difference.
+   */
   readonly setting?: keyof QueueSettings
   /** The only queue type that accepts the argument. */
   readonly type?: QueueType
-  /** Streams accept the argument too. They accept no other one that lacks a `type`. */
+  /** True if streams accept the argument too. Streams reject all other arguments that have no `type`. */
   readonly isForStreams?: true
   /** The argument is not compared with later declarations. */
   readonly isUncompared?: true
@@ -101,8 +104,8 @@ export function unknownArguments(table: Table): string[] {
 }
 
 /**
- * Throws AmqpError 406 if an argument has a bad value or is for queues of another type. For a stream, only `amqp` of the
- * result counts.
+ * Throws AmqpError 406 if an argument has a bad value or is for queues of another type. For a stream, only the field
+ * `amqp` of the result is used.
  */
 export function readDeclaration(host: Namespace, queue: string, method: Methods['queue.declare']): QueueSettings {
   const { durable, autoDelete, exclusive } = method
@@ -143,7 +146,7 @@ function readArguments(host: Namespace, queue: string, table: Table): AmqpDeclar
   return declared
 }
 
-/** The cluster stores no larger numbers, and no limit is ever reached there. */
+/** Caps a 64-bit argument at the largest number that the cluster stores. A limit of that size is never reached. */
 function safeNumber(value: bigint): number {
   return Math.min(Number(value), Number.MAX_SAFE_INTEGER)
 }
@@ -199,7 +202,7 @@ function deadLetterOf(host: Namespace, declared: AmqpDeclaration): QueueSettings
   if (exchange === undefined) return { drop: true }
   const route = { exchange: host.fullExchange(exchange) }
   if (key === undefined) return route
-  // The default exchange of `/` takes the key as the full name of a queue.
+  // The default exchange of `/` treats the key as the full name of a queue.
   return { ...route, key: route.exchange === '' ? host.fullName(key) : encodeKey(key) }
 }
 
@@ -211,7 +214,8 @@ export function checkEquivalence(
   wantedSettings: QueueSettings,
 ): void {
   const [current, wanted] = [currentSettings.amqp!, wantedSettings.amqp!]
-  // A queue that a virtual host has adopted has stored the names that its dead-letter target had in `/`.
+  // If a virtual host has adopted the queue, its stored arguments still name its dead-letter target as it was called in
+  // `/`. So the targets themselves are compared.
   const hasSameTarget = isDeepStrictEqual(adopted(host, currentSettings.deadLetter), wantedSettings.deadLetter)
   // An imported queue of its virtual host's default type may be redeclared without a type.
   const isTypeImplied = current.hasDefaultType === true && wanted['x-queue-type'] === undefined
@@ -232,11 +236,14 @@ export function checkEquivalence(
   )
 }
 
-/** The settings that the arguments choose for a queue of another protocol. Those that they only imply replace nothing. */
+/**
+ * Returns the settings that an AMQP declaration applies to a queue that another protocol has created. A setting that
+ * the arguments only imply is included only if the queue has no value for it.
+ */
 export function chosenSettings(current: QueueSettings, wanted: QueueSettings): QueueSettings {
   const named = Object.keys(wanted.amqp!).flatMap((name) => knownArguments[name]?.setting ?? [])
   const implied = (['overflow', 'maxAttempts'] as const).filter((name) => current[name] === undefined)
-  // Naming a dead-letter target needs permissions, even if the queue has it already.
+  // An unchanged dead-letter target is left out, since naming one needs permissions even if the queue already has it.
   const isNeeded = (name: keyof QueueSettings) =>
     wanted[name] !== undefined && (name !== 'deadLetter' || !isDeepStrictEqual(current[name], wanted[name]))
   return Object.fromEntries([...named, ...implied].filter(isNeeded).map((name) => [name, wanted[name]]))

@@ -18,7 +18,7 @@ export function encodeKey(key: string): string {
 
 /** Returns the keys in the header `CC` or `BCC`. Values of other types are ignored, as RabbitMQ does. */
 export function keysOfList(values: readonly Value[]): string[] {
-  // Bytes that are UTF-8 were sent as a byte array, and not as a string.
+  // Bytes that are valid UTF-8 must have been sent as a byte array and not as a string, so they are ignored.
   return values.flatMap((value) => {
     const key = keyOfValue(value)
     return typeof key === 'string' && (key === value || hasEscapes(key)) ? [key] : []

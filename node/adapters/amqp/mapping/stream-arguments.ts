@@ -15,7 +15,7 @@ const UNIT_MS: Readonly<Record<string, number>> = {
   s: 1_000,
 }
 
-/** Returns the milliseconds of an interval such as `7D`, or undefined if the value is none. */
+/** Returns the milliseconds of an interval such as `7D`, or undefined if the value is not an interval. */
 export function intervalOf(value: Value | undefined): number | undefined {
   const [, count, unit] = (typeof value === 'string' && /^(\d+)([YMDhms])$/.exec(value)) || []
   return Number(count) > 0 ? Math.min(Number(count) * UNIT_MS[unit!]!, Number.MAX_SAFE_INTEGER) : undefined
@@ -40,7 +40,7 @@ export type StreamStart = 'first' | 'last' | 'next' | { readonly offset: number 
 
 export interface StreamConsumerArguments {
   readonly start: StreamStart
-  /** Whether the consumer wants the message. Undefined: it wants all. */
+  /** Whether the consumer wants the message. Undefined if the consumer has no filter. */
   readonly filter: ((content: Content) => boolean) | undefined
 }
 

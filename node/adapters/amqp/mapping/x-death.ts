@@ -56,7 +56,7 @@ function rowOf(
   // A message that was sent directly to the queue has the queue's name as its topic.
   const source = exchange ?? (topic === queue ? '' : 'amq.topic')
   const row = {
-    // Clients expect 64 bits.
+    // The count is a bigint, since clients expect a 64-bit integer.
     count: BigInt(count),
     exchange: host.localExchange(source),
     queue: host.localName(queue),

@@ -6,7 +6,7 @@ export class Confirms {
   #last = 0
   /** The lowest publish number without a result. */
   #firstPending = 1
-  /** The higher publish numbers that have a result. */
+  /** The publish numbers that have a result, but that `#firstPending` has not passed yet. */
   readonly #ahead = new Set<number>()
   /** Stored publishes that are not confirmed to the client yet. */
   #stored: number[] = []

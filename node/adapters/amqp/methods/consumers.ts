@@ -39,7 +39,7 @@ export type OpenDelivery = RawDelivery | StreamDelivery
 const settlements: Readonly<Record<AmqpSettlement, Settlement>> = {
   ack: accepted,
   reject: { outcome: SettleOutcome.rejected, ms: 0 },
-  // It counts for `x-delivery-limit`, which is `maxAttempts` here.
+  // A requeue counts as a failure, and so toward `x-delivery-limit`, which is `maxAttempts` here.
   requeue: { outcome: SettleOutcome.released, ms: 0 },
 }
 
@@ -67,10 +67,10 @@ export class Consumers {
   readonly #consumers = new Map<string, RawConsumer>()
   readonly #streamConsumers = new Map<string, StreamConsumer>()
   readonly #ackTimeouts: AckTimeouts<OpenDelivery>
-  /** The prefetch for new consumers; 0: no limit. */
+  /** The prefetch for new consumers. 0 means no limit. */
   #prefetch = 0
   #lastTag = 0
-  /** All consumers of the channel share a limit. */
+  /** True while the consumers of the channel share a prefetch limit (`basic.qos` with `global`). */
   #isLimited = false
 
   constructor(context: ChannelContext, raw: RawClient, replica: ReplicaView, number: number, replies: ReplyAddress) {
@@ -148,7 +148,8 @@ export class Consumers {
     if (delivery === undefined) return { name: 'basic.get-empty' }
     // The queue may have been deleted since.
     const found = this.#replica.queueBrief(name) ?? { ready: 0 }
-    // The message of a disconnected client stays in flight until the close, so that its later methods do not find it.
+    // If the client has disconnected, the message is not acknowledged. It stays in flight until the channel closes, so
+    // that the client's later methods do not get it again.
     const taken = this.#take(delivery, noAck && this.#context.isConnected, ackTimeoutOf(found))
     const fields = { ...taken, ...originOf(this.#context.host, delivery, name), messageCount: found.ready }
     this.#passOn({ name: 'basic.get-ok', ...fields }, delivery, hasDeliveryCount(found))
@@ -171,7 +172,7 @@ export class Consumers {
     // The deliveries that are still open came from `basic.get`, or from consumers that the client had cancelled.
     for (const [, delivery] of this.unacknowledged.takeAll()) this.settle(delivery, 'requeue')
     await this.#raw.settled()
-    // The next channel may get the same number.
+    // The limit is removed, since the next channel may get the same number.
     if (this.#isLimited) await this.#limitChannel(0).catch(() => {})
   }
 
@@ -211,8 +212,9 @@ export class Consumers {
   }
 
   /**
-   * The queue or stream may have just been declared through another node. Throws AmqpError if it does not exist. The
-   * replica then also has all earlier publishes of the connection, which the start of a stream's consumer needs.
+   * Waits until the replica is up to date, since the queue or stream may have just been declared through another node.
+   * Throws AmqpError if it does not exist. The replica then also has all earlier publishes of the connection, which a
+   * stream's consumer needs to determine its start offset.
    */
   async #awaitQueue(queue: string): Promise<QueueSettings | StreamBrief> {
     const { host } = this.#context

@@ -24,7 +24,10 @@ export class Exchanges {
     this.#replica = replica
   }
 
-  /** False also for an exchange that another node has just declared. `checkPublishable` waits for that. */
+  /**
+   * Whether the replica has the exchange, and clients may publish to it. The result is also false for an exchange that
+   * was just declared through another node; `checkPublishable` waits for such an exchange.
+   */
   isPublishable(exchange: string): boolean {
     const settings = this.#replica.exchangeSettings(this.#host.fullName(exchange))
     return settings !== undefined && !settings.internal

@@ -28,9 +28,9 @@ import { isReplyAddress, REPLY_TO, type ReplyAddress } from './reply-address.ts'
 
 export interface Publication {
   readonly method: Methods['basic.publish']
-  /** As the client sent it. */
+  /** The message as the client sent it. */
   readonly content: Content
-  /** As consumers get it. */
+  /** The message as consumers get it. */
   readonly forwarded: Content
   /** The routing key, and the keys in the headers `CC` and `BCC`. */
   readonly keys: readonly string[]
@@ -40,7 +40,7 @@ export interface Publication {
 }
 
 const temporary: readonly ErrorCode[] = ['QueueFull', 'DiskFull', 'Overloaded', 'NoQuorum', 'Timeout', 'Connection']
-/** The limit of known exchanges for each channel. */
+/** The maximum number of exchanges that a channel remembers in `#known`. */
 const KNOWN_MAX = 1_000
 
 export class Publisher {
@@ -50,7 +50,10 @@ export class Publisher {
   readonly #replies: ReplyAddress
   readonly #localReplies: LocalReplies
   #confirms: Confirms | undefined
-  /** Exchanges that have accepted a message from this channel. True: routing needs the message's headers. */
+  /**
+   * The exchanges that have accepted a message from this channel. The value is true if routing needs the message's
+   * headers.
+   */
   #known = new Map<string, boolean>([['', false]])
   /** The first failure of a publish outside confirm mode, which the client has not been notified of. */
   #loss: MeshError | undefined
@@ -81,7 +84,10 @@ export class Publisher {
     return this.#known.has(exchange)
   }
 
-  /** Call it when exchanges or bindings may have changed. The next publish to each exchange is a first one again. */
+  /**
+   * Call it when exchanges or bindings may have changed. The next publish to each exchange is then synchronous again,
+   * like the first one.
+   */
   forgetExchanges(): void {
     if (this.#known.size > 1) this.#known = new Map([['', false]])
   }
@@ -118,7 +124,8 @@ export class Publisher {
     } catch (error) {
       if (!isTemporary(error)) throw publishError(this.#context.host, error, publication.method.exchange)
       if (number !== undefined) this.#confirms!.reject(number)
-      // A queue that rejects messages at its limit does what it was declared to do.
+      // `QueueFull` does not count as a loss, since a queue that rejects messages at its limit does what it was
+      // declared to do.
       else if (error.code !== 'QueueFull') this.#loss ??= error
     }
   }
@@ -164,8 +171,8 @@ export class Publisher {
   }
 
   /**
-   * Whether the destination of a message to this exchange must include its headers. If they are missing, the message is
-   * sent again, and later methods overtake it. That is left to the case that another channel has changed the route.
+   * Whether the destination of a message to this exchange must include its headers. If needed headers are missing, the
+   * message is sent again, and later methods overtake it. That happens only if another channel has changed the route.
    */
   #needsHeaders(exchange: string): boolean {
     return this.#known.get(exchange) ?? this.#replica.mayReachHeaders(this.#context.host.fullName(exchange))
@@ -220,7 +227,10 @@ export class Publisher {
     return exchangeDestination({ exchange: host.fullExchange(method.exchange), keys: keys.map(encodeKey), headers })
   }
 
-  /** A message to a queue by name reaches no stream. The replica may not have a stream that was just declared. */
+  /**
+   * Whether the name may be that of a stream, which a message that is addressed to a queue by name would not reach. An
+   * unknown name counts too, since the replica may not have a stream that was just declared.
+   */
   #mayBeStream(name: string): boolean {
     if (this.#replica.kindOf(name) === 'queue') return false
     return this.#replica.version >= STREAMS_VERSION && streamNameProblem(name) === undefined
@@ -271,7 +281,10 @@ export class Publisher {
   }
 }
 
-/** A copy that can be kept for long. The original has views of the socket's chunks, and keeps all of them in memory. */
+/**
+ * Returns a copy of a publication that can be kept for a long time. The original has views of the socket's chunks, and
+ * so keeps all of those chunks in memory.
+ */
 export function detached(publication: Publication): Publication {
   const bytes = new Uint8Array(publication.bytes)
   const body = bytes.subarray(bytes.length - publication.content.body.length)

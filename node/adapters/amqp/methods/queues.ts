@@ -186,7 +186,7 @@ export class Queues {
     await this.#raw
       .command({ type: 'declareStream', stream, retention, defaults, amqp, ifAbsent: true })
       .catch((error: unknown) => {
-        // A queue has the name.
+        // `Precondition` means that a queue has this name. `#compare` reports that.
         if (!hasCode(error, 'Precondition')) throw error
       })
     await this.#compare(queue, settings)
@@ -216,7 +216,8 @@ export class Queues {
   /** The counts reflect all earlier methods of the connection. Throws AmqpError 404 or 405. */
   async #counts(queue: string): Promise<Counts> {
     const counted = await this.#count(queue)
-    // The command counts before messages are dispatched to consumers. The queue may have been deleted since.
+    // The replica's counts are preferred, because the command counts before messages are dispatched to consumers. The
+    // command's counts are the fallback if the queue has been deleted since.
     return this.#replica.queueFigures(this.#host.fullName(queue)) ?? counted
   }
 

@@ -51,7 +51,7 @@ export class ReplyAddress {
     return address
   }
 
-  /** Passes replies from this node to `take`. If it returns false, the reply goes through the queue. */
+  /** Passes replies from this node to `take`. If `take` returns false, the reply goes through the queue. */
   begin(take: (reply: Content) => boolean): void {
     this.#stop = this.#localReplies.register(this.#host.fullName(this.#address!), take)
   }

@@ -1,6 +1,7 @@
 /**
- * Bounds the messages that a node has read for consumers of streams, and cannot send yet. Beyond the limit, the consumer
- * that has waited longest drops its messages, and reads them again later. So idle consumers hold up no others.
+ * Bounds the messages that a node has read for consumers of streams, and cannot send yet. Beyond the limit, the
+ * consumer that has waited longest drops its messages, and reads them again later. So idle consumers do not block
+ * others.
  */
 import type { ReplicaView } from '../../shared/adapter.ts'
 
@@ -17,7 +18,7 @@ export class StreamBuffers {
   readonly #sizes = new Map<BufferHolder, number>()
   #bytes = 0
 
-  /** The instance of the node with this replica. */
+  /** Returns the one instance of the node that has this replica. */
   static of(replica: ReplicaView): StreamBuffers {
     const buffers = buffersOfNodes.get(replica) ?? new StreamBuffers()
     buffersOfNodes.set(replica, buffers)

@@ -1,6 +1,6 @@
 /**
- * A consumer of a stream. The cluster knows only its name: it reads like any reader, and its prefetch and its
- * acknowledgements only control how fast this node sends the messages. It reads only while it can send, and
+ * A consumer of a stream. The cluster knows only the consumer's name, and keeps no offset for it. Its prefetch and its
+ * acknowledgements only control how fast this node sends the messages. The consumer reads only while it can send, and
  * buffers one page at most.
  */
 
@@ -17,14 +17,17 @@ import type { BufferHolder, StreamBuffers } from './stream-buffers.ts'
 import type { StreamMessage, StreamReader } from './stream-reader.ts'
 import type { StreamRegistration } from './stream-registration.ts'
 
-/** Each has a pending query, and a session may have only 1,024 of those. */
+/**
+ * The number is limited because each consumer has a pending query, and a session may have only a limited number of
+ * those.
+ */
 export const STREAM_CONSUMERS_PER_CONNECTION_MAX = 256
-/** How often a consumer that cannot take messages checks that its stream is still there. */
+/** How often a consumer that cannot be sent messages checks that its stream still exists, milliseconds. */
 const CHECK_MS = 1_000
 /** The pause before a query is repeated. */
 const RETRY_MS = 250
 
-/** The consumers of each connection, which has one client. */
+/** The stream consumers of each connection, by the connection's SDK client. */
 const consumersOf = new WeakMap<Client, Set<StreamConsumer>>()
 
 /** An unacknowledged delivery from a stream. Settling it in any way returns its credit, and changes nothing else. */
@@ -74,7 +77,10 @@ export class StreamConsumer implements BufferHolder {
     this.#callbacks = callbacks
   }
 
-  /** Resolves when the start is fixed. Deliveries begin in a later turn, so after the caller's reply. */
+  /**
+   * Resolves when the start offset is determined. Deliveries begin in a later event-loop turn, so that they follow the
+   * caller's `basic.consume-ok`.
+   */
   async begin(): Promise<void> {
     const { client, clock } = this.#context
     const others = consumersOf.get(client) ?? new Set()
@@ -92,7 +98,7 @@ export class StreamConsumer implements BufferHolder {
     clock.defer(() => void this.#run().catch((error: unknown) => this.#failed(error)))
   }
 
-  /** Its deliveries can still be settled. */
+  /** Ends the consumer. Its deliveries can still be settled. */
   close(): void {
     this.#isOver = true
     this.#callbacks.registration.remove()
@@ -127,7 +133,7 @@ export class StreamConsumer implements BufferHolder {
           await this.#pause(checkAtMs - clock.now())
           continue
         } else await this.#reader.check()
-        // The consumer may have begun before an upgrade.
+        // Registering is tried again, since the consumer may have begun before the cluster was upgraded to support it.
         if (!this.#isOver) await this.#callbacks.registration.add()
         checkAtMs = clock.now() + CHECK_MS
       } catch (error) {
@@ -153,7 +159,7 @@ export class StreamConsumer implements BufferHolder {
       const message = this.#page[this.#taken++]!
       const content = contentOf(context.host, message)
       if (filter?.(content) === false) continue
-      // Clients expect 64 bits.
+      // The offset is a bigint, since clients expect a 64-bit integer.
       const headers = {
         'x-stream-offset': BigInt(message.offset),
         ...(message.partition !== undefined && { 'x-stream-partition': message.partition }),
@@ -189,7 +195,10 @@ export class StreamConsumer implements BufferHolder {
     })
   }
 
-  /** Any other error than the loss of the stream closes the channel, so that the client does not wait in vain. */
+  /**
+   * Cancels the consumer if its stream is gone or forbidden. Any other error closes the channel, so that the client
+   * does not wait in vain.
+   */
   #failed(error: unknown): void {
     if (this.#isOver) return
     this.close()

@@ -17,14 +17,14 @@ import type { StreamStart } from '../mapping/stream-arguments.ts'
 /** How long the node may hold a read while there are no messages. It is well below the timeout of a query. */
 const WAIT_MS = 2_000
 
-/** The memory of a decoded message beside its bytes. */
+/** The memory that a decoded message takes in addition to its bytes. */
 const MESSAGE_OVERHEAD_BYTES = 256
 
 export interface StreamMessage {
   readonly id: string
   readonly row: IncomingDelivery
   readonly offset: number
-  /** Undefined if the stream has only one. */
+  /** The message's partition. Undefined if the stream has only one partition. */
   readonly partition: number | undefined
 }
 
@@ -53,7 +53,7 @@ export class StreamReader {
     this.#what = what
   }
 
-  /** The memory of the last page. Each of its messages keeps all its bytes. */
+  /** The memory that the last page takes. A single message of the page keeps all of the page's bytes in memory. */
   get pageBytes(): number {
     return this.#pageBytes
   }
@@ -65,7 +65,10 @@ export class StreamReader {
     this.#offsets = offsets
   }
 
-  /** Fixes the start, and returns the first messages without waiting for any. Rejects with AmqpError or MeshError. */
+  /**
+   * Determines the start offsets, and returns the first messages without waiting for any. Rejects with AmqpError or
+   * MeshError.
+   */
   async open(start: StreamStart): Promise<StreamMessage[]> {
     const info = await this.#info(typeof start === 'object' && 'timeMs' in start ? start : {})
     this.#identity = info.identity
@@ -112,7 +115,7 @@ export class StreamReader {
     return (await this.#raw.query('readStream', { name: this.name, cursor })) as StreamPage
   }
 
-  /** Moves the offsets behind the page. */
+  /** Returns the messages of a page, and advances the offsets past the page. */
   #take(page: StreamPage): StreamMessage[] {
     const rows = page.messages === undefined ? [] : decodeDeliverFrame(page.messages).deliveries
     const offsets = [...page.offsets]

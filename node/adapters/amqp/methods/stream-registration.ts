@@ -1,9 +1,12 @@
-/** Tells the cluster about a consumer of a stream, so that it refuses a change after which the consumer could not resume. */
+/**
+ * Registers a consumer of a stream with the cluster. The cluster then rejects changes after which the consumer could
+ * not resume, such as adding partitions.
+ */
 import type { RawClient } from '../../../../client/raw/index.ts'
 import { SHARING_VERSION } from '../../../../wire/model/protocol-defaults.ts'
 import type { ReplicaView } from '../../shared/adapter.ts'
 
-/** The last number that a reader of each connection has got. */
+/** The last reader number that each connection has used. */
 const lastNumbers = new WeakMap<object, number>()
 
 export interface StreamRegistration {
@@ -11,7 +14,7 @@ export interface StreamRegistration {
   remove(): void
 }
 
-/** The channels of one `connection` share a session. */
+/** Reader numbers are unique for each `connection`, since all its channels share one session. */
 export function streamRegistration(
   connection: object,
   raw: RawClient,

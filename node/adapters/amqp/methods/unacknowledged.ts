@@ -5,10 +5,10 @@ import { AmqpError } from '../codec/errors.ts'
 export type Tagged<Delivery> = readonly [tag: number, delivery: Delivery]
 
 export class Unacknowledged<Delivery> {
-  /** In the order of the tags. */
+  /** The deliveries by tag, in ascending order of the tags. */
   #open = new Map<number, Delivery>()
 
-  /** In the order of their tags. */
+  /** Returns the deliveries in the order of their tags. */
   deliveries(): IterableIterator<Delivery> {
     return this.#open.values()
   }
@@ -18,8 +18,8 @@ export class Unacknowledged<Delivery> {
   }
 
   /**
-   * Removes the delivery with this tag, with `multiple` also all before it, or all if the tag is 0. Throws AmqpError
-   * 406 if there is no such delivery.
+   * Removes and returns the delivery with this tag. With `multiple` it also removes all earlier deliveries, or all
+   * deliveries if the tag is 0. Throws AmqpError 406 if there is no such delivery.
    */
   take(tag: number, multiple: boolean): Tagged<Delivery>[] {
     if (tag === 0 && multiple) return this.takeAll()
