@@ -143,7 +143,7 @@ interface GuardedCall {
   readonly response: ServerResponse
   readonly access: Access
   readonly source: AdminSource
-  /** Undefined: `serve` checks the permission itself. */
+  /** The permission that the route needs. Undefined if `serve` checks the permission itself. */
   readonly right: Permission | undefined
   readonly serve: (user: User) => void | Promise<void>
 }

@@ -11,9 +11,7 @@
 import type { RedisTransaction } from '../redis/operations.ts'
 import { encode } from '../values/msgpack.ts'
 
-/**
- * Stands where a transaction has its number of deliveries. No transaction has this many, and batches have another mark.
- */
+/** Stands in place of a transaction's number of deliveries. No transaction has this many. Batches have another mark. */
 const PIPELINE_MARK = 2 ** 30 + 1
 export const PIPELINE_HEADER_BYTES = 8
 

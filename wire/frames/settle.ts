@@ -3,8 +3,7 @@
  * consumer's incarnation and the deliveries, so applying it is idempotent. `sequence` in the header is a tag that the
  * response echoes.
  *
- *     header | count × (f64 consumer, f64 first delivery, u32 deliveries, u8 outcome, 3 × u8 0, u32 milliseconds, u32
- *   error)
+ *     header | count × (f64 consumer, f64 first delivery, u32 deliveries, u8 outcome, 3 × u8 0, u32 milliseconds, u32 error)
  *            | errors (error-table.ts) | reports (job-reports.ts)
  *
  * An item refers to its error by the number in the table, from 1 on; 0 is no error. `tableBytes` in the header is the

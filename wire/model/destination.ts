@@ -6,8 +6,7 @@
  *     orders.created                  a topic
  *     #jobs                           the queue `jobs`
  *     *EXCHANGE␀KEY                   an exchange, with the routing key of the message
- *     *EXCHANGE␀KEY␀HEADERS␀KEY…      an exchange, also with the message's headers (wire/message/header-text.ts) and
- *   further keys
+ *     *EXCHANGE␀KEY␀HEADERS␀KEY…      an exchange, with headers (wire/message/header-text.ts) and further keys
  *
  * ␀ is the character NUL, which neither names nor keys may have. HEADERS is empty if the publisher omits them.
  */
