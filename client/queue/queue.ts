@@ -182,7 +182,7 @@ export class Queue<T = Body, Given = T> {
 
   /**
    * Binds the queue to a pattern: from now on it gets the messages of matching topics. Rejects with `NotFound` if there
-   * is no such queue, and with `LimitExceeded` beyond 1,024 bindings.
+   * is no such queue, and with `LimitExceeded` beyond 50,000 bindings.
    */
   bind(pattern: string): Promise<void>
   /** Binds the queue to a pattern, with a `signal` that can abort the call. */
