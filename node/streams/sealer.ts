@@ -1,7 +1,10 @@
 /**
- * Writes the pages of the seals that the state machine emits. A *seal* moves the oldest runs of a partition's tail into
- * a segment file. Publisher confirms never wait for the sealer. A checkpoint that refers to a seal's pages becomes
- * durable only after the seal is written. Until then the log keeps the messages, and a replay seals them again.
+ * Copies the older messages of streams from the Raft log into segment files. A partition's newest messages, its *tail*,
+ * are only in the log. A *seal* is the state machine's instruction to move the oldest of them into a segment file,
+ * which is written in checksummed pages (page.ts).
+ *
+ * Publisher confirms never wait for the sealer. A checkpoint that refers to a seal's pages becomes durable only after
+ * the seal is written. Until then the log keeps the messages, and a replay seals them again.
  *
  * The sealer works in short passes, oldest seals first. The files that readers wait for join the next pass, so a read
  * does not wait for the whole backlog of a slow disk. The seals of one file are always written in order.

@@ -1,7 +1,9 @@
 /**
- * Membership changes (§6; dissertation §4.1–4.3). Learners do not count, so one entry adds or removes them. Voters
- * change through joint consensus, in which a quorum is a majority of the old voters and also a majority of the new
- * ones.
+ * Membership changes (Raft paper §6; Ongaro's dissertation §4.1–4.3). The numbered traps are known mistakes of Raft
+ * implementations, which docs/internals/TRAPS.md lists.
+ *
+ * Learners do not count toward a quorum, so one entry adds or removes them. Voters change through joint consensus, in
+ * which a quorum is a majority of the old voters and also a majority of the new ones.
  *
  * This is the paper's variant: a membership takes effect on a node as soon as it is in the node's log, committed or
  * not. So no node can campaign with a membership that is committed but not yet applied (trap 16). The variant is safe

@@ -325,8 +325,9 @@ export class Backlog {
   }
 
   /**
-   * Returns delivered messages to their original positions: now, or at `dueMs` if that is not 0. If `isUndone` is true,
-   * the delivery does not count as a turn, so the key of the messages is served next.
+   * Returns delivered messages to their original positions: now, or at `dueMs` if that is not 0. Message keys are
+   * served round robin. If `isUndone` is true and the messages return now, their key moves to the front of that order,
+   * so that the undone delivery does not cost the key its turn.
    */
   requeue(run: MessageRun, dueMs = 0, isUndone = false): void {
     // The key of delayed messages stays busy until the delay is over.

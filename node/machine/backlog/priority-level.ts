@@ -16,8 +16,9 @@ export class PriorityLevel {
   turn = 0
   readonly #list = new ReadyList()
   /**
-   * The lists of dead letters, of messages with a TTL, and of moved-back messages. Undefined if the level never had
-   * such a message, as in most queues.
+   * The lists of dead letters, of messages with a TTL, and of messages that failed repeatedly and were moved to the
+   * back of the queue for SQS receives (`movesBack` in sqs/rules/receive.ts). Undefined if the level never had such a
+   * message, as in most queues.
    */
   #lists: ReadyLists | undefined
   /** An index of the moved-back messages in `#lists`. It uses `movedBackAt` in place of a due time to sort them. */

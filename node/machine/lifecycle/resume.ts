@@ -59,7 +59,8 @@ function consumersOf(session: Session): Consumer[] {
 }
 
 /**
- * Repeats the end of a served receive. `count` includes deliveries that are settled already. That does no harm, since
+ * Rebuilds the effect that tells a client that its receive call (a pull of one batch) is complete, with `count`
+ * deliveries. `count` includes deliveries that are settled already, and are not sent again. That does no harm, since
  * the client was notified of those, or no longer holds them.
  */
 function received(session: Session, { id, nextDelivery }: Consumer): Effect {

@@ -43,8 +43,9 @@ export class Cursor {
   }
 
   /**
-   * Call it when a delayed run gets its offsets, from `offset` on. Converts its entries in `removedDelayed` to
-   * `removed`.
+   * Call it when delayed messages become due and are appended to their partition, starting at `offset`. Those that
+   * were removed from this group during the delay are known only by their log positions (`removedDelayed`). This
+   * records their offsets instead (`removed`), so that the group skips them.
    */
   markDue({ index, position, count, partition }: DelayedRun, offset: number): void {
     for (const removed of this.removedDelayed.take(index, position, position + count)) {

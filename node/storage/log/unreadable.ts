@@ -23,7 +23,10 @@ function isUnreadable(error: unknown): boolean {
   return (error as { readonly code?: unknown } | undefined)?.code === 'EIO'
 }
 
-/** Like `file.read`. Rejects with the error of the file port when it is not EIO, or when too much is unreadable. */
+/**
+ * Like `file.read`, but after an EIO it reads the range again in smaller pieces, and fills the unreadable ones with
+ * `FILLER`. Rejects on any other error, and when more than `failedPiecesMax` pieces are unreadable.
+ */
 export async function readAround(
   file: File,
   buffer: Uint8Array,

@@ -1,6 +1,6 @@
 /**
- * Runs a connection's commands on keys. A connection has one pipeline in flight at a time. That pipeline holds all
- * commands that have arrived, so they share a log entry. A pipeline that only reads needs no log entry.
+ * Runs a connection's commands on keys. A connection has one pipeline in flight at a time. That pipeline holds as
+ * many waiting commands as fit, so they share a log entry. A pipeline that only reads needs no log entry.
  */
 import { isDeepStrictEqual } from 'node:util'
 import type { RawClient } from '../../../../client/raw/index.ts'

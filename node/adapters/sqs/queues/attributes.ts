@@ -161,7 +161,10 @@ export function checkDelayChange({ host }: Call, queue: NamedQueue, parsed: Read
   throw new AwsError('InvalidAttributeValue', `${rule}, since later ones would overtake them.`)
 }
 
-/** Sets parsed attributes: edits the stored values, and returns the changes of the other settings. */
+/**
+ * Translates parsed SQS attributes into changes of meshmq's queue settings, and returns those changes. Values that no
+ * queue setting can express are written to `stored`, the adapter's own data about the queue. The caller saves both.
+ */
 export function writeAttributes(
   call: Call,
   queue: string,

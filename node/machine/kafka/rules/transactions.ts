@@ -1,6 +1,7 @@
 /**
- * Kafka transactions. The messages of a transaction get their offsets at once, and readers stop before the first offset
- * of an open transaction. One log entry ends a transaction in all its partitions, and stores its committed offsets.
+ * Kafka transactions. The messages of a transaction get their offsets at once. All readers but Kafka's
+ * `read_uncommitted` consumers stop before the first offset of an open transaction. One log entry ends a transaction in
+ * all its partitions, and stores its committed offsets.
  * Queues and other streams that are bound to the topics get the messages only after the commit.
  */
 

@@ -148,7 +148,8 @@ class StreamNeeds {
     const entries = this.#entries
     const { stable, tail } = entries.partition
     if (start >= tail.first) return start
-    // An entry that XDEL deletes counts twice: it makes a trim's predicted end earlier, and XREADGROUP skips it.
+    // Ask for two extra ids for each entry that an earlier XDEL of this transaction deletes. A trim by length may stop
+    // one entry later than predicted, and XREADGROUP may have to read one entry further to skip the deleted one.
     const extra = 2 * this.#deletedEntries + this.#displaced
     const walk = entries.walk(start, stable, max, { needsIds: true })
     // The extra entries of all reads together are limited, because the estimate of the transaction's work does not
