@@ -36,8 +36,10 @@ export const streamReader: Role = (context) => async () => {
 }
 
 export async function audit(history: History, cluster: CheckContext): Promise<void> {
-  const { nodes, random, run, leader } = cluster
+  const { random, run, leader } = cluster
   await run(SETTLED_MS)
+  // A read may be the first to meet the damage in a node's log. That node then exits, as it should.
+  const nodes = cluster.nodes.filter(({ disk }) => !disk.isCorrupt)
   const { machine } = leader()!.replica
   const existing = (names: Iterable<string>) => [...names].filter((name) => machine.kindOf(name) !== undefined)
   const unexpired = existing(history.expiring)
