@@ -61,7 +61,10 @@ export interface ConnectionCallbacks {
   resumeSending(wasHelloSent: boolean): void
   /** Stops sending requests. Calls `done` when all requests in both directions have their replies. */
   drainRequests(done: () => void): void
-  /** Called when the node has ended the attachment because it rejected a frame of this client. `detached` follows. */
+  /**
+   * Called when the node closes the connection because a frame of this client violated the protocol or was too large.
+   * `detached` is called next.
+   */
   rejected(error: MeshError): void
   detached(): void
   /** The session of the last hello no longer exists. The next hello opens a new one. */

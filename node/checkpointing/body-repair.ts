@@ -64,7 +64,11 @@ export class BodyRepair {
     return count
   }
 
-  /** Whether no member has the entry, nor has sealed its messages by an entry that is not applied here yet. */
+  /**
+   * Whether the log entry at `index` is known to be lost, because no member has it. A member may have dropped the entry
+   * after it sealed the messages into a stream segment. So this is false until this node has applied the log up to
+   * `lostAsOf`, and thus knows of any such seal.
+   */
   isLost(index: LogIndex, appliedIndex: LogIndex): boolean {
     return appliedIndex >= (this.#wanted.get(index)?.lostAsOf ?? Number.POSITIVE_INFINITY)
   }

@@ -78,8 +78,8 @@ export class Waiting {
   }
 
   /**
-   * Copies the message out of its frame, which may be a thousand times as large. Most requests end before this is
-   * needed.
+   * Copies the message out of its frame, so that a waiting request does not keep the whole frame in memory. The
+   * periodic `sweep` calls this, so a request that ends before the next sweep is never copied.
    */
   ownMessage(): void {
     const message = this.#message

@@ -48,7 +48,10 @@ export interface StreamSegmentsOptions
   readonly machine: Pick<Machine, 'segments' | 'streams' | 'streamTotals' | 'appliedIndex'>
   /** The newest membership in the log. */
   readonly membership: () => Membership | undefined
-  /** The segments that durable and pinned checkpoints refer to. */
+  /**
+   * The segments whose files are still needed: by the durable checkpoint, by a checkpoint that a peer or this node is
+   * installing, by a running backup, or by a Redis reply that is being built.
+   */
   readonly pinned: () => Iterable<StreamSegment>
   /** The pinned segments that backups are reading. */
   readonly backedUp: () => Iterable<StreamSegment>

@@ -117,7 +117,10 @@ export class KeyedMessages {
   #rule: PerKeyRule = {}
   #length = 0
   readonly #turns = new KeyRoundRobin()
-  /** The keys for which `hasUnordered` holds, in round-robin order. Created when an SQS receive first needs it. */
+  /**
+   * The keys that can give a message to an SQS receive that ignores the order of keys, in round-robin order. Created
+   * when such a receive first needs it.
+   */
   #unordered: Heap<KeyQueue> | undefined
   /** An index of the messages that were moved back. It uses `movedBackRank` in place of a due time to sort them. */
   readonly #movedBack = new SortedMessages()

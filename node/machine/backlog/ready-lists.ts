@@ -105,7 +105,7 @@ export class ReadyLists {
     return this.#keys[slot] === key ? this.#keys[slot + 1] : this.#keys[slot]
   }
 
-  /** Captures the lists in the order of their keys. */
+  /** Returns a snapshot of each list, sorted by list key (see `listKey`), which is not the key of a message. */
   capture(): CapturedList[] {
     return this.#keys.map((key) => this.#byKey.get(key)!.capture())
   }

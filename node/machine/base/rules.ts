@@ -176,7 +176,10 @@ const firstVersions = {
   ordersDeadLettersByKey: 6,
   /** A purge that includes detached deliveries also frees the dedup ids of messages that were sent to the queue by name. */
   purgesDedupIds: 6,
-  /** A deletion of a dead-letter queue may also unset the settings that name it. */
+  /**
+   * `deleteQueue` accepts `sources`, a list of queues that dead-letter to the deleted queue. These queues do not block
+   * the deletion, which unsets their `deadLetter`, `maxAttempts` and `retry`.
+   */
   releasesDeadLetterSources: 5,
   /** A publish that a full queue dead-letters is enqueued after the other messages of its frame, as its order key says. */
   ordersRefusedPublishes: 5,

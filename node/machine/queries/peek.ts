@@ -27,7 +27,10 @@ export function peek(queue: Queue, most: number, filter: DeadLetterFilter = {}):
   return rowsOf(oldestRuns(queue, most, filter), most)
 }
 
-/** Returns the runs of the `most` oldest ready messages, in their order. More runs may follow them. */
+/**
+ * Returns runs that begin with the `most` oldest ready messages that match `filter`, oldest first. The result may
+ * contain further messages, possibly with gaps, so the caller must stop after `most`.
+ */
 export function oldestRuns({ backlog }: Queue, most: number, filter: DeadLetterFilter = {}): MessageRun[] {
   const { lists, suspects } = backlog.capture()
   const runs: MessageRun[] = []

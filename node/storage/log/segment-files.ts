@@ -33,7 +33,7 @@ export class SegmentFiles {
   readonly #files: Files
   readonly #directory: string
   readonly #identity: LogIdentity
-  /** Memory for one segment at a time. */
+  /** The buffer that `read` reuses for every segment, so each read overwrites the bytes of the one before. */
   #memory = Buffer.alloc(0)
 
   constructor(files: Files, directory: string, identity: LogIdentity) {

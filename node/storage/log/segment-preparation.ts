@@ -60,8 +60,9 @@ export class SegmentPreparation {
   }
 
   /**
-   * The segment is needed now, so the filling no longer waits for the log. If `isSparse`, the rest of the file is not
-   * filled at all. `bytes`: the size that it must have, which is above the usual one for a large batch.
+   * Finishes the file now, because the writer needs it: writing zeros is no longer throttled by `allow`. If `isSparse`,
+   * the remaining zeros are skipped, except where they must overwrite old data. Resolves with the file, extended to at
+   * least `bytes`. That exceeds the usual segment size if one batch needs more.
    */
   async hurry(bytes: number, isSparse: boolean): Promise<File> {
     this.#isSparse = isSparse

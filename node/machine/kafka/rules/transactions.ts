@@ -27,7 +27,11 @@ export function openTransaction(state: State, producer: Producer<Due>, timeoutAt
   return producer.transaction
 }
 
-/** Returns a rejection if `rows` more rows would exceed the limit for all open transactions together. */
+/**
+ * Returns a rejection if `rows` more rows would exceed `limits.transactionRowsMax`, which all transactions share. A row
+ * is a partition, a group or an offset in an open transaction, or a run of messages that is held back for queues or
+ * other streams. Such a run counts until it is routed, after the commit. Offsets with long metadata count more.
+ */
 export function transactionRowsRejection({ producers }: State, rows: number): Rejection | undefined {
   if (producers.transactionRows + producers.committed.size + rows <= limits.transactionRowsMax) return undefined
   const most = `${limits.transactionRowsMax} partitions, offsets and batches for queues`
