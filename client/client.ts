@@ -59,7 +59,7 @@ export interface DrainReport {
 const DRAIN_TIMEOUT_MS = 30_000
 /** The default of `timeoutMs` in `close`, milliseconds. */
 const CLOSE_MS = 2_000
-/** The part of that time in which responders may finish their answers. */
+/** The share of the `close` timeout in which responders may finish their replies. */
 const ANSWER_SHARE = 0.75
 /** After this time `connect` logs what it is waiting for, milliseconds. */
 const WAITING_NOTICE_MS = 1_500
@@ -234,8 +234,8 @@ export class Client implements AsyncDisposable {
     options?: SubscribeOptions,
   ): Promise<Subscription>
   /**
-   * The same for a `for await` loop, which must settle each message. Invalid arguments throw at once. If the cluster
-   * rejects the subscription, `ready` rejects and the loop throws.
+   * Subscribes without a handler, for a `for await` loop, which must settle each message. Invalid arguments throw at
+   * once. If the cluster rejects the subscription, `ready` rejects and the loop throws.
    */
   subscribe<T = Body>(pattern: string | Topic<T, Body>, options?: SubscribeOptions): MessageIterator<T>
   subscribe(

@@ -232,7 +232,9 @@ function injected(own: Context): Trace | undefined {
   return Object.keys(headers).length === 0 ? undefined : (headers as unknown as Trace)
 }
 
-/** The same, together with the W3C Trace Context of `from` if the propagator writes none. */
+/**
+ * Returns the headers that the propagator writes for `own`. If they lack a W3C Trace Context, that of `from` is added.
+ */
 function traceIn(own: Context, from: Trace | undefined): Trace | undefined {
   const headers = injected(own)
   if (headers?.traceparent !== undefined) return headers

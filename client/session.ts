@@ -316,8 +316,8 @@ export class Session implements ConnectionCallbacks {
   }
 
   /**
-   * Fails what the application waits for. A handler whose end nobody observes stays, and resumes if the login is accepted
-   * again. Publishes and requests keep their deadlines.
+   * Fails the receives, queries and subscriptions that the application waits for. A subscription or responder whose end
+   * nobody observes stays, and resumes if the login is accepted again. Publishes and requests keep their deadlines.
    */
   loginRevoked(error: MeshError): void {
     for (const subscription of [...this.subscriptions]) subscription.loginRevoked(error)

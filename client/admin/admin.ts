@@ -128,7 +128,7 @@ export class Admin {
     const name = options?.queue
     if (name !== undefined) {
       checkQueueName(name)
-      // An older node would ignore the name.
+      // An older node would ignore the queue's name, and return the history of the whole cluster.
       await this.#untilInForce(QUEUE_HISTORY_VERSION, 'history of single queues', signal)
     }
     const rows = (await optionalQuery(this.#session.requests, 'history', defined({ name }), signal)) as HistoryRow[]
@@ -317,7 +317,7 @@ export class Admin {
    * `node`, `version`, `machine` and `permissions`.
    */
   cluster(): Promise<ClusterStatus>
-  /** The same with a `signal`. */
+  /** Returns the cluster's status like `cluster()`, and accepts a `signal` that aborts the call. */
   cluster(options: CallOptions): Promise<ClusterStatus>
   async cluster(options?: CallOptions): Promise<ClusterStatus> {
     const status = await this.#session.requests.query('cluster', {}, { signal: signalOf(options) })

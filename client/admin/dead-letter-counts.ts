@@ -28,7 +28,7 @@ interface QueueSource {
 export async function countDeadLetters(client: QueueSource, options: CallOptions): Promise<LocatedDeadLetterCount[]> {
   const queues = await listQueues(client.admin, options)
   const filled = queues.filter(({ ready }) => ready > 0).map(({ queue }) => queue)
-  // A user may see its own dead letters in a queue that is not in its list.
+  // A user may be allowed to read its own dead letters in a dead-letter queue that its list of queues omits.
   const named = queues.flatMap(({ deadLetter }) => (typeof deadLetter === 'string' ? [deadLetter] : []))
   const names = [...new Set([DEFAULT_DEAD_LETTER_QUEUE, ...[...filled, ...named].sort()])]
   const counts: LocatedDeadLetterCount[] = []

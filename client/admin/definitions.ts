@@ -76,9 +76,9 @@ export interface Definitions {
     readonly partitions?: number
     /** The size up to which a segment file grows. */
     readonly segmentBytes?: number
-    /** Only if the stream keeps keys: their limit. */
+    /** The maximum number of keys. Present only if the stream keeps keys. */
     readonly maxKeys?: number
-    /** Only with the retention `'latest'`: the limit of its size. */
+    /** The size limit of the stream. Present only with the retention `'latest'`. */
     readonly maxBytes?: number
     /** The topic patterns that the stream is bound to. */
     readonly bindings?: readonly string[]
@@ -197,7 +197,10 @@ export async function exportDefinitions({ requests }: Session, signal: AbortSign
   }
 }
 
-/** A node has the settings in the order in which they were set, and in another one after a restart. */
+/**
+ * Sorts the settings by name, so that equal configurations give equal exports. A node keeps settings in the order in
+ * which they were set, but in another order after a restart.
+ */
 function withSortedSettings<Row extends { readonly settings: object }>(row: Row): Row {
   const entriesOf = (value: object) => Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))
   const entries = entriesOf(row.settings).map(([name, value]) => {
@@ -264,7 +267,7 @@ export function readDefinitions(value: unknown): Definitions {
   return value as Definitions
 }
 
-/** Throws MeshError Validation. */
+/** Builds the command that declares the stream of this definition. Throws MeshError Validation. */
 export function streamCommandOf(definition: NonNullable<Definitions['streams']>[number]): ControlCommand {
   const { stream, bindings: bind, boundTo, amqp, compacted, config, ...settings } = definition
   return {
@@ -290,7 +293,7 @@ function checkGroup(what: string, group: unknown): void {
   for (const pattern of listOf(`match of ${what}`, match)) checkPattern(pattern)
 }
 
-/** Adds the subject to the error of a check. */
+/** Runs `check`. If it throws a MeshError, throws that error again with `subject` in front of its message. */
 function about(subject: string, check: () => unknown): void {
   try {
     check()

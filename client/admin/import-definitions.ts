@@ -30,7 +30,7 @@ interface Part {
 
 /** The maximum number of commands in flight at a time. */
 const COMMANDS_MAX = 100
-/** A query of the dry run takes no further command beyond this many bytes. */
+/** A dry run sends its commands in several queries. A query is full once it has this many bytes. */
 const QUERY_BYTES_MAX = 256 * 1024
 
 /** The definitions must have passed `readDefinitions`. */
@@ -54,7 +54,7 @@ export async function importDefinitions(
     if (isMissing && !isDryRun) return undefined
     throw error
   })
-  // A change of the client's own user may remove its permissions, or end its connection.
+  // The client's own user is changed last, because the change may remove its permissions or end its connection.
   const ownLast = users.toSorted((a, b) => Number(a.user === begun?.user) - Number(b.user === begun?.user))
   const [setup, logins] = [setupParts(definitions), ownLast.map(userPart)]
   if (begun !== undefined) await dryRun([...setup, ...logins], dryRunQuery)
@@ -182,7 +182,7 @@ function setupParts({
     if (protocol !== undefined)
       add('exchange', rest.exchange, { type: 'configureExchange', exchange: rest.exchange, protocol })
   }
-  // A schedule may name a stream or a group as its queue only before that exists.
+  // The cluster rejects a schedule whose queue is an existing stream or group, so such schedules are imported first.
   const refused = new Set([
     ...streams.map(({ stream }) => stream),
     ...queues.flatMap(({ queue, group }) => (group ? queue : [])),
@@ -200,7 +200,7 @@ function setupParts({
     if (group === undefined) add('queue', queue, { type: 'configureQueue', ...fields, ...(defaults && { defaults }) })
     else add('group', queue, { type: 'declareGroup', ...fields, ...group, start: 'first' })
   }
-  // Of two patterns that are alike otherwise, the later one wins.
+  // The overrides keep their order, because the later one wins if two patterns are otherwise of equal rank.
   for (const { queues: pattern, settings = {} } of overrides) {
     if (Object.keys(defined(settings)).length === 0) continue
     add('settings of', pattern, { type: 'overrideSettings', queues: pattern, settings: defined(settings) })

@@ -105,13 +105,13 @@ export interface HistoryPoint extends Omit<HistoryRow, 'atMs'> {
 
 type PageQuery = Omit<Query, 'id' | 'what'>
 
-/** Throws MeshError Validation. */
+/** Validates the options of `queuePage`, and converts them to query fields. Throws MeshError Validation. */
 export function readQueuePageOptions({ queue, ...options }: QueuePageOptions = {}): PageQuery {
   if (queue !== undefined) checkQueueName(queue)
   return { ...readPageOptions('queuePage', options, queueOrders), ...(queue !== undefined && { name: queue }) }
 }
 
-/** Throws MeshError Validation. */
+/** Validates the options of `connections`, and converts them to query fields. Throws MeshError Validation. */
 export function readConnectionPageOptions(options: ConnectionPageOptions = {}): PageQuery {
   return readPageOptions('connections', options, connectionOrders)
 }

@@ -60,7 +60,10 @@ export class VirtualHosts {
     await this.#command({ type: 'removeVirtualHost', virtualHost, keep }, signal)
   }
 
-  /** Deletes page after page. It ends early if clients declare as fast as it deletes; the removal then fails. */
+  /**
+   * Deletes the queues, streams and exchanges of a virtual host, one page of its listing at a time. Gives up if clients
+   * declare new ones as fast as they are deleted; the removal of the virtual host then fails.
+   */
   async #empty(name: string, signal: AbortSignal | undefined): Promise<void> {
     for (let before = Number.POSITIVE_INFINITY; ; ) {
       const query = this.#session.requests.query('virtualHosts', { name, consistent: true }, { signal })

@@ -38,7 +38,7 @@ export function throwWithCaller(error: unknown): never {
  * calls, which should not pay for a second promise when they succeed.
  */
 export function rejectWithCaller(resolve: (rejected: Promise<never>) => void, error: unknown): void {
-  // The first step gives `resolve` time to link the two promises.
+  // The extra microtask lets `resolve` link the two promises before the error is thrown.
   const linked = Promise.resolve().then(() => error)
   resolve(linked.then(throwWithCaller))
 }

@@ -3,11 +3,14 @@
  * client knows what the application meant by a name that does not exist.
  */
 
-/** The most names that are remembered. Beyond that, the oldest handle gets the cluster's text. */
+/**
+ * The most store and group names for which a `NotFound` error is reworded. Beyond that, the oldest name is forgotten,
+ * and its errors keep the cluster's wording.
+ */
 const NAMES_MAX = 1_000
 
 export class HandleKinds {
-  /** The replacements for texts of the cluster. */
+  /** Maps the cluster's `NotFound` messages to messages that say "store" or "group" in place of "stream" or "queue". */
   readonly #texts = new Map<string, string>()
 
   addStore(name: string): void {
@@ -18,7 +21,10 @@ export class HandleKinds {
     this.#add(missing('queue', `${stream}.${name}`), `${missing('group', name)} of the stream '${stream}'`)
   }
 
-  /** Returns an outcome or an answer with the text that fits the application's handle. */
+  /**
+   * Rewords a `NotFound` error of the cluster, so that it names the store or group that the application asked for, and
+   * not the underlying stream or queue. Returns any other notice unchanged.
+   */
   reword<Notice extends { readonly code?: string; readonly message?: string }>(notice: Notice): Notice {
     if (notice.code !== 'NotFound' || notice.message === undefined) return notice
     // The error of a transaction begins with the number of its message.

@@ -26,7 +26,7 @@ export interface Task {
 /** The number of open tasks that belong to a trace. While it is 0, a publish can skip the lookup of the context. */
 let traced = 0
 
-/** The messages of one subscription, or the requests of all responders. */
+/** Tracks the running handlers of one subscription, or of all responders, so that a close can wait for them. */
 export class Tasks {
   /** The client that the messages belong to. */
   readonly client: object
@@ -43,12 +43,12 @@ export class Tasks {
     return this.#open
   }
 
-  /** True if all open tasks are waiting for a close themselves. */
+  /** True if handlers are running, and each of them is awaiting a `close` or `drain`. */
   get isStuck(): boolean {
     return this.#open > 0 && this.#open === this.#waiting
   }
 
-  /** True if tasks are open that do not wait for a close themselves. */
+  /** True if at least one running handler is not awaiting a `close` or `drain`. */
   get hasOthers(): boolean {
     return this.#open > this.#waiting
   }
@@ -73,12 +73,12 @@ export class Tasks {
     return this.#until(() => task.isOver)
   }
 
-  /** Resolves when no task is open. */
+  /** Resolves when no handler is running. */
   done(): Promise<void> {
     return this.#until(() => this.#open === 0)
   }
 
-  /** Resolves when no task is open, except those that wait themselves. */
+  /** Resolves when all handlers have returned, except those that are awaiting a `close` or `drain`. */
   othersDone(): Promise<void> {
     return this.#until(() => this.#open === this.#waiting)
   }

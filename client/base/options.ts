@@ -357,7 +357,7 @@ export function defined<T extends object>(values: T): { [K in keyof T]: Exclude<
   return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== undefined)) as never
 }
 
-/** The same for nested options objects too. Other values are returned as they are. */
+/** Returns a copy without undefined fields, also in nested options objects. Other values are returned as they are. */
 export function deeplyDefined<T>(value: T): T {
   if (!isOptions(value)) return value
   return Object.fromEntries(Object.entries(defined(value)).map(([name, each]) => [name, deeplyDefined(each)])) as T

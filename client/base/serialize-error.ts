@@ -37,7 +37,10 @@ export function nameAndStackOf(thrown: unknown): Omit<HandlerError, 'error'> {
   return { ...(typeof errorName === 'string' && { errorName }), ...(typeof errorStack === 'string' && { errorStack }) }
 }
 
-/** The traces share the limit, so a long one does not push out its causes. */
+/**
+ * Returns the stack trace of an error, followed by those of its causes. The traces share one length limit, so that a
+ * long trace does not push out its causes.
+ */
 function stackWithCauses(thrown: unknown): string | undefined {
   const chain = [thrown]
   while (chain.length <= CAUSES_MAX) {

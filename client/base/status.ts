@@ -49,7 +49,7 @@ export class StatusFeed {
   readonly #logger: Logger
   readonly #followers = new Set<Follower>()
   #last: Status | undefined
-  /** The messages that were lost in this event-loop turn. */
+  /** The first message whose lease was lost in this event-loop turn, and the number of such messages. */
   #lost: (LostMessage & { count: number }) | undefined
 
   constructor(clock: Clock, logger: Logger) {

@@ -27,11 +27,11 @@ import type { OpenSocket } from './socket.ts'
 /** Time from hello to welcome, milliseconds. An election fits into it. */
 const WELCOME_MS = 5_000
 /**
- * The same while some servers have not been tried yet. A server that accepts connections and never responds must not
- * keep the client from the others.
+ * The timeout from hello to welcome while some servers have not been tried yet. It is shorter, so that a server that
+ * accepts connections and never responds does not keep the client from the others.
  */
 const FIRST_WELCOME_MS = 2_000
-/** The same when the node has to verify a password. That is slow, and other logins may be queued. */
+/** The timeout from hello to welcome for a login with a password. Verifying it is slow, and logins may be queued. */
 const PASSWORD_MS = 15_000
 /** A connection that lived shorter than this does not reset the count of failed attempts, milliseconds. */
 const STABLE_MS = 2_000
@@ -41,7 +41,7 @@ const STABLE_MS = 2_000
 const HEARTBEAT_MS_MIN = 10
 /** Faults after which another attempt cannot help. */
 const FATAL: readonly ErrorCode[] = ['Unauthorized', 'UnsupportedVersion', 'LimitExceeded']
-/** Faults about a frame that the client has sent. */
+/** The error codes with which a node rejects a frame that this client has sent. */
 const REJECTIONS: readonly ErrorCode[] = ['Protocol', 'PayloadTooLarge']
 
 /** The callbacks of the connection, which the session implements. */
@@ -59,7 +59,7 @@ export interface ConnectionCallbacks {
   pauseSending(done: () => void): void
   /** Resumes sending. `wasHelloSent` is true if another node may have taken the session over. */
   resumeSending(wasHelloSent: boolean): void
-  /** Stops sending requests. Calls `done` when all requests in both directions have their replies. */
+  /** Stops sending requests. Calls `done` when all requests that the client has sent or received have their replies. */
   drainRequests(done: () => void): void
   /**
    * Called when the node closes the connection because a frame of this client violated the protocol or was too large.
@@ -143,7 +143,7 @@ export class Connection {
     this.#socket!.send(frame)
   }
 
-  /** See Socket. */
+  /** True if `send` keeps no reference to a large frame, so that the caller may reuse its buffer (see `Socket`). */
   get copiesLargeFrames(): boolean {
     return this.#socket?.copiesLargeFrames ?? false
   }
@@ -153,7 +153,10 @@ export class Connection {
     this.#socket?.flush()
   }
 
-  /** Calls back before the next event. Returns false, and never calls back, unless the socket has the method `soon`. */
+  /**
+   * Calls back after the running code and before the next event. If the socket does not support that, returns false and
+   * never calls back.
+   */
   soon(callback: () => void): boolean {
     return this.#socket?.soon(callback) ?? false
   }

@@ -32,7 +32,7 @@ export class FeatureGate {
   failsFast = false
   readonly #context: FeatureGateContext
   #inForce = FIRST_MACHINE_VERSION
-  /** In the order of the calls. */
+  /** The calls that wait for a newer machine version, in the order in which they were made. */
   readonly #waiting = new Map<WaitingCall, Promise<number>>()
   #nextPollMs = Number.NEGATIVE_INFINITY
 
@@ -45,8 +45,8 @@ export class FeatureGate {
   }
 
   /**
-   * The same as `isInForce`, for a caller that has a fallback. The cluster sends no notice when it is upgraded, so this
-   * method also polls its version periodically.
+   * Whether this machine version is in force, for a caller that has a fallback and does not wait. The cluster sends no
+   * notice when it is upgraded, so this method also polls its version periodically.
    */
   isUsable(version: number): boolean {
     if (this.isInForce(version)) return true

@@ -23,8 +23,8 @@ import type { ServerSocket, SocketCallbacks } from './server-socket.ts'
 /** Time from the start of an attempt to its welcome, milliseconds. It is short, since the old node will stop soon. */
 const ATTEMPT_MS = 2_000
 /**
- * How long step 2 may take, milliseconds. If it takes longer, for example because of an election, the handover
- * continues, and unconfirmed settles are resent.
+ * How long the client pauses for the old node's confirmations (step 2 above), milliseconds. If they take longer, for
+ * example because of an election, the handover continues, and unconfirmed settles are resent.
  */
 const PAUSE_MS_MAX = 1_000
 
@@ -53,7 +53,7 @@ type Stage = 'opening' | 'paused' | 'helloSent' | 'over'
 export class Handover {
   readonly #callbacks: HandoverCallbacks
   readonly #clock: Clock
-  /** In the order in which they are tried. */
+  /** The indexes of the servers that may take the session over, in the order in which they are tried. */
   readonly #servers: number[]
   #socket: ServerSocket | undefined
   #stage: Stage = 'over'

@@ -5,7 +5,7 @@ import { MeshError } from '../../wire/errors.ts'
 const LISTED_MAX = 5
 
 export class ServerErrors {
-  /** In the order of the failures, the latest last. */
+  /** The last error of each server, by the server's index. The server that failed most recently comes last. */
   readonly #byServer = new Map<number, MeshError>()
   /** The last NoQuorum error. It explains more than the timeouts that may follow. */
   #noQuorum: MeshError | undefined

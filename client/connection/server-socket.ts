@@ -46,12 +46,14 @@ export class ServerSocket {
     this.#callbacks = callbacks
   }
 
-  /** See Socket. */
+  /**
+   * The bytes received so far, including those of an incomplete frame. Undefined if the platform does not report them.
+   */
   get bytesRead(): number | undefined {
     return this.#socket.bytesRead
   }
 
-  /** See Socket. */
+  /** True if `send` keeps no reference to a large frame, so that the caller may reuse its buffer (see `Socket`). */
   get copiesLargeFrames(): boolean {
     return this.#socket.copiesLargeFrames ?? false
   }
@@ -64,7 +66,10 @@ export class ServerSocket {
     this.#socket.flush?.()
   }
 
-  /** Returns false, and never calls back, if the socket has no method `soon`. */
+  /**
+   * Calls back after the running code and before the next event. If the socket does not support that, returns false and
+   * never calls back.
+   */
   soon(callback: () => void): boolean {
     this.#socket.soon?.(callback)
     return this.#socket.soon !== undefined

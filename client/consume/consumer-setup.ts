@@ -20,9 +20,9 @@ import type { SettleSender } from './settle-sender.ts'
 
 export interface SetupSettings {
   readonly pattern: string
-  /** False: the queue must exist, and gets no binding. */
+  /** Whether the setup declares and binds the queue. If false, the queue must exist, and gets no binding. */
   readonly binds: boolean
-  /** Undefined for a queue that is private to this session. */
+  /** The name of the queue to consume. Undefined for a queue that is private to this session. */
   readonly queue: string | undefined
 }
 

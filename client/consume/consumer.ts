@@ -65,11 +65,20 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
   #dispatched = 0
   #lastDelivery = 0
   #isAttached = false
-  /** Invariant 2: the cluster has not yet confirmed the deliveries that this client holds. */
+  /**
+   * True after a re-attachment, until the cluster has confirmed that this client still holds its deliveries. Buffered
+   * messages are not dispatched meanwhile (invariant 2).
+   */
   #isUnconfirmed = false
-  /** Rises whenever a new confirmation is needed, so that the response to an earlier renewal does not count. */
+  /**
+   * Rises whenever the cluster must confirm the held deliveries anew, so that the response to an earlier lease renewal
+   * is not mistaken for that confirmation.
+   */
   #generation = 0
-  /** Invariant 3: the number of the last delivery that the pending hello can list. */
+  /**
+   * The number of the last delivery that arrived before the pending hello was sent. The hello does not list later
+   * deliveries as held, so the cluster requeues them (invariant 3).
+   */
   #heldUpTo = Number.POSITIVE_INFINITY
   #isStopped = false
   #reportsStarts = false
@@ -181,7 +190,8 @@ export class Consumer implements DeliveryHolder, LeaseHolder {
       if (!delivery.isOpen) continue
       this.#leases.onDispatch(delivery, nowMs)
       this.#dispatched++
-      // The cluster does not know the ids of messages. With this report, a timeout or a crash can end the job too.
+      // The cluster does not know the ids of messages. Reporting the start gives it the job's id, so that it can also
+      // record a result when the job ends by a timeout or a crash.
       if (delivery.row.keepsResults === true)
         this.#settles.add(this.#reported(delivery, reportOf(delivery.row, ReportKind.started)))
       return delivery

@@ -58,7 +58,9 @@ export class LeaseRenewal {
   readonly #holder: LeaseHolder
   readonly #expiries: Deadlines
   #lastTickMs = 0
-  /** Deliveries up to this number arrived before the previous tick. */
+  /**
+   * The highest delivery number at the previous renewal tick. Later deliveries can wait one more tick for a renewal.
+   */
   #tickMark = 0
   #cancelTick: (() => void) | undefined
   /** The oldest buffered delivery as of the last tick, and since when it has been the oldest. */
@@ -192,7 +194,10 @@ export class LeaseRenewal {
     return isExpired && owner === undefined && nowMs > requestedUntilMs + this.#settings.visibilityTimeoutMs
   }
 
-  /** Returns false if there is nothing to report. */
+  /**
+   * Tells the cluster that a handler has started on this delivery. Returns false if that was reported before, or if the
+   * cluster does not accept such reports.
+   */
   #reportStart(delivery: Delivery): boolean {
     if (delivery.isStartReported || !this.#holder.reportsStarts) return false
     delivery.isStartReported = true

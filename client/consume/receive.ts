@@ -90,7 +90,7 @@ export class Receives {
     this.failAll(error)
   }
 
-  /** Ends the present calls locally. Later ones are allowed. */
+  /** Ends all current receives locally with this error. Unlike `abandon`, it still allows later receives. */
   failAll(error: MeshError): void {
     for (const receive of [...this.#all]) receive.abandon(error)
   }

@@ -41,7 +41,10 @@ export class SessionResource {
     this.#isOver = true
   }
 
-  /** `isWorthRetrying` gets the error, and whether a session was lost meanwhile. */
+  /**
+   * Creates the resource, and repeats a failed attempt while `isWorthRetrying` returns true. That function gets the
+   * error, and whether a session was lost during the attempt.
+   */
   async #createWithRetry(isWorthRetrying: (error: MeshError, isLost: boolean) => boolean): Promise<void> {
     this.#isCreating = true
     try {

@@ -69,7 +69,7 @@ export class SettleSender {
   readonly #context: SessionContext
   readonly #callbacks: SettleCallbacks
   readonly #deadlines: Deadlines
-  /** Runs that were not sent yet. */
+  /** The settles that were not sent yet. One item covers consecutive deliveries with the same outcome. */
   #items: Mutable<SettleItem>[] = []
   #nextBatch = new Batch()
   readonly #frames = new Map<number, SentFrame>()
@@ -107,7 +107,7 @@ export class SettleSender {
     const { consumer, delivery, outcome, ms, error } = this.#downgrade(settle)
     if (error !== undefined) return this.#addWithError(settle)
     const last = this.#items[this.#items.length - 1]
-    // Deliveries are mostly settled in order.
+    // Deliveries are mostly settled in order, so a settle can usually extend the previous item.
     if (
       last !== undefined &&
       last.consumer === consumer &&
@@ -124,14 +124,20 @@ export class SettleSender {
     this.#items.push({ consumer, firstDelivery: delivery, count: 1, outcome, ms, error })
   }
 
-  /** The flush merges neighbors with the same error. */
+  /**
+   * Adds a settle that carries a handler's error, as an item of its own. The flush merges adjacent items with the same
+   * error.
+   */
   #addWithError({ consumer, delivery, outcome, ms, error, errorName, errorStack }: Settle): void {
     if (this.#items.length === 0) this.#context.scheduleFlush()
     const details = this.#context.machineVersion.isUsable(ERROR_DETAILS_VERSION) && { errorName, errorStack }
     this.#items.push({ consumer, firstDelivery: delivery, count: 1, outcome, ms, error, ...details })
   }
 
-  /** Only a cluster that supports reports asks for them, so nothing needs a downgrade. */
+  /**
+   * Adds a settle that carries a job report. It needs no downgrade for older machine versions, because only a cluster
+   * that supports reports asks for them.
+   */
   #addWithReport({ consumer, delivery, outcome, ms, error, errorName, errorStack, report }: Settle): void {
     if (this.#items.length === 0) this.#context.scheduleFlush()
     this.#items.push({ consumer, firstDelivery: delivery, count: 1, outcome, ms, error, errorName, errorStack, report })

@@ -23,7 +23,7 @@ export function encodeChecked(
   return message
 }
 
-/** The same for a request or a reply, which has a lower size limit. */
+/** Encodes a request or a reply like `encodeChecked`, but with the lower size limit of requests and replies. */
 export function encodeRequestOrReply(body: unknown, options: MessageProperties | undefined, trace?: Trace): Uint8Array {
   return encodeChecked(body, options, trace, limits.smallMessageBytesMax)
 }

@@ -125,7 +125,7 @@ export interface Message<T = unknown> {
    *   was aborted by `queue.remove`.
    */
   ack(): Promise<void>
-  /** The same with the `result` of the job, or with a `signal`, which stops the waiting. */
+  /** Acknowledges the message like `ack()`, with the `result` of the job, or with a `signal` that stops the waiting. */
   ack(options: AckOptions): Promise<void>
   /**
    * Requeues the message at its original position, to be redelivered after `delayMs` or the usual backoff. This counts
@@ -135,7 +135,7 @@ export interface Message<T = unknown> {
   nack(options?: NackOptions): Promise<void>
   /** Makes the message a dead letter, so that this queue does not deliver it again. Rejects like `ack`. */
   reject(): Promise<void>
-  /** The same with a reason, which is stored with the dead letter, or with a `signal`. */
+  /** Rejects the message like `reject()`, with a reason that is stored with the dead letter, or with a `signal`. */
   reject(options: RejectOptions): Promise<void>
   /**
    * Extends the lease to at least `ms` milliseconds from now, up to a day. It then lasts even if the connection is
@@ -190,7 +190,10 @@ export interface DeliveryHolder {
   extend(delivery: Delivery, ms: number): Promise<void>
   /** Sends a report, and leaves the delivery open. */
   report(delivery: Delivery, report: JobReport): Promise<void>
-  /** Reports the result of a settlement that a transaction will make. Undefined if the queue keeps no results. */
+  /**
+   * Sends the job's result ahead of the transaction that will settle the message. Returns undefined if the queue keeps
+   * no results.
+   */
   reportAhead(delivery: Delivery, settlement: Settlement): Promise<void> | undefined
   /** Whether this consumer uses this settle sender, and so belongs to the same client. */
   isOf(settles: object): boolean
@@ -204,7 +207,10 @@ export interface DeliveryHolder {
   allowUnawaited(what: string, promise: Promise<void>): Promise<void>
 }
 
-/** `rejection` is the reason why the message was not acknowledged. */
+/**
+ * Called when the transaction that includes a message has ended. `rejection` is the reason why the message was not
+ * acknowledged.
+ */
 type AfterTransaction = (rejection: MeshError | undefined) => void
 
 /** The reason for the abort of a message's signal after `queue.remove`. */
@@ -229,7 +235,7 @@ export class Delivery extends LazyContent implements JobMessage {
   readonly #idPrefix: string
   /** `enlisted`: the message is part of a transaction that has no outcome yet. */
   #state: 'open' | 'enlisted' | 'settled' | MeshError = 'open'
-  /** Called when the message is no longer enlisted. */
+  /** The callbacks to run when the message's transaction has its outcome, or when the message is lost. */
   #afterTransaction: AfterTransaction[] = []
   #progress: ProgressSender | undefined
   #controller: AbortController | undefined
@@ -359,7 +365,7 @@ export class Delivery extends LazyContent implements JobMessage {
 
   progress(value: unknown): Promise<void> {
     if (this.row.keepsResults !== true) return Promise.resolve()
-    // A report that has waited for its turn is obsolete once the message is settled.
+    // A progress report may wait for the previous one. It is dropped if the message is settled meanwhile.
     this.#progress ??= new ProgressSender(async (report) => {
       if (this.isOpen) await this.holder.report(this, report)
     })
@@ -433,7 +439,10 @@ export class Delivery extends LazyContent implements JobMessage {
     this.#controller.abort(error)
   }
 
-  /** `readSettlement` throws if the application passed an invalid option. The message then stays open. */
+  /**
+   * Settles the message for `ack`, `nack` or `reject`. `readSettlement` throws if the application passed an invalid
+   * option; the message then stays open.
+   */
   #settle(what: string, readSettlement: () => Settlement, signal: AbortSignal | undefined): Promise<void> {
     if (this.#state !== 'open' && this.isRemoved) return Promise.resolve()
     const settle = () => {

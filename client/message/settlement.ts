@@ -118,7 +118,7 @@ export function thrownSettlement(thrown: unknown, attempt: number, retry: RetryS
   return failure(attempt, retry, handlerError(thrown))
 }
 
-/** Throws MeshError Validation. */
+/** Converts the options of `message.nack` to a settlement. Throws MeshError Validation. */
 export function nackSettlement(options: NackOptions | undefined, attempt: number, retry: RetrySettings): Settlement {
   rejectUnknown('nack', options, NACK_OPTIONS)
   const { delayMs, failed, error } = options ?? {}
@@ -128,7 +128,10 @@ export function nackSettlement(options: NackOptions | undefined, attempt: number
   return delayMs === undefined ? failure(attempt, retry, cause) : { outcome: SettleOutcome.released, ms, ...cause }
 }
 
-/** Ignores an argument that is not an options object, as in `stored.then(message.reject.bind(message))`. */
+/**
+ * Converts the options of `message.reject` to a settlement. Ignores an argument that is not an options object, as in
+ * `stored.then(message.reject.bind(message))`.
+ */
 export function rejectSettlement(options: unknown): Settlement {
   const error = isOptions(options) ? options.error : undefined
   return { outcome: SettleOutcome.rejected, ms: 0, ...(error !== undefined && handlerError(error)) }

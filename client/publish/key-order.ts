@@ -7,7 +7,7 @@
 export interface Position {
   /** Resolves when all earlier calls with these keys were sent or have failed. Undefined: there are none. */
   readonly earlier: Promise<unknown> | undefined
-  /** The call was sent or has failed. */
+  /** Lets later calls with the same keys proceed. Call it when this call was sent or has failed. */
   release(): void
 }
 

@@ -10,7 +10,7 @@ export interface BatchAck {
   readonly wallMs: number
 }
 
-/** Stands for each message after the first, which has the outcome. */
+/** A placeholder item for each message of a batch after the first. Only the first item reports the batch's outcome. */
 const FOLLOWER = {
   command: undefined,
   topic: '',
@@ -29,7 +29,7 @@ export class PendingBatch implements Outgoing {
   readonly topic = ''
   readonly attributes = undefined
   message: Uint8Array | undefined
-  /** Undefined once a frame holds the messages. */
+  /** Holds the messages until they are sent. Undefined once the frame has been built. */
   builder: PublishFrameBuilder | undefined
   readonly parts: readonly Outgoing[]
   readonly charge: number

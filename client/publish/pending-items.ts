@@ -27,7 +27,10 @@ export type AppendAck =
   | { readonly id: string; readonly partition: number; readonly offset: number; readonly duplicate?: undefined }
   | { readonly id: string; readonly partition?: undefined; readonly offset?: undefined; readonly duplicate: true }
 
-/** The confirmation of a message with a `dedupId` after the command `reportPositions`: it says where the log has it. */
+/**
+ * The confirmation of a message with a `dedupId`, extended by the message's log index and position. The cluster sends
+ * these only after the command `reportPositions`.
+ */
 export type PositionAck = PubAck & { readonly index: number; readonly position: number }
 
 export type Result = NonNullable<OutcomeNotice['result']>

@@ -29,7 +29,7 @@ export interface TransactionContent {
   readonly messages: number
   /** The keys of those messages. */
   readonly keys: readonly string[]
-  /** What it uses of machine version 5, if anything. */
+  /** The name of a feature in the transaction that needs machine version 5, for errors. Undefined if there is none. */
   readonly newFeature: string | undefined
   /**
    * Called once, when the cluster has applied the transaction, or when it is certain that it never will. `rejection` is
@@ -73,7 +73,7 @@ export class PendingTransaction implements Outgoing {
   readonly topic = ''
   readonly attributes = undefined
   message: Uint8Array | undefined
-  /** Undefined once a frame holds the messages. */
+  /** Holds the transaction's messages until they are sent. Undefined once the frame has been built. */
   builder: PublishFrameBuilder | undefined
   /** One item for each sequence of the frame. */
   readonly parts: readonly Outgoing[]
@@ -88,7 +88,7 @@ export class PendingTransaction implements Outgoing {
   readonly #messages: number
   readonly #onDecided: TransactionContent['decided']
   readonly #ids: (string | undefined)[]
-  /** Where the log has the first message, if the cluster reports it (`PositionAck`). */
+  /** The log index and position of the transaction's first message, if the cluster reports them (`PositionAck`). */
   #place: Result | undefined
   #isDecided = false
   #resolve!: (result: TransactionResult) => void

@@ -143,7 +143,7 @@ export class Publisher {
     }
   }
 
-  /** Publishes to the topic, and makes the stream take the message. */
+  /** Publishes a message to the topic, and stores it in `stream` regardless of that stream's bindings. */
   append(stream: string, topic: string, body: unknown, options: AppendOptions | undefined): Promise<AppendAck> {
     const { telemetry } = this.#settings
     const append = (given: AppendOptions | undefined) => this.#append(stream, topic, body, given)
@@ -183,7 +183,10 @@ export class Publisher {
     return this.#submit(message, timeoutMs, undefined, false, undefined, this.#untilSupported(message))
   }
 
-  /** Sends a transaction once the schemas have accepted its bodies, and the cluster supports it and has its results. */
+  /**
+   * Sends a transaction once the schemas have accepted its bodies, the cluster supports its features, and the cluster
+   * has received the results of the jobs that it acknowledges (`reported`).
+   */
   transact(
     content: TransactionContent,
     options: TransactionOptions | undefined,
@@ -193,7 +196,7 @@ export class Publisher {
     const timeoutMs = positive('timeoutMs', options?.timeoutMs, this.#settings.publishTimeoutMs)
     const signal = options?.signal
     const charge = content.builder.length + MESSAGE_OVERHEAD_BYTES * content.builder.count
-    // A cluster that keeps results supports every transaction.
+    // A cluster that keeps job results supports every transaction, so the machine version needs no check then.
     const untilSupported =
       reported !== undefined
         ? this.#untilReported(reported)
@@ -244,7 +247,10 @@ export class Publisher {
     return item.promise
   }
 
-  /** The cluster must have machine version 5. The caller keeps the buffer's limit, with `isBusy`. */
+  /**
+   * Sends an adapter's batch as one frame. The cluster must have machine version 5. The limit of the client's buffer is
+   * not checked here: the caller must wait while `isBusy` is true.
+   */
   sendBatch(builder: PublishFrameBuilder, timeoutMs: number): Promise<BatchAck> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
     if (builder.length > limits.messageBytesMax) {
@@ -421,7 +427,7 @@ export class Publisher {
     return (timeoutMs, signal) => this.#featureGate.until(version, feature, timeoutMs, signal)
   }
 
-  /** `isAdmitted` skips the check of the buffer limit, which the caller has already made. */
+  /** Passes a message to the sequencer. `isAdmitted` skips the check of the buffer limit, if the caller has made it. */
   #enqueue(message: Packed, timeoutMs: number, signal: AbortSignal | undefined, isAdmitted: boolean): Promise<PubAck> {
     if (this.#closed !== undefined) return Promise.reject(this.#closed)
     const charge = message.bytes.length + MESSAGE_OVERHEAD_BYTES

@@ -96,7 +96,10 @@ export class Sequencer {
   #charged = 0
   /** True if the frames of an earlier attachment have yet to be resent on this one. */
   #resend = false
-  /** True from the rejection of a frame until all sent frames have their outcomes. */
+  /**
+   * True while frames are resent one at a time, to find the one that the node has rejected. It ends when all sent
+   * frames have their outcomes.
+   */
   #isProbing = false
   /** While probing: the one frame that was sent on this attachment. */
   #probe: SentFrame | undefined
@@ -109,7 +112,10 @@ export class Sequencer {
   /** The number of outcomes since the sequence `#countedFrom`. */
   #outcomes = 0
   #countedFrom = 0
-  /** Up to this sequence the window is reduced (`#window`). */
+  /**
+   * Up to this sequence fewer messages may be in flight (`#window`), so that the cluster need not retain more outcomes
+   * for the session than its limit allows.
+   */
   #limitedUntil = 0
   readonly #barriers: { readonly ordinal: number; readonly resolve: () => void }[] = []
   #onProgress: (() => void)[] = []
@@ -167,7 +173,7 @@ export class Sequencer {
     return oldest === undefined ? this.#lastSequence : oldest.first - 1 + oldest.completed
   }
 
-  /** Returns `seen` for a frame that is sent now. */
+  /** Returns the sequence up to which the client knows every outcome, for a frame that is about to report it. */
   reportSeen(): number {
     const seen = this.seen
     if (this.#retained.length > 0) this.#retained = this.#retained.filter((sequence) => sequence > seen)

@@ -21,9 +21,12 @@ import { type Message, RequestReplyMessage } from '../message/message.ts'
 import type { SessionContext } from '../publish/session-context.ts'
 import type { PermissionWatch } from './permission-watch.ts'
 
-/** The messages that wait for one listener's handler, and the broadcasts that wait for their counts. Bytes. */
+/**
+ * The limit in bytes for the messages that wait for one listener's handler. The same limit applies to sent broadcasts
+ * that wait for the node's count of listeners.
+ */
 const WAITING_BYTES_MAX = 16 * 1024 * 1024
-/** What a message counts for beside its bytes. */
+/** The overhead in bytes that each waiting message counts toward `WAITING_BYTES_MAX`, in addition to its size. */
 const MESSAGE_BYTES = 256
 
 /** The options of `client.broadcast`. */
@@ -77,7 +80,7 @@ export class Broadcaster {
   async send(topic: string, body: unknown, options: BroadcastOptions | undefined): Promise<number> {
     checkTopic(topic)
     const message = encodeRequestOrReply(body, options)
-    // Calls resume in their order, so broadcasts keep it.
+    // Calls that wait for the machine version resume in their order, so broadcasts are not reordered.
     await this.#context.machineVersion.until(BROADCAST_VERSION, 'broadcast', this.#context.commandTimeoutMs)
     if (this.#bytes > WAITING_BYTES_MAX) throw new MeshError('Overloaded', 'too many broadcasts wait for their counts')
     return await this.#call(['send', ++this.#lastNumber, topic, message])
@@ -136,7 +139,7 @@ export class Broadcaster {
     })
   }
 
-  /** Only allowed while attached. */
+  /** Sends the pending broadcasts and changes of listeners. Only allowed while attached. */
   flush(send: (frame: Uint8Array) => void): void {
     if (this.#unsent.length === 0) return
     const calls = this.#unsent.filter((call) => this.#calls.get(call.row[1]) === call)
@@ -146,7 +149,10 @@ export class Broadcaster {
     for (const part of splitIntoFrames(rows, broadcastRowBytes)) send(encodeRowFrame(FrameKind.broadcast, part))
   }
 
-  /** `isFormer`: they come from the socket that the client is leaving, whose listeners have been replaced. */
+  /**
+   * Handles a node's notices: broadcast messages, counts of missed ones, and responses to calls. `isFormer` is true for
+   * the socket that the client is leaving, of which only the responses to sent broadcasts still count.
+   */
   heard(notices: readonly BroadcastNotice[], isFormer: boolean): void {
     for (const notice of notices) {
       const [call, listener] = [this.#calls.get(notice[1]), isFormer ? undefined : this.#listeners.get(notice[1])]
@@ -163,7 +169,7 @@ export class Broadcaster {
     }
   }
 
-  /** The client has a new socket. */
+  /** Registers all listeners again, because the client has a new socket. */
   attached(): void {
     for (const call of this.#calls.values()) {
       if (call.isSent && call.row[0] !== 'send') this.#unsent.push(call)
@@ -173,7 +179,10 @@ export class Broadcaster {
     }
   }
 
-  /** The listener is told afterwards, so that it misses no change if it reads some state anew. */
+  /**
+   * Registers a listener on a new socket, and only then reports that it may have missed messages. So an application
+   * that reloads its state in `onMissed` misses no later change.
+   */
   async #registerAgain(number: number, listener: ActiveListener): Promise<void> {
     while (this.#listeners.has(number)) {
       const error = await this.#call(['listen', number, listener.pattern]).then(
@@ -238,7 +247,7 @@ class ActiveListener implements Listener {
     if (this.#bytes > WAITING_BYTES_MAX) return this.miss(1)
     this.#bytes += MESSAGE_BYTES + bytes.length
     this.#gap = undefined
-    // A view would keep its whole frame in memory.
+    // A buffered message is copied, because a view would keep its whole frame in memory.
     this.#waiting.push({ topic, bytes: this.#isRunning ? new Uint8Array(bytes) : bytes })
     void this.#run()
   }

@@ -30,7 +30,7 @@ export class PermissionWatch {
     this.#status = status
   }
 
-  /** Watches it until its outcome is settled. */
+  /** Watches the permission of a responder or listener until its promise `closed` is settled. */
   add(watched: Watched): void {
     if (this.#watched.add(watched).size === 1) this.#schedule()
     const remove = () => {
@@ -40,7 +40,7 @@ export class PermissionWatch {
     watched.outcome.promise.then(remove, remove)
   }
 
-  /** Fails all that the application observes. */
+  /** Fails each responder or listener whose promise `closed` the application has asked for. */
   failAll(error: MeshError): void {
     for (const { fail } of this.#observed()) fail(error)
   }

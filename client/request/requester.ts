@@ -89,7 +89,7 @@ export class Requester {
   /** Queries are read-only, so they are resent on each new attachment. */
   readonly #queries = new Map<number, Query>()
   #unsentRequests: RequestItem[] = []
-  /** The unsent requests are flushed at once when there are this many. */
+  /** The number of unsent requests at which they are flushed without waiting for the end of the event-loop turn. */
   #earlyCount = EARLY_REQUESTS
   #unsentQueries: Query[] = []
   /** Requests that were aborted after they were sent. The next frame withdraws them, so the node can forget them. */

@@ -245,7 +245,7 @@ export class Responders {
   }
 
   #reply(item: ReplyItem): void {
-    // If no other request is being answered, no later event adds a reply.
+    // If no other request is being handled, no further reply can join this frame, so the flush is urgent.
     if (this.#replies.length === 0) this.#context.scheduleFlush(this.#running.length <= 1)
     this.#replies.push(item)
   }

@@ -60,7 +60,7 @@ export class Dispatcher {
       this.#setSubscribers(this.#subscribers.filter((each) => each !== subscriber))
   }
 
-  /** Sorts the buffered messages again after this client has added or removed a binding of the queue. */
+  /** Matches the buffered messages to the subscriptions again, after this client has bound or unbound the queue. */
   bindingsChanged(): void {
     this.#buffers.setSubscribers(this.#subscribers)
     this.dispatch()

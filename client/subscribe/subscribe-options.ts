@@ -94,7 +94,7 @@ export interface SubscribeSettings {
   readonly signal: AbortSignal | undefined
 }
 
-/** Throws MeshError Validation. */
+/** Validates the options of `subscribe`, and fills in the defaults. Throws MeshError Validation. */
 export function readSubscribeOptions({ name, schema }: Topic, options: SubscribeOptions): SubscribeSettings {
   rejectUnknown('subscribe', options, SUBSCRIBE_OPTIONS)
   checkPattern(name)
@@ -102,7 +102,10 @@ export function readSubscribeOptions({ name, schema }: Topic, options: Subscribe
   return settingsOf(name, schema, true, options.queue, options)
 }
 
-/** The same for `queue.consume`, which takes every message of the queue. Throws MeshError Validation. */
+/**
+ * Validates the options of `queue.consume`, which takes every message of the queue, and fills in the defaults. Throws
+ * MeshError Validation.
+ */
 export function readConsumeOptions(
   queue: string,
   schema: StandardSchema | undefined,

@@ -93,9 +93,9 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
   protected readonly queue: Dispatcher
   /** The number of dispatched messages that are neither settled nor lost. */
   protected inFlight = 0
-  /** The number of those messages whose asynchronous schema validation is still running. */
+  /** The number of dispatched messages whose asynchronous schema validation is still running. */
   protected validating = 0
-  /** Those of the messages whose leases have expired, oldest first. */
+  /** The dispatched messages whose leases have expired, oldest first. */
   protected readonly timedOut = new Set<Delivery>()
   readonly #consumer: Consumer
   #closing: Promise<number> | undefined
@@ -244,8 +244,8 @@ export abstract class BaseSubscription implements Subscription, Subscriber {
   }
 
   /**
-   * The same as `close`, for callers outside handlers. Resolves with the number of messages that were not finished in
-   * time.
+   * Closes the subscription, for callers outside its handlers. Resolves with the number of messages that were not
+   * finished in time.
    */
   finish(timeoutMs: number): Promise<number> {
     this.#closing ??= this.#finish(timeoutMs)

@@ -26,11 +26,17 @@ const OTHERS_MS_MAX = 2_000
 const ALONE_MS_MAX = 10_000
 /** Time between two polls of the queue's number of consumers, milliseconds. */
 const POLL_MS = 10_000
-/** The same after a poll that found no other client, since one may return at any moment. */
+/**
+ * Time until the next poll of the consumer count if the last poll found no other client, milliseconds. It is short,
+ * since another client may return at any moment.
+ */
 const ALONE_POLL_MS = 2_000
 /** The shortest backoff of a message whose handlers are stuck. */
 const STUCK_BACKOFF_MS = 1_000
-/** The attempts in which such a message is requeued without backoff, so that it reaches another client's consumer. */
+/**
+ * For this many attempts, a message whose handlers are stuck is requeued without backoff, so that it reaches another
+ * client's consumer.
+ */
 const IMMEDIATE_ATTEMPTS = 4
 /** The maximum number of patterns for which a logged warning is remembered. Beyond it, warnings may repeat. */
 const WARNED_MAX = 1_000

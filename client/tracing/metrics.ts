@@ -33,7 +33,7 @@ export class MessagingMetrics {
     })
   }
 
-  /** `errorType` is undefined if the message was accepted. */
+  /** Records the metrics of one sent message. `errorType` is undefined if the cluster accepted the message. */
   sent(attributes: Attributes, seconds: number, errorType: string | undefined): void {
     const labels = withError(attributes, errorType)
     this.#sent.add(1, labels)

@@ -22,7 +22,10 @@ export function maskWithNewKey(bytes: Uint8Array, start: number, end: number): v
   for (let i = masked; i < end - start; i++) bytes[start + i]! ^= bytes[key + (i & 3)]!
 }
 
-/** The first word is the key. Four words in a step take two thirds of the time of single ones. */
+/**
+ * Masks the payload in place with the key, which is the first word. The loop handles four words per step, which takes a
+ * third less time than one word per step.
+ */
 function maskWords(words: Int32Array): void {
   const key = words[0]!
   for (let i = 1; i < words.length; i += 4) {

@@ -39,7 +39,7 @@ function emitSmallFrames(socket: WebSocket, bytes: Buffer, isMasked: boolean): n
   const size = bytes.length
   let taken = 0
   while (taken + 2 <= size && bytes[taken] === WHOLE_BINARY) {
-    // With the wrong bit for the mask, this number is above 127.
+    // If the frame's mask bit is not the expected one, `length` exceeds 127, and the frame is left to ws.
     let length = bytes[taken + 1]! ^ (isMasked ? MASKED : 0)
     let start = taken + 2
     if (length > LENGTH_OF_2_BYTES) break
