@@ -144,8 +144,9 @@ export const limits = {
   /** Longest timeout of a producer's transaction, milliseconds. */
   transactionMsMax: 15 * 60_000,
   /**
-   * Rows in all open Kafka transactions: one for each partition, each offset, and each batch that is destined for
-   * queues or other streams. An offset counts once more for each 256 characters of its metadata.
+   * Rows of all Kafka transactions together. An open transaction has one row for each partition, each group, each
+   * offset, and each run of messages that is held back for queues or other streams. After the commit, such a run still
+   * counts until it is routed. An offset counts once more for each 256 characters of its metadata.
    */
   transactionRowsMax: 200_000,
   /**

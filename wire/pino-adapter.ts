@@ -19,7 +19,7 @@ export interface AdaptedLogger extends Record<Level, Write> {
 
 const SERIALIZERS = Symbol.for('pino.serializers')
 
-/** Returns any other logger as it is. */
+/** Wraps a pino logger, which expects the fields before the message. Returns any other logger as it is. */
 export function adaptIfPino<L extends object>(logger: L): L | AdaptedLogger {
   const { levels, child } = logger as Partial<Pino>
   return typeof levels?.values === 'object' && typeof child === 'function' ? adapt(logger as unknown as Pino) : logger

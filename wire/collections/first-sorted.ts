@@ -1,6 +1,9 @@
 /** Selects the start of a long list's order, without sorting the whole list. */
 
-/** Returns the first `most` of the items that pass the test. Most items take a single comparison. */
+/**
+ * Returns the `most` smallest items that pass the test, sorted. It avoids sorting all items: most of them take a single
+ * comparison.
+ */
 export function firstSorted<T>(
   items: Iterable<T>,
   most: number,
@@ -17,7 +20,7 @@ export function firstSorted<T>(
   return first.sort(compare).slice(0, most)
 }
 
-/** One page of a listing by name. */
+/** Returns one page of a listing: the first `most` names that sort after `after`, in order. */
 export function namesAfter(names: Iterable<string>, after: string, most: number): string[] {
   return firstSorted(
     names,

@@ -10,7 +10,7 @@ const SLOTS_MIN = 256
 const SLOTS_KEPT_MAX = 4_096
 
 export class SequenceMap<T extends object> {
-  /** The key that each slot last held. The low bits of a key select its slot. */
+  /** The key that each slot last held. A key's low bits select its slot in this array. */
   #numbers: number[] = []
   #values: (T | undefined)[] = []
   /** Entries whose slot is still occupied by an older entry. */
@@ -33,7 +33,7 @@ export class SequenceMap<T extends object> {
     return this.#collisions.size === 0 ? undefined : this.#collisions.get(number)
   }
 
-  /** `number` is a safe integer. */
+  /** Adds or replaces an entry. The key `number` must be a safe integer. */
   set(number: number, value: T): void {
     this.delete(number)
     if (this.#size >= this.#values.length / 2) this.#grow()

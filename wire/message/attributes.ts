@@ -37,7 +37,10 @@ export interface MessageAttributes {
   readonly dedupId?: string | undefined
   /** The deduplication window, milliseconds. */
   readonly dedupMs?: number | undefined
-  /** The stream that takes the message whatever its bindings, and whose offset the sender learns. Since machine version 5. */
+  /**
+   * The stream that stores the message regardless of its bindings. The sender learns the message's offset in this
+   * stream. Since machine version 5.
+   */
   readonly stream?: string | undefined
   /** With `stream`: the offset that the key must have, and whether the key is deleted (wire/model/stream.ts). */
   readonly keyWrite?: number | undefined
@@ -77,22 +80,28 @@ const noColumns = Object.fromEntries(names.map((name) => [name, 0])) as Record<A
 /** All bits that stand for an attribute. */
 export const ATTRIBUTE_BITS = 2 ** names.length - 1
 
-/** The number of each attribute. */
+/** The index of each attribute in `types`, which is also its bit in the header of a frame. */
 const indexes = Object.fromEntries(names.map((name, index) => [name, index])) as Record<AttributeName, number>
 
 /** Collects the attributes of the messages of one frame. */
 export class AttributeWriter {
-  /** In the order of `types`. Undefined for attributes that no message has. 0 for messages without the attribute. */
+  /**
+   * One column of values for each attribute, in the order of `types`. A column is undefined if no message has the
+   * attribute, and holds 0 for each message without it.
+   */
   readonly #columns: (number[] | undefined)[] = []
   #bits = 0
   /** The number of columns. */
   #width = 0
-  /** The string number of each key and stream, since these repeat often. */
+  /** The number of each key and stream name in the frame's list of strings. These repeat often, and are stored once. */
   readonly #keys = new Map<string, number>()
   readonly #textBytes: ReadyText[] = []
   #textsSize = 0
 
-  /** A loop over the names would take several times as long. */
+  /**
+   * Records the attributes of one message. They are read one by one, since a loop over their names would take several
+   * times as long.
+   */
   add(message: number, attributes: MessageAttributes): void {
     const { ttlMs, delayMs, deliverAtMs, priority, requireQueue, key, dedupId, dedupMs, stream, keyWrite } = attributes
     if (ttlMs !== undefined) this.#put(message, indexes.ttlMs, ttlMs + 1)
@@ -129,7 +138,7 @@ export class AttributeWriter {
     return number
   }
 
-  /** Returns the number of the string. */
+  /** Appends a string to the frame's list of strings, and returns its number there. */
   #addText(text: string): number {
     const bytes = readyText(text)
     this.#textsSize += 2 + bytes.length
@@ -230,7 +239,7 @@ export class AttributeReader {
     } satisfies Record<AttributeName, unknown>
   }
 
-  /** Like `of`, but faster, since it skips key, priority and `dedupId`. */
+  /** Returns the attributes of a message without key, priority and `dedupId`, which is faster than `of`. */
   commonOf(message: number) {
     const { ttlMs, delayMs, deliverAtMs, requireQueue, dedupMs, stream, keyWrite } = this.#columns
     return {

@@ -8,15 +8,21 @@ import { HAS_HISTORY } from './layout.ts'
 import { decodeMessage, type MessageProperties, withProperties } from './message.ts'
 
 export interface DeadLetterHistory {
-  /** Newest first. */
+  /** The dead-letter records, newest first. */
   readonly deaths: readonly DeadLetterNotice[]
-  /** The product of the numbers of queues and streams that its hops have reached. */
+  /**
+   * How often dead-lettering has multiplied the message: the product of the numbers of queues and streams that each hop
+   * has reached. It is used to limit further copies.
+   */
   readonly copies: number
 }
 
 type Properties = MessageProperties & { readonly history?: DeadLetterHistory }
 
-/** Undefined if the message is malformed, or would become too large. */
+/**
+ * Returns a copy of the message with its dead-letter history as a property. Returns undefined if the message is
+ * malformed, or would become too large.
+ */
 export function withHistory(message: Uint8Array, history: DeadLetterHistory): Uint8Array | undefined {
   try {
     const { body, properties } = decodeMessage(message)
@@ -29,7 +35,10 @@ export function withHistory(message: Uint8Array, history: DeadLetterHistory): Ui
   }
 }
 
-/** Never throws. Any publisher may have set the flag, so a history of the wrong shape counts as none. */
+/**
+ * Returns the dead-letter history in a message's properties. Never throws: any publisher may have set the flag, so a
+ * history of the wrong shape counts as none.
+ */
 export function historyOf(message: Uint8Array): DeadLetterHistory | undefined {
   if (message.length === 0 || (message[0]! & HAS_HISTORY) === 0) return undefined
   try {

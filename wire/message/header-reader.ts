@@ -19,7 +19,10 @@ const VALUES_MAX = 10_000
 const containers: readonly number[] = [Extension.error, Extension.map, Extension.set, Extension.regExp]
 const comparable: readonly number[] = [Extension.undefined, Extension.bigint, Extension.date]
 
-/** Returns undefined if the bytes are not a message, or one with too many values in its properties. */
+/**
+ * Returns the headers of an encoded message in their canonical form, for headers exchanges. Returns undefined if the
+ * bytes are not a message, or if its properties have too many values.
+ */
 export function headersTextIn(message: Uint8Array): string | undefined {
   if (message.length === 0) return undefined
   if ((message[0]! & HAS_PROPERTIES) === 0) return NO_HEADERS

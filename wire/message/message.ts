@@ -24,7 +24,8 @@ export interface MessageProperties {
 }
 
 /**
- * Undefined while the writer is in use: a getter or a toJSON of the application may encode another message meanwhile.
+ * The reusable writer. It is undefined while in use, because a getter or a toJSON of the application may encode another
+ * message meanwhile, and then needs a writer of its own.
  */
 let idleWriter: ValueWriter | undefined
 

@@ -16,7 +16,10 @@ const MAP_HEADER_BYTES = 3
 /** The first byte of a MessagePack string below 32 bytes is this plus its length. */
 const SHORT_STRING = 0xa0
 
-/** `properties` come from `encodeProperties` of message.ts. `allocate` may return uninitialized bytes. */
+/**
+ * Encodes a message whose body is bytes. `properties` come from `encodeProperties` of message.ts. `allocate` may return
+ * uninitialized bytes.
+ */
 export function encodeBytes<B extends Uint8Array>(
   properties: Uint8Array,
   body: Uint8Array,
@@ -35,7 +38,10 @@ export function encodeBytes<B extends Uint8Array>(
   return message
 }
 
-/** Undefined unless the first property is named `protocol` (ASCII, below 32 characters) and the body is bytes. */
+/**
+ * Returns the parts of a message that a protocol's adapter has encoded. Returns undefined unless the name of the first
+ * property equals `protocol` (ASCII, below 32 characters) and the body is bytes.
+ */
 export function protocolPartsOf(protocol: string, message: Uint8Array): ProtocolParts | undefined {
   if ((message[0]! & HAS_PROPERTIES) === 0 || message[PROPERTIES_AT] !== MAP) return undefined
   let at = PROPERTIES_AT + MAP_HEADER_BYTES
@@ -56,12 +62,15 @@ export function countedSizeOf(message: Uint8Array): number {
   return (binaryAt(message, bodyOffsetOf(message), message.length) ?? message).length
 }
 
-/** The same in machine version 4, which knew one protocol by name and ignored the flag. */
+/**
+ * The size that counts toward `maxBytes` in machine version 4, which knew one protocol by name and ignored the flag
+ * `COUNTS_BODY_ONLY`.
+ */
 export function countedSizeInVersion4(message: Uint8Array): number {
   return (protocolPartsOf('amqp', message)?.body ?? message).length
 }
 
-/** NaN if the message is too short to have properties. */
+/** Returns the offset at which a message's body begins, or NaN if the message is too short to have properties. */
 function bodyOffsetOf(message: Uint8Array): number {
   return PROPERTIES_AT + message[1]! + message[2]! * 2 ** 8 + message[3]! * 2 ** 16 + message[4]! * 2 ** 24
 }

@@ -30,7 +30,7 @@ export class TokenWriter {
   #safeEnd = BUFFER_BYTES - TOKEN_BYTES
   #bytesMax = 0
 
-  /** The result begins with `reserved` bytes, whose content is undefined. */
+  /** Begins a new result, with `reserved` uninitialized bytes at its start for the caller to fill in. */
   begin(reserved: number, bytesMax: number): void {
     if (this.#bytes !== this.#shared) this.undo()
     if (BUFFER_BYTES - this.#at < FREE_BYTES_MIN) this.#move(BUFFER_BYTES, 0)
@@ -267,14 +267,16 @@ export class TokenWriter {
     this.#at += 4
   }
 
-  /** Returns the number of bytes. */
+  /** Writes a long string at `at` with the platform's encoder. Returns the number of bytes written. */
   #longText(text: string, at: number): number {
     const { written } = encoder.encodeInto(text, this.#bytes.subarray(at))
     // The platform has replaced a lone surrogate with another character.
     return written > text.length && loneSurrogate.test(text) ? this.#characters(text, at) : written
   }
 
-  /** Returns the number of bytes. */
+  /**
+   * Writes a string at `first`, character by character, which preserves lone surrogates. Returns the number of bytes.
+   */
   #characters(text: string, first: number): number {
     const bytes = this.#bytes
     const { length } = text

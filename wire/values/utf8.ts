@@ -28,7 +28,7 @@ export function writeText(bytes: Uint8Array, at: number, text: ReadyText): void 
   else for (let i = 0; i < text.length; i++) bytes[at + i] = text.charCodeAt(i)
 }
 
-/** Throws TypeError if the bytes are not UTF-8. */
+/** Decodes the UTF-8 string in a range of bytes. Throws TypeError if the bytes are not UTF-8. */
 export function readText(bytes: Uint8Array, start: number, end: number): string {
   if (end - start > SHORT_BYTES) return decoder.decode(bytes.subarray(start, end))
   const characters = characterLists[end - start]!

@@ -245,7 +245,7 @@ function shortKey(length: number): string {
     at += length
     return cached
   }
-  // Only foreign strings can be bytes, and their maps are not read here.
+  // The cast is safe: `string` returns bytes only for input from other libraries, whose maps are not read here.
   const key = string(length) as string
   if (key === '__proto__') return '__proto_'
   // The lengths are equal only if each character is one byte.
@@ -395,7 +395,8 @@ function error([name, message, cause, given, errors]: readonly unknown[]): Error
   const result = Array.isArray(errors) ? new AggregateError(errors, text, options) : new Type(text, options)
   const title = result instanceof AggregateError && name === 'Error' ? result.name : String(name)
   if (result.name !== title) define(result, 'name', title, false)
-  // The stack would show where the message was read. Replacing it also frees what the platform keeps for the stack.
+  // The stack is replaced, because it would only show where the message was decoded. That also frees what the platform
+  // keeps for the stack.
   result.stack = text === '' ? title : `${title}: ${text}`
   if (typeof given === 'object' && given !== null) {
     for (const [field, value] of Object.entries(given)) define(result, field, value, true)
