@@ -14,7 +14,10 @@ const OF_QUEUE = /^name of (the|the other|a) queue|<queue>|--queue </
 const OF_STREAM = /^name of the (?:stream|store)/
 /** The most queue names that are offered. */
 const QUEUES_MAX = 100
-/** Short, because the shell blocks meanwhile and the cluster may be unreachable. */
+/**
+ * How long completion waits for queue names. It is short, because the shell blocks meanwhile and the cluster may be
+ * unreachable.
+ */
 const NAMES_WAIT_MS = 1_000
 
 const scripts = {

@@ -105,7 +105,7 @@ async function run(args: readonly string[]): Promise<number> {
     return Number(process.exitCode ?? 0)
   } catch (error) {
     if (error instanceof Interruption) return error.endProcess()
-    // `runProgram` reports it, as it does for writes that no command awaits.
+    // `runProgram` reports a failure of standard output, as it does for writes that no command awaits.
     if (error instanceof OutputError) return 0
     if (!(error instanceof CommanderError)) return fail(error)
     // Commander throws for help and version too. Help with a nonzero exit code means that a command is missing.

@@ -102,7 +102,7 @@ function addThresholds(
   command.option(`-c, --critical ${value}`, `critical at ${what} or more`, parse, critical)
 }
 
-/** Returns seconds. */
+/** Parses an age on the command line, and returns it in seconds. */
 function parseAge(text: string): number {
   const ms = durationIn(text)
   return ms === undefined ? parseThreshold(text, 'a duration such as 5m, or seconds') : ms / SECOND_MS
@@ -197,7 +197,10 @@ async function checkQueue(name: string, options: Thresholds & { readonly consume
   return { state: state as State, text, perfData: { ready: [ready, warning, critical], consumers: [consumers] } }
 }
 
-/** Adds the workers that poll. Those that are busy with a popped message show only by the queue's deliveries. */
+/**
+ * Counts the consumers of a queue and its polling receives. If there are none, a recent delivery counts as one worker,
+ * since a worker that is busy with a popped message is not listed.
+ */
 async function countWorkers(client: Client, queue: string, consumers: number): Promise<number> {
   const receives = (await client.queue(queue).consumers().catch(noneIfUnsupported)).filter((each) => each.isReceive)
   if (consumers + receives.length > 0) return consumers + receives.length
@@ -206,7 +209,7 @@ async function countWorkers(client: Client, queue: string, consumers: number): P
   return Number(history.some(({ at, delivered }) => at.getTime() > sinceMs && delivered > 0))
 }
 
-/** For the queries that nodes of older releases lack. */
+/** Turns the error `Unsupported` into an empty list, for queries that nodes of older releases lack. */
 function noneIfUnsupported(error: unknown): never[] {
   if (error instanceof MeshError && error.code === 'Unsupported') return []
   throw error

@@ -11,7 +11,7 @@ import { example, printJson, printLine } from '../io/output.ts'
 
 interface ChangeOptions extends SessionOptions {
   readonly json?: boolean
-  /** Milliseconds. */
+  /** How long to wait for the change to be committed, in milliseconds. */
   readonly timeout: number
 }
 
@@ -56,7 +56,7 @@ export function addClusterChanges(cluster: Command): void {
     .option('--accept-loss', 'remove it even if it may have the only copy of pages of a stream')
     .addHelpText('after', example('meshmq cluster remove n2', 'Stop the node afterwards: it is no longer a member.'))
   addChangeOptions(remove).action((id: string, options: ChangeOptions & { readonly acceptLoss?: boolean }) =>
-    // Nodes of earlier releases reject the field.
+    // `acceptLoss` is sent only if it is set, because nodes of earlier releases reject the field.
     change('remove', { id, ...(options.acceptLoss && { acceptLoss: true }) }, options),
   )
   const upgrade = cluster

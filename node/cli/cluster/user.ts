@@ -24,7 +24,9 @@ const TOKEN_BYTES = 32
 
 type PermissionOptions = { readonly [R in PatternRight]?: readonly string[] } & { readonly [R in PlainRight]?: boolean }
 
-/** `none` stands for null, which commander does not accept from a parser. */
+/**
+ * The parsed quota flags. `none` removes a quota; it stands for null, which commander does not accept from a parser.
+ */
 type QuotaOptions = { readonly [Q in Quota as `max${Capitalize<Q>}`]?: number | 'none' }
 
 const quotaFlags = {
@@ -255,7 +257,7 @@ async function changePermissions(
 async function removeUser(name: string, options: SessionOptions & { readonly yes?: boolean }): Promise<void> {
   if (!options.yes) await confirm(`Remove the user '${name}' and close all its connections?`)
   await withClient(options, (client) => {
-    // The caller may be this user.
+    // A caller that removes its own user loses the connection, which is no reason for a warning.
     muteWarnings(client)
     return client.admin.removeUser(name)
   })

@@ -58,7 +58,7 @@ interface AdminRequest {
   /** Timeout for the whole response. */
   readonly timeoutMs: number
   readonly caller: AdminCaller
-  /** In JSON. */
+  /** The body of the request, encoded as JSON. */
   readonly body?: string
 }
 

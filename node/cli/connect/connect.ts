@@ -22,7 +22,7 @@ export interface SessionOptions extends Omit<SavedContext, 'servers'> {
 /** The default addresses of `meshmq dev`. */
 const defaultServers = ['ws://127.0.0.1:7101', 'ws://127.0.0.1:7102', 'ws://127.0.0.1:7103']
 
-/** Short, because commands are run interactively. */
+/** The timeout for connecting to a cluster. It is short, because commands are run interactively. */
 const CONNECT_TIMEOUT_MS = 3_000
 /** The timeout of logins with a password, since password hashing is slow. */
 const PASSWORD_TIMEOUT_MS = 15_000
@@ -248,7 +248,10 @@ function tlsOf(options: SessionOptions): ClientTlsOptions | undefined {
   return tls
 }
 
-/** Aborted with an Interruption by the first Ctrl-C, SIGTERM or SIGHUP. A later one ends the process at once. */
+/**
+ * Returns a signal that the first Ctrl-C, SIGTERM or SIGHUP aborts with an Interruption. A later one ends the process
+ * at once.
+ */
 export function stopSignal(): AbortSignal {
   const controller = new AbortController()
   void stopRequest().made.then((signal) => controller.abort(new Interruption(signal)))

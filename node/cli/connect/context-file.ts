@@ -8,7 +8,10 @@ import path from 'node:path'
 import { MeshError } from '../../../wire/errors.ts'
 import { readTextFile } from '../io/text-file.ts'
 
-/** Named after the flags. Files are absolute paths. */
+/**
+ * The saved addresses and credentials of one cluster. The fields are named after the flags, and files are given by
+ * absolute paths.
+ */
 export interface SavedContext {
   readonly servers?: readonly string[]
   readonly token?: string
@@ -35,7 +38,7 @@ function contextsFile(): string {
   return path.join(folder, 'meshmq', 'contexts.json')
 }
 
-/** Throws MeshError Validation if the file is damaged. */
+/** Reads the file of saved contexts. Throws MeshError Validation if the file is damaged. */
 export function readContexts(): Contexts {
   const file = contextsFile()
   let text: string
@@ -65,7 +68,7 @@ export function writeContexts(contexts: Contexts): void {
   renameSync(fresh, file)
 }
 
-/** Throws MeshError NotFound. */
+/** Returns the saved context of this name. Throws MeshError NotFound if there is none. */
 export function contextNamed({ contexts }: Contexts, name: string): SavedContext {
   if (Object.hasOwn(contexts, name)) return contexts[name]!
   const known = Object.keys(contexts)

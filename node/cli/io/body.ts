@@ -49,8 +49,8 @@ What consumers get as the body:
   any of them with --json-body    the JSON value: an object, a list, a number`
 
 /**
- * Undefined when there is no body: neither an argument nor a file. Rejects with MeshError Validation or
- * PayloadTooLarge.
+ * Reads a message's body from the argument or a file. Resolves with undefined if neither is given. Rejects with
+ * MeshError Validation or PayloadTooLarge.
  */
 export async function readContent(argument: string | undefined, options: BodyOptions): Promise<Content | undefined> {
   if (options.bytes && options.jsonBody) {

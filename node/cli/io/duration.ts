@@ -3,7 +3,7 @@ import { InvalidArgumentError } from 'commander'
 
 export const SECOND_MS = 1_000
 
-/** From the largest to the smallest. The first name of a unit is the one that is printed. */
+/** The units of durations, from the largest to the smallest. The first name of a unit is the one that is printed. */
 const units: readonly (readonly [ms: number, ...names: string[]])[] = [
   [86_400_000, 'd', 'day', 'days'],
   [3_600_000, 'h', 'hr', 'hour', 'hours'],

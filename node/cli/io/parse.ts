@@ -94,8 +94,8 @@ export function readToken(source: string, text = ''): string | undefined {
 }
 
 /**
- * Reads `key=value` or `Key: value`, repeatable. Text with an equals sign is always the former, as in earlier releases:
- * keys may contain colons.
+ * Reads a repeatable header option, `key=value` or `Key: value`. Text with an equals sign is always read as
+ * `key=value`, as in earlier releases, because keys may contain colons.
  */
 export function collectHeader(text: string, previous: Readonly<Record<string, string>> = {}): Record<string, string> {
   const hasEquals = text.includes('=')
@@ -122,7 +122,7 @@ export function collectMembers(text: string, previous: Readonly<Record<string, s
   return members
 }
 
-/** For a repeatable option whose values may have commas. */
+/** Collects the values of a repeatable option without splitting them at commas. */
 export function collect(text: string, previous: readonly string[] = []): string[] {
   return [...previous, text]
 }

@@ -6,7 +6,10 @@ import { readTextFile } from './text-file.ts'
 
 const VARIABLE = 'MESHMQ_NEW_PASSWORD'
 
-/** From the file, else from the variable MESHMQ_NEW_PASSWORD, else from the terminal. Rejects with MeshError Validation. */
+/**
+ * Reads a new password from the file, else from the variable MESHMQ_NEW_PASSWORD, else from the terminal. Rejects with
+ * MeshError Validation.
+ */
 export async function readNewPassword(file: string | undefined): Promise<string> {
   const given = file === undefined ? process.env[VARIABLE] : readTextFile(file)
   // Editors and `echo` end a file with a line feed.

@@ -49,7 +49,7 @@ function printAsText(message: StoredMessage): Promise<void> {
   return printLine(`${message.topic} ${describeBody(bodyOf(message))}${details}`)
 }
 
-/** A line of text begins with `partition:offset`. */
+/** Prints a message of a stream. In text output the line begins with `partition:offset`. */
 export function printStreamMessage(message: StreamMessage, { json, raw }: PrintOptions): Promise<void> {
   if (raw) return printRaw(message)
   const { partition, offset, id, topic, timestamp, headers, contentType, correlationId, key } = message

@@ -1,7 +1,7 @@
 /** Sizes as people write them: `4096`, `500MB`, `1.5GiB`. */
 import { InvalidArgumentError } from 'commander'
 
-/** From the largest to the smallest. */
+/** The units of sizes, from the largest to the smallest. */
 const units: readonly (readonly [name: string, bytes: number])[] = [
   ['TiB', 2 ** 40],
   ['TB', 1e12],

@@ -30,7 +30,7 @@ interface DevCommandOptions extends DevPortFlags {
   readonly logLevel: string
 }
 
-/** Each start issues a new certificate. */
+/** The validity of the development certificate, in days. Each start issues a new one. */
 const CERTIFICATE_DAYS = 365
 const READY_TIMEOUT_MS = 60_000
 const READY_POLL_MS = 100
@@ -121,7 +121,10 @@ async function makeCertificate(data: string): Promise<{ cert: string; key: strin
   return { cert, key, ca: path.join(folder, 'ca.pem') }
 }
 
-/** The first start creates the file, so that access keys stay valid as long as the data. Returns its path. */
+/**
+ * Returns the path of the file with the `accessKeySecret`. The first start creates the file, so that access keys stay
+ * valid as long as the data exists.
+ */
 function accessKeySecretFile(data: string): string {
   const file = path.join(data, 'access-key-secret')
   if (!existsSync(file)) writeFileSync(file, `${randomBytes(32).toString('hex')}\n`, { mode: 0o600, flush: true })
@@ -165,7 +168,7 @@ async function untilReady(
       await new Promise((resolve) => setTimeout(resolve, READY_POLL_MS))
     }
   }
-  // Nodes that each form a separate cluster are all ready too.
+  // Readiness is not enough: nodes that each form a separate cluster are all ready too.
   await checkSameCluster(processes, urls, data, caller)
 }
 

@@ -73,7 +73,7 @@ async function runNode(options: StartCommandOptions, adapters: AdapterList): Pro
   const { Node } = await import('../../server.ts')
   const { keepHeapHeadroom } = await import('../process/heap-headroom.ts')
   const { collectWhenIdle } = await import('../process/idle-collection.ts')
-  // Nothing is open yet, so there is nothing to close.
+  // A stop signal has arrived before the node was started, so there is nothing to close.
   if (request.isMade) return
   try {
     const node = await Node.start<Record<never, never>>(nodeOptions, { adapters })

@@ -45,7 +45,10 @@ Bodies are printed as by 'meshmq sub'.`,
   )
 }
 
-/** A signal is the normal end of a reader that follows. It interrupts any other one, whose output is incomplete. */
+/**
+ * Prints the messages of a stream. A stop signal is the normal end of a reader that follows the stream. Any other
+ * reader counts as interrupted, since its output is incomplete.
+ */
 async function printMessages(client: Client, name: string, options: ReadCommandOptions, stop: AbortSignal) {
   const follow = options.follow === true || options.from === 'new'
   const reader = client.stream(name).read({ from: startOf(options), key: options.key, follow, signal: stop })

@@ -10,7 +10,7 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import { backgroundClock, every } from '../../base/clock.ts'
 
 const HEADROOM_BYTES = 32 * 1024 * 1024
-/** Coarse steps, so that the setting changes rarely. */
+/** The heap growth is rounded to multiples of this percentage, so that V8's flag changes rarely. */
 const STEP_PERCENT = 50
 const PERCENT_MAX = 300
 const POLL_MS = 1_000
@@ -20,7 +20,10 @@ const POLL_MS = 1_000
  */
 export const TESTED_NODE_MAJORS: readonly number[] = [20, 24]
 
-/** The growth of a heap of this size, in percent. 0 leaves the choice to V8, whose share of a large heap is enough. */
+/**
+ * Returns the percentage by which a heap of this size may grow before the next collection. 0 leaves the choice to V8,
+ * whose default gives a large heap enough headroom.
+ */
 export function growthPercent(heapBytes: number): number {
   const percent = Math.min(PERCENT_MAX, (100 * HEADROOM_BYTES) / heapBytes)
   return STEP_PERCENT * Math.round(percent / STEP_PERCENT)

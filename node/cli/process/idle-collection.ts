@@ -13,9 +13,12 @@ import { TESTED_NODE_MAJORS } from './heap-headroom.ts'
 const PERIOD_MS = 10_000
 /** The process is idle if its event loop is busy for less than this share of a period. */
 const IDLE_UTILIZATION = 0.05
-/** The first collection frees the buffers. V8 shrinks the young generation only when it finds that little was allocated since. */
+/**
+ * The number of garbage collections after the load has ended. The first one frees the buffers. V8 shrinks the young
+ * generation only when a later one finds that little was allocated since.
+ */
 const COLLECTIONS = 3
-/** The node stands still during a collection, for about 2 ms per MiB. */
+/** A larger heap is not collected when idle, because a collection pauses the node for about 2 ms per MiB. */
 const HEAP_BYTES_MAX = 64 * 1024 * 1024
 
 /** Decides at the end of each period whether to collect. */

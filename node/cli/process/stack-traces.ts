@@ -10,7 +10,7 @@ import { SourceMap } from 'node:module'
 import path from 'node:path'
 import { fileURLToPath } from 'node:url'
 
-/** Undefined for files without a map. */
+/** The source map of each bundle file, or undefined for a file that has none. */
 const maps = new Map<string, SourceMap | undefined>()
 
 /** Replaces all bundle locations in the text by source locations. */

@@ -64,7 +64,7 @@ function rowOf({ queue, group, unsettled, consumers }: QueueStats & { readonly g
   return { stream, group: queue.slice(stream.length + 1), queue, ...rest, lagMs: ageOf(oldestMs), unsettled, consumers }
 }
 
-/** The row of a consumer group has a `state` in place of a `queue`. */
+/** Converts a Kafka or Redis consumer group to a row of the output, which has a `state` in place of a `queue`. */
 function consumerGroupRowOf({ oldestMs, members, ...stats }: ConsumerGroupStats) {
   return { ...stats, lagMs: ageOf(oldestMs), consumers: members }
 }
@@ -73,7 +73,7 @@ function ageOf(oldestMs: number | undefined): number {
   return oldestMs === undefined ? 0 : Math.max(0, Math.round(Date.now() - oldestMs))
 }
 
-/** A node of an older release has none. */
+/** Lists the Kafka and Redis consumer groups. Returns an empty list if the node's release lacks this query. */
 async function consumerGroupsOf(client: Client, stream: string | undefined, options: Flags) {
   try {
     return (await client.admin.consumerGroups({ stream, consistent: !options.local })).map(consumerGroupRowOf)

@@ -29,7 +29,7 @@ interface SelectOptions extends MessageOptions {
   readonly raw?: boolean
 }
 
-/** The commands that change messages, by the SDK's method. */
+/** The wording of the output for each command that changes messages, by the name of the SDK's method. */
 const changes = {
   remove: { done: 'removed', absent: 'has no message' },
   promote: { done: 'promoted', absent: 'has no delayed message' },
@@ -132,7 +132,7 @@ async function changeMessages(queue: Queue, change: keyof typeof changes, ids: s
       else missing.push(id)
     }
   } finally {
-    // Also after a failure, since the earlier changes stay.
+    // The count is printed even after a failure, since the earlier changes stay in effect.
     if (count > 0) await (options.json ? printJson({ [done]: count }) : printLine(`${done} ${count} messages`))
   }
   if (missing.length > 0) throw new MeshError('NotFound', `the queue '${queue.name}' ${absent} ${missing.join(', ')}`)

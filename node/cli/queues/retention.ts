@@ -27,7 +27,7 @@ export function addRetentionOptions(command: Command): Command {
     .addOption(new Option('--forever', 'keep all messages').conflicts(['maxAge', 'maxBytes', 'maxCount']))
 }
 
-/** Throws MeshError Validation. */
+/** Converts the retention flags to a stream's retention. Throws MeshError Validation if none of them is given. */
 export function retentionOf({ maxAge, maxBytes, maxCount, forever }: RetentionOptions): Exclude<Retention, 'latest'> {
   if (forever) return 'forever'
   if ((maxAge ?? maxBytes ?? maxCount) !== undefined) return { ageMs: maxAge, bytes: maxBytes, count: maxCount }

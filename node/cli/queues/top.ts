@@ -12,14 +12,14 @@ interface TopOptions extends SessionOptions {
   readonly sort: keyof typeof columns
   readonly search?: string
   readonly limit?: number
-  /** Milliseconds. */
+  /** The refresh interval, in milliseconds. */
   readonly every: number
   readonly once?: boolean
   readonly json?: boolean
 }
 
 interface Sample {
-  /** Undefined shortly after the start of the node. */
+  /** The latest stats of the whole cluster. Undefined shortly after the start of the node. */
   readonly cluster: HistoryPoint | undefined
   readonly page: QueuePage
 }
@@ -44,7 +44,7 @@ const HEAD_LINES = 4
 const ROWS_MAX = 500
 
 const CLEAR = '\x1b[H\x1b[J'
-/** Goes to the first line, and empties it. */
+/** The terminal escape sequence that moves the cursor to the first line, and clears that line. */
 const FIRST_LINE = '\x1b[H\x1b[K'
 const HIDE_CURSOR = '\x1b[?25l'
 const SHOW_CURSOR = '\x1b[?25h'
