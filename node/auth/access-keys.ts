@@ -10,7 +10,9 @@ import { createHmac, randomBytes } from 'node:crypto'
 import { MeshError } from '../../wire/errors.ts'
 import type { AccessKey } from '../../wire/model/permissions.ts'
 
-/** Unlike Amazon's prefixes, so that nobody takes the key for one of theirs. */
+/**
+ * The prefix of access key ids. It differs from Amazon's prefixes, so that nobody mistakes the id for one of theirs.
+ */
 const PREFIX = 'MQ'
 const RANDOM_CHARS = 14
 const CHECK_CHARS = 4
@@ -21,20 +23,23 @@ const CACHED_MAX = 10_000
 
 export class AccessKeys {
   readonly #accessKeySecret: string | undefined
-  /** Secrets by id. Each signed request needs one. */
+  /** The secrets of access keys by id. They are cached, because each signed request needs one. */
   readonly #cache = new Map<string, string>()
 
   constructor(accessKeySecret: string | undefined) {
     this.#accessKeySecret = accessKeySecret
   }
 
-  /** Throws MeshError Precondition if the node lacks the option. */
+  /** Generates a new access key. Throws MeshError Precondition if the node lacks the option `accessKeySecret`. */
   generate(): AccessKey {
     const id = this.#withCheck(PREFIX + lettersOf(randomBytes(RANDOM_CHARS)))
     return { id, secret: this.#derive(id) }
   }
 
-  /** Throws MeshError Precondition if the node lacks the option, or if the key was generated under another value. */
+  /**
+   * Derives the secret of an access key from its id. Throws MeshError Precondition if the node lacks the option
+   * `accessKeySecret`, or if the key was generated under another value of that option.
+   */
   secretOf(id: string): string {
     const cached = this.#cache.get(id)
     if (cached !== undefined) return cached

@@ -55,7 +55,7 @@ export interface KnownUser extends Permissions {
   readonly accessKeys: ReadonlySet<string>
 }
 
-/** `Machine`: the users of the cluster. */
+/** Looks up the users of the cluster. The state machine implements it. */
 export interface UserDirectory {
   readonly userCount: number
   users(): readonly KnownUser[]
@@ -65,11 +65,11 @@ export interface UserDirectory {
 }
 
 export interface AccessOptions {
-  /** Default: there are no users. */
+  /** Returns the current users of the cluster. Default: there are no users. */
   readonly users?: () => UserDirectory
   /** The cluster secret. It makes the tickets of one node valid on all nodes. */
   readonly secret?: string
-  /** The node option of this name. */
+  /** The node option `accessKeySecret`, from which the secrets of access keys are derived. */
   readonly accessKeySecret?: string | undefined
   /** A token for clients within this process. */
   readonly ownToken?: string | undefined
@@ -293,7 +293,10 @@ export class Access {
   }
 }
 
-/** A caller may claim any text as its name. */
+/**
+ * Returns the user name for the log line of a failed login. A caller may claim any string as its name, so an invalid
+ * name is logged as `unknown`.
+ */
 function loggedName(user: string | undefined): string {
   return user !== undefined && loginNameProblem('user', user) === undefined ? user : 'unknown'
 }

@@ -14,7 +14,7 @@
 import type { Clock } from '../../raft/index.ts'
 import { MeshError } from '../../wire/errors.ts'
 
-/** Failures without a backoff, since people mistype. */
+/** The number of failed logins that cause no backoff, since people mistype. */
 const FREE_FAILURES = 3
 const BACKOFF_MS = 100
 const BACKOFF_MS_MAX = 2_000
@@ -35,7 +35,7 @@ interface Guess {
 
 interface Guesser {
   failures: number
-  /** By the fingerprints of their passwords. */
+  /** The queued password checks of this user and address, by the fingerprint of the password. */
   readonly waiting: Map<unknown, Guess>
   /** End of the backoff. */
   untilMs: number
@@ -72,7 +72,8 @@ export class LoginThrottle {
       throw tooMany(`of the user '${user}' from this address`)
     }
     if (known !== undefined) {
-      // For the same reason.
+      // An attempt that joins a queued check must also respect the address's limit, or it would reveal that its
+      // password is queued.
       this.#checkCapacity(address)
       known.attempts++
       return known.isRight

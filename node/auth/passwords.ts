@@ -6,7 +6,7 @@
  */
 import { createHash, randomBytes, scrypt, timingSafeEqual } from 'node:crypto'
 
-/** Recommended by OWASP for scrypt with 16 MiB. Takes a quarter of a second. */
+/** The scrypt parameters that OWASP recommends for 16 MiB of memory. One hash takes a quarter of a second. */
 const COST = { ln: 14, r: 8, p: 5 } as const
 const SALT_BYTES = 16
 /** The length of the salt of a `SaltedDigest`. */
@@ -25,7 +25,7 @@ export interface SaltedDigest {
   readonly digest: Uint8Array
 }
 
-/** In the common form `$scrypt$ln=14,r=8,p=5$salt$hash`. */
+/** Hashes a password with scrypt. The result has the common form `$scrypt$ln=14,r=8,p=5$salt$hash`. */
 export function hashPassword(password: string, salt: Uint8Array = randomBytes(SALT_BYTES)): Promise<string> {
   // One letter can have several Unicode forms, and keyboards differ in which one they produce.
   return storedForm('scrypt', password.normalize('NFKC'), salt)
@@ -36,12 +36,16 @@ export function hashPassword(password: string, salt: Uint8Array = randomBytes(SA
  * has the form `$scrypt-sha256$ln=14,r=8,p=5$salt$hash`, and is always the same for one user and digest.
  */
 export function wrapDigest(user: string, salted: SaltedDigest): Promise<string> {
-  // The name fills up the short salt. Anything derived from the digest would let guesses be checked without scrypt.
+  // A digest of the user's name pads the short salt. Padding derived from the password's digest would let an attacker
+  // check guesses without scrypt.
   const salt = Buffer.concat([salted.salt, digest(user)], SALT_BYTES)
   return storedForm(`scrypt-${salted.algorithm}`, salted.digest, salt)
 }
 
-/** `stored` comes from `hashPassword` or `wrapDigest`. The state machine accepts no other format. */
+/**
+ * Whether the password matches the stored hash. `stored` comes from `hashPassword` or `wrapDigest`; the state machine
+ * accepts no other format.
+ */
 export async function isPassword(password: string, stored: string): Promise<boolean> {
   const [, scheme = '', , saltText = ''] = stored.split('$')
   const salt = Buffer.from(saltText, 'base64')
@@ -51,7 +55,7 @@ export async function isPassword(password: string, stored: string): Promise<bool
   return timingSafeEqual(digest(presented), digest(stored))
 }
 
-/** In hexadecimal digits. */
+/** Returns the digest under which the cluster stores a token, in hexadecimal digits. */
 export function digestToken(token: string): string {
   return digest(token).toString('hex')
 }

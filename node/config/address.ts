@@ -52,7 +52,7 @@ export function isLoopbackHost(host: string): boolean {
   const bare = host.startsWith('[') && host.endsWith(']') ? host.slice(1, -1) : host
   const version = isIP(bare)
   if (version === 0) return bare.toLowerCase() === 'localhost'
-  // A check of the list takes microseconds, and adapters ask for each request.
+  // IPv4 is checked by its prefix, because the address list takes microseconds and adapters check each request.
   return version === 4 ? bare.startsWith('127.') : loopback.check(bare, 'ipv6')
 }
 

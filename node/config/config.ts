@@ -213,11 +213,19 @@ export interface NodeConfig extends Required<Omit<BaseNodeOptions, 'listen' | 'l
 
 const MIB = 1024 * 1024
 
-/** A smaller buffer would pause after almost every frame. A buffer that is not full accepts one frame of any size. */
+/**
+ * The smallest allowed buffer limit. A smaller buffer would pause after almost every frame. A buffer that is not full
+ * accepts one frame of any size.
+ */
 const BUFFER_BYTES_MIN = limits.smallFrameBytesMax
-/** Smaller files would have too much overhead. A larger entry gets a larger file. */
+/**
+ * The smallest size of a log segment. Smaller files would have too much overhead. A larger entry gets a larger file.
+ */
 const SEGMENT_BYTES_MIN = 2 * MIB
-/** Offsets in a segment have 32 bits, and a start reads a whole segment into memory. */
+/**
+ * The largest size of a log segment. Offsets in a segment have 32 bits, and a starting node reads a whole segment into
+ * memory.
+ */
 const SEGMENT_BYTES_MAX = 1024 * MIB
 
 /** Disk space for the store's own log, for its tables during compaction, and for its permanent values. */
@@ -399,7 +407,10 @@ function describeIssues(issues: readonly z.core.$ZodIssue[], adapters: KnownAdap
     .join('; ')
 }
 
-/** `path` is empty for a top-level key. Otherwise it names `tls` or an adapter. */
+/**
+ * Returns the error message for an unknown key in the options. `path` is empty for a top-level key, and otherwise names
+ * `tls` or an adapter.
+ */
 function describeUnknownKey(key: string, path: readonly PropertyKey[], adapters: KnownAdapters): string {
   if (path.length === 0) return describeUnknownOption(key, optionNames(adapters))
   const outer = String(path[0])

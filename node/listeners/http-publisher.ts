@@ -24,7 +24,7 @@ export class HttpPublisher {
     try {
       client = await this.#client
     } catch (error) {
-      // The next message tries again.
+      // The failed connection is forgotten, so that the next message connects again.
       this.#client = undefined
       throw error
     }

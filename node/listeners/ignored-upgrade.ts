@@ -10,7 +10,10 @@ import type { Duplex } from 'node:stream'
 /** Headers that only serve the upgrade. */
 const offerHeaders = ['upgrade', 'http2-settings']
 
-/** `serve` reads requests from a connection. The other arguments are those of the server's `upgrade` event. */
+/**
+ * Serves an upgrade request as an ordinary HTTP request, ignoring the offered upgrade. `serve` reads requests from a
+ * connection. The other arguments are those of the server's `upgrade` event.
+ */
 export function servePlainly(
   serve: (socket: Duplex) => void,
   request: IncomingMessage,
@@ -30,7 +33,7 @@ export function servePlainly(
   serve(socket)
 }
 
-/** `Upgrade, HTTP2-Settings, close` becomes `close`. */
+/** Removes the upgrade's entries from a `Connection` header: `Upgrade, HTTP2-Settings, close` becomes `close`. */
 function withoutOffer(connection: string): string {
   const options = connection.split(',').map((option) => option.trim())
   return options.filter((option) => !offerHeaders.includes(option.toLowerCase())).join(', ')

@@ -7,9 +7,9 @@ export interface AuditEntry {
   /** The IP address. Undefined: the caller is in the node's process. */
   readonly from: string | undefined
   readonly action: string
-  /** The queue, user or member. */
+  /** The name of what the action concerns, such as a queue, user or member. */
   readonly subject: string
-  /** Which binding or access keys of the subject. */
+  /** The part of the subject that the action concerns, such as a binding or access keys. */
   readonly detail?: string
   /** Number of lines of the same kind before this one that were not logged. */
   readonly omitted?: number
@@ -19,9 +19,9 @@ export interface AuditEntry {
 
 /** A call of an adapter's client. */
 export interface AdapterCall extends Pick<AuditEntry, 'action' | 'subject'> {
-  /** Needed if several connections share the session. */
+  /** The caller's IP address. It is needed if several connections share the adapter's session. */
   readonly from?: string | undefined
-  /** Clients repeat the call for each message or poll, so a session logs it once. */
+  /** True for a call that clients repeat for each message or poll. A session logs such a call only once. */
   readonly isRoutine?: boolean
 }
 
@@ -39,8 +39,8 @@ export interface AdapterAudit {
 let last = 0
 
 /**
- * Tools find audit lines by the message `audit`. The number keeps equal lines from being merged as repetitions.
- * The level is `warn`, since nodes log nothing below it by default.
+ * Writes one audit line. Tools find these lines by the message `audit`. Each line has a number, so that equal lines are
+ * not merged as repetitions. The level is `warn`, since nodes log nothing below it by default.
  */
 export function logAudit(logger: Logger, entry: AuditEntry): void {
   logger.warn('audit', { ...entry, from: entry.from ?? 'this process', number: ++last })
@@ -108,7 +108,7 @@ export class FailedLoginLog {
     this.#limit = new LineLimit(FAILED_LOGIN_LINES_MAX, now)
   }
 
-  /** `by` is the user name that the caller claimed. */
+  /** Records a failed login. `by` is the user name that the caller claimed. */
   add(by: string, from: string | undefined, subject: 'password' | 'token' | 'accessKey'): void {
     const omission = this.#limit.take()
     if (omission === undefined) return

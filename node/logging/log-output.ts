@@ -54,7 +54,10 @@ export class LogOutput {
     this.#options = options
   }
 
-  /** `line` ends with its line feed. `describeLoss` is used if this line or a later one is lost. */
+  /**
+   * Writes a line without blocking. `line` ends with its line feed. `describeLoss` builds the notice for the log if
+   * this line or a later one is lost.
+   */
   write(line: string, describeLoss: DescribeLoss): void {
     this.#describeLoss = describeLoss
     // The output may have recovered.

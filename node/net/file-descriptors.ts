@@ -20,7 +20,7 @@ const RESERVE = 64
 const RESERVE_SHARE = 1 / 4
 /** Assumed number of other open descriptors, where the system does not report them. */
 const OTHERS_UNKNOWN = 48
-/** How long a count is valid, milliseconds. Sockets are counted one by one in between. */
+/** How long a count of the open file descriptors is valid, milliseconds. In between, only sockets are counted. */
 const COUNT_MS = 1_000
 const LOG_INTERVAL_MS = 60_000
 
@@ -56,11 +56,14 @@ function toLimit(value: unknown): number | undefined {
   return Number.isSafeInteger(limit) && limit > 0 ? limit : undefined
 }
 
-/** Undefined if the system does not report them, or no descriptor is left to list them. */
+/**
+ * Counts the open file descriptors of this process. Returns undefined if the system does not report them, or if no
+ * descriptor is left to list them.
+ */
 export async function openDescriptors(): Promise<number | undefined> {
   const directory = process.platform === 'linux' ? '/proc/self/fd' : '/dev/fd'
   try {
-    // One of them belongs to the directory itself.
+    // One of the listed descriptors is the one that reads this directory.
     return (await readdir(directory)).length - 1
   } catch {
     return undefined
@@ -71,9 +74,9 @@ export interface FileDescriptorsOptions {
   readonly clock: Clock
   readonly logger: Logger
   readonly connectionsMax: number
-  /** See `descriptorLimit`. */
+  /** The maximum number of file descriptors that the process may have open. Undefined if no limit is known. */
   readonly limit: number | undefined
-  /** See `openDescriptors`. */
+  /** Counts the open file descriptors of the process. Resolves with undefined if they cannot be counted. */
   readonly count: () => Promise<number | undefined>
   /** Sockets that this node's server has accepted and that are open. */
   readonly sockets: () => number

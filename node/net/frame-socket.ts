@@ -21,7 +21,10 @@ const SLOW_BYTES_PER_SECOND = 1024 * 1024
 /** The longest time that the other end may be silent while bytes are still buffered for it, milliseconds. */
 const SENDING_MS_MAX = 30_000
 
-/** A client's first frame lists the deliveries that it holds. */
+/**
+ * The size limit of a client's first frame. It is this large because the hello lists all deliveries that the client
+ * holds.
+ */
 const FIRST_FRAME_BYTES_MAX = 1024 * 1024 + 128 * 1024
 /** WebSocket's code for a message that is too large (RFC 6455 §7.4.1). */
 const TOO_LARGE = 1009

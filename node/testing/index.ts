@@ -21,7 +21,10 @@ export interface SettledOptions {
 }
 
 const SETTLED_MS = 2_000
-/** One year. A larger number is most likely a timestamp that was passed by mistake. */
+/**
+ * The longest time that one call may advance the clock: one year. A larger number is most likely a timestamp that was
+ * passed by mistake.
+ */
 const ADVANCE_MS_MAX = 366 * 24 * 3_600_000
 /** The error for a fake `process.nextTick`, such as the one of Jest's option `enableGlobally`. */
 const FAKE_TICKS =

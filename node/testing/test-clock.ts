@@ -40,7 +40,7 @@ export class TestClock implements Clock {
   readonly #wallStartMs: number
   /** The virtual time at which `startWall` was called. */
   #wallSinceMs = Number.POSITIVE_INFINITY
-  /** In the order in which they fire. */
+  /** The pending timers, in the order in which they fire. */
   readonly #timers: Timer[] = []
   #deferred = 0
   #isStopped = false

@@ -27,7 +27,7 @@ export interface CertificatesOptions {
   readonly hasPeers?: boolean
 }
 
-/** Files that the node uses. */
+/** The certificate, key and CAs that the node currently uses. */
 interface InUse extends CheckedCredentials {
   /** The contents of the files. */
   readonly read: Credentials
@@ -41,7 +41,7 @@ export class Certificates {
   #inUse: InUse
   /** Why the files were unusable at the last poll. */
   #fault: string | undefined
-  /** The same reason, once it has persisted for two polls. */
+  /** Why the certificate files are unusable, once the same reason has persisted for two polls. */
   #lastingFault: string | undefined
   #cancelTimer = () => {}
   #isStopped = false

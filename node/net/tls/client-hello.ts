@@ -4,7 +4,10 @@
 export const TLS_HANDSHAKE = 0x16
 const RECORD_HEADER_BYTES = 5
 const RECORD_BYTES_MAX = 2 ** 14
-/** After the headers of record and message, the version and the random bytes. */
+/**
+ * The offset of the session id in a ClientHello: after the record and message headers, the version and the random
+ * bytes.
+ */
 const SESSION_ID_AT = RECORD_HEADER_BYTES + 4 + 2 + 32
 /** The number of the extension for ALPN (RFC 7301). */
 const ALPN = 16

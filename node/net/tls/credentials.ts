@@ -26,7 +26,7 @@ export interface CheckedCredentials {
   readonly leaf: X509Certificate
   /** The last certificate on the path from the leaf to its root that the files contain. */
   readonly top: X509Certificate
-  /** Of all certificates that the node depends on. */
+  /** The expiry dates of all certificates that the node depends on. */
   readonly expiries: readonly Expiry[]
 }
 

@@ -11,7 +11,7 @@ import { hostOf } from '../../config/address.ts'
 import type { CheckedCredentials, Credentials } from './credentials.ts'
 
 export interface Problem {
-  /** Continues the sentence "the certificate …". */
+  /** Describes the problem, as the continuation of the sentence "the certificate …". */
   readonly text: string
   /** The certificate has expired, or is not valid yet. */
   readonly isOfDates: boolean
@@ -21,7 +21,10 @@ type Check = (checked: CheckedCredentials) => Promise<Problem | undefined> | Pro
 
 const DATE_ERRORS = ['CERT_HAS_EXPIRED', 'CERT_NOT_YET_VALID']
 
-/** Returns the problem of the first check that `renewed` fails and `current` passes. `url` is the node's own. */
+/**
+ * Checks that a renewed certificate works wherever the current one does. Returns the problem of the first check that
+ * `renewed` fails and `current` passes. `url` is the node's own.
+ */
 export async function findRegression(
   current: CheckedCredentials,
   renewed: CheckedCredentials,
@@ -35,18 +38,18 @@ export async function findRegression(
   return undefined
 }
 
-/** With a client that verifies nothing. */
+/** Checks that a TLS handshake succeeds with a client that verifies nothing. */
 async function checkHandshake({ credentials }: CheckedCredentials): Promise<Problem | undefined> {
   return problemOf('fails a TLS handshake', (await handshake(credentials, {})).failure)
 }
 
-/** With a client that trusts the certificate's issuer. */
+/** Checks that a client which trusts the certificate's issuer accepts the certificate. */
 async function checkValidity({ credentials, top }: CheckedCredentials): Promise<Problem | undefined> {
   const { ofServer } = await handshake(credentials, { ca: top.toString(), allowPartialTrustChain: true })
   return problemOf('would be refused by clients', ofServer)
 }
 
-/** With a client that trusts the node's CAs. */
+/** Checks that a client which trusts the node's CAs accepts the certificate. */
 async function checkTrust({ credentials }: CheckedCredentials): Promise<Problem | undefined> {
   const { ofServer } = await handshake(credentials, credentials)
   return problemOf('would not be trusted by clients and members', ofServer)
@@ -58,7 +61,10 @@ function checkHost({ leaf }: CheckedCredentials, url: string | undefined): Probl
   return problemOf(`is not for the host ${host}`, checkServerIdentity(host, leaf.toLegacyObject())?.message)
 }
 
-/** With `ca`, members verify the certificate of a node that dials them. */
+/**
+ * Checks that the certificate also works as a client certificate. With `ca`, members verify the certificate of a node
+ * that dials them.
+ */
 export async function checkAsClient({ credentials }: CheckedCredentials): Promise<Problem | undefined> {
   if (credentials.ca === undefined) return undefined
   const { ofClient } = await handshake(credentials, credentials)

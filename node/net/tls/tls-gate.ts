@@ -29,7 +29,7 @@ export interface TlsGateOptions {
 export class TlsGate {
   readonly #options: TlsGateOptions
   readonly #server: Server
-  /** Requests a client certificate. Undefined if no caller of this port needs one. */
+  /** The TLS server that requests a client certificate from members. Undefined if no caller of this port needs one. */
   readonly #memberServer: Server | undefined
 
   constructor(options: TlsGateOptions) {
