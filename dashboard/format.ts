@@ -51,19 +51,19 @@ export function moment(at: Date): string {
   return time.format(at)
 }
 
-/** `14:05:09`. */
+/** Formats a time of day, such as `14:05:09`. */
 export function clock(at: Date): string {
   return timeOfDay.format(at)
 }
 
-/** `5 min ago`, `in 2 h`. */
+/** Formats a time relative to now, such as `5 min ago` or `in 2 h`. */
 export function relative(at: Date): string {
   const ms = at.getTime() - Date.now()
   if (Math.abs(ms) < SECOND) return 'now'
   return ms < 0 ? `${duration(-ms)} ago` : `in ${duration(ms)}`
 }
 
-/** `1 message`, `2 messages`. */
+/** Formats a count with its noun, such as `1 message` or `2 messages`. */
 export function counted(value: number, noun: string): string {
   return `${count(value)} ${noun}${value === 1 ? '' : 's'}`
 }

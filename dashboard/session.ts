@@ -126,7 +126,7 @@ class Connector {
 
   async #follow(client: Client): Promise<void> {
     for await (const status of client.status()) {
-      // The user of this page has changed, or is gone.
+      // The cluster no longer accepts this login, because its user was changed or removed.
       if ('error' in status && status.error?.code === 'Unauthorized') throw status.error
       if (status.type === 'connected') {
         clearTimeout(this.#timer)

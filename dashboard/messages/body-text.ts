@@ -1,7 +1,7 @@
 /** Formats the body and the headers of a message as text. */
 import type { StoredMessage } from '../../client/browser.ts'
 
-/** Longer texts would make the page slow. */
+/** The most characters of a body that are shown. Longer texts would make the page slow. */
 const CHARS_MAX = 20_000
 const BYTES_SHOWN = 256
 /** A row of a list shows this much of a body. */

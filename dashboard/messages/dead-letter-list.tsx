@@ -30,7 +30,7 @@ export async function deadLettersFrom(client: Client, stats: QueueStats): Promis
 }
 
 interface DeadLetterListProps {
-  /** Its parameters `in`, `origin` and `reason` choose which messages are shown. */
+  /** The route of the page. Its parameters `in`, `origin` and `reason` choose which messages are shown. */
   readonly route: Route
   readonly counts: readonly LocatedDeadLetterCount[]
   /** Only dead letters from this queue are shown and redriven. */

@@ -13,11 +13,11 @@ import { MessageActions, originOf } from './message-actions.tsx'
 const PAGE_ROWS = 20
 
 interface MessageListProps {
-  /** Its parameter `after` is the position of the page. */
+  /** The route of the page. Its parameter `after` is the cursor at which the list begins. */
   readonly route: Route
   readonly queue: string
   readonly state: ListedMessage['state']
-  /** These select dead letters. */
+  /** `origin` and `reason` filter a list of dead letters. */
   readonly origin?: string | undefined
   readonly reason?: DeathReason | undefined
   /** Called after a change of a message. */
@@ -40,7 +40,8 @@ export function MessageList({ route, queue, state, origin, reason, refresh }: Me
   const options = { state, origin, reason, after, max: PAGE_ROWS }
   const key = JSON.stringify([queue, options])
   const poll = usePoll(async () => ({ key, ...(await client.queue(queue).list(options)) }), 2 * SECOND, key)
-  // The rows of another list stay only until this one arrives, and must not offer actions on this queue.
+  // The previous list stays on screen until the requested one arrives. Its rows must not offer actions meanwhile, since
+  // they may belong to another queue.
   const isCurrent = poll.value?.key === key
   const { messages, next } = poll.value ?? {}
   const time = times[state === 'ready' && messages?.some(({ isDeadLetter }) => isDeadLetter) ? 'dead' : state]

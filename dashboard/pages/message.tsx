@@ -14,7 +14,7 @@ import { SECOND, usePoll } from '../poll.ts'
 import { linkTo } from '../route.ts'
 import { useClient } from '../session.ts'
 
-/** Why no queue has a message. */
+/** The explanations that the page shows if no queue has the message, by the state that the search reports. */
 const absences: Readonly<Record<MessageWhereabouts['state'], string>> = {
   queued: 'The message has just left its queue.',
   gone: 'No queue has this message any more. It was acknowledged or removed, has expired, or was routed to no queue. Streams are not searched.',

@@ -29,7 +29,10 @@ const columns: readonly Column[] = [
 ]
 
 interface StreamProps {
-  /** Its parameter `partition` selects the messages, and `offset` the page of the list of partitions. */
+  /**
+   * The route of the page. Its parameter `partition` selects the partition whose messages are shown, and `offset` the
+   * page of the list of partitions.
+   */
   readonly route: Route
   readonly stream: StreamStats
 }

@@ -11,7 +11,7 @@ export interface ChartLine {
 interface ChartProps {
   readonly title: string
   readonly times: readonly Date[]
-  /** Their number must not change. */
+  /** The lines to draw. Their number must not change between renders. */
   readonly lines: readonly ChartLine[]
   readonly format: (value: number) => string
 }

@@ -111,12 +111,12 @@ export function MoreFields({ label, children }: { readonly label: string; readon
   )
 }
 
-/** Undefined if the field is empty. */
+/** Returns the text of a form field, or undefined if the field is empty. */
 export function textIn(values: FormData, name: string): string | undefined {
   return String(values.get(name) ?? '') || undefined
 }
 
-/** Undefined if the field is empty. The number of a `DurationField` is in milliseconds. */
+/** Returns the number in a form field, or undefined if the field is empty. A `DurationField` gives milliseconds. */
 export function numberIn(values: FormData, name: string): number | undefined {
   const text = textIn(values, name)
   return text === undefined ? undefined : Math.round(Number(text) * Number(values.get(`${name}.unit`) ?? 1))
@@ -137,7 +137,7 @@ export function pairsIn(values: FormData, name: string): Record<string, unknown>
   )
 }
 
-/** `subject` begins the error message, such as `The body is`. */
+/** Parses the JSON of a form field. `subject` begins the error message, such as `The body is`. */
 export function parseJson(text: string, subject: string): unknown {
   try {
     return JSON.parse(text)

@@ -53,7 +53,7 @@ export function DeniedFields({ denied = {} }: { readonly denied: DeniedPatterns 
   )
 }
 
-/** The lists that differ from the former ones. */
+/** Returns the lists of denied patterns that the form has changed. */
 export function changedDenied(values: FormData, former: DeniedPatterns = {}): DeniedPatterns {
   const all = DENIABLE.map((right) => [right, patternsFrom(values, right)] as const)
   return Object.fromEntries(all.filter(([right, patterns]) => textOf(patterns) !== textOf(former[right])))

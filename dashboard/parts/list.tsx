@@ -27,7 +27,7 @@ export function Search({ route, label }: { readonly route: Route; readonly label
 
 export interface Column {
   readonly label: string
-  /** Without it the column does not sort. */
+  /** The sort key of the column. Without it the list cannot be sorted by this column. */
   readonly sort?: string
   /** Numbers are right-aligned, and sort in descending order first. */
   readonly isNumber?: boolean
@@ -72,7 +72,7 @@ export function Table({ columns, children }: Pick<ListProps, 'columns' | 'childr
   return <Rows headings={columns.map(heading)}>{children}</Rows>
 }
 
-/** Shows nothing if there are no rows. */
+/** Renders the headings and rows of a table, or nothing if there are no rows. */
 function Rows({ headings, children }: { readonly headings: ComponentChildren; readonly children: ComponentChildren }) {
   if (toChildArray(children).length === 0) return null
   return (
@@ -120,7 +120,10 @@ export function Pager({
 }
 
 const PAGES_REMEMBERED_MAX = 1_000
-/** The page before each page that this tab has shown a link to, both by their URLs. A cursor only leads forward. */
+/**
+ * Maps the URL of a list's page to the URL of the page before it. The link back needs this, because a cursor only leads
+ * forward.
+ */
 const previousPages = new Map<string, string>()
 
 /** Pages through a list by the URL's parameter `after`. `next` is its value for the next page, if there is one. */

@@ -3,7 +3,7 @@ import { nanoid } from 'nanoid'
 import { useState } from 'preact/hooks'
 import type { UserChanges } from '../../client/browser.ts'
 
-/** 256 random bits. */
+/** The length of a generated token, which gives it at least 256 random bits. */
 const TOKEN_CHARS = 43
 
 type Secrets = Pick<UserChanges, 'password' | 'tokens'>

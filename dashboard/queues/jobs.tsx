@@ -9,7 +9,7 @@ import { SECOND, usePoll } from '../poll.ts'
 import { useClient } from '../session.ts'
 
 const ROWS = 50
-/** A row shows this much of a value, and its tooltip that much. */
+/** The most characters of a job's value that a table row shows. `TOOLTIP_CHARS` is the limit for its tooltip. */
 const PREVIEW_CHARS = 200
 const TOOLTIP_CHARS = 4_096
 

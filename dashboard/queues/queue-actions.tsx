@@ -18,7 +18,7 @@ interface QueueActionsProps {
 
 export function QueueActions({ queue: stats, refresh }: QueueActionsProps) {
   const { queue: name, ready, delayed, unsettled, consumers } = stats
-  // The TTL of a group would start for unread messages that the move leaves behind.
+  // A move skips the unread messages of a group with a TTL, since the TTL would start for those it leaves behind.
   const staying = stats.ttlMs === undefined ? 0 : unreadOf(stats)
   const stayingNote = staying > 0 ? ` This leaves ${counted(staying, 'unread message')} in the stream.` : ''
   const may = useMay()

@@ -16,10 +16,16 @@ export const DEFAULT_DEAD_LETTERS = 'meshmq.dead-letters'
 
 interface Setting<Value> {
   readonly label: string
-  /** What applies while it is not set. Without it the table shows the setting only if it is set. */
+  /**
+   * Describes what applies while the setting is not set. Without this text the table shows the setting only if it is
+   * set.
+   */
   readonly unset?: string
   readonly text: (value: Value) => string
-  /** The field that changes it. An array lists the choices. Without it only the SDK and the CLI can. */
+  /**
+   * The type of the form field that changes the setting. An array lists the choices. Without a field, only the SDK and
+   * the CLI can change the setting.
+   */
   readonly field?: 'number' | 'duration' | 'text' | readonly string[]
 }
 
@@ -129,7 +135,7 @@ function OverrideSettings({ queue, refresh }: SettingsProps) {
   const before = Object.fromEntries(
     entries.flatMap(([name, { field }]) => {
       const value = queue[name]
-      // A field cannot show a dead-letter route, so it leaves it alone.
+      // A form field cannot show a dead-letter route, so the form leaves such a setting unchanged.
       const isShown = field !== undefined && isOverridden(queue, name) && ['number', 'string'].includes(typeof value)
       return isShown ? [[name, value]] : []
     }),

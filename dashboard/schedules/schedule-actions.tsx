@@ -47,7 +47,7 @@ export function AddSchedule({ refresh }: { readonly refresh: () => void }) {
       headers: pairsIn(values, 'headers'),
       missed: values.get('missed') as MissedPolicy,
     }
-    // `schedule` would replace it.
+    // `client.schedule` would silently replace an existing schedule with this id.
     if ((await client.getSchedule(id)) !== undefined) throw new Error(`The schedule ${id} exists already.`)
     await client.schedule(id, rule, message)
     refresh()

@@ -6,7 +6,7 @@ import { Time } from '../parts/time.tsx'
 import { SECOND, usePoll } from '../poll.ts'
 import { useClient } from '../session.ts'
 
-/** Those that are furthest behind are shown. */
+/** The most consumer groups that the table shows. Those with the largest lag are chosen. */
 const GROUPS_SHOWN_MAX = 100
 
 const columns: readonly Column[] = [
