@@ -26,7 +26,10 @@ export const ROUTING_PER_ENTRY_MAX = 1_048_576
  * (redis/checks/work.ts).
  */
 export const TRANSACTION_WORK_MAX = ROUTING_PER_ENTRY_MAX + 65_536
-/** The most markers and gaps that one operation skips in a stream. */
+/**
+ * The most runs without a readable message (Kafka transaction markers, aborted or deleted messages) that one Redis
+ * operation skips while it scans a stream. The limit bounds the work of the operation.
+ */
 export const SKIPPED_RUNS_MAX = 1_000
 /**
  * A queue that a Redis push has created stays this long after its last message has left, since the next push often
@@ -34,19 +37,25 @@ export const SKIPPED_RUNS_MAX = 1_000
  */
 export const IDLE_LIST_KEPT_MS = 1_000
 /**
- * How long such a queue stays after a message was moved out of it. A job that is given back in this time finds the list
- * with its direction unchanged.
+ * How long an empty queue that a Redis push has created is kept if its last pop moved the message to another list. A
+ * job that is pushed back in this time finds the list with its direction unchanged.
  */
 export const MOVED_LIST_KEPT_MS = 900_000
-/** How long a blocked pop has to take a message with a shorter TTL, since the pop needs a log entry of its own. */
+/**
+ * The minimum time for which a new message stays in its queue if a blocked Redis pop waits for it, even if its TTL is
+ * shorter. The pop needs a log entry of its own to take the message.
+ */
 export const POP_GRACE_MS = 1_000
 /**
- * The most names that all blocked pops together wait for. A pop beyond this limit is not recorded, so its node repeats
- * it at intervals.
+ * The most list names that all blocked Redis pops together may wait on. A pop beyond this limit is not recorded in the
+ * state, so its node repeats it at intervals.
  */
 export const BLOCKED_NAMES_MAX = 100_000
 
-/** What one unit of work on a committed Kafka transaction costs, in the unit of ROUTING_PER_ENTRY_MAX. */
+/**
+ * The routing budget (`ROUTING_PER_ENTRY_MAX`) that is charged for each unit of work spent on passing the messages of a
+ * committed Kafka transaction to queues and other streams.
+ */
 export const COMMITTED_ROUTING_COST = 32
 
 /**
@@ -85,7 +94,10 @@ export const NODES_MAX = 1024
  */
 export const OPENINGS_REMEMBERED_MAX = 4096
 
-/** Number of outcomes that a session may always retain, even if the cluster-wide limit is reached. */
+/**
+ * The number of outcomes (rejections and results that the client has not seen yet) that a session may always retain,
+ * even if the cluster-wide limit on outcomes is reached.
+ */
 export const OUTCOMES_RESERVED = 16
 
 /**
@@ -124,8 +136,9 @@ export const DEAD_LETTER_COPIES_MAX = 256
 export const REDRIVES_MAX = 100
 
 /**
- * A message whose handle is stale is still searched for among the deliveries of its queue, and among the messages that
- * wait for a retry, if there are at most this many.
+ * A command on a single message names the place in which the message was last seen. If the message has left that place,
+ * the queue's in-flight messages and those that wait for a retry are scanned, provided that there are at most this
+ * many.
  */
 export const SINGLE_MESSAGE_SCAN_MAX = 16_384
 
@@ -138,27 +151,40 @@ export const MOVE_BACK_ATTEMPTS = 3
  */
 export const UNORDERED_CONCURRENCY = 1000
 
-/** The deliveries of an SQS receive are indexed if it asks for at most this many messages (sqs/state/receives.ts). */
+/**
+ * If an SQS receive asks for at most this many messages, its deliveries are indexed by message, so that a receipt of an
+ * earlier delivery can find them (sqs/state/receives.ts).
+ */
 export const INDEXED_RECEIVE_MAX = 10
 
 /**
- * The most ready dead letters of one queue that are indexed by their source id. A late receipt finds only indexed ones.
+ * The most ready dead letters of one queue that are indexed by the id that they had in their source queue. An SQS
+ * receipt from the source queue can delete a dead letter only if the dead letter is indexed.
  */
 export const INDEXED_DEAD_LETTERS_MAX = 1_000_000
 
-/** One purge deletes about this many detached deliveries. Its client repeats it while there are more. */
+/**
+ * One purge command deletes about this many of the messages that SQS receives hold. The client repeats the command
+ * while more are left.
+ */
 export const DETACHED_DROPPED_MAX = 10_000
 
 /** The cost of finding and taking out one message, in the unit of COMMAND_WORK_PER_ENTRY_MAX. */
 export const SINGLE_MESSAGE_WORK = 1024
 
-/** A stream is checked for old messages at most this often, since a check of an idle cluster takes a log entry. */
+/**
+ * The minimum interval between two checks of a stream for messages that exceed its retention age. In an idle cluster
+ * each check costs a log entry.
+ */
 export const AGE_CHECK_MS_MIN = 1_000
 
 /** The tail of a partition is sealed when it has this many runs, whatever their size. */
 export const TAIL_RUNS_MAX = 100_000
 
-/** Limits of all tails together. They bound the memory, the checkpoints and the log that streams need. */
+/**
+ * Limits on the unsealed runs (the tails) of all streams together. The limits bound the memory, the checkpoints and the
+ * log that streams need.
+ */
 export const ALL_TAILS_RUNS_MAX = 500_000
 export const ALL_TAILS_BYTES_MAX = 256 * 1024 * 1024
 
@@ -171,7 +197,10 @@ export const SMALL_SEGMENTS_MAX = 50_000
 export const GROUP_MESSAGES_MAX = 100_000
 export const GROUP_BYTES_MAX = 64 * 1024 * 1024
 
-/** A refill ends with the run that reaches this many messages, so that one `receive` can get its maximum. */
+/**
+ * A refill of a stream group stops after the run with which it reaches this many messages. That is enough for the
+ * largest batch that one `receive` may ask for.
+ */
 export const REFILL_MESSAGES = 1_000
 
 /**
@@ -191,8 +220,9 @@ export const PARTITIONS_PER_WORK = 8
 export const MATCHING_WORK_PER_ENTRY_MAX = 16_384
 
 /**
- * A group records this many spans of unmatched messages at most, and adds none beyond an equal share of
- * `UNMATCHED_SPANS_SHARED`. Older groups keep their larger shares, so 10,000 groups hold about 700,000 spans at most.
+ * To keep its backlog count accurate, a stream group records the offset ranges (spans) that its `match` excludes. A
+ * group records at most this many spans, and adds none beyond an equal share of `UNMATCHED_SPANS_SHARED`. Older groups
+ * keep their larger shares, so 10,000 groups hold about 700,000 spans at most.
  */
 export const UNMATCHED_SPANS_PER_GROUP_MAX = 4_096
 export const UNMATCHED_SPANS_SHARED = 100_000
@@ -207,14 +237,15 @@ export const FEED_AHEAD_BYTES = 8 * 1024 * 1024
 export const FEED_WAIT_MS = 100
 
 /**
- * Such a receive gives up when no backfill has taken effect for this long, as on a full disk. A busy node may need
- * seconds for a backfill, and the SDK's default deadline is 30 seconds after the timeout.
+ * A receive that waits beyond its timeout for a backfill of its stream group gives up when no backfill has taken effect
+ * for this long, as on a full disk. A busy node may need seconds for a backfill, and the SDK's default deadline is 30
+ * seconds after the timeout.
  */
 export const FEED_STALL_MS = 20_000
 
 /**
- * How long a Kafka group without members is kept. The first time applies if the group has offsets, unless its last
- * commit gave another time. The second applies if it has none.
+ * How long a Kafka group without members is kept. `OFFSETS_KEPT_MS` applies if the group has committed offsets, unless
+ * its last commit gave another retention. `EMPTY_KAFKA_GROUP_KEPT_MS` applies if it has no offsets.
  */
 export const OFFSETS_KEPT_MS = 7 * 24 * 3_600_000
 export const EMPTY_KAFKA_GROUP_KEPT_MS = 10 * 60_000
@@ -225,7 +256,10 @@ export const EMPTY_KAFKA_GROUP_KEPT_MS = 10 * 60_000
  */
 export const REJOIN_WAIT_MS_MIN = 1_000
 
-/** A seek ends at most this many deliveries. */
+/**
+ * A seek of a stream group ends the group's deliveries. To bound that work, the seek is rejected if the group has more
+ * messages in flight than this.
+ */
 export const SEEK_IN_FLIGHT_MAX = 16_384
 
 /** How long a compacted stream keeps replaced messages and tombstones, if its limits leave room. */
@@ -235,7 +269,10 @@ export const TOMBSTONE_KEPT_MS = 24 * 3_600_000
 /** A store keeps this many tombstones beyond its limits of keys, so that watchers see deletions when it is full. */
 export const TOMBSTONES_EXTRA = 256
 
-/** Beyond this many replaced messages in all compacted streams, each partition keeps only a few. */
+/**
+ * When all compacted streams together keep more than this many replaced messages (older values of a key), each
+ * partition keeps only `REPLACED_KEPT_MIN` of them.
+ */
 export const ALL_REPLACED_MAX = 250_000
 export const REPLACED_KEPT_MIN = 256
 
@@ -243,7 +280,9 @@ export const REPLACED_KEPT_MIN = 256
 export const BATCHES_REMEMBERED = 5
 
 /**
- * How long an idle Kafka producer is kept: without a name, with a name, and at least when the cluster needs the room.
+ * How long an idle Kafka producer is remembered: `PRODUCER_KEPT_MS` without a transactional id, and
+ * `NAMED_PRODUCER_KEPT_MS` with one. At the cluster's limit, a producer may be evicted once it has been idle for
+ * `PRODUCER_KEPT_MS_MIN`.
  */
 export const PRODUCER_KEPT_MS = 24 * 3_600_000
 export const NAMED_PRODUCER_KEPT_MS = 7 * 24 * 3_600_000
@@ -252,5 +291,5 @@ export const PRODUCER_KEPT_MS_MIN = 15 * 60_000
 /** At this epoch a producer gets a new id, so that epochs fit into a signed number of 16 bits. */
 export const PRODUCER_EPOCH_MAX = 32_766
 
-/** The most queues whose `deadLetter` one deletion unsets. */
+/** Deleting a dead-letter queue may unset the `deadLetter` setting of at most this many queues that name it. */
 export const RELEASED_SOURCES_MAX = 10_000

@@ -8,7 +8,7 @@ export interface StoredEndpoint extends Omit<Endpoint, 'isRunning'> {
 }
 
 export class Endpoints {
-  /** In the order in which they were first advertised. */
+  /** The endpoints of all nodes and protocols, in the order in which they were first advertised. */
   readonly #all = new Map<string, StoredEndpoint>();
 
   [Symbol.iterator](): IterableIterator<StoredEndpoint> {

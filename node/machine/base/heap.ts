@@ -24,7 +24,7 @@ export function slotsAt<T extends Slots>(which: number): Positions<T> {
 export class Heap<T> {
   readonly #items: T[] = []
   readonly #positions: Positions<T>
-  /** No two items may be equal in this order. */
+  /** Whether `a` leaves the heap before `b`. The order must be strict: no two items may be equal in it. */
   readonly #isBefore: (a: T, b: T) => boolean
 
   constructor(positions: Positions<T>, isBefore: (a: T, b: T) => boolean) {

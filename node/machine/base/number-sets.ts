@@ -4,11 +4,11 @@ import { partitionPoint } from './binary-search.ts'
 const NONE: readonly number[] = []
 
 export class NumberSets {
-  /** No set is empty. */
+  /** The values of each key, in ascending order. A key is deleted with its last value. */
   readonly #sets = new Map<number, number[]>()
   #size = 0
 
-  /** The numbers in all sets. */
+  /** The total number of values in all sets. */
   get size(): number {
     return this.#size
   }
@@ -18,7 +18,7 @@ export class NumberSets {
     return set[rankOf(set, value)] === value
   }
 
-  /** The set must not have the value yet. */
+  /** Adds the value to the set of this key. The set must not contain the value yet. */
   add(key: number, value: number): void {
     const set = this.#sets.get(key) ?? []
     set.splice(rankOf(set, value), 0, value)
@@ -47,7 +47,7 @@ export class NumberSets {
     this.#size = 0
   }
 
-  /** In an order in which `add` builds the same sets again. */
+  /** Returns each key with its values. Calling `add` in this order rebuilds the same sets in the same order. */
   entries(): Iterable<readonly [key: number, values: readonly number[]]> {
     return this.#sets
   }

@@ -20,7 +20,10 @@ export interface Burst {
 
 export class RateLimiter {
   #bursts: Burst[]
-  /** True while nothing may be delivered. Cleared by a call of `check` at `checkMs` or later. */
+  /**
+   * True while the rate limit is reached, so that nothing may be delivered. A call of `check` at `checkMs` or later
+   * clears the flag.
+   */
   isThrottled: boolean
   /** The machine time at which throttling ends or, if not throttled, at which the last burst leaves the window. */
   checkMs: number
@@ -31,7 +34,7 @@ export class RateLimiter {
     this.checkMs = checkMs
   }
 
-  /** Oldest first. */
+  /** The groups of recent deliveries that count against the rate limit, oldest first. */
   get bursts(): readonly Burst[] {
     return this.#bursts
   }

@@ -16,9 +16,15 @@ const firstVersions = {
   countsFailures: 4,
   /** The start time of a delivery is stored. */
   storesDeliveryTimes: 4,
-  /** Scheduled messages follow a clock that may go back. */
+  /**
+   * Each entry carries the leader's unadjusted wall-clock time, which may go back. Scheduled messages are due by that
+   * clock.
+   */
   hasClock: 4,
-  /** Timers that are due together share the work of an entry. */
+  /**
+   * Timers that are due together take turns within the work budget of an entry. Previously each timer ran to completion
+   * while the others waited.
+   */
   sharesTimerWork: 4,
   hasUsers: 4,
   /** A message that exchanges pass on to `amq.topic` needs the permission to publish for each of its routing keys. */
@@ -44,8 +50,8 @@ const firstVersions = {
   /** A deletion may have conditions, and a session may take over the exclusive queue of a lost one. */
   hasQueueConditions: 4,
   /**
-   * Checkpoints store order keys, references to single messages, and more totals. The state hash is that of the
-   * checkpoint.
+   * Checkpoints also store order keys, references to single messages instead of whole entries, and further counters.
+   * The hash by which replicas are compared is computed from the checkpoint.
    */
   extendsCheckpoints: 4,
   /** A leading byte-order mark is part of a key or a `dedupId`. */
@@ -64,13 +70,19 @@ const firstVersions = {
   boundsDeadLetters: 5,
   /** A message records that it came from another queue, and a redrive retraces its path one queue at a time. */
   tracksTransfers: 5,
-  /** Moves and redrives stop at a full or deleted target and report it. A move skips the messages of busy keys. */
+  /**
+   * Moves and redrives stop if the target queue is full or deleted, and report that. A move skips the messages of keys
+   * that have a message in flight, so that the order of each key is kept.
+   */
   movesByQueueRules: 5,
   /** While any queue has `maxBytes`, all queues store message sizes, since any message may be moved to that queue. */
   tracksSizesInAllQueues: 5,
   /** A message keeps a priority that equals the default of its queue when it goes to another queue. */
   keepsPriorities: 5,
-  /** No queue stores a copy of a rejected publish with a `dedupId`, since its publisher retries. */
+  /**
+   * If a full queue rejects a publish with a `dedupId`, no other queue stores the message either. The publisher
+   * retries, and each retry would leave another copy.
+   */
   keepsNoRefusedDedupCopy: 5,
   /** The `expiresMs` of a queue does not run while other queues need it for their dead letters. */
   suspendsDeadLetterQueueExpiry: 5,
@@ -85,11 +97,20 @@ const firstVersions = {
    * the consumer is suspended until its client is ready again.
    */
   tracksStarts: 5,
-  /** A message without a size that goes to another queue counts with the average size of those in its first queue. */
+  /**
+   * When a message whose size was not stored goes to another queue, it counts toward `maxBytes` with the average
+   * message size of the queue that it leaves.
+   */
   estimatesSizes: 5,
-  /** The work on unacked deliveries is counted without the holes among them, which a checkpoint does not keep. */
+  /**
+   * The work of scanning a consumer's deliveries does not count the empty rows that settled deliveries leave. A
+   * checkpoint does not keep these rows, so a restored replica would count differently.
+   */
   countsNoHoles: 5,
-  /** A flag of the message, not the name of a protocol, says that only its body counts toward `maxBytes`. */
+  /**
+   * A flag in the message says whether only its body counts toward a queue's `maxBytes`. Previously the name of the
+   * message's protocol decided that.
+   */
   countsSizesByFlag: 5,
   /**
    * An exchange may be of the kind `consistent-hash`, and may have `hashHeader`, `delayed`, `deduplicates` and `protocol`.
@@ -98,7 +119,10 @@ const firstVersions = {
   hasExchangeOptions: 5,
   /** The binding of a subscription is suspended while its queue does not exist, and resumes when the queue is created. */
   suspendsBindings: 6,
-  /** The key of a dead letter is converted between the full name of a queue and its name in its virtual host. */
+  /**
+   * When a dead letter is republished, a routing key that names a queue is converted between the queue's full name and
+   * its name within its virtual host.
+   */
   convertsDeadLetterKeys: 5,
   /** A session may have more consumers and exclusive queues, a queue more bindings, and a consumer a larger prefetch. */
   hasHigherLimits: 5,
@@ -119,31 +143,49 @@ const firstVersions = {
    * of a group, and a Redis group that starts at the end, stop at an open transaction.
    */
   countsConfirmedMessages: 6,
-  /** A value keeps its name when a queue or a stream gets it too, and deleting the key spares that queue or stream. */
+  /**
+   * A Redis value may have the same name as a queue or a stream. The value keeps the name, and deleting the Redis key
+   * does not delete that queue or stream.
+   */
   sharesKeyNames: 6,
   /** A list may be pushed and popped at both ends. Its TTL and its length limit go by arrival, not by position. */
   usesBothListEnds: 6,
   /** Redis's lists and streams may have a TTL. */
   expiresAllKeys: 6,
-  /** A strict transaction is not applied if a queue or a stream would make one of its writes fail. */
+  /**
+   * A Redis transaction may be marked as strict. None of it is then applied if a queue or a stream would make one of
+   * its writes fail.
+   */
   hasStrictTransactions: 6,
   /** The elements that a Redis transaction removes from a list make room for those that it adds. */
   countsNetListGrowth: 6,
-  /** A pop that waits for a message is part of the state, and counts as use of its lists. */
+  /** A blocked Redis pop is recorded in the replicated state, and its lists count as in use while it waits. */
   recordsBlockedPops: 6,
-  /** A list that a push has created stays after a publish to it or a passive declaration, and a redrive of its dead letters creates it again. */
+  /**
+   * A queue that a Redis push has created is no longer deleted when empty once a client has published to it or declared
+   * it passively. If such a queue was deleted, a redrive of its dead letters creates it again.
+   */
   keepsSharedLists: 6,
   /** Streams get dead letters, and `deadLetter` may name a stream. */
   deadLettersReachStreams: 6,
-  /** The defaults of the protocol that has created a queue or stream yield to a second protocol. */
+  /**
+   * Settings that are only defaults of the protocol that created a queue or stream may be replaced when a client of a
+   * second protocol declares it.
+   */
   mergesDefaults: 6,
-  /** A stream gets neither more partitions nor compaction while it has consumers or Redis clients that could not use it then. */
+  /**
+   * A request to add partitions to a stream, or to compact it, is rejected while the stream has consumers or Redis
+   * clients that could not use it after the change.
+   */
   refusesLockOuts: 6,
-  /** The cluster may have consumer groups, and nodes may report which members they have heard. */
+  /** The cluster may have Kafka consumer groups, and nodes may report the members from which they got heartbeats. */
   hasConsumerGroups: 5,
   /** A queue may keep the results of its messages, and settle frames may have reports. */
   hasResults: 5,
-  /** The effect of a job's end has its result, which the same entry may evict. */
+  /**
+   * The effect that announces the end of a job carries the job's result. Waiting callers need that copy, since the same
+   * entry may evict the result from the state.
+   */
   announcesResults: 6,
   /** `removeMessages` may name messages that a group has not taken from its stream yet. */
   removesUnreadMessages: 6,
@@ -151,9 +193,15 @@ const firstVersions = {
   movesUnreadMessages: 6,
   /** The backlog and the missed messages of a group leave out those that its `match` is known to exclude. */
   countsMatchingMessages: 6,
-  /** The processing time in the effect of a settlement is never that of a later delivery than the settlement names. */
+  /**
+   * The processing time that a settlement reports for the metrics is measured only from the delivery that the
+   * settlement names. Previously it could come from a later delivery if the named one was already settled.
+   */
   timesNamedDelivery: 6,
-  /** A purge may include detached deliveries, and a change of settings may depend on the previous `protocol`. */
+  /**
+   * A purge may include the messages that SQS receives hold, and a change of settings may be conditional on the queue's
+   * current adapter settings (`protocol`).
+   */
   hasDetachedDeliveries: 5,
   /**
    * A message that fails repeatedly in SQS receives goes to the back of its queue. Other consumers still see it at its
@@ -161,13 +209,16 @@ const firstVersions = {
    */
   movesFailingMessagesBack: 6,
   /**
-   * An SQS receive without `batchesKeys` gets the messages of busy keys too, unless the queue has `perKey` or
-   * `singleActive`.
+   * An SQS receive from a standard queue (without `batchesKeys`) may get a message while another one with the same key
+   * is in flight, unless the queue has `perKey` or `singleActive`.
    */
   takesIgnoreKeyOrder: 6,
   /** An SQS receive with `batchesKeys` may get a message again while later ones of its key are in flight. */
   retriesWithinBatches: 6,
-  /** A receipt can settle its message after further deliveries, and delete it when it has become a dead letter. */
+  /**
+   * An SQS receipt can still settle its message after the message was delivered again, and can delete the message after
+   * it has become a dead letter.
+   */
   settlesLate: 6,
   /**
    * Messages that become dead letters in an SQS receive with `batchesKeys` stay ordered by their keys in the
@@ -181,7 +232,10 @@ const firstVersions = {
    * the deletion, which unsets their `deadLetter`, `maxAttempts` and `retry`.
    */
   releasesDeadLetterSources: 5,
-  /** A publish that a full queue dead-letters is enqueued after the other messages of its frame, as its order key says. */
+  /**
+   * If a full queue rejects a publish and dead-letters it, the dead letter is enqueued only at the end of the publish
+   * frame. That matches its order key, which sorts after the frame's other messages.
+   */
   ordersRefusedPublishes: 5,
 } as const satisfies Record<string, number>
 

@@ -27,7 +27,7 @@ export interface StreamSegment {
    * the original cluster may extend it with other messages.
    */
   readonly epoch: number
-  /** The log index of its last seal. */
+  /** The index of the log entry that last sealed messages into this segment. */
   readonly index: number
   readonly first: number
   readonly next: number
@@ -44,8 +44,8 @@ export interface StreamSegment {
 }
 
 /**
- * The name includes the wall-clock time of the first seal. That tells the file apart from those of other clusters,
- * whose stream ids and offsets may be the same.
+ * Returns the file name of a new segment. The name includes the wall-clock time of the first seal, to tell the file
+ * apart from those of other clusters, whose stream ids and offsets may be the same.
  */
 export function segmentName(stream: number, partition: number, first: number, wallMs: number): string {
   return `${stream}-${partition}-${first}-${Math.max(0, Math.floor(wallMs))}.seg`
@@ -55,7 +55,7 @@ export function isSegmentName(name: string): boolean {
   return /^(\d{1,16}-){3}\d{1,16}\.seg$/.test(name)
 }
 
-/** The pages that a seal with these bytes of records fills. */
+/** Returns how many pages of a segment file are needed to seal records with this total size. */
 export function pagesFor(recordBytes: number): number {
   return Math.ceil(recordBytes / (PAGE_BYTES - PAGE_HEADER_BYTES))
 }

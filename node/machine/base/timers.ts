@@ -9,7 +9,10 @@ import { Heap } from './heap.ts'
 export class Timer<T> {
   /** What to do when the timer runs. */
   readonly due: T
-  /** Timers with the same time run in the order of their kinds, then of their owners' ids. The pair is unique. */
+  /**
+   * Timers with the same time run in the order of their kinds, and then of their owners' ids. No two timers have the
+   * same kind and id.
+   */
   readonly kind: number
   readonly id: number
   /** Machine time, milliseconds. Infinity while the timer is stopped. Only `Timers` writes it. */
