@@ -76,12 +76,15 @@ export class Backlog {
   #levelOrder: PriorityLevelOrder | undefined
   /** The TTL of the queue, unless it is stored in the messages' metadata. Undefined: there is none. */
   #ttl: QueueTtl | undefined
-  /** Undefined if no message ever had a key. */
+  /** The messages that have a key, in one list for each key. Undefined if no message ever had a key. */
   #keyed: KeyedMessages | undefined
   #sqsDeadLetters: SqsDeadLetters | undefined
   #rule: PerKeyRule = {}
   #waitingBytes = 0
-  /** The last round-robin turn that was assigned. 0 while all messages are in one level, and so need no turns. */
+  /**
+   * The counter that gives keys and priority levels their places (turns) in the round robin of deliveries. It stays 0
+   * while all messages are in one level, since there is nothing to alternate between.
+   */
   #turns = 0
   /** Possible poison messages: consumers have crashed while holding them, so each is delivered in isolation. */
   readonly #suspects = new PriorityLevel(defaults.priority)
@@ -116,12 +119,18 @@ export class Backlog {
     return (this.#keyed?.nextUnordered ?? this.#keyed?.firstMovedBack) !== undefined
   }
 
-  /** Whether an SQS receive with `retriesKeys` could get a requeued message of a busy key now. */
+  /**
+   * Whether an SQS receive with `retriesKeys` could get a requeued message now, although later messages with the same
+   * key are still in flight.
+   */
   get hasRetry(): boolean {
     return this.#keyed?.nextRetry !== undefined
   }
 
-  /** Whether the busy key that `hasRetry` refers to has the next turn in the round robin. */
+  /**
+   * Whether the round robin of keys would next serve a requeued message whose key has later messages in flight. Only an
+   * SQS receive with `retriesKeys` may get such a message.
+   */
   get isRetryNext(): boolean {
     const [retry, free] = [this.#keyed?.nextRetry, this.#keyed?.next]
     return retry !== undefined && (free === undefined || isBefore(retry, free)) && precedes(retry, this.#firstLevel)
@@ -237,13 +246,16 @@ export class Backlog {
     return this.#keyed?.checkMs ?? Number.POSITIVE_INFINITY
   }
 
-  /** The message that `takeOldest` takes first. Undefined if none is ready. */
+  /** The run with the oldest ready message, whatever its priority or key. Undefined if no message is ready. */
   get oldest(): MessageRun | undefined {
     const source = this.#oldestIn(this.#keyed?.oldest)
     return source instanceof PriorityLevel ? source.first : source?.head
   }
 
-  /** The message that `takeMovable` takes first. Undefined if there is none. */
+  /**
+   * The run with the oldest ready message that may be moved to another queue, which excludes keys that have a message
+   * in flight or waiting for a retry. Undefined if there is none.
+   */
   get oldestMovable(): MessageRun | undefined {
     const source = this.#oldestIn(this.#keyed?.oldestIdle)
     return source instanceof PriorityLevel ? source.first : source?.head
@@ -254,7 +266,7 @@ export class Backlog {
     return this.#unrouted
   }
 
-  /** The message that `takeSuspect` takes. Undefined if there is none. */
+  /** The next possible poison message to be delivered in isolation. Undefined if there is none. */
   get firstSuspect(): MessageRun | undefined {
     return this.#suspects.first
   }
@@ -296,7 +308,10 @@ export class Backlog {
     this.#keys().prepend(run, ++this.#turns)
   }
 
-  /** False if any ready message has a key, a priority or a TTL, was moved back, or is a dead letter or a suspect. */
+  /**
+   * Whether all ready messages are in one simple list, so that a Redis pop can take the last one. False if any ready
+   * message has a key, a priority or a TTL, was moved back, or is a dead letter or a suspect.
+   */
   get isPlainList(): boolean {
     return this.#defaultLevel.plainLength === this.ready + this.suspects
   }
@@ -346,7 +361,10 @@ export class Backlog {
     }
   }
 
-  /** Call it when messages that were taken have left the queue for good. They no longer keep their key busy. */
+  /**
+   * Call it when messages that were taken for delivery have left the queue for good. They then no longer block the
+   * later messages with the same key.
+   */
   release(metadata: MessageMetadata | undefined, count: number): void {
     if (hasKey(metadata)) this.#keyed!.release(metadata!, count)
   }
@@ -356,7 +374,10 @@ export class Backlog {
     return this.#keyed!.hasReadyBefore(run)
   }
 
-  /** Records that an SQS receive with `batchesKeys` holds the message, or no longer does. */
+  /**
+   * Records that an SQS receive that takes several messages of a key at once (`batchesKeys`) holds the message, or no
+   * longer does.
+   */
   setBatched(run: MessageRun, isBatched: boolean): void {
     if (hasKey(run.metadata)) this.#keyed!.setBatched(run, isBatched)
   }
@@ -393,7 +414,10 @@ export class Backlog {
     return this.#countBytes(this.#takeForSqsReceive(most, nowMs, ignoresKeyOrder), -1)
   }
 
-  /** Takes the requeued message of a busy key. `hasRetry` must be true. */
+  /**
+   * Takes a requeued message for redelivery to an SQS receive, although later messages with its key are in flight.
+   * `hasRetry` must be true.
+   */
   takeRetry(nowMs: number): MessageRun {
     return this.#countBytes(this.#keyed!.take(this.#keyed!.nextRetry!, ++this.#turns, nowMs), -1)
   }
@@ -408,12 +432,18 @@ export class Backlog {
     return this.#countBytes(this.#keyed!.take(keyQueue, ++this.#turns, nowMs), -1)
   }
 
-  /** Takes `oldest`, and the messages that follow it directly, at most `most` in all. There must be a ready message. */
+  /**
+   * Takes the oldest ready message, whatever its priority or key, and the messages that follow it directly, at most
+   * `most` in all. There must be a ready message.
+   */
   takeOldest(most: number): MessageRun {
     return this.#takeFrom(this.#oldestIn(this.#keyed?.oldest)!, most)
   }
 
-  /** Like `takeOldest`, but the age of a message that was pushed to the front counts from its arrival. */
+  /**
+   * Takes up to `most` consecutive ready messages, beginning with the one that arrived first. Unlike in `takeOldest`, a
+   * message that was pushed to the front of the queue does not count as older for that reason.
+   */
   takeLongestWaiting(most: number): MessageRun {
     if (!isAtFront(this.oldest!)) return this.takeOldest(most)
     const message = partOf(this.#longestWaiting!, 0, 1)
@@ -421,7 +451,10 @@ export class Backlog {
     return this.#countBytes(message, -1)
   }
 
-  /** Like `takeOldest`, but skips busy keys: in another queue their messages would overtake the one in flight. */
+  /**
+   * Takes up to `most` of the oldest ready messages for a move to another queue. Skips keys that have a message in
+   * flight or waiting for a retry, since the moved messages would overtake that one.
+   */
   takeMovable(most: number): MessageRun {
     return this.#takeFrom(this.#oldestIn(this.#keyed?.oldestIdle)!, most)
   }
@@ -602,12 +635,18 @@ export class Backlog {
     return afterRemoval(level?.find(list, wanted), (run) => this.#count(level!, run, -1))
   }
 
-  /** Returns some of the ready messages with a key, among them the `most` oldest ones. */
+  /**
+   * Returns the `most` oldest ready messages that have a key, possibly with further ones. The messages stay in the
+   * backlog.
+   */
   longestKeyed(most: number): readonly MessageRun[] {
     return this.#keyed?.longestWaiting(most) ?? []
   }
 
-  /** The last round-robin turn that was assigned, and the priority levels. */
+  /**
+   * The state of the round robin, for checkpoints: the last turn number that was assigned, and the priority levels,
+   * each of which has its own turn.
+   */
   get turns(): { readonly last: number; readonly levels: readonly PriorityLevel[] } {
     return { last: this.#turns, levels: this.#turns === 0 ? [] : this.#levels }
   }
@@ -628,15 +667,17 @@ export class Backlog {
     this.#keys().restore(run)
   }
 
-  /** Restores the turn of a priority level from a checkpoint, after all messages. */
+  /**
+   * Restores a priority level's place in the round robin from a checkpoint. Call it after all messages are restored.
+   */
   restoreTurn(priority: number, turn: number, last: number): void {
     this.#levelOfPriority(priority).turn = turn
     this.#turns = last
   }
 
   /**
-   * Makes the messages keep their key busy, as taking them would. It is for messages that became in flight, delayed or
-   * suspects in another way, such as by the restore of a checkpoint.
+   * Marks the key of these messages as busy, so that its later messages wait. Delivery does that by itself; this method
+   * is for messages that became in flight, delayed or suspects in another way, such as by the restore of a checkpoint.
    */
   hold(run: MessageRun): void {
     if (hasKey(run.metadata)) this.#keys().hold(run)

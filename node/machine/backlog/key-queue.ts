@@ -25,7 +25,10 @@ export class KeyQueue {
   turn: number
   /** Number of the key's messages that are in flight, wait for a retry, or are suspects. They keep the key *busy*. */
   busy = 0
-  /** The busy messages that SQS receives with `batchesKeys` hold, in queue order. Undefined for most keys. */
+  /**
+   * The in-flight messages of this key that SQS receives with `batchesKeys` (as from a FIFO queue) hold, in queue
+   * order. Undefined for most keys.
+   */
   batched: MessageRun[] | undefined
   /** Undefined if no rate limit applies, or if the key has had no delivery within the window of the limit. */
   limiter: RateLimiter | undefined
@@ -57,7 +60,7 @@ export class KeyQueue {
     this.turn = turn
   }
 
-  /** This list or `movedBack`, whichever has the oldest message of the key. */
+  /** Whichever of the key's two lists, this one or `movedBack`, has the key's oldest ready message. */
   get front(): KeyQueue {
     const { movedBack } = this
     return movedBack !== undefined && (this.length === 0 || byOrder(movedBack.head, this.head) < 0) ? movedBack : this

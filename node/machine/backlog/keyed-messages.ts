@@ -24,7 +24,10 @@ import { afterFirst, byOrder, isBehind, type MessageRun, partOf, withMetadata } 
 import { type Found, messageIn, runsAround } from './single-message.ts'
 import { SortedMessages } from './sorted-messages.ts'
 
-/** `#rowAt` samples one row in each range of this many rows of the pool. */
+/**
+ * To find a message in the long list of one key, `#rowAt` samples the pool for a nearby starting point. It reads one
+ * row in each range of this many rows.
+ */
 const SAMPLED_ROWS = 1024
 
 /** A copy of the messages with keys, key by key. It can be read once. */
@@ -76,7 +79,7 @@ function expiresBefore(a: MessageRun, b: MessageRun): boolean {
   return (expiresMs(a.metadata) - expiresMs(b.metadata) || byOrder(a, b)) < 0
 }
 
-/** Whether the list has messages and its key is not busy. */
+/** Whether the key has ready messages in this list, and none in flight, waiting for a retry or held as a suspect. */
 function isIdle({ length, owner }: KeyQueue): boolean {
   return length > 0 && owner.busy === 0
 }
@@ -124,7 +127,10 @@ export class KeyedMessages {
   #unordered: Heap<KeyQueue> | undefined
   /** An index of the messages that were moved back. It uses `movedBackRank` in place of a due time to sort them. */
   readonly #movedBack = new SortedMessages()
-  /** The busy keys for which `hasRetry` holds, in round-robin order. */
+  /**
+   * The keys whose requeued first message may be redelivered while SQS receives hold later messages of the key
+   * (`hasRetry`), in round-robin order.
+   */
   readonly #retries = new Heap<KeyQueue>(
     {
       of: ({ retrySlot }) => retrySlot,
@@ -193,14 +199,20 @@ export class KeyedMessages {
     return this.#movedBack.first
   }
 
-  /** Call it after messages that were moved back have become ready, or have stopped being ready. */
+  /**
+   * Updates the index of moved-back messages. Call it with `change` 1 when such messages have become ready, and with -1
+   * when they have stopped being ready.
+   */
   indexMovedBack(run: MessageRun, change: 1 | -1): void {
     const rank = movedBackRank(run.metadata!)
     if (change > 0) this.#movedBack.push(rank, run)
     else for (let i = 0; i < run.count; i++) this.#movedBack.find(partOf(run, i, 1), rank)!.remove()
   }
 
-  /** The next busy key whose requeued message an SQS receive with `retriesKeys` may get. */
+  /**
+   * The next key whose requeued message an SQS receive with `retriesKeys` may get, although later messages of that key
+   * are in flight.
+   */
   get nextRetry(): KeyQueue | undefined {
     return this.#retries.first
   }
@@ -269,7 +281,10 @@ export class KeyedMessages {
     this.#append(known ?? this.addKey(key!, turn), run)
   }
 
-  /** Like `append`, for a message whose order key precedes all others. */
+  /**
+   * Adds a message in front of all others with its key. Its order key must precede theirs. If the key had neither ready
+   * nor busy messages, `turn` becomes its place in the round robin.
+   */
   prepend(run: MessageRun, turn: number): void {
     if ((this.#keys.get(run.metadata!.key!)?.length ?? 0) > 0) this.requeue(run)
     else this.append(run, turn)
@@ -321,7 +336,10 @@ export class KeyedMessages {
     return batched !== undefined && countBefore(batched, head) > countBefore(batched, run)
   }
 
-  /** Records that an SQS receive with `batchesKeys` holds the message, or no longer does. */
+  /**
+   * Records that an SQS receive that takes several messages of a key at once (`batchesKeys`) holds the message, or no
+   * longer does.
+   */
   setBatched(run: MessageRun, isBatched: boolean): void {
     const keyQueue = this.#keys.get(run.metadata!.key!)
     if (keyQueue === undefined) return
@@ -345,7 +363,10 @@ export class KeyedMessages {
     return head.count === 1 ? head : partOf(head, 0, 1)
   }
 
-  /** Takes `firstMovedBack` for delivery. Its key becomes busy, and the key's next turn is `turn`. */
+  /**
+   * Takes the first moved-back message for delivery. Its key becomes busy, and `turn` becomes the key's next place in
+   * the round robin.
+   */
   takeMovedBack(turn: number, nowMs: number): MessageRun {
     const run = this.firstMovedBack!
     const keyQueue = this.#known(run.metadata)
@@ -432,14 +453,20 @@ export class KeyedMessages {
     else this.#removeRow(keyQueue, row, whole, whole.count)
   }
 
-  /** Counts messages that are outside the key's list, such as those in flight, as keeping the key busy. */
+  /**
+   * Marks the key of these messages as busy, so that its ready messages wait. The messages themselves are outside the
+   * key's list, for example in flight.
+   */
   hold({ metadata, count }: MessageRun): void {
     const keyQueue = this.#known(metadata)
     keyQueue.busy += count
     this.#changed(keyQueue)
   }
 
-  /** Stops counting messages as keeping their key busy. If `isFirst`, the key is served next. */
+  /**
+   * Records that `count` messages no longer block their key, so that its next message may be delivered. If `isFirst`,
+   * the key goes to the front of the round robin.
+   */
   release(metadata: MessageMetadata, count: number, isFirst = false): void {
     const keyQueue = this.#known(metadata)
     keyQueue.busy -= count
@@ -457,7 +484,10 @@ export class KeyedMessages {
     return checked
   }
 
-  /** Sets the rule for all keys. Without `nowMs`, the rate limiters are not updated. */
+  /**
+   * Sets the queue's `perKey` limits (concurrency and rate) for all keys. Without `nowMs`, the rate limiters are not
+   * updated.
+   */
   setRule(rule: PerKeyRule, nowMs?: number): void {
     this.#rule = rule
     for (const keyQueue of this.#keys.values()) {
@@ -476,7 +506,7 @@ export class KeyedMessages {
     return cleared
   }
 
-  /** Returns some of the ready messages without removing them, among them the `most` oldest ones. */
+  /** Returns the `most` oldest ready messages, possibly with further ones, without removing them. */
   longestWaiting(most: number): MessageRun[] {
     // The `most` oldest messages all belong to the `most` keys with the oldest first messages.
     const keyQueues = firstSorted(
@@ -506,7 +536,10 @@ export class KeyedMessages {
     }
   }
 
-  /** Yields after the list of each key. The messages must not change in between. */
+  /**
+   * Takes a snapshot of the ready messages of all keys, and yields after each key so that the caller can pause. The
+   * messages must not change until it has finished.
+   */
   *captureInSteps(): Generator<undefined, CapturedKeyed> {
     const heads: MessageRun[] = []
     const firstRows: number[] = []

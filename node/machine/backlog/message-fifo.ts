@@ -45,7 +45,10 @@ interface Block {
   /** The first row that is not written yet. */
   tail: number
   next: Block | undefined
-  /** True if a capture may read the block. Then the block must not be used again from its first row. */
+  /**
+   * True if a snapshot (`capture`) may still read the block. The block must then not be reused, since that would
+   * overwrite its rows.
+   */
   captured: boolean
 }
 

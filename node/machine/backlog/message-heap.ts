@@ -39,7 +39,7 @@ const NO_WORDS = new Uint32Array(0)
 
 export class MessageHeap {
   #numbers = NO_NUMBERS
-  /** The same memory as `#numbers`. */
+  /** A view of the memory of `#numbers` as 32-bit words, for the position, attempts and count of each row. */
   #words = NO_WORDS
   /** Undefined while no message has metadata or an explicit order key. */
   #optional: OptionalColumns | undefined
@@ -174,12 +174,12 @@ export class MessageHeap {
     return this.#words[ROW_WORDS * row + POSITION]! > this.#words[ROW_WORDS * other + POSITION]!
   }
 
-  /** The index in the message's order key. */
+  /** Returns the first part of the row's order key: the index of the log entry that enqueued its messages. */
   #orderIndexAt(row: number): number {
     return this.#optional?.indexAt(row) || this.#numbers[ROW_NUMBERS * row + INDEX]!
   }
 
-  /** The number in the message's order key. */
+  /** Returns the second part of the row's order key, which orders the messages that one log entry enqueued. */
   #numberAt(row: number): number {
     const optional = this.#optional
     if (optional !== undefined && optional.indexAt(row) !== 0) return optional.numberAt(row)

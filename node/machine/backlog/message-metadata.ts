@@ -44,14 +44,14 @@ export interface Transfer {
   readonly copies: number
 }
 
-/** The transfer of a message that an operator has moved, or a consumer has rejected. */
+/** The initial dead-letter hop and copy counts, for a message that an operator has moved or a consumer has rejected. */
 export const NO_HOPS: Transfer = { hops: 0, copies: 1 }
 
 /** What a dead letter remembers of its source queue, if its last failure there was in an SQS receive. */
 export interface DeadLetterSource {
   /**
-   * The message's `copyId` in the source queue, by which a late receipt finds it. Empty if the index of its dead-letter
-   * queue was full.
+   * The id that the message had in its source queue (`copyId`), by which an SQS receipt from that queue can still
+   * delete it. Empty if the dead-letter queue's index of these ids was full.
    */
   readonly id: string
   /** True if the message's key also orders it in the dead-letter queue. */
@@ -95,7 +95,10 @@ export interface MessageMetadata {
    * The destination to which the message was published. Undefined unless its queue needs that to route dead letters.
    */
   readonly sent: string | undefined
-  /** Undefined if the message was published directly into its queue, and before machine version 5. */
+  /**
+   * How many dead-letter hops and copies led to this message, if it came from another queue. Undefined if the message
+   * was published directly into its queue, and before machine version 5.
+   */
   readonly transfer: Transfer | undefined
   /**
    * The wall-clock time at which an SQS receive first got the message from this queue or, for a dead letter, from its
@@ -107,7 +110,10 @@ export interface MessageMetadata {
    * enqueued up to this index.
    */
   readonly movedBackAt: number
-  /** Only for a dead letter whose last failure was in an SQS receive. A redrive or a move keeps the `id`. */
+  /**
+   * Identifies the message in its source queue, so that an SQS receipt from there can still delete it. Set only for a
+   * dead letter whose last failure was in an SQS receive. A redrive or a move keeps the `id`.
+   */
   readonly source: DeadLetterSource | undefined
 }
 
@@ -235,7 +241,10 @@ export function withTransfer(metadata = none, transfer: Transfer): MessageMetada
 
 /** Shared metadata of new messages without a key and a size, indexed by priority level. */
 const byPriority: MessageMetadata[] = []
-/** Shared metadata of new messages that need the field `given`, indexed by that published priority. */
+/**
+ * Shared metadata objects for new messages whose published priority must be stored (`given`) because their priority
+ * level does not imply it. Indexed by that priority.
+ */
 const byGiven: MessageMetadata[] = []
 
 const KEYS_KNOWN = 2 ** 13
@@ -358,7 +367,9 @@ export function isSuspect(metadata: MessageMetadata | undefined): boolean {
   return metadata !== undefined && metadata.crashCount === CRASH_COUNT_MAX
 }
 
-/** Returns the shared object with these values if there is one, and otherwise the argument. */
+/**
+ * Returns a shared metadata object with the same values if there is one, to save memory, and otherwise the argument.
+ */
 export function internMetadata(metadata: MessageMetadata): MessageMetadata {
   const { failures, crashCount, deaths, isDead, ttlMs, bytes, key, priority, given, sent } = metadata
   if (deaths.length > 0 || isDead || ttlMs !== forEver.ttlMs || failures > KNOWN_FAILURES_MAX) return metadata

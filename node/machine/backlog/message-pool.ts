@@ -22,7 +22,7 @@ class Page {
   readonly next = new Uint32Array(PAGE_ROWS)
   readonly previous = new Uint32Array(PAGE_ROWS)
   optional = new OptionalColumns(PAGE_ROWS)
-  /** True while a capture may read the page. */
+  /** True while a snapshot (`capture`) may read the page, so the page must be copied before it is changed. */
   isShared = false
 
   copy(): Page {
@@ -38,7 +38,10 @@ class Page {
   }
 }
 
-/** A quick test of a run by some of its fields, for scans that would discard most runs. */
+/**
+ * A filter that a scan of the pool applies to a few fields of each row, so that it need not build a run object for the
+ * rows that it discards.
+ */
 export type RowTest = (index: number, orderIndex: number, priority: number) => boolean
 
 /** Read access to the rows of a pool, or of its capture. */

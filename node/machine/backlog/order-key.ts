@@ -27,7 +27,10 @@ export interface MessageRun {
   readonly metadata: MessageMetadata | undefined
 }
 
-/** The range of order numbers that each frame has. All queues together cannot hold more messages than this. */
+/**
+ * How many order numbers are reserved for each frame of an entry. An order number is the second part of an order key.
+ * All queues together cannot hold more messages than this.
+ */
 const NUMBERS_PER_FRAME = 2 ** 32
 
 /** The order number of a message that was published at this position. */
@@ -46,7 +49,10 @@ export function enqueuedNumber(frame: number, enqueued: number): number {
 
 export type OrderKey = Pick<MessageRun, 'orderIndex' | 'orderNumber'>
 
-/** The first entry of a log has the membership and no messages, so keys with its index precede all others. */
+/**
+ * The log index in the order key of a message that is pushed to the front of its queue. The first entry of a log has
+ * the membership and no messages, so keys with its index precede all others.
+ */
 export const FRONT_INDEX = 1
 const FRONT_NUMBER_MAX = 2 ** 52
 
@@ -88,7 +94,10 @@ export function byOrder(a: MessageRun, b: MessageRun): number {
   return enqueuedAt(a) - enqueuedAt(b) || numberOf(a) - numberOf(b)
 }
 
-/** Like `byOrder`, but a message that was pushed to the front sorts by its position in the log. */
+/**
+ * Compares two runs by when they arrived in the queue. This is the queue order, except that a message that was pushed
+ * to the front sorts by its position in the log.
+ */
 export function byArrival(a: MessageRun, b: MessageRun): number {
   if (isAtFront(a) && isAtFront(b)) return b.orderNumber - a.orderNumber
   const arrived = (run: MessageRun) => (isAtFront(run) ? run.index : enqueuedAt(run))
@@ -106,12 +115,15 @@ export function isBefore(run: MessageRun, key: { readonly endIndex: number; read
   return enqueuedAt(run) < key.endIndex || (enqueuedAt(run) === key.endIndex && numberOf(run) < key.endNumber)
 }
 
-/** The index in the order key of the run. */
+/** Returns the first part of the run's order key: the index of the log entry that enqueued the run. */
 export function enqueuedAt({ index, orderIndex }: MessageRun): number {
   return orderIndex === 0 ? index : orderIndex
 }
 
-/** The number in the order key of the run's first message. */
+/**
+ * Returns the second part of the order key of the run's first message, which orders the messages that one log entry
+ * enqueued.
+ */
 export function numberOf({ position, orderIndex, orderNumber }: MessageRun): number {
   return orderIndex === 0 ? publishedNumber(position) : orderNumber
 }

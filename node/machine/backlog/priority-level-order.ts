@@ -44,7 +44,10 @@ export class PriorityLevelOrder {
     return this.#byExpiry.first?.level
   }
 
-  /** Call it after messages were added to or removed from the level. */
+  /**
+   * Marks the level to be sorted again on the next lookup. Call it after messages were added to or removed from the
+   * level.
+   */
   changed(level: PriorityLevel): void {
     this.#sorted[level.priority] ??= { level, slots: [-1, -1], first: undefined, expiresMs: 0, isStale: false }
     const sorted = this.#sorted[level.priority]!

@@ -65,7 +65,10 @@ export class PriorityLevel {
     return this.#isListFirst ? this.#list.take(most) : this.#lists!.take(most)
   }
 
-  /** The candidates for the message that has waited longest in this level. */
+  /**
+   * The runs among which the caller finds the longest-waiting message of this level. There are several, since a message
+   * that was pushed to the front may have arrived after those behind it.
+   */
   get earliest(): readonly (MessageRun | undefined)[] {
     return [...this.#list.earliest, this.#lists?.first]
   }
@@ -86,7 +89,10 @@ export class PriorityLevel {
     return plain !== undefined && (other === undefined || byOrder(plain, other) < 0) ? plain : other
   }
 
-  /** Like `take`, but begins at `firstUnmoved`, which must exist. */
+  /**
+   * Takes up to `most` consecutive messages, beginning with the first one that was not moved back. There must be such a
+   * message.
+   */
   takeUnmoved(most: number): MessageRun {
     if (this.firstMovedBack === undefined) return this.take(most)
     const key = listKey(this.firstUnmoved!)
@@ -104,7 +110,10 @@ export class PriorityLevel {
     return moved
   }
 
-  /** Call it after messages that were moved back have entered or left the level. */
+  /**
+   * Updates the index of moved-back messages. Call it with `change` 1 when such messages have entered the level, and
+   * with -1 when they have left it.
+   */
   indexMovedBack(run: MessageRun, change: 1 | -1): void {
     const { movedBackAt } = run.metadata!
     this.#movedBack ??= new SortedMessages()

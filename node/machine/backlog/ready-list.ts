@@ -51,7 +51,7 @@ export class ReadyList {
     return this.#returned.length > 0 ? this.#returned.take() : this.#ready.take(most)
   }
 
-  /** The list must not be empty. */
+  /** Removes and returns the last message. The list must not be empty. */
   takeLast(): MessageRun {
     if (this.#ready.length > 0) return this.#ready.takeLast()
     return (this.#returned.length > 0 ? this.#returned : this.#front!).takeLast()

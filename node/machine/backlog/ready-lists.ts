@@ -33,7 +33,7 @@ export class ReadyLists {
   readonly #unmovedByAge = new Heap<KeyedList>(slotsAt(2), (a, b) => byOrder(a.head, b.head) < 0)
   readonly #byExpiry = new Heap<KeyedList>(slotsAt(1), (a, b) => {
     const difference = expiresMs(a.head.metadata) - expiresMs(b.head.metadata)
-    // Infinity minus infinity is NaN.
+    // If neither message expires, the difference is NaN (infinity minus infinity), which counts as a tie.
     return difference < 0 || (!(difference > 0) && byOrder(a.head, b.head) < 0)
   })
   #length = 0

@@ -16,7 +16,10 @@ import { MessageHeap } from './message-heap.ts'
 import { type MessageRun, partOf } from './order-key.ts'
 import { type Found, messageIn, runsAround } from './single-message.ts'
 
-/** With the spare row of a heap, this is a power of two. The columns then take 24 KiB. */
+/**
+ * The most runs in one of the small heaps that make up the list. With the heap's spare row this is a power of two, and
+ * the columns take 24 KiB.
+ */
 const HEAP_ROWS_MAX = 1023
 /** Only a scan finds the last row of a heap, so the heap is first halved until it has no more rows than this. */
 const SCANNED_ROWS_MAX = 16

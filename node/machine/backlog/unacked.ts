@@ -25,7 +25,7 @@ export class UnackedDeliveries {
   #deliveries = NO_FLOATS
   #indexes = NO_FLOATS
   #positions = NO_WORDS
-  /** 0 marks a hole, since attempts count from 1. */
+  /** The attempt number of each delivery. Attempts count from 1, so 0 marks a hole: the row of a settled delivery. */
   #attempts = NO_HALVES
   #deadlines = NO_FLOATS
   #starts = NO_FLOATS
@@ -93,7 +93,7 @@ export class UnackedDeliveries {
     return this.#attempts[row]! > 0
   }
 
-  /** Whether the row is open, and its message has this position in the log. */
+  /** Whether the row holds an unacked delivery of the message at this position in the log. */
   hasAt(row: number, { index, position }: Pick<MessageRun, 'index' | 'position'>): boolean {
     return this.#positions[row] === position && this.#indexes[row] === index && this.isOpen(row)
   }
@@ -132,7 +132,7 @@ export class UnackedDeliveries {
     return this.#optional?.metadataAt(row)
   }
 
-  /** Machine time, milliseconds. */
+  /** Returns the machine time, in milliseconds, at which the visibility timeout of the delivery in this row ends. */
   deadlineAt(row: number): number {
     return this.#deadlines[row]!
   }
@@ -147,7 +147,10 @@ export class UnackedDeliveries {
     this.#deadlines[row] = deadlineMs
   }
 
-  /** Turns these rows, which must all be open, into holes. */
+  /**
+   * Removes the deliveries from `firstRow` up to but not including `endRow`, which must all be unacked. Their rows stay
+   * as holes until the columns are compacted.
+   */
   remove(firstRow: number, endRow: number): void {
     if (this.#isShared) this.#own()
     this.#attempts.fill(0, firstRow, endRow)
