@@ -53,7 +53,11 @@ export function compactEntry(data: Uint8Array, needed: Ranges): Uint8Array {
   return cut.length < data.length ? cut : data
 }
 
-/** A copy of a transaction would lack its errors. In a long batch, the same positions are those of messages. */
+/**
+ * Whether the state still refers to an error text in this transaction frame. Such a frame must stay whole, since a
+ * compacted copy would lack the errors. A long Kafka batch has messages at the positions that errors have here, so only
+ * frames with rejections count.
+ */
 function needsErrors({ messages }: StoredFrame, needed: Ranges): boolean {
   return messages.hasRejects && needed.some(([first, count]) => first + count > TRANSACTION_ERRORS_AT + 1)
 }

@@ -26,7 +26,10 @@ export class StoredFrame {
   readonly #view: DataView
   /** Offset of the list of message numbers. 0: the row of each message equals its number. */
   readonly #numbersAt: number
-  /** For message numbers below this one, the row equals the number. This saves a search for each delivery. */
+  /**
+   * Compaction has removed no message with a number below this one, so the row of such a message equals its number.
+   * This saves a search for each delivery.
+   */
   readonly #wholeRows: number
   #messages: PublishFrame | undefined
 

@@ -154,12 +154,21 @@ export function entryIndexOf(id: number): number {
 /** Number of positions that each frame has for its messages. No frame may have as many messages. */
 export const POSITIONS_PER_FRAME = 2 ** 20
 
-/** In a transaction, error n has the number of a message that no frame can have: this one plus n. */
+/**
+ * The error texts in a transaction frame are addressed like messages: error n has the message number
+ * `TRANSACTION_ERRORS_AT` + n, which is above those of the frame's messages.
+ */
 export const TRANSACTION_ERRORS_AT = limits.frameMessagesMax
-/** Errors with higher numbers have no position, and are not kept. */
+/**
+ * The highest error number in a transaction frame that still fits into a position. Error texts with higher numbers
+ * cannot be referenced, and are not kept.
+ */
 export const TRANSACTION_ERRORS_MAX = POSITIONS_PER_FRAME - 1 - TRANSACTION_ERRORS_AT
 
-/** In a settle frame, the report of item n has this number plus n. Errors have lower numbers. */
+/**
+ * The job reports in a settle frame are addressed like messages: the report of item n has the message number
+ * `REPORTS_AT` + n. The frame's error texts have lower numbers.
+ */
 export const REPORTS_AT = POSITIONS_PER_FRAME / 2
 
 /** The position of a message in its entry, as one u32: the frame's number, and the message's number in the frame. */

@@ -16,15 +16,18 @@ import { limits } from '../../../wire/limits.ts'
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { encodeLeaderFrame, readLeaderFrame } from './leader-frame.ts'
 
-/** The frame takes effect only if the cursor still has this revision, and stands at `from`. */
+/**
+ * Describes how a backfill moves the cursor of a stream group in one partition. The frame takes effect only if the
+ * cursor still has this `revision`, and is at the offset `from`.
+ */
 export interface Feed {
   readonly queue: number
   readonly revision: number
   readonly partition: number
   readonly from: number
-  /** Where the cursor stands afterwards. */
+  /** The offset of the group's cursor after the frame is applied. */
   readonly next: number
-  /** How many of the offsets in between no longer exist. */
+  /** How many messages between `from` and `next` no longer exist, and so count as missed by the group. */
   readonly missed: number
 }
 

@@ -11,13 +11,16 @@ import { type PublishFrame, PublishFrameBuilder } from '../../../wire/frames/pub
 import type { MessageAttributes } from '../../../wire/message/attributes.ts'
 import { encodeLeaderFrame, readLeaderFrame } from './leader-frame.ts'
 
-/** The frame takes effect only if the first four fields still match the schedule. */
+/**
+ * The leader's proposal to run a schedule, or to change its due time. It takes effect only if `id`, `revision`, `run`
+ * and `dueMs` still match the schedule.
+ */
 export interface Firing {
   readonly id: number
   readonly revision: number
   readonly run: number
   readonly dueMs: number
-  /** The due time after this frame. */
+  /** The schedule's next due time once this frame is applied. */
   readonly nextMs: number
   /**
    * The due time that the message is for. It is later than `dueMs` if missed runs are left out. In a frame that only

@@ -13,13 +13,19 @@ import { IndexSet } from '../base/index-set.ts'
 import { normalizeRuns, type Range } from '../base/ranges.ts'
 import type { StreamSegment } from '../base/segment.ts'
 
-/** A page is sorted on the first lookup of one of its entries, so pages must be small. */
+/**
+ * The number of consecutive log entries whose runs share one page. A page is sorted on the first lookup of one of its
+ * entries, so pages must be small.
+ */
 const PAGE_ENTRIES = 2 ** 7
 const POSITIONS = 2 ** 32
-/** The longest run. It is longer than a frame can be. */
+/** The longest run of messages that one stored number can encode. It is longer than a frame can be. */
 const COUNTS = 2 ** 14
 
-/** The runs of neighbouring entries. Each is one number: entry, first position, count less one. */
+/**
+ * The referenced runs of `PAGE_ENTRIES` consecutive log entries. Each run is packed into one number: its entry, its
+ * first position, and its message count minus one.
+ */
 interface Page {
   runs: Float64Array
   count: number
@@ -29,7 +35,7 @@ interface Page {
 /** What a restored state refers to: whole entries, and segments. */
 export class LiveEntrySet extends IndexSet {
   readonly segments: StreamSegment[] = []
-  /** Those of the entries that have messages of streams or stores. */
+  /** The log entries in this set that have messages of streams or stores. */
   readonly ofStreams = new IndexSet()
 }
 
@@ -144,7 +150,7 @@ export class LiveMessages {
   }
 }
 
-/** The least number that a run of this entry can be. */
+/** Returns the lowest packed number that a run of this log entry can have, from which a search of its page starts. */
 function beginningOf(index: number): number {
   return (index - Math.floor(index / PAGE_ENTRIES) * PAGE_ENTRIES) * POSITIONS * COUNTS
 }
