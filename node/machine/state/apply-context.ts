@@ -79,7 +79,10 @@ export class ApplyContext {
    * The last outcome that reports stream offsets, and the number of its first message in the frame (apply/receipts.ts).
    */
   receipt: Receipt | undefined
-  /** How many of this entry's ids are not assigned to a frame, and so are left for `nextId` and `takeSpareId`. */
+  /**
+   * How many more ids this entry can generate, for timers and for frames that create several objects. An entry has one
+   * id for each frame that it could hold, so the ids of the frames that it lacks are spare.
+   */
   spareIds = 0
   #extraIds = 0
   #unsealed: Map<Stream, Set<number>> | undefined
@@ -156,8 +159,8 @@ export class ApplyContext {
   }
 
   /**
-   * Lets the current frame create one more object of each kind. This uses up one of `spareIds`. Ids still rise with the
-   * log.
+   * Advances the id that `generateId` returns, so that the current frame can create another object of the same kind.
+   * This uses up one of `spareIds`. Ids still rise with the log.
    */
   nextId(): void {
     if (--this.spareIds < 0) throw new InvariantError('an entry has no more ids')

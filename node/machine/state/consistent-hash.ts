@@ -5,7 +5,10 @@
  */
 import { isWeight, WEIGHT_MAX } from '../../../wire/model/exchange.ts'
 
-/** What the score of a binding is computed from. */
+/**
+ * The inputs, besides the hashed value, from which a binding's score is computed. The binding with the highest score
+ * gets the message.
+ */
 export interface Share {
   /** The hash of the name of the binding's destination. */
   readonly seed: number

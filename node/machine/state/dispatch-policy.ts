@@ -6,7 +6,10 @@ import { RateLimiter } from '../base/rate-limiter.ts'
 import { settingText } from '../base/setting-text.ts'
 import { type DispatchPolicy, type Queue, type State, settingOf } from './state.ts'
 
-/** Call it when settings of the queue have changed. Then call `markDirty`, since more messages may be deliverable. */
+/**
+ * Updates the queue's cached `perKey`, `rate` and `singleActive` after its settings have changed. The caller must then
+ * call `markDirty`, since more messages may be deliverable.
+ */
 export function applyPolicy(state: State, queue: Queue): void {
   const { policy: previous } = queue
   readPolicy(state, queue)
@@ -22,7 +25,10 @@ export function applyPolicy(state: State, queue: Queue): void {
   setThrottleTimer(state, queue)
 }
 
-/** Looks the settings up for a queue that comes from a checkpoint, and changes nothing else. */
+/**
+ * Caches the settings `perKey`, `rate` and `singleActive` of a queue that is restored from a checkpoint. Unlike
+ * `applyPolicy`, it changes no other state.
+ */
 export function restorePolicy(state: State, queue: Queue): void {
   readPolicy(state, queue)
   queue.backlog.setRule(queue.policy?.perKey ?? {})

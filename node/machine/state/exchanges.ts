@@ -26,7 +26,10 @@ interface Named {
 /** The most exchanges and bindings that `mayReachHeaders` visits. */
 const SEARCH_VISITS_MAX = 10_000
 
-/** Stands in for the queue of suspended bindings, which route nothing. */
+/**
+ * A placeholder target for bindings whose queue does not exist at present. Such bindings are suspended: they route
+ * nothing until a queue with that name is created.
+ */
 export class AbsentQueue {
   readonly name: string
   readonly isAbsent = true
@@ -81,7 +84,7 @@ export class Exchange<Q extends Named> {
   readonly #trie = new TopicTrie<Binding<Q>>()
   /** The matcher for the arguments of each binding. Only headers exchanges have it. */
   readonly #matchers = new Map<Binding<Q>, HeaderMatcher>()
-  /** The share of each binding. Only consistent-hash exchanges have it. */
+  /** The weight and hash seed of each binding. Only consistent-hash exchanges use them. */
   readonly #shares = new Map<Binding<Q>, Share>()
   #listed: readonly Binding<Q>[] | undefined
 
@@ -361,7 +364,7 @@ export class Exchanges<Q extends Named> {
     this.protocolBytes += change * exchange.protocolBytes
   }
 
-  /** Returns whether the binding's source is an auto-delete exchange that must be deleted now. */
+  /** Removes the binding. Returns true if its source is an auto-delete exchange that must be deleted now. */
   #remove(binding: Binding<Q>): boolean {
     const known = this.#leadingTo.get(binding.to)
     const identity = identityOf(binding)

@@ -115,7 +115,7 @@ function settingsFor({ owner }: Named, { settings, sparesExclusive }: Override):
   return others
 }
 
-/** Infinity minus infinity is NaN. */
+/** Subtracts two numbers for sorting. Two infinities give 0, where plain subtraction would give NaN. */
 function difference(a: number, b: number): number {
   return a === b ? 0 : a - b
 }

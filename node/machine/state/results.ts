@@ -18,15 +18,18 @@ export interface LogPosition {
   readonly position: number
 }
 
-/** A value in the log, or the reason why the log does not have it. */
+/**
+ * The log position and size of a value that a consumer has reported for a job (progress, result or error), or the
+ * reason why the value was not stored.
+ */
 export type ReportedValue = (LogPosition & { readonly bytes: number }) | Omission
 
 /** What a consumer has reported on an unacked delivery. */
 export interface RunningJob extends JobId {
   readonly progress: ReportedValue | undefined
-  /** Becomes the result if the delivery is acknowledged. */
+  /** The return value that the consumer has reported. It becomes the job's result if the delivery is acknowledged. */
   readonly value: ReportedValue | undefined
-  /** Becomes the result if the delivery ends with a dead letter. */
+  /** The error that the consumer has reported. It becomes the job's result if the message is dead-lettered. */
   readonly error: ReportedValue | undefined
 }
 
@@ -67,9 +70,9 @@ export function countedBytes({ value }: JobResult): number {
 /** The results of one queue, in the order in which they were stored. Only `Results` changes them. */
 export class QueueResults<Queue, Due> {
   readonly queue: Queue
-  /** Runs when results must be deleted, or before. */
+  /** Fires no later than the time at which the oldest result must be deleted. */
   readonly timer: Timer<Due>
-  /** The sum of `countedBytes`. */
+  /** The bytes that this queue's results count toward `limits.resultsBytesMax`. */
   bytes = 0
   /** Position in the heap of `Results`. */
   slot = -1

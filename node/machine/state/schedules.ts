@@ -10,11 +10,17 @@ import { Tally } from '../base/tally.ts'
 /** A definition with its defaults filled in, without the owner and without absent fields. */
 export type StoredDefinition = Omit<ScheduleDefinition, 'owner'> & { readonly missed: MissedPolicy }
 
-/** A row is never changed, only replaced. So captures and the leader may keep a reference to it. */
+/**
+ * A stored schedule, which publishes a message at recurring times. The object is never changed, only replaced, so
+ * checkpoints and the leader may keep a reference to it.
+ */
 export interface Schedule {
   /** A generated id. The ids of the schedule's messages have it in place of a session id. */
   readonly id: number
-  /** The generated id of the last command that changed the row. */
+  /**
+   * Identifies this version of the schedule, so that a run proposed for an older version is ignored. It is the
+   * generated id of the last command that changed the schedule.
+   */
   readonly revision: number
   readonly definition: StoredDefinition
   /** The user with whose permissions the messages are published. Empty: they may go anywhere. */

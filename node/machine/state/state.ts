@@ -111,7 +111,7 @@ export function timerFor(due: Due, id: number): Timer<Due> {
  * rule for each.
  */
 export const workSubjects = {
-  /** Requeues the unacked deliveries of a consumer that are not in its `held`. */
+  /** Requeues the unacked deliveries of a consumer, except those that its client still holds (`Consumer.held`). */
   return: 'consumer',
   /** Ends the consumers of a deleted queue. */
   cancelConsumers: 'queue',
@@ -140,7 +140,10 @@ export class BootState {
   readonly sessions = new Set<Session>()
   /** The leader lost contact with this boot, and no session was attached to it since. */
   lost = false
-  /** Attachments with lower epochs are invalid, even if their sessions are not detached yet. */
+  /**
+   * Sessions that were attached to this boot with an epoch below this one count as detached, even before deferred work
+   * has detached them. So all attachments of a boot can end in one step.
+   */
   voidBelow = 0
   /**
    * Machine time at which the attachments below `voidBelow` became invalid. Grace periods and leases count from here.
@@ -194,9 +197,9 @@ export class Session {
   channels: Map<number, Channel> | undefined
   /** Number of unacked deliveries of all the session's consumers. */
   open = 0
-  /** Runs while detached; ends the session. */
+  /** The timer that ends the session if it stays detached for the length of its lease. */
   readonly lease: Timer<Due>
-  /** Runs while detached; requeues the session's unacked deliveries. */
+  /** The timer that requeues the session's unacked deliveries if it stays detached for its grace period. */
   readonly grace: Timer<Due>
 
   constructor(id: number, name: string, leaseMs: number, detachGraceMs: number, connection: number, user = '') {
@@ -260,9 +263,15 @@ export class Consumer {
   held: Ranges | undefined
   /** True if the consumer was cancelled, or its session or queue is gone. */
   ended = false
-  /** During a requeue, the deliveries that may have been handed to a handler. Undefined: any of them. */
+  /**
+   * While the consumer's deliveries are being requeued: those that may have reached a handler, and so count as
+   * attempts. Undefined means that any of them may have.
+   */
   handedOver: Ranges | undefined
-  /** During a requeue: the client has presumably crashed. */
+  /**
+   * While the consumer's deliveries are being requeued: true if its client has presumably crashed. The crash is then
+   * counted against the messages, to detect poison messages.
+   */
   hasCrashed = false
   /** Unacked deliveries that stay open while the session is detached, until their deadlines. */
   readonly kept = new Set<number>()
@@ -277,7 +286,10 @@ export class Consumer {
   /** Links in the ring of consumers with credit. Undefined while the consumer is not in a ring. */
   next: Consumer | undefined
   previous: Consumer | undefined
-  /** Runs at the earliest deadline of its unacked deliveries, or before. */
+  /**
+   * The timer that requeues deliveries whose visibility timeout has ended. It fires no later than the earliest deadline
+   * of the consumer's unacked deliveries.
+   */
   readonly visibility: Timer<Due>
   /**
    * For a receive: the timer that ends it if no message arrives. Undefined for other consumers. Only `retireConsumer`
@@ -360,7 +372,10 @@ export class Queue {
   defaults: ProtocolDefaults | undefined
   /** How many queues name this one as their `deadLetter`. */
   deadLetterOf = 0
-  /** True if the queue had no `perKey` at the upgrade to machine version 6. SQS's receives keep the order of its keys then. */
+  /**
+   * True if the queue existed without `perKey` at the upgrade to machine version 6. SQS receives then still get the
+   * messages of each key in order, as they did before the upgrade.
+   */
   predatesUnorderedReceives = false
   /** The number of consumers with `isExclusive`. */
   exclusiveConsumers = 0
@@ -391,11 +406,11 @@ export class Queue {
   /** Number of consumers with a pending requeue. */
   returning = 0
   deleted = false
-  /** Whether the queue is in `State.dirtyQueues`. */
+  /** Whether the queue is waiting in `State.dirtyQueues` for its ready messages to be dispatched. */
   isDirty = false
   /** Runs when the first delayed message is due. */
   readonly release: Timer<Due>
-  /** Runs when messages expire, or before. */
+  /** The timer that removes expired messages. It fires no later than the next expiry of a message's TTL. */
   readonly expiry: Timer<Due>
   /**
    * The machine time since which the queue has had a TTL without a break. Infinity if it has none. Only `applyTtl`
@@ -530,7 +545,10 @@ export class Redrive {
 /** The limits of each partition of a stream. Infinity: none. */
 export type Retention = { readonly [Limit in keyof RetentionLimits]-?: number }
 
-/** The delayed messages of a stream that are due by one clock, and the timer for the first of them. */
+/**
+ * The delayed messages of a stream whose due times use the same clock (machine time or the wall clock), and the timer
+ * that fires when the first of them is due.
+ */
 export interface StreamDelay {
   readonly runs: Heap<DelayedRun>
   readonly timer: Timer<Due>
@@ -704,8 +722,8 @@ export interface Totals {
   /** Copies deleted with their queue, by a purge, or one by one. */
   dropped: number
   /**
-   * Copies enqueued other than by a publish: dead letters, redriven or moved messages, and those that stream groups
-   * read.
+   * Message copies that entered a queue other than by a publish: dead letters, redriven or moved messages, and those
+   * that stream groups read.
    */
   joined: number
   /**
@@ -770,8 +788,8 @@ export class State {
   onReady: ((queue: string) => void) | undefined
   readonly producers = new Producers<Due>()
   /**
-   * `producerExpiry` runs when idle Kafka producers can be forgotten. `committedRelease` runs while
-   * `producers.committed` has runs.
+   * `producerExpiry` fires when idle Kafka producers can be forgotten. `committedRelease` fires while messages of
+   * committed Kafka transactions still wait to be routed to queues and other streams.
    */
   readonly producerExpiry = timerFor({ type: 'producerExpiry' }, 0)
   readonly committedRelease = timerFor({ type: 'committedRelease' }, 0)

@@ -10,7 +10,7 @@ interface Waiting<Stream> {
 }
 
 export class StreamDeadLetters<Stream extends { readonly id: number }> {
-  /** By the id of the stream. No list is empty. */
+  /** The dead letters that wait for each stream, by the stream's id. A stream without any has no entry. */
   readonly #lists = new Map<number, Waiting<Stream>>()
   #count = 0
 

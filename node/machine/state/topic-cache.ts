@@ -18,8 +18,8 @@ export class TopicCache<T> {
   }
 
   /**
-   * `items` is the number of queues or listeners in the value. The limits of the cluster keep it below the limit of the
-   * cache.
+   * Caches the value for the topic. `items` is the number of queues or listeners in the value; the cluster's limits
+   * keep that number below the limit of the cache.
    */
   set(topic: string, value: T, items: number): void {
     if (this.#values.size >= ROUTES_CACHED_MAX || this.#items + items > ROUTE_ITEMS_CACHED_MAX) this.clear()

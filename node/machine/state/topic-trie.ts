@@ -13,7 +13,7 @@ interface TrieNode<T> {
   readonly word: string
   readonly children: Map<string, TrieNode<T>>
   readonly values: Set<T>
-  /** The last value of `#step` in which a match reached this node. */
+  /** The last matching step (`#step`) that reached this node, so that no step visits the node twice. */
   reachedIn: number
 }
 
@@ -45,7 +45,7 @@ export class TopicTrie<T> {
     return this.#visits
   }
 
-  /** Has no effect if the value is bound to the pattern already. */
+  /** Binds the value to the pattern. Has no effect if that binding exists already. */
   add(pattern: string, value: T): void {
     let node = this.#root
     for (const word of wordsOf(pattern)) {
@@ -61,7 +61,7 @@ export class TopicTrie<T> {
     this.#size++
   }
 
-  /** Has no effect if the value is not bound to the pattern. */
+  /** Unbinds the value from the pattern. Has no effect if that binding does not exist. */
   remove(pattern: string, value: T): void {
     let node: TrieNode<T> | undefined = this.#root
     for (const word of wordsOf(pattern)) {

@@ -33,7 +33,7 @@ export function countPatterns(rights: UserRights): number {
 
 export class StoredUser {
   readonly name: string
-  /** A hash; empty if the user has no password. */
+  /** The hash of the user's password. Empty if the user has no password. */
   password = ''
   /** Digests by the names of the tokens. Only `Users` writes them. */
   readonly tokens = new Map<string, string>()
@@ -57,7 +57,10 @@ export class StoredUser {
     return this.#denied
   }
 
-  /** Only `Users` calls this method, since it keeps a total of the patterns. */
+  /**
+   * Replaces the user's permissions. Only `Users` may call this method, since it keeps the total number of patterns of
+   * all users.
+   */
   setPermissions(rights: UserRights, denied: DeniedPatterns): void {
     this.#rights = normalized(rights)
     this.#denied = normalized(denied)
@@ -163,7 +166,7 @@ export class Users {
     this.#byAccessKey.set(id, user)
   }
 
-  /** Does nothing if the key is not this user's. */
+  /** Removes the access key with this id from the user. Does nothing if the key is not this user's. */
   removeAccessKey(user: StoredUser, id: string): void {
     if (user.accessKeys.delete(id)) this.#byAccessKey.delete(id)
   }

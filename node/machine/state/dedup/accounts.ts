@@ -9,15 +9,15 @@ import { Tally } from '../../base/tally.ts'
  * destinations share one account.
  */
 export interface DedupAccount {
-  /** Empty: no user. */
+  /** The user whose quota these dedup ids count against. Empty if there is none. */
   readonly user: string
-  /** The id of the queue, or 0. */
+  /** The id of the queue to which the messages were sent by name, or 0 for all other destinations. */
   readonly queue: number
   ids: number
   characters: number
   /**
-   * The serial number of the account's release, or infinity until then. A capture uses it to tell whether the release
-   * came before it.
+   * The serial number of the release that freed this account's dedup ids, or infinity while they are valid. A snapshot
+   * of the ids compares it to tell whether the release came before the snapshot.
    */
   releasedAt: number
 }
@@ -88,7 +88,7 @@ export class DedupAccounts {
   }
 }
 
-/** The account of ids that were released before a checkpoint. */
+/** The account for dedup ids that a checkpoint restores as already released. They count toward no limit or quota. */
 export const RELEASED: DedupAccount = { user: '', queue: 0, ids: 0, characters: 0, releasedAt: 0 }
 
 export function isReleased({ releasedAt }: DedupAccount): boolean {

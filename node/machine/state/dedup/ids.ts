@@ -23,20 +23,23 @@ export interface FirstMessage {
   readonly sequence: number
 }
 
-/** A first message together with its destination, in the form that its `DedupKey` has (key.ts). */
+/**
+ * The first message that was published with a dedup id, and the destination to which it was sent. The destination is
+ * encoded as in a `DedupKey` (key.ts).
+ */
 export interface AddressedMessage extends FirstMessage {
   readonly destination: string
 }
 
 /** The user whose quota an id counts against. */
 export interface DedupOwner {
-  /** Empty: no user. */
+  /** The name of the user who published the message. Empty if there is none. */
   readonly user: string
   /** True if the id's queue was deleted or its message was removed. The id then counts against no quota. */
   readonly isReleased: boolean
 }
 
-/** The progress of a sweep. */
+/** The progress of a sweep, which is the incremental pass that frees the rows of released dedup ids. */
 export interface Sweep {
   /** The expiry time of the group of ids that the sweep has reached. */
   readonly timeMs: number
@@ -44,10 +47,10 @@ export interface Sweep {
   readonly left: number
 }
 
-/** The fields of a key that a row stores. */
+/** The fields of a dedup key (destination and id) that the table stores for each id. */
 type RowName = Pick<DedupKey, 'bytes' | 'length' | 'characters' | 'hash'>
 
-/** An id that is remembered. */
+/** A dedup id in the table, with the first message that used it, its owner and its expiry. */
 export interface DedupEntry extends FirstMessage, DedupOwner {
   /** The destination of the message, and its id (key.ts). */
   readonly name: Uint8Array
@@ -173,7 +176,10 @@ export class DedupIds {
   #size = 0
   #characters = 0
   readonly accounts = new DedupAccounts()
-  /** Undefined while no sweep is running. Other modules write it only to restore a checkpoint. */
+  /**
+   * The progress of the incremental pass that frees the rows of released ids. Undefined while no such pass is running.
+   * Other modules write it only to restore a checkpoint.
+   */
   sweep: Sweep | undefined
 
   /** Number of rows, including those of released and expired ids that are not removed yet. */
@@ -281,14 +287,17 @@ export class DedupIds {
     this.#groups.delete(timeMs)
   }
 
-  /** A sweep visits all rows, so it begins only when it frees half of the rows or of their characters. */
+  /**
+   * Starts a sweep, which frees the rows of released ids, if it is worth the cost. A sweep visits all rows, so it
+   * begins only when it frees half of the rows or of their characters.
+   */
   #considerSweep(): void {
     const { ids, characters } = this.accounts.released
     if (ids === 0) this.sweep = undefined
     else if (2 * ids >= this.#size || 2 * characters >= this.#characters) this.sweep ??= { timeMs: 0, left: 0 }
   }
 
-  /** Returns the number of rows visited. */
+  /** Continues the sweep that frees the rows of released ids. Returns the number of rows visited. */
   #continueSweep({ timeMs, left }: Sweep, nowMs: number, most: number): number {
     const times = this.#times
     const start = partitionPoint(times.length, (i) => times[i]! < timeMs)
@@ -486,7 +495,10 @@ function bucketOf(buckets: Int32Array, hash: number): number {
   return Math.imul(hash, BUCKET_NUMBERS) & (buckets.length - 1)
 }
 
-/** The five highest bits of the hash choose one of 32 bits. */
+/**
+ * Returns the hash's bit in the 32-bit filter of its bucket, chosen by the five highest bits of the hash. If that bit
+ * is unset in the filter, the id is not in the bucket.
+ */
 function filterBitOf(hash: number): number {
   return 1 << (hash >>> 27)
 }
