@@ -27,7 +27,10 @@ export interface CompactedMessage {
   readonly expiresMs: number
 }
 
-/** The fields that a row adds to its message can be derived from the other rows, so checkpoints omit them. */
+/**
+ * A message of a compacted partition, with the bookkeeping for its replacement and expiry. The added fields can be
+ * derived from the other rows, so checkpoints omit them.
+ */
 export interface CompactedRow extends CompactedMessage, OffsetRow {
   /** The offset and the machine time of the next message with the same key. Infinity while there is none. */
   replacedBy: number
@@ -49,11 +52,14 @@ export class CompactedMessages {
   readonly rows = new OffsetList<CompactedRow>()
   /** The values that have a TTL. */
   readonly expiring = new Heap<CompactedRow>(slots, (a, b) => (a.expiresMs - b.expiresMs || a.offset - b.offset) < 0)
-  /** A reader that has stopped below this offset may have missed a deletion. */
+  /**
+   * The offset from which no tombstone has been dropped. A reader that resumes below this offset may have missed the
+   * deletion of a key.
+   */
   completeFrom = 0
   /** Retention or a command has removed the messages below this offset. Their rows are dropped later. */
   first = 0
-  /** The last settled row of each key. */
+  /** The newest row of each key, not counting rows that still wait for an open Kafka transaction. */
   readonly #byKey = new Map<string, CompactedRow>()
   /** The replaced rows, in the order of their replacement. Removed rows may remain here, but never at the front. */
   readonly #replaced = new Deque<CompactedRow>()
@@ -70,7 +76,7 @@ export class CompactedMessages {
     return this.#byKey.size - this.#tombstones.size
   }
 
-  /** The total size of the current values and the pending rows. */
+  /** The total size of the keys' current values, and of the messages that still wait for an open Kafka transaction. */
   get valueBytes(): number {
     return this.#valueBytes
   }
@@ -140,7 +146,10 @@ export class CompactedMessages {
     this.#valueBytes += bytes
   }
 
-  /** Makes `oldestPending` the last message of its key, or removes that row if its transaction was aborted. */
+  /**
+   * Makes the oldest message that has waited for a Kafka transaction (`oldestPending`) the current one of its key, or
+   * removes the message if its transaction was aborted.
+   */
   settle(isAborted = false): void {
     const row = this.#pending.shift()!
     if (isAborted || row.isTombstone) this.#valueBytes -= row.bytes
@@ -159,7 +168,10 @@ export class CompactedMessages {
     if (row.expiresMs < NEVER) this.expiring.put(row)
   }
 
-  /** Removes a settled row. The caller must have removed all older rows of the same key. */
+  /**
+   * Removes a row that no longer waits for a Kafka transaction. The caller must have removed all older rows of the same
+   * key.
+   */
   drop(row: CompactedRow): void {
     this.#remove(row)
     while (this.#replaced.first !== undefined && this.#replaced.first.removal < NEVER) this.#replaced.shift()

@@ -14,7 +14,10 @@ import { isInSpans, OffsetSet, type Span, spanAfter, spanAround } from './spans.
 import { type LoggedRun, Tail } from './tail.ts'
 import { PartitionTransactions } from './transactions.ts'
 
-/** How many spans of `erased` are kept below the first offset. */
+/**
+ * How many ranges of individually deleted offsets are remembered after the partition's first offset has passed them.
+ * They keep deleted messages from counting as missed by a group.
+ */
 const ERASED_SPANS_KEPT = 128
 
 /**
@@ -102,8 +105,9 @@ export class Partition {
   }
 
   /**
-   * Like `countFrom`, but subtracts the forgotten gaps. The result is exact from offset 0 and for offsets after the
-   * forgotten gaps, and an estimate for offsets among them.
+   * Counts the confirmed messages at or after `offset`. Unlike `countFrom`, it also subtracts the old transaction
+   * markers and aborted messages of which only the total is known. The result is exact from offset 0 and for offsets
+   * after those, and an estimate for offsets among them.
    */
   lengthFrom(offset: number): number {
     const forgotten = this.#transactions?.forgottenFrom(Math.max(offset, this.#first)) ?? 0

@@ -24,7 +24,7 @@ const INDEX = 3
 const POSITION = 4
 const TIME_MS = 5
 const WALL_MS = 6
-/** -1 if the key has no previous message. */
+/** The column with the offset of the previous message that has the same key, or -1 if there is none. */
 const PREVIOUS = 7
 const TIMESTAMP_MS = 8
 const WIDTH = 9
@@ -103,12 +103,12 @@ export class Tail {
     return this.#sums[RECORD_BYTES] - this.#sum(0, RECORD_BYTES)
   }
 
-  /** The tail must not be empty. */
+  /** The wall-clock time at which the newest run was stored. The tail must not be empty. */
   get lastWallMs(): number {
     return this.#value(this.runs - 1, WALL_MS)
   }
 
-  /** The tail must not be empty. */
+  /** The highest message timestamp up to and including the newest run. The tail must not be empty. */
   get lastTimestampMs(): number {
     return this.#value(this.runs - 1, TIMESTAMP_MS)
   }

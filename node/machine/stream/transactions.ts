@@ -46,7 +46,10 @@ export class PartitionTransactions {
     return count
   }
 
-  /** Records the gaps that a transaction leaves. Call it before `end`. `otherGaps` is the cluster's total of gaps. */
+  /**
+   * Records the offsets that a transaction leaves without confirmed messages: its marker and, after an abort, its
+   * messages. Call it before `end`. `otherGaps` is the cluster's total of such ranges.
+   */
   recordGaps(producer: number, isCommitted: boolean, marker: number, otherGaps: number): void {
     const { gaps } = this
     if (!isCommitted) for (const [first, end] of this.open.get(producer) ?? []) gaps.add(first, end)
@@ -58,7 +61,10 @@ export class PartitionTransactions {
     this.forgotten = { count: this.forgotten.count + count - gaps.count, end }
   }
 
-  /** Counts the offsets of forgotten gaps at or after `offset`. The estimate assumes that they are spread evenly. */
+  /**
+   * Estimates how many offsets at or after `offset` are markers or aborted messages whose exact ranges are no longer
+   * stored. The estimate assumes that they are spread evenly.
+   */
   forgottenFrom(offset: number): number {
     const { count, end } = this.forgotten
     return offset >= end ? 0 : count - Math.floor((count * offset) / end)

@@ -11,7 +11,7 @@ interface UnmatchedPartition {
 }
 
 export class UnmatchedOffsets {
-  /** By the number of the partition. */
+  /** The offsets that the group's `match` excludes in each partition, by partition number. */
   readonly partitions = new Map<number, UnmatchedPartition>()
   #spans = 0
 
