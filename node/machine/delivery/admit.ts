@@ -58,7 +58,10 @@ function unroutable(destination: string): string {
   return `no queue gets messages with the key '${target.keys[0]}' from the exchange '${target.exchange}'`
 }
 
-/** Returns the rejection for messages that exceed `capacityOn`. */
+/**
+ * Returns the rejection for messages that do not fit, because a queue of the route or all queues together hold their
+ * maximum, or the route's streams can hold no more delayed messages.
+ */
 export function rejectionWhenFull(state: State, { queues, streams }: Recipients): Rejection {
   if (streams !== undefined && capacityIn(state, queues) > 0) return tooManyDelayed
   const full = queues.find((queue) => queue.length >= limits.queueMessagesMax)
@@ -135,7 +138,10 @@ export function storeMax(
   return maySplit ? Math.min(most, Math.max(1, Math.floor(context.routing / queues.length))) : most
 }
 
-/** Consecutive messages that store the same destination. */
+/**
+ * Consecutive messages of a frame for which a queue stores the same original destination (`sent`), which it needs to
+ * republish them as dead letters.
+ */
 interface Part {
   readonly first: number
   readonly count: number
@@ -269,7 +275,10 @@ function deadLetterRejected(context: ApplyContext, queue: Queue, published: Publ
   if (!state.rules.ordersRefusedPublishes) deadLetterRefused(context)
 }
 
-/** Dead-letters the publishes that `deadLetterRejected` has collected. Call it at the end of a publish frame. */
+/**
+ * Dead-letters the publishes that full queues with the `overflow` 'reject-dead-letter' have rejected during this frame.
+ * Call it at the end of a publish frame.
+ */
 export function deadLetterRefused(context: ApplyContext): void {
   const { refused = [] } = context
   context.refused = undefined

@@ -19,7 +19,10 @@ import type { Envelope } from '../stream/envelope.ts'
 import type { Partition } from '../stream/partition.ts'
 
 const NEVER = Number.POSITIVE_INFINITY
-/** The rows that one write may settle and drop. The timer does the rest. */
+/**
+ * The most rows of a compacted partition that one write may process, by making a pending message current or by dropping
+ * an obsolete one. The stream's timer processes the rest.
+ */
 const WRITE_WORK_MAX = 16
 
 export type Value = Omit<CompactedMessage, 'offset' | 'key' | 'timeMs' | 'wallMs'>
@@ -57,7 +60,10 @@ export function putCompacted(
   context.routing -= Math.max(0, compact(context, stream, partition) - 1)
 }
 
-/** Settles or drops up to `WRITE_WORK_MAX` rows, and sets the timer for the rest. Returns the number of rows. */
+/**
+ * Makes pending messages current and drops obsolete ones, up to `WRITE_WORK_MAX` rows, and sets the timer for the rest.
+ * Returns the number of rows processed.
+ */
 export function compact(context: ApplyContext, stream: Stream, partition: Partition): number {
   const { state } = context
   const most = WRITE_WORK_MAX
@@ -104,8 +110,8 @@ export function dueMsOf({ timeMs }: State, { retention }: Stream, latest: Compac
 }
 
 /**
- * Settles or drops one row, and returns false if there is none. Rows are dropped for their age only if `nowMs` is
- * given.
+ * Does one step of compaction: makes a pending message the current one of its key, or drops an obsolete row. Returns
+ * false if there is nothing to do. Rows are dropped for their age only if `nowMs` is given.
  */
 function step(state: State, stream: Stream, partition: Partition, nowMs = Number.NEGATIVE_INFINITY): boolean {
   const latest = partition.latest!

@@ -221,7 +221,10 @@ function defer(
   state.timers.setNoLater(fallback.release, state.timeMs)
 }
 
-/** Routes dead letters that `defer` has held. `defer` has already counted one copy of each in the totals. */
+/**
+ * Routes dead letters that have waited because an earlier entry had used up its routing budget. One copy of each is
+ * already counted in the totals (`defer`).
+ */
 export function routeDeferred(context: ApplyContext, fallback: Queue, run: MessageRun): void {
   const { totals } = context.state
   const targets = routedTargets(context, run.metadata!)

@@ -197,7 +197,10 @@ function retryingReceive({ sqsReceives, backlog, policy }: Queue): Consumer | un
     : undefined
 }
 
-/** Returns the waiting SQS receive that may get a message of a busy key when no other message can be delivered. */
+/**
+ * Returns a waiting SQS receive that ignores the order of keys, and so may get a message whose key already has one in
+ * flight. It is used when no other message can be delivered.
+ */
 function unorderedReceive(state: State, queue: Queue): Consumer | undefined {
   const receive = queue.sqsReceives?.unordered.first
   return receive !== undefined && hasUnorderedReceives(state, queue) && queue.backlog.hasUnordered ? receive : undefined
@@ -236,7 +239,10 @@ function idleConsumer(queue: Queue): Consumer | undefined {
   return isFree ? consumer : undefined
 }
 
-/** The rows of a deliver effect that is being built. */
+/**
+ * The deliveries to one consumer that are being collected into a `deliver` effect, with one array element for each
+ * message.
+ */
 interface Batch {
   readonly consumer: Consumer
   readonly firstDelivery: number
@@ -387,7 +393,10 @@ function deliver(state: State, batch: Batch, run: MessageRun, counts: Counts): n
   return count
 }
 
-/** Fills the sparse columns for the next `count` rows. */
+/**
+ * Records in the batch the dead-letter records of the next `count` messages, and whether they came from another queue.
+ * Ordinary messages leave holes in these arrays.
+ */
 function describeRows({ indexes, deaths, transferred }: Batch, metadata: MessageMetadata, count: number): void {
   for (let i = 0; i < count && metadata.deaths.length > 0; i++) deaths[indexes.length + i] = metadata.deaths
   for (let i = 0; i < count && metadata.transfer !== undefined; i++) transferred[indexes.length + i] = true

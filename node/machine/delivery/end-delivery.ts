@@ -30,7 +30,10 @@ export interface Return {
    * messages are not at fault.
    */
   readonly fault: 'none' | 'failure' | 'crash'
-  /** True: if the queue has a rule for retries, it replaces `dueMs`. */
+  /**
+   * True if the backoff of the queue's retry rule, if it has one, decides when the messages become ready, instead of
+   * `dueMs`.
+   */
   readonly isByRule: boolean
   readonly error?: ErrorLocation | undefined
   /** True: the messages were not handed to a handler, so the delivery does not count as an attempt. */
@@ -40,7 +43,7 @@ export interface Return {
 /** Why messages leave the queue. */
 type Departure = 'acked' | 'rejected' | 'dropped'
 
-/** Ends the deliveries in these rows, which must all be open, and requeues their messages. */
+/** Ends the consumer's deliveries in this range of rows, which must all be unacked, and requeues their messages. */
 export function requeueDelivered(
   context: ApplyContext,
   consumer: Consumer,
@@ -61,7 +64,10 @@ export function requeueDelivered(
   end(context, consumer, firstRow, endRow, how.why)
 }
 
-/** Ends the deliveries in these rows, which must all be open. Their messages leave the queue for good. */
+/**
+ * Ends the consumer's deliveries in this range of rows, which must all be unacked. Their messages leave the queue for
+ * good.
+ */
 export function removeDelivered(
   context: ApplyContext,
   consumer: Consumer,
@@ -88,7 +94,10 @@ export function removeDelivered(
   end(context, consumer, firstRow, endRow, why)
 }
 
-/** Returns the end of the range of rows that are all in `handedOver`, or all outside it. */
+/**
+ * Returns the end of the range of consecutive deliveries that are alike in whether they may have reached a handler
+ * (`handedOver`). Only those that may have count as attempts.
+ */
 function sameRangeEnd(open: UnackedDeliveries, handedOver: Ranges, firstRow: number, endRow: number): number {
   const isFirst = holdsRun(handedOver, open.deliveryAt(firstRow))
   let row = firstRow + 1

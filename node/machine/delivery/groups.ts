@@ -67,7 +67,7 @@ export function refillGroups(context: ApplyContext): number {
   return state.dirtyQueues.size - undispatched
 }
 
-/** The work of `canRefill` and `isBehind`, which scan the partitions. */
+/** Returns the work that is charged for scanning the partitions of the group's stream for its next messages. */
 export function scanWorkOf({ stream }: StreamGroup): number {
   return Math.floor(stream.partitions.length / PARTITIONS_PER_WORK)
 }

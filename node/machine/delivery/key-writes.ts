@@ -105,7 +105,8 @@ export class KeyWrites {
   }
 
   /**
-   * Returns the rejection that `take` would give a plain message with this key and size, without changing the state.
+   * Predicts whether the streams of the route would reject a plain message with this key and size for their limits on
+   * keys and bytes. Returns the rejection, and changes no state.
    */
   static foresee(state: State, { streams = [] }: Route, key: string, size: number): Rejection | undefined {
     for (const stream of streams) {

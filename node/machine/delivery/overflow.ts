@@ -29,7 +29,10 @@ function rejects(overflow: Overflow | undefined): boolean {
   return overflow === 'reject' || overflow === 'reject-dead-letter'
 }
 
-/** The earlier messages of the same transaction that go to a queue. */
+/**
+ * The number and size of the messages that precede a message in its transaction and go to the same queue. They are not
+ * enqueued yet, but count toward the queue's length limits.
+ */
 export interface Ahead {
   readonly messages: number
   readonly bytes: number

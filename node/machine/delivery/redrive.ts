@@ -144,7 +144,10 @@ export function freeRedriveSlot({ redrives }: State): boolean {
   return false
 }
 
-/** Returns the next message to move; for a redrive, from the current origin. Undefined if there are no more. */
+/**
+ * Returns the run with the next message to transfer. For a redrive, that is the next dead letter from the source queue
+ * that is being processed. Undefined if there are no more.
+ */
 function firstOf(state: State, redrive: Redrive): MessageRun | undefined {
   const { queue, isMove, at, reason, user } = redrive
   const { backlog } = queue

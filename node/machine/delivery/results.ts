@@ -133,7 +133,10 @@ export function forgetFailuresById(state: State, queue: Queue, { session, sequen
   }
 }
 
-/** Call it when the settings of the queue may have changed. */
+/**
+ * Makes a changed `results` setting take effect for the queue's stored job results. Call it when the settings of the
+ * queue may have changed.
+ */
 export function applyResultRule(state: State, queue: Queue): void {
   if (queue.results === undefined) return
   const rule = settingOf(state, queue, 'results')

@@ -23,7 +23,10 @@ const TAIL_SHARE = 1 / 4
 /** A segment holds at most this fraction of each retention limit, because its file can only be removed as a whole. */
 const RETENTION_SHARE = 1 / 10
 
-/** Call it after the partition has grown. */
+/**
+ * Seals older messages into segment files if the partition's tail, or all tails together, have become too large. Call
+ * it after the partition has grown.
+ */
 export function sealIfDue(context: ApplyContext, stream: Stream, number: number): void {
   const { state } = context
   if (!state.maySeal) return context.markUnsealed(stream, number)

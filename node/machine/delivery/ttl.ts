@@ -9,7 +9,10 @@ import type { Queue, State } from '../state/state.ts'
 import { watchExpiry } from './dispatch.ts'
 import { ttlOf } from './enqueue.ts'
 
-/** Call it when the settings of the queue may have changed. */
+/**
+ * Passes the queue's current `ttlMs` to its backlog, so that it also applies to the messages already there. Call it
+ * when the settings of the queue may have changed.
+ */
 export function applyTtl(state: State, queue: Queue): void {
   if (!state.rules.appliesTtlChanges) return
   const hasTtl = ttlOf(state, queue) !== Number.POSITIVE_INFINITY
@@ -18,7 +21,10 @@ export function applyTtl(state: State, queue: Queue): void {
   watchExpiry(state, queue)
 }
 
-/** Looks the setting up for a queue that comes from a checkpoint, and changes nothing else. */
+/**
+ * Passes the `ttlMs` of a queue that is restored from a checkpoint to its backlog. Unlike `applyTtl`, it changes no
+ * other state.
+ */
 export function restoreTtl(state: State, queue: Queue): void {
   const sinceMs = queue.ttlSinceMs
   queue.backlog.setTtl(sinceMs === Number.POSITIVE_INFINITY ? undefined : { ttlMs: ttlOf(state, queue), sinceMs })

@@ -11,7 +11,8 @@ import { matchesAny } from '../stream/cursor.ts'
 import { isMarker } from '../stream/tail.ts'
 
 /**
- * Checks all partitions of the group. Messages beyond the entry's budget are checked after the stream's next change.
+ * Records which unread messages in all partitions the group's `match` excludes. Messages beyond the entry's budget are
+ * checked after the stream's next change.
  */
 export function recordUnmatched(context: ApplyContext, group: StreamGroup): void {
   if (!needsCheck(context, group)) return
@@ -20,7 +21,10 @@ export function recordUnmatched(context: ApplyContext, group: StreamGroup): void
   for (let number = 0; number < length; number++) checkTail(context, group, number)
 }
 
-/** Call it before messages of this entry leave the tail of the partition, by a seal or by the retention. */
+/**
+ * Records which unread messages of one partition the `match` of each stream group excludes. Call it before messages of
+ * this entry leave the tail by a seal or by retention, since their topics are unknown afterwards.
+ */
 export function recordUnmatchedInPartition(context: ApplyContext, stream: Stream, number: number): void {
   for (const group of stream.groups) {
     if (context.matching <= 0) return
