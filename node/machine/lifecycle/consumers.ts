@@ -29,7 +29,8 @@ export interface Loss {
 }
 
 /**
- * Call it after deliveries of the channel have ended, or its limit has changed. Deletes the channel if it is unused.
+ * Updates which consumers of the channel may get messages under their shared prefetch limit, and deletes the channel if
+ * it is unused. Call it after deliveries of the channel have ended, or its limit has changed.
  */
 export function useChannel(state: State, channel: Channel): void {
   updateChannelRings(state, channel)
@@ -166,7 +167,10 @@ function scanWork({ rules }: State, { open }: Consumer): number {
   return rules.countsNoHoles ? open.size : open.endRow
 }
 
-/** Completes the requeue that `startReturn` began. Returns the work done. */
+/**
+ * Requeues the consumer's unacked deliveries that its client no longer holds. This is the deferred work that
+ * `startReturn` schedules. Returns the amount of work done.
+ */
 export function finishReturn(context: ApplyContext, consumer: Consumer): number {
   const { state } = context
   const { open, queue } = consumer

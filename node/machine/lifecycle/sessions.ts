@@ -247,7 +247,10 @@ export function loseBoot(context: ApplyContext, node: string, bootId: number): v
   voidAttachments(context, boot, context.generateId())
 }
 
-/** Detaches the next session of a boot whose attachments are void. False when there is none left. */
+/**
+ * Detaches one more session that is still attached to a boot that has ended or was lost. Returns false when there is
+ * none left.
+ */
 export function detachNext(context: ApplyContext, boot: BootState): boolean {
   for (const session of boot.sessions) {
     if (currentAttachment(session) !== undefined) return false

@@ -36,7 +36,7 @@ export function settleRun(
   const endRow = open.endRow
   let openLeft = staysOpen(item.outcome) ? Number.POSITIVE_INFINITY : open.size
   let expected = item.firstDelivery
-  /** The first of the open rows that are not settled yet. */
+  /** The first row of the current range of unacked deliveries that this call has found but not settled yet. */
   let first = firstRow
   let row = firstRow
   for (; row < endRow && openLeft > 0; row++) {
@@ -72,7 +72,10 @@ export function reportAcknowledgement({ state, effects }: ApplyContext, session:
   effects.push({ type: 'acknowledged', to, heldMs: Math.max(0, state.timeMs - sinceMs) })
 }
 
-/** Settles these deliveries, which must all be open. */
+/**
+ * Applies the item's outcome, such as an acknowledgement, to the consumer's deliveries in this range of rows. They must
+ * all be unacked.
+ */
 function settleRows(context: ApplyContext, consumer: Consumer, first: number, end: number, item: ReadSettleItem): void {
   const { state } = context
   const ms = Math.min(item.ms, limits.delayMsMax)

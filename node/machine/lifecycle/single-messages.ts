@@ -16,7 +16,7 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { type Consumer, currentAttachment, type Queue, type State } from '../state/state.ts'
 import { updateCredit } from './consumers.ts'
 
-/** A message in a queue. It is valid until the queue changes. */
+/** A message that was found in a queue, with the state that it is in. The object is valid until the queue changes. */
 export type Located =
   /** `retrying`: it was requeued with a delay. `pending`: it was published for later, and is not enqueued yet. */
   | ({ readonly is: 'ready' | 'suspect' | 'retrying' | 'pending' } & Found)
