@@ -132,7 +132,7 @@ function onProducer(
 function newProducer(context: ApplyContext, session: Session, name: string, timeoutMs: number): CommandResult {
   const { state } = context
   const id = context.generateId()
-  // A client may have used this id in its batches without calling InitProducerId.
+  // A client may already have used this producer id in its batches, without calling InitProducerId.
   const madeUp = state.producers.get(id)
   if (madeUp !== undefined) state.producers.remove(madeUp)
   const excess = ensureCapacity(state, 1)

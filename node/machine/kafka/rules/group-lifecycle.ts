@@ -86,7 +86,8 @@ function charactersIn(state: State, group: KafkaGroup): number {
 }
 
 /**
- * Returns a rejection if `present + more` exceeds `most`. A change that adds nothing is allowed even above the limit.
+ * Returns a rejection if adding `more` to the `present` amount would exceed the limit `most`. A change that adds
+ * nothing is allowed even above the limit.
  */
 export function excess(present: number, more: number, most: number, what: string): Rejection | undefined {
   if (more <= 0 || present + more <= most) return undefined
@@ -114,7 +115,10 @@ export function dueMsOf(state: State, group: KafkaGroup): number {
   return dueMs
 }
 
-/** Call it when a deadline of the group may have moved closer. A heartbeat only postpones one, so it needs no call. */
+/**
+ * Sets the Kafka group's timer to the earliest deadline of the group and its members. Call it when a deadline may have
+ * moved closer. A heartbeat only postpones a deadline, so it needs no call.
+ */
 export function resetTimer(state: State, group: KafkaGroup): void {
   state.walked += group.size
   state.timers.set(group.timer, dueMsOf(state, group))

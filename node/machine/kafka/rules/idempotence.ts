@@ -100,7 +100,10 @@ export function addProducer(state: State, id: number, user: string, name: string
   return producer
 }
 
-/** Evicts idle producers until `rows` more rows fit. Returns a rejection if that does not free enough. */
+/**
+ * Evicts idle producers until `rows` more rows fit within `limits.producerRowsMax`. Each producer takes one row, and
+ * one more for each partition that it has written to. Returns a rejection if eviction does not free enough.
+ */
 export function ensureCapacity(state: State, rows: number): Rejection | undefined {
   const { producers, timeMs } = state
   for (const list of [producers.plain, producers.named]) {

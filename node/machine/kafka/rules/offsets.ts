@@ -24,7 +24,10 @@ import {
   resetTimer,
 } from './group-lifecycle.ts'
 
-/** `streamId` distinguishes the stream from a later stream with the same name. */
+/**
+ * An offset that a Kafka group commits for one partition. `streamId` distinguishes the stream from a later stream with
+ * the same name.
+ */
 export interface CommittedOffset extends PartitionOffset {
   readonly streamId: number
 }
@@ -208,7 +211,10 @@ export function excessOfCommits(state: State, user: string, commits: readonly Co
   )
 }
 
-/** Leaves out the offsets of streams that have been deleted. */
+/**
+ * Returns the offsets whose streams still exist. Offsets of a stream that was deleted after the commit was checked are
+ * left out.
+ */
 function currentOf({ streams }: State, offsets: readonly CommittedOffset[]): CommittedOffset[] {
   return offsets.filter(({ stream, streamId }) => streams.get(stream)?.id === streamId)
 }

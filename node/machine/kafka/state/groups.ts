@@ -79,8 +79,8 @@ export class KafkaGroups {
   /** The machine time at which a node last failed or started. 0 while there is no group. */
   disruptedMs = 0
   /**
-   * Counts created groups, so that timers that are due together fire in the order of `byName`. Only this order is
-   * replicated state, not the number.
+   * A counter that numbers the groups as they are created, so that their timers fire in creation order when they are
+   * due together. Replicas agree on this order, but not necessarily on the numbers.
    */
   made = 0
 

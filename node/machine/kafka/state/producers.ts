@@ -66,8 +66,8 @@ export class Producer<Due> {
 }
 
 /**
- * Returns how many rows these offsets count toward the limit on transactions. An offset with long metadata counts as
- * several rows, so the limit also bounds the memory.
+ * Returns how many rows these offsets count toward `limits.transactionRowsMax`, the limit that all open transactions
+ * share. An offset with long metadata counts as several rows, so the limit also bounds the memory.
  */
 export function rowsOfOffsets(offsets: Iterable<PartitionOffset>): number {
   let rows = 0
@@ -75,7 +75,7 @@ export function rowsOfOffsets(offsets: Iterable<PartitionOffset>): number {
   return rows
 }
 
-/** The key is unambiguous, because stream names contain no spaces. */
+/** Returns a map key for a partition of a stream. The key is unambiguous, because stream names contain no spaces. */
 export function partitionKey(stream: string, partition: number): string {
   return `${stream} ${partition}`
 }
@@ -95,13 +95,19 @@ export class Producers<Due> {
   readonly byName = new Map<string, Producer<Due>>()
   /** The producers with an open transaction. */
   readonly active = new Set<Producer<Due>>()
-  /** The held messages of committed transactions that have not been routed to their queues and streams yet. */
+  /**
+   * The messages of committed transactions that still have to be routed to the queues and other streams that are bound
+   * to their topics.
+   */
   readonly committed = new Deque<LoggedRun>()
   /** The number of producers plus the number of their partitions, for `limits.producerRowsMax`. */
   rows = 0
   /** The number of partitions, groups, offsets and held runs in all open transactions. */
   transactionRows = 0
-  /** The number of held messages of open and committed transactions. */
+  /**
+   * The number of messages that open and committed transactions hold back from the queues and other streams that are
+   * bound to their topics.
+   */
   heldMessages = 0
 
   get(id: number): Producer<Due> | undefined {
