@@ -172,8 +172,8 @@ function changeMessageVisibilityLate(
 }
 
 /**
- * Returns the SQS receive that holds all deliveries which the current command resumes. They share one receive, because
- * a command can create only one consumer.
+ * Returns the SQS receive that holds the messages which a late ChangeMessageVisibility puts in flight again. All such
+ * messages of the current command share one receive, because a command can create only one consumer.
  */
 function receiveOfCommand(context: ApplyContext, queue: Queue, most: number): Consumer {
   const { detached, waits } = context.state

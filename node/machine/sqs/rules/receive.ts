@@ -57,8 +57,9 @@ export function indexDelivery(receive: Consumer, run: MessageRun, isOpen = true)
 }
 
 /**
- * Returns the ids under which `SqsReceives.holders` lists the receive while it holds the message. Large receives are
- * not indexed.
+ * Returns the message ids under which the receive is indexed while it holds this message, so that a receipt of an
+ * earlier delivery can find the message. Receives that ask for more than `INDEXED_RECEIVE_MAX` messages are not
+ * indexed.
  */
 export function indexedIds({ queue, prefetch }: Consumer, run: MessageRun): string[] {
   if (prefetch > INDEXED_RECEIVE_MAX) return []
@@ -89,8 +90,9 @@ export function movesBack(state: State, { isSqsReceive, batchesKeys, queue }: Co
 }
 
 /**
- * Returns the `source` for the metadata of a message that has used up its attempts in an SQS receive, and goes to the
- * dead-letter queue `to`. `isNamed` is true if the setting `deadLetter` names that queue.
+ * Returns what a dead letter must remember of its source queue, so that an SQS receipt can still delete it and its key
+ * can still order it. The message has used up its attempts in an SQS receive, and goes to the dead-letter queue `to`.
+ * `isNamed` is true if the setting `deadLetter` names that queue.
  */
 export function sourceOf(
   { rules, streamDeadLetters }: State,
@@ -108,7 +110,10 @@ export function sourceOf(
   return { id: isIndexed ? copyId(queue, run) : '', keepsKey }
 }
 
-/** Whether the queue's index of dead letters by source id (`bySourceId`) has room for one more. */
+/**
+ * Whether the queue can index one more dead letter by the id that it had in its source queue. Only indexed dead letters
+ * can be deleted with an SQS receipt from that queue.
+ */
 export function hasIndexCapacity({ backlog }: Queue): boolean {
   return (backlog.sqsDeadLetters?.bySourceId.size ?? 0) < INDEXED_DEAD_LETTERS_MAX
 }

@@ -11,10 +11,16 @@ import { ReadyLists } from '../../backlog/ready-lists.ts'
 export class SqsDeadLetters {
   /** The messages by the `copyId` that each had in its source queue. */
   readonly bySourceId = new Map<string, MessageRun>()
-  /** The dead letters that keep their keys, by source queue and reason. Redrives and statistics read these lists. */
+  /**
+   * The dead letters that are still delivered in the order of their message keys, listed by source queue and reason.
+   * Redrives and statistics read these lists.
+   */
   readonly keyed = new ReadyLists()
 
-  /** Call it with `change` 1 when the messages become ready, and with -1 when they stop being ready. */
+  /**
+   * Adds the messages to the indexes (`change` is 1) when they become ready, and removes them (-1) when they stop being
+   * ready.
+   */
   update(run: MessageRun, change: 1 | -1): void {
     const metadata = run.metadata!
     const { id } = metadata.source!

@@ -10,9 +10,15 @@ export class SqsReceives<Receive extends { readonly id: number }> {
    * had in its source queue.
    */
   readonly holders = new Map<string, Receive>()
-  /** The waiting receives with `retriesKeys`, oldest first. A waiting receive is one in the queue's consumer ring. */
+  /**
+   * The SQS receives that wait for messages and may get a requeued one while later messages with its key are in flight
+   * (`retriesKeys`), oldest first.
+   */
   readonly retrying = oldestFirst<Receive>()
-  /** The waiting receives without `batchesKeys`, oldest first. */
+  /**
+   * The SQS receives that wait for messages and need no ordered batches of one key (no `batchesKeys`), as from a
+   * standard queue. The oldest comes first.
+   */
   readonly unordered = oldestFirst<Receive>()
 }
 
