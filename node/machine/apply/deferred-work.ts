@@ -8,7 +8,10 @@ import { deleteNextExclusive, detachNext } from '../lifecycle/sessions.ts'
 import type { ApplyContext } from '../state/apply-context.ts'
 import type { Queue, SubjectOf, Work, WorkType } from '../state/state.ts'
 
-/** Each rule does one unit of work and charges it to `context.work`. Returns whether there is more to do. */
+/**
+ * The handler for each kind of deferred work. A handler does one unit of work, charges it to the entry's budget
+ * (`context.work`), and returns whether there is more to do.
+ */
 const rules: { readonly [T in WorkType]: (context: ApplyContext, about: SubjectOf<T>) => boolean } = {
   return(context, consumer) {
     context.work -= 1 + finishReturn(context, consumer)

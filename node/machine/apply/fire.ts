@@ -31,15 +31,18 @@ function isCurrent({ revision, run, dueMs, scheduledForMs }: Firing, schedule: S
 }
 
 /**
- * Changes the due time without a run. The due time goes back only if it was computed from an earlier time, as after the
- * clock was set back, and never to a time that has had its run.
+ * Returns the schedule with a new due time, without running it. The due time goes back only if it was computed from an
+ * earlier time, as after the clock was set back, and never to a time for which the schedule has run already.
  */
 function move(schedule: Schedule, { nextMs, scheduledForMs: fromMs }: Firing): Schedule | undefined {
   const isValid = nextMs > schedule.dueMs || (fromMs < schedule.fromMs && nextMs > schedule.firedMs)
   return isValid ? { ...schedule, isPlanned: true, dueMs: nextMs, fromMs } : undefined
 }
 
-/** Returns the schedule after the run. Undefined: the run is not due, or must wait. */
+/**
+ * Runs the schedule once by publishing its message, and returns the updated schedule. Returns undefined if the run is
+ * not due, or must wait.
+ */
 function run(
   context: ApplyContext,
   schedule: Schedule,

@@ -121,7 +121,7 @@ function advertise({ state }: ApplyContext, fields: Fields): void {
   const { node, bootId } = fields
   const boot = state.boots.get(node)
   if (boot?.bootId !== bootId) return
-  // Like an attachment, the command proves that the node is alive.
+  // The command proves that the node is alive, so its boot no longer counts as lost.
   boot.lost = false
   state.endpoints.advertise({ protocol, node, bootId, address })
 }

@@ -78,8 +78,8 @@ export function applyPublish(
 }
 
 /**
- * Whether the current machine version knows all features of the frame. Any other frame counts as one that does not
- * decode.
+ * Whether the current machine version supports all features that the publish frame uses. If not, the frame is rejected
+ * like one that cannot be decoded.
  */
 function isKnown(rules: Rules, frame: PublishFrame): boolean {
   return (
@@ -141,7 +141,10 @@ function processFrame(
   if (applied < count) context.effects.push({ type: 'gap', to, expected: session.lastSequence + 1 })
 }
 
-/** Sends the outcomes of messages that were applied before once more. */
+/**
+ * Sends the retained outcomes (rejections and results) of messages that were applied before, since the client has sent
+ * these messages again.
+ */
 function repeatOutcomes(context: ApplyContext, session: Session, to: Attachment, first: number, count: number): void {
   if (session.outcomes.size === 0) return
   for (let sequence = first; sequence < first + count; sequence++) {

@@ -12,8 +12,9 @@ import { retainOutcome } from '../state/outcomes.ts'
 import type { Session, Stream } from '../state/state.ts'
 
 /**
- * Call it when the stream has stored `count` messages from number `first` on, and before the session's `lastSequence`
- * includes them. The session must have capacity for an outcome.
+ * Tells the publisher at which offsets the stream has stored `count` messages of the frame, from message number `first`
+ * on. Call it before the session's `lastSequence` includes these messages. The session must have capacity for an
+ * outcome.
  */
 export function reportOffsets(
   context: ApplyContext,

@@ -37,13 +37,16 @@ import { type Consumer, currentAttachment, type Due, type Queue, type State, set
 
 type DueOf<T extends Due['type']> = Extract<Due, { readonly type: T }>
 
-/** Each rule returns the work that it did. `most` limits the work of a resumable rule. */
+/**
+ * The handler for each kind of timer, which returns the amount of work that it did. A handler that can continue later
+ * stops after `most` units of work.
+ */
 const rules: { readonly [T in Due['type']]: (context: ApplyContext, due: DueOf<T>, most: number) => number } = {
   lease(context, { session }) {
     const untilMs = keptUntilMs(context.state, session)
     if (untilMs <= context.state.timeMs) {
-      // Expire the kept deliveries first, so that their deadline counts as a failure although the session ends at the
-      // same moment.
+      // First expire the deliveries that the client asked to keep while detached, so that their timeout counts as a
+      // failure although the session ends at the same moment.
       for (const consumer of session.consumers.values()) if (consumer.kept.size > 0) expireDeliveries(context, consumer)
       return closeSession(context, session, 'expired')
     }
@@ -124,7 +127,10 @@ function runTimers(context: ApplyContext, timers: Timers<Due>, nowMs: number): v
   }
 }
 
-/** In the first machine version a timer runs to completion, and later timers wait. */
+/**
+ * Whether timers that are due together take turns within the entry's budget. In machine version 3 each timer runs to
+ * completion, and later timers wait.
+ */
 function isWorkShared({ rules }: State): boolean {
   return rules.sharesTimerWork
 }

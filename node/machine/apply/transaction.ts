@@ -33,7 +33,10 @@ import { positionOf } from './receipts.ts'
 interface Validated {
   readonly routed: Route
   readonly attributes: MessageAttributes | undefined
-  /** The id to retain. Undefined: there is none, or an earlier message of the transaction has it. */
+  /**
+   * The dedup key to remember for this message. Undefined if the message has no `dedupId`, or an earlier message of the
+   * transaction has the same one.
+   */
   readonly name: DedupKey | undefined
   /** Set if the message is a duplicate: the first message with the same dedup id. */
   readonly original: FirstMessage | undefined
@@ -92,7 +95,10 @@ function itemOf({ consumer, delivery, rejected }: ReadDeliveryAck): ReadSettleIt
  */
 export const inParts: Rejection = { code: 'Protocol', message: 'a part of the transaction was judged before' }
 
-/** Rejects messages `from` to `count` together. Returns `from` if the outcome cannot be retained, and else `count`. */
+/**
+ * Rejects the transaction's messages from number `from` on with a single outcome. Returns the number of the first
+ * unprocessed message: `count`, or `from` if the session cannot retain another outcome.
+ */
 export function rejectTransaction(
   context: ApplyContext,
   session: Session,
