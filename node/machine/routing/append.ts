@@ -1,4 +1,7 @@
-/** The route of an append: that of its topic, and the stream that it names. */
+/**
+ * Routes an append, which is a publish that names a stream. The message goes to that stream, and to the queues and
+ * streams that are bound to its topic.
+ */
 
 import type { CommonAttributes } from '../../../wire/message/attributes.ts'
 import { destinedExchange, destinedQueue } from '../../../wire/model/destination.ts'

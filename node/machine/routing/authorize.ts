@@ -15,8 +15,8 @@ import { namedQueues, type RoutingRejection } from './exchanges.ts'
 import { route } from './route.ts'
 
 /**
- * The names of the queues that a subscription creates for itself. A client may use its own without a permission for
- * their names.
+ * Matches the names of the queues that a subscription creates for itself. A client may use such a queue of its own
+ * without a permission for the name.
  */
 const OWN_QUEUE = /^sub\.[^.]+$/
 
@@ -32,7 +32,10 @@ export function deny(
   return { code: 'Forbidden', message: missingPermission(session.user, permission, subject) }
 }
 
-/** Like `deny` for the pattern `#`, except that whole virtual hosts other than `/` may be denied. */
+/**
+ * Returns a rejection unless the session has the permission for all names in the virtual host `/`. Unlike a check of
+ * the pattern `#`, it passes even if whole other virtual hosts are denied to the user.
+ */
 export function denyInRoot(state: State, session: Session, permission: 'queues' | 'publish'): Rejection | undefined {
   const user = state.users.get(session.user)
   const denied =

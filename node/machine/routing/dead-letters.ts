@@ -39,8 +39,9 @@ const SENT_CHARS_MAX = 8192
 export type StoredDestination = 'nothing' | 'keys' | 'headers'
 
 /**
- * Returns what the queue's messages must store. `headers` includes the keys. If any headers exchange exists, every
- * republished dead letter may reach it, perhaps by way of other queues. Runs for each publish.
+ * Returns how much of its original destination each message of the queue must store, so that it can be republished as a
+ * dead letter: nothing, the routing keys, or keys and headers. If any headers exchange exists, every republished dead
+ * letter may reach it, perhaps by way of other queues. Runs for each publish.
  */
 export function storedDestinationOf(state: State, queue: Queue): StoredDestination {
   const route = state.overrides.size === 0 ? queue.settings.deadLetter : settingOf(state, queue, 'deadLetter')
@@ -49,7 +50,10 @@ export function storedDestinationOf(state: State, queue: Queue): StoredDestinati
   return 'exchange' in route && route.key === undefined ? 'keys' : 'nothing'
 }
 
-/** Returns the part of its destination that message `i` of the frame must store. */
+/**
+ * Returns the part of its destination that message `i` of the frame must store, so that it can be republished as a dead
+ * letter.
+ */
 export function rememberedOf(published: PublishFrame, i: number, stored: StoredDestination): string | undefined {
   if (stored === 'nothing') return undefined
   const destination = published.topic(published.topicNumber(i))
@@ -118,7 +122,10 @@ function keysFor(
   })
 }
 
-/** Counts a dead-letter hop. A rejection comes from a consumer, so it resets the count. */
+/**
+ * Returns the message's counts of dead-letter hops and copies after it is dead-lettered once more. A rejection comes
+ * from a consumer, so it resets the counts.
+ */
 export function nextHop(metadata: MessageMetadata | undefined, reason: DeathReason): Transfer {
   const { hops, copies } = metadata?.transfer ?? NO_HOPS
   return reason === 'rejected' ? NO_HOPS : { hops: hops + 1, copies }
@@ -232,8 +239,8 @@ function feedEachOther(state: State, queues: readonly Queue[]): boolean {
 }
 
 /**
- * What machine version 4 uses in place of `queuesPassed`. It detects neither moves nor cycles that are longer than the
- * list of records.
+ * Returns the queues that have dead-lettered the message since it was last rejected, to detect cycles in machine
+ * version 4. Unlike `queuesPassed`, it detects neither moves nor cycles that are longer than the list of records.
  */
 function queuesSinceRejection(deaths: readonly DeadLetterRecord[]): ReadonlySet<string> {
   const end = deaths.findIndex(({ reason }) => reason === 'rejected')

@@ -188,7 +188,9 @@ export function noSuchExchange(name: string): Rejection {
   return { code: 'NotFound', message: `there is no exchange '${name}'` }
 }
 
-/** Adds the queues that are bound to the keys as topics. Returns the cost. */
+/**
+ * Treats each routing key as a topic, and adds the queues that are bound to it to the result. Returns the routing cost.
+ */
 function addBound({ bindings }: State, keys: readonly string[], queues: Set<Queue>): number {
   const visits = bindings.visits
   for (const key of keys) for (const queue of bindings.match(key)) queues.add(queue)

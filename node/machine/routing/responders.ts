@@ -7,7 +7,10 @@ import type { ApplyContext } from '../state/apply-context.ts'
 import { currentAttachment, type Listener, type Listening, type Session, type State } from '../state/state.ts'
 import { mayRespond } from './authorize.ts'
 
-/** Returns the new listener, or the message about the limit that is reached. */
+/**
+ * Registers the session as a responder to the requests that match the pattern. Returns the new listener, or an error
+ * message if a limit is reached.
+ */
 export function startListening(context: ApplyContext, session: Session, pattern: string): Listening | string {
   if (session.listeners.size >= limits.listenersPerSessionMax) {
     return `the session has ${limits.listenersPerSessionMax} listeners already`
@@ -26,7 +29,7 @@ export function stopListening(state: State, listening: Listening): void {
   clearListenerCache(state)
 }
 
-/** Called when the listeners of any topic have changed. */
+/** Clears the cache of the responders for each topic. Call it when the listeners of any topic have changed. */
 export function clearListenerCache(state: State): void {
   state.listenerCache.clear()
 }
