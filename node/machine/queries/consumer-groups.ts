@@ -37,8 +37,8 @@ export function* consumerGroupStats(state: State, after: string, only?: string):
 }
 
 /**
- * A Kafka group and a Redis group with the same name share a row, which has the position of the one that is further
- * behind.
+ * Merges the statistics of a Kafka group and a Redis group that have the same name and stream into one row. The row has
+ * the position of the group that is further behind.
  */
 function merged(a: ConsumerGroupStats, b: ConsumerGroupStats): ConsumerGroupStats {
   const sum = (field: 'missed' | 'read' | 'unsettled') => (a[field] ?? 0) + (b[field] ?? 0)

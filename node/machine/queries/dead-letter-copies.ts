@@ -7,7 +7,7 @@ export interface CopyPlan {
   readonly stream: number
   /** The names of the stream's groups. */
   readonly groups: ReadonlySet<string>
-  /** Single messages, oldest first. */
+  /** The dead letters to copy into the stream, oldest first. Each run has one message. */
   readonly letters: readonly MessageRun[]
 }
 

@@ -7,13 +7,14 @@ import type { Queue, State } from '../state/state.ts'
 import type { DeadLetterFilter } from './peek.ts'
 import { ROWS_PER_SLICE } from './queued-messages.ts'
 
-/** Destinations that are routed in one time slice. */
+/** How many destinations the search routes before it yields to the event loop. */
 const ROUTES_PER_SLICE = 64
 
 /**
- * Returns the first messages with this dedup id. A move or a failure may bring any message to the queue, so those of
- * all destinations are returned while they are few. Otherwise only destinations count that lead to the queue, or to the
- * origin that the filter names. Yields after each time slice.
+ * Returns the messages that first used this dedup id, one for each destination, as candidates for a lookup in the
+ * queue. A move or a failure may bring any message to the queue, so all are returned if they are few. Otherwise only
+ * those are returned whose destination leads to the queue, or to the origin that the filter names. Yields after each
+ * time slice.
  */
 export function* messagesWithDedupId(
   state: State,

@@ -6,7 +6,7 @@ import type { ExchangeSource, ExchangeTarget } from '../../../wire/model/exchang
 import { AbsentQueue, Exchange } from '../state/exchanges.ts'
 import { Queue, type QueueBinding, type QueueExchange, type State, Stream } from '../state/state.ts'
 
-/** Undefined: there is no such exchange. */
+/** Returns the exchange's settings and whether it leads to a headers exchange. Undefined if it does not exist. */
 export function exchangeState(state: State, name: string): ExchangeState | undefined {
   const exchange = state.exchanges.get(name)
   return exchange && { ...infoOf(exchange), reachesHeaders: reachesHeaders(state, exchange) }

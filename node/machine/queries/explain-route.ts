@@ -30,11 +30,11 @@ export interface RoutedResponder {
 }
 
 export interface Destinations {
-  /** Sorted by name. */
+  /** The queues that get the message, sorted by name. */
   readonly queues: readonly RoutedQueue[]
   /** The streams that get the message, sorted by name. Absent if there are none. */
   readonly streams?: readonly (Omit<RoutedQueue, 'queue'> & { readonly stream: string })[]
-  /** In the order in which the clients connected first. */
+  /** The clients that respond to requests on the topic, in the order in which they first connected. */
   readonly responders: readonly RoutedResponder[]
 }
 
@@ -44,7 +44,10 @@ export interface ExchangeMessage {
   readonly headers?: string | undefined
 }
 
-/** Undefined: there is no such exchange. */
+/**
+ * Returns the queues, streams and responders that a message on the topic would reach. With `to`, the message is
+ * published to that exchange, and the result is undefined if the exchange does not exist.
+ */
 export function destinationsOf(state: State, topic: string, to?: ExchangeMessage): Destinations | undefined {
   const from = state.exchanges.get(to?.exchange ?? TOPICS_EXCHANGE)
   if (from === undefined) return undefined

@@ -74,8 +74,8 @@ export function groupStatsOf(state: State, group: StreamGroup): GroupStats {
 }
 
 /**
- * The next backfill for a group whose cursor is in a segment. Retention has removed the messages from `from` up to but
- * not including `offset`.
+ * Describes which messages the leader should next read from a segment file and propose for a stream group. `from` is
+ * the group's cursor, and the read begins at `offset`; retention has removed the messages in between.
  */
 export interface FeedPlan extends Pick<Feed, 'queue' | 'revision' | 'from'>, SealedRange {
   readonly match: readonly string[]

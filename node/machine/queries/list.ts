@@ -156,7 +156,10 @@ class ListPage {
     return compare(rank, major, minor, this.#after) > 0
   }
 
-  /** Whether a message whose sort key begins with these numbers may be on the page. */
+  /**
+   * A quick test by the first two numbers of a sort key: false if a message with such a key cannot be on the page,
+   * because it sorts before the cursor or after the end of the full page.
+   */
   isNear(rank: number, major: number): boolean {
     const after = this.#after
     const last = this.#last

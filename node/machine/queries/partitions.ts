@@ -55,7 +55,10 @@ export class PartitionView {
     return next
   }
 
-  /** Finds the messages from `offset` on and below `end`, both of which must be in the partition. */
+  /**
+   * Plans a read of the messages from `offset` up to but not including `end`: returns where they are in the log, or the
+   * segment that has them. Both offsets must be in the partition.
+   */
   plan(
     offset: number,
     end: number,

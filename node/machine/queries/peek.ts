@@ -4,7 +4,9 @@ import type { DeadLetterRecord } from '../backlog/message-metadata.ts'
 import { byOrder, type MessageRun } from '../backlog/order-key.ts'
 import type { Queue } from '../state/state.ts'
 
-/** Rows like those of a deliver effect. */
+/**
+ * The messages that a peek has found, in parallel arrays with one element for each message, as in a `deliver` effect.
+ */
 export interface PeekedMessages {
   readonly indexes: readonly number[]
   readonly positions: readonly number[]

@@ -31,7 +31,7 @@ export interface QueuedCopy extends Pick<QueuedMessage, StateFields | 'handle' |
   readonly lastError: ErrorLocation | undefined
 }
 
-/** Describes the first message of the run. */
+/** Describes the first message of a run of ready messages, for listings and lookups. */
 export function readyCopy(run: MessageRun): QueuedCopy {
   const { attempts, metadata } = run
   const { isDead = false, failures = 0, deaths = [], lastError } = metadata ?? {}
@@ -70,7 +70,10 @@ export interface DelayedList {
   readonly messages: SortedMessages
   /** True: its due times are those of the wall clock. False: machine times. */
   readonly isByClock: boolean
-  /** Whether the run is a message of the queue. Dead letters that wait to be routed only pass through. */
+  /**
+   * Whether the run's messages belong to this queue. It is false for dead letters that only wait in the list until they
+   * are routed to other queues.
+   */
   readonly isOwn: (run: MessageRun) => boolean
 }
 
@@ -85,7 +88,10 @@ export function delayedLists({ delayed, pending, scheduled }: CapturedDelayed): 
 /** Positions of messages, by the index of their entry. */
 export type LogPositions = ReadonlyMap<number, readonly number[]>
 
-/** Calls `describe` for the messages of the run that are wanted. */
+/**
+ * A callback that a scan of a queue calls for each run. It calls `describe` for those messages of the run that it
+ * wants.
+ */
 type Visitor = (run: MessageRun, describe: (message: MessageRun) => QueuedCopy) => void
 
 /** Finds the copies of these messages in the queue, as of the first call of `next`. Yields after each time slice. */
@@ -215,8 +221,8 @@ export class UnreadView {
   }
 
   /**
-   * The offsets that some group has yet to pass, without the segments that were sealed before this log index. Undefined:
-   * there is no such partition.
+   * Returns the range of offsets in this partition that at least one of the groups has not read yet, without the
+   * segments that were sealed before the log index `sinceIndex`. Returns undefined if there is no such partition.
    */
   range(number: number, sinceIndex: number): { readonly first: number; readonly end: number } | undefined {
     const partition = this.#stream.partitions[number]

@@ -11,7 +11,7 @@ import { groupStatsOf, readyIn } from './groups.ts'
 
 /** The statistics of a queue. They include the effective settings, whether declared or overridden. */
 export interface QueueStats extends QueueFigures {
-  /** Patterns, sorted. */
+  /** The topic patterns that the queue is bound to, sorted. */
   readonly bindings: readonly string[]
   /** Bindings that lead from exchanges to the queue. Absent: none. */
   readonly boundTo?: readonly ExchangeSource[]
@@ -38,9 +38,9 @@ export interface RedriveStats {
   readonly redrive: number
   /** The queue that the dead letters go to. Undefined: each goes to the one that it came from. */
   readonly to?: string
-  /** Only dead letters that came from this queue. */
+  /** If set, the redrive moves only dead letters that came from this queue. */
   readonly origin?: string
-  /** Only dead letters that came from the queues of this user. */
+  /** If set, the redrive moves only dead letters that came from queues which this user may read. */
   readonly user?: string
   readonly reason?: DeathReason
   readonly perSecond?: number
@@ -50,7 +50,9 @@ export interface RedriveStats {
   readonly max?: number
   readonly moved: number
   readonly isDone: boolean
-  /** Messages were left because this queue was full, or was deleted. */
+  /**
+   * Set if the transfer stopped before it had moved all messages: the target queue, and whether it was full or deleted.
+   */
   readonly stoppedBy?: { readonly queue: string; readonly reason: 'full' | 'deleted' }
 }
 

@@ -48,7 +48,10 @@ export function planCompactedRead(stream: Stream, cursor: StreamCursor, bytesMax
   return { offsets: offsets.with(partition, runs[0]?.offset ?? end), searched: { partition, end, isAtEnd }, runs }
 }
 
-/** Plans a read of the wanted rows for which `readAs` returns a form. The result has all such rows below its `end`. */
+/**
+ * Plans a read of a range of a compacted partition. `readAs` says whether a row is read as a message, read as a
+ * tombstone, or skipped. The read may stop early at a limit, so the result is complete only below its `end`.
+ */
 export function planRows(
   { partitions }: Stream,
   wanted: Wanted,

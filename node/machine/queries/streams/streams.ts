@@ -108,7 +108,10 @@ export interface SealedRange {
   readonly skipped: readonly Span[]
 }
 
-/** Returns the part of the wanted range that lies in the segment with its first offset. */
+/**
+ * Returns the part of the wanted range of offsets that one segment file can supply, namely the segment that contains
+ * the range's first offset.
+ */
 export function sealedRange(
   partition: Partition,
   { partition: number, offset, end }: Wanted,
@@ -133,7 +136,10 @@ export interface ReadPlan {
   readonly gap?: OffsetRange
   /** Set if tombstones that the reader has not seen were dropped. `runs` is then empty. */
   readonly isIncomplete?: true
-  /** Only for compacted streams and stores: `runs` has all that the reader needs below `end` of this partition. */
+  /**
+   * Only for compacted streams and stores: the search has covered this partition up to `end`, so the reader may
+   * continue there after it has read `runs`.
+   */
   readonly searched?: { readonly partition: number; readonly end: number; readonly isAtEnd: boolean }
   /** Set if the next messages are in a segment file. `runs` is then empty. */
   readonly sealed?: SealedRange
