@@ -122,7 +122,10 @@ import type { StreamTotals } from './stream/totals.ts'
 export type { QueueStats, SessionSummary } from './queries/stats.ts'
 export type { Listener, Totals } from './state/state.ts'
 
-/** The number of log indexes that `leaveCluster` may use for its work. */
+/**
+ * When the state is prepared for another cluster, `leaveCluster` applies further entries to finish its work. This many
+ * log indexes are reserved for them.
+ */
 const ENTRIES_TO_LEAVE = 2 ** 24
 
 function isTooHigh({ timeMs, wallMs, clockMs }: Required<EntryStamp>): boolean {
@@ -170,7 +173,7 @@ export class Machine {
     return context.effects
   }
 
-  /** The work of the last entry that decoded. Undefined before the first one. */
+  /** How much of each work budget the last decodable entry used. Undefined before the first such entry. */
   get lastWork(): EntryWork | undefined {
     return this.#lastStep?.used
   }
@@ -267,12 +270,15 @@ export class Machine {
     for (const { node, bootId, lost } of this.#state.boots.values()) yield { node, bootId, lost }
   }
 
-  /** Attached sessions that listen to the topic, in order of listener ids. The same array until something changes. */
+  /**
+   * Returns the attached sessions that respond to requests on the topic, in the order of their listener ids. The array
+   * is the same object until any listener changes.
+   */
   listeners(topic: string): readonly Listener[] {
     return listenersOf(this.#state, topic)
   }
 
-  /** Sessions that listen to the topic and are attached nowhere at the moment. */
+  /** Returns the sessions that respond to requests on the topic but have no connection at the moment. */
   detachedListeners(topic: string): readonly number[] {
     return detachedListenersOf(this.#state, topic)
   }
@@ -439,7 +445,10 @@ export class Machine {
     return findCopies(this.#state, wanted)
   }
 
-  /** Finds the log entries that may have backfilled messages which are still in a queue. It scans like `find`. */
+  /**
+   * Finds the log entries in which the leader may have backfilled messages that are still in a stream group. Each call
+   * of `next` scans a few thousand messages, so that the event loop is not blocked.
+   */
   fedEntries(): Generator<undefined, Float64Array> {
     return findFedEntries(this.#state)
   }
@@ -456,7 +465,10 @@ export class Machine {
     return queue && listCopies(this.#state, queue, which, after, most, filter)
   }
 
-  /** Finds the copies that the queue has of the messages at these positions of the log. It scans like `find`. */
+  /**
+   * Finds the copies that the queue has of the messages at these positions of the log. Each call of `next` scans a few
+   * thousand messages.
+   */
   locate(
     name: string,
     wanted: LogPositions,
@@ -466,13 +478,19 @@ export class Machine {
     return queue && locateCopies(this.#state, queue, wanted, filter)
   }
 
-  /** Finds the indexes of the entries that have the queue's messages, ascending. It scans like `find`. */
+  /**
+   * Finds the indexes of the log entries that hold the queue's messages, ascending. Each call of `next` scans a few
+   * thousand messages.
+   */
   entriesOf(name: string, onlyFed = false): Generator<undefined, Float64Array> | undefined {
     const queue = this.#state.queues.get(name)
     return queue && entriesOf(this.#state, queue, onlyFed)
   }
 
-  /** Finds the messages that this `dedupId` may name in the queue. It scans like `find`. */
+  /**
+   * Finds the messages that were published with this `dedupId` and may have reached the queue. The search runs in short
+   * steps, one for each call of `next`.
+   */
   withDedupId(name: string, id: string, filter: DeadLetterFilter): Generator<undefined, FirstMessage[]> | undefined {
     const queue = this.#state.queues.get(name)
     return queue && messagesWithDedupId(this.#state, queue, id, filter)
@@ -583,7 +601,10 @@ export class Machine {
     return this.#state.streams.get(name)?.partitions[0]?.isSkipped(offset) === true
   }
 
-  /** Undefined unless the stream exists and is a store. */
+  /**
+   * Returns a view for queries of the key-value store with this name. Undefined unless the stream exists and is a
+   * store.
+   */
   storeOf(name: string): StoreView | undefined {
     const stream = this.#state.streams.get(name)
     return stream?.kind === 'store' ? storeViewOf(stream.latest!) : undefined
@@ -813,7 +834,7 @@ export class Machine {
     return runAtOnce(this.checkpointInSteps())
   }
 
-  /** Like `checkpoint`, but captures the state in short steps. */
+  /** Captures the state for a checkpoint in short steps, so that a large state does not block the event loop. */
   checkpointInSteps(): Capturing<MachineCheckpoint> {
     return MachineCheckpoint.capture(this.#state, this.#group)
   }
@@ -864,8 +885,9 @@ export class Machine {
   }
 
   /**
-   * The effects for the sessions attached to this boot after a restore: for each session `resumed`, then its unacked
-   * deliveries. Consume the iterator before the next entry is applied.
+   * Returns the effects that bring the clients of this boot up to date after a checkpoint was installed: for each
+   * attached session a `resumed` effect, then its unacked deliveries. Consume the iterator before the next entry is
+   * applied.
    */
   resume(node: string, bootId: number): IterableIterator<Effect> {
     return resumeEffects(this.#state, node, bootId)
